@@ -18,6 +18,7 @@ pub mod seats;
 pub mod secrecy;
 pub mod service;
 pub mod settles;
+pub mod stalls;
 pub mod vouchers;
 pub mod windows;
 
@@ -122,6 +123,7 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(secrecy::Secrecy::default()),
         Box::new(service::Service::default()),
         Box::new(settles::Settles::default()),
+        Box::new(stalls::Stalls::default()),
         Box::new(vouchers::Vouchers::default()),
         Box::new(windows::Windows::default()),
     ]

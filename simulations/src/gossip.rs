@@ -2,8 +2,9 @@
 
 use crate::{
     links, overlay,
+    plant::Plant,
     seen::Observation,
-    world::{GossipFlight, Scheduled, World},
+    world::{GossipFlight, SECOND, Scheduled, World},
 };
 use pocketmesh_protocol::Input;
 use pocketmesh_types::OfferId;
@@ -29,8 +30,11 @@ impl World {
             from,
             message: &message,
         });
+        let is_lost = self.plant == Some(Plant::OffersLost)
+            && self.now > 15 * SECOND
+            && matches!(message, Message::Offer(_));
         // A peer without connections reaches nobody.
-        if self.nodes[from as usize].links.is_empty() {
+        if is_lost || self.nodes[from as usize].links.is_empty() {
             return;
         }
         let audience = self.key_space.near(near.0.to_u64(), depth);

@@ -25,13 +25,26 @@ pub struct Task {
     pub seed: [u8; 32],
     /// How often an attacker has delayed the result.
     pub waited: u8,
+    /// The processor time that it had received when it last began or continued, in microseconds.
+    pub received: u64,
 }
 
 /// A task that runs.
 #[derive(Debug, Clone, Copy)]
 pub struct Running {
     pub task: Task,
+    /// When it began or continued.
+    pub since: u64,
     pub ends: u64,
+}
+
+impl Running {
+    /// The processor time that the task has received, in microseconds, on a device with this load.
+    /// It stands still when the task should have ended and its peer delivers nothing.
+    pub fn received(&self, now: u64, load: f64) -> u64 {
+        let ran = now.min(self.ends).saturating_sub(self.since);
+        self.task.received + (ran as f64 / load) as u64
+    }
 }
 
 /// A task that was started and then suspended.

@@ -76,6 +76,8 @@ plants! {
         "every peer draws the same random numbers, after every start";
     ClockStands, "clock-stands", found_by: "settles",
         "the peers' monotonic clocks stop after a while";
+    OffersLost, "offers-lost", found_by: "stalls",
+        "after a while, nobody hears the offers of any requester";
     Overpays, "overpays", found_by: "books",
         "vouchers promise twice the amount that is due";
     BudgetDoubled, "budget-doubled", found_by: "budget",

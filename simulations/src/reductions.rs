@@ -20,6 +20,7 @@ pub fn spec(count: u32) -> ReduceSpec {
         } else {
             FanIn::Count(count)
         },
+        partial: true,
     }
 }
 

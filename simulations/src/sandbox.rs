@@ -7,10 +7,11 @@ use crate::{
     plant::Plant,
     seen::Observation,
     truth,
-    world::{MS, Scheduled, World},
+    world::{MS, SECOND, Scheduled, World},
 };
 use pocketmesh_protocol::{Executed, Input, Item, Run, RunId};
 use pocketmesh_types::PeerId;
+use std::time::Duration;
 
 /// The time that a task takes besides its fuel.
 const OVERHEAD: u64 = MS;
@@ -34,6 +35,7 @@ impl World {
             task,
             seed: run.seed,
             waited: 0,
+            received: 0,
         };
         self.nodes[at as usize].sandbox.queued.push_back(task);
         self.start_waiting(at);
@@ -43,7 +45,7 @@ impl World {
     pub(crate) fn start_waiting(&mut self, at: u32) {
         let group = &self.plan.peers[usize::from(self.truth.peers[at as usize].group)];
         let slots = usize::from(group.slots.max(1));
-        let speed = group.speed;
+        let speed = group.speed / group.load;
         loop {
             let node = &mut self.nodes[at as usize];
             if node.sandbox.running.len() >= slots {
@@ -72,12 +74,13 @@ impl World {
 
     /// Runs a task for `span` microseconds, unless it is cancelled or suspended.
     fn run_in_slot(&mut self, at: u32, task: Task, span: u64) {
-        let ends = self.now + span;
+        let since = self.now;
+        let ends = since + span;
         let node = &mut self.nodes[at as usize];
         node.sandbox
             .running
             .retain(|running| running.task.run != task.run);
-        node.sandbox.running.push(Running { task, ends });
+        node.sandbox.running.push(Running { task, since, ends });
         let incarnation = node.incarnation;
         self.schedule(
             span,
@@ -92,17 +95,43 @@ impl World {
     /// Suspends a task; its slot takes the next.
     pub(crate) fn suspend(&mut self, at: u32, run: RunId) {
         let now = self.now;
+        let load = self.load_of(at);
         let sandbox = &mut self.nodes[at as usize].sandbox;
         let suspended = sandbox
             .running
             .extract_if(.., |running| running.task.run == run);
-        let suspended = suspended.map(|Running { task, ends }| Suspended {
-            task,
-            remaining: ends.saturating_sub(now),
+        let suspended = suspended.map(|running| Suspended {
+            task: Task {
+                received: running.received(now, load),
+                ..running.task
+            },
+            remaining: running.ends.saturating_sub(now),
             resumes: false,
         });
         sandbox.suspended.extend(suspended);
         self.start_waiting(at);
+    }
+
+    /// Tells a peer how much processor time its tasks have received. Short ones end before a
+    /// heartbeat could mention them.
+    pub(crate) fn report_processor_time(&mut self, at: u32) {
+        let now = self.now;
+        let load = self.load_of(at);
+        let running = self.nodes[at as usize].sandbox.running.iter();
+        let long = running.filter(|running| now - running.since >= SECOND);
+        let times: Vec<(RunId, Duration)> = long
+            .map(|running| {
+                let received = Duration::from_micros(running.received(now, load));
+                (running.task.run, received)
+            })
+            .collect();
+        if !times.is_empty() {
+            self.handle_input(at, Input::ProcessorTime(times));
+        }
+    }
+
+    fn load_of(&self, at: u32) -> f64 {
+        self.plan.peers[usize::from(self.truth.peers[at as usize].group)].load
     }
 
     /// Lets a suspended task continue when a slot is free.

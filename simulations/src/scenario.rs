@@ -161,6 +161,10 @@ pub struct PeerGroup {
     /// Speed, relative to a peer that needs `task_ms` for a task.
     #[serde(default = "PeerGroup::speed_default")]
     pub speed: f64,
+    /// How many times its processor time a task takes by the clock, because the device is busy with
+    /// other things.
+    #[serde(default = "PeerGroup::load_default")]
+    pub load: f64,
     /// How they leave and return.
     #[serde(default)]
     pub churn: Churn,
@@ -459,6 +463,10 @@ impl PeerGroup {
     }
 
     fn speed_default() -> f64 {
+        1.0
+    }
+
+    fn load_default() -> f64 {
         1.0
     }
 

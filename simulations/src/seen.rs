@@ -69,5 +69,7 @@ pub enum Observation<'a> {
         queued: usize,
         running: usize,
         suspended: usize,
+        /// How far its wall clock is ahead of the true time, in milliseconds.
+        skew_ms: i64,
     },
 }

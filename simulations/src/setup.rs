@@ -17,7 +17,7 @@ use crate::{
     truth::{FUEL_PER_MS, JobFacts, PeerFacts, Truth},
     world::{SECOND, Scheduled, Streams, World},
 };
-use pocketmesh_protocol::{Command, CommandId, Input, Inputs};
+use pocketmesh_protocol::{Command, CommandId, Input, Inputs, JobOptions};
 use pocketmesh_types::{
     BlobId, Credits, Fuel, JobId, Output, PerGib, Prefix, Price, UnixTime,
     job::{JobSpec, TaskLimits},
@@ -246,7 +246,11 @@ impl World {
             job: Box::new(job),
             inputs: Inputs::None,
             reduce,
-            own_slots: plan.own_slots,
+            options: JobOptions {
+                own_slots: plan.own_slots,
+                deadline: None,
+            },
+            results: Vec::new(),
         };
         self.handle_input(
             by,
@@ -332,6 +336,7 @@ fn job_of(plan: &JobGroup, job_group: u16, number: usize, epoch: UnixTime) -> Jo
         input_name: String::new(),
         tasks: plan.tasks,
         first_index: 0,
+        ok_codes: Vec::new(),
         limits: TaskLimits {
             fuel: plan
                 .fuel_limit_ms

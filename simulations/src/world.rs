@@ -467,6 +467,8 @@ impl World {
         node.armed_deadline = u64::MAX;
         let due = node.peer.as_ref().and_then(|peer| peer.next_deadline());
         if due.is_some_and(|due| node.started_at + due.0 <= self.now) {
+            // If heartbeats are due, they state it.
+            self.report_processor_time(at);
             self.handle_input(at, Input::DeadlineReached);
         } else {
             self.arm(at);
@@ -504,6 +506,7 @@ impl World {
                 queued: node.sandbox.queued.len(),
                 running: node.sandbox.running.len(),
                 suspended: node.sandbox.suspended.len(),
+                skew_ms: node.skew_ms,
             };
             self.checkers.observe(&self.truth, self.now, &observation);
         }

@@ -3,12 +3,14 @@
 mod blob;
 mod credit;
 mod fleet;
+mod job;
 
 use crate::quantity;
 pub use blob::Blob;
 use clap::{ArgAction, Args, Parser, Subcommand};
 pub use credit::{Ledger, Receipts, Wallet};
 pub use fleet::Fleet;
+pub use job::{Job, Rerun};
 use pocketmesh_api::Split;
 use pocketmesh_node::home::Size;
 use pocketmesh_node::sabotage::Sabotage;
@@ -85,9 +87,9 @@ pub enum Command {
     Run(Box<Run>),
     /// Run one task of a program on this machine, exactly as a worker would
     ///
-    /// Needs no daemon, no data folder and no network.
+    /// Needs no daemon, no data folder and no network, except to repeat a task of a job.
     Exec(Box<Exec>),
-    /// List, inspect, fetch and stop jobs
+    /// List, inspect, fetch, stop, repeat and remove jobs
     #[command(subcommand)]
     Job(Job),
     /// Store and fetch blobs: data named by its hash
@@ -189,17 +191,21 @@ pub struct Run {
     /// Input for the tasks; can be repeated
     ///
     /// SRC goes to the tasks' standard input. It is a file, a folder (all files in it), a pattern
-    /// such as 'logs/*.txt', `-` for this command's standard input, or the id of a blob that the
+    /// such as 'logs/**/*.txt', `-` for this command's standard input, or the id of a blob that the
     /// daemon or one of its peers has.
     ///
     /// SRC:DST is a file or folder that every task finds as /in/DST. If DST is empty, a file, or
-    /// the contents of a folder, go directly into /in.
+    /// the contents of a folder, go directly into /in. Write `\:` for a colon that belongs to a
+    /// name.
     #[arg(short, long, value_name = "SRC[:DST]")]
     pub input: Vec<PathBuf>,
     /// How to split the input into tasks: lines=N, bytes=SIZE, or file for one task per file
     /// [default: file]
     #[arg(long, value_name = "HOW", value_parser = split, requires = "input")]
     pub split: Option<Split>,
+    /// Repeat the first line of each file in all of its parts, for tables; needs --split lines=N
+    #[arg(long, requires = "split")]
+    pub header: bool,
     /// Run one task for each number from A up to, but not including, B, e.g. 0..100; `{index}` in
     /// ARGS becomes the number
     #[arg(long, value_name = "A..B", value_parser = quantity::range)]
@@ -210,15 +216,40 @@ pub struct Run {
     /// so the program must accept its own output as input.
     #[arg(long, value_name = "PROG.wasm")]
     pub reduce: Option<PathBuf>,
+    /// Arguments for the reduce program, quoted as for a shell, e.g. '--top 10'; can be repeated
+    #[arg(
+        long,
+        value_name = "ARGS",
+        requires = "reduce",
+        allow_hyphen_values = true
+    )]
+    pub reduce_args: Vec<String>,
     /// How many outputs one run of the reduce program reads: 2 or more, or all to merge everything
     /// in one run on this device [default: as many as their sizes allow]
     #[arg(long, value_name = "N|all", value_parser = quantity::fan_in, requires = "reduce")]
     pub fan_in: Option<u32>,
+    /// Merge the outputs even if some of the tasks failed
+    ///
+    /// By default the tasks' own outputs are the result then, because a merged one would not show
+    /// what it lacks.
+    #[arg(long, requires = "reduce")]
+    pub reduce_partial: bool,
+    /// The exit codes that count as success, e.g. 0,10,20 [default: 0]
+    ///
+    /// For programs that answer with their exit code, as solvers do. Tasks with other codes have
+    /// failed.
+    #[arg(
+        long,
+        value_name = "CODES",
+        value_delimiter = ',',
+        allow_negative_numbers = true
+    )]
+    pub ok_codes: Vec<i32>,
     /// Write the result to this folder, which must be empty or new
     ///
-    /// The folder gets the standard output, the report, and each task's files from /out as
-    /// tasks/INDEX/…. Without this flag, standard output is printed and the files stay with the
-    /// daemon.
+    /// The folder gets the standard output, the report, and under tasks/INDEX/ each task's files
+    /// and what failed tasks wrote to standard error. Without this flag, standard output is printed
+    /// and the files stay with the daemon.
     #[arg(short, long, value_name = "DIR", conflicts_with_all = ["detach", "id_only"])]
     pub output: Option<PathBuf>,
     /// Leave all tasks to other peers
@@ -249,6 +280,11 @@ pub struct Run {
     /// what the tasks have left.
     #[arg(long, value_name = "X", value_parser = quantity::amount)]
     pub budget: Option<Credits>,
+    /// How long the job may take, e.g. 2h
+    ///
+    /// After that it ends with the results it has, and says what kept it from finishing.
+    #[arg(long, value_name = "T", value_parser = quantity::duration)]
+    pub deadline: Option<Duration>,
     #[command(flatten)]
     pub task: Task,
     /// Submit the job and return at once
@@ -263,7 +299,8 @@ pub struct Run {
     /// Arguments for the program, after `--`
     ///
     /// `{index}` becomes the task's number. `{input}` becomes the path of a file under /in that
-    /// holds the task's standard input; it has the extension of its SRC.
+    /// holds the task's standard input; it has the extension of its SRC. `{{index}}` becomes
+    /// `{index}`, and all other braces stay as they are.
     #[arg(last = true, value_name = "ARGS")]
     pub args: Vec<String>,
 }
@@ -314,7 +351,7 @@ pub struct Task {
     /// Fuel for a task, e.g. 50G; about one unit per instruction [default: 1T]
     #[arg(long, value_name = "F", value_parser = quantity::fuel)]
     pub fuel: Option<u64>,
-    /// Time limit for a task, e.g. 90s; a run that exceeds it is stopped and has no result
+    /// Processor time for a task, e.g. 90s; a run that exceeds it is stopped and has no result
     /// [default: 10m]
     #[arg(long, value_name = "T", value_parser = quantity::duration)]
     pub timeout: Option<Duration>,
@@ -324,7 +361,8 @@ pub struct Task {
     pub output_limit: Option<Size>,
     /// Set an environment variable for the tasks, e.g. LEVEL=3; can be repeated
     ///
-    /// The tasks' environment has no other variables.
+    /// The tasks' environment has no other variables. Of two with the same name, the last one
+    /// counts.
     #[arg(long, value_name = "K=V", value_parser = variable)]
     pub env: Vec<(String, String)>,
 }
@@ -333,8 +371,17 @@ pub struct Task {
 #[derive(Debug, Args)]
 pub struct Exec {
     /// The program: a WebAssembly command built for wasm32-wasip1
-    #[arg(value_name = "PROG.wasm")]
-    pub program: PathBuf,
+    #[arg(value_name = "PROG.wasm", required_unless_present = "job")]
+    pub program: Option<PathBuf>,
+    /// Repeat a task of this job, with the same input
+    ///
+    /// Its daemon must be running. With PROG.wasm, that program runs instead of the job's own.
+    #[arg(long, value_name = "ID", requires = "number",
+        conflicts_with_all = ["input", "index", "args"])]
+    pub job: Option<String>,
+    /// The number of the task to repeat: the value of its `{index}`
+    #[arg(long = "task", value_name = "N", requires = "job")]
+    pub number: Option<u64>,
     /// Input for the task; can be repeated
     ///
     /// SRC is a file for the task's standard input, or `-` for this command's own. Several are
@@ -344,7 +391,7 @@ pub struct Exec {
     /// contents of a folder, go directly into /in.
     #[arg(short, long, value_name = "SRC[:DST]")]
     pub input: Vec<PathBuf>,
-    /// Write the task's files from /out to this folder, which must be empty or new
+    /// Write the files that the task leaves to this folder, which must be empty or new
     #[arg(short, long, value_name = "DIR")]
     pub output: Option<PathBuf>,
     /// The task's number: replaces `{index}` in ARGS, and seeds the task's random numbers
@@ -366,37 +413,10 @@ pub struct Exec {
     /// Arguments for the program, after `--`
     ///
     /// `{index}` becomes the number given with --index. `{input}` becomes the path of a file under
-    /// /in that holds the task's standard input; it has the extension of its SRC.
+    /// /in that holds the task's standard input; it has the extension of its SRC. `{{index}}`
+    /// becomes `{index}`, and all other braces stay as they are.
     #[arg(last = true, value_name = "ARGS")]
     pub args: Vec<String>,
-}
-
-/// `job`
-#[derive(Debug, Subcommand)]
-pub enum Job {
-    /// List all jobs, newest first
-    List,
-    /// Show everything about a job
-    Describe {
-        /// The job's id, or at least its first six digits
-        job: String,
-    },
-    /// Fetch a job's result; while the job runs, what is final so far
-    Get {
-        /// The job's id, or at least its first six digits
-        job: String,
-        /// Write the result to this folder, which must be empty or new
-        ///
-        /// The folder gets the standard output, the report, and each task's files from /out as
-        /// tasks/INDEX/…. Without this flag, standard output is printed.
-        #[arg(short, long, value_name = "DIR")]
-        output: Option<PathBuf>,
-    },
-    /// Stop a job
-    Stop {
-        /// The job's id, or at least its first six digits
-        job: String,
-    },
 }
 
 /// `testnet`

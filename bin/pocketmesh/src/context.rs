@@ -4,6 +4,7 @@ use crate::cli::Global;
 use crate::exit::Error;
 use pocketmesh_api::Client;
 use pocketmesh_node::Home;
+use pocketmesh_types::text::quoted;
 use std::path::PathBuf;
 use std::time::Instant;
 
@@ -12,7 +13,8 @@ use std::time::Instant;
 pub struct Context {
     /// The data folder; absolute if the current folder is known.
     pub dir: PathBuf,
-    /// How a command for this folder begins, such as `pocketmesh --data-dir DIR`; for messages.
+    /// How a command for this folder begins, such as `pocketmesh --data-dir DIR`; for messages. The
+    /// folder is quoted for a shell if necessary.
     pub program: String,
     /// Whether to print JSON.
     pub json: bool,
@@ -39,7 +41,7 @@ impl Context {
         let program = if is_default {
             "pocketmesh".into()
         } else {
-            format!("pocketmesh --data-dir {}", dir.display())
+            format!("pocketmesh --data-dir {}", quoted(&dir.to_string_lossy()))
         };
         Ok(Self {
             dir,

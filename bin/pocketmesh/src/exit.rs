@@ -62,6 +62,14 @@ impl Error {
         }
     }
 
+    /// Adds what the person can do now.
+    pub fn advise(self, advice: impl fmt::Display) -> Self {
+        Self {
+            message: self.message.map(|message| format!("{message}; {advice}")),
+            ..self
+        }
+    }
+
     /// Writing to standard output failed. A closed pipe is no error: the reader has seen enough.
     pub fn output(error: &io::Error) -> Self {
         match error.kind() {
@@ -119,7 +127,7 @@ impl From<OpenError> for Error {
 impl From<InitError> for Error {
     fn from(error: InitError) -> Self {
         match error {
-            InitError::Io(..) | InitError::Key(_) => Self::failed(error),
+            InitError::Io(..) | InitError::Key(_) | InitError::Lock(_) => Self::failed(error),
             _ => Self::usage(error),
         }
     }

@@ -1,23 +1,33 @@
-//! An output folder that appears complete or not at all. It is written under a temporary name
-//! beside its target, and renamed when everything is on disk.
+//! An output folder. Its files are written under a temporary name, and go to their places when all
+//! of them are on disk.
+//!
+//! A new folder appears complete or not at all. A folder that exists already is filled instead of
+//! replaced, because it may be a link, a mounted disk, or somebody's current folder.
 //!
 //! Strangers choose the paths in it. Therefore no path may lead out of the folder, no file is
 //! written twice, and symbolic links are never followed.
 
 use crate::exit::Error;
 use pocketmesh_types::tree;
+use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use tempfile::TempDir;
+
+/// The folder that a new file system has from the start.
+const OF_FILE_SYSTEM: &str = "lost+found";
 
 /// A folder that is being written.
 ///
 /// [`begin`](Self::begin) makes the temporary folder, [`create`](Self::create) adds files, and
-/// [`finish`](Self::finish) renames it. Dropping it earlier removes everything.
+/// [`finish`](Self::finish) puts them into their place. Dropping it earlier removes everything.
 #[derive(Debug)]
 pub struct FreshFolder {
-    partial: PathBuf,
     dir: PathBuf,
+    /// Inside `dir` if that exists, and beside it otherwise.
+    partial: TempDir,
+    is_new: bool,
 }
 
 /// A file in the folder that is being written.
@@ -29,35 +39,43 @@ pub struct NewFile {
 }
 
 impl FreshFolder {
-    /// Fails unless `dir` can be created: it is empty, or it does not exist and its parent does.
-    pub fn check(dir: &Path) -> Result<(), Error> {
+    /// Begins a folder at `dir`, which must be empty or new. Begin it before any work is done: it
+    /// fails if the files could not be written there.
+    pub fn begin(dir: &Path) -> Result<Self, Error> {
         let shown = dir.display();
-        match fs::read_dir(dir).map(|mut entries| entries.next().is_none()) {
-            Ok(false) => Err(Error::usage(format!(
-                "the folder {shown} is not empty: name a new one with -o"
-            ))),
-            Ok(true) => place_beside(dir).map(drop),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => match parent(dir) {
-                Some(parent) if parent.is_dir() => place_beside(dir).map(drop),
-                _ => Err(Error::usage(format!(
+        let cannot =
+            |error: io::Error| Error::usage(format!("cannot put the result into {shown}: {error}"));
+        let is_new = match fs::create_dir(dir) {
+            // Only this shows that a folder with this name can be made here.
+            Ok(()) => fs::remove_dir(dir).map(|()| true).map_err(cannot)?,
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => false,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(Error::usage(format!(
                     "cannot create {shown}: create its parent folder first"
-                ))),
-            },
-            Err(error) => Err(Error::usage(format!(
-                "cannot put the result into {shown}: {error}"
-            ))),
+                )));
+            }
+            Err(error) => return Err(cannot(error)),
+        };
+        if !is_new && let Some(name) = first_name_in(dir).map_err(cannot)? {
+            return Err(Error::usage(format!(
+                "the folder {shown} is not empty, it contains {}: name a new one with -o",
+                name.display()
+            )));
         }
+        let place = if is_new { parent(dir) } else { dir };
+        let partial = tempfile::Builder::new()
+            .prefix(".pocketmesh-")
+            .tempdir_in(place);
+        Ok(Self {
+            dir: dir.into(),
+            partial: partial.map_err(cannot)?,
+            is_new,
+        })
     }
 
-    /// Begins a folder that will become `dir`.
-    pub fn begin(dir: &Path) -> Result<Self, Error> {
-        Self::check(dir)?;
-        let partial = place_beside(dir)?;
-        fs::create_dir(&partial).map_err(|error| cannot(&partial, &error))?;
-        Ok(Self {
-            partial,
-            dir: dir.into(),
-        })
+    /// Where the folder will be.
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     /// Creates a file at `path` in the folder `below`; an empty `below` is the root. Both use `/`
@@ -69,7 +87,7 @@ impl FreshFolder {
             )));
         }
         let (folders, name) = path.rsplit_once('/').unwrap_or(("", path));
-        let mut place = self.partial.clone();
+        let mut place = self.partial.path().to_owned();
         for folder in below
             .split('/')
             .chain(folders.split('/'))
@@ -87,17 +105,33 @@ impl FreshFolder {
         })
     }
 
-    /// Renames the folder to its final name.
-    pub fn finish(self) -> Result<(), Error> {
-        fs::rename(&self.partial, &self.dir).map_err(|error| cannot(&self.dir, &error))
+    /// Creates a file in the folder `below`, where a stranger may have files of the same name. Then
+    /// this one gets a number behind its name.
+    pub fn create_beside_others(&self, below: &str, name: &str) -> Result<NewFile, Error> {
+        let folder = self.partial.path().join(below);
+        let is_free = |name: &String| fs::symlink_metadata(folder.join(name)).is_err();
+        let names = (1..).map(|number| format!("{name}.{number}"));
+        let free = std::iter::once(name.to_owned()).chain(names).find(is_free);
+        self.create(below, free.as_deref().unwrap_or(name))
     }
-}
 
-impl Drop for FreshFolder {
-    fn drop(&mut self) {
-        // After `finish` there is nothing to remove. After another error, that error is the one to
-        // report.
-        let _ = fs::remove_dir_all(&self.partial);
+    /// Puts the files into their place.
+    pub fn finish(self) -> Result<(), Error> {
+        if self.is_new {
+            return fs::rename(self.partial.path(), &self.dir)
+                .map_err(|error| cannot(&self.dir, &error));
+        }
+        for entry in fs::read_dir(self.partial.path()).map_err(|error| cannot(&self.dir, &error))? {
+            let from = entry.map_err(|error| cannot(&self.dir, &error))?;
+            let to = self.dir.join(from.file_name());
+            // Somebody may have used the folder while the result was computed.
+            let moved = match fs::symlink_metadata(&to) {
+                Ok(_) => Err(io::ErrorKind::AlreadyExists.into()),
+                Err(_) => fs::rename(from.path(), &to),
+            };
+            moved.map_err(|error| cannot(&to, &error))?;
+        }
+        Ok(())
     }
 }
 
@@ -137,28 +171,21 @@ fn make_folder(path: &Path) -> io::Result<()> {
     }
 }
 
-fn place_beside(dir: &Path) -> Result<PathBuf, Error> {
-    let name = dir.file_name().ok_or_else(|| {
-        Error::usage(format!(
-            "{} cannot be the name of a new folder",
-            dir.display()
-        ))
-    })?;
-    Ok(dir.with_file_name(format!(
-        ".{}.{}.partial",
-        name.to_string_lossy(),
-        std::process::id()
-    )))
+/// The first name in a folder, except for that of the file system.
+fn first_name_in(dir: &Path) -> io::Result<Option<OsString>> {
+    let mut names = fs::read_dir(dir)?.map(|entry| entry.map(|entry| entry.file_name()));
+    let is_of_others = |name: &io::Result<OsString>| {
+        let is_given = name.as_ref().is_ok_and(|name| name == OF_FILE_SYSTEM);
+        !is_given
+    };
+    names.find(is_of_others).transpose()
 }
 
-fn parent(dir: &Path) -> Option<&Path> {
-    dir.parent().map(|parent| {
-        if parent.as_os_str().is_empty() {
-            Path::new(".")
-        } else {
-            parent
-        }
-    })
+/// The folder that contains `path`.
+pub fn parent(path: &Path) -> &Path {
+    path.parent()
+        .filter(|parent| !parent.as_os_str().is_empty())
+        .unwrap_or(Path::new("."))
 }
 
 fn cannot(path: &Path, error: &io::Error) -> Error {
@@ -177,13 +204,57 @@ mod tests {
         let root = tempfile::tempdir().expect("a folder");
         let at = |name: &str| root.path().join(name);
         fs::create_dir(at("empty")).expect("made");
+        fs::create_dir_all(at("disk/lost+found")).expect("made");
         fs::create_dir(at("full")).expect("made");
         fs::write(at("full/file"), "").expect("written");
-        FreshFolder::check(&at("empty")).expect("empty");
-        FreshFolder::check(&at("new")).expect("new");
-        for bad in ["full", "full/file", "none/new", "empty/.."] {
-            FreshFolder::check(&at(bad)).expect_err(bad);
+        std::os::unix::fs::symlink("nowhere", at("dangling")).expect("linked");
+        let longest = "x".repeat(255);
+        for good in ["empty", "disk", "new", "new/", &longest] {
+            FreshFolder::begin(&at(good)).expect(good);
         }
+        let too_long = "x".repeat(256);
+        for bad in [
+            "full",
+            "full/file",
+            "none/new",
+            "empty/..",
+            "dangling",
+            &too_long,
+        ] {
+            let error = FreshFolder::begin(&at(bad)).expect_err(bad);
+            assert_eq!(error.exit, crate::exit::Exit::Usage, "{bad}");
+        }
+        assert_eq!(fs::read_dir(root.path()).expect("listed").count(), 4);
+    }
+
+    #[test]
+    fn a_folder_that_exists_is_filled_also_through_a_link() {
+        let root = tempfile::tempdir().expect("a folder");
+        let real = root.path().join("real");
+        let link = root.path().join("link");
+        fs::create_dir(&real).expect("made");
+        std::os::unix::fs::symlink("real", &link).expect("linked");
+        let fresh = FreshFolder::begin(&link).expect("begun");
+        for path in ["stdout", "tasks/a"] {
+            let file = fresh.create("", path).expect("made");
+            file.finish().expect("on disk");
+        }
+        FreshFolder::begin(&real).expect_err("somebody fills it already");
+        fresh.finish().expect("in its place");
+        assert!(real.join("stdout").exists() && real.join("tasks/a").exists());
+        assert_eq!(fs::read_dir(&real).expect("listed").count(), 2);
+        assert!(fs::symlink_metadata(&link).expect("there").is_symlink());
+    }
+
+    #[test]
+    fn nothing_is_overwritten_in_a_folder_that_others_used_meanwhile() {
+        let root = tempfile::tempdir().expect("a folder");
+        let fresh = FreshFolder::begin(root.path()).expect("begun");
+        fresh.create("", "stdout").expect("made");
+        fs::write(root.path().join("stdout"), "mine").expect("written");
+        fresh.finish().expect_err("it is taken");
+        let kept = fs::read(root.path().join("stdout")).expect("read");
+        assert_eq!(kept, b"mine");
     }
 
     #[test]
@@ -222,6 +293,21 @@ mod tests {
     }
 
     #[test]
+    fn our_files_find_free_names_beside_those_of_strangers() {
+        let root = tempfile::tempdir().expect("a folder");
+        let out = root.path().join("out");
+        let fresh = FreshFolder::begin(&out).expect("begun");
+        fresh.create("tasks/7", "stderr").expect("a file");
+        fresh.create("tasks/7", "stderr.1/x").expect("a folder");
+        for below in ["tasks/7", "tasks/8"] {
+            fresh.create_beside_others(below, "stderr").expect("made");
+        }
+        fresh.finish().expect("in its place");
+        assert!(out.join("tasks/7/stderr.2").is_file());
+        assert!(out.join("tasks/8/stderr").is_file());
+    }
+
+    #[test]
     fn unsafe_paths_and_duplicates_are_refused() {
         let root = tempfile::tempdir().expect("a folder");
         let fresh = FreshFolder::begin(&root.path().join("out")).expect("begun");
@@ -251,8 +337,8 @@ mod tests {
         let elsewhere = root.path().join("elsewhere");
         fs::create_dir(&elsewhere).expect("made");
         let fresh = FreshFolder::begin(&root.path().join("out")).expect("begun");
-        std::os::unix::fs::symlink(&elsewhere, fresh.partial.join("tasks")).expect("linked");
-        std::os::unix::fs::symlink(elsewhere.join("x"), fresh.partial.join("stdout"))
+        std::os::unix::fs::symlink(&elsewhere, fresh.partial.path().join("tasks")).expect("linked");
+        std::os::unix::fs::symlink(elsewhere.join("x"), fresh.partial.path().join("stdout"))
             .expect("linked");
         fresh
             .create("tasks/0", "a")

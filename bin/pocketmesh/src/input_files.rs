@@ -29,8 +29,8 @@ pub struct InputFile {
     /// Relative to `/in`.
     pub place: String,
     pub path: PathBuf,
-    /// Its length in bytes when it was found.
-    pub len: u64,
+    /// Its length in bytes when it was found. `None` for a pipe, which can be read only once.
+    pub len: Option<u64>,
 }
 
 /// All files for `/in`, sorted by place.
@@ -117,11 +117,10 @@ impl InputFiles {
         &self.0
     }
 
-    /// The total size in bytes.
+    /// The total size in bytes, without pipes.
     pub fn bytes(&self) -> u64 {
-        self.0
-            .iter()
-            .fold(0, |sum, file| sum.saturating_add(file.len))
+        let lengths = self.0.iter().filter_map(|file| file.len);
+        lengths.fold(0, u64::saturating_add)
     }
 }
 
@@ -131,11 +130,11 @@ impl InputFile {
         let mut bytes = Vec::new();
         let read = std::fs::File::open(&self.path)
             .and_then(|file| file.take(BLOB_BYTES_MAX + 1).read_to_end(&mut bytes));
-        read.map_err(|error| cannot_read(&self.path, &error))?;
-        if bytes.len() as u64 == self.len {
-            Ok(bytes)
-        } else {
-            Err(changed(&self.path))
+        let len = read.map_err(|error| cannot_read(&self.path, &error))? as u64;
+        match self.len {
+            Some(expected) if len != expected => Err(changed(&self.path)),
+            None if len > BLOB_BYTES_MAX => Err(too_large(&self.path)),
+            _ => Ok(bytes),
         }
     }
 }
@@ -146,7 +145,7 @@ fn check_places(files: &[InputFile]) -> Result<(), Error> {
     let file = |file: &InputFile| tree::File {
         path: file.place.clone(),
         content: Output {
-            len: file.len,
+            len: file.len.unwrap_or_default(),
             ..Output::default()
         },
     };
@@ -157,6 +156,14 @@ fn check_places(files: &[InputFile]) -> Result<(), Error> {
 
 fn cannot_read(path: &Path, error: &io::Error) -> Error {
     Error::usage(format!("cannot read the input {}: {error}", path.display()))
+}
+
+fn too_large(path: &Path) -> Error {
+    Error::usage(format!(
+        "the input {} is larger than {} MiB",
+        path.display(),
+        BLOB_BYTES_MAX >> 20
+    ))
 }
 
 fn changed(path: &Path) -> Error {
@@ -205,7 +212,7 @@ mod tests {
         let file = |place: &str| InputFile {
             place: place.into(),
             path: place.into(),
-            len: 1,
+            len: Some(1),
         };
         check_places(&[file("a"), file("b/c")]).expect("a tree");
         check_places(&[file("a"), file("a")]).expect_err("twice");
@@ -224,7 +231,7 @@ mod tests {
         let files = InputFiles(vec![InputFile {
             place: "a".into(),
             path: "a".into(),
-            len: 1 << 20,
+            len: Some(1 << 20),
         }]);
         files.check_memory(2 << 20).expect("some memory is left");
         let error = files.check_memory(1 << 20).expect_err("none is left");
@@ -239,7 +246,7 @@ mod tests {
         let files = InputFiles(vec![InputFile {
             place: "input.png/a".into(),
             path: "a".into(),
-            len: 1,
+            len: Some(1),
         }]);
         files.check_input_name("").expect("it is not asked for");
         files.check_input_name("input").expect("another name");

@@ -4,13 +4,11 @@
 use crate::exit::Error;
 use crate::input_files::{InputFiles, Placement};
 use crate::sources::{self, Source};
-use pocketmesh_types::tree;
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
+use pocketmesh_types::{Placeholder, placeholder, tree};
+use std::ffi::OsString;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
-/// In a program's arguments, this is replaced by the path of the task's input.
-const INPUT: &str = "{input}";
 /// The name of the task's input under `/in`, without its extension.
 const INPUT_NAME: &str = "input";
 
@@ -34,18 +32,25 @@ pub struct Inputs {
 
 impl InputArgs {
     /// Distinguishes `SRC` from `SRC:DST`. The last colon separates the two, unless a file with the
-    /// whole name exists.
+    /// whole name exists. A colon after a backslash belongs to a name.
     pub fn new(values: &[PathBuf]) -> Result<Self, Error> {
         let mut args = Self::default();
         for value in values {
-            match split(value).filter(|_| !value.exists()) {
-                None => args.streams.push(value.clone()),
-                Some((source, _)) if source.as_os_str() == "-" => {
+            sources::require_local(value)?;
+            if value.exists() {
+                args.streams.push(value.clone());
+                continue;
+            }
+            match split(value) {
+                (source, None) => args.streams.push(source),
+                (source, Some(_)) if source.as_os_str() == "-" => {
                     return Err(Error::usage(
                         "standard input (`-`) cannot go under /in: save it to a file first",
                     ));
                 }
-                Some((source, place)) => args.placements.push(Placement::new(source, place)?),
+                (source, Some(place)) => {
+                    args.placements.push(Placement::new(&source, &place)?);
+                }
             }
         }
         Ok(args)
@@ -59,7 +64,8 @@ impl InputArgs {
     /// Finds and checks all inputs, for a program with these arguments and `memory` bytes.
     pub fn find(&self, args: &[String], memory: u64) -> Result<Inputs, Error> {
         let streams = sources::inputs(&self.streams)?;
-        let name = if args.iter().any(|arg| arg.contains(INPUT)) {
+        let is_named = |arg: &String| placeholder::contains(arg, Placeholder::Input);
+        let name = if args.iter().any(is_named) {
             input_name(&streams)?
         } else {
             String::new()
@@ -75,27 +81,39 @@ impl InputArgs {
     }
 }
 
-/// Splits `SRC:DST` at its last colon.
-fn split(value: &Path) -> Option<(&Path, &OsStr)> {
+/// Splits `SRC:DST` at its last colon that does not follow a backslash.
+fn split(value: &Path) -> (PathBuf, Option<OsString>) {
     let bytes = value.as_os_str().as_bytes();
-    let colon = bytes
-        .iter()
-        .rposition(|&byte| byte == b':')
-        .filter(|&colon| colon > 0)?;
-    Some((
-        Path::new(OsStr::from_bytes(&bytes[..colon])),
-        OsStr::from_bytes(&bytes[colon + 1..]),
-    ))
+    let is_separator = |&at: &usize| bytes[at] == b':' && bytes[at - 1] != b'\\';
+    match (1..bytes.len()).rev().find(is_separator) {
+        None => (unescaped(bytes).into(), None),
+        Some(colon) => (
+            unescaped(&bytes[..colon]).into(),
+            Some(unescaped(&bytes[colon + 1..])),
+        ),
+    }
+}
+
+/// Replaces `\:` by `:`.
+fn unescaped(bytes: &[u8]) -> OsString {
+    let mut name = Vec::with_capacity(bytes.len());
+    for &byte in bytes {
+        if byte == b':' && name.last() == Some(&b'\\') {
+            name.pop();
+        }
+        name.push(byte);
+    }
+    OsString::from_vec(name)
 }
 
 /// `input` with the extension that all sources share, because programs recognise formats by it.
 fn input_name(streams: &[Source]) -> Result<String, Error> {
     let mut extensions = streams.iter().map(Source::extension);
     let Some(first) = extensions.next() else {
-        return Err(Error::usage(format!(
-            "`{INPUT}` in the program's arguments needs an input for the tasks: name one with -i \
-             SRC"
-        )));
+        return Err(Error::usage(
+            "`{input}` in the program's arguments needs an input for the tasks: name one with -i \
+             SRC",
+        ));
     };
     let name = first.filter(|first| extensions.all(|other| other == Some(first)));
     let name = name
@@ -110,14 +128,29 @@ mod tests {
 
     #[test]
     fn the_last_colon_separates_source_and_place() {
-        let split = |text: &'static str| {
-            split(Path::new(text)).map(|(source, place)| (source.to_str(), place.to_str()))
-        };
-        assert_eq!(split("data"), None);
-        assert_eq!(split("data:x"), Some((Some("data"), Some("x"))));
-        assert_eq!(split("data:"), Some((Some("data"), Some(""))));
-        assert_eq!(split("a:b:x/y"), Some((Some("a:b"), Some("x/y"))));
-        assert_eq!(split(":x"), None);
+        let cases = [
+            ("data", "data", None),
+            ("data:x", "data", Some("x")),
+            ("data:", "data", Some("")),
+            ("a:b:x/y", "a:b", Some("x/y")),
+            (":x", ":x", None),
+            (r"logs/10\:*.txt", "logs/10:*.txt", None),
+            (r"10\:30:at", "10:30", Some("at")),
+            (r"data:10\:30", "data", Some("10:30")),
+            (r"a\b", r"a\b", None),
+        ];
+        for (text, source, place) in cases {
+            let expected = (source.into(), place.map(Into::into));
+            assert_eq!(split(Path::new(text)), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn urls_are_no_inputs() {
+        for url in ["https://example.org/data.csv", "s3://bucket/key:x"] {
+            let error = InputArgs::new(&[url.into()]).expect_err(url);
+            assert!(error.message().contains("download the file first"), "{url}");
+        }
     }
 
     #[test]

@@ -9,6 +9,7 @@ mod cli;
 mod commands;
 mod context;
 mod exit;
+mod failed;
 mod fresh_folder;
 mod input_files;
 mod inputs;

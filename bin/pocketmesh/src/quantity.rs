@@ -2,7 +2,7 @@
 
 use pocketmesh_node::home::{Span, SpanError};
 use pocketmesh_types::limits::{ERROR_PPB_MAX, SABOTEURS_PPM_MAX};
-pub use pocketmesh_types::text::{count, percent};
+pub use pocketmesh_types::text::{count, percent, span};
 use pocketmesh_types::{Credits, UnixTime};
 use std::ops::Range;
 use std::time::Duration;
@@ -118,6 +118,32 @@ pub fn nano(amount: Credits) -> String {
         amount.0 / 1_000_000_000,
         amount.0 / 1_000_000 % 1_000
     )
+}
+
+/// Formats an amount in nano-credits with two digits or more, in thousands (k) or millions (M) if
+/// it is large: `0.500`, `340`, `768k`.
+pub fn nano_roughly(amount: Credits) -> String {
+    let whole = u64::try_from(amount.0 / ATTO_PER_NANO).unwrap_or(u64::MAX);
+    match whole {
+        0..10 => nano(amount),
+        10..10_000 => grouped(whole),
+        10_000..10_000_000 => grouped(whole / 1_000) + "k",
+        _ => grouped(whole / 1_000_000) + "M",
+    }
+}
+
+/// Formats an estimated duration with two digits or so: `210 ms`, `2.1 s`, `14 min`.
+pub fn about(span: Duration) -> String {
+    let seconds = span.as_secs_f64();
+    let (value, unit) = match seconds {
+        ..0.995 => return millis(seconds * 1e3),
+        0.995..90.0 => (seconds, "s"),
+        90.0..5_400.0 => (seconds / 60.0, "min"),
+        5_400.0..129_600.0 => (seconds / 3_600.0, "h"),
+        _ => (seconds / 86_400.0, "days"),
+    };
+    let places = usize::from(value < 9.95);
+    format!("{value:.places$} {unit}")
 }
 
 /// Formats a number with thousands separators: `1,234,567`.
@@ -238,18 +264,6 @@ pub fn millis(millis: f64) -> String {
         ..10.0 => format!("{millis:.2} ms"),
         10.0..1000.0 => format!("{millis:.0} ms"),
         _ => span(Duration::from_secs_f64(millis / 1e3)),
-    }
-}
-
-/// Formats a duration in its one or two largest units.
-pub fn span(span: Duration) -> String {
-    match span.as_secs() {
-        0 => format!("{} ms", span.as_millis()),
-        seconds @ 1..10 => format!("{seconds}.{} s", span.subsec_millis() / 100),
-        seconds @ 10..60 => format!("{seconds} s"),
-        seconds @ 60..3_600 => format!("{} min {:02} s", seconds / 60, seconds % 60),
-        seconds @ 3_600..172_800 => format!("{} h {:02} min", seconds / 3_600, seconds / 60 % 60),
-        seconds => format!("{} days", seconds / 86_400),
     }
 }
 
@@ -441,17 +455,23 @@ mod tests {
     }
 
     #[test]
-    fn spans_are_short() {
+    fn estimates_have_two_digits() {
         let cases = [
-            (0.25, "250 ms"),
-            (7.24, "7.2 s"),
-            (16.9, "16 s"),
-            (75.0, "1 min 15 s"),
-            (7_260.0, "2 h 01 min"),
-            (1e6, "11 days"),
+            (0.21, "210 ms"),
+            (2.14, "2.1 s"),
+            (42.4, "42 s"),
+            (100.0, "1.7 min"),
+            (840.0, "14 min"),
+            (12_000.0, "3.3 h"),
+            (1e6, "12 days"),
         ];
         for (seconds, text) in cases {
-            assert_eq!(span(Duration::from_secs_f64(seconds)), text);
+            assert_eq!(about(Duration::from_secs_f64(seconds)), text);
         }
+        let roughly = |amount: f64| nano_roughly(Credits((amount * 1e9) as u128));
+        assert_eq!(
+            [0.5, 340.7, 1_234_567.0, 1e9].map(roughly),
+            ["0.500", "340", "1,234k", "1,000M"]
+        );
     }
 }

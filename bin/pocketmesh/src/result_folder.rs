@@ -1,13 +1,12 @@
-//! Writes the folder of a job's result: the standard output, each task's files, the report and the
-//! receipts.
+//! Writes the folder of a job's result: the standard output, what each task left behind, the report
+//! and the receipts.
 
 use crate::exit::Error;
 use crate::fresh_folder::{FreshFolder, NewFile};
 use futures::{Stream, StreamExt};
-use pocketmesh_api::{Chunk, Client, OutputFile, Report, ResultScope, TaskFiles};
+use pocketmesh_api::{Chunk, Client, OutputFile, Report, ResultScope, TaskFiles, TaskStream};
 use pocketmesh_types::{BlobId, Hash, Output};
 use std::io;
-use std::path::Path;
 
 /// The standard output of all tasks, joined in task order.
 const STDOUT: &str = "stdout";
@@ -15,17 +14,17 @@ const STDOUT: &str = "stdout";
 const REPORT: &str = "report.json";
 /// Proof of what was paid for it.
 const RECEIPTS: &str = "receipts.cbor";
-/// Each task's files, in a folder named after its `{index}`.
+/// What single tasks left behind, each in a folder named after its `{index}`: the files from
+/// `/out`, and the outputs that the joined one does not show.
 const TASKS: &str = "tasks";
 
-/// Fetches a job's result into `dir`.
+/// Fetches a job's result into a folder.
 pub async fn write(
     client: &Client,
     id: &str,
     which: ResultScope,
-    dir: &Path,
+    fresh: FreshFolder,
 ) -> Result<Report, Error> {
-    let fresh = FreshFolder::begin(dir)?;
     // Requested first: the daemon answers when the last payments are made, so the report then
     // includes them.
     let receipts = client.job_receipts(id).await?;
@@ -50,6 +49,7 @@ pub async fn write(
             fetch(client, file, fresh.create(&folder, &file.path)?).await?;
         }
     }
+    write_outputs(client, id, &report, &fresh).await?;
     copy(receipts, fresh.create("", RECEIPTS)?)
         .await?
         .finish()?;
@@ -61,6 +61,29 @@ pub async fn write(
     file.finish()?;
     fresh.finish()?;
     Ok(report)
+}
+
+/// Writes what failed tasks said, and each task's standard output if the joined one does not show
+/// which part of it is whose.
+async fn write_outputs(
+    client: &Client,
+    id: &str,
+    report: &Report,
+    fresh: &FreshFolder,
+) -> Result<(), Error> {
+    let spoke = report.failed.iter().filter(|task| !task.stderr.is_empty());
+    let errors = spoke.map(|task| (task.index, TaskStream::Stderr));
+    let wrote = report
+        .results
+        .iter()
+        .filter(|task| report.outputs_apart && task.stdout > 0);
+    let outputs = wrote.map(|task| (task.index, TaskStream::Stdout));
+    for (index, stream) in errors.chain(outputs) {
+        let bytes = client.job_task_stream(id, index, stream).await?;
+        let file = fresh.create_beside_others(&format!("{TASKS}/{index}"), stream.name())?;
+        copy(bytes, file).await?.finish()?;
+    }
+    Ok(())
 }
 
 async fn fetch(client: &Client, file: &OutputFile, into: NewFile) -> Result<(), Error> {

@@ -1,5 +1,7 @@
 //! Programs and inputs on this side of the daemon: found, checked, and then streamed to it.
 
+pub mod header;
+mod pattern;
 mod segments;
 
 use crate::exit::Error;
@@ -10,14 +12,15 @@ use pocketmesh_types::limits::{BLOB_BYTES_MAX, PROGRAM_BYTES_MAX, SOURCES_PER_JO
 use std::fs::Metadata;
 use std::io::{self, Read};
 use std::os::fd::AsFd;
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// How much is read and sent at a time.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// How much of a source's name is sent to the daemon. A job may have thousands of sources.
-const NAME_CHARS_MAX: usize = 40;
+/// How much of a source's name is sent to the daemon: its end. A job may have thousands of sources.
+const NAME_BYTES_MAX: usize = 80;
 
 /// A program file that begins like a WebAssembly module.
 #[derive(Debug)]
@@ -32,6 +35,7 @@ impl Program {
     /// Reads and checks a program. `what` names it in errors: "the program" or "the reduce
     /// program".
     pub fn read(path: &Path, what: &str) -> Result<Self, Error> {
+        require_local(path)?;
         let shown = path.display();
         let cannot =
             |error: io::Error| Error::usage(format!("cannot read {what} {shown}: {error}"));
@@ -142,8 +146,10 @@ fn find(path: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
         (Err(_), Some(text)) if text.parse::<BlobId>().is_ok() => {
             sources.extend(text.parse().map(Source::Blob))
         }
-        (Err(_), Some(text)) if text.contains(['*', '?', '[']) => {
-            matching(text, sources)?;
+        (Err(_), Some(text)) if pattern::is_pattern(text) => {
+            for path in pattern::files(text)? {
+                file(&path, sources)?;
+            }
             if sources.len() == before {
                 return Err(Error::usage(format!("no file matches the pattern {shown}")));
             }
@@ -153,35 +159,53 @@ fn find(path: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Adds all files that match a pattern, sorted by name.
-fn matching(pattern: &str, sources: &mut Vec<Source>) -> Result<(), Error> {
-    let paths = glob::glob(pattern)
-        .map_err(|error| Error::usage(format!("{pattern} is not a valid pattern: {error}")))?;
-    for path in paths {
-        let path = path.map_err(|error| Error::usage(format!("cannot read the input {error}")))?;
-        if !path.is_dir() {
-            file(&path, sources)?;
-        }
+/// Fails if `path` is a URL. People who know other tools may expect that it is fetched.
+pub fn require_local(path: &Path) -> Result<(), Error> {
+    let text = path.to_string_lossy();
+    let is_url = text.split_once("://").is_some_and(|(scheme, _)| {
+        !scheme.is_empty() && scheme.chars().all(|c| c.is_ascii_alphanumeric())
+    });
+    if !is_url || path.exists() {
+        return Ok(());
     }
-    Ok(())
+    Err(Error::usage(format!(
+        "{text} is a URL, and nothing is fetched from the web here: download the file first, and \
+         name that"
+    )))
 }
 
-/// Adds all files in a folder and its subfolders, sorted by name. Symbolic links are skipped,
-/// because they may form a loop.
+/// Adds all files in a folder and its subfolders, sorted by name.
 fn walk(folder: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
     let cannot = |error| cannot_read(folder, &error);
     let entries: Result<Vec<_>, _> = std::fs::read_dir(folder).map_err(cannot)?.collect();
     let mut entries = entries.map_err(cannot)?;
     entries.sort_unstable_by_key(std::fs::DirEntry::file_name);
     for entry in entries {
+        let path = entry.path();
         let kind = entry.file_type().map_err(cannot)?;
         if kind.is_dir() {
-            walk(&entry.path(), sources)?;
+            walk(&path, sources)?;
         } else if kind.is_file() {
-            file(&entry.path(), sources)?;
+            file(&path, sources)?;
+        } else if kind.is_symlink() {
+            linked(&path, sources)?;
         }
     }
     Ok(())
+}
+
+/// Adds the file at the end of a link. A linked folder may contain the link, so a person has to
+/// name it. Nothing is left out without a word.
+fn linked(link: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
+    let target = std::fs::metadata(link).map_err(|error| cannot_read(link, &error))?;
+    if target.is_dir() {
+        return Err(Error::usage(format!(
+            "{} is a symbolic link to a folder: name that folder with an -i of its own, or remove \
+             the link",
+            link.display()
+        )));
+    }
+    file(link, sources)
 }
 
 fn file(path: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
@@ -190,8 +214,18 @@ fn file(path: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
             "the input has more than {SOURCES_PER_JOB_MAX} files: combine some of them"
         )));
     }
-    std::fs::File::open(path).map_err(|error| cannot_read(path, &error))?;
-    sources.push(Source::File(path.into()));
+    let source = Source::File(path.into());
+    let found = std::fs::metadata(path).map_err(|error| cannot_read(path, &error))?;
+    if !found.file_type().is_fifo() {
+        std::fs::File::open(path).map_err(|error| cannot_read(path, &error))?;
+    } else if sources.contains(&source) {
+        // Opening a pipe takes its content from the upload, so it is not tried here.
+        return Err(Error::usage(format!(
+            "the pipe {} can be read only once",
+            path.display()
+        )));
+    }
+    sources.push(source);
     Ok(())
 }
 
@@ -235,11 +269,9 @@ impl Source {
         match self {
             Self::Stdin => "-".into(),
             Self::File(path) => {
-                let name = path
-                    .file_name()
-                    .unwrap_or(path.as_os_str())
-                    .to_string_lossy();
-                name.chars().take(NAME_CHARS_MAX).collect()
+                let name = path.display().to_string();
+                let start = name.len().saturating_sub(NAME_BYTES_MAX);
+                name[name.ceil_char_boundary(start)..].to_owned()
             }
             Self::Blob(blob) => blob.to_string(),
         }
@@ -251,6 +283,11 @@ impl Source {
             Self::File(path) => path.display().to_string(),
             Self::Stdin | Self::Blob(_) => self.name(),
         }
+    }
+
+    /// Whether the daemon or another peer has the source already.
+    pub fn is_blob(&self) -> bool {
+        matches!(self, Self::Blob(_))
     }
 
     /// The file's extension, if it has one.

@@ -1,34 +1,21 @@
 //! Describes what a job costs its owner. All amounts are credit between peers, which is not money
 //! and cannot be redeemed.
 
-use crate::quantity::nano;
-use pocketmesh_api::{Promise, Spending};
+use crate::quantity::{nano, nano_roughly};
+use pocketmesh_api::Spending;
 use pocketmesh_types::Credits;
 
-/// The expected cost, shown before the job starts.
-pub fn estimate(spending: &Spending, promise: &Promise) -> String {
-    let bound = spending
-        .budget
-        .map(|budget| format!(", and no more than {} in total", nano(budget)))
-        .unwrap_or_default();
-    let expected = spending.expected.map_or_else(
-        || "the total can be estimated after the first result".into(),
-        |all| {
-            format!(
-                "about {} nano-credits in total, if results cost as much as in the last job with \
-                 this program",
-                nano(all)
-            )
-        },
-    );
-    format!(
-        "expected: at most {} nano-credits per gigafuel and {} per GiB moved, for about {:.2} \
-         executions per result{bound}; {expected}",
-        spending.max_price.0, spending.per_gib.0, promise.executions,
-    )
+/// The cost of everything that was accepted. `None` if nobody is owed anything.
+pub fn total(spending: &Spending) -> Option<String> {
+    let Spending { owed, levels, .. } = spending;
+    let total = owed.checked_add(*levels).unwrap_or(*owed);
+    (total > Credits::default()).then(|| {
+        let total = nano_roughly(total);
+        format!("{total} nano-credits: credit between peers, not redeemable")
+    })
 }
 
-/// The cost so far.
+/// The cost so far, with everything that is known about it.
 pub fn line(spending: &Spending) -> String {
     let mut text = format!(
         "credit: {} nano-credits for accepted results, {} of it paid",
@@ -82,6 +69,8 @@ mod tests {
             ..half
         };
         assert!(line(&whole).contains("; 7.000 more for its reduction; "));
+        let expected = "27 nano-credits: credit between peers, not redeemable";
+        assert_eq!(total(&whole).as_deref(), Some(expected));
         assert!(!line(&whole).contains("expected") && !line(&whole).contains("at most"));
     }
 }

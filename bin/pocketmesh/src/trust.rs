@@ -1,10 +1,30 @@
-//! Describes what the verification of a job has cost, and which claims it refuted.
+//! Describes how many results of a job may be wrong, what its verification has cost, and which
+//! claims it refuted.
 
 use crate::quantity;
-use pocketmesh_api::Cost;
+use pocketmesh_api::{CheckedBy, Cost, Promise};
+use pocketmesh_types::Regime;
 
 /// How many refuted workers are named.
 const NAMED_MAX: usize = 12;
+
+/// How many of a job's accepted results may be wrong, and under which assumption.
+pub fn errors(promise: &Promise) -> String {
+    let bound = promise.error.or(promise.clique_error);
+    match (promise.regime, bound) {
+        (CheckedBy::Replicas, _) if promise.executions < 2.0 => {
+            "not known, because nobody checks the results".into()
+        }
+        (CheckedBy::Audits(Regime::Small), _) => "none: this device runs every task too".into(),
+        _ if promise.error == Some(0.0) => "none: only your own devices run tasks".into(),
+        (_, Some(share)) => format!(
+            "up to {} on average if {} of workers cheat",
+            quantity::percent(share),
+            quantity::percent(promise.saboteurs),
+        ),
+        (_, None) => "not known yet".into(),
+    }
+}
 
 /// Describes what a job's verification has cost so far, in a few lines.
 pub fn cost(cost: &Cost) -> Vec<String> {

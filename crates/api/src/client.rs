@@ -2,6 +2,7 @@
 
 mod fleet;
 mod held;
+mod tasks;
 mod transport;
 
 use crate::control::Answer;

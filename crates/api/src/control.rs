@@ -3,7 +3,7 @@
 use crate::{
     Blob, BlobControl, Bootstrap, CheckedPrograms, Chunks, Connected, Failure, FileLists,
     FleetControl, JobDetail, JobPrograms, JobSummary, Peer, Report, Reputation, Status, SubmitJob,
-    Submitted, Update, Wallet,
+    Submitted, TaskControl, Update, Wallet,
 };
 use futures::stream::BoxStream;
 use pocketmesh_types::{BlobId, JobId};
@@ -29,8 +29,8 @@ pub enum ResultScope {
 /// The answer to a request.
 pub type Answer<T> = Result<T, Failure>;
 
-/// The requests that a daemon serves, except those for its blobs and its fleet, which are in
-/// [`BlobControl`] and [`FleetControl`].
+/// The requests that a daemon serves, except those for its blobs, its fleet and single tasks, which
+/// are in [`BlobControl`], [`FleetControl`] and [`TaskControl`].
 ///
 /// The daemon implements this trait, with `async fn` methods whose futures are `Send`, and hands
 /// itself to [`serve`](crate::serve). The server bounds request bodies and the time for reading
@@ -39,7 +39,7 @@ pub type Answer<T> = Result<T, Failure>;
 ///
 /// When the caller disconnects or the daemon stops, the server drops the future, which may be at
 /// any `.await`.
-pub trait Control: BlobControl + FleetControl {
+pub trait Control: BlobControl + FleetControl + TaskControl {
     /// Returns the state of the whole daemon.
     fn status(&self) -> impl Future<Output = Answer<Status>> + Send;
 
@@ -57,8 +57,8 @@ pub trait Control: BlobControl + FleetControl {
     /// Streams the bytes of a blob that this peer has stored.
     fn get_blob(&self, id: BlobId) -> impl Future<Output = Answer<Chunks>> + Send;
 
-    /// Checks the programs of a job, without compiling them. A program that breaks a rule is refused
-    /// with a [`Refusal`](crate::Refusal).
+    /// Checks the programs of a job, without compiling them. A program that breaks a rule is
+    /// refused with a [`Refusal`](crate::Refusal).
     fn check_programs(
         &self,
         programs: JobPrograms,

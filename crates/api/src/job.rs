@@ -1,6 +1,6 @@
 //! A job as its owner sees it: a summary, the details, and its events.
 
-use crate::{CheckedBy, Cost, Promise, Spending};
+use crate::{CheckedBy, Cost, Estimate, FailedTask, Promise, Spending};
 use pocketmesh_types::{Credits, JobId, PeerId, Price, UnixTime};
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +34,15 @@ pub struct JobSummary {
     /// One sentence: what the job waits for, or how it ended ("waiting for bids: 3 peers heard the
     /// offer").
     pub message: String,
+    /// The bytes on disk that are kept because of this job. `None` in progress snapshots.
+    #[serde(default)]
+    pub disk: Option<u64>,
+    /// What the job waits for, as a code. `None` if somebody works on it, or if it has ended.
+    #[serde(default)]
+    pub waits_for: Option<String>,
+    /// `None` until the first tasks have shown how long one takes, and when the job has ended.
+    #[serde(default)]
+    pub estimate: Option<Estimate>,
 }
 
 /// The state of a job. Scripts may rely on these names.
@@ -107,6 +116,9 @@ pub struct JobDetail {
     pub workers: Vec<WorkerRow>,
     /// The results so far, in task order. Absent for jobs with more than 1,000 tasks.
     pub results: Option<Vec<ResultRow>>,
+    /// The first thousand tasks that did not succeed. Empty for jobs with more than 100,000 tasks.
+    #[serde(default)]
+    pub failed: Vec<FailedTask>,
     /// Every time the job was offered.
     pub offers: Vec<OfferRow>,
     /// The latest events, oldest first. Older ones are dropped.
@@ -170,8 +182,8 @@ impl std::fmt::Display for WorkerState {
 /// The result of one task, and who delivered it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResultRow {
-    /// The task's number, from 0.
-    pub task: u32,
+    /// The value of `{index}` in the task.
+    pub task: u64,
     /// Whether the result is final. Any other one still has to be confirmed.
     pub is_final: bool,
     /// The workers that delivered it. Empty if this peer alone ran the task.
@@ -202,6 +214,10 @@ pub struct JobEvent {
 /// of lines as they occur, and ends after the final snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "updates are sent one by one, and most are of the larger kind"
+)]
 pub enum Update {
     Progress(JobSummary),
     Event(JobEvent),

@@ -10,6 +10,7 @@
 pub mod blob;
 pub mod client;
 pub mod control;
+pub mod estimate;
 pub mod failure;
 pub mod files;
 pub mod fleet;
@@ -22,12 +23,14 @@ pub mod server;
 pub mod socket;
 pub mod status;
 pub mod submit;
+pub mod task;
 pub mod verification;
 pub mod wallet;
 
 pub use blob::{Blob, Chunk, Chunks};
 pub use client::{Client, ClientError};
 pub use control::{Answer, Control, ResultScope, Updates};
+pub use estimate::Estimate;
 pub use failure::{Code, Failure, Refusal};
 pub use files::{FileLists, InputFile, OutputFile, TaskFiles};
 pub use fleet::{Fleet, FleetChange, FleetCode, FleetControl, FleetMember, InviteDevice};
@@ -39,13 +42,14 @@ pub use job::{
     JobDetail, JobEvent, JobState, JobSummary, OfferRow, ResultRow, Update, WorkerRow, WorkerState,
 };
 pub use peer::{Bootstrap, Connect, Connected, Peer};
-pub use report::{FailedTask, Report};
+pub use report::{FailedTask, InputPart, Report, TaskResult, TaskState};
 pub use reputation::Reputation;
 pub use server::serve;
 pub use socket::{BindError, Listener, SOCKET_PATH_BYTES_MAX};
-pub use status::{JobCounts, Offers, Provide, Status, Work};
+pub use status::{JobCounts, JobSpace, Offers, Provide, Status, Storage, Work};
 pub use submit::{
     CheckedPrograms, Input, JobPrograms, Limits, Reduce, Source, Split, SubmitJob, Submitted,
 };
+pub use task::{JobTask, RerunJob, TaskControl, TaskStream};
 pub use verification::{CheckedBy, Cost, Promise, RefutedClaim};
 pub use wallet::{Account, Spending, Wallet};

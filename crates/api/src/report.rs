@@ -53,13 +53,66 @@ pub struct Report {
     pub workers: Vec<WorkerRow>,
     /// The first thousand tasks that did not succeed.
     pub failed: Vec<FailedTask>,
+    /// Whether the joined standard output does not show which part of it is whose. Then a result
+    /// folder also has the output of each task by itself.
+    #[serde(default)]
+    pub outputs_apart: bool,
+    /// Every task in order, also those without a result. Empty for jobs with more than 20,000
+    /// tasks.
+    #[serde(default)]
+    pub results: Vec<TaskResult>,
 }
 
 /// A task that did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedTask {
-    /// The task's index in the job, from 0.
-    pub index: u32,
+    /// The value of `{index}` in the task.
+    pub index: u64,
     /// How it ended, on one line.
     pub exit: String,
+    /// The last 4 KiB of its standard error.
+    #[serde(default)]
+    pub stderr: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input: Option<InputPart>,
+}
+
+/// What became of one task.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskResult {
+    /// The value of `{index}` in the task.
+    pub index: u64,
+    pub state: TaskState,
+    /// The length of its standard output in bytes.
+    pub stdout: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input: Option<InputPart>,
+}
+
+/// The state of one task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TaskState {
+    /// It succeeded, and its result is final.
+    Final,
+    /// It succeeded, and its result is held until the audits agree.
+    Held,
+    /// It did not succeed, or could not be decided.
+    Failed,
+    /// It has no result.
+    Missing,
+}
+
+/// The part of an input file that a task read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InputPart {
+    /// The file, as its owner named it.
+    pub file: String,
+    /// The number of its first line, from 1, if the file was split by lines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub line: Option<u64>,
+    /// The position of its first byte in the file.
+    pub start: u64,
+    /// One past the last byte.
+    pub end: u64,
 }

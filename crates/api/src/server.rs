@@ -5,6 +5,7 @@ mod body;
 mod fleet;
 mod held;
 mod routes;
+mod tasks;
 
 use crate::{Control, socket::Listener};
 use axum::Router;
@@ -27,23 +28,29 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 const HEAD_BYTES_MAX: usize = 16 << 10;
 /// The time that running requests get to finish when the daemon stops.
 const GRACE: Duration = Duration::from_secs(1);
+/// How often the server checks that clients can still find its socket.
+const RESTORE_EVERY: Duration = Duration::from_secs(2);
 /// The pause after a failed accept, which almost always means "too many open files".
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Answers requests until `shutdown` completes, and then gives the running ones a second to finish.
 /// The socket's file is removed before this returns.
 pub async fn serve<C: Control>(
-    listener: Listener,
+    mut listener: Listener,
     control: Arc<C>,
     shutdown: impl Future<Output = ()>,
 ) {
     let router = routes::router(control);
     let mut callers = JoinSet::new();
+    let mut restore = tokio::time::interval(RESTORE_EVERY);
     let mut shutdown = pin!(shutdown);
     loop {
         tokio::select! {
             () = &mut shutdown => break,
             Some(_) = callers.join_next(), if !callers.is_empty() => {}
+            _ = restore.tick() => if let Err(error) = listener.restore() {
+                tracing::debug!(%error, "the control socket is gone, and cannot be made again");
+            },
             accepted = listener.accept(), if callers.len() < CALLERS_MAX => match accepted {
                 Ok(stream) => {
                     callers.spawn(serve_connection(stream, router.clone()));

@@ -1,8 +1,8 @@
 //! The Unix socket, which other users cannot open at any moment of its life.
 
-use std::fs::{self, Permissions};
+use std::fs::{self, DirBuilder, Metadata, Permissions};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use tokio::net::UnixListener;
@@ -16,6 +16,8 @@ pub const SOCKET_PATH_BYTES_MAX: usize = 100;
 pub struct Listener {
     inner: UnixListener,
     path: PathBuf,
+    /// Identifies the file, so that nobody else's is removed.
+    file: Metadata,
 }
 
 /// Why the socket could not be created.
@@ -51,9 +53,26 @@ impl Listener {
             return Err(BindError::InUse(path));
         }
         match bind_hidden(&path) {
-            Ok(inner) => Ok(Self { inner, path }),
+            Ok((inner, file)) => Ok(Self { inner, path, file }),
             Err(error) => Err(BindError::Io(path, error)),
         }
+    }
+
+    /// Binds the socket again if its file is gone. Some systems clean up their folder of temporary
+    /// files, in which the socket may be.
+    pub(crate) fn restore(&mut self) -> io::Result<()> {
+        match fs::symlink_metadata(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            found => return found.map(drop),
+        }
+        if let Some(folder) = self.path.parent() {
+            require_own_folder(folder, self.file.uid())?;
+        }
+        let (inner, file) = bind_hidden(&self.path)?;
+        self.inner = inner;
+        self.file = file;
+        tracing::warn!("the control socket was removed: made it again");
+        Ok(())
     }
 
     /// Waits for the next connection.
@@ -63,8 +82,8 @@ impl Listener {
 }
 
 /// Binds the socket under a temporary name, restricts its mode, and only then renames it to `path`.
-/// So others can never open `path`, not even for a moment.
-fn bind_hidden(path: &Path) -> io::Result<UnixListener> {
+/// So others can never open `path`, not even for a moment. Returns the new file's metadata too.
+fn bind_hidden(path: &Path) -> io::Result<(UnixListener, Metadata)> {
     let mut hidden = path.as_os_str().to_owned();
     hidden.push("~");
     let hidden = PathBuf::from(hidden);
@@ -74,13 +93,77 @@ fn bind_hidden(path: &Path) -> io::Result<UnixListener> {
     }
     let listener = UnixListener::bind(&hidden)?;
     fs::set_permissions(&hidden, Permissions::from_mode(0o600))?;
+    let file = fs::symlink_metadata(&hidden)?;
     fs::rename(&hidden, path)?;
-    Ok(listener)
+    Ok((listener, file))
+}
+
+/// Creates a folder for `owner` alone, or checks that nobody else can replace files in it.
+fn require_own_folder(folder: &Path, owner: u32) -> io::Result<()> {
+    match DirBuilder::new().mode(0o700).create(folder) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+        made => return made,
+    }
+    let found = fs::metadata(folder)?;
+    if found.uid() == owner && found.mode() & 0o022 == 0 {
+        Ok(())
+    } else {
+        Err(io::Error::new(
+            io::ErrorKind::PermissionDenied,
+            format!("others can write to {}", folder.display()),
+        ))
+    }
 }
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        // The file may be gone already. If removing it fails, the next daemon replaces it.
-        let _ = fs::remove_file(&self.path);
+        let is_ours = fs::symlink_metadata(&self.path)
+            .is_ok_and(|found| (found.dev(), found.ino()) == (self.file.dev(), self.file.ino()));
+        if is_ours {
+            // If this fails, the next daemon replaces the file.
+            let _ = fs::remove_file(&self.path);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_socket_that_was_removed_comes_back() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let inside = folder.path().join("inside");
+        DirBuilder::new().mode(0o700).create(&inside).expect("made");
+        let path = inside.join("api.sock");
+        let mut listener = Listener::bind(&path).expect("bound");
+        listener.restore().expect("nothing to do");
+        fs::remove_file(&path).expect("removed");
+        listener.restore().expect("made again");
+        UnixStream::connect(&path).expect("it listens");
+        fs::remove_dir_all(&inside).expect("removed");
+        listener.restore().expect("made again, with its folder");
+        UnixStream::connect(&path).expect("it listens");
+    }
+
+    #[tokio::test]
+    async fn a_socket_does_not_return_to_a_folder_that_others_can_write_to() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("api.sock");
+        let mut listener = Listener::bind(&path).expect("bound");
+        fs::remove_file(&path).expect("removed");
+        fs::set_permissions(folder.path(), Permissions::from_mode(0o777)).expect("opened");
+        listener.restore().expect_err("not safe");
+    }
+
+    #[tokio::test]
+    async fn only_its_own_file_is_removed() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("api.sock");
+        let listener = Listener::bind(&path).expect("bound");
+        fs::remove_file(&path).expect("removed");
+        fs::write(&path, "of somebody else").expect("written");
+        drop(listener);
+        assert!(path.exists());
     }
 }

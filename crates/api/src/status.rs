@@ -1,7 +1,8 @@
 //! The state of the whole daemon at one moment.
 
-use pocketmesh_types::{PeerId, PerGib, Price};
+use pocketmesh_types::{JobId, NoBidReason, PeerId, PerGib, Price};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The state of a daemon, as `pocketmesh status` shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,6 +15,9 @@ pub struct Status {
     /// Milliseconds since the daemon started.
     pub uptime_ms: u64,
     pub peers: u32,
+    /// Why the last attempt to reach a peer failed, if none is connected.
+    #[serde(default)]
+    pub unreached: Option<String>,
     pub provide: Provide,
     /// Offers of other peers since the start.
     pub offers: Offers,
@@ -21,6 +25,9 @@ pub struct Status {
     pub work: Work,
     /// Jobs of this peer as a requester.
     pub jobs: JobCounts,
+    /// The space that programs, inputs and outputs take.
+    #[serde(default)]
+    pub storage: Storage,
     /// Why the daemon makes and accepts no payments, if it has stopped doing so.
     pub payments_stopped: Option<String>,
     /// Why the daemon neither accepts nor hands out work, if its disk is full.
@@ -30,6 +37,9 @@ pub struct Status {
     /// Negative if it is behind.
     #[serde(default)]
     pub clock_ahead_ms: Option<i64>,
+    /// Whether another device seems to use the identity of this one.
+    #[serde(default)]
+    pub identity_elsewhere: bool,
 }
 
 /// The resources that this device currently offers to the mesh.
@@ -53,16 +63,16 @@ pub struct Provide {
 }
 
 /// Counts the offers of other peers.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offers {
     pub heard: u64,
     /// Offers answered with a bid.
     pub bid: u64,
     /// Offers answered with a bid that won a lease.
     pub won: u64,
-    /// Offers dropped because this device's clock says that they are out of date.
+    /// Offers for which this device did not bid, by reason.
     #[serde(default)]
-    pub stale: u64,
+    pub not_bid: BTreeMap<NoBidReason, u64>,
 }
 
 /// Counts the tasks executed for other peers.
@@ -76,6 +86,26 @@ pub struct Work {
     /// Tasks whose input arrived only after a core had gone idle.
     #[serde(default)]
     pub waited: u64,
+}
+
+/// The space that programs, inputs and outputs take, in bytes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Storage {
+    pub used: u64,
+    /// The part that cannot make room for anything else, because somebody needs it.
+    pub needed: u64,
+    pub quota: u64,
+    /// The jobs that keep most of it, the largest first; at most five.
+    pub jobs: Vec<JobSpace>,
+}
+
+/// The space that is kept because of one job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobSpace {
+    pub job: JobId,
+    /// The job's name.
+    pub name: String,
+    pub bytes: u64,
 }
 
 /// Counts the jobs of this peer.

@@ -13,7 +13,8 @@ pub struct SubmitJob {
     /// A WASI preview 1 command.
     pub program: BlobId,
     /// The arguments after the program's name. `{index}` becomes the task's index. If `input_name`
-    /// is set, `{input}` becomes the path of the task's input.
+    /// is set, `{input}` becomes the path of the task's input. `{{index}}` becomes `{index}`: see
+    /// [`placeholder`](pocketmesh_types::placeholder).
     #[serde(default)]
     pub args: Vec<String>,
     /// Environment variables, in this order.
@@ -33,6 +34,9 @@ pub struct SubmitJob {
     /// also merges its own outputs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reduce: Option<Reduce>,
+    /// The exit codes that count as success. By default only 0 does.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ok_codes: Vec<i32>,
     /// How results are checked. The default is audits after delivery, with the default target.
     #[serde(default, with = "PolicyJson")]
     pub verification: Policy,
@@ -49,10 +53,14 @@ pub struct SubmitJob {
     pub budget: Option<Credits>,
     #[serde(default)]
     pub limits: Limits,
-    /// Whether other peers run all tasks. By default this device takes part, and finishes alone what
-    /// it can within a minute.
+    /// Whether other peers run all tasks. By default this device takes part, and finishes alone
+    /// what it can within a minute.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub mesh: bool,
+    /// How long the job may take, in milliseconds. It then ends with the results that are final. By
+    /// default it may take any time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deadline_ms: Option<u64>,
 }
 
 /// The programs of a job that is about to be submitted.
@@ -99,7 +107,7 @@ pub enum Input {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Source {
-    /// A name for people.
+    /// A name for people. Empty if the blob continues the file of the one before.
     pub name: String,
     pub blob: BlobId,
     pub len: u64,
@@ -123,12 +131,16 @@ pub enum Split {
 pub struct Reduce {
     /// A WASI preview 1 command.
     pub program: BlobId,
+    /// The arguments after the program's name. They have no placeholders.
     #[serde(default)]
     pub args: Vec<String>,
     /// How many outputs one run reads, at least 2. With 0, the requester merges all outputs in a
     /// single run. By default the sizes of the outputs decide.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fan_in: Option<u32>,
+    /// Whether outputs are merged even if some tasks failed. Otherwise they stay as they are.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
 }
 
 /// The resources a task may use. Missing values have the defaults of
@@ -144,7 +156,7 @@ pub struct Limits {
     /// Standard output, standard error and the files under `/out` together, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<u64>,
-    /// Wall-clock time in milliseconds.
+    /// Processor time in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wall_ms: Option<u64>,
 }
@@ -152,12 +164,16 @@ pub struct Limits {
 impl Limits {
     /// Fills in the defaults.
     pub fn resolve(self) -> TaskLimits {
-        let default = TaskLimits::default();
+        self.over(TaskLimits::default())
+    }
+
+    /// Returns other limits with those changed that are given here.
+    pub fn over(self, others: TaskLimits) -> TaskLimits {
         TaskLimits {
-            fuel: self.fuel.map_or(default.fuel, Fuel),
-            memory: self.memory.unwrap_or(default.memory),
-            output: self.output.unwrap_or(default.output),
-            wall_ms: self.wall_ms.unwrap_or(default.wall_ms),
+            fuel: self.fuel.map_or(others.fuel, Fuel),
+            memory: self.memory.unwrap_or(others.memory),
+            output: self.output.unwrap_or(others.output),
+            wall_ms: self.wall_ms.unwrap_or(others.wall_ms),
         }
     }
 }

@@ -24,7 +24,7 @@ pub enum CheckedBy {
 }
 
 /// The error rate that a job's owner may rely on, against which saboteurs, and the expected effort.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Promise {
     pub regime: CheckedBy,
     /// The highest expected share of accepted results that are wrong, if saboteurs hold no more
@@ -45,8 +45,6 @@ pub struct Promise {
     /// The expected number of executions per result: seats and the requester's own executions,
     /// without voids and hedges.
     pub executions: f64,
-    /// The same promise in one or two sentences.
-    pub text: String,
 }
 
 /// The effort that a job has taken so far.
@@ -84,8 +82,8 @@ pub struct Cost {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefutedClaim {
     pub peer: PeerId,
-    /// The task's index in the job, from 0.
-    pub task: u32,
+    /// The value of `{index}` in the task.
+    pub task: u64,
     /// The file that proves the fraud to others, if there is one:
     /// `pocketmesh receipts verify-fraud FILE`.
     pub proof: Option<String>,

@@ -61,8 +61,8 @@ pub struct Spending {
     pub levels: Credits,
     /// The average cost of a final result. Absent until there is one.
     pub per_result: Option<Credits>,
-    /// The expected total cost. It assumes that the remaining results cost as much as the final
-    /// ones. Before there is a final result, it uses the costs of the last job with the same
-    /// program. Absent if there is neither.
+    /// The expected total cost, without audits. It follows from the [`Estimate`](crate::Estimate)
+    /// and from the accepted results. Before there is one, it counts the fuel and the inputs of the
+    /// tasks, but not their outputs. Absent if nobody is paid, and when the job has ended.
     pub expected: Option<Credits>,
 }

@@ -96,7 +96,7 @@ pub enum PutError {
     #[error(
         "the blob store is full: {needed_bytes} more bytes do not fit into its quota of \
          {quota_bytes} bytes, of which {pinned_bytes} are in use; raise the quota, free some disk \
-         space, or wait for a job to end"
+         space, fetch or remove results of jobs, or wait for a job to end"
     )]
     QuotaExceeded {
         needed_bytes: u64,

@@ -16,7 +16,9 @@ import wasmtime
 def run(spec):
     """Returns the exit code or `trapped`, and the seconds that compiling and running took."""
     began = time.monotonic()
-    engine = wasmtime.Engine()
+    config = wasmtime.Config()
+    config.wasm_exceptions = True
+    engine = wasmtime.Engine(config)
     module = wasmtime.Module.from_file(engine, spec["wasm"])
     compiled = time.monotonic()
     wasi = wasmtime.WasiConfig()

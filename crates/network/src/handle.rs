@@ -75,6 +75,7 @@ pub(crate) struct Shared {
     pub(crate) outboxes: Outboxes,
     pub(crate) read_budgets: ReadBudgets,
     listening: RwLock<Vec<Multiaddr>>,
+    failure: RwLock<Option<DialError>>,
 }
 
 impl Shared {
@@ -85,7 +86,13 @@ impl Shared {
             outboxes: Outboxes::default(),
             read_budgets: ReadBudgets::default(),
             listening: RwLock::default(),
+            failure: RwLock::default(),
         }
+    }
+
+    /// Notes why a peer could not become a neighbour.
+    pub(crate) fn fail(&self, error: DialError) {
+        *self.failure.write().unwrap_or_else(PoisonError::into_inner) = Some(error);
     }
 
     /// `address` with our own `/p2p/…` appended.
@@ -195,6 +202,16 @@ impl Handle {
             .into_iter()
             .map(|address| self.shared.full(address))
             .collect()
+    }
+
+    /// Why the last peer that answered could not become a neighbour, or why nobody answered at the
+    /// last bootstrap address. `None` if neither has happened.
+    pub fn failure(&self) -> Option<DialError> {
+        self.shared
+            .failure
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Queues a message for a connected peer; never waits.

@@ -76,11 +76,17 @@ async fn listen(
     wanted: &[Multiaddr],
     shared: &Shared,
 ) -> Result<Early, StartError> {
-    let mut early = Early::new();
+    let mut sockets = Vec::with_capacity(wanted.len());
+    // All ports are probed before the first one is bound. By default, a socket for all addresses of
+    // IPv6 takes the port of IPv4 too, so a later probe would find it in use by ourselves.
     for address in wanted {
         let socket = address::tcp_socket(address)
             .ok_or_else(|| StartError::BadListenAddress(address.clone()))?;
         probe(socket).map_err(|error| listen_error(address, &error))?;
+        sockets.push((address, socket));
+    }
+    let mut early = Early::new();
+    for (address, socket) in sockets {
         let listener =
             swarm
                 .listen_on(address::of_socket(socket))

@@ -8,6 +8,8 @@ mod holders;
 mod hostile_tests;
 pub mod notes;
 mod queue;
+#[cfg(test)]
+mod room_tests;
 mod search;
 mod slots;
 mod streams;
@@ -19,11 +21,12 @@ use crate::{lock::lock, trees};
 use access::AccessControl;
 use announcements::{ANNOUNCED_BYTES_MIN, Announcements};
 use futures::{
-    future::OptionFuture,
-    stream::{self, StreamExt},
+    future::{self, OptionFuture},
+    stream::{self, StreamExt, TryStreamExt},
 };
 use pocketmesh_blobs::{
-    FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted, fetch, serve,
+    FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted, fetch,
+    serve, store::PutError,
 };
 use pocketmesh_network::{Handle, Stream};
 use pocketmesh_protocol::Item;
@@ -84,12 +87,14 @@ pub struct Exchange {
     pub(crate) announcements: Arc<Announcements>,
 }
 
-/// Why a tree of files was not fetched.
+/// Why a blob or a tree of files was not fetched.
 #[derive(Debug, thiserror::Error)]
-enum TreeFault {
-    /// The list or one of the files is missing. The failed fetch was logged before.
-    #[error("the list or a file of it is not available")]
+enum ItemFault {
+    /// The blob, the list or one of the files is missing. The failed fetch was logged before.
+    #[error("it is not available, or not all of it")]
     Missing,
+    #[error("the store has no room for {0} more bytes")]
+    NoRoom(u64),
     #[error(
         "its list has {} bytes, more than the {} that a list may have",
         .0.len, limits::TREE_BYTES_MAX
@@ -109,7 +114,7 @@ enum TreeFault {
     },
 }
 
-impl TreeFault {
+impl ItemFault {
     /// A malformed list is the fault of the peer that named it. That is most likely the first
     /// holder, so the log names it.
     fn log(&self, holders: &Holders) {
@@ -119,13 +124,22 @@ impl TreeFault {
             .map(PeerId::to_string)
             .unwrap_or_default();
         match self {
-            Self::Missing => {}
+            Self::Missing | Self::NoRoom(_) => {}
             Self::LongList(_) | Self::List(_) => {
                 tracing::warn!(from, error = %self, "refused a tree of files")
             }
             Self::TooLarge { .. } => {
                 tracing::debug!(from, error = %self, "refused a tree of files")
             }
+        }
+    }
+}
+
+impl From<PutError> for ItemFault {
+    fn from(error: PutError) -> Self {
+        match error {
+            PutError::QuotaExceeded { needed_bytes, .. } => Self::NoRoom(needed_bytes),
+            _ => Self::Missing,
         }
     }
 }
@@ -193,6 +207,18 @@ impl Exchange {
         self.start_queued();
     }
 
+    /// Continues the fetches for which the store has room by now.
+    pub fn use_room(&self) {
+        let room = self.store.room();
+        lock(&self.queue).use_room(room);
+        self.start_queued();
+    }
+
+    /// The most room that a single fetch lacks, in bytes. `None` if there is room for all.
+    pub fn lacking_bytes(&self) -> Option<u64> {
+        lock(&self.queue).lacking_bytes()
+    }
+
     fn start_queued(&self) {
         let mut queue = lock(&self.queue);
         while let Some((cause, request)) = queue.next() {
@@ -212,15 +238,23 @@ impl Exchange {
             mut from,
         } = request;
         self.sort_silent_last(&mut from.from);
-        let found = match item {
-            Item::Blob(blob) => self.fetch_blob(Output { id: blob, len }, &from).await,
-            Item::Tree(list) => {
-                let fetched = self
-                    .fetch_tree(Output { id: list, len }, files_max, &from)
-                    .await;
-                fetched.inspect_err(|fault| fault.log(&from)).is_ok()
-            }
+        let fetched = match item {
+            Item::Blob(id) => self.fetch_blob(Output { id, len }, &from).await,
+            Item::Tree(id) => self.fetch_tree(Output { id, len }, files_max, &from).await,
         };
+        if let Err(ItemFault::NoRoom(bytes)) = fetched
+            && from.waits_for_room
+        {
+            let request = FetchRequest {
+                item,
+                len,
+                files_max,
+                from,
+            };
+            lock(&self.queue).put_aside(cause, request, bytes);
+            return self.start_queued();
+        }
+        let found = fetched.inspect_err(|fault| fault.log(&from)).is_ok();
         let mut ended: Vec<FetchEnded> = Vec::new();
         ended.extend(
             lock(&self.queue)
@@ -266,11 +300,12 @@ impl Exchange {
         }
     }
 
-    /// Whether the blob is stored, after a fetch if necessary. If a stored blob has another length,
-    /// the message that named it was wrong, and no fetch can succeed.
-    async fn fetch_blob(&self, blob: Output, from: &Holders) -> bool {
+    /// Fetches the blob, unless it is stored. If a stored blob has another length, the message that
+    /// named it was wrong, and no fetch can succeed.
+    async fn fetch_blob(&self, blob: Output, from: &Holders) -> Result<(), ItemFault> {
         match self.store.len(blob.id) {
-            Some(len) => len == blob.len,
+            Some(len) if len == blob.len => Ok(()),
+            Some(_) => Err(ItemFault::Missing),
             None => self.fetch_from_holders(blob, from).await,
         }
     }
@@ -280,14 +315,12 @@ impl Exchange {
         list: Output,
         files_max: u64,
         from: &Holders,
-    ) -> Result<(), TreeFault> {
+    ) -> Result<(), ItemFault> {
         if list.len > limits::TREE_BYTES_MAX {
-            return Err(TreeFault::LongList(list));
+            return Err(ItemFault::LongList(list));
         }
         let was_here = self.store.contains(list.id);
-        if !self.fetch_blob(list, from).await {
-            return Err(TreeFault::Missing);
-        }
+        self.fetch_blob(list, from).await?;
         let tree = match self.read_tree(list, files_max).await {
             Ok(tree) => tree,
             Err(fault) => {
@@ -305,21 +338,20 @@ impl Exchange {
         // thousands of files.
         let contents: Vec<Output> = tree.files().iter().map(|file| file.content).collect();
         let fetches = stream::iter(contents).map(|content| self.fetch_file(content, from));
-        let all = fetches
+        fetches
             .buffer_unordered(FILES_AT_ONCE)
-            .all(|found| async move { found })
-            .await;
-        if all { Ok(()) } else { Err(TreeFault::Missing) }
+            .try_for_each(|()| future::ready(Ok(())))
+            .await
     }
 
     /// Reads the tree of a stored list, and checks that its files fit into `files_max` bytes.
-    async fn read_tree(&self, list: Output, files_max: u64) -> Result<Tree, TreeFault> {
+    async fn read_tree(&self, list: Output, files_max: u64) -> Result<Tree, ItemFault> {
         let store = self.store.clone();
         let tree = tokio::task::spawn_blocking(move || trees::read(&store, list)).await;
-        let tree = tree.map_err(|_| TreeFault::Missing)??;
+        let tree = tree.map_err(|_| ItemFault::Missing)??;
         let bytes = tree.bytes();
         if bytes > files_max {
-            Err(TreeFault::TooLarge {
+            Err(ItemFault::TooLarge {
                 list: list.id,
                 bytes,
                 files_max,
@@ -343,17 +375,15 @@ impl Exchange {
         }
     }
 
-    async fn fetch_file(&self, content: Output, from: &Holders) -> bool {
-        if content.len == 0 {
-            self.store_empty(content.id)
-        } else {
+    async fn fetch_file(&self, content: Output, from: &Holders) -> Result<(), ItemFault> {
+        if content.len > 0 {
             self.fetch_blob(content, from).await
+        } else if content.id == BlobId::of(b"") {
+            // An empty file needs no fetch.
+            self.store.put(b"").map(drop).map_err(ItemFault::from)
+        } else {
+            Err(ItemFault::Missing)
         }
-    }
-
-    /// Stores an empty file without a fetch, if `id` is the hash of no bytes.
-    fn store_empty(&self, id: BlobId) -> bool {
-        id == BlobId::of(b"") && self.store.put(b"").is_ok()
     }
 
     /// Serves blobs to a peer that opened a stream.
@@ -458,7 +488,9 @@ impl Exchange {
         progress: Arc<Progress>,
     ) -> Result<Fetched, FetchError> {
         let me = self.network.peer_id();
-        let Holders { from, co_fetchers } = sources;
+        let Holders {
+            from, co_fetchers, ..
+        } = sources;
         let mut known: Vec<PeerId> = from.into_iter().filter(|peer| *peer != me).collect();
         // The peer that named a small blob sends it sooner than a search, or the other fetchers,
         // could.
@@ -513,7 +545,7 @@ impl Exchange {
         Ok(fetched)
     }
 
-    async fn fetch_from_holders(&self, blob: Output, from: &Holders) -> bool {
+    async fn fetch_from_holders(&self, blob: Output, from: &Holders) -> Result<(), ItemFault> {
         lock(&self.access).share(blob.id, blob.len, &from.co_fetchers.as_slice().into());
         let wanted = Wanted::new(blob.id, Some(blob.len), limits::BLOB_BYTES_MAX);
         match self.fetch_from(wanted, from.clone(), Arc::default()).await {
@@ -531,7 +563,7 @@ impl Exchange {
                 {
                     self.set_silent(*first, true);
                 }
-                true
+                Ok(())
             }
             Err(error) => {
                 tracing::debug!(blob = %blob.id, %error, "failed to fetch a blob");
@@ -540,7 +572,10 @@ impl Exchange {
                         .iter()
                         .for_each(|(&peer, fault)| self.set_silent(peer, fault.is_silence()));
                 }
-                false
+                Err(match error {
+                    FetchError::Store(error) => error.into(),
+                    _ => ItemFault::Missing,
+                })
             }
         }
     }

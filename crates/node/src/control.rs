@@ -5,24 +5,29 @@ mod files;
 mod fleet;
 mod programs;
 mod receipts;
+mod rerun;
 mod server;
 mod sources;
 mod submit;
+mod tasks;
 
 pub use server::ControlServer;
 
 use crate::{
     detail,
     driver::{Driver, Request},
+    pins,
+    report::TaskLister,
     reputation,
-    results::{FilteredResults, ResultFilter, stdout_of},
+    results::{FilteredResults, stdout_of},
     wallet,
 };
 use futures::{StreamExt, stream};
 use pocketmesh_api::{
     Answer, Blob, Bootstrap, CheckedPrograms, Chunk, Chunks, Code, Connected, Control, Failure,
     FileLists, JobCounts, JobDetail, JobPrograms, JobState, JobSummary, Offers, Peer, Provide,
-    Report, Reputation, ResultScope, Status, SubmitJob, Submitted, Update, Updates, Wallet, Work,
+    Report, Reputation, ResultScope, Status, Storage, SubmitJob, Submitted, Update, Updates,
+    Wallet, Work,
 };
 use pocketmesh_blobs::{Durability, Store, store::GetError};
 use pocketmesh_network::{Multiaddr, PeerInfo};
@@ -44,8 +49,11 @@ const STOP_WITHIN: Duration = Duration::from_secs(2);
 impl Control for ControlServer {
     async fn status(&self) -> Answer<Status> {
         let network = self.home().config().network.clone();
-        self.with_driver(move |driver| status_of(driver, network))
-            .await
+        let status = self
+            .with_driver(move |driver| status_of(driver, network))
+            .await?;
+        let storage = self.storage().await?;
+        Ok(Status { storage, ..status })
     }
 
     async fn peers(&self) -> Answer<Vec<Peer>> {
@@ -118,31 +126,41 @@ impl Control for ControlServer {
         };
         let mut jobs = self.with_driver(list).await?;
         jobs.sort_by_key(|job| std::cmp::Reverse((job.created, job.id)));
-        Ok(jobs)
+        let store = self.store.clone();
+        let measure = move || {
+            for job in &mut jobs {
+                job.disk = Some(store.pinned_bytes(&pins::owners_of(&job.id)));
+            }
+            jobs
+        };
+        let measured = tokio::task::spawn_blocking(measure).await;
+        measured.map_err(Failure::internal)
     }
 
     async fn job(&self, id: JobId) -> Answer<JobDetail> {
         let look = move |driver: &Driver| {
-            let finals = ResultFilter::finals(driver.peer.jobs().get(&id)?.finals());
-            Some((detail::detail(driver, &id)?, finals))
+            Some((detail::detail(driver, &id)?, TaskLister::of(driver, &id)?))
         };
-        let (mut detail, finals) = self
+        let (detail, lister) = self
             .with_driver(look)
             .await?
             .ok_or_else(|| Failure::no_job(&id))?;
-        if let Some(mut rows) = detail.results.take() {
-            let finals = self.results.filtered(finals);
-            let add = move || detail::add_finals(&mut rows, &id, &finals).map(|()| rows);
-            let added = tokio::task::spawn_blocking(add).await;
-            let rows = added.map_err(Failure::internal)?;
-            detail.results = Some(rows.map_err(Failure::internal)?);
-        }
+        let finals = self.results.filtered(lister.finals());
+        let store = self.store.clone();
+        let complete = move || lister.complete_detail(detail, &finals, &store);
+        let completed = tokio::task::spawn_blocking(complete).await;
+        let detail = completed.map_err(Failure::internal)?;
+        let detail = detail.map_err(Failure::internal)?;
         if !detail.summary.state.has_result() {
             return Ok(detail);
         }
         let (_, results) = self.with_result(id, ResultScope::Final).await?;
-        let files = files::count(results, self.store.clone(), id, detail.summary.tasks).await?;
-        Ok(JobDetail { files, ..detail })
+        // The lists of files may be gone, if the owner has fetched them before.
+        let files = files::count(results, self.store.clone(), id, detail.summary.tasks).await;
+        Ok(JobDetail {
+            files: files.unwrap_or_default(),
+            ..detail
+        })
     }
 
     async fn job_events(&self, id: JobId) -> Answer<Updates> {
@@ -192,16 +210,27 @@ impl Control for ControlServer {
 
     async fn job_report(&self, id: JobId, scope: ResultScope) -> Answer<Report> {
         let (_, results) = self.with_result(id, scope).await?;
-        let report = self
-            .with_driver(move |driver| detail::report(driver, &id))
-            .await?;
-        let report = report.ok_or_else(|| Failure::no_job(&id))?;
+        let look = move |driver: &Driver| {
+            let is_released = driver.peer.jobs().release_of(&id).is_some();
+            let lister = TaskLister::of(driver, &id)?;
+            Some((detail::report(driver, &id)?, lister, is_released))
+        };
+        let (report, lister, is_released) = self
+            .with_driver(look)
+            .await?
+            .ok_or_else(|| Failure::no_job(&id))?;
         let store = self.store.clone();
-        let completed =
-            tokio::task::spawn_blocking(move || detail::complete(report, &results, &store)).await;
-        completed
-            .map_err(Failure::internal)?
-            .map_err(Failure::internal)
+        let complete = move || lister.complete(report, &results, &store);
+        let completed = tokio::task::spawn_blocking(complete).await;
+        completed.map_err(Failure::internal)?.map_err(|error| {
+            if is_released {
+                let message = "the result was fetched before, and its space was needed since: \
+                               `pocketmesh job rerun` computes it again";
+                Failure::new(Code::NoResult, message)
+            } else {
+                Failure::internal(error)
+            }
+        })
     }
 
     async fn job_receipts(&self, id: JobId) -> Answer<Chunks> {
@@ -287,13 +316,14 @@ fn status_of(driver: &Driver, network: String) -> Status {
     let offers = driver.peer.bidding();
     let work = driver.peer.execution();
     let (leases, running) = driver.peer.load();
-    let finished =
-        |job: &JobId| detail::summary(driver, job).is_some_and(|summary| summary.state.is_final());
-    let ids: Vec<JobId> = driver.peer.jobs().iter().map(|job| job.id()).collect();
-    let over = ids.iter().filter(|job| finished(job)).count();
+    let jobs = driver.peer.jobs();
+    let states = jobs
+        .iter()
+        .filter_map(|job| detail::state(driver, &job.id()));
+    let (over, active): (Vec<JobState>, Vec<JobState>) = states.partition(|state| state.is_final());
     let stopped = driver.credit_stopped();
     let disk_full = driver.space.shortage();
-    let clock = driver.peer.clock();
+    let peers = driver.peer.peers().count();
     Status {
         peer: driver.network.peer_id(),
         network,
@@ -305,7 +335,8 @@ fn status_of(driver: &Driver, network: String) -> Status {
             .map(Multiaddr::to_string)
             .collect(),
         uptime_ms: driver.clock.now().0 / 1000,
-        peers: u32::try_from(driver.peer.peers().count()).unwrap_or(u32::MAX),
+        peers: u32::try_from(peers).unwrap_or(u32::MAX),
+        unreached: (peers == 0).then(|| detail::unreached(driver)).flatten(),
         provide: Provide {
             active: provide.enabled && stopped.is_none() && disk_full.is_none(),
             cores: provide.cores(),
@@ -326,7 +357,7 @@ fn status_of(driver: &Driver, network: String) -> Status {
             heard: offers.heard,
             bid: offers.bid,
             won: offers.won,
-            stale: clock.stale_offers,
+            not_bid: driver.peer.not_bid().clone(),
         },
         work: Work {
             executed: work.executed,
@@ -335,12 +366,14 @@ fn status_of(driver: &Driver, network: String) -> Status {
             waited: work.waited,
         },
         jobs: JobCounts {
-            active: u32::try_from(ids.len() - over).unwrap_or(u32::MAX),
-            finished: u32::try_from(over).unwrap_or(u32::MAX),
+            active: u32::try_from(active.len()).unwrap_or(u32::MAX),
+            finished: u32::try_from(over.len()).unwrap_or(u32::MAX),
         },
+        storage: Storage::default(),
         payments_stopped: stopped,
         disk_full,
-        clock_ahead_ms: clock.ahead_ms,
+        clock_ahead_ms: driver.peer.clock_ahead_ms(),
+        identity_elsewhere: driver.peer.has_double(),
     }
 }
 

@@ -1,41 +1,48 @@
 //! Describes jobs for the control API, from the protocol's state and the daemon's notes.
 
-use crate::{clock::wall, driver::Driver, promise, results::FilteredResults, wallet};
+use crate::{clock::wall, driver::Driver, estimate::estimate, promise, reasons, wallet};
 use pocketmesh_api::{
-    FailedTask, JobDetail, JobState, JobSummary, OfferRow, Report, ResultRow, WorkerRow,
-    WorkerState,
+    JobDetail, JobState, JobSummary, OfferRow, Report, ResultRow, WorkerRow, WorkerState,
 };
 use pocketmesh_protocol::{
-    End, FinalTask,
+    End, ReduceError,
     jobs::{
-        market::Auctioned,
         progress::{Counts, Phase},
         reduction::Reduction,
         view::{JobView, WorkerView},
+        waiting::WaitReason,
     },
 };
-use pocketmesh_store::index::UseError;
 use pocketmesh_types::{Credits, Fuel, JobId, TaskIndex, outcome::Output, text};
-use std::io::{self, Read};
+use std::time::Duration;
 
-/// The most failed tasks that a report lists.
-const FAILED_MAX: usize = 1000;
+/// How long nobody works on a job that has workers, before its owner is told why.
+const PAUSE: Duration = Duration::from_secs(5);
 /// The most tasks of a job whose results are listed one by one.
 const LISTED_MAX: TaskIndex = 1000;
-/// The size of the pieces in which an output is hashed. Most outputs are shorter.
-const PIECE_BYTES: usize = 8 << 10;
 
 /// Converts a count, which the API limits to 32 bits.
 fn count(number: impl TryInto<u32>) -> u32 {
     number.try_into().unwrap_or(u32::MAX)
 }
 
-/// Returns a job's row in the list of jobs.
+/// Returns the state of a job. `None` if there is no such job, or if its owner has removed it.
+pub fn state(driver: &Driver, id: &JobId) -> Option<JobState> {
+    let jobs = driver.peer.jobs();
+    let active = jobs.get(id).filter(|_| !jobs.is_removed(id))?;
+    Some(state_of(active, jobs.reduction(id)))
+}
+
+/// Returns a job's row in the list of jobs. `None` if there is no such job, or if its owner has
+/// removed it.
 pub fn summary(driver: &Driver, id: &JobId) -> Option<JobSummary> {
-    let active = driver.peer.jobs().get(id)?;
+    let jobs = driver.peer.jobs();
+    let active = jobs.get(id).filter(|_| !jobs.is_removed(id))?;
     let reduction = driver.peer.jobs().reduction(id);
     let progress = active.progress();
     let state = state_of(active, reduction);
+    let current = current_level(driver, reduction).unwrap_or(active);
+    let wait = wait_of(driver, current);
     Some(JobSummary {
         id: *id,
         name: active.spec().name.clone(),
@@ -51,7 +58,10 @@ pub fn summary(driver: &Driver, id: &JobId) -> Option<JobSummary> {
         regime: promise::regime_of(active),
         created: active.submitted_at(),
         finished: active.closed_at().filter(|_| state.is_final()),
-        message: message_of(driver, active, reduction, state),
+        message: message_of(driver, active, reduction, state, wait.as_ref()),
+        disk: None,
+        waits_for: wait.map(|wait| wait.code.into()),
+        estimate: estimate(driver, active),
     })
 }
 
@@ -60,6 +70,8 @@ fn state_of(active: JobView<'_>, reduction: Option<&Reduction>) -> JobState {
         Phase::Over(End::Stopped) => JobState::Stopped,
         Phase::Over(end) => match reduction.map(Reduction::outcome) {
             Some(None) => JobState::Reducing,
+            // The outputs are not merged, and so they are the result.
+            Some(Some(Err(ReduceError::TasksFailed(_)))) => JobState::Partial,
             Some(Some(Err(_))) => JobState::Failed,
             _ if end == End::Complete && active.counts().unsuccessful == 0 => JobState::Complete,
             _ => JobState::Partial,
@@ -75,48 +87,48 @@ fn state_of(active: JobView<'_>, reduction: Option<&Reduction>) -> JobState {
     }
 }
 
+/// What a job waits for.
+struct Wait {
+    /// For scripts.
+    code: &'static str,
+    /// For the job's owner.
+    text: String,
+}
+
+/// What a job waits for. `None` if somebody works on it, or did a moment ago.
+fn wait_of(driver: &Driver, active: JobView<'_>) -> Option<Wait> {
+    if active.is_running()
+        && active.awaits_data()
+        && let Some(lacking) = driver.exchange.lacking_bytes()
+    {
+        return Some(Wait {
+            code: reasons::QUOTA_FULL,
+            text: reasons::of_quota(&driver.store.usage(), lacking),
+        });
+    }
+    let wait = driver.peer.wait_of(&active.id())?;
+    let has_nobody = active.progress().workers == 0 && !active.takes_part();
+    (has_nobody || wait.lasts >= PAUSE).then(|| Wait {
+        code: reasons::code(&wait.reason),
+        text: explain(driver, active, &wait.reason),
+    })
+}
+
 fn message_of(
     driver: &Driver,
     active: JobView<'_>,
     reduction: Option<&Reduction>,
     state: JobState,
+    wait: Option<&Wait>,
 ) -> String {
-    let workers = active.live().count();
-    let members = active.members();
-    let seats = active.seats();
     match state {
-        JobState::Waiting if driver.peer.peers().next().is_none() => {
-            "no peer is connected: `pocketmesh peers connect ADDRESS` or `bootstrap add ADDRESS`"
-                .into()
-        }
-        JobState::Waiting if active.is_offered() => {
-            format!(
-                "waiting for bids: {} neighbours heard the offer",
-                driver.peer.peers().count()
-            )
-        }
-        JobState::Waiting => waiting_after(active.auctioned().last(), active.auctioned().len()),
-        JobState::Running if active.takes_part() && workers == 0 => {
-            "this device runs the tasks".into()
-        }
-        JobState::Running if members > 0 && workers == members => {
-            let devices = members + usize::from(active.takes_part());
-            let devices = text::count(devices as u64, "device");
-            format!("the tasks run on {devices} of your fleet")
-        }
-        JobState::Running if workers < seats => {
-            format!("{workers} of the {seats} workers that each task needs; waiting for more")
-        }
-        JobState::Running if active.held() > 0 => {
-            format!(
-                "{workers} workers; {} results have arrived and are held until their audits agree",
-                active.held()
-            )
-        }
-        JobState::Running => format!("{workers} workers"),
-        JobState::Reducing => reducing(driver, reduction),
+        JobState::Waiting | JobState::Running => match wait {
+            Some(wait) => wait.text.clone(),
+            None => standing(active),
+        },
+        JobState::Reducing => reducing(driver, reduction, wait),
         JobState::Complete => "every task has a verified result".into(),
-        JobState::Partial => partial(active),
+        JobState::Partial => partial(driver, active, reduction),
         JobState::Failed => match reduction.and_then(Reduction::outcome) {
             Some(Err(error)) => format!("the reduce program failed: {error}"),
             _ => "failed".into(),
@@ -125,8 +137,63 @@ fn message_of(
     }
 }
 
-fn partial(active: JobView<'_>) -> String {
+/// Why the last attempt to reach a peer failed.
+pub fn unreached(driver: &Driver) -> Option<String> {
+    driver.network.failure().map(|error| error.to_string())
+}
+
+/// Explains a reason to the job's owner.
+fn explain(driver: &Driver, active: JobView<'_>, reason: &WaitReason) -> String {
+    let text = reasons::of_job(reason, active.spec());
+    match unreached(driver).filter(|_| *reason == WaitReason::NoPeers) {
+        Some(error) => format!("{text}; the last attempt failed: {error}"),
+        None => text,
+    }
+}
+
+/// Who works on a job.
+fn standing(active: JobView<'_>) -> String {
+    let workers = active.progress().workers;
+    let members = active.members();
+    let seats = active.seats();
+    if !active.is_running() {
+        "about to end".into()
+    } else if workers == 0 && !active.takes_part() && active.live().next().is_some() {
+        "the last workers finish what they have begun, and leave".into()
+    } else if workers == 0 {
+        "this device runs the tasks".into()
+    } else if workers == members {
+        let devices = members + usize::from(active.takes_part());
+        let devices = text::count(devices as u64, "device");
+        format!("the tasks run on {devices} of your fleet")
+    } else if members == 0 && workers < seats {
+        let few = WaitReason::FewWorkers {
+            workers,
+            seats,
+            refused: None,
+        };
+        reasons::of_job(&few, active.spec())
+    } else if active.held() > 0 {
+        format!(
+            "{workers} workers; {} results have arrived and are held until their audits agree",
+            active.held()
+        )
+    } else {
+        format!("{workers} workers")
+    }
+}
+
+fn partial(driver: &Driver, active: JobView<'_>, reduction: Option<&Reduction>) -> String {
     let left = active.spec().tasks.saturating_sub(active.finals().len());
+    if active.phase() == Phase::Over(End::Expired) {
+        let why = active.waited_for();
+        let why = why.map(|reason| format!("; {}", explain(driver, active, &reason)));
+        return format!(
+            "{} without a final result when the deadline passed{}",
+            text::count(left.into(), "task"),
+            why.unwrap_or_default()
+        );
+    }
     if active.spec().budget.is_some() && left > 0 {
         return format!(
             "the budget does not cover {left} tasks: raise it, or lower what a task may use \
@@ -138,44 +205,45 @@ fn partial(active: JobView<'_>) -> String {
         unresolved,
         ..
     } = active.counts();
-    format!("{unsuccessful} tasks failed, {unresolved} could not be decided")
+    let mut message = format!("{} failed", text::count(unsuccessful.into(), "task"));
+    if unresolved > 0 {
+        message += &format!(", {unresolved} could not be decided");
+    }
+    if let Some(Err(ReduceError::TasksFailed(_))) = reduction.and_then(Reduction::outcome) {
+        message += "; the outputs are not merged, because that would hide it: `--reduce-partial` \
+                    merges what there is";
+    }
+    message
 }
 
-fn reducing(driver: &Driver, reduction: Option<&Reduction>) -> String {
-    let levels = reduction.map(Reduction::levels).unwrap_or_default();
-    let level = levels
-        .last()
-        .and_then(|level| driver.peer.jobs().get(level))
-        .filter(|level| level.closed_at().is_none());
-    match level {
+fn reducing(driver: &Driver, reduction: Option<&Reduction>, wait: Option<&Wait>) -> String {
+    match current_level(driver, reduction) {
         None if reduction.is_some_and(|reduction| reduction.ready().is_some()) => {
             "all tasks are done; the reduce program runs when the last worker has stopped, because \
              its pay counts against the budget"
                 .into()
         }
         None => "all tasks are done; the reduce program runs".into(),
-        Some(level) => format!(
-            "all tasks are done; level {} of the reduce tree is job {}: {} of {} runs are done",
-            levels.len(),
-            level.id().short(),
-            level.progress().done,
-            level.spec().tasks
-        ),
+        Some(level) => {
+            let number = reduction.map_or(0, |reduction| reduction.levels().len());
+            let why = wait.map(|wait| format!("; {}", wait.text));
+            format!(
+                "all tasks are done; level {number} of the reduce tree is job {}: {} of {} runs \
+                 are done{}",
+                level.id().short(),
+                level.progress().done,
+                level.spec().tasks,
+                why.unwrap_or_default()
+            )
+        }
     }
 }
 
-fn waiting_after(last: Option<&Auctioned>, offers: usize) -> String {
-    match last {
-        None => "about to be offered".into(),
-        Some(last) if last.bids == 0 => {
-            format!(
-                "no peer has bid for any of {offers} offers: peers may be busy, ask more than the \
-                 job's --max-price, give strangers less time than its --timeout, or disagree with \
-                 this device's clock"
-            )
-        }
-        Some(_) => "waiting for the next offer".into(),
-    }
+/// The level of a reduction that is under way.
+fn current_level<'a>(driver: &'a Driver, reduction: Option<&'a Reduction>) -> Option<JobView<'a>> {
+    let level = reduction?.levels().last()?;
+    let level = driver.peer.jobs().get(level);
+    level.filter(|level| level.closed_at().is_none())
 }
 
 /// Returns everything about a job, except its final results and the number of its files.
@@ -199,12 +267,13 @@ pub fn detail(driver: &Driver, id: &JobId) -> Option<JobDetail> {
         results: (active.spec().tasks <= LISTED_MAX).then(|| {
             let rows = active.delivered().into_iter();
             rows.map(|(task, workers)| ResultRow {
-                task,
+                task: active.spec().index_of(task),
                 is_final: false,
                 workers,
             })
             .collect()
         }),
+        failed: Vec::new(),
         offers: offers.collect(),
         events: driver
             .job_notes
@@ -212,24 +281,6 @@ pub fn detail(driver: &Driver, id: &JobId) -> Option<JobDetail> {
             .map(|notes| notes.events.iter().cloned().collect())
             .unwrap_or_default(),
     })
-}
-
-/// Adds the final results to those that still have to be confirmed.
-pub fn add_finals(
-    rows: &mut Vec<ResultRow>,
-    job: &JobId,
-    finals: &FilteredResults,
-) -> Result<(), UseError> {
-    for result in finals.of_job(job) {
-        let FinalTask { task, workers, .. } = result?;
-        rows.push(ResultRow {
-            task,
-            is_final: true,
-            workers,
-        });
-    }
-    rows.sort_by_key(|row| row.task);
-    Ok(())
 }
 
 fn row_of(view: WorkerView) -> WorkerRow {
@@ -264,7 +315,8 @@ fn row_of(view: WorkerView) -> WorkerRow {
     }
 }
 
-/// Returns the parts of a report that the event loop knows. [`complete`] adds the others.
+/// Returns the parts of a report that the event loop knows.
+/// [`TaskLister::complete`](crate::report::TaskLister::complete) adds the others.
 pub fn report(driver: &Driver, id: &JobId) -> Option<Report> {
     let active = driver.peer.jobs().get(id)?;
     let summary = summary(driver, id)?;
@@ -303,64 +355,7 @@ pub fn report(driver: &Driver, id: &JobId) -> Option<Report> {
         files: 0,
         workers,
         failed: Vec::new(),
+        outputs_apart: false,
+        results: Vec::new(),
     })
-}
-
-/// Hashes everything that `from` yields, and returns its length in bytes.
-fn hash(mut from: impl Read, hasher: &mut blake3::Hasher) -> io::Result<u64> {
-    let mut piece = vec![0; PIECE_BYTES];
-    let mut len = 0;
-    loop {
-        let read = from.read(&mut piece)?;
-        if read == 0 {
-            return Ok(len);
-        }
-        hasher.update(&piece[..read]);
-        len += read as u64;
-    }
-}
-
-/// Completes a report with what has to be read from the results: the fuel, the failed tasks, the
-/// number of files, and the hash of the standard output.
-pub fn complete(
-    mut report: Report,
-    results: &FilteredResults,
-    store: &pocketmesh_blobs::Store,
-) -> Result<Report, String> {
-    let joined = report.reduce.is_none();
-    let mut hasher = blake3::Hasher::new();
-    let mut len = 0u64;
-    let mut fuel = 0u64;
-    for task in results.of_job(&report.job) {
-        let task = task.map_err(|error| error.to_string())?;
-        if let Some(outcome) = task.outcome {
-            fuel = fuel.saturating_add(outcome.fuel.0);
-            let files =
-                crate::trees::read(store, outcome.files).map_err(|error| error.to_string())?;
-            report.files += files.files().len() as u64;
-            if joined {
-                let stdout =
-                    crate::results::stdout_of(&task, store).map_err(|error| error.to_string())?;
-                len += hash(stdout, &mut hasher).map_err(|error| error.to_string())?;
-            }
-            if outcome.is_success() {
-                continue;
-            }
-        }
-        if report.failed.len() < FAILED_MAX {
-            let exit = task
-                .outcome
-                .map_or_else(|| "could not be decided".to_owned(), |o| o.exit.to_string());
-            report.failed.push(FailedTask {
-                index: task.task,
-                exit,
-            });
-        }
-    }
-    report.fuel = Fuel(fuel);
-    if joined {
-        let id = pocketmesh_types::BlobId(pocketmesh_types::Hash(*hasher.finalize().as_bytes()));
-        report.stdout = Output { id, len };
-    }
-    Ok(report)
 }

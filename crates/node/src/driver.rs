@@ -7,6 +7,7 @@ mod disk;
 mod payment_log;
 mod payments;
 mod prove;
+mod records;
 mod reduce;
 mod requests;
 
@@ -20,10 +21,11 @@ use crate::{
     home::Home,
     job_notes::{NotesTable, describe},
     journal::{Appender, HighWaterMark, Stored, condense::Forgotten},
+    owner_log::OwnerLog,
     parts::{self, InputReader, InputsRead},
     peers, pins,
     proofs::{Claims, ProofStore},
-    results::{Results, pin_outputs},
+    results::Results,
     runner::{Finished, TaskRunner},
     space::{self, DiskMonitor},
 };
@@ -32,12 +34,12 @@ use payment_log::PaymentLog;
 use pocketmesh_blobs::Store;
 use pocketmesh_network::{DisconnectReason, Event, Events, Handle};
 use pocketmesh_protocol::{
-    Command, CommandId, Effect, Event as PeerEvent, Gathered, Input, Peer, Record, Reply, RunId,
+    Command, CommandId, Effect, Event as PeerEvent, Gathered, Input, Peer, Reply, RunId,
 };
 use pocketmesh_sandbox::{Executor, Priority};
 use pocketmesh_store::{Index, journal};
 use pocketmesh_types::{Bytes, JobId, OfferId, Output, PeerId, TaskIndex};
-use pocketmesh_wire::{Envelope, Key, Message, OpenError, envelope};
+use pocketmesh_wire::{Envelope, Key, Message, OpenError};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -88,7 +90,7 @@ pub struct Driver {
     pub clock: Clock,
     pub network: Handle,
     pub store: Store,
-    exchange: Exchange,
+    pub exchange: Exchange,
     /// Reads the task inputs of our jobs.
     input_reader: InputReader,
     /// Reports task inputs that were read.
@@ -115,6 +117,7 @@ pub struct Driver {
     proof_store: ProofStore,
     /// Notes on our jobs.
     pub job_notes: NotesTable,
+    owner_log: OwnerLog,
     /// Commands whose reply somebody waits for.
     replies: BTreeMap<CommandId, oneshot::Sender<Reply>>,
     /// Reports outputs that were gathered for reductions.
@@ -160,8 +163,8 @@ impl Driver {
         self.perform(effects).await?;
         let mut housekeeping =
             tokio::time::interval_at(tokio::time::Instant::now() + FIRST_SAVE, HOUSEKEEPING);
-        let mut disk = tokio::time::interval(space::CHECK_EVERY);
-        disk.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut device = tokio::time::interval(space::CHECK_EVERY);
+        device.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while !self.stopping {
             if let Some(failed) = self.on_journal_failure() {
                 self.tell(failed).await?;
@@ -203,7 +206,12 @@ impl Driver {
                     }
                 }
                 () = sleep_until(deadline) => self.tell(Input::DeadlineReached).await?,
-                _ = disk.tick() => self.check_disk().await?,
+                _ = device.tick() => {
+                    let times = self.runner.processor_times();
+                    self.tell(Input::ProcessorTime(times)).await?;
+                    self.check_disk().await?;
+                    self.exchange.use_room();
+                }
                 _ = housekeeping.tick() => self.run_housekeeping().await?,
             }
         }
@@ -223,16 +231,7 @@ impl Driver {
                     to,
                     message,
                     attached,
-                } => {
-                    self.exchange.promise(to, bytes_announced(&message));
-                    let bytes = Envelope::seal(&message, attached, &self.key).encode();
-                    if let Message::Void(void) = &message {
-                        self.prove(to, void, &bytes);
-                    }
-                    if let Err(error) = self.network.send(to, bytes) {
-                        tracing::debug!(peer = %to, %error, "failed to send a message");
-                    }
-                }
+                } => self.send(to, &message, attached),
                 Effect::Publish {
                     message,
                     near,
@@ -240,12 +239,14 @@ impl Driver {
                 } => self.publish(&message, near, depth).await,
                 Effect::Connect { peer, contacts } => {
                     let contacts = contacts.into_iter().map(|contact| contact.0).collect();
-                    // This fails only when the network has stopped, which the loop notices.
+                    // This fails only when the network has stopped, which the loop notices by
+                    // itself.
                     let _ = self.network.reach(peer, contacts).await;
                 }
                 Effect::ReportGossip { token, acceptance } => {
                     if let Some(token) = self.pending_gossip.take(token) {
-                        // This fails only when the network has stopped, which the loop notices.
+                        // This fails only when the network has stopped, which the loop notices by
+                        // itself.
                         let _ = self.network.report(token, acceptance).await;
                     }
                 }
@@ -263,8 +264,14 @@ impl Driver {
                     from,
                     co_fetchers,
                 } => {
-                    self.exchange
-                        .fetch(item, len, files_max, Holders { from, co_fetchers });
+                    // A worker of ours has delivered. If there is no room here, it is not to blame.
+                    let waits_for_room = self.peer.jobs().awaits(&item);
+                    let holders = Holders {
+                        from,
+                        co_fetchers,
+                        waits_for_room,
+                    };
+                    self.exchange.fetch(item, len, files_max, holders);
                 }
                 Effect::ReadParts { job, table, tasks } => self.read_parts(job, table, tasks),
                 Effect::ReleaseParts { job, blobs } => {
@@ -294,6 +301,17 @@ impl Driver {
             }
         }
         Ok(())
+    }
+
+    fn send(&mut self, to: PeerId, message: &Message, attached: Vec<Bytes>) {
+        self.exchange.promise(to, bytes_announced(message));
+        let bytes = Envelope::seal(message, attached, &self.key).encode();
+        if let Message::Void(void) = message {
+            self.prove(to, void, &bytes);
+        }
+        if let Err(error) = self.network.send(to, bytes) {
+            tracing::debug!(peer = %to, %error, "failed to send a message");
+        }
     }
 
     /// Our own jobs compete with the owner's other programs. So do those of our fleet, while we
@@ -337,33 +355,6 @@ impl Driver {
         if let Err(error) = self.network.publish(near.0.0, depth, bytes).await {
             tracing::warn!(%error, "failed to gossip an offer");
         }
-    }
-
-    /// Writes a record to the journal, and pins the blobs that it names. Results also go to the
-    /// index, from which they are read; the index can be rebuilt from the journal.
-    fn store_record(&mut self, id: pocketmesh_protocol::RecordId, record: Record) {
-        match &record {
-            Record::Final { job, tasks } | Record::Delivered { job, tasks, .. } => {
-                pin_outputs(&self.store, job, tasks);
-                if let Err(error) = self.results.put(job, tasks) {
-                    tracing::error!(%error, "failed to index results");
-                }
-            }
-            Record::Submitted {
-                job,
-                level_of: Some(parent),
-                ..
-            } => {
-                pins::pin_inputs(&self.store, job, &JobId(envelope::id(&job.clone().into())));
-                self.store.unpin_all(pins::gathered_for(parent));
-            }
-            Record::Reduced {
-                job,
-                outcome: Ok(outcome),
-            } => pins::pin_outcome(&self.store, outcome, job),
-            _ => {}
-        }
-        self.journal.append_record(id, record);
     }
 
     async fn on_network(&mut self, event: Event) -> Result<(), LoopError> {
@@ -475,9 +466,10 @@ impl Driver {
     }
 
     fn on_event(&mut self, event: PeerEvent) {
-        if let Some((job, text)) = describe(&event) {
+        if let Some((job, text)) = describe(&event, self.peer.jobs()) {
             self.job_notes.note(job, text);
         }
+        self.owner_log.on_event(&event, &self.peer);
         match event {
             PeerEvent::JobClosed { job, .. } => {
                 self.exchange.retain(&self.peer.awaited());
@@ -490,6 +482,7 @@ impl Driver {
                 self.ends.send_modify(|ends| *ends += 1);
             }
             PeerEvent::Reduced { job, .. } => self.on_reduced(&job),
+            PeerEvent::Released { job, removed } => self.on_released(job, removed),
             PeerEvent::BidAnswered {
                 offer,
                 standing,
@@ -551,7 +544,9 @@ impl Driver {
             self.claims.sweep(self.peer.jobs());
         }
         self.exchange.retain(&self.peer.awaited());
+        self.owner_log.look(&self.peer);
         self.tell(Input::WallClock(wall())).await?;
+        self.remove_expired_jobs().await?;
         // This fails only when the network has stopped, which the loop notices by itself.
         let _ = self
             .network

@@ -109,6 +109,8 @@ impl GossipFilter {
         }
         match peer.judge_unverified(depth, preview.signer, preview.id, &preview.content) {
             Acceptance::Accept => {}
+            // The protocol will not pass it on either, but it compares the clocks.
+            Acceptance::Ignore if peer.contradicts_clock(&preview.signer, &preview.content) => {}
             verdict => return Err(verdict),
         }
         let is_known = peer.has_heard(&preview.signer);

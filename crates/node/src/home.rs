@@ -6,6 +6,7 @@
 
 pub mod address;
 mod config;
+mod create;
 mod key;
 mod size;
 mod socket;
@@ -15,16 +16,16 @@ pub use config::{
     Config, ConfigError, DEFAULT_NETWORK, Provide, Sandbox, SandboxBackend, SandboxExecutor,
     Storage,
 };
+pub use create::{InitError, InitOptions};
 pub use key::{KeyError, Seed};
 pub use size::{ParseError as SizeError, Size};
 pub use socket::PlaceError;
 pub use span::{ParseError as SpanError, Span};
 
-use pocketmesh_store::atomic_file::{self, Access};
-use std::fs::{self, DirBuilder, Permissions};
+use pocketmesh_store::{FolderLock, atomic_file};
+use pocketmesh_types::text::quoted;
+use std::fs;
 use std::io::{self, Read};
-use std::net::TcpListener;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 const KEY: &str = "identity.key";
@@ -34,19 +35,14 @@ const CONFIG: &str = "config.toml";
 /// Holds the name of the network for which the folder was created. The configuration cannot change
 /// it.
 const NETWORK: &str = "network";
-/// Holds the version of the folder's layout, on one line. A folder without this file is older than
-/// the file, and has version 1.
+/// Holds the version of the folder's layout, on one line.
 const VERSION: &str = "version";
 /// The version that this release writes, and the only one that it opens.
 const LAYOUT: &str = "2";
-/// Files that an interrupted `init` may have left, and that the next `init` may overwrite. The key
-/// is written last, because it turns the folder into a peer.
-const LEFT_BY_INIT: [&str; 4] = [CONFIG, NETWORK, VERSION, "lock"];
-/// Above the well-known ports, and below those that systems assign by themselves.
-const PORTS: std::ops::Range<u16> = 20_000..32_000;
-/// The number of random ports that are tried. If none of them is free, the first port of the range
-/// is used without a check.
-const PORT_TRIES: usize = 32;
+/// What every data folder has.
+const ESSENTIAL: [&str; 4] = [KEY, CONFIG, NETWORK, VERSION];
+/// What a daemon makes in it.
+const MADE_BY_DAEMON: [&str; 4] = ["journal", "index", "blobs", FLEET_KEY];
 
 /// An initialised data folder.
 #[derive(Debug, Clone)]
@@ -57,39 +53,26 @@ pub struct Home {
     cache: PathBuf,
 }
 
-/// Options for a new data folder.
-#[derive(Debug, Clone, Default)]
-pub struct InitOptions {
-    /// The network's name. The default is [`DEFAULT_NETWORK`].
-    pub network: Option<String>,
-}
-
-/// Why a folder could not be initialised. A failed `init` leaves nothing that the next one cannot
-/// replace.
-#[derive(Debug, thiserror::Error)]
-pub enum InitError {
-    #[error("{} is already a pocketmesh data folder", .0.display())]
-    Already(PathBuf),
-    #[error(
-        "{} is not empty and not a pocketmesh data folder: choose another with --data-dir",
-        .0.display()
-    )]
-    NotEmpty(PathBuf),
-    /// The network's name is invalid.
-    #[error(transparent)]
-    Config(#[from] ConfigError),
-    /// The key could not be created.
-    #[error(transparent)]
-    Key(#[from] KeyError),
-    #[error("failed to create the data folder {dir}: {error}", dir = .0.display(), error = .1)]
-    Io(PathBuf, #[source] io::Error),
-}
-
 /// Why a folder cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    #[error("{} is not initialised: run `pocketmesh init` first", .0.display())]
+    #[error(
+        "{dir} is not initialised: run `pocketmesh init --data-dir {word}` first",
+        dir = .0.display(),
+        word = word(.0)
+    )]
     NotInitialised(PathBuf),
+    /// Files are missing without which the folder cannot be used.
+    #[error(
+        "the data folder {dir} is damaged, because it lacks {missing}: restore that from a backup, \
+         or choose another folder with --data-dir for a new peer",
+        dir = .dir.display()
+    )]
+    Damaged {
+        dir: PathBuf,
+        /// The names of these files.
+        missing: String,
+    },
     #[error(
         "the data folder {dir} belongs to the network `{actual}`, not to `{wanted}`: use another \
          --data-dir for that one",
@@ -159,29 +142,9 @@ impl Home {
         dir.join(KEY).exists()
     }
 
-    /// Creates a new peer in `dir`, with its configuration, network and identity.
-    pub fn init(dir: impl Into<PathBuf>, options: InitOptions) -> Result<Self, InitError> {
-        let dir = dir.into();
-        let network = options.network.unwrap_or_else(|| DEFAULT_NETWORK.into());
-        config::check_network(&network)?;
-        if Self::is_initialised(&dir) {
-            return Err(InitError::Already(dir));
-        }
-        let io_error = |error| InitError::Io(dir.clone(), error);
-        if !prepare_folder(&dir).map_err(io_error)? {
-            return Err(InitError::NotEmpty(dir));
-        }
-        let text = Config::template(&network, free_port());
-        let config = Config::parse(&text)?;
-        atomic_file::replace(&dir.join(CONFIG), text.as_bytes(), Access::Owner)
-            .map_err(io_error)?;
-        atomic_file::replace(&dir.join(NETWORK), network.as_bytes(), Access::Owner)
-            .map_err(io_error)?;
-        let layout = format!("{LAYOUT}\n");
-        atomic_file::replace(&dir.join(VERSION), layout.as_bytes(), Access::Owner)
-            .map_err(io_error)?;
-        Seed::create(&dir.join(KEY))?;
-        Ok(Self::new(dir, config))
+    /// Whether a process uses the data folder `dir`, such as a daemon that has not stopped yet.
+    pub fn is_in_use(dir: &Path) -> bool {
+        FolderLock::is_held(dir)
     }
 
     fn new(dir: PathBuf, config: Config) -> Self {
@@ -192,12 +155,19 @@ impl Home {
     /// Opens the data folder `dir`.
     pub fn open(dir: impl Into<PathBuf>) -> Result<Self, OpenError> {
         let dir = dir.into();
-        if !Self::is_initialised(&dir) {
+        let is_peer = Self::is_initialised(&dir);
+        // The layout comes first, because a later release may also write its configuration
+        // differently, or have none.
+        if is_peer && has(&dir, VERSION) {
+            require_layout(&dir)?;
+        }
+        let missing = missing_files(&dir);
+        if !missing.is_empty() {
+            return Err(OpenError::damaged(&dir, &missing));
+        }
+        if !is_peer {
             return Err(OpenError::NotInitialised(dir));
         }
-        // The layout comes first, because a later release may also write its configuration
-        // differently.
-        require_layout(&dir)?;
         let config = parse(&dir, &read_text(&dir.join(CONFIG))?)?;
         let home = Self::new(dir, config);
         home.require_network(&home.config.network)?;
@@ -333,8 +303,7 @@ impl Home {
         let path = self.config_path();
         let text = config::with_bootstrap(&read_text(&path)?, addresses)
             .map_err(|error| OpenError::Config(path.clone(), error))?;
-        atomic_file::replace(&path, text.as_bytes(), Access::Owner)
-            .map_err(|error| EditError::Io(path, error))?;
+        atomic_file::edit(&path, text.as_bytes()).map_err(|error| EditError::Io(path, error))?;
         self.config.bootstrap = addresses.to_vec();
         Ok(())
     }
@@ -350,13 +319,37 @@ fn base_folder(variable: &str, default: &str) -> Option<PathBuf> {
     absolute(variable).or_else(|| Some(absolute("HOME")?.join(default)))
 }
 
+/// A path as a word of a command that people can copy.
+fn word(path: &Path) -> String {
+    quoted(&path.to_string_lossy())
+}
+
+impl OpenError {
+    fn damaged(dir: &Path, missing: &[&str]) -> Self {
+        Self::Damaged {
+            dir: dir.into(),
+            missing: missing.join(", "),
+        }
+    }
+}
+
+fn has(dir: &Path, name: &str) -> bool {
+    dir.join(name).exists()
+}
+
+/// The essential files that a peer's data folder has lost. Empty if it has all of them, or if the
+/// folder is not a peer's.
+fn missing_files(dir: &Path) -> Vec<&'static str> {
+    // A single name could belong to anybody's folder.
+    let is_used = MADE_BY_DAEMON.iter().any(|name| has(dir, name));
+    let parts = MADE_BY_DAEMON.iter().chain(&ESSENTIAL);
+    let is_peer = has(dir, KEY) || is_used && parts.filter(|name| has(dir, name)).count() > 1;
+    let missing = ESSENTIAL.into_iter().filter(|name| !has(dir, name));
+    missing.filter(|_| is_peer).collect()
+}
+
 fn require_layout(dir: &Path) -> Result<(), OpenError> {
-    let path = dir.join(VERSION);
-    let text = if matches!(fs::exists(&path), Ok(false)) {
-        "1".into()
-    } else {
-        read_text(&path)?
-    };
+    let text = read_text(&dir.join(VERSION))?;
     if text.trim_end() == LAYOUT {
         return Ok(());
     }
@@ -384,44 +377,10 @@ fn read_text(path: &Path) -> Result<String, OpenError> {
         .map_err(|error| OpenError::Io(path.into(), error))
 }
 
-/// Creates the folder if necessary, and removes temporary files of an interrupted `init`. Returns
-/// false, and changes nothing, if the folder contains anything else.
-fn prepare_folder(dir: &Path) -> io::Result<bool> {
-    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-    let mut half_written = Vec::new();
-    for entry in fs::read_dir(dir)? {
-        let name = entry?.file_name();
-        if LEFT_BY_INIT
-            .iter()
-            .chain([&KEY])
-            .any(|known| atomic_file::is_left_over(&name, known))
-        {
-            half_written.push(dir.join(name));
-        } else if !LEFT_BY_INIT.iter().any(|known| name == *known) {
-            return Ok(false);
-        }
-    }
-    half_written.iter().try_for_each(fs::remove_file)?;
-    fs::set_permissions(dir, Permissions::from_mode(0o700))?;
-    Ok(true)
-}
-
-/// Picks a port that nobody listens on. If it finds none, the daemon will report the conflict.
-fn free_port() -> u16 {
-    let draw = || {
-        PORTS.start
-            + (getrandom::u32().unwrap_or_default() % u32::from(PORTS.end - PORTS.start)) as u16
-    };
-    let free = |port: &u16| TcpListener::bind(("0.0.0.0", *port)).is_ok();
-    std::iter::repeat_with(draw)
-        .take(PORT_TRIES)
-        .find(free)
-        .unwrap_or(PORTS.start)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::unix::fs::{PermissionsExt, symlink};
 
     fn fresh() -> (tempfile::TempDir, Home) {
         let root = tempfile::tempdir().expect("a folder");
@@ -467,7 +426,7 @@ mod tests {
     #[test]
     fn an_interrupted_init_can_be_repeated() {
         let root = tempfile::tempdir().expect("a folder");
-        fs::write(root.path().join(CONFIG), "half of a fi").expect("written");
+        fs::write(root.path().join(NETWORK), "half of a na").expect("written");
         assert!(matches!(
             Home::open(root.path()),
             Err(OpenError::NotInitialised(_))
@@ -501,7 +460,7 @@ mod tests {
                 names.sort();
                 assert_eq!(
                     names,
-                    [CONFIG, KEY, NETWORK, VERSION],
+                    [CONFIG, KEY, "lock", NETWORK, VERSION],
                     "{file}, {len} bytes"
                 );
             }
@@ -569,10 +528,106 @@ mod tests {
             ),
             "{error}"
         );
-        fs::write(home.config_path(), Config::template("main", 1)).expect("written");
-        fs::remove_file(&version).expect("removed");
-        let error = Home::open(home.dir()).expect_err("earlier").to_string();
-        assert!(error.contains("has version 1, "), "{error}");
+    }
+
+    #[test]
+    fn a_damaged_folder_names_what_it_lacks() {
+        for lost in ESSENTIAL {
+            let (_root, home) = fresh();
+            fs::write(home.journal(), "").expect("written");
+            fs::remove_file(home.dir().join(lost)).expect("removed");
+            let error = Home::open(home.dir()).expect_err(lost).to_string();
+            assert!(error.contains(&format!("lacks {lost}: ")), "{error}");
+            let again = Home::init(home.dir(), InitOptions::default());
+            assert!(again.is_err(), "{lost} is not replaced");
+        }
+        let (_root, home) = fresh();
+        fs::create_dir(home.blobs()).expect("made");
+        for lost in [KEY, CONFIG] {
+            fs::remove_file(home.dir().join(lost)).expect("removed");
+        }
+        let error = Home::init(home.dir(), InitOptions::default()).expect_err("damaged");
+        assert!(
+            error
+                .to_string()
+                .contains("lacks identity.key, config.toml"),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn a_folder_with_a_name_like_ours_is_not_taken_for_a_peer() {
+        let root = tempfile::tempdir().expect("a folder");
+        fs::create_dir(root.path().join("index")).expect("made");
+        assert!(matches!(
+            Home::init(root.path(), InitOptions::default()),
+            Err(InitError::NotEmpty(_))
+        ));
+        assert!(matches!(
+            Home::open(root.path()),
+            Err(OpenError::NotInitialised(_))
+        ));
+    }
+
+    #[test]
+    fn a_configuration_that_the_owner_prepared_is_used_as_it_is() {
+        let root = tempfile::tempdir().expect("a folder");
+        let text = Config::template("lab", 4001);
+        fs::write(root.path().join("mine.toml"), &text).expect("written");
+        let dir = root.path().join("peer");
+        fs::create_dir(&dir).expect("made");
+        symlink("../mine.toml", dir.join(CONFIG)).expect("linked");
+        let home = Home::init(&dir, InitOptions::default()).expect("made");
+        assert_eq!(home.config().network, "lab");
+        assert_eq!(fs::read_to_string(home.config_path()).expect("read"), text);
+        Home::open(&dir).expect("opened");
+    }
+
+    #[test]
+    fn a_prepared_configuration_that_cannot_be_used_is_not_replaced() {
+        let other_network = Config::template("lab", 4001);
+        for text in ["port = 4001\n", &other_network] {
+            let root = tempfile::tempdir().expect("a folder");
+            fs::write(root.path().join(CONFIG), text).expect("written");
+            let options = InitOptions {
+                network: Some("main".into()),
+            };
+            let refused = Home::init(root.path(), options);
+            assert!(matches!(refused, Err(InitError::Unusable(_))), "{text}");
+            let left = fs::read_to_string(root.path().join(CONFIG)).expect("read");
+            assert_eq!(left, text);
+        }
+    }
+
+    #[test]
+    fn only_one_of_several_processes_creates_a_peer() {
+        let root = tempfile::tempdir().expect("a folder");
+        let dir = root.path().join("peer");
+        let lock = FolderLock::acquire(&dir).expect("a lock");
+        assert!(Home::is_in_use(&dir));
+        assert!(matches!(
+            Home::init(&dir, InitOptions::default()),
+            Err(InitError::Lock(_))
+        ));
+        let home = Home::init_locked(&lock, InitOptions::default()).expect("made");
+        assert_eq!(home.dir(), dir);
+        assert!(matches!(
+            Home::init_locked(&lock, InitOptions::default()),
+            Err(InitError::Already(_))
+        ));
+    }
+
+    #[test]
+    fn a_linked_configuration_is_edited_where_it_is() {
+        let (root, mut home) = fresh();
+        let mine = root.path().join("mine.toml");
+        fs::rename(home.config_path(), &mine).expect("moved");
+        symlink(&mine, home.config_path()).expect("linked");
+        home.bootstrap_add("/ip4/10.0.0.1/tcp/1").expect("added");
+        let metadata = fs::symlink_metadata(home.config_path()).expect("there");
+        assert!(metadata.is_symlink());
+        let text = fs::read_to_string(mine).expect("read");
+        assert!(text.contains("10.0.0.1"), "{text}");
     }
 
     #[test]

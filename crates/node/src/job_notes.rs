@@ -1,10 +1,9 @@
 //! The daemon's notes on its jobs, beside the protocol's state: refuted claims, and recent events.
 
-use crate::clock::wall;
+use crate::{clock::wall, reasons};
 use pocketmesh_api::JobEvent;
-use pocketmesh_protocol::{Event, effect::LeaseEnded};
+use pocketmesh_protocol::{End, Event, Inputs, ReduceError, jobs::Jobs};
 use pocketmesh_types::{JobId, PeerId, Price, TaskIndex, text::count};
-use pocketmesh_wire::message::{DeclineReason, EndReason};
 use std::{
     collections::{BTreeMap, VecDeque},
     path::PathBuf,
@@ -24,6 +23,8 @@ pub struct NotesTable {
 /// The notes on one job.
 #[derive(Debug, Default)]
 pub struct JobNotes {
+    /// The job's inputs, as they were submitted.
+    pub inputs: Inputs,
     /// Refuted claims, oldest first, up to a limit.
     pub refuted: Vec<Refuted>,
     /// The latest events, oldest first.
@@ -98,7 +99,7 @@ impl NotesTable {
 }
 
 /// Describes an event of the protocol for the owner of the job, if it concerns a job of ours.
-pub fn describe(event: &Event) -> Option<(JobId, String)> {
+pub fn describe(event: &Event, jobs: &Jobs) -> Option<(JobId, String)> {
     let (job, text) = match event {
         Event::Offered {
             job, seats, peers, ..
@@ -134,47 +135,65 @@ pub fn describe(event: &Event) -> Option<(JobId, String)> {
             job,
             worker,
             reason,
-        } => (job, format!("{} {}", worker.short(), describe_end(*reason))),
-        Event::Disputed { job, task } => (
+        } => (
             job,
-            format!("task {task}: claims differ, so it is executed here"),
+            format!("{} {}", worker.short(), reasons::of_end(*reason)),
         ),
-        Event::Refuted { job, task, worker } => (
-            job,
-            format!(
-                "task {task}: the claim of {} is refuted and void",
-                worker.short()
-            ),
-        ),
-        Event::Convicted { job, task, worker } => (
-            job,
-            format!(
-                "task {task}: a second execution and a witness agree: {} is convicted",
-                worker.short()
-            ),
-        ),
-        Event::NotConvicted { job, task, worker } => (
-            job,
-            format!(
-                "task {task}: a witness disagrees, so {} is not convicted",
-                worker.short()
-            ),
-        ),
-        Event::NotDeterministic { job, task } => (
-            job,
-            format!("task {task}: two executions here had different outcomes: nobody is to blame"),
-        ),
+        Event::Disputed { .. }
+        | Event::Refuted { .. }
+        | Event::Convicted { .. }
+        | Event::NotConvicted { .. }
+        | Event::NotDeterministic { .. } => return describe_task(event, jobs),
         Event::BudgetSpent { job } => (
             job,
             "the rest of the budget may not cover another task".into(),
         ),
         Event::LevelSubmitted { .. } | Event::Reduced { .. } => return describe_reduction(event),
-        Event::JobClosed { job, end } => {
-            (job, format!("all tasks have ended: {end:?}").to_lowercase())
-        }
+        Event::JobClosed { job, end } => (job, describe_end(*end)),
         _ => return None,
     };
     Some((*job, text))
+}
+
+fn describe_end(end: End) -> String {
+    match end {
+        End::Expired => {
+            "the deadline has passed: the job ends with the results that are final".into()
+        }
+        _ => format!("all tasks have ended: {end:?}").to_lowercase(),
+    }
+}
+
+/// The same for events about one task. It has the number that its program sees.
+fn describe_task(event: &Event, jobs: &Jobs) -> Option<(JobId, String)> {
+    let (job, task, text) = match event {
+        Event::Disputed { job, task } => {
+            let text = "claims differ, so it is executed here".to_owned();
+            (job, task, text)
+        }
+        Event::Refuted { job, task, worker } => {
+            let worker = worker.short();
+            let text = format!("the claim of {worker} is refuted and void");
+            (job, task, text)
+        }
+        Event::Convicted { job, task, worker } => {
+            let worker = worker.short();
+            let text = format!("a second execution and a witness agree: {worker} is convicted");
+            (job, task, text)
+        }
+        Event::NotConvicted { job, task, worker } => {
+            let worker = worker.short();
+            let text = format!("a witness disagrees, so {worker} is not convicted");
+            (job, task, text)
+        }
+        Event::NotDeterministic { job, task } => {
+            let text = "two executions here had different outcomes: nobody is to blame".to_owned();
+            (job, task, text)
+        }
+        _ => return None,
+    };
+    let number = jobs.get(job)?.spec().index_of(*task);
+    Some((*job, format!("task {number}: {text}")))
 }
 
 /// The same for the events of reductions.
@@ -193,26 +212,13 @@ fn describe_reduction(event: &Event) -> Option<(JobId, String)> {
         Event::Reduced { job, failure } => {
             let text = match failure {
                 None => "the reduce program is done".to_owned(),
+                Some(error @ ReduceError::TasksFailed(_)) => {
+                    format!("the outputs are not merged: {error}")
+                }
                 Some(error) => format!("the reduce program failed: {error}"),
             };
             Some((*job, text))
         }
         _ => None,
-    }
-}
-
-fn describe_end(reason: LeaseEnded) -> &'static str {
-    match reason {
-        LeaseEnded::Ended(EndReason::JobDone) => "served its lease to the end",
-        LeaseEnded::Ended(EndReason::JobStopped) => "was told that the job is stopped",
-        LeaseEnded::Ended(EndReason::Silent) => "did not answer in time: its tasks go to others",
-        LeaseEnded::Ended(EndReason::Refuted) => "is excluded: all its open claims are void",
-        LeaseEnded::Ended(EndReason::Unknown) => "no longer has a lease",
-        LeaseEnded::Declined(DeclineReason::DearerThanOffered) => {
-            "gave up its lease: the tasks need far more fuel than the offer said, or it runs them \
-             far more slowly than others"
-        }
-        LeaseEnded::Declined(_) => "declined its lease",
-        LeaseEnded::Disconnected => "disconnected: its tasks go to others",
     }
 }

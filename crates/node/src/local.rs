@@ -7,15 +7,17 @@
 
 use crate::checks::{memory_left, program_refusal};
 use crate::home::Sandbox;
+use crate::runner::task_of;
 use crate::sandbox::{self, ExecutorOptions, StartError};
 use pocketmesh_api::Refusal;
+use pocketmesh_protocol::{RunId, execution::lease::run_of};
 use pocketmesh_sandbox::sealed::Sealed;
 use pocketmesh_sandbox::{Failure, LoadError, Priority, Stdin, Submission, Task};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::tree::{File, Tree};
 use pocketmesh_types::{
-    BlobId, Fuel, Hash, JobSpec, Outcome, Output, PerGib, Policy, Price, ProfileId, UnixTime,
-    limits,
+    BlobId, Fuel, Hash, JobId, JobSpec, Outcome, Output, PerGib, Policy, Price, ProfileId,
+    TaskIndex, TaskInput, UnixTime, limits,
 };
 use std::collections::BTreeMap;
 use std::io;
@@ -58,11 +60,27 @@ pub struct LocalTask {
     pub limits: TaskLimits,
 }
 
+/// A task of a job, with everything that it read.
+#[derive(Debug, Clone)]
+pub struct RepeatedTask {
+    pub job: JobId,
+    /// The job as it was signed, except for changes that its owner wants to try.
+    pub spec: JobSpec,
+    /// The task's position in the job, from 0.
+    pub task: TaskIndex,
+    pub program: Vec<u8>,
+    pub stdin: Vec<u8>,
+    /// The files under `/in`.
+    pub files: Vec<LocalFile>,
+}
+
 /// The result of a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LocalRun {
     /// The outcome that any peer would claim.
     pub outcome: Outcome,
+    /// Whether the exit code is 0, or one that counts as success in the task's job.
+    pub has_succeeded: bool,
     /// The execution profile under which the outcome holds.
     pub profile: ProfileId,
     pub stdout: Vec<u8>,
@@ -123,6 +141,28 @@ pub enum LocalError {
 pub fn run<'a>(local: LocalTask, options: impl Into<Options<'a>>) -> Result<LocalRun, LocalError> {
     let (task, blobs) = prepare(local)?;
     execute(task, blobs, options.into(), None)
+}
+
+/// Runs a task of a job again, and waits for it. With the same program and limits, it has the
+/// outcome that it has on the mesh.
+pub fn repeat(repeated: RepeatedTask, options: Options<'_>) -> Result<LocalRun, LocalError> {
+    let mut blobs = Blobs::default();
+    let tree = tree_of(repeated.files, &mut blobs)?;
+    let program = blobs.keep(repeated.program);
+    let spec = JobSpec {
+        program: program.id,
+        program_len: program.len,
+        ..repeated.spec
+    };
+    spec.check().map_err(Refusal::Bounds)?;
+    let input = TaskInput::None;
+    let run = run_of(RunId(0), &spec, &repeated.job, repeated.task, input);
+    let task = task_of(run, repeated.stdin.into(), Arc::new(tree));
+    let ran = execute(task, blobs, options, Some(spec.profile))?;
+    Ok(LocalRun {
+        has_succeeded: spec.is_success(ran.outcome.exit),
+        ..ran
+    })
 }
 
 /// Runs a task that may come from a job, and waits for it. Fails if `profile` is given and is not
@@ -189,6 +229,7 @@ pub(crate) fn execute(
         bytes: file.bytes,
     });
     Ok(LocalRun {
+        has_succeeded: executed.outcome.is_success(),
         outcome: executed.outcome,
         profile: executor.profile(),
         stdout: written.stdout,
@@ -274,14 +315,18 @@ impl Blobs {
     }
 }
 
-/// Checks the task as a job of one task would be, and returns it with its blobs.
-fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
-    let mut blobs = Blobs::default();
+fn tree_of(files: Vec<LocalFile>, blobs: &mut Blobs) -> Result<Tree, Refusal> {
     let file = |file: LocalFile| File {
         path: file.path,
         content: blobs.keep(file.bytes),
     };
-    let tree = Tree::new(local.files.into_iter().map(file).collect())?;
+    Ok(Tree::new(files.into_iter().map(file).collect())?)
+}
+
+/// Checks the task as a job of one task would be, and returns it with its blobs.
+fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
+    let mut blobs = Blobs::default();
+    let tree = tree_of(local.files, &mut blobs)?;
     let program = blobs.keep(local.program);
     let job = JobSpec {
         program: program.id,
@@ -294,6 +339,7 @@ fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
         input_name: local.input_name,
         tasks: 1,
         first_index: local.index,
+        ok_codes: Vec::new(),
         limits: local.limits,
         policy: Policy::Replicas(1),
         max_price: Price::default(),
@@ -374,6 +420,38 @@ mod tests {
             first.stdout, other.outcome.stdout,
             "`{{index}}` was filled in"
         );
+    }
+
+    #[test]
+    fn a_task_of_a_job_sees_the_number_and_the_seed_that_it_had() {
+        let local = task("textgen", &["{index}", "2000"]);
+        let spec = JobSpec {
+            tasks: 20,
+            first_index: 100,
+            args: local.args.clone(),
+            profile: run(local.clone(), in_process(SandboxBackend::Compiled))
+                .expect("an outcome")
+                .profile,
+            ..crate::pins::tests::job(0)
+        };
+        let repeated = RepeatedTask {
+            job: JobId::default(),
+            spec,
+            task: 7,
+            program: local.program.clone(),
+            stdin: Vec::new(),
+            files: Vec::new(),
+        };
+        let options = || Options::from(in_process(SandboxBackend::Compiled));
+        let first = repeat(repeated.clone(), options()).expect("an outcome");
+        let again = repeat(repeated, options()).expect("an outcome");
+        assert_eq!(first.outcome, again.outcome);
+        let alone = LocalTask {
+            index: 107,
+            ..local
+        };
+        let alone = run(alone, options()).expect("an outcome");
+        assert_eq!(first.stdout, alone.stdout, "its number is 107");
     }
 
     #[test]

@@ -90,6 +90,16 @@ pub fn pin(store: &Store, job: &JobSpec, owner: Hash) {
     }
 }
 
+/// Whether the table and the sources of a job's inputs are here, if it has inputs.
+pub fn is_whole(store: &Store, job: &JobSpec) -> bool {
+    let reader = InputReader::new(store.clone());
+    !job.has_inputs()
+        || reader.open(job.inputs).is_ok_and(|(_, sources)| {
+            let mut blobs = sources.blobs().iter();
+            blobs.all(|blob| store.contains(blob.id))
+        })
+}
+
 impl InputReader {
     /// Creates a reader for this store. Parts that are too long for a message are stored in it as
     /// blobs.
@@ -165,7 +175,7 @@ impl InputReader {
     }
 
     /// Opens a table, and returns its file and its sources.
-    fn open(&self, table: Output) -> Result<(File, Arc<Sources>), PartError> {
+    pub(crate) fn open(&self, table: Output) -> Result<(File, Arc<Sources>), PartError> {
         let (mut file, _) = self.store.open_file(table.id)?;
         let mut last = lock(&self.last);
         if let Some((_, sources)) = last.as_ref().filter(|(id, _)| *id == table.id) {
@@ -178,6 +188,21 @@ impl InputReader {
         let sources = Arc::new(Sources::from_list(&list)?);
         *last = Some((table.id, Arc::clone(&sources)));
         Ok((file, sources))
+    }
+
+    /// Opens the input of one task. It is read from its source, without a copy.
+    pub(crate) fn open_input(
+        &self,
+        table: Output,
+        task: TaskIndex,
+    ) -> Result<io::Take<File>, PartError> {
+        let (mut file, sources) = self.open(table)?;
+        let part = row(&mut file, &sources, task)?;
+        if part.len == 0 {
+            return Ok(file.take(0));
+        }
+        let (source, inside) = sources.find(&part).ok_or(InvalidTable)?;
+        self.range(source, inside, part.len)
     }
 
     fn input(&self, owner: Hash, sources: &Sources, part: Part) -> Result<TaskInput, PartError> {

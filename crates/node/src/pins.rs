@@ -22,6 +22,11 @@ pub fn gathered_for(job: &JobId) -> Hash {
     Hash::of_parts("pocketmesh gathered outputs of a job 1", &[job.as_bytes()])
 }
 
+/// All owners under which blobs are pinned for a job.
+pub fn owners_of(job: &JobId) -> [Hash; 4] {
+    [job.0, inputs_of(job), gathered_for(job), parts::owner(job)]
+}
+
 /// Pins the program, the files and the inputs of a job until it ends.
 pub fn pin_inputs(store: &Store, job: &JobSpec, id: &JobId) {
     let owner = inputs_of(id);
@@ -122,6 +127,7 @@ pub(crate) mod tests {
             input_name: String::new(),
             tasks: 1,
             first_index: 0,
+            ok_codes: Vec::new(),
             limits: TaskLimits::default(),
             policy: Policy::Replicas(2),
             max_price: Price(1),
@@ -148,11 +154,13 @@ pub(crate) mod tests {
                     program_len: 6,
                     args: vec![],
                     fan_in: FanIn::Sizes,
+                    partial: false,
                 };
                 peer.restore(Record::Submitted {
                     job: job(number),
                     inputs: Inputs::None,
                     own_slots: 0,
+                    deadline: None,
                     at,
                     reduce: (number == 0).then_some(reduce),
                     level_of: (number > 0).then_some(jobs[0]),

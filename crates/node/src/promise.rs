@@ -1,5 +1,4 @@
-//! States what error rate a job's owner may rely on, what it is expected to cost, and what it has
-//! cost: the protocol's numbers, in words.
+//! States what error rate a job's owner may rely on, and what its verification has cost.
 //!
 //! Nothing is decided here. The protocol says how many audits a window gets.
 
@@ -13,10 +12,7 @@ use pocketmesh_protocol::{
     reputation::Windows,
     verification::sizing::{self, AuditedBy, Ppm},
 };
-use pocketmesh_types::{
-    Auditors, Policy, Regime, Target,
-    text::{count, percent},
-};
+use pocketmesh_types::{Auditors, Policy, Regime, Target};
 
 /// The most refuted claims that are listed.
 const CLAIMS_LISTED_MAX: usize = 100;
@@ -34,14 +30,13 @@ pub fn promise(driver: &Driver, active: JobView<'_>) -> Promise {
     let seen = driver.peer.reputation().windows();
     let live = active.live().count() - active.members();
     // Before any worker has a lease, every connected peer may become one.
-    let workers = if live > 0 {
-        live
-    } else {
-        driver
-            .peer
-            .peers()
-            .count()
-            .clamp(1, active.plan().leases_max())
+    let workers = match (live, active.hired()) {
+        (0, 0) => {
+            let peers = driver.peer.peers().count();
+            peers.clamp(1, active.plan().leases_max())
+        }
+        (0, hired) => hired,
+        (live, _) => live,
     };
     match active.spec().policy {
         Policy::Replicas(seats) => of_replicas(
@@ -52,36 +47,30 @@ pub fn promise(driver: &Driver, active: JobView<'_>) -> Promise {
             Regime::Small => of_small(target),
             Regime::Middle => of_middle(active, target, seen, workers),
             Regime::Big => of_big(active, target, seen, workers),
-            Regime::Unknown if active.takes_part() || active.members() > 0 => of_own(target),
+            Regime::Unknown if is_own(active) => of_own(target),
             Regime::Unknown => of_unknown(active, target, seen, workers),
         },
     }
 }
 
+/// Whether only this device and its fleet have worked for a job. After a restart, the regime does
+/// not tell.
+fn is_own(active: JobView<'_>) -> bool {
+    let are_at_work = active.takes_part() || active.members() > 0;
+    active.hired() == 0 && (are_at_work || !active.is_running())
+}
+
 /// `share` is the share of the seats that a clique of the fastest workers would get.
 fn of_replicas(seats: u8, share: f64) -> Promise {
-    let saboteurs = assumed(Target::default());
-    let clique = share.powi(i32::from(seats));
-    let text = match seats {
-        1 => "one peer runs each task, and nobody checks it: nothing is promised".into(),
-        _ => format!(
-            "{seats} unrelated peers run each task and must agree: independent faults are \
-             practically always caught; a clique of the fastest {} of the workers could get a \
-             wrong result accepted for {} of the tasks; {seats} executions per result",
-            percent(saboteurs),
-            percent(clique),
-        ),
-    };
     Promise {
         regime: CheckedBy::Replicas,
         error: None,
-        clique_error: Some(clique),
-        saboteurs,
+        clique_error: Some(share.powi(i32::from(seats))),
+        saboteurs: assumed(Target::default()),
         auditors: None,
         window: 0,
         audits: 0,
         executions: f64::from(seats),
-        text,
     }
 }
 
@@ -96,35 +85,27 @@ fn of_own(target: Target) -> Promise {
         window: 0,
         audits: 0,
         executions: 1.0,
-        text: "your own devices run the tasks, so no result is wrong, and nobody is paid; others \
-               are asked for help only if it takes longer than a minute"
-            .into(),
     }
 }
 
+/// One peer runs each task, and so does this device.
 fn of_small(target: Target) -> Promise {
     Promise {
         regime: CheckedBy::Audits(Regime::Small),
-        error: Some(0.0),
-        clique_error: None,
-        saboteurs: assumed(target),
         auditors: Some(Auditors::Own),
-        window: 0,
-        audits: 0,
         executions: 2.0,
-        text: "small enough to be confirmed here: one peer runs each task, and so does this \
-               device; error 0, 2 executions per result"
-            .into(),
+        ..of_own(target)
     }
 }
 
+/// There are too few tasks for each worker for audits alone, and too many to run here. Faults that
+/// are independent of each other are practically always caught, and the bound is for a clique.
 fn of_middle(active: JobView<'_>, target: Target, seen: Windows, workers: usize) -> Promise {
     // Every task has two seats, so the same number of claims covers half as many results.
     let (window, audits, _) = expected(active, target, seen, workers);
     let saboteurs = aim(seen, target).saboteurs;
     let fastest = Ppm((active.share_of_the_fastest(share(saboteurs)) * 1e6) as u32).max(saboteurs);
     let clique = sizing::replicas_bound(2, window, audits, fastest, AuditedBy::Requester);
-    let executions = 2.0 + f64::from(audits) / f64::from(window.max(1));
     Promise {
         regime: CheckedBy::Audits(Regime::Middle),
         error: None,
@@ -133,87 +114,47 @@ fn of_middle(active: JobView<'_>, target: Target, seen: Windows, workers: usize)
         auditors: Some(Auditors::Own),
         window,
         audits,
-        executions,
-        text: format!(
-            "too few tasks per worker for audits alone, and too many to run here: 2 unrelated \
-             peers run each task, and this device audits {audits} of {window}; independent faults \
-             are practically always caught, and a clique with {1} could get a wrong result \
-             accepted for at most {0} of the tasks; about {executions:.2} executions per result",
-            percent(clique),
-            saboteurs_in_words(target, share(saboteurs)),
-        ),
+        executions: 2.0 + f64::from(audits) / f64::from(window.max(1)),
     }
 }
 
+/// One peer runs each task, and some results are drawn after their delivery and run again.
 fn of_big(active: JobView<'_>, target: Target, seen: Windows, workers: usize) -> Promise {
     let (window, audits, own) = expected(active, target, seen, workers);
-    let error = f64::from(target.error_ppb) / 1e9;
-    let saboteurs = share(aim(seen, target).saboteurs);
-    let executions = 1.0 + f64::from(audits) / f64::from(window.max(1));
-    let auditors = if own {
-        "this device runs"
-    } else {
-        "other workers run"
-    };
     Promise {
         regime: CheckedBy::Audits(Regime::Big),
-        error: Some(error),
+        error: Some(error_of(target)),
         clique_error: None,
-        saboteurs,
+        saboteurs: share(aim(seen, target).saboteurs),
         auditors: Some(if own { Auditors::Own } else { Auditors::Mesh }),
         window,
         audits,
-        executions,
-        text: format!(
-            "one peer runs each task, and {auditors} {audits} of every {window} results again, \
-             drawn after their delivery: at most {} of the results are wrong even if one clique \
-             holds {}; about {executions:.3} executions per result",
-            percent(error),
-            saboteurs_in_words(target, saboteurs),
-        ),
+        executions: 1.0 + f64::from(audits) / f64::from(window.max(1)),
     }
 }
 
 /// Before the first auction, this estimates what the job will get.
 fn of_unknown(active: JobView<'_>, target: Target, seen: Windows, workers: usize) -> Promise {
+    let regime = CheckedBy::Audits(Regime::Unknown);
+    let auditors = Some(target.by);
     if active.spec().tasks as usize / workers >= BIG_TASKS_PER_WORKER {
-        let big = of_big(active, target, seen, workers);
-        let text = format!("with {}: {}", count(workers as u64, "worker"), big.text);
         return Promise {
-            regime: CheckedBy::Audits(Regime::Unknown),
-            auditors: Some(target.by),
-            text,
-            ..big
+            regime,
+            auditors,
+            ..of_big(active, target, seen, workers)
         };
     }
-    let error = f64::from(target.error_ppb) / 1e9;
-    let saboteurs = share(aim(seen, target).saboteurs);
+    // This device may confirm all results, or two peers run each task.
     let is_big = active.plan().is_big(seen, workers, target);
-    let otherwise = if is_big {
-        let (window, audits, _) = expected(active, target, seen, workers);
-        format!(
-            "other workers run {audits} of every {window} results again, and at most {} of the \
-             results are wrong even if one clique holds {}",
-            percent(error),
-            saboteurs_in_words(target, saboteurs),
-        )
-    } else {
-        "2 peers run each task, and the bound against a clique is known then".into()
-    };
-    let text = format!(
-        "if this device can run the whole job within a minute, it does so, and no result is wrong: \
-         about 2 executions per result. If not, {otherwise}"
-    );
     Promise {
-        regime: CheckedBy::Audits(Regime::Unknown),
-        error: is_big.then_some(error),
+        regime,
+        error: is_big.then(|| error_of(target)),
         clique_error: None,
-        saboteurs,
-        auditors: Some(target.by),
+        saboteurs: share(aim(seen, target).saboteurs),
+        auditors,
         window: 0,
         audits: 0,
         executions: 2.0,
-        text,
     }
 }
 
@@ -266,7 +207,7 @@ pub fn cost(driver: &Driver, active: JobView<'_>) -> Cost {
             .take(CLAIMS_LISTED_MAX)
             .map(|refuted| RefutedClaim {
                 peer: refuted.worker,
-                task: refuted.task,
+                task: active.spec().index_of(refuted.task),
                 proof: refuted
                     .proof
                     .as_ref()
@@ -285,18 +226,9 @@ fn share(ppm: Ppm) -> f64 {
     f64::from(ppm.0) / 1e6
 }
 
-/// The share of saboteurs that the protocol assumes, and why, if it is not the configured one.
-fn saboteurs_in_words(target: Target, saboteurs: f64) -> String {
-    let assumed = assumed(target);
-    let why = if saboteurs > assumed {
-        format!(
-            " ({} were assumed, but past windows suggest more)",
-            percent(assumed)
-        )
-    } else {
-        String::new()
-    };
-    format!("{} of the workers{why}", percent(saboteurs))
+/// The share of wrong results that the owner accepts.
+fn error_of(target: Target) -> f64 {
+    f64::from(target.error_ppb) / 1e9
 }
 
 #[cfg(test)]
@@ -313,15 +245,12 @@ mod tests {
             (fast - 0.25).abs() < 1e-12,
             "fast workers get more of the seats"
         );
-        assert!(of_replicas(1, 0.2).text.contains("nothing is promised"));
-        assert_eq!(
-            saboteurs_in_words(Target::default(), 0.2),
-            "20 % of the workers"
-        );
-        assert!(
-            saboteurs_in_words(Target::default(), 0.5)
-                .contains("50 % of the workers (20 % were assumed")
-        );
-        assert_eq!(of_small(Target::default()).error, Some(0.0));
+    }
+
+    #[test]
+    fn a_small_job_costs_one_execution_more_than_an_own_one() {
+        let promises = [of_own(Target::default()), of_small(Target::default())];
+        assert_eq!(promises.map(|promise| promise.error), [Some(0.0); 2]);
+        assert_eq!(promises.map(|promise| promise.executions), [1.0, 2.0]);
     }
 }

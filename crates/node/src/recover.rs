@@ -11,9 +11,8 @@ use crate::{
     },
     pins,
     proofs::{Claims, ProofStore, claims},
-    results::{Results, pin_outputs},
+    results::{Results, has_outputs, pin_outputs},
     run::error::RunError,
-    trees,
 };
 use pocketmesh_blobs::Store;
 use pocketmesh_ledger::journal::ReadError;
@@ -207,6 +206,10 @@ impl<'a> Replay<'a> {
                     let place = self.proof_store.place(job, *task, worker);
                     self.job_notes.of_mut(*job).refute(*worker, *task, place);
                 }
+                if let Record::Submitted { job, inputs, .. } = &*record {
+                    let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
+                    self.job_notes.of_mut(id).inputs = *inputs;
+                }
                 self.peer.restore(keep(*record, self.results, self.store)?);
             }
             // After the first bad record, no other credit record is trusted.
@@ -232,9 +235,15 @@ impl<'a> Replay<'a> {
 /// that their tasks run again.
 fn keep(mut record: Record, results: &Results, store: &Store) -> Result<Record, index::UseError> {
     match &mut record {
-        Record::Submitted { job, reduce, .. } => {
+        Record::Submitted {
+            job,
+            inputs,
+            reduce,
+            ..
+        } => {
             let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
             pins::pin_inputs(store, job, &id);
+            store.pin(inputs.names().id, id.0);
             if let Some(reduce) = reduce {
                 store.pin(reduce.program, pins::inputs_of(&id));
             }
@@ -245,28 +254,27 @@ fn keep(mut record: Record, results: &Results, store: &Store) -> Result<Record, 
             }
         }
         Record::Final { job, tasks } | Record::Delivered { job, tasks, .. } => {
-            tasks.retain(|task| {
-                let outcome = task.outcome.into_iter();
-                let outputs = outcome.flat_map(|o| {
-                    [
-                        (o.stdout, task.stdout.is_some()),
-                        (o.stderr, task.stderr.is_some()),
-                    ]
-                });
+            // The outputs of a released job may be gone. Its results count all the same.
+            if !results.is_released(job) {
                 // A power cut may have lost blobs that were not synced. Then the result must not
                 // count as final.
-                let mut missing = outputs.filter(|(output, inline)| {
-                    output.len > 0 && !inline && !store.contains(output.id)
-                });
-                missing.next().is_none()
-                    && task
-                        .outcome
-                        .is_none_or(|outcome| trees::is_whole(store, outcome.files))
-            });
-            pin_outputs(store, job, tasks);
+                tasks.retain(|task| has_outputs(task, store));
+                pin_outputs(store, job, tasks);
+            }
             for task in tasks.iter() {
                 if results.get(job, task.task).ok().flatten().as_ref() != Some(task) {
                     results.put(job, std::slice::from_ref(task))?;
+                }
+            }
+        }
+        Record::Released { job, removed, .. } => {
+            store.unpin_all(job.0);
+            results.release(job)?;
+            if *removed {
+                match results.clear(job) {
+                    // Without an index there is nothing to remove.
+                    Err(index::UseError::Absent) => {}
+                    cleared => cleared?,
                 }
             }
         }

@@ -42,6 +42,7 @@ pub async fn gather(
             inputs: Inputs::Cut {
                 bytes: cut.sources.bytes(),
                 longest: cut.longest,
+                names: Output::default(),
             },
         }),
     })

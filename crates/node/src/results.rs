@@ -2,14 +2,14 @@
 //!
 //! It contains final and held results. Each reader says which of them it accepts.
 
-use crate::pins;
+use crate::{pins, trees};
 use pocketmesh_blobs::{Store, store::GetError};
 use pocketmesh_protocol::FinalTask;
 use pocketmesh_store::index::{Tree, UseError};
-use pocketmesh_types::{JobId, RangeSet, TaskIndex};
+use pocketmesh_types::{JobId, Output, RangeSet, TaskIndex};
 use pocketmesh_wire::cbor;
 use std::{
-    io::{self, Cursor, Read},
+    io::{self, Cursor, Read, Seek as _, SeekFrom},
     sync::Arc,
 };
 
@@ -33,7 +33,8 @@ impl ResultFilter {
         Self(None)
     }
 
-    fn has(&self, task: TaskIndex) -> bool {
+    /// Whether it selects the result of this task, if there is one.
+    pub fn has(&self, task: TaskIndex) -> bool {
         self.0.as_ref().is_none_or(|finals| finals.contains(task))
     }
 }
@@ -45,6 +46,8 @@ pub struct FilteredResults {
     filter: ResultFilter,
 }
 
+/// The keys of notes on whole jobs begin with this, and those of results with the job's hash.
+const RELEASED: &[u8] = b"released ";
 /// Larger than any result, which has at most two inline outputs and the ids of the workers.
 const RESULT_BYTES_MAX: usize = 64 << 10;
 
@@ -61,8 +64,29 @@ impl Results {
             .try_for_each(|task| self.0.put(&key(job, task.task), &cbor::encode(task)))
     }
 
-    /// Removes the results of a job.
+    /// Notes that the outputs of a job need not be kept any more.
+    ///
+    /// The journal says the same, but only behind the results. A start has to know it before it
+    /// reads them: it would take missing outputs for lost ones. So the note must be on disk before
+    /// any output goes.
+    pub fn release(&self, job: &JobId) -> Result<(), UseError> {
+        self.0.put(&[RELEASED, job.as_bytes()].concat(), &[])
+    }
+
+    /// Whether the outputs of a job need not be kept any more.
+    pub fn is_released(&self, job: &JobId) -> bool {
+        let note = self.0.get(&[RELEASED, job.as_bytes()].concat());
+        note.is_ok_and(|note| note.is_some())
+    }
+
+    /// Removes everything about a job.
     pub fn forget(&self, job: &JobId) -> Result<(), UseError> {
+        self.clear(job)?;
+        self.0.remove(&[RELEASED, job.as_bytes()].concat())
+    }
+
+    /// Removes the results of a job. A note on its release remains.
+    pub fn clear(&self, job: &JobId) -> Result<(), UseError> {
         let keys = self
             .0
             .scan_prefix(job.as_bytes())
@@ -128,6 +152,38 @@ pub fn stdout_of(task: &FinalTask, store: &Store) -> Result<Box<dyn Read + Send>
     })
 }
 
+/// The last `max` bytes that a task wrote to standard error.
+pub fn stderr_end(task: &FinalTask, store: &Store, max: u64) -> Result<Vec<u8>, GetError> {
+    match (&task.stderr, task.outcome) {
+        (Some(bytes), _) => {
+            let max = usize::try_from(max).unwrap_or(usize::MAX);
+            Ok(bytes[bytes.len().saturating_sub(max)..].to_vec())
+        }
+        (None, Some(outcome)) if outcome.stderr.len > 0 => {
+            let (mut file, len) = store.open_file(outcome.stderr.id)?;
+            file.seek(SeekFrom::Start(len.saturating_sub(max)))?;
+            let mut end = Vec::new();
+            file.read_to_end(&mut end)?;
+            Ok(end)
+        }
+        _ => Ok(Vec::new()),
+    }
+}
+
+/// Whether everything that a task wrote is here.
+pub fn has_outputs(task: &FinalTask, store: &Store) -> bool {
+    task.outcome.is_none_or(|outcome| {
+        let streams = [
+            (outcome.stdout, task.stdout.is_some()),
+            (outcome.stderr, task.stderr.is_some()),
+        ];
+        let is_here = |&(output, is_inline): &(Output, bool)| {
+            output.len == 0 || is_inline || store.contains(output.id)
+        };
+        streams.iter().all(is_here) && trees::is_whole(store, outcome.files)
+    })
+}
+
 /// Pins the outputs of these tasks for as long as their job is known.
 pub fn pin_outputs(store: &Store, job: &JobId, tasks: &[FinalTask]) {
     for outcome in tasks.iter().filter_map(|task| task.outcome) {
@@ -172,5 +228,13 @@ mod tests {
         assert_eq!(tasks(&all), [0, 1, 2]);
         assert_eq!(finals.get(&job, 0).expect("read"), None);
         assert_eq!(all.get(&job, 0).expect("read"), Some(task(0)));
+
+        assert!(!all.results.is_released(&job));
+        all.results.release(&job).expect("noted");
+        assert_eq!(tasks(&all), [0, 1, 2]);
+        all.results.clear(&job).expect("removed");
+        assert!(tasks(&all).is_empty() && all.results.is_released(&job));
+        all.results.forget(&job).expect("forgotten");
+        assert!(!all.results.is_released(&job));
     }
 }

@@ -23,7 +23,13 @@ use pocketmesh_sandbox::{Blob, Executor, Loader, OutputStore};
 use pocketmesh_store::{FolderLock, Index, LockError, index};
 use pocketmesh_types::{Arch, Hash, Output, PeerId, limits};
 use pocketmesh_wire::{Key, Signer};
-use std::{future::Future, num::NonZeroUsize, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    future::Future,
+    num::NonZeroUsize,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 /// The memory that sled may use as a cache.
 const INDEX_CACHE_BYTES: u64 = 16 << 20;
@@ -39,6 +45,8 @@ pub type WrapExecutor = Box<dyn FnOnce(Arc<dyn Executor>, Loader) -> Arc<dyn Exe
 /// The options of a daemon.
 pub struct Options {
     pub home: Home,
+    /// The lock of the data folder, from [`lock_folder`].
+    pub lock: FolderLock,
     /// Addresses to listen on instead of the configured ones.
     pub listen: Vec<String>,
     /// Bootstrap addresses in addition to the configured ones.
@@ -68,7 +76,8 @@ pub async fn run(
     stop: impl Future<Output = ()> + Send,
 ) -> Result<(), RunError> {
     let home = options.home.clone();
-    let lock = lock(&home).await?;
+    // Held until the end, so that no other daemon finds the index still open.
+    let lock = options.lock.clone();
     let seed = home.seed()?;
     let key = Key::from_seed(seed.bytes());
     let mut space = DiskMonitor::open(&home);
@@ -79,7 +88,6 @@ pub async fn run(
     let executor = start_executor(&home, &store)?;
     let config = protocol_config(&home, &key, seed.bytes(), executor.as_ref())?;
     let recovered = recover(&home, &lock, index, config, &store)?;
-    drop(lock);
 
     let mut network_config = network_config(&options)?;
     network_config.seed = zeroize::Zeroizing::new(*seed.bytes());
@@ -134,11 +142,12 @@ pub async fn run(
     Ok(outcome?)
 }
 
-/// Locks the data folder. A daemon that was just killed or stopped needs a moment to release it.
-async fn lock(home: &Home) -> Result<FolderLock, LockError> {
+/// Locks a data folder, and creates it if there is none. A daemon that was just killed or stopped
+/// needs a moment to release it.
+pub async fn lock_folder(dir: &Path) -> Result<FolderLock, LockError> {
     let patience = tokio::time::Instant::now() + LOCK_PATIENCE;
     loop {
-        match FolderLock::acquire(home.dir()) {
+        match FolderLock::acquire(dir) {
             Err(LockError::InUse { .. }) if tokio::time::Instant::now() < patience => {
                 tokio::time::sleep(LOCK_POLL).await;
             }

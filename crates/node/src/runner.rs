@@ -10,6 +10,7 @@ use pocketmesh_types::{BlobId, Bytes, Output, TaskInput, Tree, limits};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 use tokio::{runtime::Handle, sync::mpsc};
 
@@ -128,6 +129,15 @@ impl TaskRunner {
     /// Resumes a suspended task.
     pub fn resume(&self, run: RunId) {
         self.with_ticket(run, Ticket::resume);
+    }
+
+    /// The processor time that each running task has received so far.
+    pub fn processor_times(&self) -> Vec<(RunId, Duration)> {
+        let tickets = lock(&self.tickets);
+        let times = tickets.iter();
+        times
+            .filter_map(|(&run, ticket)| Some((run, ticket.processor_time()?)))
+            .collect()
     }
 
     fn with_ticket(&self, run: RunId, act: impl FnOnce(&Ticket)) {

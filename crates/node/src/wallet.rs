@@ -1,10 +1,10 @@
 //! Describes balances, and the cost of jobs, for the control API.
 
-use crate::driver::Driver;
+use crate::{driver::Driver, estimate::estimate};
 use pocketmesh_api::{Account, JobEvent, Spending, Wallet};
 use pocketmesh_ledger::{Accounts, accounts::Standing};
 use pocketmesh_protocol::jobs::{reduction::Reduction, view::JobView};
-use pocketmesh_types::{Credits, PeerId};
+use pocketmesh_types::{Credits, PeerId, Price, Work};
 
 /// Returns the balances with all peers, largest debts first, in either direction.
 pub fn wallet(driver: &Driver) -> Wallet {
@@ -77,17 +77,6 @@ fn sum(amounts: impl Iterator<Item = Credits>) -> Credits {
 
 /// The cost of a job so far, and its expected total.
 pub fn spending(driver: &Driver, active: JobView<'_>) -> Spending {
-    let per_result = per_result(driver, active);
-    let expected = per_result.or_else(|| {
-        let alike =
-            driver.peer.jobs().iter().filter(|job| {
-                job.spec().program == active.spec().program && job.id() != active.id()
-            });
-        alike
-            .filter_map(|job| Some((job.submitted_at(), self::per_result(driver, job)?)))
-            .max_by_key(|(at, _)| *at)
-            .map(|(_, cost)| cost)
-    });
     Spending {
         max_price: active.spec().max_price,
         per_gib: active.spec().per_gib,
@@ -95,10 +84,40 @@ pub fn spending(driver: &Driver, active: JobView<'_>) -> Spending {
         owed: owed(driver, active),
         paid: driver.peer.settlement().paid_for(&active.id()),
         levels: owed_for_levels(driver, active),
-        per_result,
-        expected: expected
-            .map(|cost| Credits(cost.0.saturating_mul(u128::from(active.spec().tasks)))),
+        per_result: per_result(driver, active),
+        expected: expected(driver, active),
     }
+}
+
+/// The cost of everything that strangers are expected to run for a job.
+fn expected(driver: &Driver, active: JobView<'_>) -> Option<Credits> {
+    let estimate = estimate(driver, active)?;
+    let each = per_execution(active)?;
+    let micros = u128::from(estimate.strangers_ms) * 1000;
+    let executions = micros / u128::from(estimate.task_us.max(1));
+    Some(Credits(each.0.saturating_mul(executions)))
+}
+
+/// What strangers get for an execution: the average of those that were accepted. Before there is
+/// one, the price of the usual fuel and input. `None` if nobody is paid, or no fuel is known.
+fn per_execution(active: JobView<'_>) -> Option<Credits> {
+    let leases = active.leases().values();
+    let paid: Vec<_> = leases.filter(|granted| !granted.is_member()).collect();
+    let accepted: u64 = paid.iter().map(|granted| granted.service().accepted).sum();
+    if accepted > 0 {
+        let owed = sum(paid.iter().map(|granted| granted.service().owed));
+        return Some(Credits(owed.0 / u128::from(accepted)));
+    }
+    let prices = paid
+        .iter()
+        .map(|granted| u128::from(granted.holder().price.0));
+    let price = prices.sum::<u128>().checked_div(paid.len() as u128)?;
+    let price = Price(u64::try_from(price).unwrap_or(u64::MAX));
+    let work = Work {
+        fuel: active.expected_fuel()?,
+        bytes: active.input_bytes() / u64::from(active.spec().tasks.max(1)),
+    };
+    Some(active.spec().tariff(price).cost(work))
 }
 
 /// The accepted work, plus the fees once they are paid.

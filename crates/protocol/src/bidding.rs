@@ -6,6 +6,7 @@
 //! capacity that this peer can promise.
 
 mod backoff;
+mod no_bids;
 
 use crate::{
     auction,
@@ -19,11 +20,12 @@ use crate::{
 use alloc::collections::BTreeMap;
 use backoff::Backoffs;
 use core::time::Duration;
+use no_bids::NoBids;
 use pocketmesh_ledger::service::Priority;
-use pocketmesh_types::{JobId, OfferId, PeerId, Tariff, fairness::FairQueue, limits};
+use pocketmesh_types::{JobId, NoBidReason, OfferId, PeerId, Tariff, fairness::FairQueue, limits};
 use pocketmesh_wire::{
     Message, Verified, envelope,
-    message::{Bid, Closing, Ext, Offer, OfferClosed, Standing},
+    message::{Bid, Closing, Ext, NoBid, Offer, OfferClosed, Standing},
 };
 
 /// Busy leases and open bids for each slot. There are enough of them that a lost bid causes no idle
@@ -37,31 +39,6 @@ const LEASES_COUNTED_PER_SLOT: usize = 2;
 const REACH_WITHIN: Duration = Duration::from_secs(5);
 /// How long the answer and the lease may take after the auction closes.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
-
-/// Why this peer does not bid for an offer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Pass {
-    /// This device may not work now.
-    Paused,
-    /// The ceiling is below our price, or the rate for each GiB is below our floor.
-    TooCheap,
-    /// A task may use more memory than this device offers.
-    TooLarge,
-    /// A task may take longer than this device accepts from strangers.
-    TooLong,
-    /// The job needs another execution profile.
-    OtherProfile,
-    /// The offer expired while we waited.
-    Stale,
-    /// Its author has rejected a correct result of ours.
-    Unjust,
-    /// Its author recently sent programs that could not be compiled.
-    Refused,
-    /// Its author has no credit with us.
-    NoCredit,
-    /// Its author did not answer our last bid, or could not be reached.
-    Silent,
-}
 
 /// The number of busy leases of each requester.
 pub type Busy = BTreeMap<PeerId, usize>;
@@ -99,6 +76,7 @@ pub struct Bidding {
     /// Offers that wait for room, one queue for each [`Queue`], by author.
     waiting: [FairQueue<PeerId, OfferKey>; 3],
     backoffs: Backoffs,
+    no_bids: NoBids,
     counters: Counters,
 }
 
@@ -109,6 +87,7 @@ impl Default for Bidding {
             waiting: QUEUES
                 .map(|_| FairQueue::new(PER_REQUESTER_MAX as usize, limits::OFFERS_HELD_MAX)),
             backoffs: Backoffs::default(),
+            no_bids: NoBids::default(),
             counters: Counters::default(),
         }
     }
@@ -201,6 +180,21 @@ impl Bidding {
         self.counters
     }
 
+    /// The number of offers that we have not bid for, by reason.
+    pub fn not_bid(&self) -> &BTreeMap<NoBidReason, u64> {
+        self.no_bids.counts()
+    }
+
+    /// A connected peer has made an offer that is out of date by our clock. Tells it so.
+    pub fn on_expired(&mut self, context: &mut Context, author: PeerId, offer: OfferId) {
+        let no_bid = NoBid {
+            offer,
+            reason: NoBidReason::Expired,
+            limit: Some(context.wall().0),
+        };
+        self.no_bids.answer(context, author, no_bid);
+    }
+
     /// Handles a new offer. If we may bid for it, holds it until our round in the lottery.
     pub fn on_offer(&mut self, context: &mut Context, offer: Verified<Offer>) {
         let id = (OfferId(offer.id), offer.signer);
@@ -217,8 +211,11 @@ impl Bidding {
         // say years, and would make us wait for its answer.
         let open =
             Duration::from_millis(u64::from(offer.content.closes_ms)).min(lottery::WINDOW_MAX);
-        if wait > open || self.pass(context, &id.1, &offer.content).is_some() {
-            return;
+        if wait > open {
+            return self.no_bids.count(NoBidReason::NotDrawn);
+        }
+        if let Some(no_bid) = self.refusal(context, &id, &offer.content) {
+            return self.no_bids.answer(context, id.1, no_bid);
         }
         // A job has one auction at a time, so the previous one is closed. If we have bid in it, its
         // answer is on its way.
@@ -228,58 +225,64 @@ impl Bidding {
                 .get(&older)
                 .is_some_and(|held| !matches!(held.stage, Stage::Bid { .. }))
         {
-            self.drop_offer(context, &older);
+            self.skip(context, &older);
         }
         if self.board.hold(id, offer.content, context.now + open) {
             context
                 .timers
                 .set(Timer::Offer(id.0, id.1), context.now + wait);
+        } else {
+            self.no_bids.count(NoBidReason::Busy);
         }
     }
 
-    /// Why this peer would not bid for this offer, however much room it has. `None` if it would.
-    pub fn pass(&self, context: &Context, author: &PeerId, offer: &Offer) -> Option<Pass> {
+    /// Why this peer does not bid for this offer, however much room it has. `None` if it does.
+    fn refusal(&self, context: &Context, id: &OfferKey, offer: &Offer) -> Option<NoBid> {
+        let author = &id.1;
+        let config = &context.config;
         let applicant = context.applicant(*author);
         let is_stranger = || context.settlement.is_stranger(author);
-        let ask = context.programs.ask(context.config.ask, &offer.program);
-        let cost = || {
-            settlement::first_cost(
-                Tariff {
-                    price: ask,
-                    per_gib: offer.per_gib,
-                },
-                offer.limits.fuel,
-            )
+        let ask = context.programs.ask(config.ask, &offer.job);
+        let is_served = || {
+            let tariff = Tariff {
+                price: ask,
+                per_gib: offer.per_gib,
+            };
+            let cost = settlement::first_cost(tariff, offer.limits.fuel);
+            let served = context.settlement.would_serve(applicant, cost, context.now);
+            served.is_some()
         };
-        if !context.reputation.is_served(author) {
-            Some(Pass::Unjust)
+        let task_time_max = u64::try_from(config.task_time_max.as_millis()).unwrap_or(u64::MAX);
+        let (reason, limit) = if !context.reputation.is_served(author) {
+            (NoBidReason::Unjust, None)
         } else if !context.programs.are_accepted_from(author, context.now) {
-            Some(Pass::Refused)
-        } else if context.capacity.slots() == 0 {
-            Some(Pass::Paused)
-        } else if offer.profile != context.config.profile {
-            Some(Pass::OtherProfile)
-        } else if offer.ceiling < ask || offer.per_gib < context.config.floor_per_gib {
-            Some(Pass::TooCheap)
-        } else if offer.limits.memory > context.config.memory_max {
-            Some(Pass::TooLarge)
-        } else if Duration::from_millis(offer.limits.wall_ms) > context.config.task_time_max
-            && is_stranger()
-        {
-            Some(Pass::TooLong)
-        } else if context
-            .settlement
-            .would_serve(applicant, cost(), context.now)
-            .is_none()
-        {
-            Some(Pass::NoCredit)
+            (NoBidReason::ProgramsRefused, None)
+        } else if let Some(reason) = context.capacity.obstacle() {
+            (reason, None)
+        } else if offer.profile != config.profile {
+            (NoBidReason::OtherProfile, None)
+        } else if offer.ceiling < ask {
+            (NoBidReason::PriceTooLow, Some(ask.0))
+        } else if offer.per_gib < config.floor_per_gib {
+            (NoBidReason::BytesPriceTooLow, Some(config.floor_per_gib.0))
+        } else if offer.limits.memory > config.memory_max {
+            (NoBidReason::MemoryTooLarge, Some(config.memory_max))
+        } else if offer.limits.wall_ms > task_time_max && is_stranger() {
+            (NoBidReason::TimeTooLong, Some(task_time_max))
+        } else if !is_served() {
+            (NoBidReason::NoCredit, None)
         } else if !context.is_current(offer.expires, limits::OFFER_LIFE_MAX) {
-            Some(Pass::Stale)
+            (NoBidReason::Expired, Some(context.wall().0))
         } else if self.backoffs.covers(*author, applicant.prefix, context.now) && is_stranger() {
-            Some(Pass::Silent)
+            (NoBidReason::Silent, None)
         } else {
-            None
-        }
+            return None;
+        };
+        Some(NoBid {
+            offer: id.0,
+            reason,
+            limit,
+        })
     }
 
     /// The timer of an offer has fired. Either our round in the lottery has come, or we have waited
@@ -290,11 +293,24 @@ impl Bidding {
         };
         match held.stage {
             Stage::Early => return self.wait_for_room(context, id),
-            Stage::Waiting => {}
-            Stage::Reaching => self.backoffs.on_unreached(id.1, context.now),
+            Stage::Waiting => self.answer_busy(context, &id),
+            Stage::Reaching => {
+                self.no_bids.count(NoBidReason::Unreachable);
+                self.backoffs.on_unreached(id.1, context.now);
+            }
             Stage::Bid { prefix, .. } => self.backoffs.on_unanswered(id.1, prefix, context.now),
         }
         self.drop_offer(context, &id);
+    }
+
+    /// Tells the author of an offer that we had no room for a bid.
+    fn answer_busy(&mut self, context: &mut Context, id: &OfferKey) {
+        let no_bid = NoBid {
+            offer: id.0,
+            reason: NoBidReason::Busy,
+            limit: None,
+        };
+        self.no_bids.answer(context, id.1, no_bid);
     }
 
     /// Queues an offer until there is room for another bid.
@@ -318,6 +334,7 @@ impl Bidding {
                 closes.max(context.now + lottery::ROUND),
             );
         } else {
+            self.answer_busy(context, &id);
             self.drop_offer(context, &id);
         }
     }
@@ -352,7 +369,8 @@ impl Bidding {
         let Some(HeldOffer { offer, .. }) = self.board.get(&id) else {
             return;
         };
-        if self.pass(context, &id.1, offer).is_some() {
+        if let Some(no_bid) = self.refusal(context, &id, offer) {
+            self.no_bids.answer(context, id.1, no_bid);
             self.drop_offer(context, &id);
         } else if context.mesh.is_connected(&id.1) {
             self.bid(context, id);
@@ -384,7 +402,7 @@ impl Bidding {
             return;
         };
         let answered_by = (*closes).max(context.now) + ANSWER_WITHIN;
-        let price = context.programs.ask(context.config.ask, &offer.program);
+        let price = context.programs.ask(context.config.ask, &offer.job);
         let bid = Message::from(Bid {
             offer: id.0,
             price,
@@ -416,7 +434,7 @@ impl Bidding {
             .get(&id)
             .is_some_and(|held| !matches!(held.stage, Stage::Bid { .. }))
         {
-            self.drop_offer(context, &id);
+            self.skip(context, &id);
         }
     }
 
@@ -479,6 +497,18 @@ impl Bidding {
         for id in self.board.of_job(job) {
             self.drop_offer(context, &id);
         }
+    }
+
+    /// Drops an offer that we have not bid for and no longer can, and counts what it waited for.
+    fn skip(&mut self, context: &mut Context, id: &OfferKey) {
+        let held = self.drop_offer(context, id);
+        let reason = match held.map(|held| held.stage) {
+            Some(Stage::Early) => NoBidReason::NotDrawn,
+            Some(Stage::Waiting) => NoBidReason::Busy,
+            Some(Stage::Reaching) => NoBidReason::Unreachable,
+            Some(Stage::Bid { .. }) | None => return,
+        };
+        self.no_bids.count(reason);
     }
 
     /// Stops holding an offer, and returns it.

@@ -1,5 +1,7 @@
 //! How much work this device can take on at the moment.
 
+use pocketmesh_types::NoBidReason;
+
 /// The slots of this device, and what keeps them from other peers.
 #[derive(Debug)]
 pub struct Capacity {
@@ -25,10 +27,20 @@ impl Capacity {
     /// because nobody could pay for the work, and while the disk is full, because tasks would have
     /// no room for what they read and write.
     pub fn slots(&self) -> u16 {
-        if self.has_credit_failed || self.is_disk_full {
-            0
+        match self.obstacle() {
+            Some(_) => 0,
+            None => self.slots,
+        }
+    }
+
+    /// Why this device runs no tasks for others. `None` if it does.
+    pub fn obstacle(&self) -> Option<NoBidReason> {
+        if self.has_credit_failed {
+            Some(NoBidReason::JournalFailed)
+        } else if self.is_disk_full {
+            Some(NoBidReason::DiskFull)
         } else {
-            self.slots
+            (self.slots == 0).then_some(NoBidReason::Paused)
         }
     }
 

@@ -19,17 +19,6 @@ pub struct Clocks {
     /// start. Anybody can repeat an old offer, which makes its author's clock look slow. So only
     /// the highest value counts.
     expiries: BTreeMap<PeerId, i64>,
-    stale_offers: u64,
-}
-
-/// Our wall clock compared with those of others.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Comparison {
-    /// How many milliseconds our clock is ahead of the median of connected peers; negative if it is
-    /// behind. `None` if the difference is small, or if too few peers have made offers.
-    pub ahead_ms: Option<i64>,
-    /// Offers that were dropped because they are out of date by our clock.
-    pub stale_offers: u64,
 }
 
 impl Clocks {
@@ -38,7 +27,6 @@ impl Clocks {
         let Message::Offer(offer) = &message.content else {
             return;
         };
-        self.stale_offers += u64::from(!context.is_current(offer.expires, limits::OFFER_LIFE_MAX));
         if context.mesh.is_connected(&message.signer) {
             let expiry = signed(offer.expires.0).saturating_sub(signed(context.now.0 / 1000));
             let known = self.expiries.entry(message.signer).or_insert(expiry);
@@ -51,8 +39,9 @@ impl Clocks {
         self.expiries.remove(peer);
     }
 
-    /// Compares our clock with the others.
-    pub fn compare(&self, context: &Context) -> Comparison {
+    /// How many milliseconds our clock is ahead of the median of connected peers; negative if it is
+    /// behind. `None` if the difference is small, or if too few peers have made offers.
+    pub fn ahead_ms(&self, context: &Context) -> Option<i64> {
         let ours =
             signed((context.wall() + OFFER_LIFE).0).saturating_sub(signed(context.now.0 / 1000));
         let mut ahead: Vec<i64> = self
@@ -73,11 +62,7 @@ impl Clocks {
             .copied();
         let is_far =
             |ahead: &i64| u128::from(ahead.unsigned_abs()) > limits::CLOCK_SKEW.as_millis();
-        let ahead_ms = median.filter(|ahead| self.expiries.len() >= CLOCKS_MIN && is_far(ahead));
-        Comparison {
-            ahead_ms,
-            stale_offers: self.stale_offers,
-        }
+        median.filter(|ahead| self.expiries.len() >= CLOCKS_MIN && is_far(ahead))
     }
 }
 

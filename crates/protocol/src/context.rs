@@ -11,6 +11,7 @@ use crate::{
     reputation::Reputation,
     settlement::{self, SettlementConfig},
     timers::Timers,
+    turns::Turns,
 };
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -41,8 +42,7 @@ pub struct Config {
     pub arch: Arch,
     /// The largest memory limit of a task that it accepts, in bytes.
     pub memory_max: u64,
-    /// The longest wall-clock limit that it accepts in tasks of a requester without history or
-    /// credit.
+    /// The longest time limit that it accepts in tasks of a requester without history or credit.
     pub task_time_max: Duration,
     /// Whether its sandbox can suspend a task and resume it later.
     pub suspends: bool,
@@ -63,8 +63,8 @@ pub struct Config {
 ///   device. Only `Peer` changes these.
 /// - A machine sets timers, draws random numbers, and reports what is to be done with
 ///   [`emit`](Self::emit) and the methods built on it.
-/// - `reputation`, `programs` and `settlement` are machines themselves. They are lent along because
-///   several others call them.
+/// - `turns`, `reputation`, `programs` and `settlement` are machines themselves. They are lent
+///   along because several others call them.
 ///
 /// Machines leave no messages for each other here. They return what others have to know.
 #[derive(Debug)]
@@ -76,6 +76,8 @@ pub struct Context {
     pub mesh: Mesh,
     pub capacity: Capacity,
     pub timers: Timers,
+    /// When this peer may offer its jobs.
+    pub turns: Turns,
     /// What this peer has observed of others.
     pub reputation: Reputation,
     /// What this peer has measured about programs by running them.
@@ -101,6 +103,7 @@ impl Context {
             now: Instant::default(),
             mesh: Mesh::default(),
             timers: Timers::default(),
+            turns: Turns::default(),
             reputation: Reputation::default(),
             programs: Programs::default(),
             effects: Vec::new(),
@@ -217,6 +220,11 @@ impl Context {
     /// Sets the wall clock.
     pub fn set_wall_clock(&mut self, wall: UnixTime) {
         self.wall_at_zero = wall.0.saturating_sub(self.now.0 / 1000);
+    }
+
+    /// What the wall clock showed when this peer started.
+    pub fn started_at(&self) -> UnixTime {
+        UnixTime(self.wall_at_zero)
     }
 
     /// The wall clock, for statements and filters.

@@ -63,8 +63,8 @@ pub enum Effect {
     Execute(Run),
     /// Abandon this execution. Its result is no longer needed.
     Cancel(RunId),
-    /// Suspend this execution, and let the next one run. The wall-clock limit counts only the time
-    /// during which an execution runs.
+    /// Suspend this execution, and let the next one run. Its time limit counts only the time during
+    /// which it runs.
     Suspend(RunId),
     /// Continue this suspended execution before starting any new one.
     Resume(RunId),
@@ -205,6 +205,8 @@ pub enum Reply {
     Submitted(JobId),
     /// The job is stopped, or had already ended.
     Stopped,
+    /// It is on disk that the outputs of the job need not be kept any more.
+    Released,
     /// There is no such job.
     UnknownJob,
     /// A device can join our fleet with this invitation.
@@ -293,6 +295,12 @@ pub enum Event {
         job: JobId,
         /// Why it failed, if it did.
         failure: Option<ReduceError>,
+    },
+    /// It is on disk that the outputs of our own job need not be kept any more.
+    Released {
+        job: JobId,
+        /// Whether the owner has removed the job.
+        removed: bool,
     },
     /// We heard an offer for the first time.
     OfferHeard {

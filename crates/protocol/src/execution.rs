@@ -9,12 +9,13 @@ pub mod earning;
 pub mod lease;
 pub mod leases;
 mod members;
+mod presence;
 pub mod sharing;
 pub mod slots;
 
 use crate::{
     context::Context,
-    effect::{Effect, Event},
+    effect::Event,
     input::{Executed, Item, NoOutcome, RunId},
     offers::HeldOffer,
     timers::Timer,
@@ -26,8 +27,8 @@ use lease::{WorkerLease, cost::Cost, terms::LeaseTerms};
 use leases::Leases;
 use pocketmesh_types::{JobId, LeaseId, PeerId, limits};
 use pocketmesh_wire::message::{
-    Assign, ClaimAck, Decline, DeclineReason, Heartbeat, Lease, ReturnReason, ReturnTasks, Reveal,
-    Verdicts, Void,
+    Assign, ClaimAck, Decline, DeclineReason, Lease, ReturnReason, ReturnTasks, Reveal, Verdicts,
+    Void,
 };
 use sharing::{Lost, Sharing};
 use slots::SandboxRun;
@@ -36,8 +37,6 @@ use slots::SandboxRun;
 const FLUSH_AFTER: Duration = Duration::from_millis(10);
 /// The number of heartbeats that a peer may miss.
 pub const HEARTBEATS_MISSED_MAX: u32 = 3;
-/// The longest time to wait for a disconnected requester, whatever heartbeat it has set.
-const GONE_MAX: Duration = Duration::from_secs(60);
 
 /// The working side of a peer.
 ///
@@ -268,6 +267,17 @@ impl Execution {
         }
     }
 
+    /// Running tasks have received processor time. The next heartbeat says so.
+    pub fn on_processor_time(&mut self, times: &[(RunId, Duration)]) {
+        for &(run, received) in times {
+            if let Some((id, more)) = self.sharing.on_processor_time(run, received)
+                && let Some(lease) = self.leases.get_mut(&id)
+            {
+                lease.add_processor_time(more);
+            }
+        }
+    }
+
     /// Handles the result of a run. Returns whether the run belonged to this side.
     pub fn on_finished(
         &mut self,
@@ -365,7 +375,7 @@ impl Execution {
     /// The requester says that it refuted a claim of ours. If we hold no lease of that job, we
     /// cannot verify that, and ignore it.
     pub fn on_void(&mut self, context: &mut Context, from: PeerId, void: &Void) {
-        let Some(lease) = self.leases.of_job(from, &void.job) else {
+        let Some(lease) = self.leases.of_claim(from, &void.job, void.task) else {
             return;
         };
         self.counters.refuted += 1;
@@ -413,84 +423,6 @@ impl Execution {
         if self.leases.granted_by(from, &id).is_some() {
             self.drop_lease(context, id);
             self.start_runs(context);
-        }
-    }
-
-    /// A requester has disconnected. We keep its leases for a while, and try to reconnect.
-    pub fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
-        self.reconnect(context, peer);
-        for (&id, lease) in self
-            .leases
-            .iter()
-            .filter(|(_, lease)| lease.terms().requester() == peer)
-        {
-            let wait = (lease.terms().heartbeat() * HEARTBEATS_MISSED_MAX).min(GONE_MAX);
-            context
-                .timers
-                .set(Timer::RequesterGone(id), context.now + wait);
-        }
-    }
-
-    /// Tries to connect to a requester whose lease we hold.
-    fn reconnect(&self, context: &mut Context, requester: PeerId) {
-        if let Some(lease) = self
-            .leases
-            .values()
-            .find(|lease| lease.terms().requester() == requester)
-        {
-            context.emit(Effect::Connect {
-                peer: requester,
-                contacts: lease.terms().contacts().to_vec(),
-            });
-        }
-    }
-
-    /// A requester has reconnected. We tell it which leases we hold, and resend the claims that it
-    /// may have missed.
-    pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) {
-        let Some(leases) = self.leases.backlogs().remove(&peer) else {
-            return;
-        };
-        let ids: Vec<LeaseId> = leases.iter().map(|&(id, _)| id).collect();
-        context.send(peer, Heartbeat { leases });
-        for id in ids {
-            context.timers.cancel(Timer::RequesterGone(id));
-            if let Some(lease) = self.leases.get_mut(&id) {
-                lease.claim_again();
-            }
-            self.flush(context, id);
-        }
-    }
-
-    /// A requester did not come back in time.
-    pub fn on_requester_gone(&mut self, context: &mut Context, id: LeaseId) {
-        self.drop_lease(context, id);
-        self.start_runs(context);
-    }
-
-    /// Sends heartbeats to all requesters. Gives up leases that have been idle or unpaid for too
-    /// long.
-    pub fn heartbeat(&mut self, context: &mut Context) {
-        for id in self.leases.idle(context.now) {
-            self.give_up(context, id, DeclineReason::Busy);
-        }
-        for id in earning::unpaid_too_long(context, self.leases.iter()) {
-            self.give_up(context, id, DeclineReason::NoCredit);
-        }
-        for (requester, leases) in self.leases.backlogs() {
-            if context.mesh.is_connected(&requester) {
-                context.send(requester, Heartbeat { leases });
-            } else {
-                self.reconnect(context, requester);
-            }
-        }
-        if let Some(every) = self
-            .leases
-            .values()
-            .map(|lease| lease.terms().heartbeat())
-            .min()
-        {
-            context.timers.set(Timer::Heartbeat, context.now + every);
         }
     }
 

@@ -3,7 +3,7 @@
 //! [`Input`] lists everything that can happen to a peer. [`Effect`](crate::Effect) is its
 //! counterpart.
 
-use crate::{fleet, settlement::StoreId};
+use crate::{fleet, record::FinalTask, settlement::StoreId};
 use alloc::{boxed::Box, string::String, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::record::Payment;
@@ -82,6 +82,10 @@ pub enum Input {
         /// An error if this host could not bring the task to an outcome.
         result: Result<Executed, NoOutcome>,
     },
+    /// How much processor time executions under way have received since they began. The driver
+    /// reports it every few seconds. It leaves out executions that have not begun, and may leave
+    /// out any other.
+    ProcessorTime(Vec<(RunId, Duration)>),
     /// A fetch ended.
     Fetched {
         item: Item,
@@ -172,7 +176,7 @@ pub struct Executed {
 pub enum NoOutcome {
     /// The profile does not allow this program, or this device could not compile it.
     ProgramRefused,
-    /// The call stack was exhausted, the wall-clock limit was reached, or this host failed.
+    /// The call stack was exhausted, the time limit was reached, or this host failed.
     HostFailed,
 }
 
@@ -186,13 +190,29 @@ pub enum Command {
         /// How to merge the outputs, if they are to be merged. This program is in the blob store
         /// too.
         reduce: Option<Box<ReduceSpec>>,
-        /// The number of its tasks that this device itself runs at once. With 0, it leaves all of
-        /// them to others, and runs only what it checks.
-        own_slots: u16,
+        options: JobOptions,
+        /// Results of an earlier job with the same inputs. Their tasks are not run again.
+        results: Vec<FinalTask>,
     },
     /// Stop this job, or the current level of its reduction. Accepted results remain.
     Stop(JobId),
+    /// The outputs of this job, which has ended, need not be kept any more.
+    Release {
+        job: JobId,
+        /// Whether to remove the job with everything about it. Otherwise its owner has the result.
+        remove: bool,
+    },
     Fleet(fleet::Command),
+}
+
+/// What the owner wants of a job besides its result. Workers do not learn of it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct JobOptions {
+    /// The number of its tasks that this device itself runs at once. With 0, it leaves all of them
+    /// to others, and runs only what it checks.
+    pub own_slots: u16,
+    /// When the job ends at the latest, with the results that it has by then.
+    pub deadline: Option<UnixTime>,
 }
 
 /// How the outputs of a job are to be merged.
@@ -205,6 +225,9 @@ pub struct ReduceSpec {
     /// The arguments after the program's name.
     pub args: Vec<String>,
     pub fan_in: FanIn,
+    /// Whether outputs are merged even if some of the tasks failed.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub partial: bool,
 }
 
 /// How many outputs one run of the reduce program reads.
@@ -251,6 +274,10 @@ pub enum Inputs {
         /// The greatest length, in bytes.
         #[serde(default, skip_serializing_if = "bytes::is_zero")]
         longest: u64,
+        /// The names of the files from which they were cut: a blob that only the driver reads.
+        /// Empty if nobody has to know them.
+        #[serde(default, skip_serializing_if = "Output::is_empty")]
+        names: Output,
     },
 }
 
@@ -268,6 +295,14 @@ impl Inputs {
         match self {
             Self::None => 0,
             Self::Cut { longest, .. } => longest,
+        }
+    }
+
+    /// The blob with the names of the files that they were cut from. Empty if there is none.
+    pub fn names(self) -> Output {
+        match self {
+            Self::None => Output::default(),
+            Self::Cut { names, .. } => names,
         }
     }
 }

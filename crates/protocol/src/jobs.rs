@@ -19,13 +19,15 @@
 //! | [`trials`] | refuted claims on their way to a conviction |
 //! | [`budget`] | what the job may cost |
 //!
-//! A [`Reduction`] merges the outputs of a job that has ended. Its levels are jobs too.
+//! A [`Reduction`] merges the outputs of a job that has ended. Its levels are jobs too. A
+//! [`Release`] says that the outputs need not be kept any more.
 
 pub mod auditors;
 pub mod audits;
 pub mod budget;
 pub mod durations;
 mod faults;
+pub mod heartbeats;
 pub mod job;
 pub mod keeping;
 pub mod lease;
@@ -39,13 +41,15 @@ pub mod plan;
 pub mod progress;
 mod reducing;
 pub mod reduction;
+pub mod refusals;
+pub mod releasing;
 pub mod roster;
 mod submitting;
 pub mod tally;
 pub mod tasks;
 pub mod trials;
 
-pub use job::view;
+pub use job::{view, waiting};
 
 use crate::{
     context::Context,
@@ -61,13 +65,15 @@ use alloc::{
 };
 use job::Job;
 use pocketmesh_types::{
-    Bytes, ClaimId, Hash, JobId, LeaseId, Outcome, PeerId, TaskIndex, TaskInput,
+    Bytes, ClaimId, Hash, JobId, LeaseId, Outcome, PeerId, TaskIndex, TaskInput, limits,
 };
 use pocketmesh_wire::message::{
-    Bid, Claim, Commit, Decline, EndReason, Heartbeat, LeaseEnd, ReturnTasks,
+    Bid, Claim, Commit, Decline, EndReason, Heartbeat, LeaseEnd, NoBid, ReturnTasks,
 };
 use reduction::Reduction;
+use releasing::Release;
 use view::JobView;
+use waiting::Wait;
 
 /// The jobs of this peer.
 ///
@@ -85,6 +91,8 @@ pub struct Jobs {
     refuted: Vec<PeerId>,
     /// The reductions of those jobs that have one.
     reductions: BTreeMap<JobId, Reduction>,
+    /// The jobs whose outputs need not be kept any more.
+    releases: BTreeMap<JobId, Release>,
     /// The runs of our own jobs that are under way here.
     runs: BTreeMap<RunId, OwnRun>,
     storing: BTreeMap<RecordId, Storing>,
@@ -116,6 +124,8 @@ enum Storing {
     },
     Window(JobId, WindowId, Box<Window>),
     End(JobId),
+    /// A job's outputs need not be kept any more. The owner may wait for that.
+    Release(JobId, Release, Option<CommandId>),
 }
 
 impl Jobs {
@@ -148,6 +158,11 @@ impl Jobs {
     /// Whether no job of ours has anything left to do.
     pub fn are_over(&self) -> bool {
         self.running.is_empty()
+    }
+
+    /// What a job waits for. `None` if somebody works on it, or if it has ended.
+    pub fn wait_of(&self, context: &Context, id: &JobId) -> Option<Wait> {
+        self.jobs.get(id)?.wait(context)
     }
 
     /// Whether this is a run of ours for one of our jobs.
@@ -214,6 +229,9 @@ impl Jobs {
                 self.with_job(context, id, Job::on_end_stored);
                 self.reduce_after(context, id);
             }
+            Some(Storing::Release(id, release, command)) => {
+                self.on_released(context, id, release, command);
+            }
             None => {}
         }
         self.after(context);
@@ -258,8 +276,10 @@ impl Jobs {
 
     /// A worker is alive. It is told which of its leases are not known here.
     pub fn on_heartbeat(&mut self, context: &mut Context, from: PeerId, heartbeat: &Heartbeat) {
-        for &(lease, _) in &heartbeat.leases {
-            self.with_lease(context, from, lease, |_, _| {});
+        for report in &heartbeat.leases {
+            self.with_lease(context, from, report.lease, |job, context| {
+                job.on_report(context.now, report);
+            });
         }
     }
 
@@ -391,6 +411,12 @@ impl Jobs {
         self.after(context);
     }
 
+    /// The deadline of a job has passed.
+    pub fn on_deadline(&mut self, context: &mut Context, job: JobId) {
+        self.with_job(context, job, Job::expire);
+        self.after(context);
+    }
+
     /// The deadline of an auction has passed.
     pub fn on_auction_closes(&mut self, context: &mut Context, job: JobId) {
         self.with_job(context, job, Job::close_auction);
@@ -430,6 +456,16 @@ impl Jobs {
         }
     }
 
+    /// A peer says why it does not bid for one of our offers.
+    pub fn on_no_bid(&mut self, from: PeerId, no_bid: &NoBid) {
+        for id in &self.running {
+            let job = self.jobs.get_mut(id);
+            if let Some(job) = job.filter(|job| job.is_offering(&no_bid.offer)) {
+                job.hiring().on_no_bid(from, no_bid);
+            }
+        }
+    }
+
     /// Carries out what the changed jobs have decided. Called after every input.
     fn after(&mut self, context: &mut Context) {
         for worker in core::mem::take(&mut self.refuted) {
@@ -462,6 +498,7 @@ impl Jobs {
             self.storing.insert(record, Storing::End(id));
         }
         self.refuted.append(&mut job.take_refuted());
+        job.note_idleness(context.now);
         if job.is_finished() {
             self.running.remove(&id);
             context.settlement.on_job_over(id);
@@ -485,6 +522,27 @@ impl Jobs {
     }
 }
 
+/// Stores the results that a job has decided. Results of an earlier job may be many, and a record
+/// has a limited length.
+fn store_finals(
+    context: &mut Context,
+    id: JobId,
+    job: &mut Job,
+    storing: &mut BTreeMap<RecordId, Storing>,
+) {
+    let mut decided = job.finals().take_decided();
+    while !decided.is_empty() {
+        let rest = decided.split_off(decided.len().min(limits::TASKS_PER_MESSAGE_MAX));
+        let finals = decided.iter().map(|task| task.task).collect();
+        let record = context.store(Record::Final {
+            job: id,
+            tasks: decided,
+        });
+        storing.insert(record, Storing::Finals(id, finals));
+        decided = rest;
+    }
+}
+
 /// Stores what a job has decided. Returns whether that has reopened any of its tasks.
 fn store_decisions(
     context: &mut Context,
@@ -492,12 +550,7 @@ fn store_decisions(
     job: &mut Job,
     storing: &mut BTreeMap<RecordId, Storing>,
 ) -> bool {
-    let tasks = job.finals().take_decided();
-    if !tasks.is_empty() {
-        let finals = tasks.iter().map(|task| task.task).collect();
-        let record = context.store(Record::Final { job: id, tasks });
-        storing.insert(record, Storing::Finals(id, finals));
-    }
+    store_finals(context, id, job, storing);
     // Nothing waits for these records. A later one says whether the results are final.
     let delivered = job.take_delivered(context);
     for batch in delivered.batches {

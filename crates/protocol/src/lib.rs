@@ -14,6 +14,7 @@ pub mod bidding;
 pub mod capacity;
 pub mod clocks;
 pub mod context;
+pub mod double;
 pub mod effect;
 pub mod execution;
 pub mod fleet;
@@ -29,13 +30,14 @@ pub mod record;
 pub mod reputation;
 pub mod settlement;
 pub mod timers;
+pub mod turns;
 pub mod verification;
 
 pub use context::Config;
 pub use effect::{Effect, Event, Reply, Run};
 pub use input::{
-    Command, CommandId, Executed, FanIn, Gathered, Groups, Input, Inputs, Item, NoOutcome,
-    RecordId, ReduceSpec, RunId,
+    Command, CommandId, Executed, FanIn, Gathered, Groups, Input, Inputs, Item, JobOptions,
+    NoOutcome, RecordId, ReduceSpec, RunId,
 };
 pub use peer::Peer;
 pub use record::{End, FinalTask, Record, ReduceError};

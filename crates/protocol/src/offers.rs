@@ -13,13 +13,31 @@ use pocketmesh_wire::{
     message::{Lease, Offer},
 };
 
-/// Offers and notices of one requester that are passed on within one [`WINDOW`]. Guess: enough for
-/// ten jobs that look for workers as often as they may.
+/// Offers of one requester that are passed on within one [`WINDOW`], and notices that close them.
+/// Guess: enough for twenty jobs that look for workers as often as they may.
 pub const PER_REQUESTER_MAX: u32 = 120;
 /// The period over which statements of a requester are counted.
-const WINDOW: Duration = Duration::from_secs(60);
+pub const WINDOW: Duration = Duration::from_secs(60);
 /// Ids remembered in each of two generations, to recognise statements that arrive again.
 const SEEN_MAX: usize = 2 * limits::OFFERS_HELD_MAX;
+
+/// What one author has said in the current window.
+#[derive(Debug, Clone, Copy, Default)]
+struct Said {
+    offers: u32,
+    closed: u32,
+}
+
+impl Said {
+    /// How many statements of this kind it has made. Notices have a count of their own, so that a
+    /// requester can make as many offers as it can close.
+    fn count_of(&mut self, content: &Message) -> &mut u32 {
+        match content {
+            Message::OfferClosed(_) => &mut self.closed,
+            _ => &mut self.offers,
+        }
+    }
+}
 
 /// Decides which gossiped statements are passed on.
 ///
@@ -33,7 +51,7 @@ pub struct Gate {
     seen: BTreeSet<(PeerId, Hash)>,
     seen_before: BTreeSet<(PeerId, Hash)>,
     since: Instant,
-    counts: BTreeMap<PeerId, u32>,
+    counts: BTreeMap<PeerId, Said>,
 }
 
 impl Gate {
@@ -54,7 +72,8 @@ impl Gate {
             self.since = context.now;
             self.counts.clear();
         }
-        *self.counts.entry(author).or_default() += 1;
+        let said = self.counts.entry(author).or_default();
+        *said.count_of(&message.content) += 1;
         if self.seen.len() >= SEEN_MAX {
             self.seen_before = core::mem::take(&mut self.seen);
         }
@@ -100,8 +119,8 @@ impl Gate {
         let is_known = self.seen.contains(&statement) || self.seen_before.contains(&statement);
         let is_current = context.is_current(expires, limits::OFFER_LIFE_MAX);
         // Dropped without blame: an honest neighbour may have passed this on before it could know.
-        if !is_deep_enough || is_known || !is_current || self.is_too_much(context.now, statement.0)
-        {
+        let is_too_much = self.is_too_much(context.now, statement.0, content);
+        if !is_deep_enough || is_known || !is_current || is_too_much {
             return Acceptance::Ignore;
         }
         Acceptance::Accept
@@ -118,11 +137,11 @@ impl Gate {
         now.since(self.since) >= WINDOW
     }
 
-    /// Whether this author has reached its limit of statements for the current minute. Names are
-    /// free, so the number of authors is bounded, too.
-    fn is_too_much(&self, now: Instant, author: PeerId) -> bool {
+    /// Whether this author has made as many statements of this kind as it may in this window. Names
+    /// are free, so the number of authors in a window is bounded, too.
+    fn is_too_much(&self, now: Instant, author: PeerId, content: &Message) -> bool {
         let is_too_much = match self.counts.get(&author) {
-            Some(&said) => said >= PER_REQUESTER_MAX,
+            Some(&(mut said)) => *said.count_of(content) >= PER_REQUESTER_MAX,
             None => self.counts.len() >= limits::OFFERS_HELD_MAX,
         };
         is_too_much && !self.is_window_over(now)

@@ -4,26 +4,30 @@
 //! The machines do not know each other. Whatever one of them has to tell another passes through
 //! this file, or through one of the machines that [`Context`] lends to all others.
 
+mod views;
+
 use crate::{
-    bidding::{self, Bidding},
-    clocks::{Clocks, Comparison},
+    bidding::Bidding,
+    clocks::Clocks,
     context::{Config, Context},
+    double::Double,
     effect::Effect,
-    execution::{self, Execution},
+    execution::Execution,
     fleet::Fleet,
-    input::{Command, CommandId, Input, Item, RunId},
+    input::{Command, CommandId, Input},
     jobs::{Jobs, keeping},
     offers::Gate,
     record::Record,
-    reputation::Reputation,
-    settlement::{self, Refusal},
+    settlement::Refusal,
     timers::Timer,
 };
 use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::record::Content;
-use pocketmesh_types::{Acceptance, ClaimId, Hash, Instant, JobId, LeaseId, PeerId, Prefix};
-use pocketmesh_wire::{Key, Message, Verified};
+use pocketmesh_types::{
+    Acceptance, ClaimId, Hash, Instant, JobId, LeaseId, OfferId, PeerId, Prefix, limits,
+};
+use pocketmesh_wire::{Key, Message, Verified, message::Offer};
 
 /// The interval after which an unacknowledged payment is sent again for the first time.
 const RETRANSMIT_AFTER: Duration = Duration::from_secs(1);
@@ -73,6 +77,7 @@ pub struct Peer {
     context: Context,
     gate: Gate,
     clocks: Clocks,
+    double: Double,
     bidding: Bidding,
     execution: Execution,
     jobs: Jobs,
@@ -86,6 +91,7 @@ impl Peer {
             context: Context::new(config),
             gate: Gate::default(),
             clocks: Clocks::default(),
+            double: Double::default(),
             bidding: Bidding::default(),
             execution: Execution::default(),
             jobs: Jobs::default(),
@@ -179,6 +185,7 @@ impl Peer {
                     self.jobs.on_finished(&mut self.context, run, result);
                 }
             }
+            Input::ProcessorTime(times) => self.execution.on_processor_time(&times),
             Input::Fetched { item, found } => {
                 self.execution.on_fetched(&mut self.context, item, found);
                 self.jobs.on_fetched(&mut self.context, item, found);
@@ -249,71 +256,6 @@ impl Peer {
         self.context.timers.next_deadline()
     }
 
-    /// The jobs that this peer submitted.
-    pub fn jobs(&self) -> &Jobs {
-        &self.jobs
-    }
-
-    /// The devices of this peer's owner.
-    pub fn fleet(&self) -> &Fleet {
-        &self.fleet
-    }
-
-    /// What this peer has observed of others.
-    pub fn reputation(&self) -> &Reputation {
-        &self.context.reputation
-    }
-
-    /// What this peer owes, and what others owe it.
-    pub fn settlement(&self) -> &settlement::State {
-        &self.context.settlement
-    }
-
-    /// How our wall clock compares with those of other peers, for display only.
-    pub fn clock(&self) -> Comparison {
-        self.clocks.compare(&self.context)
-    }
-
-    /// What this peer has done as a bidder since it started.
-    pub fn bidding(&self) -> bidding::Counters {
-        self.bidding.counters()
-    }
-
-    /// What this peer has done as a worker since it started.
-    pub fn execution(&self) -> execution::Counters {
-        self.execution.counters()
-    }
-
-    /// The number of leases that this peer holds as a worker, and the number of its running
-    /// executions.
-    pub fn load(&self) -> (usize, usize) {
-        (self.execution.leases().count(), self.execution.running())
-    }
-
-    /// Everything that this peer has requested with [`Effect::Fetch`] and still needs. The driver
-    /// may abort any other fetch.
-    pub fn awaited(&self) -> BTreeSet<Item> {
-        self.execution
-            .awaited()
-            .chain(self.jobs.awaited())
-            .collect()
-    }
-
-    /// The requester for whom `run` executes a task. `None` if the run belongs to a job of our own.
-    pub fn client_of(&self, run: RunId) -> Option<PeerId> {
-        self.execution.client_of(run)
-    }
-
-    /// Whether `run` executes a task for another member of our fleet.
-    pub fn is_for_member(&self, run: RunId) -> bool {
-        self.execution.is_for_member(run)
-    }
-
-    /// The name of this peer.
-    pub fn me(&self) -> PeerId {
-        self.context.config.me
-    }
-
     /// Judges a gossiped statement before its signature is verified, as if `author` had signed it.
     /// Verifying costs processor time, so the driver asks this first.
     pub fn judge_unverified(
@@ -327,40 +269,15 @@ impl Peer {
             .judge_unverified(&self.context, depth, (author, id), content)
     }
 
-    /// Whether `author` is connected, or is the author of a statement that we passed on recently.
-    pub fn has_heard(&self, author: &PeerId) -> bool {
-        self.context.mesh.is_connected(author) || self.gate.has_heard(author)
-    }
-
-    /// The number of tasks that `peer` has executed for us, plus the number that we have executed
-    /// under its current leases.
-    pub fn done_with(&self, peer: &PeerId) -> u64 {
-        let done_for_it = self
-            .execution
-            .leases()
-            .done()
-            .filter(|(requester, _)| requester == peer)
-            .map(|(_, tasks)| tasks);
-        self.context.reputation.of(peer).claimed + done_for_it.sum::<u64>()
-    }
-
-    /// Peers that hold a lease from us, or have granted us one.
-    pub fn partners(&self) -> BTreeSet<PeerId> {
-        self.jobs
-            .workers()
-            .copied()
-            .chain(
-                self.execution
-                    .leases()
-                    .done()
-                    .map(|(requester, _)| requester),
-            )
-            .collect()
-    }
-
-    /// Connected peers.
-    pub fn peers(&self) -> impl Iterator<Item = &PeerId> {
-        self.context.mesh.connected()
+    /// Whether an offer is out of date by our clock, although its author is connected. Then one of
+    /// the two clocks is wrong, and both owners should learn of it.
+    pub fn contradicts_clock(&self, author: &PeerId, content: &Message) -> bool {
+        let is_current = |offer: &Offer| {
+            self.context
+                .is_current(offer.expires, limits::OFFER_LIFE_MAX)
+        };
+        self.context.mesh.is_connected(author)
+            && matches!(content, Message::Offer(offer) if !is_current(offer))
     }
 
     /// This device runs another number of tasks for others.
@@ -404,13 +321,17 @@ impl Peer {
                 job,
                 inputs,
                 reduce,
-                own_slots,
+                options,
+                results,
             } => {
                 let reduce = reduce.map(|reduce| *reduce);
-                self.jobs
-                    .submit(context, id, *job, inputs, own_slots, reduce);
+                let job = self.jobs.submit(context, id, *job, inputs, options, reduce);
+                if let Some(job) = job {
+                    job.finals().adopt(results);
+                }
             }
             Command::Stop(job) => self.jobs.stop(context, id, job),
+            Command::Release { job, remove } => self.jobs.release(context, id, job, remove),
             Command::Fleet(command) => self.fleet.on_command(context, id, command),
         }
     }
@@ -441,7 +362,14 @@ impl Peer {
         let acceptance = self.gate.judge(&self.context, depth, &message);
         self.context
             .emit(Effect::ReportGossip { token, acceptance });
-        if acceptance != Acceptance::Accept || author == self.context.config.me {
+        if author == self.context.config.me {
+            return self.double.hear(&self.context, &message);
+        }
+        if self.contradicts_clock(&author, &message.content) {
+            let offer = OfferId(message.id);
+            self.bidding.on_expired(&mut self.context, author, offer);
+        }
+        if acceptance != Acceptance::Accept {
             return;
         }
         match message.content {
@@ -467,6 +395,7 @@ impl Peer {
         let context = &mut self.context;
         match message.content {
             Message::Bid(bid) => self.jobs.on_bid(context, from, message.id, &bid),
+            Message::NoBid(no_bid) => self.jobs.on_no_bid(from, &no_bid),
             Message::Closing(closing) => self.bidding.on_closing(context, from, &closing),
             Message::Lease(lease) => {
                 // The lease answers our bid, even if we decline it.
@@ -534,6 +463,7 @@ impl Peer {
             Timer::Offer(offer, of) => self.bidding.on_offer_timer(context, (offer, of)),
             Timer::AuctionCloses(job) => self.jobs.on_auction_closes(context, job),
             Timer::OfferAgain(job) => self.jobs.on_offer_again(context, job),
+            Timer::Deadline(job) => self.jobs.on_deadline(context, job),
             Timer::Overdue(job) => self.jobs.on_overdue(context, job),
             Timer::RequesterGone(lease) => self.execution.on_requester_gone(context, lease),
             Timer::Flush(lease) => self.execution.flush(context, lease),

@@ -3,9 +3,12 @@
 //!
 //! Fuel prices instructions and memory, but no cache misses. A program that chases pointers through
 //! a large memory takes a hundred times as long for its fuel as others. The worker measures that
-//! with its own clock, stops serving such a program at the usual price, and asks a higher price for
-//! it from then on. Nobody else has to believe this measurement: it decides only what this worker
-//! bids for.
+//! with its own clock, stops serving such a job at the usual price, and asks a higher price for it
+//! from then on. Nobody else has to believe this measurement: it decides only what this worker bids
+//! for.
+//!
+//! The price belongs to the job and not to its program, because the same program may be fast with
+//! other arguments.
 
 use alloc::{
     collections::{BTreeMap, VecDeque},
@@ -13,7 +16,7 @@ use alloc::{
 };
 use core::time::Duration;
 use pocketmesh_types::{
-    BlobId, Fuel, Instant, PeerId, Price,
+    BlobId, Fuel, Instant, JobId, PeerId, Price,
     fairness::{Buckets, Rate},
 };
 
@@ -26,7 +29,7 @@ const JUDGED_AFTER: Duration = Duration::from_millis(100);
 /// Programs whose pace is remembered. Their median is the usual pace, so a program counts once,
 /// however many tasks it has.
 const PACES_MAX: usize = 32;
-/// Slow programs that are remembered, with the price factor of each.
+/// Slow jobs that are remembered, with the price factor of each.
 const SLOW_MAX: usize = 1024;
 
 /// How many refused programs a requester may send at once, and after how many seconds one of them
@@ -68,8 +71,8 @@ impl Pace {
 pub struct Programs {
     /// Picoseconds for each unit of fuel, of the programs measured last.
     paces: VecDeque<(BlobId, u64)>,
-    /// For each slow program, how many times the usual time it takes.
-    slow: BTreeMap<BlobId, u64>,
+    /// For each slow job, how many times the usual time it takes.
+    slow: BTreeMap<JobId, u64>,
     refusals: Buckets<PeerId>,
 }
 
@@ -85,17 +88,17 @@ impl Default for Programs {
 }
 
 impl Programs {
-    /// The price for a program's fuel, where `ask` is the usual price.
-    pub fn ask(&self, ask: Price, program: &BlobId) -> Price {
+    /// The price for a job's fuel, where `ask` is the usual price.
+    pub fn ask(&self, ask: Price, job: &JobId) -> Price {
         Price(
             ask.0
-                .saturating_mul(self.slow.get(program).copied().unwrap_or(1)),
+                .saturating_mul(self.slow.get(job).copied().unwrap_or(1)),
         )
     }
 
-    /// Records the pace of a program. Returns whether it takes far more than `paid` times the usual
-    /// time.
-    pub fn is_slow(&mut self, program: BlobId, pace: Pace, paid: u64) -> bool {
+    /// Records the pace of a program in a job. Returns whether it takes far more than `paid` times
+    /// the usual time.
+    pub fn is_slow(&mut self, job: JobId, program: BlobId, pace: Pace, paid: u64) -> bool {
         let Some(picos) = pace.picos() else {
             return false;
         };
@@ -114,7 +117,7 @@ impl Programs {
             if self.slow.len() >= SLOW_MAX {
                 self.slow.pop_first();
             }
-            self.slow.insert(program, times);
+            self.slow.insert(job, times);
         }
         is_slow
     }
@@ -147,8 +150,14 @@ mod tests {
     use super::*;
     use pocketmesh_types::Hash;
 
-    fn program(number: u8) -> BlobId {
-        BlobId(Hash([number; 32]))
+    fn job(number: u8) -> JobId {
+        JobId(Hash([number; 32]))
+    }
+
+    /// Measures the job with this number, which has a program of its own.
+    fn is_slow(programs: &mut Programs, number: u8, pace: Pace, paid: u64) -> bool {
+        let program = BlobId(Hash([number; 32]));
+        programs.is_slow(job(number), program, pace, paid)
     }
 
     /// A second of work at `picos` picoseconds for each unit of fuel.
@@ -162,22 +171,35 @@ mod tests {
     fn a_program_is_slow_beside_others_and_beside_what_is_paid_for() {
         let mut programs = Programs::default();
         assert!(
-            !programs.is_slow(program(1), pace(40_000), 1),
+            !is_slow(&mut programs, 1, pace(40_000), 1),
             "there is nothing to compare it with"
         );
-        assert!(!programs.is_slow(program(2), pace(200), 1));
-        assert!(programs.is_slow(program(1), pace(40_000), 1));
+        assert!(!is_slow(&mut programs, 2, pace(200), 1));
+        assert!(is_slow(&mut programs, 1, pace(40_000), 1));
         assert_eq!(
-            [1, 2].map(|number| programs.ask(Price(7), &program(number))),
+            [1, 2].map(|number| programs.ask(Price(7), &job(number))),
             [Price(1400), Price(7)]
         );
         assert!(
-            !programs.is_slow(program(1), pace(40_000), 200),
+            !is_slow(&mut programs, 1, pace(40_000), 200),
             "the price covers this"
         );
         assert!(
-            !programs.is_slow(program(3), pace(1_500), 1),
+            !is_slow(&mut programs, 3, pace(1_500), 1),
             "seven times as slow is accepted"
+        );
+    }
+
+    #[test]
+    fn a_slow_job_does_not_price_another_job_with_the_same_program() {
+        let mut programs = Programs::default();
+        assert!(!is_slow(&mut programs, 1, pace(200), 1));
+        assert!(!is_slow(&mut programs, 2, pace(200), 1));
+        let program = BlobId(Hash([1; 32]));
+        assert!(programs.is_slow(job(3), program, pace(40_000), 1));
+        assert_eq!(
+            [1, 3].map(|number| programs.ask(Price(7), &job(number))),
+            [Price(7), Price(1400)]
         );
     }
 
@@ -185,10 +207,9 @@ mod tests {
     fn many_tasks_of_one_program_do_not_make_its_pace_usual() {
         let mut programs = Programs::default();
         assert!(
-            !programs.is_slow(program(1), pace(200), 1)
-                && !programs.is_slow(program(2), pace(250), 1)
+            !is_slow(&mut programs, 1, pace(200), 1) && !is_slow(&mut programs, 2, pace(250), 1)
         );
-        assert!((0..1000).all(|_| programs.is_slow(program(3), pace(30_000), 1)));
+        assert!((0..1000).all(|_| is_slow(&mut programs, 3, pace(30_000), 1)));
     }
 
     #[test]
@@ -196,11 +217,9 @@ mod tests {
         let mut short = Pace::default();
         short.add(Fuel(1), JUDGED_AFTER / 2);
         let mut programs = Programs::default();
-        assert!(
-            !programs.is_slow(program(1), pace(200), 1) && !programs.is_slow(program(2), short, 1)
-        );
+        assert!(!is_slow(&mut programs, 1, pace(200), 1) && !is_slow(&mut programs, 2, short, 1));
         short.add(Fuel(1), JUDGED_AFTER / 2);
-        assert!(programs.is_slow(program(2), short, 1));
+        assert!(is_slow(&mut programs, 2, short, 1));
     }
 
     #[test]

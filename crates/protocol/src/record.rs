@@ -20,6 +20,10 @@ use serde::{Deserialize, Serialize};
 /// relies on it before the record is on disk. After a restart,
 /// [`Peer::restore`](crate::Peer::restore) replays the records in their order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "records are written one by one, and not kept in memory"
+)]
 pub enum Record {
     /// Our own job was submitted. Its program and inputs are in the blob store.
     Submitted {
@@ -28,6 +32,9 @@ pub enum Record {
         /// The number of its tasks that this device itself runs at once.
         #[serde(default, skip_serializing_if = "is_zero")]
         own_slots: u16,
+        /// When the job ends at the latest.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        deadline: Option<UnixTime>,
         /// The wall-clock time of the submission.
         at: UnixTime,
         /// How its outputs are merged, if they are.
@@ -120,6 +127,14 @@ pub enum Record {
         job: JobId,
         outcome: Result<Outcome, ReduceError>,
     },
+    /// The outputs of an ended job need not be kept any more.
+    Released {
+        job: JobId,
+        /// The wall-clock time of the decision.
+        at: UnixTime,
+        /// Whether the owner has removed the job. Otherwise the owner has fetched its result.
+        removed: bool,
+    },
     /// This device belongs to a fleet with this list of members, until the next such record.
     Fleet {
         /// `None` if it belongs to no fleet.
@@ -165,6 +180,8 @@ pub enum End {
     Partial,
     /// Its owner stopped it.
     Stopped,
+    /// Its deadline passed. Some tasks are not done.
+    Expired,
 }
 
 /// Why a reduction failed.
@@ -175,6 +192,9 @@ pub enum ReduceError {
     Failed(String),
     #[error("it was stopped")]
     Stopped,
+    /// The job has failed tasks, and its owner did not ask to merge the outputs all the same.
+    #[error("{0} of the tasks failed, and a merged output would not show that")]
+    TasksFailed(TaskIndex),
     #[error("the budget does not cover job {}, which it has to read", .0.short())]
     BudgetSpent(JobId),
     #[error("the disk has lost results of job {}, which it has to read", .0.short())]

@@ -341,6 +341,13 @@ impl<D: SettlementDriver + 'static> State<D> {
         self.spent.is_settled(job)
     }
 
+    /// Whether a payment for one of our own jobs that has ended is on its way into the journal, or
+    /// due to a worker for which `is_here` holds. Others are paid when they return, which may be
+    /// never.
+    pub fn pays_soon(&self, job: &JobId, is_here: impl Fn(&PeerId) -> bool) -> bool {
+        self.bookkeeper.is_paying_for(job) || self.granted.unpaid_workers(job).any(is_here)
+    }
+
     /// The unpaid fee of a lease.
     pub fn fee_due(&self, lease: &LeaseId) -> Credits {
         self.granted.fee_due(lease)

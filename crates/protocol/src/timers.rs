@@ -15,6 +15,8 @@ pub enum Timer {
     AuctionCloses(JobId),
     /// This job needs workers and may be offered again.
     OfferAgain(JobId),
+    /// This job ends at the latest.
+    Deadline(JobId),
     /// A worker of this job may have become slow, or may owe us a reveal.
     Overdue(JobId),
     /// A requester has been disconnected for too long.

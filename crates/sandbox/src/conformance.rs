@@ -218,6 +218,8 @@ const WRONG: &str = r#"
     (assert_trap (invoke "divide" (i32.const 0)) "unreachable")
     (assert_trap (invoke "divide" (i32.const 1)) "integer divide by zero")
     (assert_trap (invoke "deep") "unreachable")
+    (assert_exception (invoke "null"))
+    (assert_exception (invoke "divide" (i32.const 0)))
     (assert_exhaustion (invoke "divide" (i32.const 0)) "call stack exhausted")
     (assert_invalid (module (func)) "type mismatch")
     (assert_malformed (module binary "\00asm\01\00\00\00") "unexpected end")

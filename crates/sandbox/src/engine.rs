@@ -52,7 +52,7 @@ impl Default for Config {
     }
 }
 
-/// Who stops a task that reaches its wall-clock limit or is asked to stop.
+/// Who stops a task that reaches its time limit or is asked to stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Deadline {
     /// The engine. Programs then check the clock at intervals, which slows tight loops.

@@ -9,6 +9,7 @@ use pocketmesh_types::{BlobId, Output, ProfileId};
 use std::io::{self, Read};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Opens a program, or a file of a task's tree. Not called for programs that are already compiled.
 pub type Loader = Arc<dyn Fn(BlobId) -> io::Result<Blob> + Send + Sync>;
@@ -86,11 +87,32 @@ pub struct Ticket {
     stop: StopFlag,
     pause: PauseFlag,
     wake: Arc<dyn Fn() + Send + Sync>,
+    received: Arc<dyn Fn() -> Option<Duration> + Send + Sync>,
 }
 
 impl Ticket {
-    pub(crate) fn new(stop: StopFlag, pause: PauseFlag, wake: Arc<dyn Fn() + Send + Sync>) -> Self {
-        Self { stop, pause, wake }
+    /// `wake` lets the executor look at the flags. `received` is the task's processor time.
+    pub(crate) fn new(
+        stop: StopFlag,
+        pause: PauseFlag,
+        wake: Arc<dyn Fn() + Send + Sync>,
+        received: Arc<dyn Fn() -> Option<Duration> + Send + Sync>,
+    ) -> Self {
+        Self {
+            stop,
+            pause,
+            wake,
+            received,
+        }
+    }
+
+    /// The processor time that the task has received since it began. If its process dies and it
+    /// begins again, the time starts from zero.
+    ///
+    /// `None` before the task begins and after its end. Always `None` if the system does not count
+    /// this, or if the task runs in a thread of this process.
+    pub fn processor_time(&self) -> Option<Duration> {
+        (self.received)()
     }
 
     /// Stops the task, whether it is queued or running. It ends with [`Failure::Stopped`] unless it
@@ -101,7 +123,7 @@ impl Ticket {
     }
 
     /// Lets the next task run in place of this one, which keeps its memory and its progress. Time
-    /// spent suspended does not count towards the wall-clock limit. Executors that cannot
+    /// spent suspended does not count towards the time limit. Executors that cannot
     /// [suspend](Executor::suspends) tasks ignore this.
     pub fn suspend(&self) {
         self.pause.set(true);

@@ -7,8 +7,8 @@
 //! The program sees nothing of the host. Its clock counts fuel, its random numbers come from the
 //! task's seed, and its files are in memory. There are no sockets.
 //!
-//! Some ends depend on the machine: a call stack that is too deep, the wall-clock limit, a fault of
-//! the host. These are reported as a [`Failure`], never as an outcome. See `specs/execution.md`.
+//! Some ends depend on the machine: a call stack that is too deep, the time limit, a fault of the
+//! host. These are reported as a [`Failure`], never as an outcome. See `specs/execution.md`.
 //!
 //! An [`Executor`] runs many tasks. There are two: `sealed::Sealed` runs them in processes that
 //! have given up their rights, and [`Pool`] in threads of this process. For tests, [`sabotage`]
@@ -25,12 +25,14 @@ mod limiter;
 mod pool;
 mod profile;
 mod program;
+mod proposal;
 mod run;
 pub mod sabotage;
 #[cfg(unix)]
 pub mod sealed;
 mod shape;
 mod task;
+mod trap;
 mod wasi;
 
 pub use blob::Blob;
@@ -42,6 +44,7 @@ pub use executor::{
 pub use pool::{Pool, PoolConfig};
 pub use profile::{Backend, ENGINE_VERSION};
 pub use program::{Program, ProgramError};
+pub use proposal::Proposal;
 pub use task::{
     CollectedFile, Content, Contents, Executed, Failure, OutputData, Stdin, Task, Written,
 };

@@ -3,6 +3,8 @@
 //! Growth within the limit succeeds and growth beyond it fails, on every machine. The program can
 //! observe which, so this is part of the outcome. If a machine cannot provide memory that the limit
 //! allows, the task fails there without an outcome.
+//!
+//! The engine keeps exceptions in a memory of their own, which grows through the same limit.
 
 use crate::run::Termination;
 use pocketmesh_types::Fuel;
@@ -39,6 +41,8 @@ pub(crate) struct Limiter {
     granted: u64,
     /// Fuel charged for them so far.
     charged: u64,
+    /// Why this machine could not provide memory that the limit allows.
+    fault: Option<String>,
 }
 
 impl Limiter {
@@ -50,6 +54,7 @@ impl Limiter {
             fuel,
             granted: 0,
             charged: 0,
+            fault: None,
         }
     }
 
@@ -95,6 +100,13 @@ impl Limiter {
         })
     }
 
+    /// Why this machine could not provide memory that the limit allows, if that has happened. The
+    /// task then has no outcome, however it ended: if there is no memory for an exception, the
+    /// engine reports the same trap for a refusal and for a fault.
+    pub(crate) fn fault(&mut self) -> Option<String> {
+        self.fault.take()
+    }
+
     /// Returns bytes to the limit.
     pub(crate) fn release(&mut self, bytes: u64) {
         self.left += bytes;
@@ -124,7 +136,9 @@ impl ResourceLimiter for Limiter {
         if error.to_string() == BEYOND_TYPE {
             return Ok(());
         }
-        Err(Termination::Host(format!("not enough memory: {error:#}")).into())
+        let fault = format!("not enough memory: {error:#}");
+        self.fault = Some(fault.clone());
+        Err(Termination::Host(fault).into())
     }
 
     fn table_growing(
@@ -181,6 +195,18 @@ mod tests {
         limiter.release(1);
         assert!(limiter.memory_growing(0, 65536, None)?);
         assert_eq!(limiter.left(), 0);
+        Ok(())
+    }
+
+    #[test]
+    fn a_fault_of_the_machine_is_remembered() -> wasmtime::Result<()> {
+        let mut limiter = Limiter::new(65536, RICH);
+        assert!(!limiter.memory_growing(0, 131_072, None)?);
+        limiter.memory_grow_failed(wasmtime::Error::msg(BEYOND_TYPE))?;
+        assert_eq!(limiter.fault(), None, "a refusal is no fault");
+        let failed = limiter.memory_grow_failed(wasmtime::Error::msg("mmap"));
+        assert!(failed.is_err());
+        assert!(limiter.fault().is_some_and(|why| why.contains("mmap")));
         Ok(())
     }
 

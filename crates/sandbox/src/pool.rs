@@ -121,6 +121,7 @@ impl Executor for Pool {
                     stop,
                     PauseFlag::default(),
                     Arc::new(move || engine.interrupt()),
+                    Arc::new(|| None),
                 ))
             }
             Err(Work::Run(submission, _)) => Err(submission),

@@ -8,9 +8,12 @@
 //! Pooling, caches and deadlines are not part of it either.
 
 use crate::engine::Config;
-use crate::{limiter, shape, wasi};
+use crate::{limiter, shape, trap, wasi};
 use pocketmesh_types::{Hash, Outcome, ProfileId, limits};
-use wasmtime::{Enabled, InstanceAllocationStrategy, OperatorCost, PoolingAllocationConfig};
+use std::num::NonZeroUsize;
+use wasmtime::{
+    Collector, Enabled, InstanceAllocationStrategy, OperatorCost, PoolingAllocationConfig,
+};
 
 /// The engine's version. A bug fixed between two versions can change an outcome, so outcomes of
 /// different versions are never compared. A test keeps this equal to `Cargo.lock`.
@@ -35,8 +38,10 @@ type Switch = fn(&mut wasmtime::Config, bool) -> &mut wasmtime::Config;
 /// Every WebAssembly proposal that the engine can switch.
 ///
 /// A proposal is on if `wasm32-wasip1` compilers emit it. It is off if it is not deterministic
-/// (threads, relaxed SIMD), needs a garbage collector (GC, exceptions), or is not needed by WASI
-/// commands yet.
+/// (threads, relaxed SIMD), needs a garbage collector (GC), or is not needed by WASI commands yet.
+///
+/// `gc-support` is on because exceptions are objects to the engine. It also allows references to
+/// host objects, but no host function returns one.
 const FEATURES: [(&str, Switch, bool); 17] = [
     ("bulk-memory", wasmtime::Config::wasm_bulk_memory, true),
     ("multi-value", wasmtime::Config::wasm_multi_value, true),
@@ -59,14 +64,14 @@ const FEATURES: [(&str, Switch, bool); 17] = [
         false,
     ),
     ("gc", wasmtime::Config::wasm_gc, false),
-    ("gc-support", wasmtime::Config::gc_support, false),
+    ("gc-support", wasmtime::Config::gc_support, true),
     (
         "function-references",
         wasmtime::Config::wasm_function_references,
         false,
     ),
-    ("exceptions", wasmtime::Config::wasm_exceptions, false),
-    ("tail-call", wasmtime::Config::wasm_tail_call, false),
+    ("exceptions", wasmtime::Config::wasm_exceptions, true),
+    ("tail-call", wasmtime::Config::wasm_tail_call, true),
     ("multi-memory", wasmtime::Config::wasm_multi_memory, false),
     ("memory64", wasmtime::Config::wasm_memory64, false),
     (
@@ -95,6 +100,9 @@ const GROW_FUEL: u8 = 100;
 /// Fuel of a bulk instruction, besides 1 for each byte or element. It is a call into the engine
 /// whatever its length.
 const BULK_FUEL: u8 = 50;
+/// Fuel of throwing an exception: a call into the engine, which looks for a handler on the stack.
+/// Guess.
+const THROW_FUEL: u8 = 250;
 
 /// The cost of each instruction. The engine's default is 1, 0 for instructions that generate no
 /// code, and 1 per byte or element of bulk instructions. Instructions that are clearly slower cost
@@ -141,6 +149,8 @@ fn operator_cost() -> OperatorCost {
         TableInit: BULK_FUEL,
         TableCopy: BULK_FUEL,
         TableFill: BULK_FUEL,
+        Throw: THROW_FUEL,
+        ThrowRef: THROW_FUEL,
         ..OperatorCost::default()
     }
 }
@@ -162,16 +172,17 @@ fn description() -> String {
     for (name, _, on) in FEATURES {
         text += &format!("{name} {}\n", if on { "on" } else { "off" });
     }
-    text += "nan-canonicalization on\n";
+    text += "nan-canonicalization on\ncollector none\n";
     text += &format!(
         "fuel default division={DIVISION_FUEL} float={FLOAT_FUEL} float-division={FLOAT_DIVISION_FUEL} "
     );
     text += &format!(
-        "grow={GROW_FUEL} memory=1/{} bulk={BULK_FUEL}\n",
+        "grow={GROW_FUEL} memory=1/{} bulk={BULK_FUEL} throw={THROW_FUEL}\n",
         limiter::BYTES_PER_FUEL
     );
     text += &format!("program-bytes {}\n", limits::PROGRAM_BYTES_MAX);
     text += &shape::description();
+    text += &trap::description();
     text += &format!(
         "tables {} of {} elements\n",
         limiter::TABLES_MAX,
@@ -187,12 +198,15 @@ pub(crate) fn configure(config: &Config) -> wasmtime::Result<wasmtime::Config> {
         switch(&mut engine, on);
     }
     engine.cranelift_nan_canonicalization(true);
+    // Exceptions keep their memory until the program ends. So it runs out at the same exception on
+    // every machine, whatever an optimiser has left on the stack for a collector to find.
+    engine.collector(Collector::Null);
     engine.consume_fuel(true).operator_cost(operator_cost());
     engine.max_wasm_stack(WASM_STACK_BYTES);
-    // A trap is an ordinary outcome. Nobody reads its backtrace, and collecting one costs more than
-    // a small task.
+    // The owner of a failed task learns in which functions it trapped. Programs that end with
+    // `proc_exit` pay for that too, with the time of a walk over their stack.
     engine
-        .wasm_backtrace_max_frames(None)
+        .wasm_backtrace_max_frames(NonZeroUsize::new(trap::FUNCTIONS_MAX))
         .generate_address_map(false)
         .native_unwind_info(cfg!(windows));
     engine.epoch_interruption(config.deadline == crate::Deadline::Inside);
@@ -228,13 +242,14 @@ const PULLEY: &str = match (
 };
 
 /// Instance slots for `slots` tasks at once. Each reserves address space for the largest memory
-/// that a task may have, so a slot never refuses what the task's limits allow.
+/// that a task may have, so a slot never refuses what the task's limits allow. Exceptions take a
+/// second memory.
 fn pooling(slots: u32) -> PoolingAllocationConfig {
     let mut pool = PoolingAllocationConfig::new();
     pool.total_core_instances(slots)
-        .total_memories(slots)
+        .total_memories(2 * slots)
         .total_tables(slots * limiter::TABLES_MAX)
-        .total_gc_heaps(0)
+        .total_gc_heaps(slots)
         .max_memories_per_module(1)
         .max_tables_per_module(limiter::TABLES_MAX)
         .table_elements(limiter::TABLE_ELEMENTS_MAX)

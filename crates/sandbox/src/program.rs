@@ -2,6 +2,7 @@
 
 use crate::cache::{Cacheable, Needs};
 use crate::limiter;
+use crate::proposal::{self, Proposal};
 use crate::wasi::Host;
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, limits};
@@ -29,9 +30,18 @@ pub enum ProgramError {
     TooLarge(usize),
     #[error("not a WebAssembly module: {0}")]
     NotWasm(&'static str),
-    /// The module is malformed, or uses a feature that the profile does not have.
+    /// The module is malformed or beyond a limit, or uses something so rare that it has no
+    /// [`Proposal`].
     #[error("not a module that the mesh can run: {}", printable(.0))]
     Invalid(String),
+    /// Follows "is not a program the mesh can run:" where people read it.
+    #[error(
+        "it uses {name}; {remedy}, or ask for it at {ask_at}",
+        name = .0.name(),
+        remedy = .0.remedy(),
+        ask_at = proposal::ASK_AT
+    )]
+    Proposal(Proposal),
     /// An import that is not a function of WASI preview 1.
     #[error(
         "the program imports `{}` from `{}`, which the mesh does not offer: build it for wasm32-wasip1",

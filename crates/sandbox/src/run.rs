@@ -1,14 +1,15 @@
 //! One execution: from a fresh store to the outcome.
 
-use crate::deadline::{StopFlag, Watchdog};
+use crate::deadline::{StopFlag, Watchdog, is_time_up};
 use crate::engine::LoadError;
 use crate::program::{Program, ProgramError};
 use crate::task::{Contents, Executed, Failure, Task};
+use crate::trap;
 use crate::wasi::{self, Host};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{Exit, Fuel};
 use std::time::{Duration, Instant};
-use wasmtime::{AsContextMut, Store, Trap, UpdateDeadline};
+use wasmtime::{AsContextMut, Store, ThrownException, Trap, UpdateDeadline};
 
 /// How far the engine's epoch may advance before a task checks its deadline again.
 const EPOCHS_BETWEEN_CHECKS: u64 = 1;
@@ -46,25 +47,35 @@ pub(crate) fn run(
 ) -> Result<Executed, Failure> {
     let limits = task.limits;
     let limit = limits.fuel;
-    let deadline = Instant::now().checked_add(Duration::from_millis(limits.wall_ms));
+    let time_limit = Duration::from_millis(limits.wall_ms);
+    let begun = Instant::now();
     let started = processor_time();
     let mut host = Host::new(task, &files)?;
     check_memory(program, &limits, host.limiter().left())?;
     let mut store = Store::new(program.ready().module().engine(), host);
     store.limiter(|host| host.limiter());
     store.set_fuel(limit.0).map_err(host_fault)?;
-    let watched = watchdog.zip(deadline).map(|(watchdog, deadline)| {
+    let first_check = begun.checked_add(time_limit);
+    let watched = watchdog.zip(first_check).map(|(watchdog, first_check)| {
         // Set the epoch deadline before watching, or a wake-up of the watchdog could be missed.
         store.set_epoch_deadline(EPOCHS_BETWEEN_CHECKS);
         let stop = stop.clone();
-        store.epoch_deadline_callback(move |_| check_deadline(deadline, &stop));
-        watchdog.watch(deadline)
+        // The engine calls this on the thread of the task, whose processor time it reads.
+        store.epoch_deadline_callback(move |_| {
+            let received = processor_time().saturating_sub(started);
+            check_time(is_time_up(time_limit, begun.elapsed(), received), &stop)
+        });
+        watchdog.watch(first_check)
     });
     if stop.is_raised() {
         return Err(Failure::Stopped);
     }
     let result = start(program, &mut store);
     drop(watched);
+    if let Some(fault) = store.data_mut().limiter().fault() {
+        return Err(Failure::Host(fault));
+    }
+    let trap_line = result.as_ref().err().and_then(trap::describe);
     let exit = classify(result)?;
     // Memory that was granted since the last call into the host has not been charged yet.
     let exit = if wasi::charge(store.as_context_mut(), 0).is_ok() {
@@ -80,8 +91,16 @@ pub(crate) fn run(
     } else {
         Fuel(limit.0.saturating_sub(left))
     };
-    let (written, fits) = store.into_data().into_written();
+    let (mut written, fits) = store.into_data().into_written();
     let exit = if fits { exit } else { Exit::OutputLimit };
+    let fuel = match trap_line.filter(|_| exit == Exit::Trap) {
+        Some(line) => {
+            trap::append(&mut written, &line, limits.output);
+            // A program can trap before fuel is counted, but no outcome has output without fuel.
+            Fuel(fuel.0.max(1).min(limit.0))
+        }
+        None => fuel,
+    };
     Ok(Executed::new(
         exit,
         fuel,
@@ -133,7 +152,7 @@ fn start(program: &Program, store: &mut Store<Host>) -> wasmtime::Result<()> {
     let instance = program.ready().instantiate(&mut *store).map_err(|error| {
         // If the start function ran, the error is a trap or comes from the host. Only otherwise can
         // a refused memory be the reason.
-        let ran = error.is::<Trap>() || error.is::<Termination>();
+        let ran = error.is::<Trap>() || error.is::<Termination>() || error.is::<ThrownException>();
         store
             .data_mut()
             .limiter()
@@ -147,10 +166,10 @@ fn start(program: &Program, store: &mut Store<Host>) -> wasmtime::Result<()> {
         .call(store, ())
 }
 
-fn check_deadline(deadline: Instant, stop: &StopFlag) -> wasmtime::Result<UpdateDeadline> {
+fn check_time(is_up: bool, stop: &StopFlag) -> wasmtime::Result<UpdateDeadline> {
     if stop.is_raised() {
         Err(Termination::Stopped.into())
-    } else if Instant::now() >= deadline {
+    } else if is_up {
         Err(Termination::WallClock.into())
     } else {
         Ok(UpdateDeadline::Continue(EPOCHS_BETWEEN_CHECKS))
@@ -174,6 +193,9 @@ fn classify(result: wasmtime::Result<()>) -> Result<Exit, Failure> {
         Some(Termination::Host(fault)) => return Err(Failure::Host(fault.clone())),
         None => {}
     }
+    if error.is::<ThrownException>() {
+        return Ok(Exit::Trap);
+    }
     match error.downcast_ref::<Trap>() {
         Some(Trap::OutOfFuel) => Ok(Exit::OutOfFuel),
         Some(Trap::StackOverflow) => Err(Failure::StackExhausted),
@@ -182,7 +204,8 @@ fn classify(result: wasmtime::Result<()>) -> Result<Exit, Failure> {
     }
 }
 
-/// Whether the WebAssembly specification prescribes this trap, for the features of the profile.
+/// Whether every machine ends the program with this trap: the WebAssembly specification prescribes
+/// it, or the memory limit leaves no room for an exception.
 fn is_deterministic(trap: Trap) -> bool {
     matches!(
         trap,
@@ -195,6 +218,7 @@ fn is_deterministic(trap: Trap) -> bool {
             | Trap::IntegerDivisionByZero
             | Trap::BadConversionToInteger
             | Trap::NullReference
+            | Trap::AllocationTooLarge
     )
 }
 

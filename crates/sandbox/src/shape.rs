@@ -1,5 +1,6 @@
 //! What a module's bytes show before anything compiles it: whether it is a command, what it needs,
-//! and whether its shape is within limits.
+//! whether it uses a [proposal](crate::proposal) that is off, and whether its shape is within
+//! limits.
 //!
 //! A module of half a megabyte can keep a compiler busy for minutes and fill gigabytes of memory.
 //! Whether a program is valid cannot depend on compile time or memory, because these differ between
@@ -11,11 +12,13 @@
 use crate::cache::Needs;
 use crate::limiter;
 use crate::program::ProgramError;
+use crate::proposal::{self, Proposal};
 use module_parser::{
-    BinaryReaderError, BlockType, ConstExpr, DataKind, DataSectionReader, ElementItems,
-    ElementKind, ElementSectionReader, ExternalKind, FunctionBody, Operator, Parser, Payload,
-    TypeRef, TypeSectionReader,
+    BinaryReaderError, BlockType, ConstExpr, CustomSectionReader, DataKind, DataSectionReader,
+    ElementItems, ElementKind, ElementSectionReader, ExternalKind, FunctionBody, KnownCustom,
+    MemorySectionReader, Name, Operator, Parser, Payload, TypeRef, TypeSectionReader,
 };
+use pocketmesh_types::limits::WASM_PAGE_BYTES;
 
 /// A limit on something that a module has.
 pub(crate) struct Bound {
@@ -38,7 +41,12 @@ impl Bound {
 /// A branch costs 1 unit of fuel and moves all of these values. Compilers of C, Rust and Go emit
 /// one.
 const VALUES: Bound = Bound {
-    name: "values that a block or function passes on",
+    name: "values that a block, function or exception passes on",
+    most: 16,
+};
+/// An exception is compared with each of these, one after another. Compilers of C++ emit up to two.
+const CLAUSES: Bound = Bound {
+    name: "catch clauses of one try_table",
     most: 16,
 };
 /// The compiler makes one function of all steps that set an instance up, and takes 40 to 400 µs for
@@ -47,6 +55,13 @@ const VALUES: Bound = Bound {
 const STEPS: Bound = Bound {
     name: "steps to set its memory and tables up",
     most: 1_000,
+};
+/// When a program traps or calls `proc_exit`, the engine copies the names of up to
+/// [`FUNCTIONS_MAX`](crate::trap::FUNCTIONS_MAX) running functions, and no fuel pays for that. The
+/// format of WebAssembly does not bound a name.
+const NAME_BYTES: Bound = Bound {
+    name: "bytes in the name of a function",
+    most: 64 << 10,
 };
 
 /// Data that spans less than this many bytes becomes an image, however large the gaps in it.
@@ -66,7 +81,13 @@ pub(crate) fn check(wasm: &[u8]) -> Result<Needs, ProgramError> {
 pub(crate) fn until_imports(wasm: &[u8]) -> Result<Option<&[u8]>, ProgramError> {
     for payload in Parser::new(0).parse_all(wasm) {
         match payload? {
-            Payload::ImportSection(imports) => return Ok(wasm.get(..imports.range().end)),
+            Payload::ImportSection(imports) => {
+                let end = imports.range().end;
+                for import in imports.into_imports() {
+                    proposal::check_import(&import?.ty)?;
+                }
+                return Ok(wasm.get(..end));
+            }
             Payload::TypeSection(types) => Shape::default().on_types(types)?,
             Payload::Version { .. } | Payload::CustomSection(_) => {}
             // Imports come before everything else.
@@ -85,8 +106,8 @@ impl From<BinaryReaderError> for ProgramError {
 
 /// The limits, as a line of the profile's description.
 pub(crate) fn description() -> String {
-    let bounds =
-        [VALUES, STEPS].map(|bound| format!(" {}={}", bound.name.replace(' ', "-"), bound.most));
+    let bounds = [VALUES, CLAUSES, STEPS, NAME_BYTES];
+    let bounds = bounds.map(|bound| format!(" {}={}", bound.name.replace(' ', "-"), bound.most));
     format!("shape{}\n", bounds.concat())
 }
 
@@ -140,15 +161,16 @@ impl Shape {
                 }
                 Payload::TableSection(tables) => {
                     for table in tables {
-                        self.tables.push(table?.ty.initial);
+                        let ty = table?.ty;
+                        proposal::check_table(&ty)?;
+                        self.tables.push(ty.initial);
                     }
                     self.check_tables()?;
                 }
-                Payload::MemorySection(memories) => {
-                    for memory in memories {
-                        self.memory = memory?
-                            .initial
-                            .saturating_mul(pocketmesh_types::limits::WASM_PAGE_BYTES);
+                Payload::MemorySection(memories) => self.on_memories(memories)?,
+                Payload::TagSection(tags) => {
+                    for tag in tags {
+                        VALUES.check(self.parameters(tag?.func_type_idx))?;
                     }
                 }
                 Payload::GlobalSection(globals) => {
@@ -159,6 +181,7 @@ impl Shape {
                 Payload::ElementSection(elements) => self.on_elements(elements)?,
                 Payload::DataSection(data) => self.on_data(data)?,
                 Payload::CodeSectionEntry(body) => self.on_body(&body)?,
+                Payload::CustomSection(section) => check_names(&section)?,
                 _ => {}
             }
             STEPS.check(self.steps)?;
@@ -188,8 +211,8 @@ impl Shape {
     }
 
     fn on_types(&mut self, types: TypeSectionReader<'_>) -> Result<(), ProgramError> {
-        for ty in types.into_iter_err_on_gc_types() {
-            let ty = ty?;
+        for group in types {
+            let ty = proposal::function_type(group?)?;
             VALUES.check(ty.results().len() as u64)?;
             self.types.push(Values {
                 parameters: ty.params().len(),
@@ -197,6 +220,25 @@ impl Shape {
             });
         }
         Ok(())
+    }
+
+    fn on_memories(&mut self, memories: MemorySectionReader<'_>) -> Result<(), ProgramError> {
+        if memories.count() > 1 {
+            return Err(ProgramError::Proposal(Proposal::MultiMemory));
+        }
+        for memory in memories {
+            let memory = memory?;
+            proposal::check_memory(&memory)?;
+            self.memory = memory.initial.saturating_mul(WASM_PAGE_BYTES);
+        }
+        Ok(())
+    }
+
+    /// How many values a function of this type takes.
+    fn parameters(&self, ty: u32) -> u64 {
+        self.types
+            .get(ty as usize)
+            .map_or(0, |values| values.parameters as u64)
     }
 
     /// Counts the steps of a constant expression: a constant needs none, a sum of constants one per
@@ -280,18 +322,41 @@ impl Shape {
 
     fn on_body(&self, body: &FunctionBody<'_>) -> Result<(), ProgramError> {
         for operator in body.get_operators_reader()? {
-            if let Operator::Block { blockty }
-            | Operator::Loop { blockty }
-            | Operator::If { blockty } = operator?
-                && let BlockType::FuncType(index) = blockty
-            {
-                let taken = self
-                    .types
-                    .get(index as usize)
-                    .map_or(0, |values| values.parameters);
-                VALUES.check(taken as u64)?;
+            let operator = operator?;
+            proposal::check_operator(&operator)?;
+            let block = match operator {
+                Operator::Block { blockty }
+                | Operator::Loop { blockty }
+                | Operator::If { blockty } => blockty,
+                Operator::TryTable { try_table } => {
+                    CLAUSES.check(try_table.catches.len() as u64)?;
+                    try_table.ty
+                }
+                _ => continue,
+            };
+            if let BlockType::FuncType(ty) = block {
+                VALUES.check(self.parameters(ty))?;
             }
         }
         Ok(())
     }
+}
+
+/// Checks the names of the functions. An error in their section ends the list for the engine too,
+/// and does not make the module invalid.
+fn check_names(section: &CustomSectionReader<'_>) -> Result<(), ProgramError> {
+    let KnownCustom::Name(names) = section.as_known() else {
+        return Ok(());
+    };
+    for subsection in names.map_while(Result::ok) {
+        if let Name::Function(functions) = subsection {
+            for function in functions {
+                let Ok(function) = function else {
+                    return Ok(());
+                };
+                NAME_BYTES.check(function.name.len() as u64)?;
+            }
+        }
+    }
+    Ok(())
 }

@@ -7,7 +7,7 @@
 use crate::files::{Files, OpenFile, System, write_all};
 use std::{
     ffi::{OsStr, OsString},
-    io,
+    fs, io,
     path::{Path, PathBuf},
     sync::atomic::{AtomicU64, Ordering},
 };
@@ -30,6 +30,40 @@ pub fn replace(path: &Path, bytes: &[u8], access: Access) -> io::Result<()> {
 /// already, which stays unchanged. Of several concurrent callers exactly one succeeds.
 pub fn create(path: &Path, bytes: &[u8], access: Access) -> io::Result<()> {
     create_in(&System, path, bytes, access)
+}
+
+/// Changes the contents of an existing file that its owner may keep elsewhere.
+///
+/// Follows links, and keeps the file's mode. Some files cannot be replaced: one that is mounted by
+/// itself, or one in a folder where this process may not write. Such a file is overwritten, which
+/// is not atomic.
+pub fn edit(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let path = fs::canonicalize(path)?;
+    let permissions = fs::metadata(&path)?.permissions();
+    match replace(&path, bytes, Access::Owner) {
+        Ok(()) => fs::set_permissions(&path, permissions),
+        Err(error) if cannot_replace(&error) => overwrite(&path, bytes),
+        Err(error) => Err(error),
+    }
+}
+
+/// Whether the place of a file is the reason why it could not be replaced.
+fn cannot_replace(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::ResourceBusy
+            | io::ErrorKind::CrossesDevices
+            | io::ErrorKind::PermissionDenied
+            | io::ErrorKind::ReadOnlyFilesystem
+    )
+}
+
+/// Writes the new contents before it cuts off the rest of the old ones, so the file is never empty.
+fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut file = fs::OpenOptions::new().write(true).open(path)?;
+    write_all(&mut file, bytes)?;
+    file.set_len(bytes.len() as u64)?;
+    file.sync_all()
 }
 
 /// Makes the names in a folder durable. Syncing a file does not cover its name.
@@ -131,7 +165,7 @@ fn discard(files: &impl Files, temporary: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::{fs, os::unix::fs::PermissionsExt};
+    use std::os::unix::fs::{PermissionsExt, symlink};
 
     fn names(folder: &Path) -> Vec<OsString> {
         fs::read_dir(folder)
@@ -182,6 +216,23 @@ mod tests {
         });
         assert_eq!(winners, 1);
         assert_eq!(fs::read(&path).unwrap().len(), 32);
+    }
+
+    #[test]
+    fn an_edit_goes_through_links_and_keeps_the_mode() {
+        let home = tempfile::tempdir().unwrap();
+        let file = home.path().join("file");
+        let link = home.path().join("link");
+        fs::write(&file, "old and long").unwrap();
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
+        symlink("file", &link).unwrap();
+        edit(&link, b"new").unwrap();
+        assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
+        assert_eq!(fs::read(&file).unwrap(), b"new");
+        let mode = fs::metadata(&file).unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o640);
+        overwrite(&file, b"it").unwrap();
+        assert_eq!(fs::read(&file).unwrap(), b"it");
     }
 
     #[test]

@@ -70,6 +70,17 @@ impl FolderLock {
         &self.path
     }
 
+    /// Whether a process has locked this folder. Creates nothing.
+    pub fn is_held(path: &Path) -> bool {
+        let Ok(file) = File::open(path.join(LOCK_NAME)) else {
+            return false;
+        };
+        // Unlocked before this returns. Otherwise the next daemon might find the folder in use.
+        let file = LockedFile(file);
+        let locked = flock(&file.0, FlockOperation::NonBlockingLockShared);
+        locked == Err(rustix::io::Errno::WOULDBLOCK)
+    }
+
     /// Returns the locked file, or the id of the process that holds the lock.
     fn try_acquire(path: &Path) -> io::Result<Result<File, String>> {
         create_private_folder(path)?;
@@ -137,6 +148,17 @@ mod tests {
         )));
         drop(clone);
         FolderLock::acquire(&folder).unwrap();
+    }
+
+    #[test]
+    fn others_can_see_whether_a_folder_is_locked() {
+        let home = tempfile::tempdir().unwrap();
+        let folder = home.path().join("new");
+        assert!(!FolderLock::is_held(&folder) && !folder.exists());
+        let lock = FolderLock::acquire(&folder).unwrap();
+        assert!(FolderLock::is_held(&folder));
+        drop(lock);
+        assert!(!FolderLock::is_held(&folder));
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Jobs: one program, many independent tasks, and the terms on which they run.
 
 use crate::{
-    BlobId, Bytes, Credits, Fuel, Output, PerGib, Price, ProfileId, Tariff, UnixTime, limits,
-    parts, tree,
+    BlobId, Bytes, Credits, Exit, Fuel, Output, PerGib, Placeholder, Price, ProfileId, Tariff,
+    UnixTime, limits, parts, placeholder, tree,
 };
 use alloc::{format, string::String, string::ToString, vec::Vec};
 use core::time::Duration;
@@ -23,8 +23,9 @@ pub struct JobSpec {
     pub program_len: u64,
     /// For people; it has no other effect.
     pub name: String,
-    /// The arguments after the program's name. `{index}` becomes `first_index` + the task's
-    /// position, and `{input}` the path of the task's input, if it has one.
+    /// The arguments after the program's name, with [placeholders](crate::placeholder). `{index}`
+    /// becomes `first_index` + the task's position, and `{input}` the path of the task's input, if
+    /// it has one.
     pub args: Vec<String>,
     /// In the order that the program sees.
     pub env: Vec<(String, String)>,
@@ -39,6 +40,9 @@ pub struct JobSpec {
     pub tasks: TaskIndex,
     /// The value of `{index}` in task 0.
     pub first_index: u64,
+    /// The exit codes that count as success. Empty for 0 alone.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ok_codes: Vec<i32>,
     pub limits: TaskLimits,
     pub policy: Policy,
     /// The highest price for fuel that a worker can get.
@@ -66,7 +70,7 @@ pub struct TaskLimits {
     pub memory: u64,
     /// In bytes: standard output, standard error and the files under `/out` together.
     pub output: u64,
-    /// Wall-clock time in milliseconds. It only protects the device, and never decides an outcome.
+    /// Processor time in milliseconds. It only protects the device, and never decides an outcome.
     pub wall_ms: u64,
 }
 
@@ -246,6 +250,11 @@ pub enum Invalid {
     #[error("`{0}` is not a valid file name")]
     InputName(String),
     #[error(
+        "{0} exit codes count as success; at most {max} are allowed",
+        max = limits::OK_CODES_MAX
+    )]
+    OkCodes(usize),
+    #[error(
         "name, arguments and environment take {0} bytes; at most {max} are allowed",
         max = limits::JOB_TEXT_BYTES_MAX
     )]
@@ -298,6 +307,9 @@ impl JobSpec {
         if !self.input_name.is_empty() && !tree::is_name(&self.input_name) {
             return Err(Invalid::InputName(self.input_name.clone()));
         }
+        if self.ok_codes.len() > limits::OK_CODES_MAX {
+            return Err(Invalid::OkCodes(self.ok_codes.len()));
+        }
         if self.per_gib.0 > limits::PER_GIB_MAX {
             return Err(Invalid::PerGib(self.per_gib));
         }
@@ -343,15 +355,43 @@ impl JobSpec {
         !self.inputs.is_empty()
     }
 
-    /// The arguments of one task, with `{index}` and `{input}` filled in.
+    /// The value of `{index}` in a task: the number by which its owner knows it.
+    pub fn index_of(&self, task: TaskIndex) -> u64 {
+        self.first_index.saturating_add(u64::from(task))
+    }
+
+    /// The task whose `{index}` has this value, if the job has one.
+    pub fn task_with(&self, index: u64) -> Option<TaskIndex> {
+        let task = TaskIndex::try_from(index.checked_sub(self.first_index)?).ok()?;
+        (task < self.tasks).then_some(task)
+    }
+
+    /// Whether a task that ended like this has succeeded.
+    pub fn is_success(&self, exit: Exit) -> bool {
+        match exit {
+            Exit::Code(code) if self.ok_codes.is_empty() => code == 0,
+            Exit::Code(code) => self.ok_codes.contains(&code),
+            Exit::Trap | Exit::OutOfFuel | Exit::OutputLimit => false,
+        }
+    }
+
+    /// The arguments of one task, with its [placeholders](crate::placeholder) filled in.
     pub fn args_of(&self, task: TaskIndex) -> Vec<String> {
-        let index = self.first_index.saturating_add(u64::from(task)).to_string();
-        let input = format!("/in/{}", self.input_name);
-        let fill = |arg: &String| match self.input_name.as_str() {
-            "" => arg.replace("{index}", &index),
-            _ => arg.replace("{index}", &index).replace("{input}", &input),
+        let index = self.index_of(task).to_string();
+        let input = if self.input_name.is_empty() {
+            // The task's input has no path, so the text stays as it is.
+            "{input}".to_string()
+        } else {
+            format!("/in/{}", self.input_name)
         };
-        self.args.iter().map(fill).collect()
+        let value_of = |placeholder| match placeholder {
+            Placeholder::Index => index.as_str(),
+            Placeholder::Input => input.as_str(),
+        };
+        self.args
+            .iter()
+            .map(|arg| placeholder::fill(arg, value_of))
+            .collect()
     }
 
     /// The time limit of a task.

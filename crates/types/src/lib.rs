@@ -16,10 +16,12 @@ pub mod id;
 pub mod job;
 pub mod limits;
 pub mod merkle;
+pub mod no_bid;
 pub mod outcome;
 pub mod parts;
 pub mod payment;
 pub mod peer;
+pub mod placeholder;
 pub mod range_set;
 pub mod text;
 pub mod time;
@@ -34,9 +36,11 @@ pub use id::{
     BlobId, ClaimId, Hash, JobId, LeaseId, NetworkId, OfferId, ProfileId, ReceiptId, VoucherId,
 };
 pub use job::{Auditors, JobSpec, Policy, Regime, Target, TaskIndex, TaskInput};
+pub use no_bid::NoBidReason;
 pub use outcome::{Exit, Outcome, Output};
 pub use payment::{Lane, PaymentAck, Receipt, Signed, Statement, Voucher};
 pub use peer::PeerId;
+pub use placeholder::Placeholder;
 pub use range_set::RangeSet;
 pub use time::{Instant, UnixTime};
 pub use tree::Tree;

@@ -33,6 +33,8 @@ pub const SOURCES_PER_JOB_MAX: usize = 20_000;
 pub const TASKS_PER_MESSAGE_MAX: usize = 1024;
 /// The name, arguments and environment of a job together. They travel in every lease.
 pub const JOB_TEXT_BYTES_MAX: usize = 12 << 10;
+/// Exit codes that one job can count as success. They travel in every lease. Guess.
+pub const OK_CODES_MAX: usize = 32;
 /// Files in one tree, under `/in` or `/out`. This is enough for some thousand frames or tables;
 /// more files belong in an archive.
 pub const TREE_FILES_MAX: usize = 4096;

@@ -1,6 +1,7 @@
-//! Numbers as people read them, in the sentences of the daemon and of the command line.
+//! Numbers and words as people read them, in the sentences of the daemon and of the command line.
 
 use alloc::{format, string::String};
+use core::time::Duration;
 
 /// The most decimals of a percentage.
 const PLACES_MAX: usize = 9;
@@ -11,6 +12,16 @@ pub fn count(number: u64, noun: &str) -> String {
         format!("1 {noun}")
     } else {
         format!("{number} {noun}s")
+    }
+}
+
+/// Quotes a word for a shell, if it needs that. So people can copy a command that contains it.
+pub fn quoted(word: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "%+,-./:=@_".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        word.into()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
     }
 }
 
@@ -34,9 +45,36 @@ pub fn percent(share: f64) -> String {
     format!("{text} %")
 }
 
+/// Formats a duration in its one or two largest units.
+pub fn span(span: Duration) -> String {
+    match span.as_secs() {
+        0 => format!("{} ms", span.as_millis()),
+        seconds @ 1..10 => format!("{seconds}.{} s", span.subsec_millis() / 100),
+        seconds @ 10..60 => format!("{seconds} s"),
+        seconds @ 60..3_600 => format!("{} min {:02} s", seconds / 60, seconds % 60),
+        seconds @ 3_600..172_800 => format!("{} h {:02} min", seconds / 3_600, seconds / 60 % 60),
+        seconds => format!("{} days", seconds / 86_400),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn spans_are_short() {
+        let cases = [
+            (0.25, "250 ms"),
+            (7.24, "7.2 s"),
+            (16.9, "16 s"),
+            (75.0, "1 min 15 s"),
+            (7_260.0, "2 h 01 min"),
+            (1e6, "11 days"),
+        ];
+        for (seconds, text) in cases {
+            assert_eq!(span(Duration::from_secs_f64(seconds)), text);
+        }
+    }
 
     #[test]
     fn shares_are_short_and_small_ones_are_not_rounded_to_zero() {
@@ -53,5 +91,21 @@ mod tests {
             assert_eq!(percent(share), text);
         }
         assert_eq!(percent(0.0083), "0.83 %");
+    }
+
+    #[test]
+    fn only_words_that_a_shell_would_change_are_quoted() {
+        for plain in ["/data/peer-1", "a=b", "größe.txt"] {
+            assert_eq!(quoted(plain), plain);
+        }
+        for (word, expected) in [
+            ("", "''"),
+            ("my data", "'my data'"),
+            ("$HOME", "'$HOME'"),
+            ("~", "'~'"),
+            ("it's", r"'it'\''s'"),
+        ] {
+            assert_eq!(quoted(word), expected);
+        }
     }
 }

@@ -37,7 +37,7 @@ impl Sub<Duration> for Instant {
 }
 
 /// Wall-clock time in milliseconds since 1970. Signed statements carry it, and stale ones are
-/// filtered by it. Nothing else is decided by it.
+/// filtered by it. A job's deadline is read from it once. Nothing else is decided by it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct UnixTime(pub u64);

@@ -5,11 +5,11 @@ pub mod fleet;
 pub mod lease;
 pub mod verdict;
 
-pub use auction::{Bid, BidEntry, Closing, Offer, OfferClosed, Standing};
+pub use auction::{Bid, BidEntry, Closing, NoBid, Offer, OfferClosed, Standing};
 pub use fleet::{FleetJoin, FleetList};
 pub use lease::{
-    Assign, Assigned, Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, ReturnReason,
-    ReturnTasks,
+    Assign, Assigned, Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport,
+    ReturnReason, ReturnTasks,
 };
 pub use verdict::{Claim, ClaimAck, Claimed, Commit, Committed, Reveal, Verdicts, Void};
 
@@ -112,6 +112,8 @@ messages! {
     OfferClosed, "offer-closed", sealed: true, max: limits::BID_BYTES_MAX;
     /// A worker's sealed price for an offer.
     Bid, "bid", sealed: true, max: limits::BID_BYTES_MAX;
+    /// A worker does not bid for an offer, and says why.
+    NoBid, "no-bid", sealed: false, max: limits::BID_BYTES_MAX;
     /// The result of an auction, which every bidder can verify.
     Closing, "closing", sealed: true, max: limits::MESSAGE_BYTES_TARGET;
     /// The right to work on a job at a price.

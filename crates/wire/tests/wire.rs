@@ -1,8 +1,8 @@
 //! Which bytes are accepted from another peer, and which are refused. specs/wire.md.
 
 use pocketmesh_types::{
-    Arch, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, LeaseId, OfferId,
-    Outcome, Output, PeerId, PerGib, Policy, Price, ProfileId, TaskInput, UnixTime,
+    Arch, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, LeaseId, NoBidReason,
+    OfferId, Outcome, Output, PeerId, PerGib, Policy, Price, ProfileId, TaskInput, UnixTime,
     job::TaskLimits, limits,
 };
 use pocketmesh_wire::{
@@ -11,8 +11,8 @@ use pocketmesh_wire::{
     message::{
         Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
         Decline, DeclineReason, EndReason, Ext, FleetJoin, FleetList, Heartbeat, Lease, LeaseEnd,
-        Offer, OfferClosed, ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void,
-        verdict::commitment,
+        LeaseReport, NoBid, Offer, OfferClosed, ReturnReason, ReturnTasks, Reveal, Standing,
+        Verdicts, Void, verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -44,6 +44,7 @@ fn job() -> JobSpec {
         input_name: String::new(),
         tasks: 300,
         first_index: 0,
+        ok_codes: Vec::new(),
         limits: TaskLimits::default(),
         policy: Policy::Replicas(2),
         max_price: Price(1_000),
@@ -116,6 +117,12 @@ fn samples(worker: PeerId) -> Vec<Message> {
             ext: Ext::new(),
         }
         .into(),
+        NoBid {
+            offer,
+            reason: NoBidReason::MemoryTooLarge,
+            limit: Some(64 << 20),
+        }
+        .into(),
         Closing {
             offer,
             nonce: hash("n"),
@@ -171,7 +178,12 @@ fn samples(worker: PeerId) -> Vec<Message> {
         }
         .into(),
         Heartbeat {
-            leases: vec![(lease, 12)],
+            leases: vec![LeaseReport {
+                lease,
+                unfinished: 12,
+                running: 2,
+                processor_us: 7_000_000,
+            }],
         }
         .into(),
         Commit {

@@ -3,6 +3,7 @@
 
 use super::{Checker, Violations};
 use crate::{
+    scenario::Behaviour,
     seen::Observation,
     truth::{Truth, index_of},
 };
@@ -23,6 +24,9 @@ pub struct Blame {
     convicted: BTreeSet<u32>,
     honest_convicted: BTreeSet<u32>,
     times: u64,
+    /// How often a lease of an honest worker ended because it was silent. Lost messages can cause
+    /// that, so it is no violation.
+    honest_silent: u64,
 }
 
 impl Blame {
@@ -41,9 +45,25 @@ impl Blame {
             violations.add(|| format!("peer {by} refuted peer {index}, which is honest"));
         }
     }
-}
 
-impl Blame {
+    fn on_lease_ended(
+        &mut self,
+        truth: &Truth,
+        by: u32,
+        worker: &PeerId,
+        reason: EndReason,
+        violations: &mut Violations,
+    ) {
+        let index = index_of(worker);
+        if reason == EndReason::Refuted && truth.is_honest(index) && !self.has_refuted(by, index) {
+            violations.add(|| {
+                format!("peer {by} ended the lease of peer {index} as refuted, which is honest")
+            });
+        }
+        let is_honest = truth.peer(worker).behaviour == Behaviour::Honest;
+        self.honest_silent += u64::from(reason == EndReason::Silent && is_honest);
+    }
+
     fn has_refuted(&self, requester: u32, worker: u32) -> bool {
         self.refuted
             .get(&requester)
@@ -83,19 +103,10 @@ impl Checker for Blame {
                 event:
                     Event::LeaseEnded {
                         worker,
-                        reason: LeaseEnded::Ended(EndReason::Refuted),
+                        reason: LeaseEnded::Ended(reason),
                         ..
                     },
-            } => {
-                let index = index_of(worker);
-                if truth.is_honest(index) && !self.has_refuted(*at, index) {
-                    violations.add(|| {
-                        format!(
-                            "peer {at} ended the lease of peer {index} as refuted, which is honest"
-                        )
-                    });
-                }
-            }
+            } => self.on_lease_ended(truth, *at, worker, *reason, violations),
             Observation::Received {
                 to,
                 from,
@@ -141,6 +152,7 @@ impl Checker for Blame {
             ("honest_refuted", self.honest.len() as f64),
             ("liars_convicted", self.convicted.len() as f64),
             ("honest_convicted", self.honest_convicted.len() as f64),
+            ("honest_silent", self.honest_silent as f64),
         ]
     }
 }

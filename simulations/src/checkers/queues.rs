@@ -57,6 +57,7 @@ impl Checker for Queues {
             queued,
             running,
             suspended,
+            ..
         } = observation
         else {
             return;

@@ -61,6 +61,11 @@ fn requesters_that_take_bids_or_slots_do_not_delay_others() {
 }
 
 #[test]
+fn long_tasks_finish_on_busy_devices() {
+    passes("loaded", 1);
+}
+
+#[test]
 fn a_requester_that_voids_everything_refutes_nobody() {
     let report = passes("hostile-requester", 1);
     assert_eq!(report.figure("honest_refuted"), 0.0);

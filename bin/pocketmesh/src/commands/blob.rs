@@ -2,6 +2,7 @@
 
 mod bar;
 mod get;
+mod target;
 
 use crate::cli::Blob;
 use crate::context::Context;

@@ -1,11 +1,13 @@
 //! `daemon` and `stop`.
 
+mod folder;
+
 use crate::cli::Daemon;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::{output, wait};
-use pocketmesh_api::ClientError;
-use pocketmesh_node::home::{InitOptions, address};
+use folder::Folder;
+use pocketmesh_node::home::address;
 use pocketmesh_node::sabotage::{Sabotage, Saboteur};
 use pocketmesh_node::{Home, LoopError, Options, Ready, RunError, WrapExecutor};
 #[cfg(any(target_os = "linux", target_os = "android"))]
@@ -33,8 +35,8 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
         .try_for_each(|text| address::check(text))?;
     log(context)?;
     protect_memory();
-    let is_new = !context.dir.exists();
-    let home = open_or_init(context, args.network.as_deref())?.with_shared_cache();
+    let folder = Folder::open(context, args.network.as_deref()).await?;
+    let home = folder.home.clone().with_shared_cache();
     let wrap_executor = match args.sabotage {
         Some(kind) => Some(sabotage(&home, kind)?),
         None => None,
@@ -42,6 +44,7 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
     let mdns = home.config().mdns && !args.no_mdns;
     let options = Options {
         home,
+        lock: folder.lock.clone(),
         listen: args.listen,
         bootstrap: args.bootstrap,
         mdns,
@@ -68,9 +71,12 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
     if let Err(RunError::Loop(LoopError::DiskHasRoom)) = ended {
         return Err(restart(context));
     }
-    if is_new && !started {
-        remove_unused_folder(context);
+    if !started {
+        folder.remove_new(context);
     }
+    // Some threads may still use the folder. The system releases the lock when this process has
+    // ended, and `stop` and the next daemon wait for that.
+    std::mem::forget(folder.lock);
     ended.map(|()| Exit::Complete).map_err(Error::failed)
 }
 
@@ -117,34 +123,6 @@ fn restart(context: &Context) -> Error {
     ))
 }
 
-/// Removes a data folder that was created for a daemon that then failed to start. Nothing has
-/// happened in it yet.
-fn remove_unused_folder(context: &Context) {
-    if std::fs::remove_dir_all(&context.dir).is_ok() {
-        context.note(format!(
-            "removed the unused data folder {}",
-            context.dir.display()
-        ));
-    }
-}
-
-/// Opens the data folder. Creates one if there is none, so that `daemon` works without `init`.
-fn open_or_init(context: &Context, network: Option<&str>) -> Result<Home, Error> {
-    if Home::is_initialised(&context.dir) {
-        let home = context.home()?;
-        home.require_network(network.unwrap_or(&home.config().network))?;
-        return Ok(home);
-    }
-    let home = Home::init(
-        &context.dir,
-        InitOptions {
-            network: network.map(Into::into),
-        },
-    )?;
-    context.note(format!("created a new peer in {}", context.dir.display()));
-    Ok(home)
-}
-
 /// Prints where the daemon can be reached, with a command that others can copy.
 fn announce(context: &Context, ready: &Ready) {
     let shown = if context.json {
@@ -178,11 +156,13 @@ fn announce(context: &Context, ready: &Ready) {
     }
 }
 
-/// Logs to standard error: warnings by default, more with `-v`, or what `RUST_LOG` selects.
+/// Logs to standard error, more with `-v`, or what `RUST_LOG` selects. By default these are our own
+/// warnings, and one line for each event that matters to the owner. Warnings of libraries are about
+/// their insides, and nobody could act on them.
 fn log(context: &Context) -> Result<(), Error> {
     let level = match (context.quiet, context.verbose) {
         (true, _) => "error",
-        (_, 0) => "warn",
+        (_, 0) => "error,pocketmesh=warn,pocketmesh_node::owner_log=info",
         (_, 1) => "warn,pocketmesh=info,pocketmesh_node=info",
         (_, 2) => {
             "info,pocketmesh=debug,pocketmesh_node=debug,pocketmesh_network=debug,pocketmesh_api=debug"
@@ -229,10 +209,10 @@ fn stdin_ended(watch: bool) -> Result<impl Future<Output = ()>, Error> {
 
 /// Stops the daemon and waits until it has stopped.
 pub async fn stop(context: &Context) -> Outcome {
-    let client = context.client();
-    client.stop().await?;
+    context.client().stop().await?;
+    // The daemon removes its socket first, and needs the data folder for longer.
     let stopped = async {
-        while !matches!(client.status().await, Err(ClientError::NoDaemon(_))) {
+        while Home::is_in_use(&context.dir) {
             sleep(STOP_POLL).await;
         }
     };

@@ -58,6 +58,13 @@ pub async fn run(context: &Context, args: Demo) -> Outcome {
             args.out.display()
         )));
     }
+    // The pictures are written after minutes, so the folder is tried now.
+    if let Err(error) = tempfile::tempfile_in(&args.out) {
+        let shown = args.out.display();
+        return Err(Error::usage(format!(
+            "cannot write to the folder {shown}: {error}"
+        )));
+    }
     let native = tokio::task::spawn_blocking(|| {
         let start = Instant::now();
         (mandelbrot::pixels(), start.elapsed())
@@ -165,12 +172,14 @@ async fn submit(client: &Client) -> Result<Submitted, Error> {
             end: TILES as u64,
         },
         reduce: None,
+        ok_codes: Vec::new(),
         verification: Policy::default(),
         max_price: None,
         per_gib: None,
         budget: None,
         limits: Limits::default(),
         mesh: true,
+        deadline_ms: None,
     };
     Ok(client.submit(&job).await?)
 }

@@ -6,14 +6,16 @@ mod machine;
 mod sandbox;
 mod seals;
 
-use super::status::wrong_clock;
+use super::status::{DOUBLE, wrong_clock};
 use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::output;
+use crate::quantity::count;
 use finding::{Finding, Verdict};
-use pocketmesh_api::ClientError;
-use pocketmesh_node::Home;
+use pocketmesh_api::{ClientError, Offers};
 use pocketmesh_node::home::OpenError;
+use pocketmesh_node::{Home, reasons};
+use pocketmesh_types::NoBidReason;
 use serde::Serialize;
 
 /// The findings, as JSON.
@@ -88,5 +90,26 @@ async fn daemon(context: &Context) -> Vec<Finding> {
     let clock = status
         .clock_ahead_ms
         .map(|ahead| Finding::fails("clock", wrong_clock(ahead)));
-    [running].into_iter().chain(clock).collect()
+    let double = status
+        .identity_elsewhere
+        .then(|| Finding::fails("identity", DOUBLE));
+    let alone = status.unreached.as_deref();
+    let alone = alone.map(|why| Finding::lacks("peers", format!("none is connected: {why}")));
+    let findings = [running].into_iter().chain(alone).chain(clock);
+    let findings = findings.chain(double);
+    findings.chain(not_bid(&status.offers)).collect()
+}
+
+/// The offers for which this device did not bid, unless that is usual.
+fn not_bid(offers: &Offers) -> impl Iterator<Item = Finding> {
+    let counts = offers.not_bid.iter();
+    let unusual = counts.filter(|(reason, _)| {
+        let is_usual = matches!(reason, NoBidReason::Busy | NoBidReason::NotDrawn);
+        !is_usual
+    });
+    unusual.map(|(&reason, &number)| {
+        let offers = count(number, "offer");
+        let why = reasons::of_worker(reason);
+        Finding::lacks("offers", format!("no bid for {offers}: {why}"))
+    })
 }

@@ -1,7 +1,8 @@
 //! `exec`: runs one task on this machine exactly as a worker would, so that authors can try a
-//! program before they submit a job.
+//! program before they submit a job, and find out why a task of a job failed.
 
 mod account;
+mod repeat;
 
 use crate::activity::Activity;
 use crate::cli::Exec;
@@ -15,27 +16,47 @@ use account::Account;
 use futures::StreamExt;
 use pocketmesh_node::Home;
 use pocketmesh_node::home::{Sandbox, SandboxBackend, SandboxExecutor};
-use pocketmesh_node::local::{self, LocalError, LocalFile, LocalRun, LocalTask, Options, Step};
+use pocketmesh_node::local::{
+    self, LocalError, LocalFile, LocalRun, LocalTask, Options, RepeatedTask, Step,
+};
+use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::limits::BLOB_BYTES_MAX;
 use std::io::{self, IsTerminal};
-use std::path::Path;
+
+/// What to run.
+enum Work {
+    New(Box<LocalTask>),
+    /// A task of a job.
+    Repeated(Box<RepeatedTask>),
+}
 
 /// Runs the task and prints its output and a summary.
 pub async fn run(context: &Context, args: Exec) -> Outcome {
+    if let Some(dir) = &args.output {
+        // Only a trial, which removes what it has made: a person may interrupt the task at any
+        // time, and nothing may be left in the folder then.
+        FreshFolder::begin(dir)?;
+    }
     let activity = Activity::new(context, &args.input);
     activity.show("reading the program and its input");
-    let task = task(&args).await?;
+    let (task, earlier) = match (&args.job, args.number) {
+        (Some(job), Some(number)) => {
+            let (task, earlier) = repeat::fetch(context, &args, job, number).await?;
+            (Work::Repeated(Box::new(task)), earlier)
+        }
+        _ => (Work::New(Box::new(task(&args).await?)), None),
+    };
     let sandbox = sandbox(&args);
-    let limits = task.limits;
+    let limits = task.limits();
     let ran = tokio::task::spawn_blocking(move || execute(task, sandbox, &activity))
         .await
         .map_err(Error::failed)?;
     let ran = ran.map_err(as_error)?;
     let prepared_in = context.started.elapsed().saturating_sub(ran.ran_in);
     if let Some(dir) = &args.output {
-        write(dir, &ran.files)?;
+        write(FreshFolder::begin(dir)?, &ran.files)?;
     }
-    let account = Account::new(&ran, &limits, prepared_in);
+    let account = Account::new(&ran, &limits, prepared_in).compared(&ran, earlier);
     if context.json {
         output::json(&account)?;
     } else {
@@ -44,16 +65,32 @@ pub async fn run(context: &Context, args: Exec) -> Outcome {
         let gap = if leaves_a_line_open(&ran) { "\n" } else { "" };
         context.note(format!("{gap}{}", account.text(args.output.as_deref())));
     }
-    Ok(if ran.outcome.is_success() {
+    Ok(if ran.has_succeeded {
         Exit::Complete
     } else {
         Exit::Failed
     })
 }
 
+impl Work {
+    fn limits(&self) -> TaskLimits {
+        match self {
+            Self::New(task) => task.limits,
+            Self::Repeated(task) => task.spec.limits,
+        }
+    }
+
+    fn program_len(&self) -> usize {
+        match self {
+            Self::New(task) => task.program.len(),
+            Self::Repeated(task) => task.program.len(),
+        }
+    }
+}
+
 /// Runs the task. Keeps the compiled program for the next time, and for this user's daemons.
-fn execute(task: LocalTask, sandbox: Sandbox, activity: &Activity) -> Result<LocalRun, LocalError> {
-    let program_len = task.program.len();
+fn execute(task: Work, sandbox: Sandbox, activity: &Activity) -> Result<LocalRun, LocalError> {
+    let program_len = task.program_len();
     let options = Options {
         sandbox,
         cache_dir: Home::shared_cache(),
@@ -63,7 +100,10 @@ fn execute(task: LocalTask, sandbox: Sandbox, activity: &Activity) -> Result<Loc
             Step::Run => activity.show("running"),
         },
     };
-    local::run(task, options)
+    match task {
+        Work::New(task) => local::run(*task, options),
+        Work::Repeated(task) => local::repeat(*task, options),
+    }
 }
 
 /// Whether the program's output leaves the terminal's cursor in the middle of a line.
@@ -76,16 +116,15 @@ fn leaves_a_line_open(ran: &LocalRun) -> bool {
 /// Checks the arguments, and reads the program and its inputs.
 async fn task(args: &Exec) -> Result<LocalTask, Error> {
     let inputs = InputArgs::new(&args.input)?;
-    let program = Program::read(&args.program, "the program")?;
+    let program = args.program.as_deref();
+    let program = program.ok_or_else(|| Error::usage("name the program to run"))?;
+    let program = Program::read(program, "the program")?;
     let limits = args.task.limits().resolve();
     let Inputs {
         streams,
         files,
         name,
     } = inputs.find(&args.args, limits.memory)?;
-    if let Some(dir) = &args.output {
-        FreshFolder::check(dir)?;
-    }
     let read = |file: &crate::input_files::InputFile| {
         let bytes = file.read()?;
         Ok(LocalFile {
@@ -97,7 +136,7 @@ async fn task(args: &Exec) -> Result<LocalTask, Error> {
         program: program.bytes.to_vec(),
         name: program.name,
         args: args.args.clone(),
-        env: args.task.env.clone(),
+        env: args.task.variables(),
         index: args.index,
         stdin: join(&streams).await?,
         files: files
@@ -143,8 +182,7 @@ async fn join(sources: &[Source]) -> Result<Vec<u8>, Error> {
     Ok(joined)
 }
 
-fn write(dir: &Path, files: &[LocalFile]) -> Result<(), Error> {
-    let fresh = FreshFolder::begin(dir)?;
+fn write(fresh: FreshFolder, files: &[LocalFile]) -> Result<(), Error> {
     for file in files {
         let mut new = fresh.create("", &file.path)?;
         new.write(&file.bytes)?;

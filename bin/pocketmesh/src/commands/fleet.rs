@@ -26,7 +26,10 @@ pub async fn dispatch(context: &Context, command: Fleet) -> Outcome {
     if context.json {
         output::json(&fleet)?;
     } else if fleet.members.is_empty() {
-        context.note("this device belongs to no fleet: `pocketmesh fleet invite` begins one");
+        let program = &context.program;
+        context.note(format!(
+            "this device belongs to no fleet: `{program} fleet invite` begins one"
+        ));
     } else {
         output::text(table(&fleet).to_string())?;
     }

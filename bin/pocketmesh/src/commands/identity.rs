@@ -37,12 +37,13 @@ fn show(context: &Context, home: &Home, created: bool) -> Outcome {
     } else {
         "this folder already holds a peer; nothing was changed\n"
     };
-    output::text(format!("{already}{}", welcome(home, &peer.to_string())))?;
+    let welcome = welcome(context, home, &peer.to_string());
+    output::text(format!("{already}{welcome}"))?;
     Ok(Exit::Complete)
 }
 
 /// What a person should know before starting the daemon.
-fn welcome(home: &Home, peer: &str) -> String {
+fn welcome(context: &Context, home: &Home, peer: &str) -> String {
     let config = home.config();
     let gives = if config.provide.enabled {
         format!(
@@ -61,10 +62,11 @@ fn welcome(home: &Home, peer: &str) -> String {
         "peer     {peer}\n\
          network  {}\n\
          folder   {}\n\n  {gives}.\n  to change this, edit {}\n\n\
-         next: `pocketmesh daemon`",
+         next: `{} daemon`",
         config.network,
         home.dir().display(),
         home.config_path().display(),
+        context.program,
     )
 }
 

@@ -1,35 +1,43 @@
-//! `job`: lists, inspects, fetches and stops submitted jobs.
+//! `job`: lists, inspects, fetches, stops, repeats and removes submitted jobs.
 
-use super::run;
-use crate::cli::Job;
+use super::run::{self, forecast};
+use crate::cli::{Job, Rerun};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::fresh_folder::FreshFolder;
+use crate::sources::Program;
 use crate::table::Table;
 use crate::terminal::one_line;
-use crate::{output, quantity, spending, trust, wait};
-use pocketmesh_api::{JobDetail, JobSummary, OfferRow, ResultScope, WorkerRow};
+use crate::{failed, output, quantity, spending, trust, wait};
+use pocketmesh_api::{JobDetail, JobSummary, OfferRow, RerunJob, ResultScope, WorkerRow};
+use pocketmesh_node::home::Size;
 use std::path::Path;
 use std::time::Duration;
+
+/// How many failed tasks are described.
+const FAILED_SHOWN: usize = 20;
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Job) -> Outcome {
     match command {
-        Job::List => list(context).await,
+        Job::List { wide } => list(context, wide).await,
         Job::Describe { job } => describe(context, &job).await,
         Job::Get { job, output } => get(context, &job, output.as_deref()).await,
         Job::Stop { job } => stop(context, &job).await,
+        Job::Rerun(args) => rerun(context, &args).await,
+        Job::Rm { jobs } => remove(context, &jobs).await,
     }
 }
 
-async fn list(context: &Context) -> Outcome {
+async fn list(context: &Context, wide: bool) -> Outcome {
     let jobs = context.client().jobs().await?;
     if context.json {
         output::json(&jobs)?;
     } else if jobs.is_empty() {
-        context.note("no jobs yet: `pocketmesh run PROG.wasm` starts one");
+        let program = &context.program;
+        context.note(format!("no jobs yet: `{program} run PROG.wasm` starts one"));
     } else {
-        output::text(jobs_table(&jobs).to_string())?;
+        output::text(jobs_table(&jobs, wide).to_string())?;
     }
     Ok(Exit::Complete)
 }
@@ -45,9 +53,16 @@ async fn describe(context: &Context, job: &str) -> Outcome {
 }
 
 async fn get(context: &Context, job: &str, folder: Option<&Path>) -> Outcome {
-    if let Some(dir) = folder {
-        FreshFolder::check(dir)?;
+    // Listens before the folder is begun, which an interruption has to remove.
+    let interrupted = wait::interrupted().map_err(Error::failed)?;
+    let folder = folder.map(FreshFolder::begin).transpose()?;
+    tokio::select! {
+        ended = fetch(context, job, folder) => ended,
+        () = interrupted => Err(Error::failed("interrupted; nothing was written")),
     }
+}
+
+async fn fetch(context: &Context, job: &str, folder: Option<FreshFolder>) -> Outcome {
     let client = context.client();
     // Several requests follow. An abbreviated id could become ambiguous between them.
     let summary = client.job(job).await?.summary;
@@ -69,11 +84,7 @@ async fn get(context: &Context, job: &str, folder: Option<&Path>) -> Outcome {
             "the job is {state_text}; no result is final yet: try again later"
         )));
     }
-    let interrupted = wait::interrupted().map_err(Error::failed)?;
-    tokio::select! {
-        ended = run::fetch(context, &client, &id, which, folder) => ended,
-        () = interrupted => Err(Error::failed("interrupted; nothing was written")),
-    }
+    run::fetch(context, &client, &id, which, folder).await
 }
 
 async fn stop(context: &Context, job: &str) -> Outcome {
@@ -91,6 +102,58 @@ async fn stop(context: &Context, job: &str) -> Outcome {
     Ok(Exit::Complete)
 }
 
+async fn rerun(context: &Context, args: &Rerun) -> Outcome {
+    let folder = args.output.as_deref().map(FreshFolder::begin).transpose()?;
+    let program = args.program.as_ref();
+    let program = program
+        .map(|path| Program::read(path, "the program"))
+        .transpose()?;
+    let client = context.client();
+    let mut interrupted = Box::pin(wait::interrupted().map_err(Error::failed)?);
+    let submit = async {
+        let program = match &program {
+            Some(program) => Some(program.upload(&client).await?.id),
+            None => None,
+        };
+        let request = RerunJob {
+            failed: args.failed,
+            program,
+            env: args.task.variables(),
+            limits: args.task.limits(),
+        };
+        Ok::<_, Error>(client.job_rerun(&args.job, &request).await?)
+    };
+    let submitted = tokio::select! {
+        submitted = submit => submitted?,
+        () = &mut interrupted => return Err(Error::failed("interrupted: no job was submitted")),
+    };
+    if args.detach {
+        run::show_submitted(context, false, &submitted)?;
+        return Ok(Exit::Complete);
+    }
+    let which = ResultScope::Final;
+    run::attend(context, &client, &submitted, which, folder, interrupted).await
+}
+
+async fn remove(context: &Context, jobs: &[String]) -> Outcome {
+    let client = context.client();
+    // An abbreviated id could become ambiguous, or miss its job, once others are gone.
+    let mut ids = Vec::new();
+    for job in jobs {
+        ids.push(client.job(job).await?.summary.id);
+    }
+    for id in &ids {
+        client.job_remove(&id.to_string()).await?;
+        if !context.json {
+            output::text(format!("job {id} is removed"))?;
+        }
+    }
+    if context.json {
+        output::json(&ids)?;
+    }
+    Ok(Exit::Complete)
+}
+
 /// A job's state with its reason, without repeating the state.
 pub fn state_text(job: &JobSummary) -> String {
     let message = one_line(&job.message);
@@ -104,12 +167,17 @@ pub fn state_text(job: &JobSummary) -> String {
     format!("{}: {message}", job.state)
 }
 
-fn jobs_table(jobs: &[JobSummary]) -> Table {
-    let mut table = Table::new(&[
-        "job", "name", "state", ">final", ">held", ">tasks", ">voided", ">age", "",
-    ]);
+fn jobs_table(jobs: &[JobSummary], wide: bool) -> Table {
+    let mut headings = vec![
+        "job", "name", "state", ">final", ">held", ">tasks", ">voided", ">age",
+    ];
+    if wide {
+        headings.push(">disk");
+    }
+    headings.push("");
+    let mut table = Table::new(&headings);
     for job in jobs {
-        table.row([
+        let mut row = vec![
             job.id.to_string()[..12].to_owned(),
             one_line(&job.name),
             job.state.to_string(),
@@ -118,10 +186,21 @@ fn jobs_table(jobs: &[JobSummary]) -> Table {
             job.tasks.to_string(),
             job.voided.to_string(),
             quantity::span(wait::since(job.created)),
-            one_line(&job.message),
-        ]);
+        ];
+        if wide {
+            row.push(disk(job));
+        }
+        row.push(one_line(&job.message));
+        table.row(row);
     }
     table
+}
+
+/// How much space is kept because of a job.
+fn disk(job: &JobSummary) -> String {
+    job.disk
+        .map(|bytes| Size(bytes).to_string())
+        .unwrap_or_default()
 }
 
 fn description(detail: &JobDetail) -> String {
@@ -153,12 +232,25 @@ fn description(detail: &JobDetail) -> String {
         let took = Duration::from_millis(finished.0.saturating_sub(job.created.0));
         text += &format!("took        {}\n", quantity::span(took));
     }
-    text += &format!("promised    {}\n", one_line(&detail.promise.text));
+    if job.disk.is_some() {
+        text += &format!("disk        {}\n", disk(job));
+    }
+    if let Some(estimate) = &job.estimate {
+        text += &format!("one task    {}\n", forecast::task(estimate));
+        text += &format!("whole job   {}\n", forecast::time(estimate));
+    }
+    text += &format!("errors      {}\n", trust::errors(&detail.promise));
     for line in trust::cost(&detail.cost)
         .into_iter()
         .chain([spending::line(&detail.spending)])
     {
         text += &format!("            {line}\n");
+    }
+    if !detail.failed.is_empty() {
+        text += "\nFAILED\n";
+    }
+    for line in failed::lines(&detail.failed, FAILED_SHOWN) {
+        text += &format!("{line}\n");
     }
     if !detail.workers.is_empty() {
         text += &format!("\n{}", workers_table(&detail.workers));

@@ -1,31 +1,37 @@
 //! `run`: submits a program and its inputs as a job, follows it, and fetches the verified result.
 
+mod ending;
 pub mod follow;
+pub mod forecast;
 mod plan;
 pub mod progress;
+#[cfg(test)]
+mod tests;
 
 use super::job;
 use crate::activity::Activity;
 use crate::cli::Run;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
+use crate::fresh_folder::FreshFolder;
 use crate::terminal::one_line;
-use crate::{output, quantity, result_folder, spending, trust, wait};
+use crate::{failed, output, quantity, result_folder, wait};
 use plan::Plan;
-use pocketmesh_api::{Client, JobState, JobSummary, Report, ResultScope, Submitted};
-use pocketmesh_types::Credits;
-use std::path::Path;
-use std::time::Duration;
+use pocketmesh_api::{Client, JobState, Report, ResultScope, Submitted};
+use std::fmt::Display;
 
 /// How many digits of a job id are shown in messages. Unique in practice, and accepted wherever an
 /// id is.
 const ID_DIGITS: usize = 12;
+/// How many failed tasks are shown at the end.
+const FAILED_SHOWN: usize = 5;
 
 /// Submits the job; unless told to detach, waits for it and fetches its result.
 pub async fn run(context: &Context, args: Run) -> Outcome {
     let activity = Activity::new(context, &args.input);
     activity.show("reading the program and its input");
     let plan = Plan::check(&args)?;
+    let folder = args.output.as_deref().map(FreshFolder::begin).transpose()?;
     if args.dry_run {
         drop(activity);
         output::text(plan.to_toml()?)?;
@@ -42,38 +48,51 @@ pub async fn run(context: &Context, args: Run) -> Outcome {
         show_submitted(context, args.id_only, &submitted)?;
         return Ok(Exit::Complete);
     }
-    context.note(format!("promised: {}", one_line(&submitted.promise.text)));
-    let id = submitted.id.to_string();
     let which = if args.provisional {
         ResultScope::Provisional
     } else {
         ResultScope::Final
     };
+    attend(context, &client, &submitted, which, folder, interrupted).await
+}
+
+/// Waits for a job that was just submitted, and fetches its result. If a person interrupts this,
+/// the job continues.
+pub async fn attend(
+    context: &Context,
+    client: &Client,
+    submitted: &Submitted,
+    which: ResultScope,
+    folder: Option<FreshFolder>,
+    interrupted: impl Future<Output = ()>,
+) -> Outcome {
+    let id = submitted.id.to_string();
+    context.note(forecast::opening(&id, submitted.tasks));
     tokio::select! {
-        ended = finish(context, &client, &id, which, args.output.as_deref()) => ended,
-        () = &mut interrupted => Err(interrupted_error(context, &id)),
+        ended = finish(context, client, &id, which, folder) => ended,
+        () = interrupted => Err(interrupted_error(context, &id)),
     }
 }
 
-fn show_submitted(context: &Context, id_only: bool, submitted: &Submitted) -> Result<(), Error> {
-    let Submitted {
-        id,
-        tasks,
-        promise,
-        spending,
-    } = submitted;
-    match (id_only, context.json) {
-        (true, _) => output::text(id.to_string()),
-        (false, true) => output::json(submitted),
-        (false, false) => {
-            output::text(format!("{id}"))?;
-            let get = command(context, "job get", &id.to_string());
-            context.note(format!("{tasks} tasks; `{get}` fetches the result"));
-            context.note(format!("promised: {}", one_line(&promise.text)));
-            context.note(spending::estimate(spending, promise));
-            Ok(())
-        }
+/// Prints the id of a job for which nobody waits.
+pub fn show_submitted(
+    context: &Context,
+    id_only: bool,
+    submitted: &Submitted,
+) -> Result<(), Error> {
+    let id = submitted.id.to_string();
+    if context.json && !id_only {
+        return output::json(submitted);
     }
+    output::text(&id)?;
+    if !id_only {
+        let tasks = quantity::count(submitted.tasks.into(), "task");
+        let describe = command(context, "job describe", &id);
+        let get = command(context, "job get", &id);
+        context.note(format!("{tasks}; `{get}` fetches the result"));
+        context.note(format!("`{describe}` says how long it takes"));
+    }
+    Ok(())
 }
 
 /// Waits until the job ends, or for `ResultScope::Provisional` until every task has a result. Then
@@ -83,7 +102,7 @@ async fn finish(
     client: &Client,
     id: &str,
     which: ResultScope,
-    folder: Option<&Path>,
+    folder: Option<FreshFolder>,
 ) -> Outcome {
     let last = follow::follow(context, client, id, which).await?;
     if last.state.is_final() && !last.state.has_result() {
@@ -93,7 +112,7 @@ async fn finish(
             job::state_text(&last)
         )));
     }
-    context.note(summary(&last, context.started.elapsed()));
+    context.note(ending::done(&last, context.started.elapsed()));
     fetch(context, client, id, which, folder).await
 }
 
@@ -104,45 +123,54 @@ pub async fn fetch(
     client: &Client,
     id: &str,
     which: ResultScope,
-    folder: Option<&Path>,
+    folder: Option<FreshFolder>,
+) -> Outcome {
+    let fetched = show(context, client, id, which, folder).await;
+    fetched.map_err(|error| {
+        let get = command(context, "job get", id);
+        error.advise(format!(
+            "the result is still with the daemon: fetch it with `{get} -o DIR`"
+        ))
+    })
+}
+
+/// The same, with errors that do not say where the result is.
+async fn show(
+    context: &Context,
+    client: &Client,
+    id: &str,
+    which: ResultScope,
+    folder: Option<FreshFolder>,
 ) -> Outcome {
     let activity = Activity::new(context, &[]);
     activity.show("fetching the result");
+    let dir = folder.as_ref().map(|folder| folder.dir().to_owned());
     let report = match folder {
-        Some(dir) => result_folder::write(client, id, which, dir).await?,
+        Some(folder) => result_folder::write(client, id, which, folder).await?,
         None => client.job_report(id, which).await?,
     };
     drop(activity);
-    trust::cost(&report.cost)
-        .iter()
-        .for_each(|line| context.note(line));
-    if report.spending.owed > Credits::default() {
-        context.note(spending::line(&report.spending));
+    for line in ending::quality(&report.promise, report.cost.refuted, &report.spending) {
+        context.note(line);
     }
-    match (folder, context.json) {
+    match (&dir, context.json) {
         (_, true) => output::json(&report)?,
-        (Some(dir), false) => context.note(location(dir, &report)),
+        (Some(dir), false) => context.note(ending::place(dir, report.files)),
         (None, false) => output::bytes(client.job_stdout(id, which).await?).await?,
     }
-    if folder.is_none() && report.files > 0 {
+    if dir.is_none() && report.files > 0 {
         let files = quantity::count(report.files, "file");
         let get = command(context, "job get", id);
         context.note(format!(
             "the tasks left {files} under /out: fetch them with `{get} -o DIR`"
         ));
     }
-    Ok(verdict(context, &report, which))
-}
-
-fn location(dir: &Path, report: &Report) -> String {
-    let dir = dir.display();
-    match report.files {
-        0 => format!("the result is in {dir}"),
-        files => format!(
-            "the result is in {dir}, with {} under {dir}/tasks",
-            quantity::count(files, "file")
-        ),
+    let has_all = dir.is_some() || !context.json && report.files == 0;
+    if which == ResultScope::Final && has_all {
+        // If this fails, the daemon only keeps the result longer than it has to.
+        let _ = client.job_fetched(id).await;
     }
+    Ok(verdict(context, &report, which))
 }
 
 fn verdict(context: &Context, report: &Report, which: ResultScope) -> Exit {
@@ -166,8 +194,15 @@ fn verdict(context: &Context, report: &Report, which: ResultScope) -> Exit {
         return Exit::Partial;
     }
     context.note(format!("partial: {}", one_line(&report.message)));
-    for task in report.failed.iter().take(10) {
-        context.note(format!("  task {}: {}", task.index, one_line(&task.exit)));
+    for line in failed::lines(&report.failed, FAILED_SHOWN) {
+        context.note(line);
+    }
+    if let Some(task) = report.failed.first() {
+        let exec = command(context, "exec --job", &report.job.to_string());
+        context.note(format!(
+            "repeat it here with `{exec} --task {}`",
+            task.index
+        ));
     }
     Exit::Partial
 }
@@ -185,20 +220,6 @@ fn so_far(report: &Report) -> String {
     )
 }
 
-fn summary(last: &JobSummary, took: Duration) -> String {
-    format!(
-        "job {} {}: {} of {} tasks final, {} executions by workers and {} here, {} voided, {}",
-        &last.id.to_string()[..ID_DIGITS],
-        last.state,
-        last.done,
-        last.tasks,
-        last.executions,
-        last.own_runs,
-        last.voided,
-        quantity::span(took),
-    )
-}
-
 /// The error for a person who interrupts the command. The job itself continues.
 fn interrupted_error(context: &Context, id: &str) -> Error {
     let get = command(context, "job get", id);
@@ -207,6 +228,11 @@ fn interrupted_error(context: &Context, id: &str) -> Error {
         "interrupted, but the job continues: fetch its result with `{get} -o DIR`, or stop it \
          with `{stop}`"
     ))
+}
+
+/// A line that begins with its subject. All subjects take the same width.
+fn row(subject: &str, text: impl Display) -> String {
+    format!("{subject:<8}{text}")
 }
 
 /// A `job` command for people to copy, such as `pocketmesh job get 0123456789ab`.

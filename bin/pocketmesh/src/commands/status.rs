@@ -4,8 +4,8 @@ use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::terminal::one_line;
 use crate::{output, quantity};
-use pocketmesh_api::Status;
-use pocketmesh_node::home::Size;
+use pocketmesh_api::{JobSpace, Offers, Status};
+use pocketmesh_node::{home::Size, reasons};
 use std::time::Duration;
 
 /// Prints the daemon's status.
@@ -25,6 +25,7 @@ fn text(status: &Status) -> String {
         offers,
         work,
         jobs,
+        storage,
         ..
     } = status;
     let addresses: Vec<_> = status
@@ -42,7 +43,8 @@ fn text(status: &Status) -> String {
          {} per GiB\n           {}\n\
          offers     {} heard, {} bid on, {} won{}\n\
          work       {} tasks executed, {} accepted, {} voided\n\
-         jobs       {} active, {} finished{}",
+         jobs       {} active, {} finished\n\
+         storage    {} of {} used, {} of it needed{}{}",
         status.peer,
         one_line(&status.network),
         one_line(&status.version),
@@ -59,23 +61,42 @@ fn text(status: &Status) -> String {
         offers.heard,
         offers.bid,
         offers.won,
-        stale(offers.stale),
+        not_bid(offers),
         work.executed,
         work.accepted,
         work.voided,
         jobs.active,
         jobs.finished,
+        Size(storage.used),
+        Size(storage.quota),
+        Size(storage.needed),
+        largest(&storage.jobs),
         warnings(status),
     )
 }
 
-/// Offers dropped as expired. Either their senders' clocks are wrong, or this device's is.
-fn stale(count: u64) -> String {
-    if count > 0 {
-        format!(", {count} expired by this device's clock")
-    } else {
-        String::new()
-    }
+/// Why this device did not bid for the other offers, one reason per line.
+fn not_bid(offers: &Offers) -> String {
+    let counts = offers.not_bid.iter();
+    counts
+        .map(|(&reason, count)| {
+            let why = reasons::of_worker(reason);
+            format!("\n           {count} not bid on: {why}")
+        })
+        .collect()
+}
+
+/// The jobs that keep most of the storage, one per line.
+fn largest(jobs: &[JobSpace]) -> String {
+    let line = |job: &JobSpace| {
+        let id = &job.job.to_string()[..12];
+        format!(
+            "\n           {} for job {id}, {}",
+            Size(job.bytes),
+            one_line(&job.name)
+        )
+    };
+    jobs.iter().map(line).collect()
 }
 
 /// Problems that the owner has to solve, one per line.
@@ -91,12 +112,24 @@ fn warnings(status: &Status) -> String {
     let clock = status
         .clock_ahead_ms
         .map(|ahead| format!("THE CLOCK IS WRONG: {}", wrong_clock(ahead)));
-    [stopped, full, clock]
+    let double = status
+        .identity_elsewhere
+        .then(|| format!("THE IDENTITY IS USED ELSEWHERE: {DOUBLE}"));
+    let alone = status
+        .unreached
+        .as_ref()
+        .map(|why| format!("NO PEER IS CONNECTED: {why}"));
+    [stopped, full, clock, double, alone]
         .into_iter()
         .flatten()
         .map(|line| format!("\n{}", one_line(&line)))
         .collect()
 }
+
+/// Explains another device with the same identity.
+pub const DOUBLE: &str = "another device has the identity of this one, so each gets messages that \
+                          are meant for the other: stop that device, and create a peer of its own \
+                          there with `pocketmesh init`";
 
 /// Explains a clock that differs too much from those of other peers.
 pub fn wrong_clock(ahead_ms: i64) -> String {

@@ -6,6 +6,7 @@ use crate::exit::{Error, Exit, Outcome};
 use crate::mesh::{Mesh, Plan};
 use crate::table::Table;
 use crate::{output, quantity, wait};
+use pocketmesh_types::text::quoted;
 use serde_json::json;
 use std::time::Duration;
 
@@ -84,7 +85,7 @@ async fn show(context: &Context, mesh: &Mesh) -> Result<(), Error> {
                 .unwrap_or_default(),
         ]);
     }
-    let dir = mesh.peers()[1].dir.display();
+    let dir = quoted(&mesh.peers()[1].dir.to_string_lossy());
     output::text(format!(
         "{table}\n\
          to run a command on a peer, name its data folder:\n  pocketmesh --data-dir {dir} \

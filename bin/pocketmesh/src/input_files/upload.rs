@@ -1,6 +1,6 @@
 //! Uploads the files for `/in` to the daemon, each distinct content once.
 
-use super::{InputFile, InputFiles, cannot_read, changed};
+use super::{InputFiles, cannot_read, changed};
 use crate::activity::Activity;
 use crate::exit::Error;
 use crate::sources;
@@ -25,12 +25,18 @@ impl InputFiles {
         let mut sent = BTreeSet::new();
         let mut files = Vec::with_capacity(self.0.len());
         for file in &self.0 {
-            let content = identify(file).await?;
-            if sent.insert(content) {
-                send(client, activity, &file.path, content).await?;
-            } else {
-                activity.skip(content.len);
-            }
+            let content = match file.len {
+                Some(len) => {
+                    let content = identify(&file.path, len).await?;
+                    if !sent.insert(content) {
+                        activity.skip(content.len);
+                    } else if send(client, activity, &file.path).await? != content {
+                        return Err(changed(&file.path));
+                    }
+                    content
+                }
+                None => send(client, activity, &file.path).await?,
+            };
             files.push(api::InputFile {
                 path: file.place.clone(),
                 blob: content.id,
@@ -41,37 +47,26 @@ impl InputFiles {
     }
 }
 
-async fn send(
-    client: &Client,
-    activity: &Activity,
-    path: &Path,
-    content: Output,
-) -> Result<(), Error> {
+async fn send(client: &Client, activity: &Activity, path: &Path) -> Result<Output, Error> {
     let file = tokio::fs::File::open(path)
         .await
         .map_err(|error| cannot_read(path, &error))?;
-    let blob = client
-        .put_blob(activity.watch(sources::chunks(file)))
-        .await?;
-    if (blob.id, blob.len) == (content.id, content.len) {
-        Ok(())
-    } else {
-        Err(changed(path))
-    }
+    let chunks = activity.watch(sources::chunks(file));
+    let api::Blob { id, len } = client.put_blob(chunks).await?;
+    Ok(Output { id, len })
 }
 
-/// Hashes a file; fails if its length has changed since it was found.
-async fn identify(file: &InputFile) -> Result<Output, Error> {
-    let path = file.path.clone();
-    let len = file.len;
+/// Hashes a file; fails if its length is not `len` any more.
+async fn identify(path: &Path, len: u64) -> Result<Output, Error> {
+    let opened = path.to_owned();
     let hashed = tokio::task::spawn_blocking(move || {
-        hash(&path).map_err(|error| cannot_read(&path, &error))
+        hash(&opened).map_err(|error| cannot_read(&opened, &error))
     });
     let content = hashed.await.map_err(Error::failed)??;
     if content.len == len {
         Ok(content)
     } else {
-        Err(changed(&file.path))
+        Err(changed(path))
     }
 }
 

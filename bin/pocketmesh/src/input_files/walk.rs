@@ -1,10 +1,11 @@
 //! Finds all files in a folder, each with its place under `/in`.
 
-use super::{InputFile, Placement, cannot_read};
+use super::{InputFile, Placement, cannot_read, too_large};
 use crate::exit::Error;
 use pocketmesh_types::limits::{BLOB_BYTES_MAX, TREE_FILES_MAX};
 use pocketmesh_types::tree::{self, TreeError};
 use std::fs::{self, Metadata};
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 /// One walk through a folder.
@@ -20,7 +21,18 @@ struct Walk<'a> {
 /// Adds all files of one `SRC:DST` to `files`.
 pub(super) fn walk(placement: &Placement, files: &mut Vec<InputFile>) -> Result<(), Error> {
     let source = &placement.source;
-    let metadata = fs::metadata(source).map_err(|error| cannot_read(source, &error))?;
+    let metadata = fs::metadata(source).map_err(|error| {
+        cannot_read(source, &error).advise("write `\\:` for a colon that belongs to a name")
+    })?;
+    if metadata.file_type().is_fifo() {
+        // Opening it here would take its content from the upload.
+        files.push(InputFile {
+            place: place_of_file(placement)?,
+            path: source.clone(),
+            len: None,
+        });
+        return Ok(());
+    }
     if !metadata.is_dir() {
         return add(source, place_of_file(placement)?, &metadata, files);
     }
@@ -87,10 +99,7 @@ fn add(
         )));
     }
     if metadata.len() > BLOB_BYTES_MAX {
-        return Err(Error::usage(format!(
-            "the input {shown} is larger than {} MiB",
-            BLOB_BYTES_MAX >> 20
-        )));
+        return Err(too_large(path));
     }
     if files.len() == TREE_FILES_MAX {
         return Err(Error::usage(format!(
@@ -102,7 +111,7 @@ fn add(
     files.push(InputFile {
         place,
         path: path.into(),
-        len: metadata.len(),
+        len: Some(metadata.len()),
     });
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Uploads an input of any length to the daemon as several blobs. No task's part spans two blobs,
 //! so each blob must end where a part ends.
 
-use super::Source;
+use super::{Source, header};
 use crate::activity::Activity;
 use crate::exit::Error;
 use futures::{SinkExt, StreamExt, channel::mpsc};
@@ -101,22 +101,29 @@ impl Remaining {
 }
 
 impl Source {
-    /// Uploads the source in as many blobs as needed, as fast as it can be read.
+    /// Uploads the source in as many blobs as needed, as fast as it can be read. `split` is how the
+    /// daemon will split them. With `has_header`, each part begins with the source's first line.
     pub async fn upload(
         &self,
         client: &Client,
         activity: &Activity,
         split: Split,
+        has_header: bool,
     ) -> Result<Vec<api::Source>, Error> {
-        let named = |blob, len| api::Source {
-            name: self.name(),
-            blob,
-            len,
-        };
+        let mut name = self.name();
         if let Self::Blob(blob) = self {
-            return Ok(vec![named(*blob, 0)]);
+            let len = 0;
+            return Ok(vec![api::Source {
+                name,
+                blob: *blob,
+                len,
+            }]);
         }
         let chunks = activity.watch(self.open().await?);
+        let chunks = match split {
+            Split::Lines(lines) if has_header => header::repeat(chunks, lines - 1),
+            _ => chunks,
+        };
         let mut remaining = Remaining {
             chunks,
             carry: None,
@@ -129,7 +136,12 @@ impl Source {
                 futures::join!(remaining.feed(into), client.put_blob(from.boxed()));
             let blob = blob?;
             if blob.len > 0 || blobs.is_empty() {
-                blobs.push(named(blob.id, blob.len));
+                // Only the first blob of a file has its name.
+                blobs.push(api::Source {
+                    name: std::mem::take(&mut name),
+                    blob: blob.id,
+                    len: blob.len,
+                });
             }
             if !has_more {
                 return Ok(blobs);

@@ -51,7 +51,9 @@ fn an_uninitialised_folder_is_refused() {
         ["bootstrap", "list"].as_slice(),
         &["bootstrap", "add", "/ip4/1.1.1.1/tcp/1"],
     ] {
-        place.run(args).fails(2, &["run `pocketmesh init` first"]);
+        place
+            .run(args)
+            .fails(2, &["run `pocketmesh init --data-dir ", "` first"]);
     }
     assert!(place.names().is_empty());
 }

@@ -247,3 +247,125 @@ fn files_are_passed_in_and_collected() {
         told.stderr
     );
 }
+
+/// Prints its arguments and its environment, each text with a zero at its end.
+const ECHO: &str = r#"(module
+    (import "wasi_snapshot_preview1" "args_sizes_get" (func $arg_sizes (param i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "args_get" (func $args (param i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "environ_sizes_get" (func $env_sizes (param i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "environ_get" (func $env (param i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+    (memory (export "memory") 1)
+    (func $print
+        (i32.store (i32.const 8) (i32.const 4096))
+        (i32.store (i32.const 12) (i32.load (i32.const 4)))
+        (drop (call $write (i32.const 1) (i32.const 8) (i32.const 1) (i32.const 16))))
+    (func (export "_start")
+        (drop (call $arg_sizes (i32.const 0) (i32.const 4)))
+        (drop (call $args (i32.const 1024) (i32.const 4096)))
+        (call $print)
+        (drop (call $env_sizes (i32.const 0) (i32.const 4)))
+        (drop (call $env (i32.const 1024) (i32.const 4096)))
+        (call $print)))"#;
+
+/// Makes `result.txt` where it starts, as a C library does for a relative path.
+const HERE: &str = r#"(module
+    (import "wasi_snapshot_preview1" "path_open"
+        (func $open (param i32 i32 i32 i32 i32 i64 i64 i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
+    (memory (export "memory") 1)
+    (data (i32.const 64) "result.txt")
+    (func (export "_start")
+        (call $exit (call $open (i32.const 3) (i32.const 0) (i32.const 64) (i32.const 10)
+            (i32.const 1) (i64.const 66) (i64.const 66) (i32.const 0) (i32.const 0)))))"#;
+
+#[test]
+fn braces_can_be_meant_and_the_last_of_two_equal_variables_counts() {
+    let place = Place::new();
+    let echo = place.file("echo.wasm", wat::parse_str(ECHO).unwrap());
+    let args = [
+        "exec",
+        &echo,
+        "-q",
+        "--env",
+        "A=1",
+        "--env",
+        "B=2",
+        "--env",
+        "A=3",
+        "--",
+        "{{index}}",
+        "{index}",
+        "{{input}}",
+        "{\"a\":{}}",
+    ];
+    let ended = place.run(&args);
+    let texts: Vec<_> = ended.succeeds().split_terminator('\0').collect();
+    let expected = [
+        "echo",
+        "{index}",
+        "0",
+        "{input}",
+        "{\"a\":{}}",
+        "B=2",
+        "A=3",
+    ];
+    assert_eq!(texts, expected);
+}
+
+#[test]
+fn a_file_that_is_written_where_the_program_starts_is_kept() {
+    let place = Place::new();
+    let here = place.file("here.wasm", wat::parse_str(HERE).unwrap());
+    fs::create_dir(place.path("real")).unwrap();
+    std::os::unix::fs::symlink("real", place.path("link")).unwrap();
+    for (out, real) in [("out", "out"), ("link", "real")] {
+        place.run(&["exec", &here, "-o", out]).succeeds();
+        assert_eq!(names(&place.path(real)), ["result.txt"]);
+    }
+}
+
+#[test]
+fn a_killed_task_leaves_nothing_in_the_folder_for_its_files() {
+    let place = Place::new();
+    let endless = r#"(module (func (export "_start") (loop $more (br $more))))"#;
+    let endless = place.file("endless.wasm", wat::parse_str(endless).unwrap());
+    fs::create_dir(place.path("out")).unwrap();
+    let mut command = place.command(&["exec", &endless, "-o", "out"]);
+    let mut child = command.spawn().unwrap();
+    // The program is compiled just before it runs.
+    let is_compiled = || fs::read_dir(place.path(CACHE)).is_ok_and(|files| files.count() > 0);
+    while !is_compiled() {
+        assert_eq!(child.try_wait().unwrap(), None, "it does not end by itself");
+        std::thread::yield_now();
+    }
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert!(names(&place.path("out")).is_empty());
+}
+
+#[test]
+fn a_pipe_is_read_once() {
+    let place = Place::new();
+    let pipe = place.path("pipe");
+    let made = std::process::Command::new("mkfifo").arg(&pipe).status();
+    assert!(made.unwrap().success());
+    let feed = || {
+        let pipe = pipe.clone();
+        std::thread::spawn(move || fs::write(pipe, "one\ntwo\n").unwrap())
+    };
+    let writer = feed();
+    let ended = place.run(&["exec", &guest("wordcount"), "-i", "pipe"]);
+    writer.join().unwrap();
+    assert_eq!(ended.succeeds().split_whitespace().count(), 4);
+    let writer = feed();
+    let copy = ["exec", &guest("filecopy"), "-i", "pipe:a.txt", "-o", "out"];
+    place
+        .run(&[&copy[..], &["--", "/in/a.txt"]].concat())
+        .succeeds();
+    writer.join().unwrap();
+    assert_eq!(fs::read(place.path("out/a.txt")).unwrap(), b"ONE\nTWO\n");
+    place
+        .run(&["exec", &guest("wordcount"), "-i", "pipe", "-i", "pipe"])
+        .fails(2, &["the pipe pipe can be read only once"]);
+}

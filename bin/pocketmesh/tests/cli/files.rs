@@ -181,3 +181,47 @@ fn an_existing_file_may_have_a_colon_in_its_name() {
     let job = dry(&place, &["run", &program, "-i", "10:30:at"]);
     assert_eq!(job["files"]["at"].as_str(), Some("10:30"));
 }
+
+#[test]
+fn a_colon_can_be_written_in_any_name() {
+    let (place, program) = place();
+    place.file("10:30.log", "x");
+    let job = dry(&place, &["run", &program, "-i", r"10\:*.log"]);
+    assert_eq!(job["inputs"][0].as_str(), Some("10:30.log"));
+    let job = dry(&place, &["run", &program, "-i", r"data/a:at 10\:30"]);
+    assert_eq!(job["files"]["at 10:30"].as_str(), Some("data/a"));
+    place
+        .run(&["run", &program, "-i", "10:*.log"])
+        .fails(2, &["cannot read the input 10", r"write `\:` for a colon"]);
+}
+
+#[test]
+fn urls_are_recognised_wherever_a_file_is_expected() {
+    let (place, program) = place();
+    let url = "https://example.org/data.csv";
+    let calls: [&[&str]; 3] = [
+        &["run", &program, "-i", url],
+        &["exec", &program, "-i", url],
+        &["run", url],
+    ];
+    for call in calls {
+        place
+            .run(call)
+            .fails(2, &[url, "is a URL", "download the file first"]);
+    }
+}
+
+#[test]
+fn a_folder_leaves_no_linked_file_out() {
+    let (place, program) = place();
+    std::os::unix::fs::symlink("../p.wasm", place.path("data/linked")).unwrap();
+    let job = dry(&place, &["run", &program, "-i", "data"]);
+    let inputs = job["inputs"].as_array().expect("inputs");
+    let inputs: Vec<_> = inputs.iter().filter_map(toml::Value::as_str).collect();
+    assert_eq!(inputs, ["data/a", "data/b/c", "data/linked"]);
+    std::os::unix::fs::symlink("..", place.path("data/up")).unwrap();
+    place.run(&["run", &program, "-i", "data"]).fails(
+        2,
+        &["data/up is a symbolic link to a folder", "-i of its own"],
+    );
+}

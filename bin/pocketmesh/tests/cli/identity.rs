@@ -13,13 +13,14 @@ fn init_creates_a_private_folder_and_says_what_is_shared() {
         "network  main",
         "shares",
         "of memory",
-        "next: `pocketmesh daemon`",
+        "next: `pocketmesh --data-dir ",
+        " daemon`",
     ] {
         assert!(ended.succeeds().contains(part), "{part}");
     }
     assert_eq!(
         names(&place.home()),
-        ["config.toml", "identity.key", "network", "version"]
+        ["config.toml", "identity.key", "lock", "network", "version"]
     );
     let mode = |path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!(
@@ -53,7 +54,7 @@ fn id_needs_an_initialised_folder() {
     let place = Place::new();
     place
         .run(&["id"])
-        .fails(2, &["is not initialised: run `pocketmesh init` first"]);
+        .fails(2, &["is not initialised: run `pocketmesh init --data-dir "]);
     assert!(place.names().is_empty());
 }
 

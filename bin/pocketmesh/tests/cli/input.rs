@@ -197,9 +197,14 @@ fn a_dry_run_prints_the_job_and_needs_no_daemon() {
         "lines=1",
         "--reduce",
         &program,
+        "--reduce-partial",
+        "--ok-codes",
+        "10,-1",
         "--dry-run",
     ];
     let job: toml::Table = place.run(&split).succeeds().parse().expect("TOML");
+    assert_eq!(job["reduce_partial"].as_bool(), Some(true));
+    assert_eq!(job["ok_codes"].as_array().map(Vec::len), Some(2));
     assert_eq!(job["split"].as_str(), Some("lines=1"));
     assert_eq!(job["inputs"][0].as_str(), Some(text.as_str()));
     assert_eq!(job["reduce"].as_str(), Some(program.as_str()));
@@ -210,4 +215,50 @@ fn control_characters_in_errors_are_escaped() {
     let place = Place::new();
     let ended = place.run(&["run", "evil\u{1b}[2J\nname.wasm"]);
     ended.fails(2, &["evil\\u{1b}[2J name.wasm"]);
+}
+
+#[test]
+fn the_reduce_program_gets_arguments_of_its_own() {
+    let place = Place::new();
+    let program = place.file("a.wasm", MODULE);
+    let run = ["run", &program, "--dry-run", "--reduce", &program];
+    let args = ["--reduce-args", "--top 10", "--reduce-args", "'two words'"];
+    let job: toml::Table = place
+        .run(&[&run[..], &args].concat())
+        .succeeds()
+        .parse()
+        .expect("TOML");
+    let args = job["reduce_args"].as_array().expect("a list");
+    let args: Vec<_> = args.iter().filter_map(toml::Value::as_str).collect();
+    assert_eq!(args, ["--top", "10", "two words"]);
+    place
+        .run(&[&run[..], &["--reduce-args", "it's"]].concat())
+        .fails(2, &["a quote without its counterpart: it's"]);
+    place
+        .run(&["run", &program, "--reduce-args", "x"])
+        .fails(2, &["--reduce"]);
+}
+
+#[test]
+fn a_header_needs_parts_of_lines_and_files() {
+    let place = Place::new();
+    let program = place.file("a.wasm", MODULE);
+    let table = place.file("table.csv", "h\na\nb\n");
+    let run = ["run", &program, "--dry-run", "--header", "-i"];
+    let job: toml::Table = place
+        .run(&[&run[..], &[&*table, "--split", "lines=1"]].concat())
+        .succeeds()
+        .parse()
+        .expect("TOML");
+    assert_eq!(
+        (job["header"].as_bool(), job["split"].as_str()),
+        (Some(true), Some("lines=1"))
+    );
+    place
+        .run(&[&run[..], &[&*table, "--split", "bytes=1"]].concat())
+        .fails(2, &["use it with --split lines=N"]);
+    let blob = "ab".repeat(32);
+    place
+        .run(&[&run[..], &[&*blob, "--split", "lines=1"]].concat())
+        .fails(2, &["--header needs files", &blob]);
 }

@@ -8,6 +8,7 @@ mod exec;
 mod files;
 mod identity;
 mod input;
+mod interrupted;
 mod no_daemon;
 mod program;
 mod usage;

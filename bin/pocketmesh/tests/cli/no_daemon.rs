@@ -6,7 +6,7 @@ use crate::program::{MODULE, Place};
 fn commands_without_a_daemon_exit_with_4() {
     let place = Place::new();
     let program = place.file("a.wasm", MODULE);
-    let commands: [&[&str]; 12] = [
+    let commands: [&[&str]; 15] = [
         &["status"],
         &["status", "--json"],
         &["stop"],
@@ -17,6 +17,9 @@ fn commands_without_a_daemon_exit_with_4() {
         &["job", "describe", "abcdef01"],
         &["job", "get", "abcdef01", "-o", "out"],
         &["job", "stop", "abcdef01"],
+        &["job", "rm", "abcdef01"],
+        &["job", "rerun", "abcdef01", "--failed"],
+        &["exec", "--job", "abcdef01", "--task", "7"],
         &["run", &program],
         &["run", &program, "--range", "0..5", "-o", "out"],
     ];

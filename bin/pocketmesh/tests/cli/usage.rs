@@ -49,6 +49,8 @@ fn every_command_has_help() {
         ["job", "describe"],
         ["job", "get"],
         ["job", "stop"],
+        ["job", "rerun"],
+        ["job", "rm"],
         ["receipts", "verify-fraud"],
         ["receipts", "list-fraud"],
         ["reputation", "list"],
@@ -73,8 +75,10 @@ fn run_has_the_flags_that_scripts_rely_on() {
         "-i",
         "--input",
         "--split",
+        "--header",
         "--range",
         "--reduce",
+        "--reduce-args",
         "-o",
         "--confidence",
         "--assume-saboteurs",
@@ -84,6 +88,7 @@ fn run_has_the_flags_that_scripts_rely_on() {
         "--max-price",
         "--per-gib",
         "--budget",
+        "--deadline",
         "--memory",
         "--fuel",
         "--timeout",
@@ -193,6 +198,9 @@ fn usage_errors_are_one_line_and_exit_with_2() {
     place
         .run(&["run", "a.wasm", "--timeout", "5"])
         .fails(2, &["--timeout", "unit"]);
+    place
+        .run(&["run", "a.wasm", "--deadline", "soon"])
+        .fails(2, &["--deadline", "2h"]);
     place
         .run(&["run", "a.wasm", "--fuel", "1e9"])
         .fails(2, &["--fuel"]);

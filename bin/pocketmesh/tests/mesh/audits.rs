@@ -330,7 +330,7 @@ fn a_provisional_result_is_marked_and_the_job_continues_until_it_is_final() {
     );
     assert!(is_final || said.contains("PROVISIONAL"), "{said}");
     assert!(
-        said.contains("promised: ") && said.contains("executions per paid result"),
+        said.contains("tasks in ") && said.contains("errors  up to 0.1 % on average"),
         "{said}"
     );
     assert_eq!(

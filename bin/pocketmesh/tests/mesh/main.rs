@@ -13,10 +13,12 @@ mod lost;
 #[path = "../../../../crates/sandbox/tests/zoo/made.rs"]
 #[expect(dead_code, reason = "the zoo of the sandbox uses the rest of it")]
 mod made;
+mod manners;
 mod memory;
 #[path = "../../../../crates/sandbox/tests/preview1/mod.rs"]
 mod preview1;
 mod readme;
+mod reasons;
 mod rig;
 mod sharing;
 #[expect(
@@ -25,6 +27,7 @@ mod sharing;
 )]
 #[path = "../../../../crates/sandbox/tests/zoo/text.rs"]
 mod text;
+mod words;
 
 use rig::{Testnet, count_executions, guest, hex_sha256};
 
@@ -281,6 +284,8 @@ fn files_reach_every_task_and_return_by_its_number() {
         assert_eq!(read(&format!("split/tasks/{task}/input.txt")), line);
         assert_eq!(read(&format!("split/tasks/{task}/table.csv")), "A,B\nC,D\n");
         assert_eq!(read(&format!("split/tasks/{task}/empty")), "");
+        // Three lines from each task: the joined output does not show which are whose.
+        assert_eq!(read(&format!("split/tasks/{task}/stdout")), "2\n0\n1\n");
     }
     let report: serde_json::Value = serde_json::from_str(&read("split/report.json")).expect("JSON");
     assert_eq!(report["files"], 9);

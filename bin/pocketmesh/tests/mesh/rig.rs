@@ -14,11 +14,11 @@ use std::{
 };
 use tempfile::TempDir;
 
-const BINARY: &str = env!("CARGO_BIN_EXE_pocketmesh");
+pub const BINARY: &str = env!("CARGO_BIN_EXE_pocketmesh");
 /// Only for failures: no test normally waits this long.
-const LIMIT: Duration = Duration::from_secs(180);
+pub const LIMIT: Duration = Duration::from_secs(180);
 /// Starts a daemon that only finds peers whose address it gets.
-const DAEMON: [&str; 5] = [
+pub const DAEMON: [&str; 5] = [
     "daemon",
     "--dedicated",
     "--no-mdns",
@@ -61,7 +61,7 @@ pub fn count_executions(job: &Value) -> u64 {
     clippy::disallowed_methods,
     reason = "the processes can only be polled"
 )]
-fn poll(limit: Duration, what: &str, holds: impl Fn() -> bool) {
+pub fn poll(limit: Duration, what: &str, holds: impl Fn() -> bool) {
     let began = Instant::now();
     while !holds() {
         assert!(began.elapsed() < limit, "waited in vain until {what}");

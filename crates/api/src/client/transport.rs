@@ -8,6 +8,7 @@ use futures::{StreamExt, TryStreamExt};
 use hyper::client::conn::http1;
 use hyper::{Request, Response, header};
 use hyper_util::rt::TokioIo;
+use pocketmesh_types::text::quoted;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::VecDeque;
@@ -93,7 +94,8 @@ impl Client {
     }
 
     fn no_daemon(&self, error: &io::Error) -> ClientError {
-        let home = self.home.display().to_string();
+        // Quoted, because the error names it in a command that people copy.
+        let home = quoted(&self.home.to_string_lossy());
         match error.kind() {
             io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
                 ClientError::NoDaemon(home)

@@ -1,6 +1,6 @@
 //! Maps each HTTP request to a method of [`Control`].
 
-use super::{answer, body, fleet, held};
+use super::{answer, body, fleet, held, tasks};
 use crate::{
     Code, Connect, Control, Failure, JobPrograms, ResultScope, SubmitJob, control::Answer,
 };
@@ -19,7 +19,7 @@ type Daemon<C> = State<Arc<C>>;
 
 /// Serves all requests of `specs/api.md`.
 pub(super) fn router<C: Control>(control: Arc<C>) -> Router {
-    fleet::routes(held::routes(Router::new()))
+    tasks::routes(fleet::routes(held::routes(Router::new())))
         .route("/v1/status", get(status::<C>))
         .route("/v1/stop", post(stop::<C>))
         .route("/v1/peers", get(peers::<C>))
@@ -221,7 +221,7 @@ async fn resolve_result<C: Control>(
 }
 
 /// Resolves a job's full id, or a unique prefix of it.
-async fn resolve<C: Control>(control: &C, text: &str) -> Answer<JobId> {
+pub(super) async fn resolve<C: Control>(control: &C, text: &str) -> Answer<JobId> {
     let text = text.to_ascii_lowercase();
     if let Ok(id) = text.parse() {
         return Ok(id);

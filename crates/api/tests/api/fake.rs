@@ -3,8 +3,8 @@
 use futures::{StreamExt, stream};
 use pocketmesh_api::*;
 use pocketmesh_types::{
-    Auditors, BlobId, Credits, Direction, Fuel, Hash, JobId, Output, PeerId, PerGib, Price,
-    ProfileId, Regime, UnixTime, Via,
+    Auditors, BlobId, Credits, Direction, Exit, Fuel, Hash, JobId, JobSpec, NoBidReason, Outcome,
+    Output, PeerId, PerGib, Policy, Price, ProfileId, Regime, UnixTime, Via, job::TaskLimits,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -57,6 +57,16 @@ pub fn summary(n: u8) -> JobSummary {
         created: UnixTime(1_700_000_000_000),
         finished: None,
         message: "running on 3 peers".into(),
+        disk: None,
+        waits_for: None,
+        estimate: Some(Estimate {
+            task_us: 250_000,
+            runs: 8,
+            here_ms: 1_250,
+            fleet_ms: None,
+            mesh_ms: Some(625),
+            strangers_ms: 1_250,
+        }),
     }
 }
 
@@ -85,7 +95,6 @@ pub fn promise() -> Promise {
         window: 1_000,
         audits: 101,
         executions: 1.101,
-        text: "at most one in a thousand".into(),
     }
 }
 
@@ -149,6 +158,7 @@ impl Control for Fake {
             addresses: vec!["/ip4/127.0.0.1/tcp/4001".into()],
             uptime_ms: 5,
             peers: 2,
+            unreached: None,
             provide: Provide {
                 active: true,
                 cores: 2,
@@ -163,7 +173,7 @@ impl Control for Fake {
                 heard: 3,
                 bid: 2,
                 won: 1,
-                stale: 0,
+                not_bid: BTreeMap::from([(NoBidReason::PriceTooLow, 1)]),
             },
             work: Work {
                 executed: 9,
@@ -175,9 +185,20 @@ impl Control for Fake {
                 active: 1,
                 finished: 0,
             },
+            storage: Storage {
+                used: 7,
+                needed: 5,
+                quota: 9,
+                jobs: vec![JobSpace {
+                    job: job_id(2),
+                    name: "job 2".into(),
+                    bytes: 4,
+                }],
+            },
             payments_stopped: None,
             disk_full: None,
             clock_ahead_ms: None,
+            identity_elsewhere: false,
         })
     }
 
@@ -282,6 +303,7 @@ impl Control for Fake {
             spending: spending(),
             workers: vec![worker()],
             results: None,
+            failed: vec![failed()],
             offers,
             events,
         })
@@ -467,10 +489,97 @@ pub fn report(job: JobSummary) -> Report {
         stdout: Output::of(b"out"),
         files: 3,
         workers: vec![worker()],
-        failed: vec![FailedTask {
-            index: 3,
-            exit: "trapped".into(),
+        failed: vec![failed()],
+        outputs_apart: true,
+        results: vec![TaskResult {
+            index: 103,
+            state: TaskState::Failed,
+            stdout: 7,
+            input: failed().input,
         }],
+    }
+}
+
+fn failed() -> FailedTask {
+    FailedTask {
+        index: 103,
+        exit: "trapped".into(),
+        stderr: "wasm trap: integer divide by zero in mean\n".into(),
+        input: Some(InputPart {
+            file: "a.txt".into(),
+            line: Some(1_501),
+            start: 30_000,
+            end: 31_000,
+        }),
+    }
+}
+
+/// A task of the job `id`, whose index is that of the request.
+pub fn task(id: JobId, index: u64) -> JobTask {
+    let empty = Output::of(b"");
+    JobTask {
+        job: id,
+        spec: JobSpec {
+            program: BlobId::of(b"p"),
+            program_len: 1,
+            name: "job".into(),
+            args: vec!["{index}".into()],
+            env: vec![("A".into(), "b".into())],
+            files: empty,
+            inputs: Output::default(),
+            input_name: String::new(),
+            tasks: 20,
+            first_index: 100,
+            ok_codes: vec![0, 10, 20],
+            limits: TaskLimits::default(),
+            policy: Policy::default(),
+            max_price: Price(10),
+            per_gib: PerGib(20),
+            budget: Some(Credits(u128::MAX)),
+            profile: ProfileId(Hash::of(b"det-1")),
+            epoch: UnixTime(1_700_000_000_000),
+            nonce: [9; 16],
+        },
+        task: (index - 100) as u32,
+        outcome: Some(Outcome {
+            exit: Exit::Code(-7),
+            fuel: Fuel(3),
+            stdout: Output::of(b"out"),
+            stderr: empty,
+            files: empty,
+            files_bytes: 0,
+        }),
+    }
+}
+
+impl TaskControl for Fake {
+    async fn job_task(&self, id: JobId, index: u64) -> Answer<JobTask> {
+        known(id)?;
+        Ok(task(id, index))
+    }
+
+    async fn job_task_stream(&self, id: JobId, index: u64, stream: TaskStream) -> Answer<Chunks> {
+        known(id)?;
+        let text = format!("{} of {index}", stream.name());
+        Ok(stream::iter([Ok(Chunk::from(text))]).boxed())
+    }
+
+    async fn job_rerun(&self, id: JobId, request: RerunJob) -> Answer<Submitted> {
+        known(id)?;
+        Ok(Submitted {
+            id: job_id(2),
+            tasks: if request.failed { 2 } else { 20 },
+            promise: promise(),
+            spending: spending(),
+        })
+    }
+
+    async fn job_fetched(&self, id: JobId) -> Answer<()> {
+        known(id).map(drop)
+    }
+
+    async fn job_remove(&self, id: JobId) -> Answer<()> {
+        known(id).map(drop)
     }
 }
 

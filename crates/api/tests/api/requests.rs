@@ -1,13 +1,14 @@
 //! Every request returns the daemon's answer, and every failure its code and its message.
 
 use crate::fake::{
-    Fake, QUOTA, Running, job_id, peer, report, reputation, summary, task_files, wallet,
+    Fake, QUOTA, Running, job_id, peer, report, reputation, summary, task, task_files, wallet,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::*;
 use pocketmesh_types::{
-    Auditors, BlobId, Credits, Direction, PerGib, Policy, Price, Regime, Target, Via,
+    Auditors, BlobId, Credits, Direction, NoBidReason, PerGib, Policy, Price, Regime, Target, Via,
 };
+use std::collections::BTreeMap;
 
 fn code<T: std::fmt::Debug>(reply: Result<T, ClientError>) -> Code {
     match reply {
@@ -200,7 +201,9 @@ fn job(input: Input) -> SubmitJob {
             program: BlobId::of(b"sum"),
             args: vec![],
             fan_in: Some(3),
+            partial: true,
         }),
+        ok_codes: vec![0, -1],
         verification: Policy::Replicas(2),
         max_price: Some(Price(500)),
         per_gib: Some(PerGib(70)),
@@ -210,6 +213,7 @@ fn job(input: Input) -> SubmitJob {
             ..Limits::default()
         },
         mesh: true,
+        deadline_ms: Some(7_200_000),
     }
 }
 
@@ -358,6 +362,39 @@ async fn every_request_about_an_unknown_job_says_so() {
 }
 
 #[tokio::test]
+async fn a_task_arrives_with_all_that_it_takes_to_run_it_again() {
+    let Running { client, .. } = &Running::start();
+    let id = job_id(2).to_string();
+    let found = client.job_task(&id, 107).await.expect("a task");
+    assert_eq!(found, task(job_id(2), 107));
+    for stream in [TaskStream::Input, TaskStream::Stdout, TaskStream::Stderr] {
+        let bytes = client.job_task_stream(&id, 107, stream).await;
+        let bytes = read(bytes.expect("a stream")).await.expect("its bytes");
+        assert_eq!(bytes, format!("{} of 107", stream.name()).into_bytes());
+    }
+}
+
+#[tokio::test]
+async fn a_job_that_has_ended_is_run_again_and_removed() {
+    let Running { client, .. } = &Running::start();
+    let id = job_id(2).to_string();
+    for (failed, tasks) in [(false, 20), (true, 2)] {
+        let request = RerunJob {
+            failed,
+            program: Some(BlobId::of(b"mended")),
+            env: vec![("A".into(), "b".into())],
+            ..RerunJob::default()
+        };
+        let submitted = client.job_rerun(&id, &request).await.expect("a new job");
+        assert_eq!(submitted.tasks, tasks);
+    }
+    client.job_fetched(&id).await.expect("noted");
+    client.job_remove(&id).await.expect("removed");
+    let unknown = "e".repeat(64);
+    assert_eq!(code(client.job_remove(&unknown).await), Code::NotFound);
+}
+
+#[tokio::test]
 async fn the_event_stream_ends_with_the_final_snapshot() {
     let running = Running::start();
     let updates = running
@@ -458,6 +495,17 @@ fn a_job_without_a_verification_is_audited_with_the_default_target() {
         json(Policy::default()),
         r#"{"audits":{"by":"auto","error_ppb":1000000,"saboteurs_ppm":200000}}"#
     );
+}
+
+#[test]
+fn reasons_not_to_bid_have_their_names_in_json() {
+    for reason in NoBidReason::ALL {
+        let counts = BTreeMap::from([(reason, 1)]);
+        let text = serde_json::to_string(&counts).expect("JSON");
+        assert_eq!(text, format!(r#"{{"{}":1}}"#, reason.name()));
+        let read: BTreeMap<NoBidReason, u64> = serde_json::from_str(&text).expect("counts");
+        assert_eq!(read, counts);
+    }
 }
 
 #[test]

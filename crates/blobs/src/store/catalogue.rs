@@ -220,6 +220,11 @@ impl Catalogue {
             .is_some_and(|owners| owners.contains(&owner))
     }
 
+    /// The blobs that an owner has pinned. Some of them may not be here.
+    pub fn pinned_by(&self, owner: &Hash) -> impl Iterator<Item = BlobId> + '_ {
+        self.pinned.get(owner).into_iter().flatten().copied()
+    }
+
     /// All blobs, ordered by hash.
     pub fn all(&self) -> impl Iterator<Item = (BlobId, Entry)> {
         self.blobs.iter().map(|(id, indexed)| (*id, indexed.entry))

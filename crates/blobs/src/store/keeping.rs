@@ -1,6 +1,6 @@
 //! Operations for the user of the store: list, keep, collect, scrub.
 
-use super::Store;
+use super::{Store, catalogue::quota_cost};
 use pocketmesh_types::{BlobId, Hash};
 use std::io;
 
@@ -55,6 +55,31 @@ impl Store {
         self.0.files.set_kept(id, false)?;
         self.unpin(id, user());
         Ok(())
+    }
+
+    /// The space that all blobs together take which at least one of these owners has pinned. Blocks
+    /// the store for a while if there are a million.
+    pub fn pinned_bytes(&self, owners: &[Hash]) -> u64 {
+        let catalogue = self.catalogue();
+        let mut bytes = 0;
+        for (number, owner) in owners.iter().enumerate() {
+            for id in catalogue.pinned_by(owner) {
+                let mut others = owners[..number].iter();
+                let is_counted = others.any(|other| catalogue.is_pinned_by(id, *other));
+                let entry = catalogue.get(id).filter(|_| !is_counted);
+                bytes += entry.map_or(0, |entry| quota_cost(entry.len));
+            }
+        }
+        bytes
+    }
+
+    /// Removes all pins of an owner, and the blobs that nobody else has pinned.
+    pub fn drop_all_of(&self, owner: Hash) -> io::Result<()> {
+        let blobs: Vec<BlobId> = self.catalogue().pinned_by(&owner).collect();
+        self.unpin_all(owner);
+        blobs
+            .into_iter()
+            .try_for_each(|id| self.remove_unpinned(id).map(drop))
     }
 
     /// One blob, which may be partly fetched.

@@ -150,6 +150,17 @@ impl Store {
         Ok(())
     }
 
+    /// The space that a new blob may take: all that is not in use or pinned.
+    pub fn room(&self) -> u64 {
+        let partials = self.partials();
+        let blobs = partials.values().map(|(partial, _)| partial);
+        let idle = blobs.filter(|partial| self.is_idle(partial));
+        let idle_bytes: u64 = idle.map(|partial| quota_cost(partial.len())).sum();
+        let usage = self.usage();
+        let needed_bytes = usage.pinned_bytes.saturating_sub(idle_bytes);
+        usage.quota_bytes.saturating_sub(needed_bytes)
+    }
+
     /// Reserves `bytes`. Remains of old fetches are removed before any complete blob.
     pub(super) fn reserve(&self, bytes: u64) -> Result<(), PutError> {
         if bytes == 0 {
@@ -240,12 +251,16 @@ impl Store {
     fn discard_idle(&self, partials: &mut Partials) -> io::Result<bool> {
         let idle = partials
             .iter()
-            .filter(|(id, (partial, _))| !is_busy(partial) && !self.catalogue().is_pinned(**id));
+            .filter(|(_, (partial, _))| self.is_idle(partial));
         let Some(id) = idle.min_by_key(|(_, (_, used))| *used).map(|(id, _)| *id) else {
             return Ok(false);
         };
         self.discard(partials, id)?;
         Ok(true)
+    }
+
+    fn is_idle(&self, partial: &Arc<Partial>) -> bool {
+        !is_busy(partial) && !self.catalogue().is_pinned(partial.id())
     }
 
     fn discard(&self, partials: &mut Partials, id: BlobId) -> io::Result<()> {
@@ -268,4 +283,27 @@ impl Store {
 /// Whether a fetch or an answer to another peer uses it.
 fn is_busy(partial: &Arc<Partial>) -> bool {
     Arc::strong_count(partial) > 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pocketmesh_types::Hash;
+
+    const QUOTA_BYTES: u64 = 1 << 20;
+
+    #[test]
+    fn there_is_room_where_nothing_is_pinned_or_being_fetched() {
+        let home = tempfile::tempdir().unwrap();
+        let store = Store::open(home.path(), QUOTA_BYTES).unwrap();
+        let may_go = store.put(b"may go").unwrap();
+        let fetching = store.partial(BlobId::of(b"one"), 500_000).unwrap();
+        let left = QUOTA_BYTES - quota_cost(500_000);
+        assert_eq!(store.room(), left);
+        store.pin(may_go, Hash::of(b"job"));
+        assert_eq!(store.room(), left - quota_cost(6));
+        drop(fetching);
+        assert_eq!(store.room(), QUOTA_BYTES - quota_cost(6));
+        store.partial(BlobId::of(b"two"), 900_000).unwrap();
+    }
 }

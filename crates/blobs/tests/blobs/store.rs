@@ -447,3 +447,20 @@ fn a_smaller_quota_evicts_at_once_and_a_larger_one_admits_new_blobs() {
     store.set_quota(PLENTY).unwrap();
     store.put(b"more").unwrap();
 }
+
+#[test]
+fn blobs_that_only_one_owner_needs_are_discarded_with_it() {
+    let (_home, store) = open(PLENTY);
+    let [own, shared] = [b"own", b"two"].map(|bytes| store.put(bytes).unwrap());
+    let [one, two] = [b"one", b"two"].map(|name| Hash::of(name));
+    store.pin(own, one);
+    store.pin(shared, one);
+    store.pin(shared, two);
+    // A blob that never arrived.
+    store.pin(BlobId::of(b"missing"), one);
+    assert_eq!(store.pinned_bytes(&[one]), 2 * BLOCK);
+    assert_eq!(store.pinned_bytes(&[one, two]), 2 * BLOCK);
+    store.drop_all_of(one).unwrap();
+    assert!(!store.contains(own) && store.contains(shared));
+    assert_eq!(store.pinned_bytes(&[one, two]), BLOCK);
+}

@@ -220,6 +220,7 @@ impl Driver {
             &reason,
         );
         self.discovery.forget(&peer);
+        self.shared.fail(reason.clone());
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };

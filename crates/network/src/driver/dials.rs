@@ -171,7 +171,11 @@ impl Driver {
         if matches!(error, DialError::Own(_)) {
             bootstrap_peer.peer = Some(self.shared.me);
         }
-        if bootstrap_peer.failed(now, connected) && bootstrap_peer.peer != Some(self.shared.me) {
+        let is_own = bootstrap_peer.peer == Some(self.shared.me);
+        if !is_own {
+            self.shared.fail(error.clone());
+        }
+        if bootstrap_peer.failed(now, connected) && !is_own {
             tracing::warn!(
                 address = %bootstrap_peer.address,
                 %error,

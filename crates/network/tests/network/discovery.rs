@@ -172,6 +172,7 @@ async fn a_peer_of_another_network_is_rejected_and_both_sides_know_why() {
     };
     assert_eq!(b.handle.dial(a.bare_address()).await, other("test", "beta"));
     assert_eq!(a.handle.dial(b.address()).await, other("beta", "test"));
+    assert_eq!(b.handle.failure().map(Err), Some(other("test", "beta")));
     assert!(a.handle.peers().await.expect("it runs").is_empty());
     a.handle.shutdown().await;
     while let Some(event) = a.events.recv().await {

@@ -17,6 +17,26 @@ async fn a_port_in_use_is_reported() {
 }
 
 #[tokio::test]
+async fn one_port_serves_both_address_families() {
+    let Ok(free) = std::net::TcpListener::bind("[::]:0") else {
+        println!("skipped: this machine has no IPv6");
+        return;
+    };
+    let port = free.local_addr().expect("an address").port();
+    drop(free);
+    for families in [["/ip4/0.0.0.0", "/ip6/::"], ["/ip6/::", "/ip4/127.0.0.1"]] {
+        let mut both = config(1);
+        both.listen = families
+            .iter()
+            .map(|family| format!("{family}/tcp/{port}").parse().expect("an address"))
+            .collect();
+        let mut node = Node::start(both).await;
+        node.handle.shutdown().await;
+        node.until_stopped().await;
+    }
+}
+
+#[tokio::test]
 async fn addresses_that_cannot_be_listened_on_are_reported() {
     for (address, wanted) in [
         ("/ip4/127.0.0.1/udp/0", "give /ip4/ADDRESS/tcp/PORT"),

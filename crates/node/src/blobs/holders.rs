@@ -9,6 +9,8 @@ pub struct Holders {
     pub from: Vec<PeerId>,
     /// Peers that fetch the blob from the first one at the same time as we do.
     pub co_fetchers: Vec<PeerId>,
+    /// Whether a fetch waits while the quota has no room for the blob. Otherwise it fails.
+    pub waits_for_room: bool,
 }
 
 impl From<Vec<PeerId>> for Holders {
@@ -16,6 +18,7 @@ impl From<Vec<PeerId>> for Holders {
         Self {
             from,
             co_fetchers: Vec::new(),
+            waits_for_room: false,
         }
     }
 }

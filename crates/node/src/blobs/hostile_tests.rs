@@ -1,6 +1,6 @@
 //! Malformed lists of files, fetched from a hostile peer over a real connection into a real store.
 
-use super::{Exchange, Holders, PROTOCOL, TreeFault};
+use super::{Exchange, Holders, ItemFault, PROTOCOL};
 use pocketmesh_blobs::{Store, Uplink};
 use pocketmesh_network::{Config, Event, Handle, start};
 use pocketmesh_types::tree::{File, Tree};
@@ -11,9 +11,9 @@ use tempfile::TempDir;
 /// Larger than any file in these tests, except where a case says so.
 const FILES_MAX: u64 = 1 << 20;
 
-struct Peer {
-    exchange: Exchange,
-    store: Store,
+pub struct Peer {
+    pub exchange: Exchange,
+    pub store: Store,
     handle: Handle,
     home: TempDir,
 }
@@ -43,7 +43,7 @@ async fn peer(seed: u8) -> Peer {
 }
 
 /// A peer that makes lists, and one that fetches them.
-async fn pair() -> (Peer, Peer, Holders) {
+pub async fn pair() -> (Peer, Peer, Holders) {
     let hostile = peer(1).await;
     let victim = peer(2).await;
     let address = hostile
@@ -178,7 +178,7 @@ async fn a_refused_list_stays_if_its_bytes_are_needed_for_something_else() {
             .await
             .expect_err("no list");
         assert!(
-            matches!(fault, TreeFault::List(_)) && victim.store.contains(list.id),
+            matches!(fault, ItemFault::List(_)) && victim.store.contains(list.id),
             "{fault}"
         );
     }
@@ -220,7 +220,7 @@ async fn a_list_whose_length_differs_from_the_announced_one_is_refused() {
             .fetch_tree(Output { id, len }, FILES_MAX, &from)
             .await
             .expect_err("a lie");
-        assert!(matches!(fault, TreeFault::Missing), "{len}: {fault}");
+        assert!(matches!(fault, ItemFault::Missing), "{len}: {fault}");
     }
     assert!(!victim.store.contains(id));
 }

@@ -48,8 +48,18 @@ pub struct FetchQueue {
     waiting: FairQueue<Cause, FetchRequest>,
     /// The running fetches, each with the handle that stops it.
     running: BTreeMap<Cause, BTreeMap<Item, AbortHandle>>,
+    /// The fetches for which the store has no room.
+    without_room: Vec<PutAside>,
     /// For each item, the causes whose fetches have not ended.
     wanted: BTreeMap<Item, BTreeSet<Cause>>,
+}
+
+/// A fetch that continues when the store has room for it.
+struct PutAside {
+    cause: Cause,
+    request: FetchRequest,
+    /// The room that it lacked.
+    bytes: u64,
 }
 
 impl Default for FetchQueue {
@@ -58,6 +68,7 @@ impl Default for FetchQueue {
         Self {
             waiting,
             running: BTreeMap::new(),
+            without_room: Vec::new(),
             wanted: BTreeMap::new(),
         }
     }
@@ -83,6 +94,7 @@ impl FetchQueue {
             waiting,
             running,
             wanted,
+            ..
         } = self;
         let all: usize = running.values().map(BTreeMap::len).sum();
         let may_run = |cause: &Cause| match running.get(cause).map_or(0, BTreeMap::len) {
@@ -123,6 +135,59 @@ impl FetchQueue {
         }
         self.forgo(item);
         Some(found)
+    }
+
+    /// Puts a running fetch aside until the store has room for `bytes` more. Other fetches take its
+    /// place: one of them may be all that another job needs to end, which makes room.
+    pub fn put_aside(&mut self, cause: Cause, request: FetchRequest, bytes: u64) {
+        self.stopped(cause, request.item);
+        self.without_room.push(PutAside {
+            cause,
+            request,
+            bytes,
+        });
+    }
+
+    /// Queues as many of these fetches again as fit into `room`, the oldest first.
+    pub fn use_room(&mut self, mut room: u64) {
+        for aside in std::mem::take(&mut self.without_room) {
+            if !self.is_needed(&aside) {
+                continue;
+            }
+            let PutAside {
+                cause,
+                request,
+                bytes,
+            } = aside;
+            let queued = if bytes <= room {
+                self.waiting.push(cause, request)
+            } else {
+                Err(request)
+            };
+            match queued {
+                Ok(()) => room -= bytes,
+                Err(request) => self.without_room.push(PutAside {
+                    cause,
+                    request,
+                    bytes,
+                }),
+            }
+        }
+    }
+
+    /// The most room that a single fetch lacks, in bytes. `None` if there is room for all.
+    pub fn lacking_bytes(&self) -> Option<u64> {
+        let needed = self
+            .without_room
+            .iter()
+            .filter(|aside| self.is_needed(aside));
+        needed.map(|aside| aside.bytes).max()
+    }
+
+    /// Whether the item of this fetch is still missing, and needed.
+    fn is_needed(&self, aside: &PutAside) -> bool {
+        let causes = self.wanted.get(&aside.request.item);
+        causes.is_some_and(|causes| causes.contains(&aside.cause))
     }
 
     /// Drops the waiting fetches whose only provider does not answer. Returns the items that are
@@ -276,6 +341,25 @@ mod tests {
         assert_eq!(queue.end(cause, running[0].1, false), Some(false));
         assert_eq!(queue.give_up(cause, GREEDY).len(), 100 - running.len());
         assert_eq!(start(&mut queue), [(cause, item(100))]);
+    }
+
+    #[tokio::test]
+    async fn fetches_without_room_delay_no_others_and_continue_when_there_is_room() {
+        let cause = Cause::Peer(GREEDY);
+        let mut queue = FetchQueue::default();
+        (0..6).for_each(|number| assert_eq!(queue.add(cause, request(number, &[GREEDY])), None));
+        assert_eq!(start(&mut queue).len(), RUNNING_PER_CAUSE_MAX);
+        (0..4).for_each(|number| queue.put_aside(cause, request(number, &[GREEDY]), 100));
+        assert_eq!(start(&mut queue), [(cause, item(4)), (cause, item(5))]);
+        assert_eq!(queue.lacking_bytes(), Some(100));
+        queue.use_room(99);
+        assert!(start(&mut queue).is_empty());
+        queue.use_room(250);
+        assert_eq!(start(&mut queue), [(cause, item(0)), (cause, item(1))]);
+        queue.retain(&BTreeSet::new());
+        assert_eq!(queue.lacking_bytes(), None);
+        queue.use_room(1_000);
+        assert!(start(&mut queue).is_empty());
     }
 
     #[tokio::test]

@@ -4,11 +4,11 @@ use super::server::{ControlServer, PIECE_BYTES};
 use crate::credit::receipts::{self, GatherError};
 use futures::{StreamExt, stream};
 use pocketmesh_api::{Answer, Chunk, Chunks, Code, Failure};
-use pocketmesh_types::JobId;
+use pocketmesh_types::{JobId, PeerId};
 use std::time::Duration;
 
-/// How long a request waits until the last payments of a finished job are on disk. A worker that is
-/// offline is paid when it returns.
+/// How long a request waits until the last payments of a finished job are on disk. Nobody waits for
+/// a worker that is offline: it is paid when it returns.
 const SETTLED_WITHIN: Duration = Duration::from_secs(3);
 const SETTLED_POLL: Duration = Duration::from_millis(20);
 
@@ -36,7 +36,8 @@ pub(super) async fn receipts(server: &ControlServer, id: JobId) -> Answer<Chunks
 
 async fn settled(server: &ControlServer, id: JobId) -> Answer<()> {
     let is_settled = move |driver: &crate::driver::Driver| {
-        driver.peer.settlement().is_settled(&id) || driver.credit_stopped().is_some()
+        let is_here = |worker: &PeerId| driver.peer.peers().any(|peer| peer == worker);
+        !driver.peer.settlement().pays_soon(&id, is_here) || driver.credit_stopped().is_some()
     };
     while !server.with_driver(is_settled).await? {
         tokio::time::sleep(SETTLED_POLL).await;

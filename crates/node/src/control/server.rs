@@ -9,7 +9,9 @@ use crate::{
     proofs::ProofStore,
     results::{FilteredResults, ResultFilter, Results},
 };
-use pocketmesh_api::{Answer, Bootstrap, Code, Failure, JobSummary, ResultScope};
+use pocketmesh_api::{
+    Answer, Bootstrap, Code, Control as _, Failure, JobSpace, JobSummary, ResultScope, Storage,
+};
 use pocketmesh_blobs::{Store, store::PutError};
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{Command, Reply};
@@ -18,6 +20,8 @@ use pocketmesh_types::JobId;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, oneshot, watch};
 
+/// How many jobs the status names as the largest.
+const LARGEST_JOBS: usize = 5;
 /// The size of the pieces in which a blob crosses the socket.
 pub const PIECE_BYTES: usize = 64 << 10;
 
@@ -121,6 +125,31 @@ impl ControlServer {
                 summary.message
             ))),
         }
+    }
+
+    /// The space that blobs take, and the jobs that keep most of it.
+    pub(super) async fn storage(&self) -> Answer<Storage> {
+        let mut jobs: Vec<JobSpace> = self
+            .jobs()
+            .await?
+            .into_iter()
+            .filter_map(|job| {
+                Some(JobSpace {
+                    job: job.id,
+                    name: job.name,
+                    bytes: job.disk.filter(|&bytes| bytes > 0)?,
+                })
+            })
+            .collect();
+        jobs.sort_by_key(|job| std::cmp::Reverse(job.bytes));
+        jobs.truncate(LARGEST_JOBS);
+        let usage = self.store.usage();
+        Ok(Storage {
+            used: usage.used_bytes,
+            needed: usage.pinned_bytes,
+            quota: usage.quota_bytes,
+            jobs,
+        })
     }
 
     pub(super) fn home(&self) -> std::sync::MutexGuard<'_, Home> {

@@ -7,14 +7,19 @@ use super::{
     server::{ControlServer, put_failure},
 };
 use crate::{
-    pins, promise,
+    clock::wall,
+    input_names, pins, promise,
+    results::pin_outputs,
     split::{self, SplitError, SplitInput},
 };
 use pocketmesh_api::{
     Answer, Code, Failure, Input, JobPrograms, Limits, Refusal, SubmitJob, Submitted,
 };
-use pocketmesh_protocol::{Command, FanIn, Inputs, ReduceSpec, Reply};
-use pocketmesh_types::{BlobId, JobId, JobSpec, Output, PerGib, Price, limits};
+use pocketmesh_protocol::{Command, FanIn, FinalTask, Inputs, JobOptions, ReduceSpec, Reply};
+use pocketmesh_types::{
+    BlobId, JobId, JobSpec, Output, PerGib, Price, UnixTime, job::Invalid, limits,
+    placeholder::escape,
+};
 use pocketmesh_wire::envelope;
 
 /// The highest price for a job that names none: ten times what a peer asks by default.
@@ -41,16 +46,16 @@ pub async fn submit(server: &ControlServer, request: SubmitJob) -> Answer<Submit
             ..request.limits
         },
     };
-    programs::check(server, &programs).await?;
-    programs::compile(server, &programs).await?;
-    let program_len = len_of(server, request.program).await?;
+    let program_len = prepare(server, &programs).await?;
     let reduce = match request.reduce {
         None => None,
         Some(reduce) => Some(Box::new(ReduceSpec {
             program: reduce.program,
             program_len: len_of(server, reduce.program).await?,
-            args: reduce.args,
+            // Each run of this program is a task of its own, whose number means nothing to people.
+            args: reduce.args.iter().map(|arg| escape(arg)).collect(),
             fan_in: fan_in_of(reduce.fan_in),
+            partial: reduce.partial,
         })),
     };
     let job = JobSpec {
@@ -64,46 +69,96 @@ pub async fn submit(server: &ControlServer, request: SubmitJob) -> Answer<Submit
         input_name: request.input_name,
         tasks: divided.tasks,
         first_index: divided.first_index,
+        ok_codes: request.ok_codes,
         limits,
         policy: request.verification,
         max_price: request.max_price.unwrap_or(DEFAULT_CEILING),
         per_gib: request.per_gib.unwrap_or(DEFAULT_PER_GIB),
         budget: request.budget,
         profile: server.executor.profile(),
-        epoch: crate::clock::wall(),
+        epoch: wall(),
         nonce: nonce()?,
     };
-    job.check().map_err(Refusal::Bounds)?;
+    let prepared = PreparedJob {
+        inputs: divided.inputs(),
+        job,
+        reduce,
+        options: options_of(server, request.mesh, request.deadline_ms),
+        results: Vec::new(),
+    };
+    hand_over(server, prepared).await
+}
+
+/// A job whose programs, files and inputs are checked, and in the store.
+pub struct PreparedJob {
+    pub job: JobSpec,
+    pub inputs: Inputs,
+    pub reduce: Option<Box<ReduceSpec>>,
+    pub options: JobOptions,
+    /// Results of an earlier job that count for this one too.
+    pub results: Vec<FinalTask>,
+}
+
+/// Checks and compiles the programs of a job. Returns the length of its program.
+pub async fn prepare(server: &ControlServer, programs: &JobPrograms) -> Answer<u64> {
+    programs::check(server, programs).await?;
+    programs::compile(server, programs).await?;
+    len_of(server, programs.program).await
+}
+
+/// Passes a job to the protocol. When this returns, the job survives a restart.
+pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<Submitted> {
+    let PreparedJob {
+        job,
+        inputs,
+        reduce,
+        options,
+        results,
+    } = prepared;
+    check(&job, reduce.as_deref()).map_err(Refusal::Bounds)?;
     let id = JobId(envelope::id(&job.clone().into()));
     pins::pin_inputs(&server.store, &job, &id);
+    server.store.pin(inputs.names().id, id.0);
+    pin_outputs(&server.store, &id, &results);
     if let Some(reduce) = &reduce {
         server.store.pin(reduce.program, pins::inputs_of(&id));
     }
-    let tasks = divided.tasks;
-    let inputs = divided.inputs();
-    let own_slots = if request.mesh {
-        0
-    } else {
-        server.home().config().jobs.cores()
-    };
+    let tasks = job.tasks;
     let command = Command::Submit {
         job: Box::new(job),
         inputs,
         reduce,
-        own_slots,
+        options,
+        results,
     };
     match server.command(command).await? {
         Reply::Submitted(id) => submitted(server, id, tasks).await,
         Reply::Refused(reason) => {
-            server.store.unpin_all(pins::inputs_of(&id));
+            pins::owners_of(&id)
+                .into_iter()
+                .for_each(|owner| server.store.unpin_all(owner));
             Err(Failure::new(Code::Invalid, reason))
         }
         other => Err(Failure::internal(format!("an unexpected reply: {other:?}"))),
     }
 }
 
+/// Checks the job, and that each level of its reduction can be a job too.
+fn check(job: &JobSpec, reduce: Option<&ReduceSpec>) -> Result<(), Invalid> {
+    job.check()?;
+    let Some(reduce) = reduce else {
+        return Ok(());
+    };
+    let level = JobSpec {
+        name: format!("{}-reduce-99", job.name),
+        args: reduce.args.clone(),
+        ..job.clone()
+    };
+    level.check()
+}
+
 /// Fails if the journal is damaged or has failed: the job would not survive a restart.
-async fn require_journal(server: &ControlServer) -> Answer<()> {
+pub async fn require_journal(server: &ControlServer) -> Answer<()> {
     let reason = server
         .with_driver(|driver| {
             driver
@@ -117,6 +172,17 @@ async fn require_journal(server: &ControlServer) -> Answer<()> {
             Code::Internal,
             format!("no job can be accepted: {reason}"),
         )),
+    }
+}
+
+fn options_of(server: &ControlServer, mesh: bool, deadline_ms: Option<u64>) -> JobOptions {
+    JobOptions {
+        own_slots: if mesh {
+            0
+        } else {
+            server.home().config().jobs.cores()
+        },
+        deadline: deadline_ms.map(|left| UnixTime(wall().0.saturating_add(left))),
     }
 }
 
@@ -150,7 +216,8 @@ fn fan_in_of(number: Option<u32>) -> FanIn {
     }
 }
 
-fn nonce() -> Answer<[u8; 16]> {
+/// The number that distinguishes a job from equal ones.
+pub fn nonce() -> Answer<[u8; 16]> {
     let mut nonce = [0; 16];
     getrandom::fill(&mut nonce).map_err(Failure::internal)?;
     Ok(nonce)
@@ -178,6 +245,8 @@ struct Divided {
     first_index: u64,
     /// The tasks' inputs. `None` if the tasks have no input.
     cut: Option<SplitInput>,
+    /// The names of the files that were split.
+    names: Output,
 }
 
 impl Divided {
@@ -189,6 +258,7 @@ impl Divided {
         self.cut.as_ref().map_or(Inputs::None, |cut| Inputs::Cut {
             bytes: cut.sources.bytes(),
             longest: cut.longest,
+            names: self.names,
         })
     }
 
@@ -204,6 +274,7 @@ async fn divide(server: &ControlServer, input: &Input) -> Answer<Divided> {
             tasks: 1,
             first_index: 0,
             cut: None,
+            names: Output::default(),
         }),
         &Input::Range { start, end } => {
             let tasks = end
@@ -222,6 +293,7 @@ async fn divide(server: &ControlServer, input: &Input) -> Answer<Divided> {
                 tasks,
                 first_index: start,
                 cut: None,
+                names: Output::default(),
             })
         }
         Input::Split {
@@ -232,8 +304,12 @@ async fn divide(server: &ControlServer, input: &Input) -> Answer<Divided> {
             let store = server.store.clone();
             let sources = sources.clone();
             let how = *how;
-            let split = tokio::task::spawn_blocking(move || split::split(&store, &sources, how));
-            let cut = split
+            let split = tokio::task::spawn_blocking(move || {
+                let cut = split::split(&store, &sources, how)?;
+                let names = input_names::put(&store, &sources, how)?;
+                Ok::<_, SplitError>((cut, names))
+            });
+            let (cut, names) = split
                 .await
                 .map_err(Failure::internal)?
                 .map_err(refusal_of)?;
@@ -241,6 +317,7 @@ async fn divide(server: &ControlServer, input: &Input) -> Answer<Divided> {
                 tasks: cut.tasks,
                 first_index: 0,
                 cut: Some(cut),
+                names,
             })
         }
     }

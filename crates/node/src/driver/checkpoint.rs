@@ -1,7 +1,7 @@
 //! Forgets the jobs that a checkpoint of the journal has dropped.
 
 use super::Driver;
-use crate::{parts, pins};
+use crate::pins;
 use pocketmesh_types::JobId;
 
 impl Driver {
@@ -21,14 +21,9 @@ impl Driver {
         tracing::info!(jobs = forgotten.len(), "forgot old jobs and their results");
         for job in &forgotten {
             self.job_notes.forget(job);
-            [
-                job.0,
-                pins::inputs_of(job),
-                pins::gathered_for(job),
-                parts::owner(job),
-            ]
-            .into_iter()
-            .for_each(|owner| self.store.unpin_all(owner));
+            pins::owners_of(job)
+                .into_iter()
+                .for_each(|owner| self.store.unpin_all(owner));
         }
         let results = self.results.clone();
         tokio::task::spawn_blocking(move || {

@@ -28,6 +28,7 @@ const DEFAULT_QUOTA: Size = Size(10 << 30);
 const DEFAULT_STRANGERS: Size = Size(8 << 20);
 /// Two of the largest blobs, because one stranger gets at most half of it. *Guess*.
 const DEFAULT_STRANGERS_PER_DAY: Size = Size(2 << 30);
+const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Assumed if the device does not tell how much memory it has.
 const MEMORY_IF_UNKNOWN: u64 = 512 << 20;
 
@@ -89,7 +90,7 @@ pub struct Provide {
     pub floor_per_gib: PerGib,
     /// The treatment of peers without credit.
     pub unpaid: Unpaid,
-    /// The longest wall-clock limit of a task that is accepted from a stranger.
+    /// The longest time limit of a task that is accepted from a stranger.
     pub max_task_time: Span,
 }
 
@@ -101,6 +102,11 @@ pub struct Storage {
     pub quota: Size,
     /// The space on the disk that must stay free, if set.
     pub keep_free: Option<Size>,
+    /// How long the results of a job are kept after its end.
+    pub keep_results: Span,
+    /// How long they are kept after the owner has fetched them. They go earlier if their space is
+    /// needed.
+    pub keep_fetched: Span,
     /// The most bytes sent to all peers in a second. Unlimited if not set.
     pub uplink: Option<Size>,
     /// The most bytes sent to one peer in a second. Unlimited if not set.
@@ -187,6 +193,8 @@ impl Default for Storage {
         Self {
             quota: DEFAULT_QUOTA,
             keep_free: None,
+            keep_results: Span(30 * DAY),
+            keep_fetched: Span(DAY),
             uplink: None,
             uplink_per_peer: None,
             strangers: DEFAULT_STRANGERS,
@@ -356,6 +364,8 @@ mod tests {
             (Price(DEFAULT_PRICE), PerGib(0))
         );
         assert_eq!(config.storage.quota, DEFAULT_QUOTA);
+        let kept = (config.storage.keep_results, config.storage.keep_fetched);
+        assert_eq!(kept, (Span(30 * DAY), Span(DAY)));
         let strangers = (config.storage.strangers, config.storage.strangers_per_day);
         assert_eq!(strangers, (DEFAULT_STRANGERS, DEFAULT_STRANGERS_PER_DAY));
         assert_eq!(config.sandbox, Sandbox::default());

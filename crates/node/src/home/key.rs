@@ -21,9 +21,10 @@ pub struct Seed(Zeroizing<[u8; SEED_BYTES]>);
 pub enum KeyError {
     /// Other users can read the file, so they may know the key.
     #[error(
-        "the key {path} can be read by others (mode {mode:03o}): run `chmod 600 {path}` if you \
+        "the key {path} can be read by others (mode {mode:03o}): run `chmod 600 {word}` if you \
          trust these users",
         path = .0.display(),
+        word = super::word(.0),
         mode = .1
     )]
     TooOpen(PathBuf, u32),

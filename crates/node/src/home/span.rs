@@ -1,4 +1,4 @@
-//! Spans of time as people write them: `500ms`, `90s`, `10m`, `2h`.
+//! Spans of time as people write them: `500ms`, `90s`, `10m`, `2h`, `30d`.
 
 use serde::Deserialize;
 use std::str::FromStr;
@@ -11,7 +11,7 @@ pub struct Span(pub Duration);
 
 /// Why a text is not a span of time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("write a whole number with its unit: 500ms, 90s, 10m, 2h")]
+#[error("write a whole number with its unit: 500ms, 90s, 10m, 2h, 30d")]
 pub struct ParseError;
 
 impl FromStr for Span {
@@ -24,6 +24,7 @@ impl FromStr for Span {
             "s" => Some(1_000),
             "m" => Some(60_000),
             "h" => Some(3_600_000),
+            "d" => Some(86_400_000),
             _ => None,
         };
         let millis = number

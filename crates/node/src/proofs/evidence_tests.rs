@@ -51,6 +51,7 @@ fn job(store: &Store, text: &[u8], profile: ProfileId) -> (JobSpec, TaskInput) {
         input_name: String::new(),
         tasks: 3,
         first_index: 0,
+        ok_codes: Vec::new(),
         limits: TaskLimits {
             memory: 64 << 20,
             ..TaskLimits::default()

@@ -7,13 +7,11 @@ use crate::{
 };
 use pocketmesh_api::BindError;
 use pocketmesh_network::StartError;
-use pocketmesh_store::{LockError, index, journal};
+use pocketmesh_store::{index, journal};
 
 /// Why a daemon did not start, or stopped by itself.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    #[error(transparent)]
-    Lock(#[from] LockError),
     #[error(transparent)]
     Key(#[from] KeyError),
     /// The text is not an address.

@@ -16,7 +16,7 @@ use pocketmesh_types::{
 };
 use pocketmesh_wire::{
     Envelope, Key, Message,
-    message::{Assign, Assigned, Bid, Ext, Heartbeat, Offer, Reveal},
+    message::{Assign, Assigned, Bid, Ext, Heartbeat, LeaseReport, Offer, Reveal},
 };
 use std::{
     io::Write,
@@ -264,6 +264,19 @@ async fn an_expired_offer_is_dropped_and_a_current_one_crosses_the_mesh() {
     still_works(&mesh).await;
 }
 
+fn heartbeat_about(lease: LeaseId) -> Message {
+    let report = LeaseReport {
+        lease,
+        unfinished: 1,
+        running: 1,
+        processor_us: u64::MAX,
+    };
+    Heartbeat {
+        leases: vec![report],
+    }
+    .into()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_about_nothing_are_harmless() {
     let mesh = Mesh::start(3).await;
@@ -275,10 +288,7 @@ async fn messages_about_nothing_are_harmless() {
     };
     let messages: [Message; 4] = [
         bid(),
-        Heartbeat {
-            leases: vec![(lease, 1)],
-        }
-        .into(),
+        heartbeat_about(lease),
         Reveal {
             lease,
             tasks: vec![1, 2, 3],
@@ -316,13 +326,11 @@ async fn a_peer_of_a_later_version_is_not_banned_for_unknown_messages() {
     handle.send(mesh.peer(0), later.clone()).expect("sent");
     handle.publish([0; 32], 0, later).await.expect("published");
     // The message after it is answered: there is no such lease.
-    let known = Heartbeat {
-        leases: vec![(LeaseId(hash("no such lease")), 1)],
-    };
+    let known = heartbeat_about(LeaseId(hash("no such lease")));
     handle
         .send(
             mesh.peer(0),
-            Envelope::seal(&known.into(), vec![], &Key::from_seed(&SEED)).encode(),
+            Envelope::seal(&known, vec![], &Key::from_seed(&SEED)).encode(),
         )
         .expect("sent");
     wait_for(

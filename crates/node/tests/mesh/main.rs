@@ -104,6 +104,7 @@ async fn word_count(mesh: &Mesh, number: usize, text: &str) -> (SubmitJob, [Blob
         program: reduce,
         args: vec![],
         fan_in: None,
+        partial: false,
     });
     (job, [map, reduce, input])
 }

@@ -5,7 +5,7 @@ use pocketmesh_api::{Chunk, Client, Input, JobSummary, Limits, ResultScope, Subm
 use pocketmesh_node::{
     Home, Options, Ready, RunError, WrapExecutor,
     home::InitOptions,
-    run,
+    lock_folder, run,
     sabotage::{Sabotage, Saboteur},
 };
 use pocketmesh_types::{BlobId, PeerId, Policy};
@@ -34,12 +34,14 @@ pub fn job(program: BlobId, input: Input, args: &[&str]) -> SubmitJob {
         files: vec![],
         input_name: String::new(),
         reduce: None,
+        ok_codes: vec![],
         verification: Policy::Replicas(2),
         max_price: None,
         per_gib: None,
         budget: None,
         limits: Limits::default(),
         mesh: true,
+        deadline_ms: None,
     }
 }
 
@@ -82,6 +84,7 @@ pub async fn start(folder: TempDir, bootstrap: Vec<String>, sabotage: bool) -> D
         });
         let options = Options {
             home: home.clone(),
+            lock: lock_folder(home.dir()).await.expect("a free folder"),
             listen: vec!["/ip4/127.0.0.1/tcp/0".into()],
             bootstrap: bootstrap.clone(),
             mdns: false,

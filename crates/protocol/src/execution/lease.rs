@@ -25,13 +25,14 @@ use crate::{
 };
 use alloc::{collections::BTreeSet, vec::Vec};
 use backlog::Backlog;
+use core::time::Duration;
 use cost::Cost;
 use pocketmesh_types::{
     BlobId, Bytes, ClaimId, Hash, Instant, JobId, JobSpec, LeaseId, TaskIndex, TaskInput, limits,
 };
 use pocketmesh_wire::{
     Message,
-    message::{Assigned, DeclineReason},
+    message::{Assigned, DeclineReason, LeaseReport},
 };
 use results::Results;
 use terms::LeaseTerms;
@@ -93,11 +94,28 @@ impl WorkerLease {
         self.cost.tasks()
     }
 
+    /// A running task has received more processor time.
+    pub fn add_processor_time(&mut self, more: Duration) {
+        self.cost.add_processor_time(more);
+    }
+
+    /// What a heartbeat says about this lease, of which this number of tasks is running.
+    pub fn report(&self, lease: LeaseId, running: usize) -> LeaseReport {
+        let count = |tasks: usize| u32::try_from(tasks).unwrap_or(u32::MAX);
+        LeaseReport {
+            lease,
+            unfinished: count(self.backlog.count()),
+            running: count(running),
+            processor_us: u64::try_from(self.cost.processor_time().as_micros()).unwrap_or(u64::MAX),
+        }
+    }
+
     /// Whether the tasks cost far more than the offer pays for. `programs` learns the pace of this
     /// one.
     pub fn is_dearer_than_offered(&self, programs: &mut Programs) -> bool {
         let program = self.terms.job().program;
-        self.cost.is_dearer_than_offered(programs, program)
+        self.cost
+            .is_dearer_than_offered(programs, self.terms.job_id(), program)
     }
 
     /// Why we accept no more tasks. `None` while we still accept them. The lease is given up when

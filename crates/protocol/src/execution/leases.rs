@@ -1,9 +1,10 @@
 //! All leases that this worker holds, and what they add up to for each requester.
 
-use super::lease::WorkerLease;
+use super::{lease::WorkerLease, slots::Slots};
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
-use pocketmesh_types::{Instant, JobId, LeaseId, PeerId};
+use pocketmesh_types::{Instant, JobId, LeaseId, PeerId, TaskIndex};
+use pocketmesh_wire::message::LeaseReport;
 
 /// A lease without any request for this long is given up. The worker can bid for the job again.
 /// Guess.
@@ -46,11 +47,19 @@ impl Leases {
             .filter(|lease| lease.terms().requester() == requester)
     }
 
-    /// A lease of this job that `requester` has granted.
-    pub fn of_job(&self, requester: PeerId, job: &JobId) -> Option<&WorkerLease> {
-        self.0
-            .values()
-            .find(|lease| lease.terms().requester() == requester && lease.terms().job_id() == *job)
+    /// A lease of this job that `requester` has granted: if possible, one under which we have
+    /// claimed this task. There may be another one that we are leaving.
+    pub fn of_claim(
+        &self,
+        requester: PeerId,
+        job: &JobId,
+        task: TaskIndex,
+    ) -> Option<&WorkerLease> {
+        let is_of_job = |lease: &&WorkerLease| {
+            lease.terms().requester() == requester && lease.terms().job_id() == *job
+        };
+        let leases = self.0.values().filter(is_of_job);
+        leases.max_by_key(|lease| lease.results().claimed(task).is_some())
     }
 
     /// All leases with their ids.
@@ -83,9 +92,11 @@ impl Leases {
         self.ids_where(|lease| lease.is_empty() && now.since(lease.last_request()) > IDLE_LEASE_MAX)
     }
 
-    /// Whether we hold a lease of this job.
+    /// Whether we take tasks of this job. A lease that we are leaving does not count: its last
+    /// results may wait for another worker, who may be leaving too.
     pub fn serves(&self, job: &JobId) -> bool {
-        self.0.values().any(|lease| lease.terms().job_id() == *job)
+        let mut leases = self.0.values();
+        leases.any(|lease| lease.terms().job_id() == *job && lease.leaving().is_none())
     }
 
     /// The requester of each lease, and the number of tasks that we have executed under it.
@@ -104,16 +115,14 @@ impl Leases {
         busy
     }
 
-    /// The leases of each requester, with the number of their unfinished tasks: what a heartbeat
-    /// says.
-    pub fn backlogs(&self) -> BTreeMap<PeerId, Vec<(LeaseId, u32)>> {
-        let mut by_requester: BTreeMap<PeerId, Vec<(LeaseId, u32)>> = BTreeMap::new();
+    /// What a heartbeat says to each requester.
+    pub fn reports(&self, slots: &Slots) -> BTreeMap<PeerId, Vec<LeaseReport>> {
+        let mut by_requester: BTreeMap<PeerId, Vec<LeaseReport>> = BTreeMap::new();
         for (&id, lease) in &self.0 {
-            let unfinished = u32::try_from(lease.backlog().count()).unwrap_or(u32::MAX);
             by_requester
                 .entry(lease.terms().requester())
                 .or_default()
-                .push((id, unfinished));
+                .push(lease.report(id, slots.running(&id)));
         }
         by_requester
     }

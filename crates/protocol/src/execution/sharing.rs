@@ -56,6 +56,16 @@ impl Sharing {
         self.slots.remove(now, run)
     }
 
+    /// A run has received this much processor time since it began. Returns its lease, and how much
+    /// of that is new.
+    pub fn on_processor_time(
+        &mut self,
+        run: RunId,
+        received: Duration,
+    ) -> Option<(LeaseId, Duration)> {
+        self.slots.on_processor_time(run, received)
+    }
+
     /// Cancels the runs for which `which` holds.
     pub fn cancel(&mut self, context: &mut Context, which: impl Fn(&SandboxRun) -> bool) {
         for given in self.slots.take_where(context.now, which) {
@@ -182,6 +192,7 @@ impl Sharing {
             wall: Duration::from_millis(effect.limits.wall_ms),
             since: context.now,
             ran: Duration::ZERO,
+            received: None,
         });
         context.emit(Effect::Execute(effect));
     }
@@ -290,7 +301,7 @@ impl Sharing {
         let is_exchange = !own_runs_wait && suspended == first && self.slots.queued().is_empty();
         let room = usize::from(context.capacity.slots()) + usize::from(is_exchange);
         if context.config.suspends && self.slots.suspended() < room {
-            self.slots.suspend(last.run);
+            self.slots.suspend(context.now, last.run);
             context.emit(Effect::Suspend(last.run));
             return true;
         }

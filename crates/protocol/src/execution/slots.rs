@@ -28,8 +28,8 @@ const STEP: Duration = Duration::from_millis(1);
 /// A requester itself runs a task that was returned three times. So even where many long tasks
 /// compete, each of them finishes.
 pub const GUARANTEED_RUN: Duration = Duration::from_secs(30);
-/// A suspended task is returned this long after it could have ended. Its requester waits a minute
-/// (specs/leases.md §2).
+/// A task is returned if it is suspended for its time limit and this long. Its requester waits
+/// longer for progress (specs/leases.md §2).
 const SUSPENDED_MAX: Duration = Duration::from_secs(30);
 
 /// Who goes first, whatever service it has had.
@@ -121,12 +121,14 @@ pub struct SandboxRun {
     pub owner: Owner,
     /// Whether that peer is a member of our fleet.
     pub is_for_member: bool,
-    /// The task's wall-clock limit.
+    /// The task's time limit.
     pub wall: Duration,
-    /// When the sandbox got it.
+    /// When the sandbox got it, or when it was last suspended.
     pub since: Instant,
     /// How long it has been running.
     pub ran: Duration,
+    /// The processor time that it has received. `None` until the sandbox reports that it has begun.
+    pub received: Option<Duration>,
 }
 
 /// The runs that the sandbox has, and the service of each owner.
@@ -198,6 +200,29 @@ impl Slots {
             .find(|given| given.run == run)
     }
 
+    /// The number of runs of a lease that have begun and are not suspended.
+    pub fn running(&self, lease: &LeaseId) -> usize {
+        let running = self.line.iter().take(self.slots);
+        running
+            .filter(|given| given.lease == *lease && given.received.is_some())
+            .count()
+    }
+
+    /// A run has received this much processor time since it began. Returns its lease, and how much
+    /// of that is new.
+    pub fn on_processor_time(
+        &mut self,
+        run: RunId,
+        received: Duration,
+    ) -> Option<(LeaseId, Duration)> {
+        let mut runs = self.line.iter_mut().chain(&mut self.suspended);
+        let given = runs.find(|given| given.run == run)?;
+        let before = given.received.replace(received).unwrap_or_default();
+        // If its process has died, the sandbox has begun the task again. Then all of it is new.
+        let more = received.checked_sub(before).unwrap_or(received);
+        Some((given.lease, more))
+    }
+
     /// The sandbox got another run.
     pub fn add(&mut self, given: SandboxRun) {
         self.line.push(given);
@@ -264,9 +289,12 @@ impl Slots {
     }
 
     /// Marks a run as suspended.
-    pub fn suspend(&mut self, run: RunId) {
-        self.suspended
-            .extend(self.line.extract_if(.., |given| given.run == run));
+    pub fn suspend(&mut self, now: Instant, run: RunId) {
+        let suspended = self.line.extract_if(.., |given| given.run == run);
+        self.suspended.extend(suspended.map(|given| SandboxRun {
+            since: now,
+            ..given
+        }));
     }
 
     /// Marks a suspended run as queued again.

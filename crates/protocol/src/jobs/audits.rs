@@ -264,7 +264,8 @@ impl Audits {
     /// A window closes when it has `full` results, or when `is_done` says that its worker has
     /// nothing more to deliver. Before that, it is drawn from whenever it has another part.
     /// `part_of` returns the length of a worker's part, which depends on how many results of the
-    /// worker may be unpaid.
+    /// worker may be unpaid. The first results of a worker are a part, however few there are. So a
+    /// worker that computes nothing is found before it has delivered thousands of results.
     pub fn due(
         &self,
         full: u32,
@@ -275,8 +276,12 @@ impl Audits {
             let len = window.results().len();
             len >= full || (len > 0 && is_done(&window.owner()))
         };
+        let is_first = |window: &Window| {
+            window.fresh() > 0 && window.audits() == 0 && self.paces.agreed(&window.owner()) == 0
+        };
         let has_part = |window: &Window| {
-            window.fresh() >= PART_MIN && window.fresh() >= part_of(&window.owner())
+            let is_long = || window.fresh() >= part_of(&window.owner());
+            is_first(window) || (window.fresh() >= PART_MIN && is_long())
         };
         self.windows
             .filling()
@@ -305,7 +310,9 @@ impl Audits {
         let owner = window.owner();
         let len = window.results().len();
         let fresh = window.fresh();
-        let drawn = window.audits();
+        // A worker can foresee that its first results are audited. So these audits say nothing
+        // about the others, and do not count.
+        let drawn = window.audits().saturating_sub(FIRST_AUDITS);
         let expected = if is_last { len } else { len.max(usual) };
         let is_new = !is_last && self.paces.agreed(&owner) < FIRST_AUDITS;
         // A few audits expose a newcomer that computes nothing. With more, the members of a clique

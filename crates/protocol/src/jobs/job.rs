@@ -20,6 +20,7 @@
 //! has to do next.
 
 pub mod auditing;
+mod deadline;
 pub mod finals;
 pub mod hearing;
 pub mod hiring;
@@ -28,11 +29,12 @@ pub mod own_tasks;
 mod presence;
 pub mod seating;
 pub mod view;
+pub mod waiting;
 
 use crate::{
     context::Context,
     effect::{Event, LeaseEnded},
-    input::{Inputs, RunId},
+    input::{Inputs, JobOptions, RunId},
     jobs::{
         audits::{Audits, Batch, Delivered, Draw},
         budget::Budget,
@@ -59,11 +61,10 @@ use core::time::Duration;
 use finals::Finals;
 use hearing::Hearing;
 use hiring::Hiring;
-use pocketmesh_types::{
-    ClaimId, Fuel, JobId, JobSpec, LeaseId, OfferId, PeerId, TaskIndex, UnixTime,
-};
+use pocketmesh_types::{ClaimId, JobId, JobSpec, LeaseId, OfferId, PeerId, TaskIndex, UnixTime};
 use pocketmesh_wire::message::{DeclineReason, EndReason, LeaseEnd};
 use seating::Seating;
+use waiting::Idle;
 
 /// The time between two checks of the leases.
 const SWEEP: Duration = Duration::from_millis(250);
@@ -79,8 +80,10 @@ pub struct Job {
     id: JobId,
     spec: JobSpec,
     submitted_at: UnixTime,
+    deadline: Option<UnixTime>,
     closed_at: Option<UnixTime>,
     phase: Phase,
+    idle: Idle,
     counts: Counts,
     /// Which task is next, and which are final.
     tasks: Tasks,
@@ -102,21 +105,21 @@ pub struct Job {
 
 impl Job {
     /// A job that was just submitted, or is restored from the journal.
-    ///
-    /// This device runs up to `own_slots` of its tasks at once.
     pub fn new(
         id: JobId,
         spec: JobSpec,
         inputs: Inputs,
-        own_slots: u16,
+        options: JobOptions,
         submitted_at: UnixTime,
     ) -> Self {
         let plan = AuditPlan::new(spec.tasks, spec.policy);
         Self {
             id,
             submitted_at,
+            deadline: options.deadline,
             closed_at: None,
             phase: Phase::Running,
+            idle: Idle::default(),
             counts: Counts::default(),
             tasks: Tasks::new(spec.tasks),
             tally: Tally::new(plan.rule()),
@@ -127,7 +130,7 @@ impl Job {
             market: Market::new(id),
             parts: Parts::new(spec.has_inputs(), inputs.bytes()),
             outputs: Outputs::default(),
-            own_runs: OwnRuns::new(own_slots),
+            own_runs: OwnRuns::new(options.own_slots),
             budget: Budget::new(&spec, inputs.longest()),
             spec,
         }
@@ -224,11 +227,6 @@ impl Job {
         &self.roster
     }
 
-    /// Sets the fuel that a task is expected to burn, from an earlier job.
-    pub fn expect_fuel(&mut self, before: Option<Fuel>) {
-        self.tasks.expect_fuel(before);
-    }
-
     /// The owner stops the job. Returns whether it was running.
     pub fn stop(&mut self) -> bool {
         let is_running = self.phase == Phase::Running;
@@ -253,6 +251,7 @@ impl Job {
         };
         self.phase = Phase::Storing(end);
         self.market.withdraw(context);
+        context.timers.cancel(Timer::Deadline(self.id));
         Some(end)
     }
 
@@ -271,7 +270,7 @@ impl Job {
         self.closed_at = Some(context.wall());
         self.market.forget_last();
         context.notify(Event::JobClosed { job: self.id, end });
-        if end == End::Stopped {
+        if matches!(end, End::Stopped | End::Expired) {
             context.settlement.on_stopped(self.id);
             self.tally.clear();
             for lease in self.roster.live_ids() {
@@ -307,8 +306,7 @@ impl Job {
     /// Ends the job with the results that are final, if its budget covers no further task and
     /// nothing is under way.
     fn end_if_broke(&mut self, context: &mut Context) {
-        let is_working = |(_, granted): (&LeaseId, &GrantedLease)| !granted.running().is_empty();
-        let is_busy = self.roster.live().any(is_working)
+        let is_busy = self.roster.is_working()
             || self.tally.is_any_asked()
             || !(self.audits.is_empty() && self.tasks.is_settled() && self.own_runs.is_idle());
         let ends = !is_busy && !self.own_runs.takes_part();
@@ -412,10 +410,12 @@ impl Job {
             match fault_of(context.now, granted, seats, self.spec.wall()) {
                 Some(Fault::Gone) => self.on_lease_ended(context, lease, LeaseEnded::Disconnected),
                 Some(Fault::Silent) => self.end_lease(context, lease, EndReason::Silent),
-                Some(Fault::Withholds) => self.end_withholding(context, lease),
+                Some(Fault::Stalled | Fault::Withholds) => self.end_and_avoid(context, lease),
+                Some(Fault::Lingers) => self.end_lease(context, lease, EndReason::Unknown),
                 None => {}
             }
         }
+        self.roster.end_rests(context.now);
         self.reconsider_size(context);
         for (lease, task) in self.hearing().summon() {
             self.seating().give(context, lease, &[task]);
@@ -439,8 +439,9 @@ impl Job {
         Some(started)
     }
 
-    /// Ends the lease of a worker that withholds results, and avoids the worker for a while.
-    fn end_withholding(&mut self, context: &mut Context, lease: LeaseId) {
+    /// Ends the lease of a worker that withholds results or computes nothing, and avoids the worker
+    /// for a while.
+    fn end_and_avoid(&mut self, context: &mut Context, lease: LeaseId) {
         if let Some(worker) = self.roster.get(&lease).map(GrantedLease::worker) {
             self.roster.avoid(context.now, worker);
         }
@@ -538,13 +539,12 @@ impl Job {
     /// We refuted a claim of this worker in another job. What it has delivered for this job is void
     /// too. Returns whether it had a lease.
     pub fn on_refuted(&mut self, context: &mut Context, worker: PeerId) -> bool {
-        let lease = self.roster.lease_of(&worker);
-        let Some(lease) = lease.filter(|_| self.phase == Phase::Running) else {
+        if self.phase != Phase::Running || self.roster.leases_of(&worker).is_empty() {
             return false;
-        };
+        }
         let job = self.id;
         context.store(Record::BrokeOff { job, worker });
-        self.end_as_refuted(context, lease, worker);
+        self.end_as_refuted(context, worker);
         true
     }
 

@@ -1,8 +1,8 @@
 //! Which jobs and records survive a restart, and for how long they are kept. specs/jobs.md §2,
 //! specs/journal.md §6.
 
-use super::{Jobs, job::Job, reduction::Reduction, view::JobView};
-use crate::{context::Context, record::Record, settlement, timers::Timer};
+use super::{Jobs, job::Job, reduction::Reduction, releasing::Release, view::JobView};
+use crate::{context::Context, input::JobOptions, record::Record, settlement, timers::Timer};
 use alloc::{collections::BTreeSet, vec::Vec};
 use pocketmesh_types::JobId;
 use pocketmesh_wire::envelope;
@@ -20,13 +20,18 @@ impl Jobs {
                 job,
                 inputs,
                 own_slots,
+                deadline,
                 at,
                 reduce,
                 level_of,
             } => {
                 let id = JobId(envelope::id(&job.clone().into()));
+                let options = JobOptions {
+                    own_slots: *own_slots,
+                    deadline: *deadline,
+                };
                 self.jobs
-                    .insert(id, Job::new(id, job.clone(), *inputs, *own_slots, *at));
+                    .insert(id, Job::new(id, job.clone(), *inputs, options, *at));
                 let reduction = reduce.clone().map(Reduction::new);
                 self.reductions
                     .extend(reduction.map(|reduction| (id, reduction)));
@@ -39,6 +44,14 @@ impl Jobs {
                 if let Some(reduction) = self.reductions.get_mut(job) {
                     reduction.end(outcome.clone());
                 }
+                return;
+            }
+            Record::Released { job, at, removed } => {
+                let release = Release {
+                    at: *at,
+                    is_removed: *removed,
+                };
+                self.note_release(*job, release);
                 return;
             }
             other => job_of(other).and_then(|id| self.jobs.get_mut(&id)),
@@ -68,6 +81,7 @@ impl Jobs {
         }
         for (&id, job) in &mut self.jobs {
             if JobView::of(job).is_running() {
+                job.watch_deadline(context);
                 job.resume_audits(context);
                 context.timers.set(Timer::OfferAgain(id), context.now);
                 self.running.insert(id);
@@ -82,11 +96,13 @@ impl Jobs {
     }
 
     /// The jobs that a checkpoint keeps: those that have not ended, are not fully paid or are being
-    /// reduced, and the newest of the others. Levels are kept with the job that they belong to.
+    /// reduced, and the newest of the others, unless their owner has removed them. Levels are kept
+    /// with the job that they belong to.
     pub fn kept(&self, credit: &settlement::State) -> BTreeSet<JobId> {
         let (mut over, open): (Vec<JobView<'_>>, Vec<JobView<'_>>) = self
             .iter()
             .partition(|job| job.is_over() && credit.is_settled(&job.id()));
+        over.retain(|job| !self.is_removed(&job.id()));
         over.sort_unstable_by_key(|job| core::cmp::Reverse((job.closed_at(), job.id())));
         let mut tasks = 0;
         let newest = over
@@ -117,6 +133,7 @@ impl Jobs {
         let is_over = self.get(id).is_some_and(JobView::is_over) && !self.running.contains(id);
         if is_over {
             self.reductions.remove(id);
+            self.releases.remove(id);
         }
         is_over && self.jobs.remove(id).is_some()
     }
@@ -171,6 +188,7 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
         Record::Closed { end, at, .. } => job.restore_end(end, at),
         Record::Submitted { .. }
         | Record::Reduced { .. }
+        | Record::Released { .. }
         | Record::Convicted { .. }
         | Record::Contested { .. }
         | Record::Fleet { .. }
@@ -192,7 +210,8 @@ fn job_of(record: &Record) -> Option<JobId> {
         | Record::Convicted { job, .. }
         | Record::BrokeOff { job, .. }
         | Record::Closed { job, .. }
-        | Record::Reduced { job, .. } => Some(*job),
+        | Record::Reduced { job, .. }
+        | Record::Released { job, .. } => Some(*job),
         Record::Contested { .. } | Record::Fleet { .. } | Record::Reputation { .. } => None,
     }
 }

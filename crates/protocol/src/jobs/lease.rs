@@ -1,14 +1,16 @@
 //! One lease, as the requester sees it. specs/leases.md §2.
 
-use crate::effect::LeaseEnded;
+use crate::{
+    effect::LeaseEnded,
+    jobs::heartbeats::{HEARTBEAT, Heartbeats},
+};
 use alloc::collections::BTreeSet;
 use core::time::Duration;
 use pocketmesh_types::{
     Arch, Credits, Fuel, Instant, PeerId, Prefix, Price, RangeSet, TaskIndex, limits,
 };
+use pocketmesh_wire::message::LeaseReport;
 
-/// The time between two heartbeats of a worker.
-pub const HEARTBEAT: Duration = Duration::from_secs(5);
 /// How long a disconnected worker may take to come back.
 pub const GRACE: Duration = Duration::from_secs(3);
 /// The most slots that count at first, however many a worker states. Its quota then follows what it
@@ -17,9 +19,15 @@ const SLOTS_BELIEVED_MAX: u16 = 64;
 /// The first quota of a worker, for each of its slots: some tasks are on their way while others
 /// run.
 const FIRST_QUOTA_PER_SLOT: usize = 2;
-/// A worker gets no more tasks when it has returned this many more tasks than it has finished.
-/// Guess.
+/// A worker gets no more tasks for a while when it has returned this many more tasks than it has
+/// finished. Guess.
 const RETURNED_MAX: u64 = 8;
+/// How long it gets none. If all workers of a job fail at most of its tasks, it must still go on.
+/// Guess.
+const REST: Duration = Duration::from_secs(60);
+/// How long a worker may keep a lease under which it takes no more tasks and owes us no result. An
+/// honest worker gives it up at once. Guess.
+const LINGER_MAX: Duration = Duration::from_secs(60);
 /// A worker with this many late audits is drawn for no others. Guess.
 const LATE_AUDITS_MAX: u32 = 3;
 /// The fuel that no slot of any machine burns in a millisecond. The fastest that was measured burns
@@ -72,6 +80,7 @@ pub struct GrantedLease {
     holder: Holder,
     since: Instant,
     heard: Instant,
+    heartbeats: Heartbeats,
     /// Since when the worker is disconnected.
     gone: Option<Instant>,
     over: Option<LeaseEnded>,
@@ -84,6 +93,10 @@ pub struct GrantedLease {
     seats: BTreeSet<TaskIndex>,
     running: BTreeSet<TaskIndex>,
     quota: Quota,
+    /// Since when the worker gets no tasks because it has returned most of them.
+    rests: Option<Instant>,
+    /// Since when the worker takes no more tasks under this lease.
+    leaving: Option<Instant>,
     service: Service,
 }
 
@@ -127,6 +140,7 @@ impl GrantedLease {
             holder: Holder { slots, ..holder },
             since: now,
             heard: now,
+            heartbeats: Heartbeats::new(now),
             gone: (!is_connected).then_some(now),
             over: None,
             given: RangeSet::default(),
@@ -140,6 +154,8 @@ impl GrantedLease {
                 measured_since: now,
                 done: 0,
             },
+            rests: None,
+            leaving: None,
             service: Service::default(),
         }
     }
@@ -221,6 +237,16 @@ impl GrantedLease {
     /// We have heard from the worker.
     pub fn hear(&mut self, now: Instant) {
         self.heard = now;
+    }
+
+    /// A heartbeat of the worker says this about the lease.
+    pub fn on_report(&mut self, now: Instant, report: &LeaseReport) {
+        self.heartbeats.on_report(now, report);
+    }
+
+    /// What the worker says about its progress.
+    pub fn heartbeats(&self) -> &Heartbeats {
+        &self.heartbeats
     }
 
     /// The worker has connected, perhaps again.
@@ -343,18 +369,47 @@ impl GrantedLease {
         }
     }
 
-    /// Gives the worker no more tasks.
-    pub fn rest(&mut self) {
+    /// The worker takes no more tasks under this lease, and only delivers what it has finished.
+    pub fn set_leaving(&mut self, now: Instant) {
+        self.leaving.get_or_insert(now);
+        self.rest();
+    }
+
+    /// Whether the worker takes no more tasks under this lease. It may get another one.
+    pub fn is_leaving(&self) -> bool {
+        self.leaving.is_some()
+    }
+
+    /// Whether the worker should have given up the lease by now, because nothing is left to do
+    /// under it.
+    pub fn lingers(&self, now: Instant) -> bool {
+        let has_left = |since: Instant| now.since(since) >= LINGER_MAX;
+        self.seats.is_empty() && self.leaving.is_some_and(has_left)
+    }
+
+    fn rest(&mut self) {
         self.quota.tasks = 0;
         self.quota.least = 0;
     }
 
     /// Counts a task that the worker returned unfinished. A worker that returns most of its tasks
-    /// gets no more.
-    pub fn add_returned(&mut self) {
+    /// gets none for a while.
+    pub fn add_returned(&mut self, now: Instant) {
         self.service.returned += 1;
         if self.service.returned > self.service.done + RETURNED_MAX {
+            self.rests = Some(now);
             self.rest();
+        }
+    }
+
+    /// Gives a worker that has rested for long enough tasks again. If it returns one more, it rests
+    /// again.
+    pub fn end_rest(&mut self, now: Instant) {
+        let is_over = |since: &mut Instant| now.since(*since) >= REST;
+        if self.rests.take_if(is_over).is_some() && !self.is_leaving() {
+            let slots = usize::from(self.holder.slots);
+            self.quota.least = FIRST_QUOTA_PER_SLOT * slots;
+            self.quota.tasks = self.quota.least;
         }
     }
 
@@ -419,14 +474,38 @@ mod tests {
     }
 
     #[test]
-    fn a_worker_that_returns_its_tasks_gets_no_more() {
+    fn a_worker_that_returns_its_tasks_gets_none_for_a_while() {
         let mut lease = lease(1);
-        (0..RETURNED_MAX).for_each(|_| lease.add_returned());
+        (0..RETURNED_MAX).for_each(|_| lease.add_returned(at(0)));
         assert!(lease.quota() > 0);
-        lease.add_returned();
+        lease.add_returned(at(0));
         assert_eq!(lease.quota(), 0);
-        lease.add_done(at(1_000), 50);
+        lease.add_done(at(1_000), 1);
+        lease.end_rest(at(59_999));
         assert_eq!(lease.quota(), 0, "also when it delivers again");
+        lease.end_rest(at(60_000));
+        assert_eq!(lease.quota(), 2);
+        lease.add_returned(at(60_000));
+        assert_eq!(lease.quota(), 0, "one failure more is enough");
+    }
+
+    #[test]
+    fn a_worker_that_leaves_gets_no_tasks_under_this_lease_again() {
+        let mut lease = lease(1);
+        lease.set_leaving(at(0));
+        lease.end_rest(at(1_000_000));
+        assert!(lease.is_leaving() && lease.quota() == 0);
+    }
+
+    #[test]
+    fn a_worker_that_leaves_keeps_the_lease_only_while_it_owes_a_result() {
+        let mut lease = lease(1);
+        lease.sit(7);
+        lease.set_leaving(at(0));
+        assert!(!lease.lingers(at(100_000)));
+        lease.leave(7);
+        lease.set_leaving(at(50_000));
+        assert!(!lease.lingers(at(59_999)) && lease.lingers(at(60_000)));
     }
 
     #[test]

@@ -4,6 +4,7 @@ use crate::{
     auction::{self, Book, SealedBid, Terms},
     context::Context,
     effect::{Effect, Event},
+    jobs::refusals::Refusals,
     lottery::{self, Reach, Turnout},
     record::Record,
     timers::Timer,
@@ -17,7 +18,7 @@ use pocketmesh_types::{
 };
 use pocketmesh_wire::{
     Message, envelope,
-    message::{Bid, Ext, Lease, Offer, OfferClosed, Standing},
+    message::{Bid, Ext, Lease, NoBid, Offer, OfferClosed, Standing},
 };
 
 /// The lifetime of an offer: it must cross the mesh, and its lease must be answered.
@@ -121,6 +122,9 @@ pub struct Market {
     history: Vec<Auctioned>,
     /// The number of offers so far.
     offers: u32,
+    /// The turn of the next offer, if it waits for one.
+    turn: Option<Instant>,
+    refusals: Refusals,
 }
 
 /// An offer and its auction.
@@ -161,6 +165,8 @@ impl Market {
             last: None,
             history: Vec::new(),
             offers: 0,
+            turn: None,
+            refusals: Refusals::default(),
         }
     }
 
@@ -228,6 +234,44 @@ impl Market {
         context
             .timers
             .set(Timer::OfferAgain(self.job), context.now + wait);
+    }
+
+    /// Whether it is the turn of this job to be offered. If not, the timer is set for its turn.
+    pub fn has_turn(&mut self, context: &mut Context) -> bool {
+        // A turn that the job has not used is lost, or the next offer could be one too many.
+        let taken = self
+            .turn
+            .take()
+            .filter(|&turn| turn + OFFER_GAP >= context.now);
+        let turn = taken.unwrap_or_else(|| context.turns.take(context.now));
+        let has_come = turn <= context.now;
+        if !has_come {
+            self.turn = Some(turn);
+            context.timers.set(Timer::OfferAgain(self.job), turn);
+        }
+        has_come
+    }
+
+    /// How long the job still has to wait for its next offer because of other jobs. `None` if it
+    /// does not.
+    pub fn until_turn(&self, now: Instant) -> Option<Duration> {
+        let turn = self.turn.filter(|&turn| turn > now)?;
+        Some(turn.since(now))
+    }
+
+    /// Why peers do not bid.
+    pub fn refusals(&self) -> &Refusals {
+        &self.refusals
+    }
+
+    /// A peer says why it does not bid.
+    pub fn on_no_bid(&mut self, peer: PeerId, no_bid: &NoBid) {
+        self.refusals.add(peer, no_bid);
+    }
+
+    /// A peer is gone.
+    pub fn on_disconnected(&mut self, peer: &PeerId) {
+        self.refusals.remove(peer);
     }
 
     /// Publishes an offer and opens its auction.
@@ -320,6 +364,7 @@ impl Market {
             return false;
         };
         let prefix = context.mesh.prefix_of(&bidder);
+        self.refusals.remove(&bidder);
         auction.turnout.on_bid(bidder, prefix);
         let sealed = SealedBid {
             bidder,

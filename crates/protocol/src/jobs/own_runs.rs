@@ -48,6 +48,9 @@ pub struct OwnRuns {
     waiting: VecDeque<TaskIndex>,
     running: usize,
     finished: u32,
+    /// The number of runs that had an outcome, and their processor time together.
+    timed: u32,
+    processor: Duration,
     /// The time during which at least one run was under way, without the current period.
     busy: Duration,
     /// When the current period began. `None` if nothing runs.
@@ -90,12 +93,17 @@ impl OwnRuns {
     /// The estimate counts running tasks as if they ended now. So its time is too short at first,
     /// and right before long: a job of long tasks asks for help after a few seconds.
     pub fn suffice(&self, now: Instant, left: u32, members: impl Iterator<Item = Effort>) -> bool {
-        let own = self.takes_part().then(|| Effort {
-            tasks: self.running as u64 + u64::from(self.finished),
-            time: self.spent(now),
-        });
+        let own = self.takes_part().then(|| self.effort(now));
         let tasks = members.chain(own).map(Effort::within_limit);
         !self.needs_others && tasks.fold(0, u64::saturating_add) >= u64::from(left)
+    }
+
+    /// What this device has done for the job.
+    pub fn effort(&self, now: Instant) -> Effort {
+        Effort {
+            tasks: self.running as u64 + u64::from(self.finished),
+            time: self.spent(now),
+        }
     }
 
     /// Adds a task to the end of the queue.
@@ -148,6 +156,22 @@ impl OwnRuns {
             self.busy = self.spent(now);
             self.since = None;
         }
+    }
+
+    /// Counts the processor time of a run that had an outcome.
+    pub fn add_time(&mut self, took: Duration) {
+        self.timed += 1;
+        self.processor = self.processor.saturating_add(took);
+    }
+
+    /// The number of runs that had an outcome.
+    pub fn timed(&self) -> u32 {
+        self.timed
+    }
+
+    /// The average processor time of these runs. `None` if there is none.
+    pub fn usual(&self) -> Option<Duration> {
+        self.processor.checked_div(self.timed)
     }
 
     /// Estimates how long `more` runs will take, from those so far. `None` until enough were
@@ -216,11 +240,26 @@ mod tests {
         runs.finish(at(4));
         assert_eq!(runs.expected(at(4), 10), None, "one run in 4 s says little");
         runs.finish(at(6));
+        assert_eq!(runs.effort(at(100)).time, Duration::from_secs(6));
         let expected = runs.expected(at(100), 10);
         assert_eq!(
             expected,
             Some(Duration::from_secs(30)),
             "idle time does not count"
+        );
+    }
+
+    #[test]
+    fn a_task_takes_as_long_as_the_runs_with_an_outcome_did_on_average() {
+        let mut runs = OwnRuns::new(1);
+        runs.start(at(0));
+        runs.finish(at(9));
+        assert_eq!(runs.usual(), None, "it had no outcome");
+        runs.add_time(Duration::from_secs(1));
+        runs.add_time(Duration::from_secs(3));
+        assert_eq!(
+            (runs.timed(), runs.usual()),
+            (2, Some(Duration::from_secs(2)))
         );
     }
 }

@@ -92,6 +92,11 @@ impl Parts {
         unread
     }
 
+    /// Whether somebody waits for an input.
+    pub fn is_reading(&self) -> bool {
+        !self.requested.is_empty()
+    }
+
     /// An input was read, or is gone. Returns who waits for it.
     pub fn take_request(&mut self, task: TaskIndex) -> Option<Request> {
         self.requested.remove(&task)

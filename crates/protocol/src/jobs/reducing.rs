@@ -7,7 +7,7 @@ use super::{
 use crate::{
     context::Context,
     effect::{Effect, Event},
-    input::{Executed, Gathered, NoOutcome},
+    input::{Executed, Gathered, JobOptions, NoOutcome},
     record::{End, Record, ReduceError},
 };
 use alloc::{
@@ -34,7 +34,7 @@ impl Jobs {
     /// Whether a job has ended, and its outputs are not merged yet.
     pub fn is_reducing(&self, job: &JobId) -> bool {
         let has_result =
-            |job: JobView<'_>| matches!(job.phase(), Phase::Over(End::Complete | End::Partial));
+            |job: JobView<'_>| job.is_over() && job.phase() != Phase::Over(End::Stopped);
         self.get(job).is_some_and(has_result)
             && self
                 .reduction(job)
@@ -66,7 +66,7 @@ impl Jobs {
         let Some(outputs) = self.jobs.get(&from).map(JobView::of) else {
             return;
         };
-        match check_outputs(outputs, from != id) {
+        match check_outputs(outputs, from != id, reduction.spec().partial) {
             None => {}
             Some(Ok(())) => {
                 let fan_in = reduction.spec().fan_in;
@@ -128,8 +128,12 @@ impl Jobs {
         let inputs = groups.inputs;
         let budget = self.left_of_budget(context, &id);
         let level = reduction.level_of(job.spec(), &id, groups, budget);
-        let own_slots = job.own_slots();
-        match self.store_job(context, level, inputs, own_slots, None, Some(id)) {
+        // The deadline of a job concerns its own tasks. What they have produced is merged after it.
+        let options = JobOptions {
+            own_slots: job.own_slots(),
+            deadline: None,
+        };
+        match self.store_job(context, level, inputs, options, None, Some(id)) {
             Ok((record, level)) => {
                 self.storing.insert(record, Storing::Level(id, level));
                 if let Some(reduction) = self.reductions.get_mut(&id) {
@@ -237,18 +241,25 @@ fn last_words(executed: &Executed) -> String {
 
 /// Whether the outputs of a job can be merged. `None` while the job is running.
 ///
-/// If the owner's own job ran out of budget, its partial results are merged. A level must have all
-/// of its results, because each stands for many tasks. The disk may have lost some before the last
-/// restart.
-fn check_outputs(from: JobView<'_>, is_level: bool) -> Option<Result<(), ReduceError>> {
+/// If the owner's own job ran out of budget or time, its partial results are merged. If some of its
+/// tasks failed, they are merged only if the owner said so, because nobody could see in the merged
+/// output what it lacks. A level must have all of its results, because each stands for many tasks.
+/// The disk may have lost some before the last restart.
+fn check_outputs(
+    from: JobView<'_>,
+    is_level: bool,
+    merges_partial: bool,
+) -> Option<Result<(), ReduceError>> {
     let Phase::Over(end) = from.phase() else {
         return None;
     };
     let lacks_results = from.finals().len() < from.spec().tasks;
+    let failed = from.counts().unsuccessful + from.counts().unresolved;
     Some(match end {
         End::Stopped => Err(ReduceError::Stopped),
         End::Complete if lacks_results => Err(ReduceError::ResultsLost(from.id())),
         End::Partial if lacks_results && is_level => Err(ReduceError::BudgetSpent(from.id())),
-        End::Complete | End::Partial => Ok(()),
+        _ if failed > 0 && !is_level && !merges_partial => Err(ReduceError::TasksFailed(failed)),
+        End::Complete | End::Partial | End::Expired => Ok(()),
     })
 }

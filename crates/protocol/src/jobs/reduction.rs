@@ -9,7 +9,9 @@ use crate::{
     record::ReduceError,
 };
 use alloc::{format, string::String, vec::Vec};
-use pocketmesh_types::{Credits, Hash, JobId, JobSpec, Outcome, TaskInput};
+use pocketmesh_types::{
+    Credits, Hash, JobId, JobSpec, Outcome, Placeholder, TaskInput, placeholder::fill,
+};
 
 /// The reduction of one job, from its submission to the merged output.
 ///
@@ -120,13 +122,19 @@ impl Reduction {
         self.step = Step::Over(outcome);
     }
 
-    /// The run of the program that merges everything on this device.
+    /// The run of the program that merges everything on this device. Its arguments are those of the
+    /// first task of a level.
     pub fn run_of(&self, run: RunId, job: &JobSpec, id: &JobId, stdin: TaskInput) -> Run {
+        let value_of = |placeholder| match placeholder {
+            Placeholder::Index => "0",
+            Placeholder::Input => "{input}",
+        };
+        let args = self.spec.args.iter();
         Run {
             run,
             program: self.spec.program,
             name: format!("{}-reduce", job.name),
-            args: self.spec.args.clone(),
+            args: args.map(|arg| fill(arg, value_of)).collect(),
             env: job.env.clone(),
             stdin,
             files: job.files,
@@ -166,6 +174,7 @@ impl Reduction {
             input_name: String::new(),
             tasks: groups.tasks,
             first_index: 0,
+            ok_codes: Vec::new(),
             budget,
             nonce,
             ..job.clone()

@@ -35,6 +35,8 @@ pub struct Roster {
     avoided: BTreeMap<PeerId, Avoided>,
     /// How long tasks take from assignment to commitment.
     durations: Durations,
+    /// How the last lease ended.
+    last_end: Option<LeaseEnded>,
     /// The last lease of each worker before the restart, which debts are booked under.
     restored: BTreeMap<PeerId, LeaseId>,
 }
@@ -73,6 +75,12 @@ impl Roster {
         self.live.iter().copied().collect()
     }
 
+    /// Whether any worker has a task that it has not finished.
+    pub fn is_working(&self) -> bool {
+        self.live()
+            .any(|(_, granted)| !granted.running().is_empty())
+    }
+
     /// The number of live leases.
     pub fn len(&self) -> usize {
         self.live.len()
@@ -83,9 +91,10 @@ impl Roster {
         self.members
     }
 
-    /// The number of live leases that others hold.
+    /// The number of live leases under which others take tasks.
     pub fn strangers(&self) -> usize {
-        self.len() - self.members
+        let strangers = self.employed().filter(|(_, granted)| !granted.is_member());
+        strangers.count()
     }
 
     /// The leases of members that are live, or have ended and left claims that may still count.
@@ -104,6 +113,15 @@ impl Roster {
         self.restored.contains_key(worker) || paid.any(|granted| granted.worker() == *worker)
     }
 
+    /// The number of workers that have ever held a lease for which they are paid, also before a
+    /// restart.
+    pub fn hired(&self) -> usize {
+        let paid = self.leases.values().filter(|granted| !granted.is_member());
+        let workers = paid.map(GrantedLease::worker);
+        let workers: BTreeSet<PeerId> = workers.chain(self.restored.keys().copied()).collect();
+        workers.len()
+    }
+
     /// Whether no lease is live.
     pub fn is_empty(&self) -> bool {
         self.live.is_empty()
@@ -114,11 +132,57 @@ impl Roster {
         self.live.contains(lease)
     }
 
-    /// The live lease of a worker.
+    /// The live lease under which a worker takes tasks. `None` if it has none, or leaves the one
+    /// that it has.
     pub fn lease_of(&self, worker: &PeerId) -> Option<LeaseId> {
         self.live()
-            .find(|(_, granted)| granted.worker() == *worker)
+            .find(|(_, granted)| granted.worker() == *worker && !granted.is_leaving())
             .map(|(&lease, _)| lease)
+    }
+
+    /// All live leases of a worker. There may be several, because a worker that leaves one may get
+    /// another.
+    pub fn leases_of(&self, worker: &PeerId) -> Vec<LeaseId> {
+        self.live()
+            .filter(|(_, granted)| granted.worker() == *worker)
+            .map(|(&lease, _)| lease)
+            .collect()
+    }
+
+    /// A worker has connected, perhaps again. Returns its live leases.
+    pub fn connect(&mut self, now: Instant, worker: &PeerId) -> Vec<LeaseId> {
+        let leases = self.leases_of(worker);
+        for lease in &leases {
+            if let Some(granted) = self.leases.get_mut(lease) {
+                granted.connect(now);
+            }
+        }
+        leases
+    }
+
+    /// A worker has disconnected. Returns whether it has a live lease.
+    pub fn disconnect(&mut self, now: Instant, worker: &PeerId) -> bool {
+        let leases = self.leases_of(worker);
+        for lease in &leases {
+            if let Some(granted) = self.leases.get_mut(lease) {
+                granted.disconnect(now);
+            }
+        }
+        !leases.is_empty()
+    }
+
+    /// Gives tasks again to workers that have rested for long enough.
+    pub fn end_rests(&mut self, now: Instant) {
+        for lease in &self.live {
+            if let Some(granted) = self.leases.get_mut(lease) {
+                granted.end_rest(now);
+            }
+        }
+    }
+
+    /// The live leases under which workers take tasks.
+    pub fn employed(&self) -> impl Iterator<Item = (&LeaseId, &GrantedLease)> {
+        self.live().filter(|(_, granted)| !granted.is_leaving())
     }
 
     /// Whether this worker holds this lease, and it is live.
@@ -146,10 +210,16 @@ impl Roster {
         if !self.live.remove(lease) {
             return None;
         }
+        self.last_end = Some(why);
         let granted = self.leases.get_mut(lease)?;
         self.members -= usize::from(granted.is_member());
         granted.end(why);
         Some(granted)
+    }
+
+    /// How the last lease ended. `None` if none has.
+    pub fn last_end(&self) -> Option<LeaseEnded> {
+        self.last_end
     }
 
     /// Gives a worker no more tasks and no more leases.
@@ -243,9 +313,8 @@ mod tests {
         Instant::default() + Duration::from_secs(seconds)
     }
 
-    #[test]
-    fn a_lease_that_has_ended_is_kept_for_its_figures() {
-        let mut roster = Roster::default();
+    /// Adds a lease of a stranger.
+    fn add(roster: &mut Roster) -> LeaseId {
         let lease = LeaseId(Hash([2; 32]));
         let holder = Holder {
             worker: WORKER,
@@ -256,12 +325,35 @@ mod tests {
             price: Price(1),
         };
         roster.add(lease, GrantedLease::new(at(0), holder, true));
+        lease
+    }
+
+    #[test]
+    fn a_lease_that_has_ended_is_kept_for_its_figures() {
+        let mut roster = Roster::default();
+        let lease = add(&mut roster);
         assert!(roster.holds(&lease, &WORKER));
         assert_eq!((roster.members(), roster.strangers()), (0, 1));
+        assert_eq!(roster.lease_of(&WORKER), Some(lease));
+        roster.restore(WORKER, LeaseId(Hash([3; 32])));
+        assert_eq!(roster.hired(), 1, "the same worker");
+        roster.restore(PeerId([2; 32]), LeaseId(Hash([4; 32])));
+        assert_eq!(roster.hired(), 2);
         assert!(roster.end(&lease, LeaseEnded::Disconnected).is_some());
         assert!(roster.end(&lease, LeaseEnded::Disconnected).is_none());
         assert!(roster.is_empty() && roster.get(&lease).is_some());
         assert_eq!(roster.lease_of(&WORKER), None);
+    }
+
+    #[test]
+    fn a_worker_that_leaves_takes_nobodys_place() {
+        let mut roster = Roster::default();
+        let lease = add(&mut roster);
+        let granted = roster.get_mut(&lease).expect("it was added");
+        granted.set_leaving(at(1));
+        assert_eq!((roster.len(), roster.strangers()), (1, 0));
+        assert_eq!(roster.lease_of(&WORKER), None);
+        assert_eq!(roster.leases_of(&WORKER), [lease]);
     }
 
     #[test]

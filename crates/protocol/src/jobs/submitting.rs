@@ -1,10 +1,10 @@
 //! How a job begins: it is checked, written to the journal, and then offered. specs/jobs.md §2.
 
-use super::{Jobs, Storing, job::Job, reduction::Reduction, view::JobView};
+use super::{Jobs, Storing, job::Job, reduction::Reduction, store_finals, view::JobView};
 use crate::{
     context::Context,
     effect::{Effect, Reply},
-    input::{CommandId, Inputs, RecordId, ReduceSpec},
+    input::{CommandId, Inputs, JobOptions, RecordId, ReduceSpec},
     record::Record,
     timers::Timer,
 };
@@ -13,24 +13,28 @@ use pocketmesh_types::{JobId, JobSpec};
 use pocketmesh_wire::envelope;
 
 impl Jobs {
-    /// The owner submits a job.
+    /// The owner submits a job. Returns it, unless it is refused. It begins once it is on disk.
     pub fn submit(
         &mut self,
         context: &mut Context,
         command: CommandId,
         job: JobSpec,
         inputs: Inputs,
-        own_slots: u16,
+        options: JobOptions,
         reduce: Option<ReduceSpec>,
-    ) {
-        match self.store_job(context, job, inputs, own_slots, reduce.clone(), None) {
+    ) -> Option<&mut Job> {
+        match self.store_job(context, job, inputs, options, reduce.clone(), None) {
             Ok((record, job)) => {
                 let submission = Storing::Submission(command, job, reduce);
-                self.storing.insert(record, submission);
+                match self.storing.entry(record).or_insert(submission) {
+                    Storing::Submission(_, job, _) => Some(job.as_mut()),
+                    _ => None,
+                }
             }
             Err(reason) => {
                 let reply = Reply::Refused(reason);
                 context.emit(Effect::Reply { command, reply });
+                None
             }
         }
     }
@@ -41,7 +45,7 @@ impl Jobs {
         context: &mut Context,
         job: JobSpec,
         inputs: Inputs,
-        own_slots: u16,
+        options: JobOptions,
         reduce: Option<ReduceSpec>,
         level_of: Option<JobId>,
     ) -> Result<(RecordId, Box<Job>), String> {
@@ -60,12 +64,13 @@ impl Jobs {
         let record = context.store(Record::Submitted {
             job: job.clone(),
             inputs,
-            own_slots,
+            own_slots: options.own_slots,
+            deadline: options.deadline,
             at,
             reduce,
             level_of,
         });
-        Ok((record, Box::new(Job::new(id, job, inputs, own_slots, at))))
+        Ok((record, Box::new(Job::new(id, job, inputs, options, at))))
     }
 
     /// The owner's job is on disk.
@@ -77,6 +82,10 @@ impl Jobs {
         reduce: Option<ReduceSpec>,
     ) {
         let id = self.add(context, job);
+        // Results of an earlier job are on their way to the disk before any task is handed out.
+        if let Some(job) = self.jobs.get_mut(&id) {
+            store_finals(context, id, job, &mut self.storing);
+        }
         if let Some(spec) = reduce {
             self.reductions.insert(id, Reduction::new(spec));
         }
@@ -84,17 +93,10 @@ impl Jobs {
         context.emit(Effect::Reply { command, reply });
     }
 
-    /// A submitted job is on disk. Until one of its results is final, its tasks are expected to
-    /// burn as much fuel as those of the last job with the same program.
-    pub(super) fn add(&mut self, context: &mut Context, mut job: Job) -> JobId {
+    /// A submitted job is on disk.
+    pub(super) fn add(&mut self, context: &mut Context, job: Job) -> JobId {
         let id = JobView::of(&job).id();
-        let program = JobView::of(&job).spec().program;
-        let before = self
-            .iter()
-            .filter(|other| other.spec().program == program)
-            .filter_map(|other| Some((other.submitted_at(), other.mean_fuel()?)))
-            .max_by_key(|&(at, _)| at);
-        job.expect_fuel(before.map(|(_, mean)| mean));
+        job.watch_deadline(context);
         self.jobs.insert(id, job);
         self.running.insert(id);
         self.changed.insert(id);

@@ -19,13 +19,15 @@ pub struct Tasks {
     /// The first place in the order whose task was never handed out.
     next: u32,
     finals: RangeSet,
+    /// The final tasks whose program failed.
+    failed: RangeSet,
+    /// The number of results that were taken over from an earlier job.
+    adopted: u32,
     decided: Vec<FinalTask>,
     /// Tasks whose records are being written, and how many records each has under way.
     storing: BTreeMap<TaskIndex, u8>,
     /// The fuel of the final tasks. The count starts again whenever it has misled workers.
     fuel: FuelMean,
-    /// The mean fuel in the last job with this program.
-    fuel_before: Option<Fuel>,
 }
 
 impl Tasks {
@@ -36,10 +38,11 @@ impl Tasks {
             order: Order::default(),
             next: 0,
             finals: RangeSet::default(),
+            failed: RangeSet::default(),
+            adopted: 0,
             decided: Vec::new(),
             storing: BTreeMap::new(),
             fuel: FuelMean::default(),
-            fuel_before: None,
         }
     }
 
@@ -60,7 +63,9 @@ impl Tasks {
 
     /// The number of tasks that were never handed out, or a few more.
     pub fn untouched(&self) -> u32 {
-        self.total - self.next
+        // After a restart, and if results were taken over, many tasks beyond `next` have results.
+        let open = self.left().min(self.total.saturating_sub(self.adopted));
+        open.min(self.total - self.next)
     }
 
     /// The task that is handed out next, in the order of the numbers. Skips tasks
@@ -99,6 +104,12 @@ impl Tasks {
         self.decided.push(task);
     }
 
+    /// Takes over results of an earlier job. They wait for their record, like decided tasks.
+    pub fn adopt(&mut self, results: Vec<FinalTask>) {
+        self.adopted = u32::try_from(results.len()).unwrap_or(u32::MAX);
+        self.decided.extend(results);
+    }
+
     /// Takes the decided tasks, whose record is written now.
     pub fn take_decided(&mut self) -> Vec<FinalTask> {
         let decided = core::mem::take(&mut self.decided);
@@ -128,9 +139,19 @@ impl Tasks {
     }
 
     /// The result of a task is final, because its window is, or because a replayed record says so.
-    /// Returns whether it was not final before.
-    pub fn make_final(&mut self, task: TaskIndex) -> bool {
-        self.finals.insert(task)
+    pub fn make_final(&mut self, task: TaskIndex) {
+        self.finals.insert(task);
+    }
+
+    /// Notes whether the program of a final task failed. If the result was corrected, only the last
+    /// call counts. Returns the number of final tasks whose program failed.
+    pub fn set_failed(&mut self, task: TaskIndex, has_failed: bool) -> u32 {
+        if has_failed {
+            self.failed.insert(task);
+        } else {
+            self.failed.remove(task);
+        }
+        self.failed.len()
     }
 
     /// Counts the fuel of a final task.
@@ -138,26 +159,17 @@ impl Tasks {
         self.fuel.add(fuel);
     }
 
-    /// The mean fuel of the final tasks.
-    pub fn mean_fuel(&self) -> Option<Fuel> {
-        self.fuel.mean()
-    }
-
-    /// The fuel that a task is expected to burn, for the offers of this job.
+    /// The fuel that a task is expected to burn: the mean of the final tasks. `None` before there
+    /// is one. Other jobs with the same program say nothing about it, because they have other
+    /// arguments.
     pub fn expected_fuel(&self) -> Option<Fuel> {
-        self.fuel.mean().or(self.fuel_before)
-    }
-
-    /// Sets the expected fuel from an earlier job. It applies until a result of this job is final.
-    pub fn expect_fuel(&mut self, before: Option<Fuel>) {
-        self.fuel_before = before;
+        self.fuel.mean()
     }
 
     /// Measures the fuel of a task from the beginning, because the remaining tasks burn more than
     /// those so far.
     pub fn forget_fuel(&mut self) {
         self.fuel = FuelMean::default();
-        self.fuel_before = None;
     }
 }
 
@@ -186,6 +198,13 @@ mod tests {
         tasks.on_stored(0);
         assert!(tasks.is_final(0) && tasks.is_settled());
         assert_eq!(tasks.left(), 2);
+    }
+
+    #[test]
+    fn results_that_were_taken_over_need_no_workers() {
+        let mut tasks = Tasks::new(100);
+        tasks.adopt((1..100).map(decided).collect());
+        assert_eq!(tasks.untouched(), 1);
     }
 
     #[test]

@@ -304,6 +304,14 @@ impl Granted {
         Credits(owed.fold(0, u128::saturating_add))
     }
 
+    /// The workers to whom something may still become due for a job.
+    pub(super) fn unpaid_workers(&self, job: &JobId) -> impl Iterator<Item = &PeerId> {
+        let leases = self.leases.values();
+        leases
+            .filter(move |paying| paying.job == *job && !paying.payer.is_done())
+            .map(|paying| &paying.worker)
+    }
+
     /// Closes jobs that have ended, if nothing is due for them and no payment for them is being
     /// written to the journal. Returns these jobs.
     pub(super) fn close_paid_jobs(&mut self, bookkeeper: &Bookkeeper) -> Vec<JobId> {

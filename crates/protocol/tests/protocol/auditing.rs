@@ -114,8 +114,9 @@ fn a_liar_is_found_and_its_windows_are_done_again() {
                 [workers[1]].into(),
                 "{by:?} {behaviour:?}"
             );
+            // The first window of a worker is short, so little is lost.
             assert!(
-                counts.voided_windows >= 1 && counts.dropped > 100,
+                counts.voided_windows >= 1 && counts.dropped > 0,
                 "{counts:?}"
             );
             let rows = world.peer(requester).jobs().get(&id).unwrap().workers();
@@ -131,6 +132,41 @@ fn a_liar_is_found_and_its_windows_are_done_again() {
                 .sum::<u64>();
             assert!(accepted == 0 || behaviour != Behaviour::Wrong, "{accepted}");
         }
+    }
+}
+
+#[test]
+fn the_first_results_of_each_worker_are_audited_at_once() {
+    let (mut world, requester, _) = fast_mesh(11, 4, &[(2, Behaviour::Wrong)]);
+    let job = audited(job("big", 8_000, 1), target(Auditors::Mesh));
+    run(&mut world, requester, &job);
+    let mut first_windows: BTreeMap<PeerId, u32> = BTreeMap::new();
+    let mut before_draw: BTreeMap<u32, usize> = BTreeMap::new();
+    let mut drawn = BTreeSet::new();
+    for record in &world.node(requester).disk {
+        match record {
+            Record::Delivered {
+                window,
+                worker,
+                tasks,
+                ..
+            } => {
+                first_windows.entry(*worker).or_insert(window.0);
+                if !drawn.contains(&window.0) {
+                    *before_draw.entry(window.0).or_default() += tasks.len();
+                }
+            }
+            Record::Drawn { window, .. } => drop(drawn.insert(window.0)),
+            _ => {}
+        }
+    }
+    assert_eq!(first_windows.len(), 4);
+    for (worker, window) in first_windows {
+        let results = before_draw[&window];
+        assert!(
+            results <= 64,
+            "{worker}: {results} results without an audit"
+        );
     }
 }
 

@@ -3,7 +3,7 @@
 
 use crate::world::{World, job, model::Behaviour, seconds};
 use pocketmesh_protocol::{End, Input, Inputs};
-use pocketmesh_types::{PeerId, UnixTime};
+use pocketmesh_types::{NoBidReason, PeerId, UnixTime};
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -30,22 +30,22 @@ fn beside(requesters: &[i64]) -> (World, PeerId) {
 #[test]
 fn a_clock_that_most_others_contradict_is_noticed() {
     let (world, worker) = beside(&[DAY_MS, DAY_MS, 0]);
-    let clock = world.peer(worker).clock();
-    let ahead = clock.ahead_ms.unwrap();
+    let ahead = world.peer(worker).clock_ahead_ms().unwrap();
     assert!(
         (-DAY_MS - 5_000..-DAY_MS + 5_000).contains(&ahead),
         "a day behind: {ahead}"
     );
-    assert!(clock.stale_offers >= 2, "{clock:?}");
+    let not_bid = world.peer(worker).not_bid();
+    assert!(not_bid[&NoBidReason::Expired] >= 2, "{not_bid:?}");
 }
 
 #[test]
 fn a_corrected_clock_is_no_longer_reported() {
     let (mut world, worker) = beside(&[-DAY_MS, -DAY_MS, -DAY_MS]);
-    assert!(world.peer(worker).clock().ahead_ms.unwrap() > DAY_MS - 5_000);
+    assert!(world.peer(worker).clock_ahead_ms().unwrap() > DAY_MS - 5_000);
     let right = UnixTime(world.wall().0 - DAY_MS as u64);
     world.tell(worker, Input::WallClock(right));
-    assert_eq!(world.peer(worker).clock().ahead_ms, None);
+    assert_eq!(world.peer(worker).clock_ahead_ms(), None);
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn one_peer_or_a_minority_cannot_make_a_clock_look_wrong() {
         &[0, 0, 60_000],
     ] {
         let (world, worker) = beside(requesters);
-        assert_eq!(world.peer(worker).clock().ahead_ms, None, "{requesters:?}");
+        assert_eq!(world.peer(worker).clock_ahead_ms(), None, "{requesters:?}");
     }
 }
 

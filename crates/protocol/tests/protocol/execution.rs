@@ -106,7 +106,8 @@ fn held_of(job: &JobSpec) -> HeldOffer {
     }
 }
 
-fn config(slots: u16) -> Config {
+/// What a worker with this number of slots is told at its start.
+pub fn config(slots: u16) -> Config {
     Config {
         me: ME,
         profile: profile(),
@@ -334,7 +335,7 @@ fn job_of(number: u8) -> JobSpec {
 }
 
 #[test]
-fn a_slow_program_is_returned_and_costs_more_from_then_on() {
+fn a_slow_job_is_returned_and_costs_more_from_then_on() {
     let mut worker = Worker::new(1);
     for number in [1, 2] {
         let id = worker.lease(OTHER, &job_of(number));
@@ -354,8 +355,7 @@ fn a_slow_program_is_returned_and_costs_more_from_then_on() {
         [2],
         "all finished and begun tasks are delivered"
     );
-    let ask =
-        |worker: &Worker, job: &JobSpec| worker.context.programs.ask(Price(100), &job.program);
+    let ask = |worker: &Worker, job: &JobSpec| worker.context.programs.ask(Price(100), &id_of(job));
     assert_eq!(
         [ask(&worker, &job), ask(&worker, &job_of(1))],
         [Price(3000), Price(100)]

@@ -118,6 +118,27 @@ fn a_job_waits_in_an_empty_mesh() {
 }
 
 #[test]
+fn many_jobs_within_a_minute_are_all_offered_in_their_turn() {
+    let (mut world, requester, _) = World::mesh(25, 3);
+    let ids: Vec<_> = (0..200)
+        .map(|number| {
+            world.run_for(millis(250));
+            let job = job(&format!("count {number}"), 1, 1);
+            world.submit(requester, &job, Inputs::None)
+        })
+        .collect();
+    for id in ids {
+        assert_eq!(world.finish(requester, id, seconds(90)), End::Complete);
+    }
+    let offered = |event: &Event| matches!(event, Event::Offered { .. });
+    assert_eq!(
+        world.events(requester, offered),
+        200,
+        "no offer was dropped by the others, and so none was repeated"
+    );
+}
+
+#[test]
 fn a_late_peer_gets_work() {
     let (mut world, requester, _) = World::mesh(12, 2);
     let job = job("count", 3_000, 1);
@@ -217,6 +238,7 @@ fn an_impossible_job_is_refused() {
         Inputs::Cut {
             bytes: 7,
             longest: 7,
+            names: pocketmesh_types::Output::default(),
         },
     );
     let (cut, inputs) = world.cut(job("count", 2, 1), inline_inputs(2));

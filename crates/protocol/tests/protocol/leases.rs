@@ -84,6 +84,57 @@ fn a_worker_that_never_finishes_does_not_block_a_job() {
 }
 
 #[test]
+fn workers_on_busy_devices_get_the_time_that_they_need() {
+    let (mut world, requester, workers) = World::mesh(51, 4);
+    for &worker in &workers {
+        let node = world.node_mut(worker);
+        node.speed = seconds(20);
+        node.load = 20;
+    }
+    let mut job = job("count", 24, 1);
+    job.limits.wall_ms = 30_000;
+    let id = world.submit(requester, &job, Inputs::None);
+    assert_eq!(world.finish(requester, id, seconds(6_000)), End::Complete);
+    world.assert_right(requester, &job, &Inputs::None);
+    let silent = LeaseEnded::Ended(EndReason::Silent);
+    for worker in workers {
+        assert!(!over(&world, requester, worker).contains(&silent));
+    }
+}
+
+#[test]
+fn a_worker_whose_tasks_stand_still_is_found_by_its_heartbeats() {
+    let (mut world, requester, workers) = World::mesh(52, 4);
+    world.node_mut(workers[0]).behaviour = Behaviour::Stalls;
+    world.submit(requester, &job("count", 20, 1), Inputs::None);
+    // The first heartbeat comes after 5 s and reports the last progress. Two more report none.
+    world.run_for(seconds(13));
+    assert_eq!(over(&world, requester, workers[0]), []);
+    world.run_for(seconds(4));
+    assert_eq!(
+        over(&world, requester, workers[0]),
+        [LeaseEnded::Ended(EndReason::Silent)]
+    );
+}
+
+#[test]
+fn a_worker_that_claims_progress_for_ever_is_given_up() {
+    let (mut world, requester, workers) = World::mesh(53, 4);
+    world.node_mut(workers[0]).behaviour = Behaviour::Pretends;
+    let job = job("count", 20, 1);
+    let id = world.submit(requester, &job, Inputs::None);
+    assert_eq!(world.finish(requester, id, seconds(20)), End::Complete);
+    // Twenty times twice the limit of 20 s and a minute.
+    world.run_for(seconds(1_970));
+    assert_eq!(over(&world, requester, workers[0]), []);
+    world.run_for(seconds(40));
+    assert_eq!(
+        over(&world, requester, workers[0]),
+        [LeaseEnded::Ended(EndReason::Silent)]
+    );
+}
+
+#[test]
 fn a_worker_that_leaves_is_replaced() {
     let (mut world, requester, workers) = World::mesh(32, 3);
     let job = job("count", 1_000, 2);
@@ -259,6 +310,46 @@ fn a_paused_device_returns_its_tasks_and_keeps_finished_results() {
         assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
         world.assert_right(requester, &job, &Inputs::None);
     }
+}
+
+#[test]
+fn workers_that_leave_at_once_confirm_each_others_results_when_they_are_back() {
+    let (mut world, requester, workers) = World::mesh(51, 2);
+    let job = job("count", 2_000, 2);
+    let id = world.submit(requester, &job, Inputs::None);
+    world.run_for(seconds(4));
+    let pause = |world: &mut World, slots| {
+        for &worker in &workers {
+            world.tell(worker, Input::DeviceChanged { slots });
+        }
+    };
+    pause(&mut world, 0);
+    world.run_for(seconds(2));
+    pause(&mut world, 2);
+    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
+    world.assert_right(requester, &job, &Inputs::None);
+    world.run_for(seconds(1));
+    for &worker in &workers {
+        let seen = view(&world, requester, id, worker);
+        assert_eq!(
+            (seen.done, seen.accepted),
+            (2_000, 2_000),
+            "nothing is lost"
+        );
+        assert_eq!(world.peer(worker).load(), (0, 0));
+    }
+}
+
+#[test]
+fn a_job_goes_on_although_all_its_workers_fail_at_most_tasks() {
+    let (mut world, requester, workers) = World::mesh(52, 2);
+    for &worker in &workers {
+        world.node_mut(worker).behaviour = Behaviour::FailsMost;
+    }
+    let job = job("count", 20, 2);
+    let id = world.submit(requester, &job, Inputs::None);
+    assert_eq!(world.finish(requester, id, seconds(900)), End::Complete);
+    world.assert_right(requester, &job, &Inputs::None);
 }
 
 #[test]
@@ -487,7 +578,7 @@ fn a_worker_keeps_a_bounded_number_of_tasks() {
             Effect::Send {
                 message: Message::Heartbeat(heartbeat),
                 ..
-            } => Some(heartbeat.leases[0].1),
+            } => Some(heartbeat.leases[0].unfinished),
             _ => None,
         });
     assert_eq!(backlog, Some(4_096));

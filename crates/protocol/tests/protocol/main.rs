@@ -17,6 +17,8 @@ mod parts;
 mod payment;
 mod peer;
 mod reduction;
+mod releasing;
 mod sharing;
 mod verification;
+mod waiting;
 mod world;

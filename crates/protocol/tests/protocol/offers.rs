@@ -2,6 +2,7 @@
 //! specs/offers.md.
 
 use crate::world::{World, profile, seconds};
+use pocketmesh_protocol::Input;
 use pocketmesh_types::{
     Acceptance, BlobId, Hash, JobId, OfferId, PeerId, Price, UnixTime, job::TaskLimits,
 };
@@ -10,7 +11,8 @@ use pocketmesh_wire::{
     message::{EndReason, LeaseEnd, Offer, OfferClosed},
 };
 
-fn offer(number: u64, expires: UnixTime) -> Message {
+/// An offer that everybody may bid for.
+pub fn offer(number: u64, expires: UnixTime) -> Message {
     Offer {
         job: JobId(Hash::of(&number.to_le_bytes())),
         program: BlobId::of(b"program"),
@@ -112,6 +114,19 @@ fn one_requesters_flood_of_offers_is_limited_and_others_do_not_suffer() {
     };
     assert_eq!(passed(&mut world, 1), 120);
     assert_eq!(passed(&mut world, 2), 120);
+    let closed = |number: u64| OfferClosed {
+        offer: OfferId(Hash::of(&number.to_le_bytes())),
+        depth: 0,
+        expires,
+    };
+    let judged: Vec<Acceptance> = (0..200)
+        .map(|number| world.gossip(stranger(1), peer, closed(number).into()))
+        .collect();
+    assert!(
+        judged[..120].iter().all(|&it| it == Acceptance::Accept)
+            && judged[120..].iter().all(|&it| it == Acceptance::Ignore),
+        "it can close as many offers as it can make, and no more"
+    );
     world.run_for(seconds(61));
     assert_eq!(
         world.gossip(stranger(1), peer, offer(9_999, expires)),
@@ -200,6 +215,31 @@ fn an_offer_that_should_have_been_deeper_is_not_passed_on() {
         world.gossip(stranger(1), peer, wasteful),
         Acceptance::Ignore
     );
+}
+
+#[test]
+fn an_offer_in_a_peers_own_name_shows_that_another_device_has_its_identity() {
+    let (mut world, peer, _) = World::mesh(98, 1);
+    let earlier = offer(1, world.wall() + seconds(60));
+    world.gossip(peer, peer, earlier);
+    assert!(
+        !world.peer(peer).has_double(),
+        "it may be from before a restart"
+    );
+    world.run_for(seconds(10));
+    let ours = offer(2, world.wall() + seconds(60));
+    world.run_for(seconds(125));
+    world.gossip(peer, peer, ours);
+    assert!(
+        !world.peer(peer).has_double(),
+        "a neighbour may repeat what the peer itself has said"
+    );
+    let later = offer(3, world.wall() + seconds(60));
+    world.gossip(peer, peer, later);
+    assert!(world.peer(peer).has_double());
+    world.run_for(seconds(601));
+    world.tell(peer, Input::DeadlineReached);
+    assert!(!world.peer(peer).has_double(), "it is gone");
 }
 
 #[test]

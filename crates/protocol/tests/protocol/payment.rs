@@ -430,54 +430,48 @@ fn a_job_stays_within_its_budget_and_ends_with_the_results_it_could_pay() {
 }
 
 #[test]
-fn expensive_tasks_are_returned_and_finished_ones_are_paid() {
-    let (mut world, requester, workers) = World::mesh(11, 3);
-    let usual = job("count", 60, 1);
-    let id = world.submit(requester, &usual, Inputs::None);
+fn nobody_waits_for_a_payment_to_a_worker_that_is_gone() {
+    let (mut world, requester, workers) = World::mesh(12, 3);
+    let id = world.submit(requester, &job("count", 3_000, 1), Inputs::None);
+    world.lose = |message| matches!(message, Message::Payment(_));
+    world.run_for(seconds(11));
+    // Its first payment was lost, and a second one has to wait for the first.
+    world.kill(workers[0]);
+    world.lose = |_| false;
+    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
+    let has_paid_others = |world: &World| {
+        let peer = world.peer(requester);
+        let is_here = |worker: &PeerId| peer.peers().any(|other| other == worker);
+        !peer.settlement().pays_soon(&id, is_here)
+    };
+    assert!(world.run_until(world.now + seconds(60), has_paid_others));
+    assert!(!world.peer(requester).settlement().is_settled(&id));
+}
+
+#[test]
+fn what_a_program_cost_with_other_arguments_does_not_price_a_job() {
+    let (mut world, requester, workers) = World::mesh(11, 2);
+    let id = world.submit(requester, &job("count", 2, 2), Inputs::None);
     world.finish(requester, id, seconds(60));
-    let of = |world: &World, job: JobId| -> Vec<Option<Fuel>> {
-        world
-            .expected
-            .iter()
-            .filter(|(of, _)| *of == job)
-            .map(|&(_, expected)| expected)
-            .collect()
-    };
-    assert_eq!(
-        of(&world, id).first(),
-        Some(&None),
-        "nothing is known of the first job with a program"
-    );
-    let dear = |job: JobSpec| JobSpec {
-        args: vec!["{index}".into(), "20".into()],
-        ..job
-    };
-    let dear = dear(JobSpec {
+    let dear = JobSpec {
         nonce: [1; 16],
-        ..job("count", 400, 1)
-    });
+        args: vec!["{index}".into(), "20".into()],
+        ..job("count", 200, 2)
+    };
     let id = world.submit(requester, &dear, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(300)), End::Complete);
+    assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+    let offers = world.expected.iter().filter(|(of, _)| *of == id);
+    let expected: Vec<Option<Fuel>> = offers.map(|&(_, expected)| expected).collect();
+    let measured = Some(Fuel(20 * fuel().0));
+    assert!(
+        expected[0].is_none() && expected[1..].iter().all(|it| *it == measured),
+        "only its own tasks count: {expected:?}"
+    );
     let is_dearer = |event: &Event| {
         let dearer = LeaseEnded::Declined(DeclineReason::DearerThanOffered);
         matches!(event, Event::LeaseEnded { reason, .. } if *reason == dearer)
     };
-    assert_eq!(
-        world.events(requester, is_dearer),
-        3,
-        "each gave one lease up, and worked under the next one"
-    );
-    let offers = of(&world, id);
-    let measured = Some(Fuel(20 * fuel().0));
-    assert_eq!(
-        offers.first(),
-        Some(&Some(fuel())),
-        "the mean of the previous job"
-    );
-    assert!(
-        offers[1..].contains(&measured) && !offers[1..].contains(&Some(fuel())),
-        "{offers:?}"
-    );
+    assert_eq!(world.events(requester, is_dearer), 0);
     settled(&mut world, requester, &workers);
     let paid = paid_seats(&world, requester, id);
     for (task, result) in world.finals(requester, id) {

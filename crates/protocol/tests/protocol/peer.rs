@@ -4,19 +4,20 @@ use crate::world::{
     World, audited, check, id_of, job, millis, model::Behaviour, profile, sealing::open, seconds,
 };
 use pocketmesh_protocol::{
-    Command, Effect, End, Executed, Input, Inputs, Item, NoOutcome, Peer, RecordId, RunId,
-    settlement::SettlementConfig,
+    Command, Effect, End, Executed, Input, Inputs, Item, JobOptions, NoOutcome, Peer, RecordId,
+    RunId, settlement::SettlementConfig,
 };
 use pocketmesh_types::{
-    Auditors, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, LeaseId, OfferId,
-    Outcome, Output, PeerId, PerGib, Price, Target, TaskIndex, TaskInput, UnixTime,
+    Auditors, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, LeaseId,
+    NoBidReason, OfferId, Outcome, Output, PeerId, PerGib, Price, Target, TaskIndex, TaskInput,
+    UnixTime,
 };
 use pocketmesh_wire::{
     Message, Verified, envelope,
     message::{
         Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
-        Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, Offer, OfferClosed,
-        ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void,
+        Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport, NoBid, Offer,
+        OfferClosed, ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void,
     },
 };
 use proptest::prelude::*;
@@ -145,10 +146,18 @@ fn forge(kind: u8, rng: &mut TestRng, names: &Names) -> Message {
             }
             .into()
         }
-        8 => Heartbeat {
-            leases: vec![(lease, 3); rng.below(4) as usize],
+        8 => {
+            let report = LeaseReport {
+                lease,
+                unfinished: 3,
+                running: rng.below(2) as u32,
+                processor_us: rng.below(u64::MAX),
+            };
+            Heartbeat {
+                leases: vec![report; rng.below(4) as usize],
+            }
+            .into()
         }
-        .into(),
         9 => {
             let commits = rng
                 .tasks()
@@ -206,6 +215,12 @@ fn forge(kind: u8, rng: &mut TestRng, names: &Names) -> Message {
             claim: ClaimId(rng.hash()),
             input: rng.input(),
             outcome: rng.outcome(),
+        }
+        .into(),
+        _ if rng.below(2) == 0 => NoBid {
+            offer: rng.one_of(&names.offers),
+            reason: NoBidReason::ALL[rng.below(16) as usize],
+            limit: Some(rng.below(u64::MAX)),
         }
         .into(),
         _ => LeaseEnd {
@@ -460,7 +475,7 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
             attached: Vec::new(),
         }
     };
-    match what % 12 {
+    match what % 13 {
         0 => Input::PeerConnected {
             peer: stranger,
             prefix: None,
@@ -516,11 +531,19 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
                     job,
                     inputs: Inputs::None,
                     reduce: None,
-                    own_slots: rng.below(3) as u16,
+                    options: JobOptions {
+                        own_slots: rng.below(3) as u16,
+                        deadline: (rng.below(8) == 0).then(|| UnixTime(rng.below(u64::MAX))),
+                    },
+                    results: Vec::new(),
                 },
             }
         }
         9 => Input::WallClock(UnixTime(rng.below(u64::MAX))),
+        10 => {
+            let received = Duration::from_micros(rng.below(u64::MAX));
+            Input::ProcessorTime(vec![(RunId(rng.below(20)), received)])
+        }
         _ => Input::MessageReceived {
             from: stranger,
             message: verified(forge(kind, rng, names)),

@@ -92,6 +92,26 @@ fn two_strangers_with_long_tasks_share_a_slot_and_nothing_is_run_twice() {
 }
 
 #[test]
+fn a_busy_device_returns_no_task_because_it_takes_long() {
+    // A task takes more than three minutes by the clock. Its limit is 20 s.
+    let (mut world, worker, requesters) = shared(7, 2);
+    world.node_mut(worker).load = 20;
+    let jobs = ["long one", "long other"].map(|name| job(name, 2, 1));
+    for (&requester, job) in requesters.iter().zip(&jobs) {
+        submit(&mut world, requester, job);
+        world.run_for(seconds(3));
+    }
+    for (&requester, job) in requesters.iter().zip(&jobs) {
+        assert_eq!(
+            world.finish(requester, id_of(job), seconds(1_800)),
+            End::Complete
+        );
+    }
+    let ran = &world.node(worker).ran;
+    assert!(ran.values().all(|&runs| runs == 1), "{ran:?}");
+}
+
+#[test]
 fn long_tasks_of_many_strangers_all_finish() {
     let (mut world, _, requesters) = shared(3, 4);
     for &requester in &requesters {

@@ -14,73 +14,43 @@ pub(super) struct DisabledProposal {
 }
 
 /// All disabled proposals. `specs/execution.md` §2 explains why they are off.
-pub(super) const DISABLED: [DisabledProposal; 12] = [
-    DisabledProposal {
-        what: "references to host objects (externref): they need a garbage collector",
-        says: &["gc types are disallowed"],
-        files: "
-            wasm-v2/br_table wasm-v2/elem wasm-v2/global wasm-v2/linking wasm-v2/ref_is_null wasm-v2/ref_null
-            wasm-v2/select wasm-v2/table_fill wasm-v2/table_get wasm-v2/table_grow wasm-v2/table_set
-            wasm-v2/table_size wasm-latest/br_table wasm-latest/elem wasm-latest/global wasm-latest/linking
-            wasm-latest/local_init wasm-latest/ref wasm-latest/ref_is_null wasm-latest/ref_null wasm-latest/select
-            wasm-latest/table wasm-latest/table_get wasm-latest/table_grow wasm-latest/table_set
-            wasm-latest/table_size bulk-memory/table_fill custom-descriptors/exact extended-const/elem
-            extended-const/global function-references/br_table function-references/elem function-references/global
-            function-references/linking function-references/local_init function-references/ref
-            function-references/ref_is_null function-references/ref_null function-references/select
-            function-references/table gc/i31 reference-types/br_table reference-types/global reference-types/linking
-            reference-types/ref_is_null reference-types/ref_null reference-types/select reference-types/table_fill
-            reference-types/table_get reference-types/table_grow reference-types/table_set reference-types/table_size
-        ",
-    },
+pub(super) const DISABLED: [DisabledProposal; 9] = [
     DisabledProposal {
         what: "garbage collection: structs, arrays, subtypes, and the constant expressions that they introduced",
         says: &[
             "requires `gc` proposal",
             "gc proposal must be enabled",
             "not supported without the gc feature",
+            "because the GC proposal is disabled",
             "global.get of locally defined global",
         ],
         files: "
-            wasm-latest/data wasm-latest/elem wasm-latest/global wasm-latest/type-canon wasm-latest/type-equivalence
-            wasm-latest/type-rec bulk-memory/table_init custom-descriptors/array_new_exact
-            custom-descriptors/binary-descriptors custom-descriptors/br_on_cast custom-descriptors/br_on_cast_desc_eq
-            custom-descriptors/br_on_cast_desc_eq_fail custom-descriptors/br_on_cast_fail
-            custom-descriptors/descriptors custom-descriptors/exact-casts custom-descriptors/exact-func-import
-            custom-descriptors/exact custom-descriptors/ref_cast_desc_eq custom-descriptors/ref_get_desc
-            custom-descriptors/struct_new_desc exceptions/tag gc/array gc/array_copy gc/array_fill gc/array_init_data
-            gc/array_init_elem gc/array_new_data gc/array_new_elem gc/br_on_cast gc/br_on_cast_fail gc/extern
-            gc/ref_cast gc/ref_eq gc/ref_test gc/struct gc/type-subtyping
+            wasm-latest/data wasm-latest/elem wasm-latest/global wasm-latest/ref_null wasm-latest/type-canon
+            wasm-latest/type-equivalence wasm-latest/type-rec bulk-memory/table_init
+            custom-descriptors/array_new_exact custom-descriptors/binary-descriptors custom-descriptors/br_on_cast
+            custom-descriptors/br_on_cast_desc_eq custom-descriptors/br_on_cast_desc_eq_fail
+            custom-descriptors/br_on_cast_fail custom-descriptors/descriptors custom-descriptors/exact-casts
+            custom-descriptors/exact-func-import custom-descriptors/exact custom-descriptors/ref_cast_desc_eq
+            custom-descriptors/ref_get_desc custom-descriptors/struct_new_desc exceptions/tag gc/array gc/array_copy
+            gc/array_fill gc/array_init_data gc/array_init_elem gc/array_new_data gc/array_new_elem gc/br_on_cast
+            gc/br_on_cast_fail gc/extern gc/i31 gc/ref_cast gc/ref_eq gc/ref_test gc/struct gc/type-subtyping
         ",
     },
     DisabledProposal {
         what: "typed function references",
         says: &["function references required", "function references support", "function-references proposal"],
         files: "
-            wasm-latest/br_on_non_null wasm-latest/br_on_null wasm-latest/call_ref wasm-latest/elem wasm-latest/global
-            wasm-latest/instance wasm-latest/linking wasm-latest/ref_as_non_null wasm-latest/ref_is_null
-            wasm-latest/return_call wasm-latest/return_call_indirect wasm-latest/return_call_ref wasm-latest/table
-            wasm-latest/type-equivalence wasm-latest/type-rec wasm-latest/unreached-valid bulk-memory/table-sub
+            wasm-latest/br_on_non_null wasm-latest/br_on_null wasm-latest/br_table wasm-latest/call_ref
+            wasm-latest/elem wasm-latest/global wasm-latest/instance wasm-latest/linking wasm-latest/local_init
+            wasm-latest/ref wasm-latest/ref_as_non_null wasm-latest/ref_is_null wasm-latest/return_call
+            wasm-latest/return_call_indirect wasm-latest/return_call_ref wasm-latest/table
+            wasm-latest/type-equivalence wasm-latest/unreached-valid bulk-memory/table-sub
             custom-descriptors/exact-func-import exceptions/try_table function-references/br_on_non_null
-            function-references/br_on_null function-references/call_ref function-references/elem
-            function-references/linking function-references/ref_as_non_null function-references/ref_is_null
-            function-references/return_call_ref function-references/table-sub function-references/table
-            function-references/type-equivalence function-references/unreached-valid
-        ",
-    },
-    DisabledProposal {
-        what: "tail calls",
-        says: &["tail calls support"],
-        files: "
-            wasm-latest/return_call wasm-latest/return_call_indirect function-references/return_call
-            function-references/return_call_indirect tail-call/return_call tail-call/return_call_indirect
-        ",
-    },
-    DisabledProposal {
-        what: "exceptions",
-        says: &["exceptions proposal", "exceptions support", "exception handling feature", "there are no exceptions"],
-        files: "
-            wasm-latest/imports exceptions/tag exceptions/throw exceptions/throw_ref exceptions/try_table
+            function-references/br_on_null function-references/br_table function-references/call_ref
+            function-references/elem function-references/linking function-references/local_init
+            function-references/ref function-references/ref_as_non_null function-references/ref_is_null
+            function-references/ref_null function-references/return_call_ref function-references/table-sub
+            function-references/table function-references/type-equivalence function-references/unreached-valid
         ",
     },
     DisabledProposal {

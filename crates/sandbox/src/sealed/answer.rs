@@ -9,6 +9,7 @@ use super::seal::Seal;
 use crate::cache::{Fingerprint, Needs};
 use crate::engine::LoadError;
 use crate::program::ProgramError;
+use crate::proposal::Proposal;
 use crate::task::{CollectedFile, Executed, Failure, OutputData, Written};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{Exit, Fuel, Hash, ProfileId, limits};
@@ -114,6 +115,7 @@ pub(super) fn encode_unfit(error: &ProgramError) -> Head {
         ProgramError::Import { module, name } => {
             head.u8(4).text(shortened(module)).text(shortened(name))
         }
+        ProgramError::Proposal(proposal) => head.u8(6).text(proposal.name()),
         // The parent finds the other reasons before it starts a compiler, or they are not about the
         // program.
         other => head.u8(5).text(shortened(&other.to_string())),
@@ -133,6 +135,10 @@ pub(super) fn decode_unfit(mut fields: Fields<'_>) -> Result<ProgramError, Malfo
             name: fields.text(REASON_BYTES_MAX)?.to_owned(),
         },
         5 => ProgramError::NoCompiler(text),
+        6 => {
+            let mut all = Proposal::ALL.into_iter();
+            ProgramError::Proposal(all.find(|known| known.name() == text).ok_or(Malformed)?)
+        }
         _ => return Err(Malformed),
     };
     fields.end()?;
@@ -475,6 +481,7 @@ mod tests {
             ProgramError::NoStart,
             ProgramError::Tables,
             ProgramError::Invalid("x".into()),
+            ProgramError::Proposal(Proposal::Threads),
             import,
         ] {
             let mut outgoing = Outgoing::default();

@@ -10,6 +10,7 @@ mod holdings;
 mod program_store;
 mod queue;
 mod runner_thread;
+mod task_clock;
 mod task_result;
 mod waker;
 

@@ -1,6 +1,9 @@
 //! The task's files and directories, all in memory: `/in`, which is read-only, and `/out` and
 //! `/tmp`, which are empty at first.
 //!
+//! Programs start in `/`, and many write to relative paths. Therefore they may create files there
+//! too, which become part of the result like those in `/out`.
+//!
 //! One map holds all nodes by inode number, so deep nesting never causes deep recursion. Everything
 //! counts towards the task's memory limit, and is counted before it is allocated.
 //!
@@ -34,6 +37,7 @@ pub(super) const NODES_MAX: usize = 1 << 16;
 pub(super) const ROOT: Ino = 1;
 const IN: Ino = 2;
 const OUT: Ino = 3;
+const TMP: Ino = 4;
 
 /// All files and directories of a task, by inode number.
 #[derive(Debug)]
@@ -53,7 +57,7 @@ impl Nodes {
             next: ROOT,
             given: 0,
         };
-        nodes.insert(Directory::new(ROOT, false), 0);
+        nodes.insert(Directory::new(ROOT, true), 0);
         // The program starts with a descriptor for it.
         nodes.open(ROOT);
         for (name, may_write) in [("in", false), ("out", true), ("tmp", true)] {
@@ -155,7 +159,7 @@ impl Nodes {
     /// Removes a file.
     pub(super) fn unlink(&mut self, place: &Place<'_>, memory: &mut Limiter) -> Result<(), Errno> {
         let name = place.name.ok_or(Errno::Isdir)?;
-        self.check_writable(place.directory)?;
+        self.check_entry(place.directory, name)?;
         let ino = self.child(place.directory, name)?.ok_or(Errno::Noent)?;
         match self.content(ino) {
             Ok(_) if place.slash => Err(Errno::Notdir),
@@ -174,7 +178,7 @@ impl Nodes {
         memory: &mut Limiter,
     ) -> Result<(), Errno> {
         let name = place.name.ok_or(Errno::Inval)?;
-        self.check_writable(place.directory)?;
+        self.check_entry(place.directory, name)?;
         let ino = self.child(place.directory, name)?.ok_or(Errno::Noent)?;
         if !self.directory(ino)?.children.is_empty() {
             return Err(Errno::Notempty);
@@ -183,8 +187,11 @@ impl Nodes {
         Ok(())
     }
 
-    fn check_writable(&self, directory: Ino) -> Result<(), Errno> {
-        if self.directory(directory)?.may_write {
+    /// Fails unless the entry `name` may be removed or replaced, whether it exists or not.
+    fn check_entry(&self, directory: Ino, name: &str) -> Result<(), Errno> {
+        let directory = self.directory(directory)?;
+        let is_given = matches!(directory.children.get(name), Some(&(IN | OUT | TMP)));
+        if directory.may_write && !is_given {
             Ok(())
         } else {
             Err(Errno::Rofs)

@@ -1,6 +1,6 @@
 //! The same profile on different backends and settings: the outcomes are equal, fuel included.
 
-use crate::rig::{ENGINE, PULLEY, command, engine, guest, load, task, with_args};
+use crate::rig::{ENGINE, PULLEY, command, engine, guest, load, task, wat, with_args};
 use pocketmesh_sandbox::{Config, Contents, Deadline, Executed, Task};
 use pocketmesh_types::{Exit, Fuel};
 
@@ -40,6 +40,7 @@ fn works() -> Vec<(String, Vec<u8>, Task)> {
     .map(|(name, task)| (name.to_owned(), guest(name), task))
     .collect::<Vec<_>>();
     works.push(("files".into(), crate::files::busy().wasm(), task()));
+    works.push(("exceptions".into(), wat(EXCEPTIONS), task()));
     for body in ENDS {
         let mut task = task();
         task.limits.fuel = Fuel(1_000_000);
@@ -47,6 +48,21 @@ fn works() -> Vec<(String, Vec<u8>, Task)> {
     }
     works
 }
+
+/// Throws and catches 5,000 exceptions, which takes some memory, and then one that is not caught.
+const EXCEPTIONS: &str = r#"(module
+    (tag $number (param i32 f64))
+    (func $throw (param i32) (throw $number (local.get 0) (f64.const 0.5)))
+    (func $tail (param i32) (return_call $throw (local.get 0)))
+    (func (export "_start") (local $i i32)
+        (loop $more
+            (block $caught (result i32 f64)
+                (try_table (catch $number $caught) (call $tail (local.get $i)))
+                (unreachable))
+            (drop)
+            (local.set $i (i32.add (i32.const 1)))
+            (br_if $more (i32.lt_u (local.get $i) (i32.const 5000))))
+        (call $tail (local.get $i))))"#;
 
 const ENDS: [&str; 12] = [
     "unreachable",

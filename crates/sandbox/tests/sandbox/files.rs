@@ -167,10 +167,10 @@ fn a_named_input_hides_files_of_the_same_name() {
 }
 
 #[test]
-fn nothing_can_be_written_under_in_or_in_the_root() {
+fn nothing_can_be_written_under_in_and_the_given_directories_stay() {
     let (task, contents) = with_files(&[("a", b"bytes"), ("d/e", b"")]);
     let mut script = Script::default();
-    for new in ["new", "in/new", "in/d/new"] {
+    for new in ["in/new", "in/d/new"] {
         script.open(new, CREATE, BOTH, ROFS);
         script.mkdir(new, ROFS);
         script.rename("tmp", new, ROFS);
@@ -185,8 +185,10 @@ fn nothing_can_be_written_under_in_or_in_the_root() {
         script.rename(file, "out/x", ROFS);
         script.rename("out/mine", file, ROFS);
     }
+    script.mkdir("dir", FINE);
     for folder in ["in", "out", "tmp", "in/d"] {
         script.rmdir(folder, ROFS);
+        script.rename("dir", folder, ROFS);
         script.mkdir(folder, EXIST);
         script.rename(folder, "tmp/x", ROFS);
         script.unlink(folder, ROFS);
@@ -963,6 +965,36 @@ fn files_under_out_are_collected_by_path() {
         run.outcome.files_bytes,
         "out/a-bout/a/b/cout/a/üout/z".len() as u64
     );
+}
+
+#[test]
+fn files_are_collected_from_where_the_program_starts() {
+    let mut script = Script::default();
+    for folder in ["dir", "out/both", "both"] {
+        script.mkdir(folder, FINE);
+    }
+    for file in [
+        "result.txt",
+        "dir/a",
+        "out/b",
+        "both/hidden",
+        "out/both/shown",
+    ] {
+        script.open(file, CREATE, WRITE, value(4));
+        script.write(4, file, value(file.len() as u64));
+        script.close(4, FINE);
+    }
+    script.open("gone", CREATE, WRITE, value(4));
+    script.unlink("gone", FINE);
+    script.rename("dir", "tmp/dir", FINE);
+    script.rename("tmp/dir", "moved", FINE);
+    let files = collected(&[
+        ("b", b"out/b"),
+        ("both/shown", b"out/both/shown"),
+        ("moved/a", b"dir/a"),
+        ("result.txt", b"result.txt"),
+    ]);
+    assert_eq!(script.run().written.files, files);
 }
 
 #[test]

@@ -194,15 +194,27 @@ impl Model {
         }
     }
 
+    /// Where a file is in the result, if it is part of it.
+    fn place(&self, path: &str) -> Option<String> {
+        match path.split_once('/').unwrap_or((path, "")) {
+            ("out", rest) => Some(rest.to_owned()),
+            ("tmp", _) => None,
+            (first, _) if self.entries.contains_key(&format!("out/{first}")) => None,
+            _ => Some(path.to_owned()),
+        }
+    }
+
     fn outputs(&self) -> Vec<CollectedFile> {
-        let file = |(path, entry): (&String, &Entry)| match (path.strip_prefix("out/"), entry) {
-            (Some(path), Entry::File(bytes)) => Some(CollectedFile {
-                path: path.into(),
+        let file = |(path, entry): (&String, &Entry)| match entry {
+            Entry::Folder => None,
+            Entry::File(bytes) => Some(CollectedFile {
+                path: self.place(path)?,
                 bytes: bytes.borrow().clone(),
             }),
-            _ => None,
         };
-        self.entries.iter().filter_map(file).collect()
+        let mut files: Vec<CollectedFile> = self.entries.iter().filter_map(file).collect();
+        files.sort_by(|a, b| a.path.cmp(&b.path));
+        files
     }
 }
 
@@ -227,8 +239,9 @@ impl TestRng {
     }
 
     fn path(&mut self) -> String {
-        let mut path = ["out", "tmp"][self.below(2)].to_owned();
-        for _ in 0..=self.below(3) {
+        let mut path = ["out/", "tmp/", ""][self.below(3)].to_owned();
+        path += ["a", "b", "c.txt"][self.below(3)];
+        for _ in 0..self.below(3) {
             path += ["/a", "/b", "/c.txt"][self.below(3)];
         }
         path

@@ -39,6 +39,9 @@ const START_FUEL: u64 = (64 << 10) / 2 + 4 * 1_000 * 8 / 2;
 /// A module that uses more fuel than this does real work.
 const BUSY_FUEL: u64 = 1_000;
 
+/// Modules of this seed and all higher ones may also have exceptions and tail calls.
+const SEED_OF_JUMPS: u64 = 1 << 32;
+
 /// The index of `fd_write` among the functions of WASI, and so in every module.
 const FD_WRITE: u32 = 0;
 
@@ -53,7 +56,8 @@ fn shape() -> Vec<u8> {
 
 /// The features of the profile, and sizes that run in milliseconds. Half of the modules may trap,
 /// half have references, half have vectors.
-fn config(rng: &mut ChaCha20Rng) -> wasm_smith::Config {
+fn config(seed: u64, rng: &mut ChaCha20Rng) -> wasm_smith::Config {
+    let jumps = seed >= SEED_OF_JUMPS;
     let mut coin = || rng.next_u32() & 1 == 0;
     wasm_smith::Config {
         module_shape: Some(shape()),
@@ -66,11 +70,11 @@ fn config(rng: &mut ChaCha20Rng) -> wasm_smith::Config {
         max_instructions: 400,
         max_memory32_bytes: 4 << 16,
         compact_imports_enabled: false,
-        exceptions_enabled: false,
+        exceptions_enabled: jumps,
         gc_enabled: false,
         memory64_enabled: false,
         relaxed_simd_enabled: false,
-        tail_call_enabled: false,
+        tail_call_enabled: jumps,
         threads_enabled: false,
         wide_arithmetic_enabled: false,
         ..wasm_smith::Config::default()
@@ -81,7 +85,7 @@ fn config(rng: &mut ChaCha20Rng) -> wasm_smith::Config {
 /// after [`STEPS`].
 fn command(seed: u64) -> Vec<u8> {
     let mut rng = ChaCha20Rng::seed_from_u64(seed);
-    let config = config(&mut rng);
+    let config = config(seed, &mut rng);
     let mut entropy = vec![0; ENTROPY_BYTES];
     rng.fill_bytes(&mut entropy);
     let mut module =
@@ -100,9 +104,8 @@ fn command(seed: u64) -> Vec<u8> {
     command.finish()
 }
 
-/// Turns a module into a command by adding `_start`. It also replaces `externref` with function
-/// references, because the profile does not have it. All of them change together, so the module
-/// stays valid.
+/// Turns a module into a command by adding `_start`. It also replaces `externref`, which is always
+/// null here, with function references. All of them change together, so the module stays valid.
 #[derive(Default)]
 struct Commander {
     types: u32,
@@ -344,6 +347,13 @@ fn assert_equal(seeds: Range<u64>) {
 #[test]
 fn a_thousand_generated_modules_end_alike_on_both_backends() {
     assert_equal(0..1_000);
+}
+
+/// Exceptions end many of these early, so the test does not ask how many end in which way.
+#[test]
+fn three_hundred_modules_with_exceptions_end_alike_on_both_backends() {
+    let tally = compare(SEED_OF_JUMPS..SEED_OF_JUMPS + 300);
+    assert!(tally.trap > 0 && tally.refused == 0, "{tally:?}");
 }
 
 /// `cargo test --release -p pocketmesh-sandbox --test sandbox -- --ignored generated`.

@@ -51,7 +51,7 @@ fn the_fuel_limit_is_exact_to_the_unit() {
 }
 
 #[test]
-fn the_wall_clock_stops_every_kind_of_loop_and_is_a_failure() {
+fn the_time_limit_stops_every_kind_of_loop_and_is_a_failure() {
     for body in ENDLESS_CALLS.into_iter().chain([ENDLESS]) {
         let task =
             limited(|limits| (limits.fuel, limits.wall_ms) = (Fuel(limits::TASK_FUEL_MAX), 20));
@@ -206,6 +206,50 @@ fn a_trap_keeps_the_output_before_it() {
         (run.outcome.exit, run.written.stdout.len()),
         (Exit::Trap, 5)
     );
+}
+
+#[test]
+fn a_trap_says_which_it_was_and_in_which_functions() {
+    let wasm = wat(r#"(module (global $zero (mut i32) (i32.const 0))
+        (func $mean (result i32) (i32.div_u (i32.const 1) (global.get $zero)))
+        (func $main (drop (call $mean)))
+        (func (export "_start") (call $main)))"#);
+    let line = "wasm trap: integer divide by zero in mean, called by main, called by function 2\n";
+    for room in [1 << 20, 9, 0] {
+        let run = outcome(&wasm, limited(|limits| limits.output = room));
+        assert_eq!(run.outcome.exit, Exit::Trap);
+        let fits = line.len().min(room as usize);
+        assert_eq!(run.written.stderr, line.as_bytes()[..fits], "{room} bytes");
+        assert!(
+            run.outcome
+                .is_possible(&limited(|limits| limits.output = room).limits)
+        );
+    }
+}
+
+#[test]
+fn an_exception_that_is_not_caught_is_a_trap() {
+    let wasm =
+        wat(r#"(module (tag $t) (func $parse (throw $t)) (func (export "_start") (call $parse)))"#);
+    let run = outcome(&wasm, task());
+    assert_eq!(run.outcome.exit, Exit::Trap);
+    let line = "wasm trap: uncaught exception in parse, called by function 1\n";
+    assert_eq!(String::from_utf8_lossy(&run.written.stderr), line);
+}
+
+#[test]
+fn exceptions_share_the_memory_limit() {
+    let wasm = wat(r#"(module (tag $t) (memory 1) (func (export "_start")
+        (loop $more (block $h (try_table (catch $t $h) (throw $t))) (br $more))))"#);
+    for (pages, thrown) in [(1, 0), (2, 4_095), (4, 8_191)] {
+        // 16 bytes each, in a memory that begins with a page and doubles.
+        let run = outcome(&wasm, limited(|limits| limits.memory = pages * 65536));
+        assert_eq!(run.outcome.exit, Exit::Trap);
+        let text = String::from_utf8_lossy(&run.written.stderr).into_owned();
+        assert!(text.contains("no memory left for an exception"), "{text}");
+        let expected = thrown * 250..(thrown + 2) * 260 + pages * 32_768;
+        assert!(expected.contains(&run.outcome.fuel.0), "{pages} pages");
+    }
 }
 
 #[test]

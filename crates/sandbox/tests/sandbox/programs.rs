@@ -1,8 +1,8 @@
 //! Which programs are rejected, and what the error messages say.
 
-use crate::rig::{ENGINE, command, guest, task, wat};
-use pocketmesh_sandbox::{LoadError, ProgramError};
-use pocketmesh_types::BlobId;
+use crate::rig::{ENGINE, command, guest, outcome, task, wat};
+use pocketmesh_sandbox::{LoadError, ProgramError, Proposal};
+use pocketmesh_types::{BlobId, Exit};
 
 fn refusal(wasm: &[u8]) -> ProgramError {
     ENGINE.check(wasm, &task().limits).expect_err("no program")
@@ -85,24 +85,46 @@ fn a_library_is_refused() {
 }
 
 #[test]
-fn features_outside_the_profile_are_refused() {
-    let programs = [
-        r#"(module (memory 1 1 shared) (func (export "_start")))"#,
-        r#"(module (memory i64 1) (func (export "_start")))"#,
-        r#"(module (memory 1) (memory 1) (func (export "_start")))"#,
-        r#"(module (tag) (func (export "_start")))"#,
-        r#"(module (type (struct)) (func (export "_start")))"#,
-        r#"(module (table 1 externref) (func (export "_start")))"#,
-        r#"(module (func (export "_start") (return_call 0)))"#,
-        r#"(module (func (export "_start")
-            (drop (f32x4.relaxed_min (v128.const i64x2 0 0) (v128.const i64x2 0 0)))))"#,
-    ];
-    for program in programs {
-        assert!(
-            matches!(refusal(&wat(program)), ProgramError::Invalid(_)),
-            "{program}"
-        );
+fn proposals_that_are_off_are_refused_by_name() {
+    let relaxed = "(func (drop (f32x4.relaxed_min (v128.const i64x2 0 0) (v128.const i64x2 0 0))))";
+    for (fields, proposal) in [
+        ("(memory 1 1 shared)", Proposal::Threads),
+        // A program for wasm32-wasip1-threads imports its memory.
+        (
+            r#"(import "env" "memory" (memory 1 1 shared))"#,
+            Proposal::Threads,
+        ),
+        ("(memory i64 1)", Proposal::Memory64),
+        ("(memory 1) (memory 1)", Proposal::MultiMemory),
+        ("(memory 1 (pagesize 1))", Proposal::CustomPageSizes),
+        ("(type (struct))", Proposal::GarbageCollection),
+        (relaxed, Proposal::RelaxedSimd),
+        ("(func try catch_all end)", Proposal::LegacyExceptions),
+        (
+            "(func (param i64) (result i64 i64) (i64.mul_wide_u (local.get 0) (local.get 0)))",
+            Proposal::WideArithmetic,
+        ),
+    ] {
+        let wasm = wat(&format!(r#"(module {fields} (func (export "_start")))"#));
+        let expected = ProgramError::Proposal(proposal);
+        assert_eq!(refusal(&wasm), expected, "{fields}");
+        assert!(expected.to_string().contains("/issues"), "{expected}");
     }
+}
+
+#[test]
+fn exceptions_and_tail_calls_run() {
+    let wasm = wat(r#"(module
+            (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
+            (tag $t (param i32))
+            (func $throw (param i32) (throw $t (local.get 0)))
+            (func $tail (return_call $throw (i32.const 5)))
+            (func (export "_start")
+                (block $caught (result i32)
+                    (try_table (catch $t $caught) (call $tail))
+                    (unreachable))
+                (call $exit)))"#);
+    assert_eq!(outcome(&wasm, task()).outcome.exit, Exit::Code(5));
 }
 
 #[test]
@@ -125,6 +147,17 @@ fn too_much_memory_or_too_many_tables_are_refused() {
             "{refused}"
         );
     }
+}
+
+#[test]
+fn the_name_of_a_function_has_a_bounded_length() {
+    let named = |len| {
+        let name = "x".repeat(len);
+        wat(&format!(r#"(module (func ${name} (export "_start")))"#))
+    };
+    assert_eq!(ENGINE.check(&named(64 << 10), &task().limits), Ok(()));
+    let refused = refusal(&named((64 << 10) + 1)).to_string();
+    assert!(refused.contains("bytes in the name"), "{refused}");
 }
 
 #[test]

@@ -99,6 +99,9 @@ fn lie(mode: &str, mut frame: Vec<u8>) -> io::Result<()> {
         "other-task" => frame[HEADER] ^= 1,
         // The fuel follows the task's number, the kind of end and the exit code.
         "more-fuel" => frame[HEADER + 8 + 1 + 4 + 7] = 0xff,
+        "asleep" => loop {
+            std::thread::park();
+        },
         "other-kind" => frame[0] = if frame[0] == DONE { HELD } else { DONE },
         "half" => {
             out.write_all(&frame[..frame.len() / 2])?;

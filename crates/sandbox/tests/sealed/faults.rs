@@ -48,6 +48,10 @@ pub const CLAIMS: &[Claim] = &[
         a_child_that_lies_is_not_believed,
     ),
     (
+        "a_child_that_sleeps_does_not_keep_its_task_for_ever",
+        a_child_that_sleeps_does_not_keep_its_task_for_ever,
+    ),
+    (
         "a_child_that_is_not_an_executor_is_reported",
         a_child_that_is_not_an_executor_is_reported,
     ),
@@ -291,6 +295,17 @@ fn a_child_that_lies_is_not_believed() {
         );
         assert!(children().is_empty(), "{lie}: {:?}", children());
     }
+}
+
+fn a_child_that_sleeps_does_not_keep_its_task_for_ever() {
+    // It takes no processor time, so its task never reaches the limit.
+    let wasm = guest("noop");
+    let sealed = start(config(1, &["fake", "asleep"]), &[&wasm]);
+    let (done, ends) = sync_channel(ROOM);
+    let mut task = task_of(&wasm);
+    task.limits.wall_ms = 20;
+    submit(&sealed, task, &done);
+    assert!(matches!(next(&ends), Err(Failure::WallClock)));
 }
 
 fn a_child_that_is_not_an_executor_is_reported() {

@@ -65,6 +65,10 @@ pub const CLAIMS: &[Claim] = &[
         tasks_behind_a_suspended_one_run_elsewhere,
     ),
     (
+        "the_processor_time_of_a_running_task_is_known",
+        the_processor_time_of_a_running_task_is_known,
+    ),
+    (
         "a_suspended_task_can_be_stopped",
         a_suspended_task_can_be_stopped,
     ),
@@ -467,6 +471,27 @@ fn tasks_behind_a_suspended_one_run_elsewhere() {
         ends.recv_timeout(TIMEOUT).is_err(),
         "a task got a second result"
     );
+}
+
+fn the_processor_time_of_a_running_task_is_known() {
+    let endless = command(ENDLESS);
+    let (done, ends) = sync_channel(ROOM);
+    let sealed = start(honest(1), &[&endless]);
+    let running = submit(&sealed, task_of(&endless), &done);
+    let waiting = submit(&sealed, task_of(&endless), &done);
+    let deadline = std::time::Instant::now() + TIMEOUT;
+    for least in [1, 20, 40].map(std::time::Duration::from_millis) {
+        while running.processor_time().is_none_or(|time| time < least) {
+            assert!(std::time::Instant::now() < deadline, "it does not grow");
+            std::thread::yield_now();
+        }
+    }
+    assert_eq!(waiting.processor_time(), None);
+    waiting.stop();
+    assert!(matches!(next(&ends), Err(Failure::Stopped)));
+    running.stop();
+    assert!(matches!(next(&ends), Err(Failure::Stopped)));
+    assert_eq!(running.processor_time(), None);
 }
 
 fn a_suspended_task_can_be_stopped() {

@@ -58,6 +58,7 @@ pub enum Refusal {
     TooLarge,
     NotWasm,
     Invalid,
+    Proposal,
     Import,
     ImportType,
     NoStart,
@@ -72,13 +73,14 @@ pub const OUTPUT_LIMIT: End = End::Exit(Exit::OutputLimit);
 pub const TRAP: End = End::Exit(Exit::Trap);
 pub const DONE: End = End::Exit(Exit::Code(0));
 pub const INVALID: End = End::Refused(Refusal::Invalid);
+pub const OFF: End = End::Refused(Refusal::Proposal);
 
 /// Exits with this code. In most animals, the code is an errno that the host returned.
 pub const fn code(code: i32) -> End {
     End::Exit(Exit::Code(code))
 }
 
-/// Enough for a well-behaved program of this size, but not much more. The wall-clock limit is never
+/// Enough for a well-behaved program of this size, but not much more. The time limit is never
 /// reached.
 pub const MODEST: TaskLimits = TaskLimits {
     fuel: Fuel(20_000_000),
@@ -87,7 +89,7 @@ pub const MODEST: TaskLimits = TaskLimits {
     wall_ms: 120_000,
 };
 
-/// All possible fuel but little time, so that only the wall clock ends the program.
+/// All possible fuel but little time, so that only the time limit ends the program.
 pub const IMPATIENT: TaskLimits = TaskLimits {
     fuel: Fuel(limits::TASK_FUEL_MAX),
     wall_ms: 50,
@@ -202,6 +204,7 @@ impl Refusal {
             ProgramError::TooLarge(_) => Self::TooLarge,
             ProgramError::NotWasm(_) => Self::NotWasm,
             ProgramError::Invalid(_) => Self::Invalid,
+            ProgramError::Proposal(_) => Self::Proposal,
             ProgramError::Import { .. } => Self::Import,
             ProgramError::ImportType(_) => Self::ImportType,
             ProgramError::NoStart => Self::NoStart,

@@ -6,7 +6,7 @@
 
 use crate::animal::{Animal, DONE, Expect, INVALID, MODEST};
 use crate::made::{Parts, command};
-use wasm_encoder::{BlockType, InstructionSink, MemArg, MemArgTarget, ValType};
+use wasm_encoder::{BlockType, Catch, InstructionSink, MemArg, MemArgTarget, ValType};
 
 pub fn animals() -> Vec<Animal> {
     [branches(), values(), thousands(), chains(), sizes()]
@@ -91,6 +91,23 @@ fn branches() -> Vec<Animal> {
                         .i32_const(-number)
                         .local_set(0)
                         .end();
+                }
+            })
+        }),
+        bomb("3,000 handlers around each of 3,000 calls", || {
+            let parts = Parts {
+                functions: 1,
+                ..Parts::default()
+            };
+            command(parts, &[], |code| {
+                for _ in 0..3000 {
+                    code.try_table(BlockType::Empty, [Catch::All { label: 0 }]);
+                }
+                for _ in 0..3000 {
+                    code.call(1);
+                }
+                for _ in 0..3000 {
+                    code.end();
                 }
             })
         }),

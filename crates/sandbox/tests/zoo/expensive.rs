@@ -6,15 +6,23 @@ use crate::animal::{Animal, DONE, Expect, INVALID, OUT_OF_FUEL, code};
 use crate::made::{Parts, Placed, command as made};
 use crate::text::{command, forever, module};
 
-/// The price of fuel does not cover cache misses. The worker measures them by its own clock.
-/// specs/leases.md §3.
-pub const CACHE_MISSES: &str = "dear/a chase of pointers through 128 MiB";
+const CACHE_MISSES: &str = "dear/a chase of pointers through 128 MiB";
+const UNWINDING: &str = "dear/an exception through 1,000 calls";
+/// The price of fuel covers neither cache misses nor the calls that an exception leaves. Each
+/// worker measures such programs by its own clock. specs/leases.md §3.
+pub const MEASURED_BY_WORKERS: [&str; 2] = [CACHE_MISSES, UNWINDING];
 
 pub fn animals() -> Vec<Animal> {
-    [memory(), values(), subnormals(), set_up()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        memory(),
+        values(),
+        subnormals(),
+        vec![unwinding()],
+        set_up(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 /// Trial division: half arithmetic, half branches that are mostly predicted correctly.
@@ -177,6 +185,21 @@ fn subnormals() -> Vec<Animal> {
             "(f64.promote_f32 (f32.load (i32.const 0)))",
         ),
     ]
+}
+
+/// Calls cost little, and the engine looks for a handler in each of them.
+fn unwinding() -> Animal {
+    let text = module(
+        r#"(tag $t)
+        (func $down (param i32)
+            (if (local.get 0) (then (call $down (i32.sub (local.get 0) (i32.const 1)))))
+            (throw $t))
+        (func (export "_start")
+            (loop $more
+                (block $h (try_table (catch $t $h) (call $down (i32.const 1000))))
+                (br $more)))"#,
+    );
+    Animal::text(UNWINDING, text, OUT_OF_FUEL)
 }
 
 /// Steps that must run before a program starts. The compiler makes one function of all of them.

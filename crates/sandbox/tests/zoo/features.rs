@@ -1,12 +1,12 @@
 //! Valid modules of proposals that the profile switches off. They are rejected before anything
 //! runs.
 
-use crate::animal::{Animal, DONE, INVALID};
+use crate::animal::{Animal, DONE, OFF};
 
 pub fn animals() -> Vec<Animal> {
     off()
         .into_iter()
-        .map(|(name, fields)| animal(name, fields, INVALID))
+        .map(|(name, fields)| animal(name, fields, OFF))
         .chain([on()])
         .collect()
 }
@@ -60,18 +60,10 @@ fn off() -> Vec<(&'static str, &'static str)> {
             "function references",
             "(type $f (func)) (func (param (ref $f)) (call_ref $f (local.get 0)))",
         ),
-        ("exceptions: a tag", "(tag (param i32))"),
-        ("exceptions: a throw", "(tag $t) (func (throw $t))"),
         (
-            "exceptions: a try_table",
-            "(tag $t) (func (block $b (try_table (catch $t $b))))",
+            "legacy exceptions",
+            "(tag $t) (func try throw $t catch $t end)",
         ),
-        ("tail calls: an endless one", "(func $f (return_call $f))"),
-        (
-            "tail calls: by way of a table",
-            "(table 1 funcref) (func (return_call_indirect (i32.const 0)))",
-        ),
-        ("references to what the host has", "(table 1 externref)"),
         ("multiple memories", "(memory 1) (memory 1)"),
         ("64-bit memory", "(memory i64 1)"),
         ("64-bit table", "(table i64 1 funcref)"),
@@ -86,9 +78,14 @@ fn off() -> Vec<(&'static str, &'static str)> {
 /// Proposals that are on, all in one module.
 fn on() -> Animal {
     animal(
-        "what is on: bulk memory, multiple values, references, SIMD, sums in constants",
+        "what is on: bulk memory, references, SIMD, exceptions, tail calls and more",
         r#"
-        (memory 1) (data $d "x") (table $t 1 funcref)
+        (memory 1) (data $d "x") (table $t 1 funcref) (table 1 externref) (table 1 exnref)
+        (tag $e (param i32))
+        (func
+            (block $h (result i32) (try_table (catch $e $h) (return_call $thrower)) (return))
+            (drop))
+        (func $thrower (throw $e (i32.const 1)))
         (global i32 (i32.add (i32.const 1) (i32.const 2)))
         (elem declare func $two) (func $two (result i32 i64) (i32.const 1) (i64.const 2))
         (func (memory.init $d (i32.const 0) (i32.const 0) (i32.const 1)) (data.drop $d) (table.set $t (i32.const 0) (ref.func $two))

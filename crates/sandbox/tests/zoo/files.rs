@@ -281,7 +281,8 @@ fn places() -> Vec<Animal> {
         path("that is no UTF-8", "tmp/\\ff\\fe", code(25)),
         path("to a file as if it were a folder", "tmp/f/", code(31)),
         path("into what can only be read", "in/f", code(69)),
-        path("next to the roots", "f", code(69)),
+        path("next to the roots", "f", DONE),
+        path("to a root as if it were a file", "tmp", code(31)),
     ]
 }
 

@@ -1,6 +1,6 @@
 //! Bytes that are not a module, or that claim a wrong number of items.
 
-use crate::animal::{Animal, DONE, End, Expect, INVALID, OUT_OF_FUEL, Refusal, TRAP, code};
+use crate::animal::{Animal, DONE, End, Expect, INVALID, OFF, OUT_OF_FUEL, Refusal, TRAP, code};
 
 const NOT_WASM: End = End::Refused(Refusal::NotWasm);
 const NO_START: End = End::Refused(Refusal::NoStart);
@@ -399,9 +399,10 @@ fn whole() -> Vec<u8> {
 const CUT_OFF: &[(End, usize)] = &[(NOT_WASM, 8), (INVALID, 314), (NO_START, 3), (code(5), 2)];
 const FLIPPED: &[(End, usize)] = &[
     (NOT_WASM, 51),
-    (INVALID, 978),
+    (INVALID, 947),
+    (OFF, 25),
     (UNKNOWN_IMPORT, 342),
-    (WRONG_TYPE, 15),
+    (WRONG_TYPE, 21),
     (NO_START, 30),
     (TRAP, 99),
     (OUT_OF_FUEL, 3),
@@ -414,7 +415,8 @@ const FLIPPED: &[(End, usize)] = &[
 ];
 const REPLACED: &[(End, usize)] = &[
     (NOT_WASM, 51),
-    (INVALID, 1227),
+    (INVALID, 1208),
+    (OFF, 19),
     (UNKNOWN_IMPORT, 194),
     (NO_START, 21),
     (TRAP, 83),

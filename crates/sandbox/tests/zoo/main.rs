@@ -27,6 +27,7 @@ mod files;
 mod harness;
 mod imports;
 mod invalid;
+mod jumps;
 mod loops;
 mod made;
 mod memory;
@@ -126,6 +127,7 @@ fn test(mut arguments: Arguments, start: fn(Duration) -> Harness) -> ExitCode {
 fn animals() -> Vec<Animal> {
     let groups = [
         loops::animals,
+        jumps::animals,
         calls::animals,
         memory::animals,
         stack::animals,

@@ -3,8 +3,8 @@
 use super::{BoundError, Check, Ext, bounded};
 use alloc::vec::Vec;
 use pocketmesh_types::{
-    Arch, BlobId, Bytes, Fuel, Hash, JobId, OfferId, PeerId, PerGib, Price, ProfileId, UnixTime,
-    job::TaskLimits, limits,
+    Arch, BlobId, Bytes, Fuel, Hash, JobId, NoBidReason, OfferId, PeerId, PerGib, Price, ProfileId,
+    UnixTime, job::TaskLimits, limits,
 };
 use serde::{Deserialize, Serialize};
 
@@ -125,6 +125,22 @@ pub struct Bid {
 impl Check for Bid {
     fn check(&self) -> Result<(), BoundError> {
         bounded("the number of slots", self.slots >= 1)
+    }
+}
+
+/// A connected worker does not bid for an offer, and says why.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NoBid {
+    pub offer: OfferId,
+    pub reason: NoBidReason,
+    /// What the worker would accept, in the unit of what it rejects: nano-credits per gigafuel or
+    /// GiB, bytes, or milliseconds. If the offer has expired, what the worker's clock shows.
+    pub limit: Option<u64>,
+}
+
+impl Check for NoBid {
+    fn check(&self) -> Result<(), BoundError> {
+        Ok(())
     }
 }
 

@@ -154,9 +154,21 @@ impl Check for ReturnTasks {
 /// The worker is alive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
-    /// The leases that the worker holds from the receiver, each with its number of unfinished
-    /// tasks.
-    pub leases: Vec<(LeaseId, u32)>,
+    /// The leases that the worker holds from the receiver.
+    pub leases: Vec<LeaseReport>,
+}
+
+/// How far a worker is with the tasks of one lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeaseReport {
+    pub lease: LeaseId,
+    /// Tasks without an outcome.
+    pub unfinished: u32,
+    /// Those of them that run at this moment. The others wait, or are suspended.
+    pub running: u32,
+    /// The processor time that tasks of this lease have received so far, in microseconds. It never
+    /// decreases.
+    pub processor_us: u64,
 }
 
 impl Check for Heartbeat {

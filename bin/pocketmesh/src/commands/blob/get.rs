@@ -1,18 +1,16 @@
 //! `blob get`: fetches a blob if it is not stored here, and writes it out.
 
 use super::bar::Bar;
+use super::target::Target;
 use crate::context::Context;
 use crate::exit::Error;
-use crate::output;
+use crate::{output, wait};
 use futures::StreamExt;
-use pocketmesh_api::{
-    Chunks, Client, ClientError, Code, FetchBlob, FetchUpdate, HeldBlob, PeerBytes,
-};
+use pocketmesh_api::{Client, ClientError, Code, FetchBlob, FetchUpdate, HeldBlob, PeerBytes};
 use pocketmesh_node::home::Size;
 use pocketmesh_types::{BlobId, PeerId};
 use serde::Serialize;
-use std::path::{Path, PathBuf};
-use tokio::io::AsyncWriteExt;
+use std::path::PathBuf;
 
 /// A blob that is now stored here, and the peers that sent it.
 #[derive(Debug, Serialize)]
@@ -31,6 +29,21 @@ pub async fn run(
     target: Option<PathBuf>,
     from: Vec<PeerId>,
 ) -> Result<(), Error> {
+    // Listens before the target is opened, whose partial file an interruption has to remove.
+    let interrupted = wait::interrupted().map_err(Error::failed)?;
+    let target = target.as_deref().map(Target::open).transpose()?;
+    tokio::select! {
+        got = get(context, id, target, from) => got,
+        () = interrupted => Err(Error::failed("interrupted: run `blob get` again to continue")),
+    }
+}
+
+async fn get(
+    context: &Context,
+    id: BlobId,
+    target: Option<Target>,
+    from: Vec<PeerId>,
+) -> Result<(), Error> {
     let client = context.client();
     let got = match stored(&client, id).await? {
         Some(blob) => Got {
@@ -42,9 +55,9 @@ pub async fn run(
     };
     report_senders(context, &got);
     match target {
-        Some(path) => {
+        Some(target) => {
             let bar = Bar::new(context, "written", got.blob.len);
-            write(bar.watch(client.get_blob(id).await?), &path).await?;
+            target.write(bar.watch(client.get_blob(id).await?)).await?;
         }
         None if !context.json => output::bytes(client.get_blob(id).await?).await?,
         None => {}
@@ -94,19 +107,4 @@ fn report_senders(context: &Context, got: &Got) {
             "{liar} sent bytes that do not belong to this blob; they were discarded"
         ));
     }
-}
-
-/// Writes to a `.part` file first and renames it, so that `path` never holds half a blob.
-async fn write(mut chunks: Chunks, path: &Path) -> Result<(), Error> {
-    let cannot = |error| Error::failed(format!("cannot write {}: {error}", path.display()));
-    let mut part = path.as_os_str().to_owned();
-    part.push(".part");
-    let mut file = tokio::fs::File::create(&part).await.map_err(cannot)?;
-    while let Some(chunk) = chunks.next().await {
-        let chunk =
-            chunk.map_err(|error| Error::failed(format!("the transfer stopped early: {error}")))?;
-        file.write_all(&chunk).await.map_err(cannot)?;
-    }
-    file.flush().await.map_err(cannot)?;
-    tokio::fs::rename(&part, path).await.map_err(cannot)
 }

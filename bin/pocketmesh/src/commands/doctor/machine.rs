@@ -6,6 +6,7 @@ use pocketmesh_node::Home;
 use pocketmesh_node::home::{Provide, Size, Storage};
 use pocketmesh_node::space::DiskSpace;
 use pocketmesh_types::limits::DEFAULT_TASK_MEMORY_BYTES;
+use pocketmesh_types::text::quoted;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
@@ -21,7 +22,10 @@ pub fn privacy(home: &Home) -> Finding {
             what,
             format!("other users can enter {shown} (mode {mode:o})"),
         )
-        .remedy(format!("run `chmod 700 {shown}`")),
+        .remedy(format!(
+            "run `chmod 700 {}`",
+            quoted(&home.dir().to_string_lossy())
+        )),
         (Ok(_), Ok(seed)) => Finding::ok(
             what,
             format!("{shown}, private to you; peer {}", seed.peer()),

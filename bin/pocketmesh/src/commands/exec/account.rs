@@ -5,7 +5,7 @@ use crate::terminal::one_line;
 use pocketmesh_node::home::Size;
 use pocketmesh_node::local::{LocalFile, LocalRun};
 use pocketmesh_types::job::TaskLimits;
-use pocketmesh_types::{BlobId, Hash, Output, ProfileId};
+use pocketmesh_types::{BlobId, Hash, Outcome, Output, ProfileId};
 use serde::Serialize;
 use std::path::Path;
 use std::time::Duration;
@@ -18,8 +18,14 @@ const FILES_NAMED_MAX: usize = 20;
 pub struct Account {
     /// How the task ended, as one line.
     exit: String,
-    /// Whether the exit code was 0.
+    /// Whether the exit code counts as success.
     success: bool,
+    /// How the task ended in its job, if it is from one. Empty if it has no outcome there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    exit_in_job: Option<String>,
+    /// Whether the whole outcome is the one that the task has in its job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    same_as_in_job: Option<bool>,
     /// The digest by which peers compare the task's outcomes.
     digest: Hash,
     fuel: u64,
@@ -69,7 +75,9 @@ impl Account {
         };
         Self {
             exit: ran.outcome.exit.to_string(),
-            success: ran.outcome.is_success(),
+            success: ran.has_succeeded,
+            exit_in_job: None,
+            same_as_in_job: None,
             digest: ran.outcome.digest(),
             fuel,
             wall_ms: millis(ran.ran_in),
@@ -83,6 +91,15 @@ impl Account {
         }
     }
 
+    /// Adds how the task ended in its job, if it has an outcome there.
+    pub fn compared(self, ran: &LocalRun, in_job: Option<Outcome>) -> Self {
+        Self {
+            exit_in_job: in_job.map(|outcome| outcome.exit.to_string()),
+            same_as_in_job: in_job.map(|outcome| outcome == ran.outcome),
+            ..self
+        }
+    }
+
     /// The report as text. `folder` is where the files were written, if anywhere.
     pub fn text(&self, folder: Option<&Path>) -> String {
         let pace = self
@@ -90,7 +107,7 @@ impl Account {
             .map(|pace| format!(", {pace:.2} ns per unit of fuel"))
             .unwrap_or_default();
         format!(
-            "exit     {}\n\
+            "exit     {}{}\n\
              digest   {}\n\
              fuel     {}\n\
              time     {}{pace}; {} to prepare the program\n\
@@ -98,6 +115,7 @@ impl Account {
              profile  {}\n\
              files    {}",
             self.exit,
+            self.comparison(),
             self.digest,
             quantity::grouped(self.fuel),
             quantity::millis(self.wall_ms),
@@ -106,6 +124,14 @@ impl Account {
             self.profile,
             self.files_text(folder),
         )
+    }
+
+    fn comparison(&self) -> String {
+        match (&self.exit_in_job, self.same_as_in_job) {
+            (Some(_), Some(true)) => ", the same outcome as in the job".into(),
+            (Some(exit), _) => format!("; the outcome in the job was another one: {exit}"),
+            (None, _) => String::new(),
+        }
     }
 
     fn files_text(&self, folder: Option<&Path>) -> String {

@@ -1,12 +1,12 @@
 //! Follows a job to its end. The job survives a restart of the daemon, so this does too.
 
+use super::forecast::Forecast;
 use super::progress::Progress;
 use crate::context::Context;
 use crate::exit::Error;
-use crate::spending;
 use futures::StreamExt;
-use pocketmesh_api::{CheckedBy, Client, ClientError, JobSummary, ResultScope, Update};
-use pocketmesh_types::{Regime, UnixTime};
+use pocketmesh_api::{Client, ClientError, JobSummary, ResultScope, Update};
+use pocketmesh_types::UnixTime;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -30,7 +30,7 @@ pub async fn follow(
         verbose,
         which,
         last_shown: UnixTime(0),
-        regime: CheckedBy::Audits(Regime::Unknown),
+        forecast: Forecast::default(),
     };
     let mut stopped_since: Option<Instant> = None;
     loop {
@@ -62,8 +62,7 @@ struct View {
     /// The time of the last event shown. A new stream repeats the old events.
     last_shown: UnixTime,
     which: ResultScope,
-    /// How results are checked, as last reported.
-    regime: CheckedBy,
+    forecast: Forecast,
 }
 
 impl View {
@@ -81,9 +80,12 @@ impl View {
             match update? {
                 Update::Progress(job) => {
                     self.progress.update(&job);
-                    if job.regime != self.regime {
-                        self.regime = job.regime;
-                        self.show_promise(client, id).await?;
+                    if self.forecast.is_outdated(&job) {
+                        let detail = client.job(id).await?;
+                        let news = self
+                            .forecast
+                            .update(&job, &detail.promise, &detail.spending);
+                        news.iter().for_each(|line| self.progress.line(line));
                     }
                     let is_enough =
                         self.which == ResultScope::Provisional && job.done + job.held == job.tasks;
@@ -101,19 +103,5 @@ impl View {
         Err(ClientError::BrokeOff(
             "it ended the event stream before the job was final".into(),
         ))
-    }
-
-    /// The daemon knows now how many workers there are, or how long the job takes. Shows the audits
-    /// that follow from it, and what the job may cost.
-    async fn show_promise(&self, client: &Client, id: &str) -> Result<(), ClientError> {
-        if let CheckedBy::Audits(regime) = self.regime
-            && regime != Regime::Unknown
-        {
-            let job = client.job(id).await?;
-            self.progress.line(&format!("audits: {}", job.promise.text));
-            self.progress
-                .line(&spending::estimate(&job.spending, &job.promise));
-        }
-        Ok(())
     }
 }

@@ -3,11 +3,10 @@
 use crate::activity::Activity;
 use crate::cli::{Run, Task};
 use crate::exit::Error;
-use crate::fresh_folder::FreshFolder;
 use crate::input_files::InputFiles;
 use crate::inputs::{InputArgs, Inputs};
 use crate::quantity;
-use crate::sources::{self, Program, Source};
+use crate::sources::{self, Program, Source, header};
 use pocketmesh_api::{
     self as api, Client, Input, JobPrograms, Limits, Reduce, Split, SubmitJob, Submitted,
 };
@@ -17,16 +16,22 @@ use pocketmesh_types::{Credits, PerGib, Policy, Price};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 /// A job whose arguments, program and inputs have been checked.
 #[derive(Debug)]
 pub struct Plan {
     program: Program,
     reduce: Option<Program>,
+    reduce_args: Vec<String>,
     fan_in: Option<u32>,
+    reduce_partial: bool,
+    ok_codes: Vec<i32>,
     args: Vec<String>,
     env: Vec<(String, String)>,
     tasks: Tasks,
+    /// Whether each part begins with the first line of its source.
+    header: bool,
     files: InputFiles,
     input_name: String,
     policy: Policy,
@@ -35,6 +40,7 @@ pub struct Plan {
     budget: Option<Credits>,
     limits: Limits,
     mesh: bool,
+    deadline: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -65,21 +71,25 @@ impl Plan {
         if split == Split::File {
             sources::check_whole(&streams)?;
         }
+        if args.header {
+            check_header(&streams, split)?;
+        }
         let tasks = match &args.range {
             Some(range) => Tasks::Range(check_task_count(range)?),
             None if streams.is_empty() => Tasks::Once,
             None => Tasks::Split(streams, split),
         };
-        if let Some(dir) = &args.output {
-            FreshFolder::check(dir)?;
-        }
         Ok(Self {
             program,
             reduce,
+            reduce_args: words(&args.reduce_args)?,
             fan_in: args.fan_in,
+            reduce_partial: args.reduce_partial,
+            ok_codes: args.ok_codes.clone(),
             args: args.args.clone(),
-            env: args.task.env.clone(),
+            env: args.task.variables(),
             tasks,
+            header: args.header,
             files,
             input_name: name,
             policy: args.trust.policy(),
@@ -88,6 +98,7 @@ impl Plan {
             budget: args.budget,
             limits,
             mesh: args.mesh,
+            deadline: args.deadline,
         })
     }
 
@@ -99,8 +110,9 @@ impl Plan {
         let reduce = match &self.reduce {
             Some(reduce) => Some(Reduce {
                 program: reduce.upload(client).await?.id,
-                args: Vec::new(),
+                args: self.reduce_args.clone(),
                 fan_in: self.fan_in,
+                partial: self.reduce_partial,
             }),
             None => None,
         };
@@ -121,11 +133,13 @@ impl Plan {
                 end: range.end,
             },
             Tasks::Split(sources, split) => {
-                let sources = upload(client, activity, sources, *split).await?;
-                Input::Split {
-                    sources,
-                    split: *split,
-                }
+                let split = if self.header {
+                    header::split(*split)
+                } else {
+                    *split
+                };
+                let sources = upload(client, activity, sources, split, self.header).await?;
+                Input::Split { sources, split }
             }
         };
         let files = self.files.upload(client, activity).await?;
@@ -139,12 +153,14 @@ impl Plan {
             files,
             input_name: self.input_name.clone(),
             reduce,
+            ok_codes: self.ok_codes.clone(),
             verification: self.policy,
             max_price: self.max_price.map(Price),
             per_gib: self.per_gib.map(PerGib),
             budget: self.budget,
             limits: self.limits,
             mesh: self.mesh,
+            deadline_ms: self.deadline.map(millis),
         };
         Ok(client.submit(&job).await?)
     }
@@ -186,16 +202,21 @@ impl Plan {
                 .reduce
                 .as_ref()
                 .map(|reduce| reduce.path.display().to_string()),
+            reduce_args: &self.reduce_args,
             fan_in: self.fan_in,
+            reduce_partial: self.reduce_partial,
+            ok_codes: &self.ok_codes,
             range,
             inputs,
             split,
+            header: self.header,
             input_name: &self.input_name,
             trust: trust(self.policy),
             max_price: self.max_price,
             per_gib: self.per_gib,
             budget: self.budget.map(quantity::nano_exact),
             mesh: self.mesh,
+            deadline_ms: self.deadline.map(millis),
             limits: self.limits,
             files: self
                 .files
@@ -226,13 +247,53 @@ fn input_args(args: &Run) -> Result<InputArgs, Error> {
     Ok(input_args)
 }
 
+/// Fails unless each part can get a header.
+fn check_header(sources: &[Source], split: Split) -> Result<(), Error> {
+    if !matches!(split, Split::Lines(_)) {
+        return Err(Error::usage(
+            "--header repeats the first line in parts of lines: use it with --split lines=N",
+        ));
+    }
+    let blob = sources.iter().find(|source| source.is_blob());
+    blob.map_or(Ok(()), |blob| {
+        Err(Error::usage(format!(
+            "--header needs files, because the lines are repeated while they are uploaded: write \
+             blob {} to a file first",
+            blob.name()
+        )))
+    })
+}
+
+/// Splits texts into words, as a shell does.
+fn words(texts: &[String]) -> Result<Vec<String>, Error> {
+    let mut words = Vec::new();
+    for text in texts {
+        let split = shlex::split(text);
+        words.extend(split.ok_or_else(|| {
+            Error::usage(format!(
+                "--reduce-args has a quote without its counterpart: {text}"
+            ))
+        })?);
+    }
+    Ok(words)
+}
+
 impl Task {
+    /// The environment of the tasks. Of two variables with the same name, the last one counts, as
+    /// in a shell. Most programs would take the first.
+    pub fn variables(&self) -> Vec<(String, String)> {
+        let mut variables: Vec<(String, String)> = Vec::with_capacity(self.env.len());
+        for (name, value) in &self.env {
+            variables.retain(|(earlier, _)| earlier != name);
+            variables.push((name.clone(), value.clone()));
+        }
+        variables
+    }
+
     /// The limits, as the daemon's API expects them.
     pub fn limits(&self) -> Limits {
         let bytes = |size: Option<Size>| size.map(|size| size.0);
-        let wall_ms = self
-            .timeout
-            .map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
+        let wall_ms = self.timeout.map(millis);
         Limits {
             fuel: self.fuel,
             memory: bytes(self.memory),
@@ -240,6 +301,10 @@ impl Task {
             wall_ms,
         }
     }
+}
+
+fn millis(span: Duration) -> u64 {
+    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn check_task_count(range: &Range<u64>) -> Result<Range<u64>, Error> {
@@ -257,14 +322,15 @@ async fn upload(
     activity: &Activity,
     sources: &[Source],
     split: Split,
+    has_header: bool,
 ) -> Result<Vec<api::Source>, Error> {
     let mut uploaded = Vec::new();
     for source in sources {
-        uploaded.extend(source.upload(client, activity, split).await?);
+        let blobs = source.upload(client, activity, split, has_header).await?;
+        uploaded.extend(blobs);
     }
     // Whether standard input is empty is known only after it was read.
-    let is_blob = |source: &Source| matches!(source, Source::Blob(_));
-    if uploaded.iter().all(|source| source.len == 0) && !sources.iter().any(is_blob) {
+    if uploaded.iter().all(|source| source.len == 0) && !sources.iter().any(Source::is_blob) {
         Err(sources::empty())
     } else {
         Ok(uploaded)
@@ -324,14 +390,22 @@ struct JobToml<'a> {
     env: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reduce: Option<String>,
+    #[serde(skip_serializing_if = "<[String]>::is_empty")]
+    reduce_args: &'a [String],
     #[serde(skip_serializing_if = "Option::is_none")]
     fan_in: Option<u32>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    reduce_partial: bool,
+    #[serde(skip_serializing_if = "<[i32]>::is_empty")]
+    ok_codes: &'a [i32],
     #[serde(skip_serializing_if = "Option::is_none")]
     range: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     inputs: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     split: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    header: bool,
     /// The name of the task's input under `/in`.
     #[serde(skip_serializing_if = "str::is_empty")]
     input_name: &'a str,
@@ -346,6 +420,8 @@ struct JobToml<'a> {
     budget: Option<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     mesh: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deadline_ms: Option<u64>,
     limits: Limits,
     /// The source of each file by its place under `/in`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

@@ -115,14 +115,14 @@ fn describe(job: &JobSummary, pace: &Pace, now: Instant) -> String {
     if let Some(rate) = pace.rate(now, with_result) {
         parts.push(format!("{rate:.1}/s"));
         let left = f64::from(job.tasks.saturating_sub(with_result)) / rate;
-        if job.state == JobState::Running {
+        if job.state == JobState::Running && job.waits_for.is_none() {
             parts.push(format!(
                 "{} left",
                 quantity::span(Duration::from_secs(left.ceil() as u64))
             ));
         }
     }
-    if job.state != JobState::Running || parts.is_empty() {
+    if job.state != JobState::Running || job.waits_for.is_some() || parts.is_empty() {
         parts.push(one_line(&job.message));
     }
     parts.join(", ")
@@ -178,6 +178,9 @@ mod tests {
             created: UnixTime(0),
             finished: None,
             message: "waiting for bids: 3 peers heard\nthe offer".into(),
+            disk: None,
+            waits_for: None,
+            estimate: None,
         }
     }
 
@@ -213,6 +216,26 @@ mod tests {
         };
         let text = describe(&job, &Pace::default(), Instant::now());
         assert_eq!(text, "20 final and 30 held for audits, 7 running, 1 voided");
+    }
+
+    #[test]
+    fn a_running_job_on_which_nobody_works_says_why() {
+        let mut pace = Pace::default();
+        let start = Instant::now();
+        pace.record(start, 0);
+        let later = start + Duration::from_secs(4);
+        pace.record(later, 20);
+        let job = JobSummary {
+            running: 0,
+            voided: 0,
+            message: "no peer bids: their disks are full".into(),
+            waits_for: Some("disk_full".into()),
+            ..job(JobState::Running, 20)
+        };
+        assert_eq!(
+            describe(&job, &pace, later),
+            "5.0/s, no peer bids: their disks are full"
+        );
     }
 
     #[test]

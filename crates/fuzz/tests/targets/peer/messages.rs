@@ -5,18 +5,18 @@ use arbitrary::{Error, Result, Unstructured};
 use pocketmesh_ledger::{Accounts, slices::Row};
 use pocketmesh_types::{
     Auditors, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, Lane, LeaseId,
-    OfferId, Outcome, Output, PaymentAck, PeerId, PerGib, Policy, Price, ProfileId, RangeSet,
-    Receipt, ReceiptId, Statement, Target, TaskIndex, TaskInput, UnixTime, Voucher, VoucherId,
-    job::TaskLimits, merkle,
+    NoBidReason, OfferId, Outcome, Output, PaymentAck, PeerId, PerGib, Policy, Price, ProfileId,
+    RangeSet, Receipt, ReceiptId, Statement, Target, TaskIndex, TaskInput, UnixTime, Voucher,
+    VoucherId, job::TaskLimits, merkle,
 };
 use pocketmesh_wire::{
     Key, Message, Payment, envelope,
     fleet::{Member, MemberList, SignedList},
     message::{
         Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
-        Decline, DeclineReason, EndReason, FleetJoin, FleetList, Heartbeat, Lease, LeaseEnd, Offer,
-        OfferClosed, ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void,
-        verdict::commitment,
+        Decline, DeclineReason, EndReason, FleetJoin, FleetList, Heartbeat, Lease, LeaseEnd,
+        LeaseReport, NoBid, Offer, OfferClosed, ReturnReason, ReturnTasks, Reveal, Standing,
+        Verdicts, Void, verdict::commitment,
     },
     statement,
 };
@@ -71,6 +71,7 @@ fn job_of(nonce: u8, policy: Policy) -> JobSpec {
         input_name: String::new(),
         tasks: 60,
         first_index: 0,
+        ok_codes: Vec::new(),
         limits: TaskLimits {
             wall_ms: 20_000,
             ..TaskLimits::default()
@@ -291,7 +292,13 @@ fn auction_message(
     let offer = *rng.choose(&known.offers)?;
     let price = Price(*rng.choose(&[100, 0, 500, 5_000, u64::MAX])?);
     Ok(match kind {
-        0 | 1 => bid(offer, price, wall),
+        0 => bid(offer, price, wall),
+        1 => NoBid {
+            offer,
+            reason: *rng.choose(&NoBidReason::ALL)?,
+            limit: rng.arbitrary()?,
+        }
+        .into(),
         2 => lease(usize::from(rng.arbitrary::<u8>()?), offer, price),
         _ => {
             let entry = |bidder| BidEntry {
@@ -436,10 +443,18 @@ fn worker_message(rng: &mut Unstructured<'_>, lease: &Granted, kind: u8) -> Resu
             }
             .into()
         }
-        13 => Heartbeat {
-            leases: vec![(lease, rng.arbitrary()?); rng.int_in_range(0..=2)?],
+        13 => {
+            let report = LeaseReport {
+                lease,
+                unfinished: rng.arbitrary()?,
+                running: rng.int_in_range(0..=1)?,
+                processor_us: rng.arbitrary()?,
+            };
+            Heartbeat {
+                leases: vec![report; rng.int_in_range(0..=2)?],
+            }
+            .into()
         }
-        .into(),
         14 => {
             let reasons = [
                 ReturnReason::NoOutcome,

@@ -7,7 +7,7 @@ use arbitrary::{Result, Unstructured};
 use pocketmesh_ledger::record::Payment;
 use pocketmesh_protocol::{
     Command, CommandId, Config, Effect, Executed, FanIn, Gathered, Groups, Input, Inputs, Item,
-    NoOutcome, Peer, RecordId, ReduceSpec, Reply, RunId, fleet,
+    JobOptions, NoOutcome, Peer, RecordId, ReduceSpec, Reply, RunId, fleet,
     settlement::{SettlementConfig, StoreId},
 };
 use pocketmesh_types::{
@@ -112,7 +112,8 @@ impl Scene {
             job: Box::new(messages::job(job).clone()),
             inputs: Inputs::None,
             reduce: None,
-            own_slots: 0,
+            options: JobOptions::default(),
+            results: Vec::new(),
         };
         self.feed(Input::Command {
             id: CommandId(0),
@@ -215,7 +216,12 @@ impl Scene {
     /// A rare input: from the owner, the device, the network or the clock.
     fn any_event(&mut self, rng: &mut Unstructured<'_>, peer: PeerId) -> Result<Input> {
         let job = usize::from(rng.arbitrary::<u8>()?);
-        Ok(match rng.int_in_range(0..=9)? {
+        Ok(match rng.int_in_range(0..=10)? {
+            10 => {
+                let run = *rng.choose(&self.runs)?;
+                let received = Duration::from_micros(rng.arbitrary()?);
+                Input::ProcessorTime(vec![(run, received)])
+            }
             9 => Input::Command {
                 id: CommandId(3),
                 command: Command::Fleet(self.any_fleet_command(rng, peer)?),
@@ -226,22 +232,36 @@ impl Scene {
                     program_len: 1,
                     args: Vec::new(),
                     fan_in: FanIn::Sizes,
+                    partial: false,
                 };
                 let command = Command::Submit {
                     job: Box::new(messages::job(job).clone()),
                     inputs: Inputs::None,
                     reduce: (what == 1).then(|| Box::new(reduce)),
-                    own_slots: rng.int_in_range(0..=2)?,
+                    options: JobOptions {
+                        own_slots: rng.int_in_range(0..=2)?,
+                        deadline: *rng.choose(&[None, Some(UnixTime(WALL_AT_START))])?,
+                    },
+                    results: Vec::new(),
                 };
                 Input::Command {
                     id: CommandId(1),
                     command,
                 }
             }
-            2 => Input::Command {
-                id: CommandId(2),
-                command: Command::Stop(messages::job_id(job)),
-            },
+            2 => {
+                let job = messages::job_id(job);
+                let command = if rng.arbitrary()? {
+                    Command::Stop(job)
+                } else {
+                    let remove = rng.arbitrary()?;
+                    Command::Release { job, remove }
+                };
+                Input::Command {
+                    id: CommandId(2),
+                    command,
+                }
+            }
             3 => Input::DeviceChanged {
                 slots: rng.int_in_range(0..=SLOTS)?,
             },

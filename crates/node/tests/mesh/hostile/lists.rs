@@ -98,6 +98,7 @@ impl Requester {
             input_name: String::new(),
             tasks: 8,
             first_index: 0,
+            ok_codes: Vec::new(),
             limits: TaskLimits {
                 memory: MEMORY,
                 ..TaskLimits::default()

@@ -6,7 +6,8 @@ use crate::{
     input::Executed,
     programs::{Pace, Programs},
 };
-use pocketmesh_types::{BlobId, Fuel, Price};
+use core::time::Duration;
+use pocketmesh_types::{BlobId, Fuel, JobId, Price};
 
 /// The cost of the tasks that have run, and what the requester pays for.
 #[derive(Debug)]
@@ -17,6 +18,8 @@ pub struct Cost {
     paid: u64,
     fuel_mean: FuelMean,
     pace: Pace,
+    /// The processor time of all tasks, as far as the sandbox has reported it while they ran.
+    received: Duration,
 }
 
 impl Cost {
@@ -28,7 +31,18 @@ impl Cost {
             paid: price.0.checked_div(ask.0).unwrap_or(u64::MAX),
             fuel_mean: FuelMean::default(),
             pace: Pace::default(),
+            received: Duration::ZERO,
         }
+    }
+
+    /// Adds processor time that a running task has received.
+    pub fn add_processor_time(&mut self, more: Duration) {
+        self.received = self.received.saturating_add(more);
+    }
+
+    /// The processor time of tasks that take longer than a few seconds. It never decreases.
+    pub fn processor_time(&self) -> Duration {
+        self.received
     }
 
     /// Adds a task that has run.
@@ -44,8 +58,13 @@ impl Cost {
 
     /// Whether the tasks burn far more fuel than the offer said, or take far longer for it than the
     /// price covers. `programs` learns the pace of `program` in any case.
-    pub fn is_dearer_than_offered(&self, programs: &mut Programs, program: BlobId) -> bool {
-        let is_slow = programs.is_slow(program, self.pace, self.paid);
+    pub fn is_dearer_than_offered(
+        &self,
+        programs: &mut Programs,
+        job: JobId,
+        program: BlobId,
+    ) -> bool {
+        let is_slow = programs.is_slow(job, program, self.pace, self.paid);
         let burns_more = self
             .expected_fuel
             .is_some_and(|expected| self.fuel_mean.is_far_beyond(expected));

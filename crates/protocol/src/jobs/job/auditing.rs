@@ -18,7 +18,10 @@ use crate::{
         windows::{Window, WindowId},
     },
 };
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 use core::time::Duration;
 use pocketmesh_ledger::slices::Row;
 use pocketmesh_types::{Auditors, Instant, JobId, LeaseId, PeerId, TaskIndex};
@@ -307,8 +310,10 @@ impl Auditing<'_> {
 /// What the audits have to know about the workers now. Members of our fleet have no windows.
 pub fn crew(context: &Context, roster: &Roster, tasks: &Tasks) -> Crew {
     let strangers = roster.live().filter(|(_, granted)| !granted.is_member());
+    // A worker that leaves one lease may have another.
+    let workers: BTreeSet<PeerId> = strangers.map(|(_, granted)| granted.worker()).collect();
     Crew {
-        workers: strangers.map(|(_, granted)| granted.worker()).collect(),
+        workers: workers.into_iter().collect(),
         seen: context.reputation.windows(),
         untouched: tasks.untouched(),
     }

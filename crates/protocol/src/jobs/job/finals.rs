@@ -72,19 +72,16 @@ impl Finals<'_> {
     }
 
     /// The outputs of a decided task are here. Its result goes to disk with the others that the
-    /// current input has decided. Only our own run can change a final result, and only while the
-    /// job is running.
+    /// current input has decided. Only our own run can change a final result.
     fn settle(&mut self, task: TaskIndex, outcome: &Outcome) {
+        // When a job has ended, its results are reported and merged. So no result is added then.
+        if self.phase != Phase::Running {
+            return;
+        }
         let ballot = self.tally.get_mut(task);
         let Some(ballot) = ballot.filter(|ballot| ballot.settled != Some(*outcome)) else {
             return;
         };
-        if let Some(wrong) = ballot.settled {
-            if self.phase != Phase::Running {
-                return;
-            }
-            self.counts.unsuccessful -= u32::from(!wrong.is_success());
-        }
         ballot.settled = Some(*outcome);
         let inline = |output: &Output| ballot.inline.get(&output.id).cloned();
         let workers = ballot.agreeing(outcome).into_iter();
@@ -119,7 +116,7 @@ impl Finals<'_> {
         let is_settled = ballot.is_some_and(|ballot| ballot.settled.is_some());
         self.audits.release(task);
         self.forget(task);
-        if !is_settled {
+        if !is_settled && self.phase == Phase::Running {
             self.tasks.decide(FinalTask {
                 task,
                 outcome: None,
@@ -131,11 +128,17 @@ impl Finals<'_> {
         }
     }
 
+    /// Takes over results of an earlier job, whose owner trusts them already. No worker is named in
+    /// them, because that job pays for them.
+    pub fn adopt(&mut self, results: Vec<FinalTask>) {
+        self.tasks.adopt(results);
+    }
+
     /// Takes the decided tasks, for their record.
     pub fn take_decided(&mut self) -> Vec<FinalTask> {
         let tasks = self.tasks.take_decided();
         for task in &tasks {
-            self.count(task.outcome.as_ref());
+            self.count(task.task, task.outcome.as_ref());
         }
         tasks
     }
@@ -180,17 +183,20 @@ impl Finals<'_> {
                 continue;
             };
             self.tasks.make_final(task);
-            self.count(Some(&held.outcome));
+            self.count(task, Some(&held.outcome));
             results.push((task, held));
         }
         results
     }
 
-    fn count(&mut self, outcome: Option<&Outcome>) {
+    /// Counts a final result. A task is counted again if its result is corrected, and a replayed
+    /// journal leads to the same figures.
+    fn count(&mut self, task: TaskIndex, outcome: Option<&Outcome>) {
         match outcome {
             Some(outcome) => {
                 self.tasks.add_fuel(outcome.fuel);
-                self.counts.unsuccessful += u32::from(!outcome.is_success());
+                let has_failed = !self.spec.is_success(outcome.exit);
+                self.counts.unsuccessful = self.tasks.set_failed(task, has_failed);
             }
             None => self.counts.unresolved += 1,
         }
@@ -311,9 +317,8 @@ impl Finals<'_> {
         self.restore_owed(context, None, task);
         self.audits.release(task.task);
         self.forget(task.task);
-        if self.tasks.make_final(task.task) {
-            self.count(task.outcome.as_ref());
-        }
+        self.tasks.make_final(task.task);
+        self.count(task.task, task.outcome.as_ref());
     }
 
     /// A result was delivered. The last record about a task counts.

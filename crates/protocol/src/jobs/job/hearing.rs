@@ -107,6 +107,7 @@ impl Hearing<'_> {
             }
             let may_summon = |granted: &GrantedLease| {
                 !granted.is_gone()
+                    && !granted.is_leaving()
                     && !self.roster.is_excluded(&granted.worker())
                     && stranger(granted).is_some_and(|party| self.trials.may_summon(task, &party))
             };

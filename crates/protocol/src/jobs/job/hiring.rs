@@ -6,7 +6,8 @@ use crate::{
     jobs::{
         audits::Audits,
         budget,
-        lease::{GrantedLease, HEARTBEAT, Holder},
+        heartbeats::HEARTBEAT,
+        lease::{GrantedLease, Holder},
         market::{Demand, Eligibility, LeaseTerms, Market, Winner, lease_for},
         own_runs::{Effort, OwnRuns},
         parts::Parts,
@@ -18,7 +19,10 @@ use crate::{
 };
 use alloc::vec::Vec;
 use pocketmesh_types::{Arch, Hash, JobId, JobSpec, LeaseId, OfferId, PeerId, Price};
-use pocketmesh_wire::{envelope, message::Bid};
+use pocketmesh_wire::{
+    envelope,
+    message::{Bid, NoBid},
+};
 
 /// The part of a job that finds workers, borrowed for one step.
 ///
@@ -87,7 +91,7 @@ impl Hiring<'_> {
         let may_bid = |peer: &&PeerId| self.eligibility(context, peer) == Eligibility::Eligible;
         let free = context.mesh.connected().filter(may_bid).count() + context.mesh.strangers();
         self.plan_next(context);
-        if free > 0 {
+        if free > 0 && self.market.has_turn(context) {
             let demand = Demand {
                 seats,
                 free,
@@ -111,6 +115,7 @@ impl Hiring<'_> {
         }
         let is_free = |peer: &PeerId| {
             self.eligibility(context, peer) == Eligibility::Eligible
+                && self.roster.leases_of(peer).is_empty()
                 && !self.roster.has_worked_for_pay(peer)
         };
         let members = context.mesh.members().iter();
@@ -155,6 +160,11 @@ impl Hiring<'_> {
     pub fn on_bid(&mut self, context: &mut Context, bidder: PeerId, id: Hash, bid: &Bid) -> bool {
         let eligibility = self.eligibility(context, &bidder);
         self.market.on_bid(context, bidder, id, bid, eligibility)
+    }
+
+    /// A peer says why it does not bid.
+    pub fn on_no_bid(&mut self, peer: PeerId, no_bid: &NoBid) {
+        self.market.on_no_bid(peer, no_bid);
     }
 
     /// Closes the auction and grants the winners their leases. Returns whether an auction was open.

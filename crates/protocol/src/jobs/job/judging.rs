@@ -104,13 +104,11 @@ impl Job {
         };
         context.send(worker, ClaimAck { lease, claim: id });
         if claim.job != self.id || claim.profile != self.spec.profile {
-            self.break_with(context, lease, "a claim about another job or profile");
-            return;
+            return self.break_with(context, lease, "a claim about another job or profile");
         }
         if !self.can_have_run(context, claim) {
             let reason = "a claim of results that no machine can have computed";
-            self.break_with(context, lease, reason);
-            return;
+            return self.break_with(context, lease, reason);
         }
         let attached: BTreeMap<BlobId, Bytes> = attached
             .into_iter()
@@ -130,10 +128,8 @@ impl Job {
                 continue;
             }
             // If the input has no name, no worker was given the task.
-            let Some(input) = self.parts.name(task) else {
-                continue;
-            };
-            let Some(ballot) = self.tally.get_mut(task) else {
+            let named = self.parts.name(task).zip(self.tally.get_mut(task));
+            let Some((input, ballot)) = named else {
                 continue;
             };
             let terms = ClaimTerms {
@@ -209,7 +205,7 @@ impl Job {
             returned.push(task);
             if has_failed {
                 if let Some(granted) = self.roster.get_mut(&lease) {
-                    granted.add_returned();
+                    granted.add_returned(context.now);
                 }
                 if self.tally.add_returned(task) {
                     self.run_here(task);
@@ -219,14 +215,11 @@ impl Job {
         if let Some(granted) = self.roster.get_mut(&lease)
             && !has_failed
         {
-            granted.rest();
+            granted.set_leaving(context.now);
         }
         // The requester would wait in vain for the audits of a worker that gets no more tasks.
-        if self
-            .roster
-            .get(&lease)
-            .is_some_and(|granted| !granted.may_audit())
-        {
+        let granted = self.roster.get(&lease);
+        if granted.is_some_and(|granted| !granted.may_audit()) {
             self.tally.auditors_mut().release(&lease);
         }
         self.steps(context, &returned);
@@ -247,15 +240,17 @@ impl Job {
         // Nothing waits for this record. If it is lost, the results that it voids are audited
         // again.
         context.store(Record::BrokeOff { job, worker });
-        self.end_as_refuted(context, lease, worker);
+        self.end_as_refuted(context, worker);
         let peer = worker;
         context.emit(Effect::Disconnect { peer, reason });
     }
 
-    /// Ends the lease of a worker whose claims no longer count.
-    pub(super) fn end_as_refuted(&mut self, context: &mut Context, lease: LeaseId, worker: PeerId) {
+    /// Ends the leases of a worker whose claims no longer count.
+    pub(super) fn end_as_refuted(&mut self, context: &mut Context, worker: PeerId) {
         self.exclude(context, worker);
-        self.end_lease(context, lease, EndReason::Refuted);
+        for lease in self.roster.leases_of(&worker) {
+            self.end_lease(context, lease, EndReason::Refuted);
+        }
     }
 
     /// Voids what a worker has delivered, and gives it no more tasks.
@@ -347,7 +342,7 @@ impl Job {
         for (lease, worker) in seats {
             self.unseat(task, &lease);
             if context.mesh.is_connected(&worker) {
-                self.end_withholding(context, lease);
+                self.end_and_avoid(context, lease);
             }
         }
         self.steps(context, &[task]);
@@ -417,6 +412,9 @@ impl Job {
         result: Result<Executed, NoOutcome>,
     ) {
         self.own_runs.finish(context.now);
+        if let Ok(executed) = &result {
+            self.own_runs.add_time(executed.took);
+        }
         self.reconsider_size(context);
         if let Some(second) = self.trials.on_second_run(task, &result) {
             self.hearing().on_second_run(context, task, second);
@@ -558,7 +556,7 @@ impl Job {
         if let Some(granted) = self.roster.get_mut(&lease) {
             granted.add_voided();
         }
-        self.end_as_refuted(context, lease, worker);
+        self.end_as_refuted(context, worker);
     }
 
     /// We have run a task whose result is held. Either the result is right, or all results of its

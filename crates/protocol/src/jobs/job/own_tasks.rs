@@ -1,5 +1,5 @@
-//! What this device runs itself: tasks that it takes as other workers do, disputed ones, and audits.
-//! specs/jobs.md §5, specs/verification.md §1.
+//! What this device runs itself: tasks that it takes as other workers do, disputed ones, and
+//! audits. specs/jobs.md §5, specs/verification.md §1.
 
 use super::seating::Seating;
 use crate::{
@@ -50,8 +50,8 @@ impl Seating<'_> {
         })
     }
 
-    /// A task had no outcome here. If this device had taken it, others get it, because they may have
-    /// more memory or time. Returns whether it had.
+    /// A task had no outcome here. If this device had taken it, others get it, because they may
+    /// have more memory or time. Returns whether it had.
     pub fn release_here(&mut self, task: TaskIndex) -> bool {
         let was_taken = self.tally.release_here(task);
         if was_taken {

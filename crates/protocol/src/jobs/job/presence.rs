@@ -5,7 +5,7 @@ use super::Job;
 use crate::{context::Context, jobs::lease::GRACE, record::Record, timers::Timer};
 use alloc::vec::Vec;
 use pocketmesh_types::{Instant, LeaseId, PeerId};
-use pocketmesh_wire::message::EndReason;
+use pocketmesh_wire::message::{EndReason, LeaseReport};
 
 impl Job {
     /// Hires the members of our fleet, and strangers if that does not suffice.
@@ -56,13 +56,17 @@ impl Job {
         }
     }
 
+    /// A heartbeat says how far the worker of a lease is.
+    pub fn on_report(&mut self, now: Instant, report: &LeaseReport) {
+        if let Some(granted) = self.roster.get_mut(&report.lease) {
+            granted.on_report(now, report);
+        }
+    }
+
     /// A peer has connected. If it is a worker that has returned, we resend what it may have
     /// missed.
     pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) {
-        if let Some(lease) = self.roster.lease_of(&peer) {
-            if let Some(granted) = self.roster.get_mut(&lease) {
-                granted.connect(context.now);
-            }
+        for lease in self.roster.connect(context.now, &peer) {
             self.seating().assign_again(context, lease);
             self.seating().ask_again(context, lease);
         }
@@ -75,13 +79,10 @@ impl Job {
 
     /// A peer has disconnected, perhaps only for a moment.
     pub fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
-        let Some(lease) = self.roster.lease_of(&peer) else {
-            return;
-        };
-        if let Some(granted) = self.roster.get_mut(&lease) {
-            granted.disconnect(context.now);
+        self.market.on_disconnected(&peer);
+        if self.roster.disconnect(context.now, &peer) {
+            let at = context.now + GRACE;
+            context.timers.set_sooner(Timer::Overdue(self.id), at);
         }
-        let at = context.now + GRACE;
-        context.timers.set_sooner(Timer::Overdue(self.id), at);
     }
 }

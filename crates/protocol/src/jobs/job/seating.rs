@@ -29,6 +29,7 @@ use pocketmesh_wire::message::{Assign, Assigned, Reveal};
 /// The number of half-seated tasks for each lease from which on they are preferred to new ones.
 /// They are the pool for the draw.
 const POOL_PER_LEASE: usize = 4;
+
 /// The part of a job that gives out tasks, to workers and to this device. It is borrowed for one
 /// step.
 ///
@@ -339,11 +340,8 @@ impl Seating<'_> {
 
     /// How many more tasks a worker may be given now.
     fn room(&self, context: &Context, lease: &LeaseId) -> usize {
-        let granted = self
-            .roster
-            .get(lease)
-            .filter(|granted| !granted.has_ended());
-        let Some(granted) = granted else {
+        let granted = self.roster.get(lease);
+        let Some(granted) = granted.filter(|granted| !granted.has_ended()) else {
             return 0;
         };
         let may_work = self.phase == Phase::Running && !context.capacity.is_disk_full();

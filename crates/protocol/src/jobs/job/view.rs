@@ -1,10 +1,11 @@
 //! What the daemon, the simulator and people can see of a job.
 
-use super::Job;
+use super::{Job, waiting::WaitReason};
 use crate::{
     jobs::{
         lease::GrantedLease,
         market::Auctioned,
+        own_runs::OwnRuns,
         plan::AuditPlan,
         progress::{Counts, Phase},
     },
@@ -29,7 +30,7 @@ pub struct Progress {
     pub held: TaskIndex,
     /// Tasks that somebody is working on.
     pub running: usize,
-    /// Workers with a lease.
+    /// Workers that take its tasks.
     pub workers: usize,
     pub counts: Counts,
 }
@@ -104,6 +105,11 @@ impl<'a> JobView<'a> {
         matches!(self.0.phase, Phase::Over(_))
     }
 
+    /// What the job waited for when its deadline passed, if nobody worked on it.
+    pub fn waited_for(self) -> Option<WaitReason> {
+        self.0.waited_for()
+    }
+
     /// What the job has counted.
     pub fn counts(self) -> Counts {
         self.0.counts
@@ -112,11 +118,6 @@ impl<'a> JobView<'a> {
     /// The tasks whose results are final.
     pub fn finals(self) -> &'a RangeSet {
         self.0.tasks.finals()
-    }
-
-    /// The mean fuel of the final tasks.
-    pub fn mean_fuel(self) -> Option<Fuel> {
-        self.0.tasks.mean_fuel()
     }
 
     /// The number of results that are held until their audits agree.
@@ -143,6 +144,26 @@ impl<'a> JobView<'a> {
     /// Whether this device runs tasks of the job of its own accord.
     pub fn takes_part(self) -> bool {
         self.0.own_runs.takes_part()
+    }
+
+    /// What this device has run of the job, and how long that took.
+    pub fn own_runs(self) -> &'a OwnRuns {
+        &self.0.own_runs
+    }
+
+    /// The average fuel of the final tasks. `None` before there is one.
+    pub fn expected_fuel(self) -> Option<Fuel> {
+        self.0.tasks.expected_fuel()
+    }
+
+    /// The length of all inputs together, in bytes.
+    pub fn input_bytes(self) -> u64 {
+        self.0.parts.total_bytes()
+    }
+
+    /// Whether the job waits for bytes: inputs that are read, or outputs that are fetched.
+    pub fn awaits_data(self) -> bool {
+        self.0.parts.is_reading() || self.0.outputs.awaited().next().is_some()
     }
 
     /// Whether an auction is open.
@@ -178,6 +199,11 @@ impl<'a> JobView<'a> {
     /// The number of these that members of our fleet hold.
     pub fn members(self) -> usize {
         self.0.roster.members()
+    }
+
+    /// The number of strangers that have ever worked for the job, also before a restart.
+    pub fn hired(self) -> usize {
+        self.0.roster.hired()
     }
 
     /// Whether results of a worker wait for their audits.
@@ -224,7 +250,7 @@ impl<'a> JobView<'a> {
             done: self.finals().len(),
             held: TaskIndex::try_from(self.held()).unwrap_or(TaskIndex::MAX),
             running: ballots.filter(|ballot| ballot.decided.is_none()).count(),
-            workers: self.live().count(),
+            workers: self.0.roster.employed().count(),
             counts: self.counts(),
         }
     }

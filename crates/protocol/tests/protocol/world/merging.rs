@@ -1,7 +1,9 @@
 //! The driver's part of reductions for a test peer: it gathers outputs.
 
 use super::{DISK, What, World};
-use pocketmesh_protocol::{FanIn, FinalTask, Gathered, Groups, Inputs, Item, ReduceSpec};
+use pocketmesh_protocol::{
+    FanIn, FinalTask, Gathered, Groups, Inputs, Item, JobOptions, ReduceSpec,
+};
 use pocketmesh_types::{
     BlobId, Bytes, JobId, JobSpec, Outcome, Output, PeerId, TaskInput, parts::Sources,
 };
@@ -13,6 +15,7 @@ pub fn reduce(fan_in: FanIn) -> ReduceSpec {
         program_len: 4,
         args: vec!["{index}".into()],
         fan_in,
+        partial: true,
     }
 }
 
@@ -21,7 +24,13 @@ impl World {
     pub fn submit_reduced(&mut self, to: PeerId, job: &JobSpec, fan_in: FanIn) -> JobId {
         let reduce = reduce(fan_in);
         self.node_mut(to).items.insert(Item::Blob(reduce.program));
-        self.submit_with(to, job, Inputs::None, Some(Box::new(reduce)), 0)
+        self.submit_with(
+            to,
+            job,
+            Inputs::None,
+            Some(Box::new(reduce)),
+            JobOptions::default(),
+        )
     }
 
     /// Gathers the final outputs of a job: in groups if their number is given, and joined if not.
@@ -78,6 +87,7 @@ impl World {
             inputs: Inputs::Cut {
                 bytes,
                 longest: longest.unwrap_or(0),
+                names: Output::default(),
             },
         }))
     }

@@ -14,7 +14,7 @@ use model::{Behaviour, Tampering, right};
 use pocketmesh_ledger::{record::Content, service::Unpaid};
 use pocketmesh_protocol::{
     Command, CommandId, Config, Effect, End, Event, Executed, FinalTask, Gathered, Input, Inputs,
-    Item, NoOutcome, Peer, Record, RecordId, ReduceSpec, Reply, Run, RunId,
+    Item, JobOptions, NoOutcome, Peer, Record, RecordId, ReduceSpec, Reply, Run, RunId,
     execution::lease,
     settlement::{SettlementConfig, StoreId},
     verification::windows::WindowId,
@@ -67,6 +67,7 @@ pub fn job(name: &str, tasks: TaskIndex, replicas: u8) -> JobSpec {
         input_name: String::new(),
         tasks,
         first_index: 0,
+        ok_codes: Vec::new(),
         limits: TaskLimits {
             wall_ms: 20_000,
             ..TaskLimits::default()
@@ -115,8 +116,10 @@ pub enum Crash {
 pub struct Node {
     pub peer: Option<Peer>,
     pub behaviour: Behaviour,
-    /// How long a task takes here.
+    /// The processor time that a task takes here.
     pub speed: Duration,
+    /// How many times as long it takes by the clock, because the device is busy with other things.
+    pub load: u32,
     pub slots: u16,
     pub arch: Arch,
     pub ask: Price,
@@ -159,6 +162,10 @@ pub struct Node {
 struct Running {
     /// When it ends. While it is suspended, how long it still takes.
     ends: Instant,
+    /// When it began or continued.
+    since: Instant,
+    /// The processor time that it had received by then.
+    received: Duration,
     result: Box<Result<Executed, NoOutcome>>,
 }
 
@@ -360,6 +367,7 @@ impl World {
             peer: None,
             behaviour,
             speed: millis(50),
+            load: 1,
             slots,
             arch: Arch::X86_64,
             ask: Price(100),
@@ -523,7 +531,7 @@ impl World {
 
     /// Gives a job to a peer, which leaves its tasks to others.
     pub fn submit(&mut self, to: PeerId, job: &JobSpec, inputs: Inputs) -> JobId {
-        self.submit_with(to, job, inputs, None, 0)
+        self.submit_with(to, job, inputs, None, JobOptions::default())
     }
 
     /// Gives a job to a peer, which runs up to `own_slots` of its tasks at once. The program and
@@ -535,16 +543,20 @@ impl World {
         inputs: Inputs,
         own_slots: u16,
     ) -> JobId {
-        self.submit_with(to, job, inputs, None, own_slots)
+        let options = JobOptions {
+            own_slots,
+            deadline: None,
+        };
+        self.submit_with(to, job, inputs, None, options)
     }
 
-    fn submit_with(
+    pub fn submit_with(
         &mut self,
         to: PeerId,
         job: &JobSpec,
         inputs: Inputs,
         reduce: Option<Box<ReduceSpec>>,
-        own_slots: u16,
+        options: JobOptions,
     ) -> JobId {
         let node = self.nodes.get_mut(&to).unwrap();
         node.items.insert(Item::Blob(job.program));
@@ -555,7 +567,8 @@ impl World {
                 job: Box::new(job.clone()),
                 inputs,
                 reduce,
-                own_slots,
+                options,
+                results: Vec::new(),
             },
         );
         id_of(job)
@@ -575,7 +588,12 @@ impl World {
         };
         self.inputs
             .insert(id_of(&job), parts.into_iter().map(Some).collect());
-        (job, Inputs::Cut { bytes, longest })
+        let inputs = Inputs::Cut {
+            bytes,
+            longest,
+            names: Output::default(),
+        };
+        (job, inputs)
     }
 
     pub fn command(&mut self, to: PeerId, command: Command) {
@@ -1028,6 +1046,7 @@ impl World {
         let now = self.now;
         let node = self.node_mut(id);
         if let Some(mut running) = node.running.remove(&run) {
+            running.received += now.since(running.since) / node.load;
             running.ends = Instant(running.ends.0 - now.0);
             node.suspended.push((run, running, false));
         }
@@ -1044,9 +1063,26 @@ impl World {
         self.run_sandbox(id);
     }
 
+    /// The processor time that each running task of a peer has received.
+    fn processor_times(&self, id: PeerId) -> Vec<(RunId, Duration)> {
+        let node = &self.nodes[&id];
+        let received = |running: &Running| {
+            if node.behaviour == Behaviour::Stalls {
+                millis(1)
+            } else {
+                running.received + self.now.since(running.since) / node.load
+            }
+        };
+        let running = node.running.iter();
+        running
+            .map(|(&run, running)| (run, received(running)))
+            .collect()
+    }
+
     fn run_for_a_while(&mut self, id: PeerId, run: RunId, mut running: Running) {
         let span = Duration::from_micros(running.ends.0);
         running.ends = self.now + span;
+        running.since = self.now;
         let node = self.node_mut(id);
         node.running.insert(run, running);
         let life = node.life;
@@ -1080,12 +1116,14 @@ impl World {
                 .ran
                 .entry((run.name.clone(), model::index_of(&run)))
                 .or_default() += 1;
-            let ends = Instant(span.as_micros() as u64);
+            let ends = Instant((span * node.load).as_micros() as u64);
             self.run_for_a_while(
                 id,
                 run_id,
                 Running {
                     ends,
+                    since: Instant::default(),
+                    received: Duration::ZERO,
                     result: Box::new(result),
                 },
             );
@@ -1184,6 +1222,8 @@ impl World {
                 let node = &self.nodes[&at];
                 let due = node.peer.as_ref().and_then(Peer::next_deadline);
                 if due.is_some_and(|due| node.born + Duration::from_micros(due.0) <= self.now) {
+                    let times = self.processor_times(at);
+                    self.tell(at, Input::ProcessorTime(times));
                     self.tell(at, Input::DeadlineReached);
                 }
             }

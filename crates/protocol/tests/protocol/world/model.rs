@@ -1,7 +1,7 @@
 //! How test peers behave: which outcomes their sandboxes produce, and how they change the messages
 //! of their protocol.
 
-use super::{World, fuel, millis};
+use super::{World, fuel, millis, seconds};
 use pocketmesh_protocol::{Executed, Inputs, Item, NoOutcome, Run, RunId, execution::lease};
 use pocketmesh_types::{
     BlobId, Bytes, Exit, Fuel, Hash, JobSpec, LeaseId, Outcome, Output, PeerId, TaskIndex,
@@ -28,8 +28,12 @@ pub enum Behaviour {
     Sometimes(f64),
     /// Falls silent once it has a lease.
     Silent,
-    /// Sends heartbeats, but never finishes a task.
+    /// Sends heartbeats, but never begins a task.
     Sleeper,
+    /// Begins its tasks, which then receive no processor time.
+    Stalls,
+    /// Never finishes a task, and claims progress for ever.
+    Pretends,
     /// Commits, and never reveals.
     Withholds,
     /// Reveals something else than it has committed to.
@@ -40,6 +44,8 @@ pub enum Behaviour {
     Copies,
     /// Produces no outcomes.
     NoOutcome,
+    /// Produces an outcome for every fifth task only.
+    FailsMost,
     /// Refuses the program.
     RefusesProgram,
     /// Returns every task, as if its device were paused.
@@ -208,7 +214,11 @@ impl World {
         let jitter = millis(1) + span.mul_f64(0.2 * rng);
         match behaviour {
             Behaviour::Sleeper => None,
+            Behaviour::Stalls | Behaviour::Pretends => Some((Ok(executed), seconds(1_000_000))),
             Behaviour::NoOutcome | Behaviour::BrokenHost => {
+                Some((Err(NoOutcome::HostFailed), span + jitter))
+            }
+            Behaviour::FailsMost if !index_of(run).is_multiple_of(5) => {
                 Some((Err(NoOutcome::HostFailed), span + jitter))
             }
             Behaviour::RefusesProgram => Some((Err(NoOutcome::ProgramRefused), span + jitter)),

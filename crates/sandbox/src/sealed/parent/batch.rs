@@ -2,11 +2,15 @@
 
 use super::holdings::Handles;
 use super::queue::Entry;
+use super::task_clock::ProcessClock;
+use crate::deadline::{is_time_up, longest};
 use crate::task::{Executed, Failure, OutputData};
 use std::time::{Duration, Instant};
 
 /// How long after a task's time limit its answer may still arrive.
 const GRACE: Duration = Duration::from_millis(5);
+/// The wait for a task whose deadline no clock can show.
+const FAR_FUTURE: Duration = Duration::from_secs(1 << 30);
 
 /// Tasks that were sent to a runner together. They run in order, so the first one that has not
 /// ended is the one running.
@@ -18,6 +22,10 @@ pub(super) struct Batch {
     started: Instant,
     /// When the last answer arrived. The running task started then.
     running_since: Instant,
+    /// How long the running task has waited for a processor, when that was last checked.
+    waited: Duration,
+    /// Counts the runner's processor time.
+    process: Option<ProcessClock>,
 }
 
 impl Batch {
@@ -29,6 +37,8 @@ impl Batch {
             done: 0,
             started: now,
             running_since: now,
+            waited: Duration::ZERO,
+            process: None,
         }
     }
 
@@ -39,10 +49,21 @@ impl Batch {
             .map(|(sequence, (entry, handles))| (sequence, &**entry, *handles))
     }
 
-    /// Starts the clock: the runner has received the whole batch.
-    pub(super) fn start(&mut self) {
+    /// Starts the clocks: the runner has received the whole batch. `process` counts its processor
+    /// time.
+    pub(super) fn start(&mut self, process: Option<ProcessClock>) {
         self.started = Instant::now();
-        self.running_since = self.started;
+        self.process = process;
+        self.start_running();
+    }
+
+    fn start_running(&mut self) {
+        self.running_since = Instant::now();
+        self.waited = Duration::ZERO;
+        // A task that was withdrawn runs elsewhere, with the same clock.
+        if let Some(entry) = self.running().filter(|entry| !entry.is_finished()) {
+            entry.clock.start(self.process);
+        }
     }
 
     /// The task that is running.
@@ -50,19 +71,38 @@ impl Batch {
         self.tasks.get(self.done).map(|(entry, _)| &**entry)
     }
 
-    /// When the answer about the running task is overdue. A task that was stopped has no time left.
+    /// The time limit of the running task. A task that was stopped has no time left.
+    fn limit(&self) -> Duration {
+        let running = self.running().filter(|entry| !entry.is_finished());
+        Duration::from_millis(running.map_or(0, |entry| entry.task.limits.wall_ms))
+    }
+
+    /// When the answer about the running task is overdue, unless the task gets
+    /// [more time](Self::extend_deadline).
     pub(super) fn deadline(&self) -> Instant {
-        let wall = |entry: &Entry| {
-            if entry.is_finished() {
-                0
-            } else {
-                entry.task.limits.wall_ms
-            }
-        };
-        let wall = Duration::from_millis(self.running().map_or(0, wall));
+        self.after((self.limit() + self.waited).min(longest(self.limit())))
+    }
+
+    /// When the answer is overdue in any case.
+    pub(super) fn last_deadline(&self) -> Instant {
+        self.after(longest(self.limit()))
+    }
+
+    fn after(&self, span: Duration) -> Instant {
         self.running_since
-            .checked_add(wall + GRACE)
-            .unwrap_or_else(|| self.running_since + Duration::from_secs(1 << 30))
+            .checked_add(span.saturating_add(GRACE))
+            .unwrap_or_else(|| self.running_since + FAR_FUTURE)
+    }
+
+    /// The deadline has passed. Moves it by the time for which the runner has waited for a
+    /// processor. Returns false if the time of the task is up all the same.
+    pub(super) fn extend_deadline(&mut self) -> bool {
+        let lasted = self.running_since.elapsed();
+        // Where the system does not count processor time, all time counts.
+        let received = self.running().and_then(|entry| entry.clock.received());
+        let received = received.unwrap_or(lasted);
+        self.waited = lasted.saturating_sub(received);
+        !is_time_up(self.limit(), lasted, received)
     }
 
     /// Takes the tasks behind the running one out of the batch, so that they can run elsewhere.
@@ -111,7 +151,7 @@ impl Batch {
             entry.finish(result);
         }
         self.done += 1;
-        self.running_since = Instant::now();
+        self.start_running();
     }
 
     /// The average time of a task, and the program number of each task.
@@ -127,8 +167,11 @@ impl Batch {
         self.tasks.len() == 1
     }
 
-    /// The tasks that have not ended. The first of them was running.
+    /// The tasks that have not ended. The first of them was running, in a process that will end.
     pub(super) fn into_unfinished(self) -> impl DoubleEndedIterator<Item = Box<Entry>> {
+        if let Some(entry) = self.running().filter(|entry| !entry.is_finished()) {
+            entry.clock.stop();
+        }
         self.tasks
             .into_iter()
             .skip(self.done)
@@ -175,7 +218,12 @@ mod tests {
                 on_done,
             };
             (
-                Entry::new(submission, Default::default(), Default::default()),
+                Entry::new(
+                    submission,
+                    Default::default(),
+                    Default::default(),
+                    Default::default(),
+                ),
                 handles,
             )
         };

@@ -4,6 +4,7 @@
 use super::launch::Launch;
 use super::program_store::ProgramStore;
 use super::queue::Shared;
+use super::task_clock::TaskClock;
 use super::waker::Waker;
 use crate::cache::DiskCache;
 use crate::deadline::{PauseFlag, StopFlag};
@@ -87,9 +88,11 @@ impl Group {
     ) -> Result<Ticket, Box<Submission>> {
         let stop = StopFlag::default();
         let pause = PauseFlag::default();
+        let clock = TaskClock::default();
         self.shared
-            .submit(submission, stop.clone(), pause.clone())?;
-        Ok(Ticket::new(stop, pause, Arc::clone(&self.wake)))
+            .submit(submission, stop.clone(), pause.clone(), clock.clone())?;
+        let received = Arc::new(move || clock.received());
+        Ok(Ticket::new(stop, pause, Arc::clone(&self.wake), received))
     }
 }
 

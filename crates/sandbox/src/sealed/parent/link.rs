@@ -5,6 +5,7 @@
 //! a zombie.
 
 use super::launch::Launch;
+use super::task_clock::ProcessClock;
 use super::waker::Waker;
 use crate::sealed::frame::{Fields, HEADER_BYTES, Head, Header, Malformed, Outgoing};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -144,6 +145,7 @@ impl<'a> Frame<'a> {
 /// A child process and its pipes.
 pub(in crate::sealed) struct Link {
     child: Child,
+    clock: Option<ProcessClock>,
     stdin: ChildStdin,
     stdout: ChildStdout,
     stderr: ChildStderr,
@@ -164,6 +166,7 @@ impl Link {
             unreachable!("the command asks for all three pipes");
         };
         let link = Self {
+            clock: ProcessClock::of(&child),
             child,
             stdin,
             stdout,
@@ -335,6 +338,11 @@ impl Link {
             Ok(status) => format!("{status}: {words}"),
             Err(error) => error.to_string(),
         }
+    }
+
+    /// Counts the child's processor time. `None` if the system does not.
+    pub(super) fn clock(&self) -> Option<ProcessClock> {
+        self.clock
     }
 
     /// Sends the child a signal, to suspend or resume it.

@@ -8,6 +8,7 @@
 use super::batch::Batch;
 use super::program_store::{Checked, ProgramStore};
 use super::runner_thread::Runner;
+use super::task_clock::TaskClock;
 use super::waker::Waker;
 use crate::LoadError;
 use crate::deadline::{PauseFlag, StopFlag};
@@ -27,6 +28,7 @@ pub(in crate::sealed) struct Entry {
     pub(super) task: Task,
     pub(super) stop: StopFlag,
     pub(super) pause: PauseFlag,
+    pub(super) clock: TaskClock,
     /// Whether an executor died while this task may have been running. Such a task runs alone, so
     /// that another death can be attributed to it.
     pub(super) suspect: bool,
@@ -40,11 +42,13 @@ impl Entry {
         Submission { task, on_done, .. }: Submission,
         stop: StopFlag,
         pause: PauseFlag,
+        clock: TaskClock,
     ) -> Box<Self> {
         Box::new(Self {
             task,
             stop,
             pause,
+            clock,
             suspect: false,
             deaths: 0,
             on_done: Some(on_done),
@@ -57,6 +61,7 @@ impl Entry {
         let on_done = self.on_done.take()?;
         let stop = self.stop.clone();
         let pause = self.pause.clone();
+        let clock = self.clock.clone();
         let suspect = self.suspect;
         let deaths = self.deaths;
         let task = self.task.clone();
@@ -64,6 +69,7 @@ impl Entry {
             task,
             stop,
             pause,
+            clock,
             suspect,
             deaths,
             on_done: Some(on_done),
@@ -78,6 +84,7 @@ impl Entry {
     /// Reports the result, unless one was reported before.
     pub(super) fn finish(&mut self, result: Result<Executed<OutputData>, Failure>) {
         if let Some(on_done) = self.on_done.take() {
+            self.clock.stop();
             call_back(|| on_done(result));
         }
     }
@@ -207,13 +214,14 @@ impl Shared {
         submission: Submission,
         stop: StopFlag,
         pause: PauseFlag,
+        clock: TaskClock,
     ) -> Result<(), Box<Submission>> {
         let is_ready = self.programs.may_have(submission.task.program);
         let mut queue = self.lock();
         if queue.ready.len() + queue.uncompiled_count >= self.queue_max {
             return Err(Box::new(submission));
         }
-        let entry = Entry::new(submission, stop, pause);
+        let entry = Entry::new(submission, stop, pause, clock);
         if is_ready {
             queue.ready.push_back(entry);
             self.wake_idle(&mut queue, 1);

@@ -364,7 +364,7 @@ impl<'a> RunnerThread<'a> {
             .link
             .push(request::kind::RUN, &Head::default(), &[], &wait)?;
         runner.link.flush(&wait)?;
-        batch.start();
+        batch.start(runner.link.clock());
         Ok(())
     }
 
@@ -389,7 +389,7 @@ impl<'a> RunnerThread<'a> {
             // Once the answer has begun, it gets more time: the disk that stores the output may be
             // slow.
             let rest_wait = Wait {
-                deadline: batch.deadline() + SEND_WAIT,
+                deadline: batch.last_deadline() + SEND_WAIT,
                 waker,
                 is_interrupted: &stopped,
             };
@@ -408,6 +408,7 @@ impl<'a> RunnerThread<'a> {
                 }
                 Err(LinkError::Interrupted) if batch.has_stopped() => batch.finish_stopped(),
                 Err(LinkError::Interrupted) => return Ok(BatchEnd::Paused),
+                Err(LinkError::TimedOut) if batch.extend_deadline() => {}
                 Err(error) => return Err(error),
             }
         }

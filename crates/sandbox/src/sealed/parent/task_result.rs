@@ -86,7 +86,11 @@ impl Read for Part<'_> {
                 Ok(bytes.len())
             }
             Err(error) => {
-                self.error = Some(error);
+                self.error = Some(match error {
+                    // A part of the answer is lost, so nobody may wait for it again.
+                    LinkError::TimedOut => LinkError::StoreFailed(io::ErrorKind::TimedOut.into()),
+                    error => error,
+                });
                 Err(io::ErrorKind::BrokenPipe.into())
             }
         }

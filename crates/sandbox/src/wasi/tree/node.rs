@@ -44,7 +44,7 @@ pub(in crate::wasi) struct Directory {
     pub(in crate::wasi) children: BTreeMap<Box<str>, Ino>,
     /// Whether entries can be created, renamed and removed.
     pub(in crate::wasi) may_write: bool,
-    /// The length of its path below `/out` or `/tmp`, or 0.
+    /// The length of its path below `/`, `/out` or `/tmp`, or 0.
     pub(super) path_len: usize,
 }
 

@@ -31,9 +31,9 @@ impl Nodes {
         from: &Place<'_>,
         to: &Place<'_>,
     ) -> Result<Renamed, Errno> {
-        let (old, _) = from.name.zip(to.name).ok_or(Errno::Inval)?;
-        self.check_writable(from.directory)?;
-        self.check_writable(to.directory)?;
+        let (old, new) = from.name.zip(to.name).ok_or(Errno::Inval)?;
+        self.check_entry(from.directory, old)?;
+        self.check_entry(to.directory, new)?;
         let ino = self.child(from.directory, old)?.ok_or(Errno::Noent)?;
         let mut renamed = Renamed {
             ino,

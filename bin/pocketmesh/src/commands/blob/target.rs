@@ -1,0 +1,122 @@
+//! The file of `blob get -o`. It is opened before anything is fetched, and holds the whole blob or
+//! what it held before.
+
+use crate::exit::Error;
+use crate::fresh_folder::parent;
+use futures::StreamExt;
+use pocketmesh_api::Chunks;
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use tempfile::NamedTempFile;
+use tokio::io::AsyncWriteExt;
+
+/// A place for a blob.
+#[derive(Debug)]
+pub struct Target {
+    path: PathBuf,
+    /// The file that will replace the one at `path`. `None` for pipes and devices, which can only
+    /// be written to.
+    partial: Option<NamedTempFile>,
+}
+
+impl Target {
+    /// Fails if no blob could be written to `path`.
+    pub fn open(path: &Path) -> Result<Self, Error> {
+        let shown = path.display();
+        let cannot = |error: io::Error| Error::usage(format!("cannot write {shown}: {error}"));
+        let path = match fs::metadata(path) {
+            Ok(found) if found.is_dir() => {
+                return Err(Error::usage(format!(
+                    "{shown} is a folder: name a file in it"
+                )));
+            }
+            Ok(found) if !found.is_file() => {
+                return Ok(Self {
+                    path: path.into(),
+                    partial: None,
+                });
+            }
+            // The file at the end of a link is replaced, not the link.
+            Ok(_) => fs::canonicalize(path).map_err(cannot)?,
+            Err(_) => path.into(),
+        };
+        let partial = tempfile::Builder::new()
+            .prefix(".pocketmesh-")
+            .permissions(Permissions::from_mode(0o666))
+            .tempfile_in(parent(&path))
+            .map_err(cannot)?;
+        Ok(Self {
+            path,
+            partial: Some(partial),
+        })
+    }
+
+    /// Writes the blob.
+    pub async fn write(self, mut chunks: Chunks) -> Result<(), Error> {
+        let shown = self.path.display();
+        let cannot = |error: io::Error| Error::failed(format!("cannot write {shown}: {error}"));
+        let file = match &self.partial {
+            Some(partial) => partial.reopen(),
+            None => File::options().write(true).open(&self.path),
+        };
+        let mut file = tokio::fs::File::from_std(file.map_err(cannot)?);
+        while let Some(chunk) = chunks.next().await {
+            let chunk = chunk
+                .map_err(|error| Error::failed(format!("the transfer stopped early: {error}")))?;
+            file.write_all(&chunk).await.map_err(cannot)?;
+        }
+        file.flush().await.map_err(cannot)?;
+        match self.partial {
+            Some(partial) => replace(&self.path, partial).map_err(cannot),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Puts a complete file into its place. One that is mounted by itself can only be overwritten.
+fn replace(path: &Path, partial: NamedTempFile) -> io::Result<()> {
+    match partial.persist(path) {
+        Ok(_) => Ok(()),
+        Err(error) => fs::copy(error.file.path(), path).map(drop),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::stream;
+    use pocketmesh_api::Chunk;
+
+    async fn write(path: &Path) -> Result<(), Error> {
+        let chunks = stream::iter([Ok(Chunk::from_static(b"blob"))]).boxed();
+        Target::open(path)?.write(chunks).await
+    }
+
+    #[tokio::test]
+    async fn a_blob_goes_through_links_and_leaves_nothing_else() {
+        let root = tempfile::tempdir().expect("a folder");
+        let file = root.path().join("file");
+        let link = root.path().join("link");
+        fs::write(&file, "older and longer").expect("written");
+        std::os::unix::fs::symlink("file", &link).expect("linked");
+        write(&link).await.expect("written");
+        assert_eq!(fs::read(&file).expect("read"), b"blob");
+        assert!(fs::symlink_metadata(&link).expect("there").is_symlink());
+        write(&root.path().join("new")).await.expect("written");
+        write(Path::new("/dev/null")).await.expect("written");
+        assert_eq!(fs::read_dir(root.path()).expect("listed").count(), 3);
+    }
+
+    #[tokio::test]
+    async fn a_place_for_no_file_is_refused_at_once() {
+        let root = tempfile::tempdir().expect("a folder");
+        for bad in [".", "none/file"] {
+            Target::open(&root.path().join(bad)).expect_err(bad);
+        }
+        let given_up = Target::open(&root.path().join("file")).expect("opened");
+        drop(given_up);
+        assert_eq!(fs::read_dir(root.path()).expect("listed").count(), 0);
+    }
+}

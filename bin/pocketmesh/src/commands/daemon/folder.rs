@@ -1,0 +1,109 @@
+//! The data folder of a daemon that is about to start.
+//!
+//! It is locked before anything is created in it, and stays locked. So two daemons that start at
+//! once cannot get in each other's way, and one that fails to start removes only what it has made.
+
+use crate::context::Context;
+use crate::exit::Error;
+use pocketmesh_node::home::{InitError, InitOptions};
+use pocketmesh_node::{FolderLock, Home, lock_folder};
+use std::ffi::OsString;
+use std::fs;
+use std::io;
+use std::path::Path;
+
+/// A locked data folder.
+#[derive(Debug)]
+pub struct Folder {
+    pub home: Home,
+    pub lock: FolderLock,
+    /// Set if this process has created the peer.
+    created: Option<Created>,
+}
+
+/// A peer that was just created.
+#[derive(Debug)]
+struct Created {
+    /// What the folder contained before. `None` if there was no folder.
+    before: Option<Vec<OsString>>,
+}
+
+impl Folder {
+    /// Locks and opens the data folder. Creates a peer if there is none, so that `daemon` works
+    /// without `init`.
+    pub async fn open(context: &Context, network: Option<&str>) -> Result<Self, Error> {
+        let dir = &context.dir;
+        let before = names_in(dir).map_err(|error| cannot_read(dir, &error))?;
+        let options = InitOptions {
+            network: network.map(Into::into),
+        };
+        // Locking creates a file, which a folder of something else must not get.
+        match Home::check_new(dir, &options) {
+            Ok(()) | Err(InitError::Already(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+        let lock = lock_folder(dir).await.map_err(Error::failed)?;
+        if Home::is_initialised(dir) {
+            let home = context.home()?;
+            home.require_network(network.unwrap_or(&home.config().network))?;
+            return Ok(Self {
+                home,
+                lock,
+                created: None,
+            });
+        }
+        let home = Home::init_locked(&lock, options)?;
+        context.note(format!("created a new peer in {}", dir.display()));
+        Ok(Self {
+            home,
+            lock,
+            created: Some(Created { before }),
+        })
+    }
+
+    /// Removes the peer if this process has created it. Call this if its daemon has failed to
+    /// start: then nothing has happened in the folder yet.
+    pub fn remove_new(&self, context: &Context) {
+        let Some(Created { before }) = &self.created else {
+            return;
+        };
+        let dir = self.home.dir();
+        let removed = match before {
+            None => fs::remove_dir_all(dir),
+            Some(names) => remove_all_but(dir, names),
+        };
+        if removed.is_ok() {
+            context.note(format!("removed the unused peer in {}", dir.display()));
+        }
+    }
+}
+
+fn names_in(dir: &Path) -> io::Result<Option<Vec<OsString>>> {
+    if !dir.exists() {
+        return Ok(None);
+    }
+    let names = fs::read_dir(dir)?.map(|entry| entry.map(|entry| entry.file_name()));
+    names.collect::<io::Result<_>>().map(Some)
+}
+
+fn remove_all_but(dir: &Path, kept: &[OsString]) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if kept.contains(&entry.file_name()) {
+            continue;
+        }
+        if entry.file_type()?.is_dir() {
+            fs::remove_dir_all(entry.path())?;
+        } else {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+fn cannot_read(dir: &Path, error: &io::Error) -> Error {
+    Error::failed(format!(
+        "cannot read the data folder {}: {error}",
+        dir.display()
+    ))
+}

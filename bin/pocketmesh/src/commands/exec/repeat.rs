@@ -1,0 +1,82 @@
+//! `exec --job`: fetches a task of a job with everything that it read there.
+
+use crate::cli::Exec;
+use crate::context::Context;
+use crate::exit::Error;
+use crate::sources::Program;
+use futures::StreamExt;
+use pocketmesh_api::{Chunks, Client, JobTask, TaskStream};
+use pocketmesh_node::local::{LocalFile, RepeatedTask};
+use pocketmesh_types::tree::Tree;
+use pocketmesh_types::{Outcome, Output};
+
+/// Fetches a task, and the outcome that it has in its job. The limits, the variables and the
+/// program of the command line replace those of the job.
+pub async fn fetch(
+    context: &Context,
+    args: &Exec,
+    job: &str,
+    number: u64,
+) -> Result<(RepeatedTask, Option<Outcome>), Error> {
+    let program = args.program.as_ref();
+    let program = program
+        .map(|path| Program::read(path, "the program"))
+        .transpose()?;
+    let client = context.client();
+    let JobTask {
+        job,
+        mut spec,
+        task,
+        outcome,
+    } = client.job_task(job, number).await?;
+    let id = job.to_string();
+    let input = client.job_task_stream(&id, number, TaskStream::Input);
+    let stdin = collect(input.await?).await?;
+    let program = match program {
+        Some(program) => program.bytes.to_vec(),
+        None => collect(client.get_blob(spec.program).await?).await?,
+    };
+    let files = files(&client, spec.files).await?;
+    spec.limits = args.task.limits().over(spec.limits);
+    let variables = args.task.variables();
+    spec.env
+        .retain(|(name, _)| variables.iter().all(|(new, _)| new != name));
+    spec.env.extend(variables);
+    let repeated = RepeatedTask {
+        job,
+        spec,
+        task,
+        program,
+        stdin,
+        files,
+    };
+    Ok((repeated, outcome))
+}
+
+/// Fetches all files of a list.
+async fn files(client: &Client, list: Output) -> Result<Vec<LocalFile>, Error> {
+    if list.len == 0 {
+        return Ok(Vec::new());
+    }
+    let text = collect(client.get_blob(list.id).await?).await?;
+    let text = String::from_utf8(text).map_err(Error::failed)?;
+    let tree = Tree::from_text(&text).map_err(Error::failed)?;
+    let mut files = Vec::new();
+    for file in tree.files() {
+        files.push(LocalFile {
+            path: file.path.clone(),
+            bytes: collect(client.get_blob(file.content.id).await?).await?,
+        });
+    }
+    Ok(files)
+}
+
+async fn collect(mut chunks: Chunks) -> Result<Vec<u8>, Error> {
+    let mut bytes = Vec::new();
+    while let Some(chunk) = chunks.next().await {
+        let chunk =
+            chunk.map_err(|error| Error::failed(format!("the input ended early: {error}")))?;
+        bytes.extend_from_slice(&chunk);
+    }
+    Ok(bytes)
+}

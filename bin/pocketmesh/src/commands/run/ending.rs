@@ -1,0 +1,61 @@
+//! What `run` says about a job that has ended: what was done, how good the result is, what it cost,
+//! and where it is. Each takes one line.
+
+use super::row;
+use crate::{quantity, spending, trust};
+use pocketmesh_api::{JobSummary, Promise, Spending};
+use std::path::Path;
+use std::time::Duration;
+
+/// Says how many tasks have a result, and where they ran.
+pub fn done(job: &JobSummary, took: Duration) -> String {
+    let tasks = quantity::count(job.tasks.into(), "task");
+    // Without `--provisional`, no result is held any more.
+    let with_result = job.done + job.held;
+    let mut text = if with_result < job.tasks {
+        format!("{with_result} of {tasks}")
+    } else {
+        tasks
+    };
+    text += &format!(" in {}", quantity::span(took));
+    let runs = [
+        (job.own_runs, "here"),
+        (job.executions, "elsewhere"),
+        (job.voided.into(), "void"),
+    ];
+    let some = runs.iter().filter(|(count, _)| *count > 0);
+    let shown: Vec<_> = some
+        .map(|(count, what)| format!("{count} {what}"))
+        .collect();
+    if !shown.is_empty() {
+        text += &format!("; runs: {}", shown.join(", "));
+    }
+    row("done", text)
+}
+
+/// Says how many results may be wrong, and what they cost if anybody is owed something. `refuted`
+/// is the number of claims that were found to be wrong, and do not count.
+pub fn quality(promise: &Promise, refuted: u32, spending: &Spending) -> Vec<String> {
+    let mut errors = trust::errors(promise);
+    if refuted > 0 {
+        let claims = quantity::count(refuted.into(), "claim");
+        errors = format!("{claims} refuted; {errors}");
+    }
+    let cost = spending::total(spending).map(|total| row("cost", total));
+    [row("errors", errors)].into_iter().chain(cost).collect()
+}
+
+/// Says where the result is. `files` is the number of files that the tasks left.
+pub fn place(folder: &Path, files: u64) -> String {
+    let folder = folder.display();
+    row(
+        "result",
+        match files {
+            0 => format!("in {folder}"),
+            files => format!(
+                "in {folder}, with {} under {folder}/tasks",
+                quantity::count(files, "file")
+            ),
+        },
+    )
+}

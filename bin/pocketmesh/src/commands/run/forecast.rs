@@ -1,0 +1,137 @@
+//! Says what a job will take, as soon as its first tasks show that, and later what has changed.
+
+use super::{ID_DIGITS, row};
+use crate::quantity::{about, count, nano_roughly};
+use crate::trust;
+use pocketmesh_api::{CheckedBy, Estimate, JobSummary, Promise, Spending};
+use pocketmesh_types::Regime;
+use std::time::Duration;
+
+/// The time of a task has changed if it is this many times what was said, or this part of it.
+const CHANGE_MIN: u64 = 2;
+
+/// Names a job that begins.
+pub fn opening(id: &str, tasks: u32) -> String {
+    let tasks = count(tasks.into(), "task");
+    row("job", format!("{}, {tasks}", &id[..ID_DIGITS]))
+}
+
+/// What a person was told about a job. Later only changes are told, each in one line.
+#[derive(Debug, Default)]
+pub struct Forecast {
+    /// How results are checked.
+    checked_by: Option<CheckedBy>,
+    /// The processor time of one task, in microseconds.
+    task_us: Option<u64>,
+}
+
+impl Forecast {
+    /// Whether there is something new to tell.
+    pub fn is_outdated(&self, job: &JobSummary) -> bool {
+        let has_estimate = job.estimate.is_some_and(|estimate| self.is_new(estimate));
+        !job.state.is_final() && (has_estimate || self.has_other_checks(job))
+    }
+
+    /// Says what the person has not heard yet.
+    pub fn update(
+        &mut self,
+        job: &JobSummary,
+        promise: &Promise,
+        spending: &Spending,
+    ) -> Vec<String> {
+        let mut lines = Vec::new();
+        let has_other_checks = self.has_other_checks(job);
+        if let Some(estimate) = job.estimate.filter(|&estimate| self.is_new(estimate)) {
+            match self.task_us.replace(estimate.task_us) {
+                None => lines.extend([
+                    row("task", task(&estimate)),
+                    row("time", time(&estimate)),
+                    row("cost", cost(&estimate, spending)),
+                ]),
+                Some(before) => lines.push(row("time", changed_time(&estimate, before))),
+            }
+        }
+        if has_other_checks {
+            let before = self.checked_by.replace(promise.regime);
+            let why = before.map_or("", |before| reason(before, promise.regime));
+            lines.push(row("errors", format!("{why}{}", trust::errors(promise))));
+        }
+        lines
+    }
+
+    fn is_new(&self, estimate: Estimate) -> bool {
+        let now = estimate.task_us;
+        self.task_us.is_none_or(|before| {
+            now >= before.saturating_mul(CHANGE_MIN) || before >= now.saturating_mul(CHANGE_MIN)
+        })
+    }
+
+    /// Whether results are not checked as the person was told.
+    ///
+    /// In the beginning only the owner's devices work. Nothing is said about that before it is
+    /// known whether they finish the job alone.
+    fn has_other_checks(&self, job: &JobSummary) -> bool {
+        let is_known = job.regime != CheckedBy::Audits(Regime::Unknown) || job.estimate.is_some();
+        is_known && self.checked_by != Some(job.regime)
+    }
+}
+
+/// Why results are checked in another way than before.
+fn reason(before: CheckedBy, now: CheckedBy) -> &'static str {
+    match (before, now) {
+        // Nothing else makes the daemon forget how it checks a job.
+        (_, CheckedBy::Audits(Regime::Unknown)) => "after a restart: ",
+        (CheckedBy::Audits(Regime::Small), _) => "too long to check: ",
+        _ => "others help now: ",
+    }
+}
+
+/// How long one task takes, and how that is known.
+pub fn task(estimate: &Estimate) -> String {
+    let each = about(Duration::from_micros(estimate.task_us));
+    match estimate.runs {
+        0 => format!("{each}, by the pace of other devices"),
+        runs => format!("{each}, measured on {} here", count(runs.into(), "run")),
+    }
+}
+
+/// How long the whole job takes on this device, in its fleet, and on the mesh.
+pub fn time(estimate: &Estimate) -> String {
+    let span = |millis| about(Duration::from_millis(millis));
+    let mut text = format!("{} on this device", span(estimate.here_ms));
+    if let Some(millis) = estimate.fleet_ms {
+        text += &format!(", {} with your fleet", span(millis));
+    }
+    if let Some(millis) = estimate.mesh_ms {
+        text += &format!(", {} with the mesh", span(millis));
+    }
+    text
+}
+
+fn changed_time(estimate: &Estimate, before: u64) -> String {
+    let change = if estimate.task_us > before {
+        "longer"
+    } else {
+        "less"
+    };
+    let each = about(Duration::from_micros(estimate.task_us));
+    let all = estimate.mesh_ms.or(estimate.fleet_ms);
+    let all = about(Duration::from_millis(all.unwrap_or(estimate.here_ms)));
+    format!("tasks take {change} than at first: {each} each, {all} in all")
+}
+
+/// What the job takes from strangers, and what they get for it.
+fn cost(estimate: &Estimate, spending: &Spending) -> String {
+    if estimate.strangers_ms == 0 {
+        return "nothing".into();
+    }
+    let processor = about(Duration::from_millis(estimate.strangers_ms));
+    let mut text = format!("{processor} of others' processor time");
+    if let Some(expected) = spending.expected {
+        text += &format!(", about {} nano-credits", nano_roughly(expected));
+    }
+    if let Some(budget) = spending.budget {
+        text += &format!(", at most {}", nano_roughly(budget));
+    }
+    text
+}

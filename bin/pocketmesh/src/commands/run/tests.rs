@@ -1,0 +1,319 @@
+//! What `run` says about five kinds of jobs, as a person sees it on a terminal of 80 columns.
+
+use super::ending;
+use super::forecast::{Forecast, opening};
+use pocketmesh_api::{CheckedBy, Estimate, JobState, JobSummary, Promise, Spending};
+use pocketmesh_types::{Auditors, Credits, JobId, PerGib, Price, Regime, UnixTime};
+use std::path::Path;
+use std::time::Duration;
+
+/// The widest line that fits a usual terminal.
+const COLUMNS: usize = 80;
+/// The most lines before the progress line, and after it.
+const BEFORE_MAX: usize = 6;
+const AFTER_MAX: usize = 4;
+
+const ALONE: Estimate = Estimate {
+    task_us: 1_000_000,
+    runs: 8,
+    here_ms: 0,
+    fleet_ms: None,
+    mesh_ms: None,
+    strangers_ms: 0,
+};
+
+fn nano(amount: u128) -> Credits {
+    Credits(amount * 1_000_000_000)
+}
+
+fn job(tasks: u32, regime: Regime, estimate: Estimate) -> JobSummary {
+    JobSummary {
+        id: JobId::default(),
+        name: "n".into(),
+        state: JobState::Running,
+        tasks,
+        done: 0,
+        held: 0,
+        running: 2,
+        voided: 0,
+        failed_tasks: 0,
+        executions: 0,
+        own_runs: 0,
+        regime: CheckedBy::Audits(regime),
+        created: UnixTime(0),
+        finished: None,
+        message: String::new(),
+        disk: None,
+        waits_for: None,
+        estimate: Some(estimate),
+    }
+}
+
+/// The promise for a job in which at most this share of the results is wrong.
+fn promise(regime: Regime, error: f64) -> Promise {
+    Promise {
+        regime: CheckedBy::Audits(regime),
+        error: (regime != Regime::Middle).then_some(error),
+        clique_error: (regime == Regime::Middle).then_some(error),
+        saboteurs: 0.2,
+        auditors: Some(Auditors::Own),
+        window: 0,
+        audits: 0,
+        executions: 1.0,
+    }
+}
+
+fn spending(expected: Option<u128>, budget: Option<u128>, owed: u128) -> Spending {
+    Spending {
+        max_price: Price(1_000),
+        per_gib: PerGib(25_000),
+        budget: budget.map(nano),
+        owed: nano(owed),
+        paid: nano(0),
+        levels: nano(0),
+        per_result: None,
+        expected: expected.map(nano),
+    }
+}
+
+/// Checks everything that is said before the progress line.
+fn assert_before(job: &JobSummary, promise: &Promise, spending: &Spending, expected: &[&str]) {
+    let mut forecast = Forecast::default();
+    assert!(forecast.is_outdated(job));
+    let mut lines = vec![opening(&job.id.to_string(), job.tasks)];
+    lines.extend(forecast.update(job, promise, spending));
+    assert_eq!(lines, expected);
+    assert!(!forecast.is_outdated(job), "it was told");
+    // There is room for a line that says what has changed.
+    assert!(lines.len() < BEFORE_MAX);
+    assert_fits(&lines);
+}
+
+/// Checks everything that is said after the progress line. `executions` are those here, elsewhere,
+/// and void ones.
+fn assert_after(
+    job: &JobSummary,
+    executions: [u32; 3],
+    promise: &Promise,
+    spending: &Spending,
+    expected: &[&str],
+) {
+    let [here, elsewhere, voided] = executions;
+    let ended = JobSummary {
+        state: JobState::Complete,
+        done: job.tasks,
+        own_runs: here.into(),
+        executions: elsewhere.into(),
+        voided,
+        ..job.clone()
+    };
+    let mut lines = vec![ending::done(&ended, Duration::from_secs(75))];
+    lines.extend(ending::quality(promise, voided.min(1), spending));
+    lines.push(ending::place(Path::new("out"), 0));
+    assert_eq!(lines, expected);
+    assert!(lines.len() <= AFTER_MAX);
+    assert_fits(&lines);
+}
+
+fn assert_fits(lines: &[String]) {
+    for line in lines {
+        assert!(line.chars().count() <= COLUMNS, "{line}");
+    }
+}
+
+#[test]
+fn a_small_job_is_done_here() {
+    let estimate = Estimate {
+        task_us: 210_000,
+        here_ms: 42_000,
+        ..ALONE
+    };
+    let job = job(400, Regime::Unknown, estimate);
+    let promise = promise(Regime::Unknown, 0.0);
+    let free = spending(None, None, 0);
+    let before = [
+        "job     000000000000, 400 tasks",
+        "task    210 ms, measured on 8 runs here",
+        "time    42 s on this device",
+        "cost    nothing",
+        "errors  none: only your own devices run tasks",
+    ];
+    assert_before(&job, &promise, &free, &before);
+    let after = [
+        "done    400 tasks in 1 min 15 s; runs: 400 here",
+        "errors  none: only your own devices run tasks",
+        "result  in out",
+    ];
+    assert_after(&job, [400, 0, 0], &promise, &free, &after);
+}
+
+#[test]
+fn a_middle_job_runs_every_task_of_strangers_twice() {
+    let estimate = Estimate {
+        task_us: 2_000_000,
+        here_ms: 2_400_000,
+        mesh_ms: Some(480_000),
+        strangers_ms: 7_680_000,
+        ..ALONE
+    };
+    let job = job(2_400, Regime::Middle, estimate);
+    let promise = promise(Regime::Middle, 0.0042);
+    let before = [
+        "job     000000000000, 2400 tasks",
+        "task    2.0 s, measured on 8 runs here",
+        "time    40 min on this device, 8.0 min with the mesh",
+        "cost    2.1 h of others' processor time, about 768k nano-credits",
+        "errors  up to 0.42 % on average if 20 % of workers cheat",
+    ];
+    let expected = spending(Some(768_000), None, 0);
+    assert_before(&job, &promise, &expected, &before);
+    let after = [
+        "done    2400 tasks in 1 min 15 s; runs: 480 here, 3840 elsewhere",
+        "errors  up to 0.42 % on average if 20 % of workers cheat",
+        "cost    771k nano-credits: credit between peers, not redeemable",
+        "result  in out",
+    ];
+    let paid = spending(None, None, 771_234);
+    assert_after(&job, [480, 3_840, 0], &promise, &paid, &after);
+}
+
+#[test]
+fn a_large_job_is_audited() {
+    let estimate = Estimate {
+        task_us: 200_000,
+        here_ms: 100_000_000,
+        fleet_ms: Some(33_333_333),
+        mesh_ms: Some(970_874),
+        strangers_ms: 194_174_757,
+        ..ALONE
+    };
+    let job = job(1_000_000, Regime::Big, estimate);
+    let promise = promise(Regime::Big, 0.001);
+    let before = [
+        "job     000000000000, 1000000 tasks",
+        "task    200 ms, measured on 8 runs here",
+        "time    28 h on this device, 9.3 h with your fleet, 16 min with the mesh",
+        "cost    2.2 days of others' processor time, about 19M nano-credits, at most 50M",
+        "errors  up to 0.1 % on average if 20 % of workers cheat",
+    ];
+    let expected = spending(Some(19_417_475), Some(50_000_000), 0);
+    assert_before(&job, &promise, &expected, &before);
+    let after = [
+        "done    1000000 tasks in 1 min 15 s; runs: 9709 here, 998291 elsewhere, 7 void",
+        "errors  1 claim refuted; up to 0.1 % on average if 20 % of workers cheat",
+        "cost    19M nano-credits: credit between peers, not redeemable",
+        "result  in out",
+    ];
+    let paid = spending(None, None, 19_500_000);
+    assert_after(&job, [9_709, 998_291, 7], &promise, &paid, &after);
+}
+
+#[test]
+fn a_fleet_works_for_nothing() {
+    let estimate = Estimate {
+        here_ms: 1_800_000,
+        fleet_ms: Some(600_000),
+        ..ALONE
+    };
+    let job = job(3_600, Regime::Unknown, estimate);
+    let promise = promise(Regime::Unknown, 0.0);
+    let free = spending(None, None, 0);
+    let before = [
+        "job     000000000000, 3600 tasks",
+        "task    1.0 s, measured on 8 runs here",
+        "time    30 min on this device, 10 min with your fleet",
+        "cost    nothing",
+        "errors  none: only your own devices run tasks",
+    ];
+    assert_before(&job, &promise, &free, &before);
+    let after = [
+        "done    3600 tasks in 1 min 15 s; runs: 1200 here, 2400 elsewhere",
+        "errors  none: only your own devices run tasks",
+        "result  in out",
+    ];
+    assert_after(&job, [1_200, 2_400, 0], &promise, &free, &after);
+}
+
+#[test]
+fn a_lonely_job_takes_as_long_as_it_takes() {
+    let estimate = Estimate {
+        runs: 1,
+        here_ms: 12_000_000,
+        ..ALONE
+    };
+    let job = job(12_000, Regime::Unknown, estimate);
+    let promise = promise(Regime::Unknown, 0.0);
+    let free = spending(None, None, 0);
+    let before = [
+        "job     000000000000, 12000 tasks",
+        "task    1.0 s, measured on 1 run here",
+        "time    3.3 h on this device",
+        "cost    nothing",
+        "errors  none: only your own devices run tasks",
+    ];
+    assert_before(&job, &promise, &free, &before);
+    let after = [
+        "done    12000 tasks in 1 min 15 s; runs: 12000 here",
+        "errors  none: only your own devices run tasks",
+        "result  in out",
+    ];
+    assert_after(&job, [12_000, 0, 0], &promise, &free, &after);
+}
+
+#[test]
+fn a_change_takes_one_line_that_says_why() {
+    let free = spending(None, None, 0);
+    let mut forecast = Forecast::default();
+    let alone = job(400, Regime::Unknown, ALONE);
+    forecast.update(&alone, &promise(Regime::Unknown, 0.0), &free);
+
+    let helped = job(400, Regime::Middle, ALONE);
+    assert!(forecast.is_outdated(&helped));
+    let promise = promise(Regime::Middle, 0.0042);
+    let lines = forecast.update(&helped, &promise, &free);
+    assert_eq!(
+        lines,
+        ["errors  others help now: up to 0.42 % on average if 20 % of workers cheat"]
+    );
+    assert_fits(&lines);
+
+    let longer = |task_us| Estimate {
+        task_us,
+        here_ms: 400 * task_us / 1_000,
+        ..ALONE
+    };
+    assert!(!forecast.is_outdated(&job(400, Regime::Middle, longer(1_900_000))));
+    let slow = job(400, Regime::Middle, longer(3_000_000));
+    assert!(forecast.is_outdated(&slow));
+    let lines = forecast.update(&slow, &promise, &free);
+    assert_eq!(
+        lines,
+        ["time    tasks take longer than at first: 3.0 s each, 20 min in all"]
+    );
+    assert_fits(&lines);
+}
+
+#[test]
+fn how_results_are_checked_is_said_before_a_task_has_ended() {
+    let free = spending(None, None, 0);
+    let mut forecast = Forecast::default();
+    let begun = |regime| JobSummary {
+        estimate: None,
+        ..job(24, regime, ALONE)
+    };
+    assert!(!forecast.is_outdated(&begun(Regime::Unknown)));
+    let small = begun(Regime::Small);
+    assert!(forecast.is_outdated(&small));
+    assert_eq!(
+        forecast.update(&small, &promise(Regime::Small, 0.0), &free),
+        ["errors  none: this device runs every task too"]
+    );
+    assert_eq!(
+        forecast.update(
+            &begun(Regime::Middle),
+            &promise(Regime::Middle, 0.01),
+            &free
+        ),
+        ["errors  too long to check: up to 1 % on average if 20 % of workers cheat"]
+    );
+}

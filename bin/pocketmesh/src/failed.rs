@@ -1,0 +1,94 @@
+//! Shows failed tasks: how each ended, what it read, and what it said last.
+
+use crate::terminal::one_line;
+use pocketmesh_api::{FailedTask, InputPart};
+
+/// How many of the last lines on standard error are shown: a panic's place and message, Rust's hint
+/// about backtraces, and the line that names the trap.
+const LINES_MAX: usize = 4;
+/// How much of each line is shown: enough for all functions in the line that names a trap.
+const LINE_CHARS_MAX: usize = 1000;
+
+/// Describes the first `max` of these tasks, in lines for people.
+pub fn lines(failed: &[FailedTask], max: usize) -> Vec<String> {
+    let mut lines: Vec<_> = failed.iter().take(max).flat_map(described).collect();
+    let more = failed.len().saturating_sub(max);
+    if more > 0 {
+        lines.push(format!("  and {more} more"));
+    }
+    lines
+}
+
+fn described(task: &FailedTask) -> Vec<String> {
+    let input = task.input.as_ref().map(input_text).unwrap_or_default();
+    let mut lines = vec![format!(
+        "  task {}: {}{input}",
+        task.index,
+        one_line(&task.exit)
+    )];
+    let said: Vec<_> = task
+        .stderr
+        .lines()
+        .filter(|line| !line.trim().is_empty())
+        .collect();
+    for line in &said[said.len().saturating_sub(LINES_MAX)..] {
+        let line: String = line.chars().take(LINE_CHARS_MAX).collect();
+        lines.push(format!("    {}", one_line(&line)));
+    }
+    lines
+}
+
+fn input_text(part: &InputPart) -> String {
+    let file = match &*part.file {
+        "-" => "standard input".into(),
+        file => one_line(file),
+    };
+    let InputPart {
+        line, start, end, ..
+    } = part;
+    match line {
+        Some(line) => format!("; its input: {file} from line {line}"),
+        None if *start > 0 => format!("; its input: bytes {start} to {end} of {file}"),
+        None => format!("; its input: {file}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failed(index: u64, stderr: &str, line: Option<u64>, start: u64) -> FailedTask {
+        FailedTask {
+            index,
+            exit: "exit code 7".into(),
+            stderr: stderr.into(),
+            input: Some(InputPart {
+                file: "dates/bert.csv".into(),
+                line,
+                start,
+                end: start + 10,
+            }),
+        }
+    }
+
+    #[test]
+    fn a_failed_task_is_shown_with_its_input_and_its_last_words() {
+        let tasks = [
+            failed(100, "1\n2\n\n3\n4\nrow 17 has no date\x1b[2J\n", None, 0),
+            failed(101, "", Some(31), 600),
+            failed(102, "", None, 600),
+            failed(103, "", None, 0),
+        ];
+        let expected = [
+            "  task 100: exit code 7; its input: dates/bert.csv",
+            "    2",
+            "    3",
+            "    4",
+            "    row 17 has no date\\u{1b}[2J",
+            "  task 101: exit code 7; its input: dates/bert.csv from line 31",
+            "  task 102: exit code 7; its input: bytes 600 to 610 of dates/bert.csv",
+            "  and 1 more",
+        ];
+        assert_eq!(lines(&tasks, 3), expected);
+    }
+}

@@ -1,0 +1,164 @@
+//! Why nobody works on a job, as the owners on both sides read it. specs/jobs.md §11.
+
+use crate::rig::{Killed, Testnet, guest};
+use serde_json::Value;
+use std::fs;
+
+/// The page that lists all reasons with their texts.
+const PAGE: &str = include_str!("../../../../specs/jobs.md");
+const WORKERS: [usize; 2] = [0, 2];
+const REQUESTER: usize = 1;
+
+/// Settings with which a worker does not bid: the code of the reason, the section and the lines.
+const SETTINGS: [(&str, &str, &str); 7] = [
+    ("paused", "[provide]", "enabled = false"),
+    ("disk_full", "[storage]", "keep_free = \"1000 TiB\""),
+    ("price_too_low", "[provide]", "price = 1200"),
+    ("bytes_price_too_low", "[provide]", "floor_per_gib = 30000"),
+    (
+        "memory_too_large",
+        "[provide]",
+        "cores = 1\nmemory = \"64 MiB\"",
+    ),
+    ("time_too_long", "[provide]", "max_task_time = \"1m\""),
+    ("no_credit", "[provide]", "unpaid = \"none\""),
+];
+
+/// The texts of a reason: that for the requester's owner, and then that for the worker's.
+fn texts(code: &str) -> Vec<&'static str> {
+    let start = format!("| `{code}` | ");
+    PAGE.lines()
+        .filter_map(|line| line.strip_prefix(&start)?.strip_suffix(" |"))
+        .collect()
+}
+
+/// Adds lines to a section of a peer's configuration.
+fn configure(mesh: &Testnet, peer: usize, usual: &str, section: &str, lines: &str) {
+    let text = usual.replacen(section, &format!("{section}\n{lines}"), 1);
+    fs::write(mesh.home(peer).join("config.toml"), text).expect("written");
+}
+
+fn configuration(mesh: &Testnet, peer: usize) -> String {
+    fs::read_to_string(mesh.home(peer).join("config.toml")).expect("a configuration")
+}
+
+/// Submits a job, and returns its id.
+fn submit(mesh: &Testnet, args: &[&str]) -> String {
+    let run = [&["run", "--id-only"], args].concat();
+    let id = String::from_utf8(mesh.ok(REQUESTER, &run).stdout).expect("an id");
+    id.trim().to_owned()
+}
+
+/// Waits until the newest job waits for this reason, and returns what its owner reads.
+fn standing(mesh: &Testnet, code: &str) -> String {
+    let waits = |job: &Value| job["waits_for"] == code;
+    mesh.wait_until(code, || waits(&mesh.only_job(REQUESTER)));
+    let job = mesh.only_job(REQUESTER);
+    job["message"].as_str().expect("a text").to_owned()
+}
+
+fn wait_for_peers(mesh: &Testnet, count: u64) {
+    mesh.wait_until("the peers are connected", || {
+        mesh.json(REQUESTER, &["status"])["peers"] == count
+    });
+}
+
+fn shown(mesh: &Testnet, peer: usize, command: &str) -> String {
+    let output = mesh.command(peer, &[command]).output().expect("it runs");
+    String::from_utf8(output.stdout).expect("text")
+}
+
+#[test]
+fn both_owners_read_why_nobody_bids() {
+    let mesh = Testnet::start(3);
+    let usual = WORKERS.map(|worker| configuration(&mesh, worker));
+    let mut daemons: Vec<Killed> = Vec::new();
+    for (code, section, lines) in SETTINGS {
+        for (worker, usual) in WORKERS.into_iter().zip(&usual) {
+            mesh.kill(worker);
+            configure(&mesh, worker, usual, section, lines);
+            daemons.push(mesh.restart_beside(worker, REQUESTER));
+        }
+        wait_for_peers(&mesh, 2);
+        let memory = if code == "memory_too_large" {
+            "1GiB"
+        } else {
+            "64MiB"
+        };
+        let job = submit(&mesh, &[&guest("noop"), "--memory", memory]);
+        let [to_requester, to_worker] = texts(code)[..] else {
+            panic!("specs/jobs.md §11 has no two texts for {code}");
+        };
+        mesh.wait_until(code, || mesh.only_job(REQUESTER)["message"] == to_requester);
+        assert_eq!(standing(&mesh, code), to_requester);
+        for worker in WORKERS {
+            for command in ["status", "doctor"] {
+                let text = shown(&mesh, worker, command);
+                assert!(text.contains(to_worker), "{code}: {text}");
+            }
+        }
+        mesh.ok(REQUESTER, &["job", "stop", &job]);
+    }
+}
+
+#[test]
+fn a_requester_reads_what_its_job_lacks() {
+    let mesh = Testnet::start(3);
+    let job = submit(&mesh, &[&guest("noop"), "--replicas", "3"]);
+    assert_eq!(
+        standing(&mesh, "few_workers"),
+        "2 of the 3 workers that each task needs; waiting for more"
+    );
+    mesh.ok(REQUESTER, &["job", "stop", &job]);
+
+    let liars = WORKERS.map(|worker| {
+        mesh.kill(worker);
+        let mut daemon = mesh.daemon_beside(worker, REQUESTER);
+        daemon.args(["--sabotage", "wrong"]);
+        Testnet::started(daemon)
+    });
+    wait_for_peers(&mesh, 2);
+    let primes = guest("primes");
+    let args = [
+        primes.as_str(),
+        "--range",
+        "0..4000",
+        "--replicas",
+        "2",
+        "--",
+    ];
+    let job = submit(&mesh, &[&args[..], &["{index}", "1000", "10"]].concat());
+    assert_eq!(standing(&mesh, "distrusted"), texts("distrusted")[0]);
+    mesh.ok(REQUESTER, &["job", "stop", &job]);
+
+    WORKERS.iter().for_each(|&worker| mesh.kill(worker));
+    drop(liars);
+    wait_for_peers(&mesh, 0);
+    let said = mesh.fails(REQUESTER, 3, &["run", &guest("noop"), "--deadline", "2s"]);
+    assert!(
+        said.contains("1 task without a final result when the deadline passed; no peer"),
+        "{said}"
+    );
+    submit(&mesh, &[&guest("noop")]);
+    assert!(standing(&mesh, "no_peers").starts_with(texts("no_peers")[0]));
+    let tried = format!("{}; the last attempt failed: no peer", texts("no_peers")[0]);
+    mesh.wait_until("it has tried to reach the others", || {
+        let job = mesh.only_job(REQUESTER);
+        job["message"].as_str().expect("a text").starts_with(&tried)
+    });
+    for command in ["status", "doctor"] {
+        let text = shown(&mesh, REQUESTER, command);
+        assert!(text.contains("no peer could be reached at"), "{text}");
+    }
+
+    let usual = configuration(&mesh, REQUESTER);
+    mesh.kill(REQUESTER);
+    let lines = "keep_free = \"1000 TiB\"";
+    configure(&mesh, REQUESTER, &usual, "[storage]", lines);
+    let requester = mesh.restart(REQUESTER);
+    assert_eq!(
+        standing(&mesh, "disk_full_here"),
+        texts("disk_full_here")[0]
+    );
+    drop(requester);
+}

@@ -1,0 +1,35 @@
+//! The client's requests for single tasks, and for what becomes of a job after its end.
+
+use super::{COMPILE, Client, QUICK, Reply, job_path};
+use crate::{Chunks, JobTask, RerunJob, Submitted, TaskStream};
+use axum::body::Body;
+
+impl Client {
+    /// Returns one task of a job. `index` is the value of `{index}` in the task.
+    pub async fn job_task(&self, id: &str, index: u64) -> Reply<JobTask> {
+        self.get(&job_path(id, &format!("/tasks/{index}"))?).await
+    }
+
+    /// Streams what a task read or wrote.
+    pub async fn job_task_stream(&self, id: &str, index: u64, stream: TaskStream) -> Reply<Chunks> {
+        let rest = format!("/tasks/{index}/{}", stream.name());
+        self.download(&job_path(id, &rest)?).await
+    }
+
+    /// Submits a new job with the input of an old one. Its program may have to be compiled.
+    pub async fn job_rerun(&self, id: &str, request: &RerunJob) -> Reply<Submitted> {
+        self.post_json(&job_path(id, "/rerun")?, request, COMPILE)
+            .await
+    }
+
+    /// Tells the daemon that the whole result of a job was fetched.
+    pub async fn job_fetched(&self, id: &str) -> Reply<()> {
+        self.post(&job_path(id, "/fetched")?, Body::empty(), QUICK)
+            .await
+    }
+
+    /// Removes a job that has ended.
+    pub async fn job_remove(&self, id: &str) -> Reply<()> {
+        self.post(&job_path(id, "/rm")?, Body::empty(), QUICK).await
+    }
+}

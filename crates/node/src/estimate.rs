@@ -1,0 +1,181 @@
+//! Estimates how long a job takes on this device, in its fleet and on the mesh. specs/jobs.md §12.
+//!
+//! The estimate is for the job's owner, and decides nothing. It follows from the first tasks of the
+//! same job, because others may burn far more or less fuel, even with the same program.
+
+use crate::{clock::wall, driver::Driver};
+use pocketmesh_api::Estimate;
+use pocketmesh_protocol::jobs::view::JobView;
+use pocketmesh_types::{Instant, Regime};
+use std::time::Duration;
+
+/// A younger job gets no estimate: few of its tasks have ended, and it is not known yet whether it
+/// needs the help of strangers. Guess.
+const AGE_MIN: Duration = Duration::from_secs(1);
+
+/// How long a job takes. `None` while that is unknown, and when the job has ended.
+pub fn estimate(driver: &Driver, active: JobView<'_>) -> Option<Estimate> {
+    let is_young = wall() < active.submitted_at() + AGE_MIN;
+    // The first auction decides who works for the job.
+    let is_first_auction = active.is_offered() && active.auctioned().is_empty();
+    if !active.is_running() || is_young || is_first_auction {
+        return None;
+    }
+    let now = driver.clock.now();
+    let runs = active.own_runs();
+    let usual = runs.usual().map(|usual| usual.as_secs_f64());
+    let task = usual.or_else(|| usual_elsewhere(active, now))?.max(1e-6);
+    let tasks = f64::from(active.spec().tasks);
+    let cores = match active.own_slots() {
+        0 => driver.home.config().jobs.cores().max(1),
+        slots => slots,
+    };
+    // Both are too short. The first ignores the other programs on this device, and the second
+    // counts running tasks as done.
+    let ideal = task * tasks / f64::from(cores);
+    let effort = runs.effort(now);
+    let paced = effort.time.as_secs_f64() * tasks / effort.tasks.max(1) as f64;
+    let takes_part = active.takes_part();
+    let figures = Figures {
+        tasks,
+        task,
+        here: if takes_part { ideal.max(paced) } else { ideal },
+        takes_part,
+        members: slots(active, true),
+        strangers: slots(active, false),
+        seats: active.seats() as f64,
+        is_confirmed: active.plan().regime() == Regime::Small,
+    };
+    Some(Estimate {
+        runs: runs.timed(),
+        ..figures.estimate()
+    })
+}
+
+/// The number of tasks that members of the fleet, or strangers, run at once.
+fn slots(active: JobView<'_>, are_members: bool) -> f64 {
+    let live = active.live().map(|(_, granted)| granted);
+    let working = live.filter(|granted| !granted.is_leaving());
+    working
+        .filter(|granted| granted.is_member() == are_members)
+        .map(|granted| f64::from(granted.holder().slots))
+        .sum()
+}
+
+/// The seconds that others need for a task on one core, as their pace suggests. `None` before they
+/// have finished one.
+fn usual_elsewhere(active: JobView<'_>, now: Instant) -> Option<f64> {
+    let mut spent = 0.0;
+    let mut begun = 0;
+    let mut done = 0;
+    for (_, granted) in active.live() {
+        spent += granted.age(now).as_secs_f64() * f64::from(granted.holder().slots);
+        begun += granted.begun();
+        done += granted.service().done;
+    }
+    (done > 0).then(|| spent / begun as f64)
+}
+
+/// What an estimate follows from. Times are in seconds.
+#[derive(Debug, Clone, Copy)]
+struct Figures {
+    tasks: f64,
+    /// The processor time of one task.
+    task: f64,
+    /// The time that this device alone needs for all tasks.
+    here: f64,
+    takes_part: bool,
+    /// The tasks that members of the fleet run at once.
+    members: f64,
+    /// The tasks that strangers run at once.
+    strangers: f64,
+    /// The number of strangers that run each task.
+    seats: f64,
+    /// Whether this device runs every task again that strangers have run.
+    is_confirmed: bool,
+}
+
+impl Figures {
+    fn estimate(self) -> Estimate {
+        // `own`, `fleet` and `strangers` are in results per second.
+        let own = if self.takes_part {
+            self.tasks / self.here
+        } else {
+            0.0
+        };
+        let fleet = own + self.members / self.task;
+        let strangers = self.strangers / (self.task * self.seats);
+        let all = self.tasks / (fleet + strangers);
+        let mesh = if self.is_confirmed {
+            all.max(self.here)
+        } else {
+            all
+        };
+        let has_strangers = self.strangers > 0.0;
+        let for_pay = all * strangers * self.seats * self.task;
+        Estimate {
+            task_us: (self.task * 1e6).round() as u64,
+            runs: 0,
+            here_ms: millis(self.here),
+            fleet_ms: (self.members > 0.0).then(|| millis(self.tasks / fleet)),
+            mesh_ms: has_strangers.then(|| millis(mesh)),
+            strangers_ms: if has_strangers { millis(for_pay) } else { 0 },
+        }
+    }
+}
+
+fn millis(seconds: f64) -> u64 {
+    (seconds * 1e3).round() as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 1,200 tasks of a second each, on two cores.
+    const ALONE: Figures = Figures {
+        tasks: 1_200.0,
+        task: 1.0,
+        here: 600.0,
+        takes_part: true,
+        members: 0.0,
+        strangers: 0.0,
+        seats: 1.0,
+        is_confirmed: false,
+    };
+
+    #[test]
+    fn a_job_without_helpers_takes_the_time_of_this_device() {
+        let estimate = ALONE.estimate();
+        assert_eq!((estimate.task_us, estimate.here_ms), (1_000_000, 600_000));
+        assert_eq!((estimate.fleet_ms, estimate.mesh_ms), (None, None));
+        assert_eq!(estimate.strangers_ms, 0);
+    }
+
+    #[test]
+    fn each_group_of_devices_shortens_the_job() {
+        let shared = Figures {
+            members: 2.0,
+            strangers: 16.0,
+            seats: 2.0,
+            ..ALONE
+        };
+        let estimate = shared.estimate();
+        assert_eq!(estimate.fleet_ms, Some(300_000));
+        assert_eq!(estimate.mesh_ms, Some(100_000), "12 results a second");
+        assert_eq!(estimate.strangers_ms, 1_600_000, "16 cores for 100 s");
+    }
+
+    #[test]
+    fn a_job_that_is_confirmed_here_takes_at_least_as_long_as_here_alone() {
+        let confirmed = Figures {
+            takes_part: false,
+            strangers: 10.0,
+            is_confirmed: true,
+            ..ALONE
+        };
+        let estimate = confirmed.estimate();
+        assert_eq!(estimate.mesh_ms, Some(600_000));
+        assert_eq!(estimate.strangers_ms, 1_200_000);
+    }
+}

@@ -1,0 +1,111 @@
+//! What an owner reads in the daemon's log by default: one line for each event that matters.
+//!
+//! The command line selects these lines by the name of this module. `status` and `job list` say
+//! more.
+
+use crate::job_notes::describe;
+use pocketmesh_protocol::{Event, Peer};
+use pocketmesh_types::{PeerId, text::count};
+use std::collections::BTreeSet;
+
+/// Remembers what the owner knows already, so that no line is repeated.
+#[derive(Debug, Default)]
+pub struct OwnerLog {
+    /// Whether this device was connected to the mesh. `None` before the first look.
+    is_connected: Option<bool>,
+    /// The requesters for which this device works.
+    clients: BTreeSet<PeerId>,
+}
+
+impl OwnerLog {
+    /// Logs an event of the protocol if it matters to the owner. `peer` has handled it.
+    pub fn on_event(&mut self, event: &Event, peer: &Peer) {
+        let line = match event {
+            Event::LeaseTaken { requester, .. } => self.on_client(*requester),
+            // The levels of a reduction are jobs too, but not the owner's.
+            Event::JobClosed { job, .. } if peer.jobs().parent_of(job).is_some() => None,
+            Event::JobClosed { .. } | Event::Reduced { .. } => {
+                let described = describe(event, peer.jobs());
+                described.map(|(job, text)| format!("job {}: {text}", job.short()))
+            }
+            _ => None,
+        };
+        if let Some(line) = line {
+            tracing::info!("{line}");
+        }
+    }
+
+    /// Logs what has changed since the last look.
+    pub fn look(&mut self, peer: &Peer) {
+        let connected = self.on_peers(peer.peers().count());
+        let done = self.on_partners(&peer.partners(), peer.execution().executed);
+        for line in connected.into_iter().chain(done) {
+            tracing::info!("{line}");
+        }
+    }
+
+    fn on_client(&mut self, requester: PeerId) -> Option<String> {
+        let is_new = self.clients.insert(requester);
+        is_new.then(|| format!("working for {}", requester.short()))
+    }
+
+    fn on_peers(&mut self, peers: usize) -> Option<String> {
+        let is_connected = peers > 0;
+        let before = self.is_connected.replace(is_connected);
+        if before == Some(is_connected) {
+            None
+        } else if is_connected {
+            Some(format!("connected to {}", count(peers as u64, "peer")))
+        } else {
+            Some("no peer is connected: waiting for others".into())
+        }
+    }
+
+    fn on_partners(&mut self, partners: &BTreeSet<PeerId>, executed: u64) -> Option<String> {
+        let had_clients = !self.clients.is_empty();
+        self.clients.retain(|client| partners.contains(client));
+        (had_clients && self.clients.is_empty()).then(|| {
+            let tasks = count(executed, "task");
+            format!("nobody needs this device now: {tasks} executed since the start")
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_changes_of_the_connection_are_told() {
+        let mut log = OwnerLog::default();
+        let told = [0, 0, 1, 7, 0, 2].map(|peers| log.on_peers(peers));
+        let waiting = Some("no peer is connected: waiting for others".to_owned());
+        let connected = |text: &str| Some(text.to_owned());
+        assert_eq!(
+            told,
+            [
+                waiting.clone(),
+                None,
+                connected("connected to 1 peer"),
+                None,
+                waiting,
+                connected("connected to 2 peers"),
+            ]
+        );
+    }
+
+    #[test]
+    fn each_client_is_told_once_while_it_has_work() {
+        let mut log = OwnerLog::default();
+        let one = PeerId([1; 32]);
+        let two = PeerId([2; 32]);
+        assert!(log.on_client(one).is_some());
+        assert!(log.on_client(one).is_none());
+        assert!(log.on_client(two).is_some());
+        assert_eq!(log.on_partners(&BTreeSet::from([two]), 5), None);
+        let last = log.on_partners(&BTreeSet::new(), 7).expect("a line");
+        assert!(last.contains("7 tasks"), "{last}");
+        assert_eq!(log.on_partners(&BTreeSet::new(), 7), None);
+        assert!(log.on_client(one).is_some());
+    }
+}

@@ -1,0 +1,92 @@
+//! Which requesters are there: heartbeats, and what becomes of a lease while its requester is
+//! disconnected. specs/leases.md §3.
+
+use super::{Execution, HEARTBEATS_MISSED_MAX, earning};
+use crate::{context::Context, effect::Effect, timers::Timer};
+use alloc::vec::Vec;
+use core::time::Duration;
+use pocketmesh_types::{LeaseId, PeerId};
+use pocketmesh_wire::message::{DeclineReason, Heartbeat};
+
+/// The longest time to wait for a disconnected requester, whatever heartbeat it has set.
+const GONE_MAX: Duration = Duration::from_secs(60);
+
+impl Execution {
+    /// A requester has disconnected. We keep its leases for a while, and try to reconnect.
+    pub fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
+        self.reconnect(context, peer);
+        for (&id, lease) in self
+            .leases
+            .iter()
+            .filter(|(_, lease)| lease.terms().requester() == peer)
+        {
+            let wait = (lease.terms().heartbeat() * HEARTBEATS_MISSED_MAX).min(GONE_MAX);
+            context
+                .timers
+                .set(Timer::RequesterGone(id), context.now + wait);
+        }
+    }
+
+    /// Tries to connect to a requester whose lease we hold.
+    fn reconnect(&self, context: &mut Context, requester: PeerId) {
+        if let Some(lease) = self
+            .leases
+            .values()
+            .find(|lease| lease.terms().requester() == requester)
+        {
+            context.emit(Effect::Connect {
+                peer: requester,
+                contacts: lease.terms().contacts().to_vec(),
+            });
+        }
+    }
+
+    /// A requester has reconnected. We tell it which leases we hold, and resend the claims that it
+    /// may have missed.
+    pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) {
+        let Some(leases) = self.leases.reports(self.sharing.slots()).remove(&peer) else {
+            return;
+        };
+        let ids: Vec<LeaseId> = leases.iter().map(|report| report.lease).collect();
+        context.send(peer, Heartbeat { leases });
+        for id in ids {
+            context.timers.cancel(Timer::RequesterGone(id));
+            if let Some(lease) = self.leases.get_mut(&id) {
+                lease.claim_again();
+            }
+            self.flush(context, id);
+        }
+    }
+
+    /// A requester did not come back in time.
+    pub fn on_requester_gone(&mut self, context: &mut Context, id: LeaseId) {
+        self.drop_lease(context, id);
+        self.start_runs(context);
+    }
+
+    /// Sends heartbeats to all requesters. Gives up leases that have been idle or unpaid for too
+    /// long.
+    pub fn heartbeat(&mut self, context: &mut Context) {
+        for id in self.leases.idle(context.now) {
+            self.give_up(context, id, DeclineReason::Busy);
+        }
+        for id in earning::unpaid_too_long(context, self.leases.iter()) {
+            self.give_up(context, id, DeclineReason::NoCredit);
+        }
+        for (requester, leases) in self.leases.reports(self.sharing.slots()) {
+            if context.mesh.is_connected(&requester) {
+                context.send(requester, Heartbeat { leases });
+            } else {
+                self.reconnect(context, requester);
+            }
+        }
+        if let Some(every) = self
+            .leases
+            .values()
+            .map(|lease| lease.terms().heartbeat())
+            .min()
+        {
+            context.timers.set(Timer::Heartbeat, context.now + every);
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! What a driver may read of a peer. Nothing here changes the peer.
+
+use super::Peer;
+use crate::{
+    bidding, execution,
+    fleet::Fleet,
+    input::{Item, RunId},
+    jobs::{
+        Jobs,
+        waiting::{Wait, WaitReason},
+    },
+    reputation::Reputation,
+    settlement,
+};
+use alloc::collections::{BTreeMap, BTreeSet};
+use pocketmesh_types::{JobId, NoBidReason, PeerId};
+
+impl Peer {
+    /// The jobs that this peer submitted.
+    pub fn jobs(&self) -> &Jobs {
+        &self.jobs
+    }
+
+    /// The devices of this peer's owner.
+    pub fn fleet(&self) -> &Fleet {
+        &self.fleet
+    }
+
+    /// What this peer has observed of others.
+    pub fn reputation(&self) -> &Reputation {
+        &self.context.reputation
+    }
+
+    /// What this peer owes, and what others owe it.
+    pub fn settlement(&self) -> &settlement::State {
+        &self.context.settlement
+    }
+
+    /// How many milliseconds our wall clock is ahead of other peers' clocks, if it is far off.
+    /// Negative if it is behind. For display only.
+    pub fn clock_ahead_ms(&self) -> Option<i64> {
+        self.clocks.ahead_ms(&self.context)
+    }
+
+    /// Whether another device seems to use the identity of this one.
+    pub fn has_double(&self) -> bool {
+        self.double.is_near(self.context.now)
+    }
+
+    /// What one of our jobs waits for. `None` if somebody works on it, or if it has ended.
+    pub fn wait_of(&self, job: &JobId) -> Option<Wait> {
+        let wait = self.jobs.wait_of(&self.context, job)?;
+        let is_silent = matches!(wait.reason, WaitReason::NoAnswer { .. });
+        if is_silent && self.has_double() {
+            let reason = WaitReason::IdentityElsewhere;
+            return Some(Wait { reason, ..wait });
+        }
+        Some(wait)
+    }
+
+    /// What this peer has done as a bidder since it started.
+    pub fn bidding(&self) -> bidding::Counters {
+        self.bidding.counters()
+    }
+
+    /// The number of offers that this peer has not bid for since it started, by reason.
+    pub fn not_bid(&self) -> &BTreeMap<NoBidReason, u64> {
+        self.bidding.not_bid()
+    }
+
+    /// What this peer has done as a worker since it started.
+    pub fn execution(&self) -> execution::Counters {
+        self.execution.counters()
+    }
+
+    /// The number of leases that this peer holds as a worker, and the number of its running
+    /// executions.
+    pub fn load(&self) -> (usize, usize) {
+        (self.execution.leases().count(), self.execution.running())
+    }
+
+    /// Everything that this peer has requested and still needs. The driver may abort any other
+    /// fetch.
+    pub fn awaited(&self) -> BTreeSet<Item> {
+        self.execution
+            .awaited()
+            .chain(self.jobs.awaited())
+            .collect()
+    }
+
+    /// The requester for whom `run` executes a task. `None` if the run belongs to a job of our own.
+    pub fn client_of(&self, run: RunId) -> Option<PeerId> {
+        self.execution.client_of(run)
+    }
+
+    /// Whether `run` executes a task for another member of our fleet.
+    pub fn is_for_member(&self, run: RunId) -> bool {
+        self.execution.is_for_member(run)
+    }
+
+    /// The name of this peer.
+    pub fn me(&self) -> PeerId {
+        self.context.config.me
+    }
+
+    /// Whether `author` is connected, or is the author of a statement that we passed on recently.
+    pub fn has_heard(&self, author: &PeerId) -> bool {
+        self.context.mesh.is_connected(author) || self.gate.has_heard(author)
+    }
+
+    /// The number of tasks that `peer` has executed for us, plus the number that we have executed
+    /// under its current leases.
+    pub fn done_with(&self, peer: &PeerId) -> u64 {
+        let done_for_it = self
+            .execution
+            .leases()
+            .done()
+            .filter(|(requester, _)| requester == peer)
+            .map(|(_, tasks)| tasks);
+        self.context.reputation.of(peer).claimed + done_for_it.sum::<u64>()
+    }
+
+    /// Peers that hold a lease from us, or have granted us one.
+    pub fn partners(&self) -> BTreeSet<PeerId> {
+        self.jobs
+            .workers()
+            .copied()
+            .chain(
+                self.execution
+                    .leases()
+                    .done()
+                    .map(|(requester, _)| requester),
+            )
+            .collect()
+    }
+
+    /// Connected peers.
+    pub fn peers(&self) -> impl Iterator<Item = &PeerId> {
+        self.context.mesh.connected()
+    }
+}

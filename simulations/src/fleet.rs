@@ -5,7 +5,7 @@ use crate::{
     plant::Plant,
     world::{SECOND, Scheduled, World},
 };
-use pocketmesh_protocol::{Command, CommandId, Input, Record, RecordId, fleet};
+use pocketmesh_protocol::{Command, CommandId, FleetCommand, Input, Record, RecordId};
 use pocketmesh_types::limits;
 use pocketmesh_wire::{
     Key,
@@ -57,7 +57,7 @@ impl World {
         let name = self.nodes[member as usize].id.to_string();
         self.commands += 1;
         let id = CommandId(self.commands);
-        let command = Command::Fleet(fleet::Command::Remove(name));
+        let command = Command::Fleet(FleetCommand::Remove(name));
         self.handle_input(owner, Input::Command { id, command });
     }
 

@@ -209,19 +209,17 @@ const STUCK_SHOWN: usize = 3;
 fn stuck(world: &World, job: &JobId) -> Option<String> {
     let facts = world.truth.job(job)?;
     let node = &world.nodes[facts.requester as usize];
-    let active = node.peer.as_ref().and_then(|peer| peer.jobs().get(job));
-    let progress = active.map(|active| active.progress());
+    let view = node.peer.as_ref().and_then(|peer| peer.jobs().get(job));
+    let progress = view.map(|view| view.progress());
     let links = node.links.len();
     // The ballot of one open task says more than the number of open tasks.
-    let ballot = active.and_then(|active| {
-        active
-            .ballots()
+    let ballot = view.and_then(|view| {
+        view.ballots()
             .iter()
-            .find(|(task, _)| !active.finals().contains(**task))
+            .find(|(task, _)| !view.finals().contains(**task))
     });
-    let lives = active.map(|active| {
-        active
-            .live()
+    let lives = view.map(|view| {
+        view.live()
             .map(|(lease, granted)| (lease, granted.worker(), granted.quota()))
             .collect::<Vec<_>>()
     });

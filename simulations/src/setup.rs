@@ -17,7 +17,7 @@ use crate::{
     truth::{FUEL_PER_MS, JobFacts, PeerFacts, Truth},
     world::{SECOND, Scheduled, Streams, World},
 };
-use pocketmesh_protocol::{Command, CommandId, Input, Inputs, JobOptions};
+use pocketmesh_protocol::{Command, CommandId, Input, Inputs, JobOptions, Submission};
 use pocketmesh_types::{
     BlobId, Credits, Fuel, JobId, Output, PerGib, Prefix, Price, UnixTime,
     job::{JobSpec, TaskLimits},
@@ -221,7 +221,7 @@ impl World {
         let plan = &self.plan.jobs[usize::from(job_group)];
         let mut job = job_of(plan, job_group, self.truth.jobs.len(), self.wall(by));
         let budget = job.budget;
-        let reduce = plan.fan_in.map(|count| Box::new(reductions::spec(count)));
+        let reduce = plan.fan_in.map(reductions::spec);
         if self.plant == Some(Plant::BudgetDoubled) {
             job.budget = budget.map(|budget| Credits(2 * budget.0));
         }
@@ -242,8 +242,8 @@ impl World {
         self.nodes[by as usize].programs.insert(job.program);
         self.truth.add_job(facts);
         self.commands += 1;
-        let command = Command::Submit {
-            job: Box::new(job),
+        let command = Command::Submit(Box::new(Submission {
+            job,
             inputs: Inputs::None,
             reduce,
             options: JobOptions {
@@ -251,7 +251,7 @@ impl World {
                 deadline: None,
             },
             results: Vec::new(),
-        };
+        }));
         self.handle_input(
             by,
             Input::Command {

@@ -3,7 +3,7 @@
 //! Checkers compare what they observe with it. Peers never see it.
 
 use crate::scenario::{Arch, Behaviour, CheckPolicy};
-use pocketmesh_protocol::{Executed, RunId, execution::lease::run_of};
+use pocketmesh_protocol::{Executed, Run, RunId};
 use pocketmesh_types::{
     BlobId, Bytes, Credits, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, PeerId, Prefix,
     TaskIndex, TaskInput, Work, limits,
@@ -149,7 +149,7 @@ impl Truth {
 
     /// The correct outcome of a task.
     pub fn correct_outcome(&self, facts: &JobFacts, task: TaskIndex) -> Outcome {
-        let run = run_of(RunId(0), &facts.job, &facts.id, task, TaskInput::None);
+        let run = Run::of_task(RunId(0), &facts.job, &facts.id, task, TaskInput::None);
         result(facts, &run.seed, 0).outcome
     }
 }

@@ -211,7 +211,7 @@ impl Control for ControlServer {
     async fn job_report(&self, id: JobId, scope: ResultScope) -> Answer<Report> {
         let (_, results) = self.with_result(id, scope).await?;
         let look = move |driver: &Driver| {
-            let is_released = driver.peer.jobs().release_of(&id).is_some();
+            let is_released = driver.peer.jobs().releases().get(&id).is_some();
             let lister = TaskLister::of(driver, &id)?;
             Some((detail::report(driver, &id)?, lister, is_released))
         };

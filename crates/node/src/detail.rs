@@ -6,12 +6,8 @@ use pocketmesh_api::{
 };
 use pocketmesh_protocol::{
     End, ReduceError,
-    jobs::{
-        progress::{Counts, Phase},
-        reduction::Reduction,
-        view::{JobView, WorkerView},
-        waiting::WaitReason,
-    },
+    jobs::{reduction::Reduction, view::JobView},
+    status::{Counts, Phase, WaitReason, WorkerView},
 };
 use pocketmesh_types::{Credits, Fuel, JobId, TaskIndex, outcome::Output, text};
 use std::time::Duration;
@@ -29,25 +25,25 @@ fn count(number: impl TryInto<u32>) -> u32 {
 /// Returns the state of a job. `None` if there is no such job, or if its owner has removed it.
 pub fn state(driver: &Driver, id: &JobId) -> Option<JobState> {
     let jobs = driver.peer.jobs();
-    let active = jobs.get(id).filter(|_| !jobs.is_removed(id))?;
-    Some(state_of(active, jobs.reduction(id)))
+    let view = jobs.shown(id)?;
+    Some(state_of(view, jobs.reduction(id)))
 }
 
 /// Returns a job's row in the list of jobs. `None` if there is no such job, or if its owner has
 /// removed it.
 pub fn summary(driver: &Driver, id: &JobId) -> Option<JobSummary> {
     let jobs = driver.peer.jobs();
-    let active = jobs.get(id).filter(|_| !jobs.is_removed(id))?;
+    let view = jobs.shown(id)?;
     let reduction = driver.peer.jobs().reduction(id);
-    let progress = active.progress();
-    let state = state_of(active, reduction);
-    let current = current_level(driver, reduction).unwrap_or(active);
+    let progress = view.progress();
+    let state = state_of(view, reduction);
+    let current = current_level(driver, reduction).unwrap_or(view);
     let wait = wait_of(driver, current);
     Some(JobSummary {
         id: *id,
-        name: active.spec().name.clone(),
+        name: view.spec().name.clone(),
         state,
-        tasks: active.spec().tasks,
+        tasks: view.spec().tasks,
         done: progress.done,
         held: progress.held,
         running: count(progress.running),
@@ -55,31 +51,31 @@ pub fn summary(driver: &Driver, id: &JobId) -> Option<JobSummary> {
         failed_tasks: progress.counts.unsuccessful + progress.counts.unresolved,
         executions: progress.counts.executions,
         own_runs: progress.counts.own_runs,
-        regime: promise::regime_of(active),
-        created: active.submitted_at(),
-        finished: active.closed_at().filter(|_| state.is_final()),
-        message: message_of(driver, active, reduction, state, wait.as_ref()),
+        regime: promise::regime_of(view),
+        created: view.submitted_at(),
+        finished: view.closed_at().filter(|_| state.is_final()),
+        message: message_of(driver, view, reduction, state, wait.as_ref()),
         disk: None,
         waits_for: wait.map(|wait| wait.code.into()),
-        estimate: estimate(driver, active),
+        estimate: estimate(driver, view),
     })
 }
 
-fn state_of(active: JobView<'_>, reduction: Option<&Reduction>) -> JobState {
-    match active.phase() {
+fn state_of(view: JobView<'_>, reduction: Option<&Reduction>) -> JobState {
+    match view.phase() {
         Phase::Over(End::Stopped) => JobState::Stopped,
         Phase::Over(end) => match reduction.map(Reduction::outcome) {
             Some(None) => JobState::Reducing,
             // The outputs are not merged, and so they are the result.
             Some(Some(Err(ReduceError::TasksFailed(_)))) => JobState::Partial,
             Some(Some(Err(_))) => JobState::Failed,
-            _ if end == End::Complete && active.counts().unsuccessful == 0 => JobState::Complete,
+            _ if end == End::Complete && view.counts().unsuccessful == 0 => JobState::Complete,
             _ => JobState::Partial,
         },
-        _ if active.live().next().is_none()
-            && active.finals().is_empty()
-            && active.held() == 0
-            && !active.takes_part() =>
+        _ if view.live().next().is_none()
+            && view.finals().is_empty()
+            && view.held() == 0
+            && !view.takes_part() =>
         {
             JobState::Waiting
         }
@@ -96,9 +92,9 @@ struct Wait {
 }
 
 /// What a job waits for. `None` if somebody works on it, or did a moment ago.
-fn wait_of(driver: &Driver, active: JobView<'_>) -> Option<Wait> {
-    if active.is_running()
-        && active.awaits_data()
+fn wait_of(driver: &Driver, view: JobView<'_>) -> Option<Wait> {
+    if view.is_running()
+        && view.awaits_data()
         && let Some(lacking) = driver.exchange.lacking_bytes()
     {
         return Some(Wait {
@@ -106,17 +102,17 @@ fn wait_of(driver: &Driver, active: JobView<'_>) -> Option<Wait> {
             text: reasons::of_quota(&driver.store.usage(), lacking),
         });
     }
-    let wait = driver.peer.wait_of(&active.id())?;
-    let has_nobody = active.progress().workers == 0 && !active.takes_part();
+    let wait = driver.peer.wait_of(&view.id())?;
+    let has_nobody = view.progress().workers == 0 && !view.takes_part();
     (has_nobody || wait.lasts >= PAUSE).then(|| Wait {
         code: reasons::code(&wait.reason),
-        text: explain(driver, active, &wait.reason),
+        text: explain(driver, view, &wait.reason),
     })
 }
 
 fn message_of(
     driver: &Driver,
-    active: JobView<'_>,
+    view: JobView<'_>,
     reduction: Option<&Reduction>,
     state: JobState,
     wait: Option<&Wait>,
@@ -124,11 +120,11 @@ fn message_of(
     match state {
         JobState::Waiting | JobState::Running => match wait {
             Some(wait) => wait.text.clone(),
-            None => standing(active),
+            None => standing(view),
         },
         JobState::Reducing => reducing(driver, reduction, wait),
         JobState::Complete => "every task has a verified result".into(),
-        JobState::Partial => partial(driver, active, reduction),
+        JobState::Partial => partial(driver, view, reduction),
         JobState::Failed => match reduction.and_then(Reduction::outcome) {
             Some(Err(error)) => format!("the reduce program failed: {error}"),
             _ => "failed".into(),
@@ -143,8 +139,8 @@ pub fn unreached(driver: &Driver) -> Option<String> {
 }
 
 /// Explains a reason to the job's owner.
-fn explain(driver: &Driver, active: JobView<'_>, reason: &WaitReason) -> String {
-    let text = reasons::of_job(reason, active.spec());
+fn explain(driver: &Driver, view: JobView<'_>, reason: &WaitReason) -> String {
+    let text = reasons::of_job(reason, view.spec());
     match unreached(driver).filter(|_| *reason == WaitReason::NoPeers) {
         Some(error) => format!("{text}; the last attempt failed: {error}"),
         None => text,
@@ -152,18 +148,18 @@ fn explain(driver: &Driver, active: JobView<'_>, reason: &WaitReason) -> String 
 }
 
 /// Who works on a job.
-fn standing(active: JobView<'_>) -> String {
-    let workers = active.progress().workers;
-    let members = active.members();
-    let seats = active.seats();
-    if !active.is_running() {
+fn standing(view: JobView<'_>) -> String {
+    let workers = view.progress().workers;
+    let members = view.members();
+    let seats = view.seats();
+    if !view.is_running() {
         "about to end".into()
-    } else if workers == 0 && !active.takes_part() && active.live().next().is_some() {
+    } else if workers == 0 && !view.takes_part() && view.live().next().is_some() {
         "the last workers finish what they have begun, and leave".into()
     } else if workers == 0 {
         "this device runs the tasks".into()
     } else if workers == members {
-        let devices = members + usize::from(active.takes_part());
+        let devices = members + usize::from(view.takes_part());
         let devices = text::count(devices as u64, "device");
         format!("the tasks run on {devices} of your fleet")
     } else if members == 0 && workers < seats {
@@ -172,29 +168,29 @@ fn standing(active: JobView<'_>) -> String {
             seats,
             refused: None,
         };
-        reasons::of_job(&few, active.spec())
-    } else if active.held() > 0 {
+        reasons::of_job(&few, view.spec())
+    } else if view.held() > 0 {
         format!(
             "{workers} workers; {} results have arrived and are held until their audits agree",
-            active.held()
+            view.held()
         )
     } else {
         format!("{workers} workers")
     }
 }
 
-fn partial(driver: &Driver, active: JobView<'_>, reduction: Option<&Reduction>) -> String {
-    let left = active.spec().tasks.saturating_sub(active.finals().len());
-    if active.phase() == Phase::Over(End::Expired) {
-        let why = active.waited_for();
-        let why = why.map(|reason| format!("; {}", explain(driver, active, &reason)));
+fn partial(driver: &Driver, view: JobView<'_>, reduction: Option<&Reduction>) -> String {
+    let left = view.spec().tasks.saturating_sub(view.finals().len());
+    if view.phase() == Phase::Over(End::Expired) {
+        let why = view.waited_for();
+        let why = why.map(|reason| format!("; {}", explain(driver, view, &reason)));
         return format!(
             "{} without a final result when the deadline passed{}",
             text::count(left.into(), "task"),
             why.unwrap_or_default()
         );
     }
-    if active.spec().budget.is_some() && left > 0 {
+    if view.spec().budget.is_some() && left > 0 {
         return format!(
             "the budget does not cover {left} tasks: raise it, or lower what a task may use \
              (`--fuel`, `--output-limit`)"
@@ -204,7 +200,7 @@ fn partial(driver: &Driver, active: JobView<'_>, reduction: Option<&Reduction>) 
         unsuccessful,
         unresolved,
         ..
-    } = active.counts();
+    } = view.counts();
     let mut message = format!("{} failed", text::count(unsuccessful.into(), "task"));
     if unresolved > 0 {
         message += &format!(", {unresolved} could not be decided");
@@ -248,9 +244,9 @@ fn current_level<'a>(driver: &'a Driver, reduction: Option<&'a Reduction>) -> Op
 
 /// Returns everything about a job, except its final results and the number of its files.
 pub fn detail(driver: &Driver, id: &JobId) -> Option<JobDetail> {
-    let active = driver.peer.jobs().get(id)?;
+    let view = driver.peer.jobs().get(id)?;
     let offers = (1..)
-        .zip(active.auctioned())
+        .zip(view.auctioned())
         .map(|(attempt, auctioned)| OfferRow {
             attempt,
             bids: count(auctioned.bids),
@@ -260,14 +256,14 @@ pub fn detail(driver: &Driver, id: &JobId) -> Option<JobDetail> {
     Some(JobDetail {
         summary: summary(driver, id)?,
         files: None,
-        promise: promise::promise(driver, active),
-        cost: promise::cost(driver, active),
-        spending: wallet::spending(driver, active),
-        workers: active.workers().into_iter().map(row_of).collect(),
-        results: (active.spec().tasks <= LISTED_MAX).then(|| {
-            let rows = active.delivered().into_iter();
+        promise: promise::promise(driver, view),
+        cost: promise::cost(driver, view),
+        spending: wallet::spending(driver, view),
+        workers: view.workers().into_iter().map(row_of).collect(),
+        results: (view.spec().tasks <= LISTED_MAX).then(|| {
+            let rows = view.delivered().into_iter();
             rows.map(|(task, workers)| ResultRow {
-                task: active.spec().index_of(task),
+                task: view.spec().index_of(task),
                 is_final: false,
                 workers,
             })
@@ -283,11 +279,11 @@ pub fn detail(driver: &Driver, id: &JobId) -> Option<JobDetail> {
     })
 }
 
-fn row_of(view: WorkerView) -> WorkerRow {
-    let state = match (view.voided > 0, view.leased) {
+fn row_of(worker: WorkerView) -> WorkerRow {
+    let state = match (worker.voided > 0, worker.leased) {
         (true, _) => WorkerState::Caught,
         (false, true) => WorkerState::Active,
-        (false, false) if view.excluded || (view.accepted == 0 && view.done > 0) => {
+        (false, false) if worker.excluded || (worker.accepted == 0 && worker.done > 0) => {
             WorkerState::Gone
         }
         (false, false) => WorkerState::Finished,
@@ -296,20 +292,22 @@ fn row_of(view: WorkerView) -> WorkerRow {
         WorkerState::Caught => {
             Some("returned wrong results, which our own execution refuted".to_owned())
         }
-        WorkerState::Gone if view.accepted > 0 => Some("gets no more tasks of this job".to_owned()),
+        WorkerState::Gone if worker.accepted > 0 => {
+            Some("gets no more tasks of this job".to_owned())
+        }
         WorkerState::Gone => Some("left before it delivered a result".to_owned()),
         WorkerState::Active | WorkerState::Finished => None,
     };
     WorkerRow {
-        peer: view.worker,
-        price: view.price,
+        peer: worker.worker,
+        price: worker.price,
         // An execution as a witness is not among those delivered, but it is accepted and paid.
-        done: count(view.done.max(view.accepted)),
-        accepted: count(view.accepted),
-        voided: count(view.voided),
-        running: count(view.running),
-        late: count(view.late),
-        owed: view.owed,
+        done: count(worker.done.max(worker.accepted)),
+        accepted: count(worker.accepted),
+        voided: count(worker.voided),
+        running: count(worker.running),
+        late: count(worker.late),
+        owed: worker.owed,
         state,
         note,
     }
@@ -318,10 +316,10 @@ fn row_of(view: WorkerView) -> WorkerRow {
 /// Returns the parts of a report that the event loop knows.
 /// [`TaskLister::complete`](crate::report::TaskLister::complete) adds the others.
 pub fn report(driver: &Driver, id: &JobId) -> Option<Report> {
-    let active = driver.peer.jobs().get(id)?;
+    let view = driver.peer.jobs().get(id)?;
     let summary = summary(driver, id)?;
     let reduction = driver.peer.jobs().reduction(id);
-    let workers: Vec<WorkerRow> = active.workers().into_iter().map(row_of).collect();
+    let workers: Vec<WorkerRow> = view.workers().into_iter().map(row_of).collect();
     let owed = workers
         .iter()
         .try_fold(Credits::default(), |sum, row| sum.checked_add(row.owed));
@@ -331,14 +329,14 @@ pub fn report(driver: &Driver, id: &JobId) -> Option<Report> {
         state: summary.state,
         message: summary.message,
         requester: driver.network.peer_id(),
-        program: active.spec().program,
-        args: active.spec().args.clone(),
+        program: view.spec().program,
+        args: view.spec().args.clone(),
         reduce: reduction.map(|reduction| reduction.spec().program),
-        profile: active.spec().profile,
+        profile: view.spec().profile,
         provisional: !summary.state.is_final(),
-        promise: promise::promise(driver, active),
-        cost: promise::cost(driver, active),
-        spending: wallet::spending(driver, active),
+        promise: promise::promise(driver, view),
+        cost: promise::cost(driver, view),
+        spending: wallet::spending(driver, view),
         tasks: summary.tasks,
         done: summary.done,
         held: summary.held,

@@ -14,37 +14,36 @@ use std::time::Duration;
 const AGE_MIN: Duration = Duration::from_secs(1);
 
 /// How long a job takes. `None` while that is unknown, and when the job has ended.
-pub fn estimate(driver: &Driver, active: JobView<'_>) -> Option<Estimate> {
-    let is_young = wall() < active.submitted_at() + AGE_MIN;
+pub fn estimate(driver: &Driver, view: JobView<'_>) -> Option<Estimate> {
+    let is_young = wall() < view.submitted_at() + AGE_MIN;
     // The first auction decides who works for the job.
-    let is_first_auction = active.is_offered() && active.auctioned().is_empty();
-    if !active.is_running() || is_young || is_first_auction {
+    let is_first_auction = view.is_offered() && view.auctioned().is_empty();
+    if !view.is_running() || is_young || is_first_auction {
         return None;
     }
     let now = driver.clock.now();
-    let runs = active.own_runs();
+    let runs = view.own_runs();
     let usual = runs.usual().map(|usual| usual.as_secs_f64());
-    let task = usual.or_else(|| usual_elsewhere(active, now))?.max(1e-6);
-    let tasks = f64::from(active.spec().tasks);
-    let cores = match active.own_slots() {
+    let task = usual.or_else(|| usual_elsewhere(view, now))?.max(1e-6);
+    let tasks = f64::from(view.spec().tasks);
+    let cores = match view.own_slots() {
         0 => driver.home.config().jobs.cores().max(1),
         slots => slots,
     };
     // Both are too short. The first ignores the other programs on this device, and the second
     // counts running tasks as done.
     let ideal = task * tasks / f64::from(cores);
-    let effort = runs.effort(now);
-    let paced = effort.time.as_secs_f64() * tasks / effort.tasks.max(1) as f64;
-    let takes_part = active.takes_part();
+    let paced = runs.effort(now).seconds_per_task() * tasks;
+    let takes_part = view.takes_part();
     let figures = Figures {
         tasks,
         task,
         here: if takes_part { ideal.max(paced) } else { ideal },
         takes_part,
-        members: slots(active, true),
-        strangers: slots(active, false),
-        seats: active.seats() as f64,
-        is_confirmed: active.plan().regime() == Regime::Small,
+        members: slots(view, true),
+        strangers: slots(view, false),
+        seats: view.seats() as f64,
+        is_confirmed: view.plan().regime() == Regime::Small,
     };
     Some(Estimate {
         runs: runs.timed(),
@@ -53,23 +52,23 @@ pub fn estimate(driver: &Driver, active: JobView<'_>) -> Option<Estimate> {
 }
 
 /// The number of tasks that members of the fleet, or strangers, run at once.
-fn slots(active: JobView<'_>, are_members: bool) -> f64 {
-    let live = active.live().map(|(_, granted)| granted);
+fn slots(view: JobView<'_>, are_members: bool) -> f64 {
+    let live = view.live().map(|(_, granted)| granted);
     let working = live.filter(|granted| !granted.is_leaving());
     working
         .filter(|granted| granted.is_member() == are_members)
-        .map(|granted| f64::from(granted.holder().slots))
+        .map(|granted| f64::from(granted.slots()))
         .sum()
 }
 
 /// The seconds that others need for a task on one core, as their pace suggests. `None` before they
 /// have finished one.
-fn usual_elsewhere(active: JobView<'_>, now: Instant) -> Option<f64> {
+fn usual_elsewhere(view: JobView<'_>, now: Instant) -> Option<f64> {
     let mut spent = 0.0;
     let mut begun = 0;
     let mut done = 0;
-    for (_, granted) in active.live() {
-        spent += granted.age(now).as_secs_f64() * f64::from(granted.holder().slots);
+    for (_, granted) in view.live() {
+        spent += granted.age(now).as_secs_f64() * f64::from(granted.slots());
         begun += granted.begun();
         done += granted.service().done;
     }

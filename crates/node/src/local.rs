@@ -5,26 +5,30 @@
 //! daemon would use. Its epoch and its seed are fixed. So a task has the same outcome at any time
 //! and on any machine. specs/local.md.
 
-use crate::checks::{memory_left, program_refusal};
-use crate::home::Sandbox;
-use crate::runner::task_of;
-use crate::sandbox::{self, ExecutorOptions, StartError};
+use crate::{
+    checks::{memory_left, program_refusal},
+    home::Sandbox,
+    runner::task_of,
+    sandbox::{self, ExecutorOptions, StartError},
+};
 use pocketmesh_api::Refusal;
-use pocketmesh_protocol::{RunId, execution::lease::run_of};
-use pocketmesh_sandbox::sealed::Sealed;
-use pocketmesh_sandbox::{Failure, LoadError, Priority, Stdin, Submission, Task};
-use pocketmesh_types::job::TaskLimits;
-use pocketmesh_types::tree::{File, Tree};
+use pocketmesh_protocol::{Run, RunId};
+use pocketmesh_sandbox::{Failure, LoadError, Priority, Stdin, Submission, Task, sealed::Sealed};
 use pocketmesh_types::{
     BlobId, Fuel, Hash, JobId, JobSpec, Outcome, Output, PerGib, Policy, Price, ProfileId,
-    TaskIndex, TaskInput, UnixTime, limits,
+    TaskIndex, TaskInput, UnixTime,
+    job::TaskLimits,
+    limits,
+    tree::{File, Tree},
 };
-use std::collections::BTreeMap;
-use std::io;
-use std::num::NonZeroUsize;
-use std::path::PathBuf;
-use std::sync::{Arc, mpsc};
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeMap,
+    io,
+    num::NonZeroUsize,
+    path::PathBuf,
+    sync::{Arc, mpsc},
+    time::{Duration, Instant},
+};
 
 pub use pocketmesh_sandbox::sealed::Seal;
 
@@ -156,7 +160,7 @@ pub fn repeat(repeated: RepeatedTask, options: Options<'_>) -> Result<LocalRun, 
     };
     spec.check().map_err(Refusal::Bounds)?;
     let input = TaskInput::None;
-    let run = run_of(RunId(0), &spec, &repeated.job, repeated.task, input);
+    let run = Run::of_task(RunId(0), &spec, &repeated.job, repeated.task, input);
     let task = task_of(run, repeated.stdin.into(), Arc::new(tree));
     let ran = execute(task, blobs, options, Some(spec.profile))?;
     Ok(LocalRun {

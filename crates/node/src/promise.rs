@@ -18,46 +18,45 @@ use pocketmesh_types::{Auditors, Policy, Regime, Target};
 const CLAIMS_LISTED_MAX: usize = 100;
 
 /// The method by which a job's results are checked.
-pub fn regime_of(active: JobView<'_>) -> CheckedBy {
-    match active.spec().policy {
+pub fn regime_of(view: JobView<'_>) -> CheckedBy {
+    match view.spec().policy {
         Policy::Replicas(_) => CheckedBy::Replicas,
-        Policy::Audited(_) => CheckedBy::Audits(active.plan().regime()),
+        Policy::Audited(_) => CheckedBy::Audits(view.plan().regime()),
     }
 }
 
 /// The error rate that the owner of a job may rely on.
-pub fn promise(driver: &Driver, active: JobView<'_>) -> Promise {
+pub fn promise(driver: &Driver, view: JobView<'_>) -> Promise {
     let seen = driver.peer.reputation().windows();
-    let live = active.live().count() - active.members();
+    let live = view.live().count() - view.members();
     // Before any worker has a lease, every connected peer may become one.
-    let workers = match (live, active.hired()) {
+    let workers = match (live, view.hired()) {
         (0, 0) => {
             let peers = driver.peer.peers().count();
-            peers.clamp(1, active.plan().leases_max())
+            peers.clamp(1, view.plan().leases_max())
         }
         (0, hired) => hired,
         (live, _) => live,
     };
-    match active.spec().policy {
-        Policy::Replicas(seats) => of_replicas(
-            seats,
-            active.share_of_the_fastest(assumed(Target::default())),
-        ),
-        Policy::Audited(target) => match active.plan().regime() {
+    match view.spec().policy {
+        Policy::Replicas(seats) => {
+            of_replicas(seats, view.share_of_the_fastest(assumed(Target::default())))
+        }
+        Policy::Audited(target) => match view.plan().regime() {
             Regime::Small => of_small(target),
-            Regime::Middle => of_middle(active, target, seen, workers),
-            Regime::Big => of_big(active, target, seen, workers),
-            Regime::Unknown if is_own(active) => of_own(target),
-            Regime::Unknown => of_unknown(active, target, seen, workers),
+            Regime::Middle => of_middle(view, target, seen, workers),
+            Regime::Big => of_big(view, target, seen, workers),
+            Regime::Unknown if is_own(view) => of_own(target),
+            Regime::Unknown => of_unknown(view, target, seen, workers),
         },
     }
 }
 
 /// Whether only this device and its fleet have worked for a job. After a restart, the regime does
 /// not tell.
-fn is_own(active: JobView<'_>) -> bool {
-    let are_at_work = active.takes_part() || active.members() > 0;
-    active.hired() == 0 && (are_at_work || !active.is_running())
+fn is_own(view: JobView<'_>) -> bool {
+    let are_at_work = view.takes_part() || view.members() > 0;
+    view.hired() == 0 && (are_at_work || !view.is_running())
 }
 
 /// `share` is the share of the seats that a clique of the fastest workers would get.
@@ -100,11 +99,11 @@ fn of_small(target: Target) -> Promise {
 
 /// There are too few tasks for each worker for audits alone, and too many to run here. Faults that
 /// are independent of each other are practically always caught, and the bound is for a clique.
-fn of_middle(active: JobView<'_>, target: Target, seen: Windows, workers: usize) -> Promise {
+fn of_middle(view: JobView<'_>, target: Target, seen: Windows, workers: usize) -> Promise {
     // Every task has two seats, so the same number of claims covers half as many results.
-    let (window, audits, _) = expected(active, target, seen, workers);
+    let (window, audits, _) = expected(view, target, seen, workers);
     let saboteurs = aim(seen, target).saboteurs;
-    let fastest = Ppm((active.share_of_the_fastest(share(saboteurs)) * 1e6) as u32).max(saboteurs);
+    let fastest = Ppm((view.share_of_the_fastest(share(saboteurs)) * 1e6) as u32).max(saboteurs);
     let clique = sizing::replicas_bound(2, window, audits, fastest, AuditedBy::Requester);
     Promise {
         regime: CheckedBy::Audits(Regime::Middle),
@@ -119,8 +118,8 @@ fn of_middle(active: JobView<'_>, target: Target, seen: Windows, workers: usize)
 }
 
 /// One peer runs each task, and some results are drawn after their delivery and run again.
-fn of_big(active: JobView<'_>, target: Target, seen: Windows, workers: usize) -> Promise {
-    let (window, audits, own) = expected(active, target, seen, workers);
+fn of_big(view: JobView<'_>, target: Target, seen: Windows, workers: usize) -> Promise {
+    let (window, audits, own) = expected(view, target, seen, workers);
     Promise {
         regime: CheckedBy::Audits(Regime::Big),
         error: Some(error_of(target)),
@@ -134,18 +133,18 @@ fn of_big(active: JobView<'_>, target: Target, seen: Windows, workers: usize) ->
 }
 
 /// Before the first auction, this estimates what the job will get.
-fn of_unknown(active: JobView<'_>, target: Target, seen: Windows, workers: usize) -> Promise {
+fn of_unknown(view: JobView<'_>, target: Target, seen: Windows, workers: usize) -> Promise {
     let regime = CheckedBy::Audits(Regime::Unknown);
     let auditors = Some(target.by);
-    if active.spec().tasks as usize / workers >= BIG_TASKS_PER_WORKER {
+    if view.spec().tasks as usize / workers >= BIG_TASKS_PER_WORKER {
         return Promise {
             regime,
             auditors,
-            ..of_big(active, target, seen, workers)
+            ..of_big(view, target, seen, workers)
         };
     }
     // This device may confirm all results, or two peers run each task.
-    let is_big = active.plan().is_big(seen, workers, target);
+    let is_big = view.plan().is_big(seen, workers, target);
     Promise {
         regime,
         error: is_big.then(|| error_of(target)),
@@ -159,13 +158,8 @@ fn of_unknown(active: JobView<'_>, target: Target, seen: Windows, workers: usize
 }
 
 /// The expected results and audits of a window, and whether this peer does the audits.
-fn expected(
-    active: JobView<'_>,
-    target: Target,
-    seen: Windows,
-    workers: usize,
-) -> (u32, u32, bool) {
-    let plan = active.plan();
+fn expected(view: JobView<'_>, target: Target, seen: Windows, workers: usize) -> (u32, u32, bool) {
+    let plan = view.plan();
     let window = plan
         .window(u32::try_from(workers).unwrap_or(u32::MAX))
         .usual;
@@ -174,9 +168,9 @@ fn expected(
 }
 
 /// The effort that a job has taken so far.
-pub fn cost(driver: &Driver, active: JobView<'_>) -> Cost {
-    let (counts, done) = (active.counts(), f64::from(active.finals().len().max(1)));
-    let workers = active.workers();
+pub fn cost(driver: &Driver, view: JobView<'_>) -> Cost {
+    let (counts, done) = (view.counts(), f64::from(view.finals().len().max(1)));
+    let workers = view.workers();
     let paid: u64 = workers.iter().map(|worker| worker.accepted).sum();
     let delivered = workers.iter().filter(|worker| worker.done > 0).count();
     let caught = workers
@@ -185,7 +179,7 @@ pub fn cost(driver: &Driver, active: JobView<'_>) -> Cost {
         .count();
     let claims = driver
         .job_notes
-        .of(&active.id())
+        .of(&view.id())
         .map(|notes| &*notes.refuted)
         .unwrap_or_default();
     let started = wall().0.saturating_sub(driver.clock.now().0 / 1000);
@@ -201,13 +195,13 @@ pub fn cost(driver: &Driver, active: JobView<'_>) -> Cost {
         refuted: u32::try_from(counts.refuted).unwrap_or(u32::MAX),
         workers: u32::try_from(delivered).unwrap_or(u32::MAX),
         saboteurs_seen: caught.min(delivered) as f64 / delivered.max(1) as f64,
-        since_restart: active.submitted_at().0 < started,
+        since_restart: view.submitted_at().0 < started,
         claims: claims
             .iter()
             .take(CLAIMS_LISTED_MAX)
             .map(|refuted| RefutedClaim {
                 peer: refuted.worker,
-                task: active.spec().index_of(refuted.task),
+                task: view.spec().index_of(refuted.task),
                 proof: refuted
                     .proof
                     .as_ref()

@@ -7,7 +7,7 @@ use crate::{clock::wall, home::Size};
 use pocketmesh_blobs::store::Usage;
 use pocketmesh_protocol::{
     effect::LeaseEnded,
-    jobs::{refusals::Refused, waiting::WaitReason},
+    status::{Refused, WaitReason},
 };
 use pocketmesh_types::{
     JobSpec, NoBidReason,

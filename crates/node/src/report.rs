@@ -52,14 +52,14 @@ impl TaskLister {
     /// `None` if there is no such job.
     pub fn of(driver: &Driver, job: &JobId) -> Option<Self> {
         let jobs = driver.peer.jobs();
-        let active = jobs.get(job)?;
+        let view = jobs.get(job)?;
         let notes = driver.job_notes.of(job);
         let merged = jobs.reduction(job).and_then(Reduction::outcome);
         Some(Self {
             job: *job,
-            spec: active.spec().clone(),
+            spec: view.spec().clone(),
             names: notes.map(|notes| notes.inputs.names()).unwrap_or_default(),
-            finals: ResultFilter::finals(active.finals()),
+            finals: ResultFilter::finals(view.finals()),
             is_reduced: matches!(merged, Some(Ok(_))),
         })
     }

@@ -11,7 +11,7 @@ use pocketmesh_types::{JobId, UnixTime};
 pub fn expired(jobs: &Jobs, now: UnixTime, storage: &Storage) -> Vec<JobId> {
     let is_up = |job: &JobView<'_>| {
         let id = job.id();
-        let kept_until = match (jobs.release_of(&id), job.closed_at()) {
+        let kept_until = match (jobs.releases().get(&id), job.closed_at()) {
             (Some(release), _) if release.is_removed => None,
             (Some(release), _) => Some(release.at + storage.keep_fetched.0),
             (None, closed_at) => closed_at.map(|at| at + storage.keep_results.0),

@@ -76,23 +76,23 @@ fn sum(amounts: impl Iterator<Item = Credits>) -> Credits {
 }
 
 /// The cost of a job so far, and its expected total.
-pub fn spending(driver: &Driver, active: JobView<'_>) -> Spending {
+pub fn spending(driver: &Driver, view: JobView<'_>) -> Spending {
     Spending {
-        max_price: active.spec().max_price,
-        per_gib: active.spec().per_gib,
-        budget: active.spec().budget,
-        owed: owed(driver, active),
-        paid: driver.peer.settlement().paid_for(&active.id()),
-        levels: owed_for_levels(driver, active),
-        per_result: per_result(driver, active),
-        expected: expected(driver, active),
+        max_price: view.spec().max_price,
+        per_gib: view.spec().per_gib,
+        budget: view.spec().budget,
+        owed: owed(driver, view),
+        paid: driver.peer.settlement().paid_for(&view.id()),
+        levels: owed_for_levels(driver, view),
+        per_result: per_result(driver, view),
+        expected: expected(driver, view),
     }
 }
 
 /// The cost of everything that strangers are expected to run for a job.
-fn expected(driver: &Driver, active: JobView<'_>) -> Option<Credits> {
-    let estimate = estimate(driver, active)?;
-    let each = per_execution(active)?;
+fn expected(driver: &Driver, view: JobView<'_>) -> Option<Credits> {
+    let estimate = estimate(driver, view)?;
+    let each = per_execution(view)?;
     let micros = u128::from(estimate.strangers_ms) * 1000;
     let executions = micros / u128::from(estimate.task_us.max(1));
     Some(Credits(each.0.saturating_mul(executions)))
@@ -100,8 +100,8 @@ fn expected(driver: &Driver, active: JobView<'_>) -> Option<Credits> {
 
 /// What strangers get for an execution: the average of those that were accepted. Before there is
 /// one, the price of the usual fuel and input. `None` if nobody is paid, or no fuel is known.
-fn per_execution(active: JobView<'_>) -> Option<Credits> {
-    let leases = active.leases().values();
+fn per_execution(view: JobView<'_>) -> Option<Credits> {
+    let leases = view.leases().values();
     let paid: Vec<_> = leases.filter(|granted| !granted.is_member()).collect();
     let accepted: u64 = paid.iter().map(|granted| granted.service().accepted).sum();
     if accepted > 0 {
@@ -110,34 +110,35 @@ fn per_execution(active: JobView<'_>) -> Option<Credits> {
     }
     let prices = paid
         .iter()
-        .map(|granted| u128::from(granted.holder().price.0));
+        .filter_map(|granted| granted.price())
+        .map(|price| u128::from(price.0));
     let price = prices.sum::<u128>().checked_div(paid.len() as u128)?;
     let price = Price(u64::try_from(price).unwrap_or(u64::MAX));
     let work = Work {
-        fuel: active.expected_fuel()?,
-        bytes: active.input_bytes() / u64::from(active.spec().tasks.max(1)),
+        fuel: view.expected_fuel()?,
+        bytes: view.input_bytes() / u64::from(view.spec().tasks.max(1)),
     };
-    Some(active.spec().tariff(price).cost(work))
+    Some(view.spec().tariff(price).cost(work))
 }
 
 /// The accepted work, plus the fees once they are paid.
-fn owed(driver: &Driver, active: JobView<'_>) -> Credits {
-    sum(active.workers().into_iter().map(|worker| worker.owed))
-        .max(driver.peer.settlement().paid_for(&active.id()))
+fn owed(driver: &Driver, view: JobView<'_>) -> Credits {
+    sum(view.workers().into_iter().map(|worker| worker.owed))
+        .max(driver.peer.settlement().paid_for(&view.id()))
 }
 
 /// The cost of the levels of a job's reduction so far, in atto-credits.
-fn owed_for_levels(driver: &Driver, active: JobView<'_>) -> Credits {
+fn owed_for_levels(driver: &Driver, view: JobView<'_>) -> Credits {
     let jobs = driver.peer.jobs();
     let levels = jobs
-        .reduction(&active.id())
+        .reduction(&view.id())
         .map(Reduction::levels)
         .unwrap_or_default();
     let levels = levels.iter().filter_map(|level| jobs.get(level));
     sum(levels.map(|level| owed(driver, level)))
 }
 
-fn per_result(driver: &Driver, active: JobView<'_>) -> Option<Credits> {
-    let finals = u128::from(active.progress().done);
-    (finals > 0).then(|| Credits(owed(driver, active).0 / finals))
+fn per_result(driver: &Driver, view: JobView<'_>) -> Option<Credits> {
+    let finals = u128::from(view.progress().done);
+    (finals > 0).then(|| Credits(owed(driver, view).0 / finals))
 }

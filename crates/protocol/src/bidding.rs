@@ -13,7 +13,7 @@ use crate::{
     context::Context,
     effect::{Effect, Event},
     lottery,
-    offers::{Board, HeldOffer, OfferKey, PER_REQUESTER_MAX, Stage},
+    offers::{Board, HeldOffer, OfferKey, Stage},
     settlement,
     timers::Timer,
 };
@@ -84,8 +84,12 @@ impl Default for Bidding {
     fn default() -> Self {
         Self {
             board: Board::default(),
-            waiting: QUEUES
-                .map(|_| FairQueue::new(PER_REQUESTER_MAX as usize, limits::OFFERS_HELD_MAX)),
+            waiting: QUEUES.map(|_| {
+                FairQueue::new(
+                    limits::OFFERS_PER_PERIOD_MAX as usize,
+                    limits::OFFERS_HELD_MAX,
+                )
+            }),
             backoffs: Backoffs::default(),
             no_bids: NoBids::default(),
             counters: Counters::default(),

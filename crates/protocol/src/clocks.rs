@@ -4,7 +4,7 @@
 //! offer as stale, and others drop its offers. The protocol decides nothing by this comparison,
 //! because other peers may lie about the time.
 
-use crate::{context::Context, jobs::market::OFFER_LIFE};
+use crate::context::Context;
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_types::{PeerId, limits};
 use pocketmesh_wire::{Message, Verified};
@@ -42,8 +42,8 @@ impl Clocks {
     /// How many milliseconds our clock is ahead of the median of connected peers; negative if it is
     /// behind. `None` if the difference is small, or if too few peers have made offers.
     pub fn ahead_ms(&self, context: &Context) -> Option<i64> {
-        let ours =
-            signed((context.wall() + OFFER_LIFE).0).saturating_sub(signed(context.now.0 / 1000));
+        let ours = signed((context.wall() + limits::OFFER_LIFE).0)
+            .saturating_sub(signed(context.now.0 / 1000));
         let mut ahead: Vec<i64> = self
             .expiries
             .values()

@@ -5,9 +5,9 @@
 //! both wait for messages that the other one gets. No other symptom would lead their owner to the
 //! cause.
 
-use crate::{context::Context, jobs::market::OFFER_LIFE};
+use crate::context::Context;
 use core::time::Duration;
-use pocketmesh_types::Instant;
+use pocketmesh_types::{Instant, limits};
 use pocketmesh_wire::{Message, Verified};
 
 /// How long the other device is remembered. One that has jobs makes offers more often.
@@ -31,7 +31,7 @@ impl Double {
         // The network delivers nothing that we have said within the last two minutes. What is older
         // has expired.
         let is_fresh = expires > context.wall();
-        if is_fresh && expires > context.started_at() + OFFER_LIFE {
+        if is_fresh && expires > context.started_at() + limits::OFFER_LIFE {
             self.heard = Some(context.now);
         }
     }

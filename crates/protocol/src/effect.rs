@@ -4,17 +4,16 @@
 //! people read in the log.
 
 use crate::{
-    input::{CommandId, FanIn, Item, RecordId, RunId},
+    input::{CommandId, Item, RecordId, RunId},
+    options::FanIn,
     record::{Record, ReduceError},
     settlement::{self, StoreId},
 };
 use alloc::{string::String, vec::Vec};
 use pocketmesh_ledger::record::Content;
 use pocketmesh_types::{
-    Acceptance, BlobId, Bytes, ClaimId, JobId, LeaseId, OfferId, Output, PeerId, Price, TaskIndex,
-    TaskInput, UnixTime,
-};
-use pocketmesh_types::{
+    Acceptance, BlobId, Bytes, ClaimId, Hash, JobId, JobSpec, LeaseId, OfferId, Output, PeerId,
+    Price, TaskIndex, TaskInput, UnixTime,
     job::TaskLimits,
     payment::{PaymentAck, Receipt, Voucher},
 };
@@ -196,6 +195,36 @@ pub struct Run {
     /// output, so put that into our store and sync it before the answer. Of its other outputs only
     /// the end of standard error is needed, which is the only one inline.
     pub is_reduction: bool,
+}
+
+impl Run {
+    /// How to run a task. This is the same on every peer.
+    pub fn of_task(
+        run: RunId,
+        job: &JobSpec,
+        id: &JobId,
+        task: TaskIndex,
+        stdin: TaskInput,
+    ) -> Self {
+        Self {
+            run,
+            program: job.program,
+            name: job.name.clone(),
+            args: job.args_of(task),
+            env: job.env.clone(),
+            stdin,
+            files: job.files,
+            input_name: job.input_name.clone(),
+            limits: job.limits,
+            epoch: job.epoch,
+            seed: Hash::of_parts(
+                "pocketmesh task seed 1",
+                &[id.as_bytes(), &task.to_le_bytes()],
+            )
+            .0,
+            is_reduction: false,
+        }
+    }
 }
 
 /// The answer to a command.

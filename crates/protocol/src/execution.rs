@@ -8,7 +8,6 @@ pub mod defence;
 pub mod earning;
 pub mod lease;
 pub mod leases;
-mod members;
 mod presence;
 pub mod sharing;
 pub mod slots;
@@ -25,7 +24,7 @@ use core::time::Duration;
 use defence::Defences;
 use lease::{WorkerLease, cost::Cost, terms::LeaseTerms};
 use leases::Leases;
-use pocketmesh_types::{JobId, LeaseId, PeerId, limits};
+use pocketmesh_types::{JobId, LeaseId, PeerId, Price, limits};
 use pocketmesh_wire::message::{
     Assign, ClaimAck, Decline, DeclineReason, Lease, ReturnReason, ReturnTasks, Reveal, Verdicts,
     Void,
@@ -35,8 +34,6 @@ use slots::SandboxRun;
 
 /// How long finished results wait for others, so that one signature covers many.
 const FLUSH_AFTER: Duration = Duration::from_millis(10);
-/// The number of heartbeats that a peer may miss.
-pub const HEARTBEATS_MISSED_MAX: u32 = 3;
 
 /// The working side of a peer.
 ///
@@ -90,6 +87,12 @@ impl Execution {
         self.sharing.slots().get(run).map(|given| given.requester)
     }
 
+    /// Whether `run` executes a task for a member.
+    pub fn is_for_member(&self, run: RunId) -> bool {
+        let given = self.sharing.slots().get(run);
+        given.is_some_and(|given| given.is_for_member)
+    }
+
     /// The number of executions under way, including suspended ones.
     pub fn running(&self) -> usize {
         self.sharing.slots().in_line() + self.sharing.slots().suspended()
@@ -126,6 +129,36 @@ impl Execution {
         let cost = Cost::new(context.config.ask, lease.price, offer.expected_fuel);
         let terms = LeaseTerms::new(from, owner, offer.contacts, lease);
         Some(self.add_lease(context, id, terms, cost, &co_fetchers))
+    }
+
+    /// Accepts or declines the lease of a member. Returns the job if we accept it.
+    ///
+    /// specs/fleet.md §5: a member grants a lease without an auction, and owes nothing for it. So
+    /// the accounts do not know such a lease.
+    pub fn on_member_lease(
+        &mut self,
+        context: &mut Context,
+        from: PeerId,
+        id: LeaseId,
+        lease: Lease,
+    ) -> Option<JobId> {
+        if self.leases.get(&id).is_some() {
+            return None;
+        }
+        let refusal = if is_for_us(context, &lease) {
+            self.refusal_of(context, &from)
+        } else {
+            Some(DeclineReason::ProgramRefused)
+        };
+        if let Some(reason) = refusal {
+            context.send(from, Decline { lease: id, reason });
+            return None;
+        }
+        let owner = context.settlement.owner(context.applicant(from));
+        // With a price of zero, no task is dearer than was agreed.
+        let cost = Cost::new(Price(0), Price(0), None);
+        let terms = LeaseTerms::new(from, owner, Vec::new(), lease).for_member();
+        Some(self.add_lease(context, id, terms, cost, &[]))
     }
 
     /// Begins a lease that we accept, and returns its job.
@@ -519,4 +552,12 @@ impl Execution {
             }
         }
     }
+}
+
+/// Whether a lease is for this device, and its tasks can run here.
+fn is_for_us(context: &Context, lease: &Lease) -> bool {
+    let config = &context.config;
+    lease.worker == config.me
+        && lease.job.profile == config.profile
+        && lease.job.limits.memory <= config.memory_max
 }

@@ -7,7 +7,7 @@
 use crate::{
     context::Context,
     effect::{Effect, Reply},
-    input::{CommandId, RecordId},
+    input::{CommandId, FleetCommand, RecordId},
     record::Record,
     timers::Timer,
 };
@@ -28,26 +28,6 @@ use pocketmesh_wire::{
 /// The time in which a device must reach the owner's device and get an answer: several attempts to
 /// connect. Guess.
 const JOIN_WITHIN: Duration = Duration::from_secs(20);
-
-/// What the owner can ask of a fleet.
-#[derive(Debug, Clone)]
-pub enum Command {
-    /// Invite one device. If this device belongs to no fleet, it begins one.
-    Invite {
-        /// What this device is called in a fleet that it begins. Otherwise ignored.
-        name: String,
-    },
-    /// Accept an invitation.
-    Join {
-        invitation: Invitation,
-        /// The name that this device would like to have.
-        name: String,
-    },
-    /// Remove the member with this name or peer id.
-    Remove(String),
-    /// End the membership of this device.
-    Leave,
-}
 
 /// Why a command was refused, and what the owner can do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -196,12 +176,12 @@ impl Fleet {
     }
 
     /// A command of the owner.
-    pub fn on_command(&mut self, context: &mut Context, id: CommandId, command: Command) {
+    pub fn on_command(&mut self, context: &mut Context, id: CommandId, command: FleetCommand) {
         let done = match command {
-            Command::Invite { name } => self.invite(context, id, name),
-            Command::Join { invitation, name } => self.join(context, id, invitation, name),
-            Command::Remove(member) => self.remove(context, id, &member),
-            Command::Leave => self.leave(context, id),
+            FleetCommand::Invite { name } => self.invite(context, id, name),
+            FleetCommand::Join { invitation, name } => self.join(context, id, invitation, name),
+            FleetCommand::Remove(member) => self.remove(context, id, &member),
+            FleetCommand::Leave => self.leave(context, id),
         };
         if let Err(refusal) = done {
             refuse(context, id, &refusal);

@@ -3,16 +3,18 @@
 //! [`Input`] lists everything that can happen to a peer. [`Effect`](crate::Effect) is its
 //! counterpart.
 
-use crate::{fleet, record::FinalTask, settlement::StoreId};
+use crate::{
+    options::{Inputs, JobOptions, ReduceSpec},
+    record::FinalTask,
+    settlement::StoreId,
+};
 use alloc::{boxed::Box, string::String, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::record::Payment;
 use pocketmesh_types::{
     BlobId, Bytes, JobId, JobSpec, Outcome, Output, PeerId, Prefix, TaskIndex, TaskInput, UnixTime,
-    bytes,
 };
-use pocketmesh_wire::{Message, Verified};
-use serde::{Deserialize, Serialize};
+use pocketmesh_wire::{Message, Verified, fleet::Invitation};
 
 /// Identifies an execution that the peer has asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -183,17 +185,7 @@ pub enum NoOutcome {
 /// What the owner can ask for.
 #[derive(Debug, Clone)]
 pub enum Command {
-    /// Run this job. Its program and inputs are already in the blob store.
-    Submit {
-        job: Box<JobSpec>,
-        inputs: Inputs,
-        /// How to merge the outputs, if they are to be merged. This program is in the blob store
-        /// too.
-        reduce: Option<Box<ReduceSpec>>,
-        options: JobOptions,
-        /// Results of an earlier job with the same inputs. Their tasks are not run again.
-        results: Vec<FinalTask>,
-    },
+    Submit(Box<Submission>),
     /// Stop this job, or the current level of its reduction. Accepted results remain.
     Stop(JobId),
     /// The outputs of this job, which has ended, need not be kept any more.
@@ -202,42 +194,39 @@ pub enum Command {
         /// Whether to remove the job with everything about it. Otherwise its owner has the result.
         remove: bool,
     },
-    Fleet(fleet::Command),
+    Fleet(FleetCommand),
 }
 
-/// What the owner wants of a job besides its result. Workers do not learn of it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct JobOptions {
-    /// The number of its tasks that this device itself runs at once. With 0, it leaves all of them
-    /// to others, and runs only what it checks.
-    pub own_slots: u16,
-    /// When the job ends at the latest, with the results that it has by then.
-    pub deadline: Option<UnixTime>,
+/// A job that is to be run. Its programs and inputs are already in the blob store.
+#[derive(Debug, Clone)]
+pub struct Submission {
+    pub job: JobSpec,
+    pub inputs: Inputs,
+    /// How to merge the outputs, if they are to be merged.
+    pub reduce: Option<ReduceSpec>,
+    pub options: JobOptions,
+    /// Results of an earlier job with the same inputs. Their tasks are not run again.
+    pub results: Vec<FinalTask>,
 }
 
-/// How the outputs of a job are to be merged.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReduceSpec {
-    /// A WASI preview 1 command. It reads consecutive outputs, joined, on its standard input.
-    pub program: BlobId,
-    /// In bytes.
-    pub program_len: u64,
-    /// The arguments after the program's name.
-    pub args: Vec<String>,
-    pub fan_in: FanIn,
-    /// Whether outputs are merged even if some of the tasks failed.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
-    pub partial: bool,
-}
-
-/// How many outputs one run of the reduce program reads.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum FanIn {
-    /// As many as their sizes allow.
-    Sizes,
-    Count(u32),
-    /// All of them, in a single run on this device.
-    All,
+/// What the owner can ask of a fleet.
+#[derive(Debug, Clone)]
+pub enum FleetCommand {
+    /// Invite one device. If this device belongs to no fleet, it begins one.
+    Invite {
+        /// What this device is called in a fleet that it begins. Otherwise ignored.
+        name: String,
+    },
+    /// Accept an invitation.
+    Join {
+        invitation: Invitation,
+        /// The name that this device would like to have.
+        name: String,
+    },
+    /// Remove the member with this name or peer id.
+    Remove(String),
+    /// End the membership of this device.
+    Leave,
 }
 
 /// What a reduce program reads next.
@@ -258,51 +247,4 @@ pub struct Groups {
     pub table: Output,
     pub tasks: TaskIndex,
     pub inputs: Inputs,
-}
-
-/// Describes the inputs of a job's tasks. The inputs themselves are in the job's
-/// [table](pocketmesh_types::parts), which only the driver reads.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Inputs {
-    /// Tasks have no input; they differ only in their index.
-    #[default]
-    None,
-    /// One input for each task, in the job's table.
-    Cut {
-        /// The sum of all lengths, in bytes.
-        bytes: u64,
-        /// The greatest length, in bytes.
-        #[serde(default, skip_serializing_if = "bytes::is_zero")]
-        longest: u64,
-        /// The names of the files from which they were cut: a blob that only the driver reads.
-        /// Empty if nobody has to know them.
-        #[serde(default, skip_serializing_if = "Output::is_empty")]
-        names: Output,
-    },
-}
-
-impl Inputs {
-    /// The sum of the lengths of all inputs, in bytes.
-    pub fn bytes(self) -> u64 {
-        match self {
-            Self::None => 0,
-            Self::Cut { bytes, .. } => bytes,
-        }
-    }
-
-    /// The length of the longest input, in bytes.
-    pub fn longest(self) -> u64 {
-        match self {
-            Self::None => 0,
-            Self::Cut { longest, .. } => longest,
-        }
-    }
-
-    /// The blob with the names of the files that they were cut from. Empty if there is none.
-    pub fn names(self) -> Output {
-        match self {
-            Self::None => Output::default(),
-            Self::Cut { names, .. } => names,
-        }
-    }
 }

@@ -4,10 +4,11 @@
 //! is on disk before it is offered, and a result counts only once it is on disk. So everything here
 //! waits for [`Stored`](crate::Input::Stored) before it tells other peers.
 //!
-//! A [`Job`](job::Job) is composed of machines, each of which owns its part of the job's state:
+//! A [`Job`] is composed of machines, each of which owns its part of the job's state:
 //!
 //! | machine | knows |
 //! | --- | --- |
+//! | [`life`] | how far the job is, and how it ends |
 //! | [`tasks`] | which task is next, and which are final |
 //! | [`parts`] | the inputs of the tasks under way |
 //! | [`outputs`] | the outputs that are being fetched |
@@ -19,18 +20,27 @@
 //! | [`trials`] | refuted claims on their way to a conviction |
 //! | [`budget`] | what the job may cost |
 //!
-//! A [`Reduction`] merges the outputs of a job that has ended. Its levels are jobs too. A
-//! [`Release`] says that the outputs need not be kept any more.
+//! Five more machines serve all jobs:
+//!
+//! | machine | knows |
+//! | --- | --- |
+//! | [`table`] | the jobs, and which of them have changed |
+//! | [`submissions`] | the jobs that are on their way to the disk |
+//! | [`decisions`] | the records for which running jobs wait |
+//! | [`reductions`] | how the outputs of jobs are merged, in levels that are jobs too |
+//! | [`releases`] | the jobs whose outputs need not be kept any more |
 
 pub mod auditors;
 pub mod audits;
 pub mod budget;
+pub mod decisions;
 pub mod durations;
 mod faults;
 pub mod heartbeats;
 pub mod job;
 pub mod keeping;
 pub mod lease;
+pub mod life;
 pub mod market;
 pub mod order;
 pub mod outputs;
@@ -38,42 +48,38 @@ pub mod own_runs;
 pub mod pace;
 pub mod parts;
 pub mod plan;
-pub mod progress;
-mod reducing;
 pub mod reduction;
+pub mod reductions;
 pub mod refusals;
-pub mod releasing;
+pub mod releases;
 pub mod roster;
-mod submitting;
+pub mod submissions;
+pub mod table;
 pub mod tally;
 pub mod tasks;
 pub mod trials;
 
-pub use job::{view, waiting};
+pub use job::view;
 
 use crate::{
     context::Context,
     effect::{Effect, LeaseEnded, Reply},
-    input::{CommandId, Executed, Item, NoOutcome, RecordId, ReduceSpec, RunId},
-    record::{Record, ReduceError},
-    verification::windows::{Window, WindowId},
+    input::{CommandId, Executed, Gathered, Item, NoOutcome, RecordId, RunId, Submission},
+    record::ReduceError,
 };
-use alloc::{
-    boxed::Box,
-    collections::{BTreeMap, BTreeSet},
-    vec::Vec,
-};
+use alloc::{collections::BTreeMap, string::String, vec::Vec};
+use decisions::Decisions;
 use job::Job;
-use pocketmesh_types::{
-    Bytes, ClaimId, Hash, JobId, LeaseId, Outcome, PeerId, TaskIndex, TaskInput, limits,
-};
+use pocketmesh_types::{Bytes, ClaimId, Hash, JobId, LeaseId, PeerId, TaskIndex, TaskInput};
 use pocketmesh_wire::message::{
     Bid, Claim, Commit, Decline, EndReason, Heartbeat, LeaseEnd, NoBid, ReturnTasks,
 };
 use reduction::Reduction;
-use releasing::Release;
+use reductions::Reductions;
+use releases::Releases;
+use submissions::{Origin, Submissions, Submitted};
+use table::Table;
 use view::JobView;
-use waiting::Wait;
 
 /// The jobs of this peer.
 ///
@@ -81,160 +87,191 @@ use waiting::Wait;
 /// starts runs, stores records, and closes complete jobs.
 #[derive(Debug, Default)]
 pub struct Jobs {
-    jobs: BTreeMap<JobId, Job>,
-    /// The jobs that still have something to do or to wait for. The others are kept only for
-    /// display.
-    running: BTreeSet<JobId>,
-    /// Those of them that have changed, and whose decisions are not carried out yet.
-    changed: BTreeSet<JobId>,
-    /// Workers whose claims were just refuted in one job. They lose their leases in all jobs.
-    refuted: Vec<PeerId>,
-    /// The reductions of those jobs that have one.
-    reductions: BTreeMap<JobId, Reduction>,
-    /// The jobs whose outputs need not be kept any more.
-    releases: BTreeMap<JobId, Release>,
-    /// The runs of our own jobs that are under way here.
-    runs: BTreeMap<RunId, OwnRun>,
-    storing: BTreeMap<RecordId, Storing>,
-}
-
-/// What one of our own runs is for.
-#[derive(Debug)]
-enum OwnRun {
-    /// It settles a dispute about this task, or audits it.
-    Task(JobId, TaskIndex),
-    /// It merges the outputs of this job.
-    Reduction(JobId),
-}
-
-/// What continues when a record is on disk.
-#[derive(Debug)]
-enum Storing {
-    /// A job exists only when it is on disk.
-    Submission(CommandId, Box<Job>, Option<ReduceSpec>),
-    /// The next level of this job's reduction.
-    Level(JobId, Box<Job>),
-    /// The result of this job's reduction.
-    Reduced(JobId, Box<Result<Outcome, ReduceError>>),
-    Finals(JobId, Vec<TaskIndex>),
-    Draw {
-        job: JobId,
-        window: WindowId,
-        is_own: bool,
-    },
-    Window(JobId, WindowId, Box<Window>),
-    End(JobId),
-    /// A job's outputs need not be kept any more. The owner may wait for that.
-    Release(JobId, Release, Option<CommandId>),
+    table: Table,
+    submissions: Submissions,
+    decisions: Decisions,
+    reductions: Reductions,
+    releases: Releases,
+    /// The tasks of our own jobs that run on this device.
+    runs: BTreeMap<RunId, (JobId, TaskIndex)>,
 }
 
 impl Jobs {
-    /// All jobs.
+    /// All jobs, in the order of their ids.
     pub fn iter(&self) -> impl Iterator<Item = JobView<'_>> {
-        self.jobs.values().map(JobView::of)
+        self.table.iter()
     }
 
-    /// One job.
+    /// The job with this id.
     pub fn get(&self, id: &JobId) -> Option<JobView<'_>> {
-        self.jobs.get(id).map(JobView::of)
+        self.table.get(id)
     }
 
     /// The workers that hold a lease of a job.
     pub fn workers(&self) -> impl Iterator<Item = &PeerId> {
-        let running = self.running.iter().filter_map(|id| self.jobs.get(id));
-        running
+        self.table
+            .open()
             .flat_map(|job| job.roster().live())
             .map(|(_, granted)| &granted.holder().worker)
     }
 
     /// The workers that were hired because they are members of our fleet.
     pub fn members(&self) -> impl Iterator<Item = PeerId> {
-        let running = self.running.iter().filter_map(|id| self.jobs.get(id));
-        running
+        self.table
+            .open()
             .flat_map(|job| job.roster().of_members())
             .map(|(_, worker)| worker)
     }
 
     /// Whether no job of ours has anything left to do.
     pub fn are_over(&self) -> bool {
-        self.running.is_empty()
-    }
-
-    /// What a job waits for. `None` if somebody works on it, or if it has ended.
-    pub fn wait_of(&self, context: &Context, id: &JobId) -> Option<Wait> {
-        self.jobs.get(id)?.wait(context)
+        self.table.open().next().is_none()
     }
 
     /// Whether this is a run of ours for one of our jobs.
     pub fn runs_here(&self, run: &RunId) -> bool {
-        self.runs.contains_key(run)
+        self.runs.contains_key(run) || self.reductions.runs().contains_key(run)
     }
 
     /// The number of runs of our own jobs that are under way here.
     pub fn own_runs(&self) -> usize {
-        self.runs.len()
+        self.runs.len() + self.reductions.runs().len()
     }
 
     /// Whether a job of ours waits for this output.
     pub fn awaits(&self, item: &Item) -> bool {
-        self.jobs.values().any(|job| job.outputs().awaits(item))
+        self.iter().any(|job| job.outputs().awaits(item))
     }
 
     /// The outputs that are being fetched.
     pub fn awaited(&self) -> impl Iterator<Item = Item> {
-        let running = self.running.iter().filter_map(|id| self.jobs.get(id));
-        running.flat_map(|job| job.outputs().awaited())
+        self.table.open().flat_map(|job| job.outputs().awaited())
+    }
+
+    /// The reduction of a job, if it has one.
+    pub fn reduction(&self, job: &JobId) -> Option<&Reduction> {
+        self.reductions.get(job)
+    }
+
+    /// The job to whose reduction this level belongs.
+    pub fn parent_of(&self, level: &JobId) -> Option<JobId> {
+        self.reductions.parent_of(level)
+    }
+
+    /// Whether a job has ended, and its outputs are not merged yet.
+    pub fn is_reducing(&self, job: &JobId) -> bool {
+        self.reductions.is_reducing(&self.table, job)
+    }
+
+    /// The level of a job's reduction that has not ended.
+    pub fn level_under_way(&self, job: &JobId) -> Option<JobId> {
+        self.reductions.level_under_way(&self.table, job)
+    }
+
+    /// The jobs whose outputs need not be kept any more.
+    pub fn releases(&self) -> &Releases {
+        &self.releases
+    }
+
+    /// The job with this id, unless its owner has removed it.
+    pub fn shown(&self, id: &JobId) -> Option<JobView<'_>> {
+        self.get(id).filter(|_| !self.releases.is_removed(id))
+    }
+
+    /// The owner submits a job. It begins once it is on disk.
+    pub fn submit(&mut self, context: &mut Context, command: CommandId, job: Submission) {
+        let origin = Origin::Command(command);
+        if let Err(reason) = self.submissions.store(context, &self.table, job, origin) {
+            let reply = Reply::Refused(reason);
+            context.emit(Effect::Reply { command, reply });
+        }
     }
 
     /// The owner stops a job. If only its reduction is still running, that is what stops.
     pub fn stop(&mut self, context: &mut Context, command: CommandId, id: JobId) {
         let id = self.level_under_way(&id).unwrap_or(id);
-        let job = self.jobs.get_mut(&id);
-        let reply = if job.is_some() {
-            Reply::Stopped
-        } else {
-            Reply::UnknownJob
-        };
-        if job.is_some_and(Job::stop) {
-            self.changed.insert(id);
+        let was_running = self.table.with(&id, Job::stop);
+        if was_running == Some(true) {
+            self.table.mark(id);
         }
+        let reply = was_running.map_or(Reply::UnknownJob, |_| Reply::Stopped);
         context.emit(Effect::Reply { command, reply });
         self.after(context);
     }
 
-    /// A record is on disk. Whatever relies on it may happen now.
+    /// The owner has fetched the result of a job, or removes the job.
+    pub fn release(&mut self, context: &mut Context, command: CommandId, id: JobId, remove: bool) {
+        let reply = match self.shown(&id) {
+            None => Reply::UnknownJob,
+            Some(job) if !job.is_over() || self.is_reducing(&id) => {
+                Reply::Refused("the job has not ended: stop it first".into())
+            }
+            Some(_) if !remove && self.releases.get(&id).is_some() => Reply::Released,
+            Some(_) => {
+                self.releases
+                    .store(context, &self.reductions, command, id, remove);
+                return;
+            }
+        };
+        context.emit(Effect::Reply { command, reply });
+    }
+
+    /// A record is on disk. The machine that has stored it may rely on it now.
     pub fn on_stored(&mut self, context: &mut Context, record: RecordId) {
-        match self.storing.remove(&record) {
-            Some(Storing::Submission(command, job, reduce)) => {
-                self.on_submitted(context, command, *job, reduce)
-            }
-            Some(Storing::Level(of, job)) => self.on_level_stored(context, of, *job),
-            Some(Storing::Reduced(id, outcome)) => self.on_result_stored(context, id, *outcome),
-            Some(Storing::Finals(id, tasks)) => self.with_job(context, id, |job, context| {
-                job.on_finals_stored(context, &tasks);
-            }),
-            Some(Storing::Draw {
-                job,
-                window,
-                is_own,
-            }) => self.with_job(context, job, |job, context| {
-                job.on_draw_stored(context, window, is_own);
-            }),
-            Some(Storing::Window(id, number, window)) => {
-                self.with_job(context, id, |job, context| {
-                    job.finals().on_window_stored(context, number, &window);
-                });
-            }
-            Some(Storing::End(id)) => {
-                self.with_job(context, id, Job::on_end_stored);
-                self.reduce_after(context, id);
-            }
-            Some(Storing::Release(id, release, command)) => {
-                self.on_released(context, id, release, command);
-            }
-            None => {}
+        if let Some(submitted) = self.submissions.on_stored(record) {
+            self.begin(context, submitted);
         }
+        if let Some(ended) = self.decisions.on_stored(context, &mut self.table, record) {
+            let reduced = self.parent_of(&ended).unwrap_or(ended);
+            self.reductions.step(context, &self.table, reduced);
+        }
+        self.reductions.on_stored(context, record);
+        self.releases.on_stored(context, &self.table, record);
         self.after(context);
+    }
+
+    /// Begins a job that is on disk.
+    fn begin(&mut self, context: &mut Context, submitted: Submitted) {
+        let mut job = submitted.job;
+        let id = JobView::of(&job).id();
+        // Results of an earlier job are on their way to the disk before any task is handed out.
+        self.decisions.store_finals(context, id, &mut job);
+        self.reductions.insert(id, submitted.reduce);
+        match submitted.origin {
+            Origin::Command(command) => {
+                let reply = Reply::Submitted(id);
+                context.emit(Effect::Reply { command, reply });
+            }
+            Origin::LevelOf(parent) => {
+                let level = JobView::of(&job);
+                self.reductions.on_level_stored(context, parent, level);
+            }
+        }
+        self.table.insert(job);
+        self.table.begin(context, id);
+    }
+
+    /// The driver has gathered outputs for a reduction.
+    pub fn on_gathered(
+        &mut self,
+        context: &mut Context,
+        id: JobId,
+        result: Result<Gathered, String>,
+    ) {
+        self.reductions
+            .on_gathered(context, &self.table, id, result);
+        self.submit_level(context, id);
+    }
+
+    /// Submits the next level of a job's reduction, if one is due.
+    fn submit_level(&mut self, context: &mut Context, id: JobId) {
+        let origin = Origin::LevelOf(id);
+        if let Some(level) = self.reductions.take_level(context, &self.table, id)
+            && let Err(reason) = self.submissions.store(context, &self.table, level, origin)
+        {
+            let failed = Err(ReduceError::Failed(reason));
+            self.reductions.store_result(context, id, failed);
+        }
     }
 
     /// A worker committed to digests.
@@ -278,7 +315,7 @@ impl Jobs {
     pub fn on_heartbeat(&mut self, context: &mut Context, from: PeerId, heartbeat: &Heartbeat) {
         for report in &heartbeat.leases {
             self.with_lease(context, from, report.lease, |job, context| {
-                job.on_report(context.now, report);
+                job.hiring().on_report(context.now, report);
             });
         }
     }
@@ -292,51 +329,15 @@ impl Jobs {
         lease: LeaseId,
         act: impl FnOnce(&mut Job, &mut Context),
     ) {
-        let holds = |id: &&JobId| {
-            let job = self.jobs.get(id);
-            job.is_some_and(|job| job.roster().holds(&lease, &from))
-        };
-        if let Some(id) = self.running.iter().find(holds).copied() {
-            self.with_job(context, id, |job, context| {
-                job.on_heard(context.now, &lease);
+        if let Some(id) = self.table.find(|job| job.roster().holds(&lease, &from)) {
+            self.table.change(context, id, |job, context| {
+                job.hiring().on_heard(context.now, &lease);
                 act(job, context);
             });
             self.after(context);
         } else {
             let reason = EndReason::Unknown;
             context.send(from, LeaseEnd { lease, reason });
-        }
-    }
-
-    /// Calls `act` with one job, and marks the job as changed.
-    fn with_job(
-        &mut self,
-        context: &mut Context,
-        id: JobId,
-        act: impl FnOnce(&mut Job, &mut Context),
-    ) {
-        if let Some(job) = self.jobs.get_mut(&id) {
-            act(job, context);
-            self.refuted.append(&mut job.take_refuted());
-            if self.running.contains(&id) {
-                self.changed.insert(id);
-            }
-        }
-    }
-
-    /// Calls `act` with every job in `running`. `act` returns whether it has changed the job.
-    fn with_running(
-        &mut self,
-        context: &mut Context,
-        mut act: impl FnMut(&mut Job, &mut Context) -> bool,
-    ) {
-        for id in &self.running {
-            if let Some(job) = self.jobs.get_mut(id) {
-                if act(job, context) {
-                    self.changed.insert(*id);
-                }
-                self.refuted.append(&mut job.take_refuted());
-            }
         }
     }
 
@@ -347,19 +348,22 @@ impl Jobs {
         run: RunId,
         result: Result<Executed, NoOutcome>,
     ) {
+        if !self.runs_here(&run) {
+            return;
+        }
         match self.runs.remove(&run) {
-            Some(OwnRun::Task(job, task)) => self.with_job(context, job, |job, context| {
+            Some((job, task)) => self.table.change(context, job, |job, context| {
                 job.on_own_run(context, task, result);
             }),
-            Some(OwnRun::Reduction(job)) => self.on_reduced(context, job, result),
-            None => return,
+            None => self.reductions.on_finished(context, run, result),
         }
         self.after(context);
     }
 
     /// The fetch of an output has ended.
     pub fn on_fetched(&mut self, context: &mut Context, item: Item, found: bool) {
-        self.with_running(context, |job, context| job.on_output(context, item, found));
+        self.table
+            .change_open(context, |job, context| job.on_output(context, item, found));
         self.after(context);
     }
 
@@ -370,7 +374,7 @@ impl Jobs {
         job: JobId,
         parts: Vec<(TaskIndex, Option<TaskInput>)>,
     ) {
-        self.with_job(context, job, |job, context| {
+        self.table.change(context, job, |job, context| {
             job.on_parts_read(context, parts);
         });
         self.after(context);
@@ -378,7 +382,7 @@ impl Jobs {
 
     /// A peer has connected, perhaps again. If it is a worker, we resend what it may have missed.
     pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) {
-        self.with_running(context, |job, context| {
+        self.table.change_open(context, |job, context| {
             job.on_connected(context, peer);
             false
         });
@@ -387,8 +391,8 @@ impl Jobs {
 
     /// A peer has disconnected, perhaps only for a moment.
     pub fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
-        self.with_running(context, |job, context| {
-            job.on_disconnected(context, peer);
+        self.table.change_open(context, |job, context| {
+            job.hiring().on_disconnected(context, peer);
             false
         });
         self.after(context);
@@ -396,7 +400,7 @@ impl Jobs {
 
     /// The disk has room again. Jobs look for workers and give them tasks.
     pub fn go_on(&mut self, context: &mut Context) {
-        self.with_running(context, |job, context| {
+        self.table.change_open(context, |job, context| {
             job.seating().fill_all(context);
             job.hiring().hurry(context);
             true
@@ -407,47 +411,44 @@ impl Jobs {
     /// The timer for overdue work has fired. Checks the job's leases for faults, and its tasks for
     /// slow ones.
     pub fn on_overdue(&mut self, context: &mut Context, job: JobId) {
-        self.with_job(context, job, Job::on_overdue);
+        self.table.change(context, job, Job::on_overdue);
         self.after(context);
     }
 
     /// The deadline of a job has passed.
     pub fn on_deadline(&mut self, context: &mut Context, job: JobId) {
-        self.with_job(context, job, Job::expire);
+        self.table.change(context, job, Job::expire);
         self.after(context);
     }
 
     /// The deadline of an auction has passed.
     pub fn on_auction_closes(&mut self, context: &mut Context, job: JobId) {
-        self.with_job(context, job, Job::close_auction);
+        self.table.change(context, job, Job::close_auction);
         self.after(context);
     }
 
     /// A job may look for workers again.
     pub fn on_offer_again(&mut self, context: &mut Context, job: JobId) {
-        self.with_job(context, job, Job::find_workers);
+        self.table.change(context, job, Job::find_workers);
     }
 
     /// Members of our fleet may be free. Those that are get leases of the jobs that have work.
     pub fn hire_members(&mut self, context: &mut Context) {
-        self.with_running(context, Job::hire_members);
+        self.table.change_open(context, Job::hire_members);
         self.after(context);
     }
 
     /// This worker is no member of our fleet any more. It loses its leases.
     pub fn on_removed(&mut self, context: &mut Context, worker: PeerId) {
-        self.with_running(context, |job, context| job.on_removed(context, worker));
+        self.table
+            .change_open(context, |job, context| job.on_removed(context, worker));
         self.after(context);
     }
 
     /// A sealed bid for one of our offers.
     pub fn on_bid(&mut self, context: &mut Context, from: PeerId, id: Hash, bid: &Bid) {
-        let offers = |job: &&JobId| {
-            let job = self.jobs.get(job);
-            job.is_some_and(|job| job.is_offering(&bid.offer))
-        };
-        if let Some(job) = self.running.iter().find(offers).copied() {
-            self.with_job(context, job, |job, context| {
+        if let Some(job) = self.table.find(|job| job.is_offering(&bid.offer)) {
+            self.table.change(context, job, |job, context| {
                 if job.hiring().on_bid(context, from, id, bid) {
                     job.close_auction(context);
                 }
@@ -458,135 +459,55 @@ impl Jobs {
 
     /// A peer says why it does not bid for one of our offers.
     pub fn on_no_bid(&mut self, from: PeerId, no_bid: &NoBid) {
-        for id in &self.running {
-            let job = self.jobs.get_mut(id);
-            if let Some(job) = job.filter(|job| job.is_offering(&no_bid.offer)) {
-                job.hiring().on_no_bid(from, no_bid);
-            }
+        if let Some(id) = self.table.find(|job| job.is_offering(&no_bid.offer)) {
+            self.table
+                .with(&id, |job| job.hiring().on_no_bid(from, no_bid));
         }
     }
 
     /// Carries out what the changed jobs have decided. Called after every input.
     fn after(&mut self, context: &mut Context) {
-        for worker in core::mem::take(&mut self.refuted) {
-            self.with_running(context, |job, context| job.on_refuted(context, worker));
-        }
-        for id in core::mem::take(&mut self.changed) {
-            self.look_at(context, id);
-        }
-    }
-
-    /// Carries out what a job has decided: starts own runs, stores records, and removes the job
-    /// from `running` when nothing more can happen to it.
-    fn look_at(&mut self, context: &mut Context, id: JobId) {
-        let Some(job) = self.jobs.get_mut(&id) else {
-            return;
-        };
-        let has_released = job.release_idle(context);
-        job.seating().take_here(context);
-        job.seating().read_ahead(context);
-        while !context.capacity.is_disk_full()
-            && let Some((run, task)) = job.start_run(context)
-        {
-            self.runs.insert(run, OwnRun::Task(id, task));
-        }
-        let has_reopened = store_decisions(context, id, job, &mut self.storing);
-        job.seating().release_parts(context);
-        if let Some(end) = job.take_end(context) {
-            let at = context.wall();
-            let record = context.store(Record::Closed { job: id, end, at });
-            self.storing.insert(record, Storing::End(id));
-        }
-        self.refuted.append(&mut job.take_refuted());
-        job.note_idleness(context.now);
-        if job.is_finished() {
-            self.running.remove(&id);
-            context.settlement.on_job_over(id);
-            self.cancel_runs(context, id);
-            // What the job has cost is known now. The next level may have waited for that.
-            self.submit_level(context, self.parent_of(&id).unwrap_or(id));
-        } else if has_released || has_reopened {
-            self.changed.insert(id);
+        for id in self.table.take_changed(context) {
+            let has_changed = self.carry_out(context, id);
+            if self.table.with(&id, Job::is_finished) == Some(true) {
+                self.finish(context, id);
+            } else if has_changed {
+                self.table.mark(id);
+            }
         }
     }
 
-    /// Cancels our own runs of a job's tasks, which no longer matter to it.
-    fn cancel_runs(&mut self, context: &mut Context, id: JobId) {
-        self.runs.retain(|&run, purpose| {
-            let is_needed = !matches!(purpose, OwnRun::Task(job, _) if *job == id);
-            if !is_needed {
+    /// Starts a job's own runs, and stores its decisions. Returns whether that has changed the job.
+    fn carry_out(&mut self, context: &mut Context, id: JobId) -> bool {
+        let has_changed = self.table.with(&id, |job| {
+            let has_released = job.release_idle(context);
+            job.seating().take_here(context);
+            job.seating().read_ahead(context);
+            while !context.capacity.is_disk_full()
+                && let Some((run, task)) = job.start_run(context)
+            {
+                self.runs.insert(run, (id, task));
+            }
+            let has_reopened = self.decisions.store(context, id, job);
+            job.seating().release_parts(context);
+            self.decisions.store_end(context, id, job);
+            job.note_idleness(context.now);
+            has_released || has_reopened
+        });
+        has_changed == Some(true)
+    }
+
+    /// Nothing more can happen to a job, so our own runs of its tasks no longer matter.
+    fn finish(&mut self, context: &mut Context, id: JobId) {
+        self.table.finish(&id);
+        context.settlement.on_job_over(id);
+        self.runs.retain(|&run, &mut (job, _)| {
+            if job == id {
                 context.emit(Effect::Cancel(run));
             }
-            is_needed
+            job != id
         });
+        // What the job has cost is known now. The next level may have waited for that.
+        self.submit_level(context, self.parent_of(&id).unwrap_or(id));
     }
-}
-
-/// Stores the results that a job has decided. Results of an earlier job may be many, and a record
-/// has a limited length.
-fn store_finals(
-    context: &mut Context,
-    id: JobId,
-    job: &mut Job,
-    storing: &mut BTreeMap<RecordId, Storing>,
-) {
-    let mut decided = job.finals().take_decided();
-    while !decided.is_empty() {
-        let rest = decided.split_off(decided.len().min(limits::TASKS_PER_MESSAGE_MAX));
-        let finals = decided.iter().map(|task| task.task).collect();
-        let record = context.store(Record::Final {
-            job: id,
-            tasks: decided,
-        });
-        storing.insert(record, Storing::Finals(id, finals));
-        decided = rest;
-    }
-}
-
-/// Stores what a job has decided. Returns whether that has reopened any of its tasks.
-fn store_decisions(
-    context: &mut Context,
-    id: JobId,
-    job: &mut Job,
-    storing: &mut BTreeMap<RecordId, Storing>,
-) -> bool {
-    store_finals(context, id, job, storing);
-    // Nothing waits for these records. A later one says whether the results are final.
-    let delivered = job.take_delivered(context);
-    for batch in delivered.batches {
-        context.store(Record::Delivered {
-            job: id,
-            window: batch.window,
-            worker: batch.worker,
-            claim: batch.claim,
-            tasks: batch.tasks,
-        });
-    }
-    for draw in job.take_draws(context) {
-        let record = context.store(Record::Drawn {
-            job: id,
-            window: draw.window,
-            audits: draw.tasks,
-            own: draw.is_own,
-            fills: !draw.is_last,
-        });
-        let draw = Storing::Draw {
-            job: id,
-            window: draw.window,
-            is_own: draw.is_own,
-        };
-        storing.insert(record, draw);
-    }
-    for (number, window) in job.auditing().take_passed() {
-        let record = context.store(Record::WindowFinal {
-            job: id,
-            window: number,
-        });
-        storing.insert(record, Storing::Window(id, number, Box::new(window)));
-    }
-    for (window, tasks) in job.auditing().take_agreed() {
-        let job = id;
-        context.store(Record::Agreed { job, window, tasks });
-    }
-    delivered.has_reopened
 }

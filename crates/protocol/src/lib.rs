@@ -24,11 +24,13 @@ pub mod jobs;
 pub mod lottery;
 pub mod mesh;
 pub mod offers;
+pub mod options;
 pub mod peer;
 pub mod programs;
 pub mod record;
 pub mod reputation;
 pub mod settlement;
+pub mod status;
 pub mod timers;
 pub mod turns;
 pub mod verification;
@@ -36,8 +38,9 @@ pub mod verification;
 pub use context::Config;
 pub use effect::{Effect, Event, Reply, Run};
 pub use input::{
-    Command, CommandId, Executed, FanIn, Gathered, Groups, Input, Inputs, Item, JobOptions,
-    NoOutcome, RecordId, ReduceSpec, RunId,
+    Command, CommandId, Executed, FleetCommand, Gathered, Groups, Input, Item, NoOutcome, RecordId,
+    RunId, Submission,
 };
+pub use options::{FanIn, Inputs, JobOptions, ReduceSpec};
 pub use peer::Peer;
 pub use record::{End, FinalTask, Record, ReduceError};

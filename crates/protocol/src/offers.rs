@@ -6,18 +6,12 @@ use alloc::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
     vec::Vec,
 };
-use core::time::Duration;
 use pocketmesh_types::{Acceptance, Hash, Instant, JobId, OfferId, PeerId, Prefix, Price, limits};
 use pocketmesh_wire::{
     Message, Verified, envelope,
     message::{Lease, Offer},
 };
 
-/// Offers of one requester that are passed on within one [`WINDOW`], and notices that close them.
-/// Guess: enough for twenty jobs that look for workers as often as they may.
-pub const PER_REQUESTER_MAX: u32 = 120;
-/// The period over which statements of a requester are counted.
-pub const WINDOW: Duration = Duration::from_secs(60);
 /// Ids remembered in each of two generations, to recognise statements that arrive again.
 const SEEN_MAX: usize = 2 * limits::OFFERS_HELD_MAX;
 
@@ -134,14 +128,14 @@ impl Gate {
     }
 
     fn is_window_over(&self, now: Instant) -> bool {
-        now.since(self.since) >= WINDOW
+        now.since(self.since) >= limits::OFFER_PERIOD
     }
 
     /// Whether this author has made as many statements of this kind as it may in this window. Names
     /// are free, so the number of authors in a window is bounded, too.
     fn is_too_much(&self, now: Instant, author: PeerId, content: &Message) -> bool {
         let is_too_much = match self.counts.get(&author) {
-            Some(&(mut said)) => *said.count_of(content) >= PER_REQUESTER_MAX,
+            Some(&(mut said)) => *said.count_of(content) >= limits::OFFERS_PER_PERIOD_MAX,
             None => self.counts.len() >= limits::OFFERS_HELD_MAX,
         };
         is_too_much && !self.is_window_over(now)

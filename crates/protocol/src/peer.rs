@@ -291,7 +291,7 @@ impl Peer {
     /// that were removed, in both directions, and hires those that are free.
     fn on_fleet_changed(&mut self) {
         let hired = self.jobs.members();
-        let served = self.execution.members();
+        let served = self.execution.leases().members();
         let removed: BTreeSet<PeerId> = hired
             .chain(served)
             .filter(|peer| !self.fleet.is_member(&self.context, peer))
@@ -317,19 +317,7 @@ impl Peer {
     fn on_command(&mut self, id: CommandId, command: Command) {
         let context = &mut self.context;
         match command {
-            Command::Submit {
-                job,
-                inputs,
-                reduce,
-                options,
-                results,
-            } => {
-                let reduce = reduce.map(|reduce| *reduce);
-                let job = self.jobs.submit(context, id, *job, inputs, options, reduce);
-                if let Some(job) = job {
-                    job.finals().adopt(results);
-                }
-            }
+            Command::Submit(submission) => self.jobs.submit(context, id, *submission),
             Command::Stop(job) => self.jobs.stop(context, id, job),
             Command::Release { job, remove } => self.jobs.release(context, id, job, remove),
             Command::Fleet(command) => self.fleet.on_command(context, id, command),

@@ -2,7 +2,7 @@
 //! in a table.
 
 use crate::{
-    input::{Inputs, ReduceSpec},
+    options::{Inputs, ReduceSpec},
     reputation::{Remembered, Windows},
     verification::windows::WindowId,
 };

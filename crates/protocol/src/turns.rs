@@ -4,10 +4,9 @@
 //! word (specs/offers.md §1). So a requester with many jobs keeps to that limit by itself: then
 //! each of its jobs knows how long it has to wait, and none is offered in vain.
 
-use crate::offers::{PER_REQUESTER_MAX, WINDOW};
 use alloc::collections::VecDeque;
 use core::time::Duration;
-use pocketmesh_types::Instant;
+use pocketmesh_types::{Instant, limits};
 
 /// The largest difference between the times that two offers need to reach a peer. Guess.
 const DELAY_MAX: Duration = Duration::from_secs(5);
@@ -20,12 +19,14 @@ impl Turns {
     /// Takes the next turn, and returns when it comes. Turns come in the order in which they were
     /// taken.
     pub fn take(&mut self, now: Instant) -> Instant {
-        let oldest = if self.0.len() < PER_REQUESTER_MAX as usize {
+        let oldest = if self.0.len() < limits::OFFERS_PER_PERIOD_MAX as usize {
             None
         } else {
             self.0.pop_front()
         };
-        let turn = oldest.map_or(now, |oldest| now.max(oldest + WINDOW + DELAY_MAX));
+        let turn = oldest.map_or(now, |oldest| {
+            now.max(oldest + limits::OFFER_PERIOD + DELAY_MAX)
+        });
         self.0.push_back(turn);
         turn
     }
@@ -47,7 +48,7 @@ mod tests {
         assert!(all.is_sorted() && all[..120].iter().all(|&turn| turn == at(10)));
         assert!(
             all.windows(121)
-                .all(|some| some[120].since(some[0]) > WINDOW)
+                .all(|some| some[120].since(some[0]) > limits::OFFER_PERIOD)
         );
         assert_eq!(all[399], at(10 + 3 * 65));
         assert_eq!(turns.take(at(1_000)), at(1_000), "a quiet minute frees all");

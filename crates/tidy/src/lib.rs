@@ -14,6 +14,7 @@ pub mod features;
 pub mod finding;
 pub mod floors;
 pub mod layout;
+pub mod machines;
 pub mod manifests;
 pub mod openings;
 pub mod outline;

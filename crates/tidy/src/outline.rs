@@ -40,6 +40,16 @@ pub struct Function {
     pub lines: usize,
 }
 
+/// A struct at the top level of a file.
+#[derive(Clone, Debug)]
+pub struct Struct {
+    pub name: String,
+    /// The line of its name, counted from 1.
+    pub line: usize,
+    pub fields: usize,
+    pub has_public_field: bool,
+}
+
 /// Everything that the rules need to know about one file.
 #[derive(Clone, Debug)]
 pub struct Outline {
@@ -51,6 +61,7 @@ pub struct Outline {
     pub comments: Vec<Comment>,
     /// In order of appearance.
     pub functions: Vec<Function>,
+    pub structs: Vec<Struct>,
     /// The lines of each top-level `#[cfg(test)]` module.
     pub test_modules: Vec<RangeInclusive<usize>>,
 }
@@ -91,6 +102,7 @@ impl Outline {
             tokens,
             comments,
             functions: functions.found,
+            structs: file.items.iter().filter_map(struct_of).collect(),
             test_modules: file.items.iter().filter_map(test_module_lines).collect(),
         })
     }
@@ -187,6 +199,19 @@ fn comment_in_gap(text: &str, gap: Range<usize>) -> Option<Comment> {
     (!comment.is_empty()).then(|| Comment {
         text: comment.trim_end().to_owned(),
         line,
+    })
+}
+
+fn struct_of(item: &syn::Item) -> Option<Struct> {
+    let syn::Item::Struct(item) = item else {
+        return None;
+    };
+    let is_public = |field: &syn::Field| matches!(field.vis, syn::Visibility::Public(_));
+    Some(Struct {
+        name: item.ident.to_string(),
+        line: item.ident.span().start().line,
+        fields: item.fields.len(),
+        has_public_field: item.fields.iter().any(is_public),
     })
 }
 

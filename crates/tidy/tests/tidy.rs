@@ -8,8 +8,8 @@ use pocketmesh_tidy::arrows::{Dependency, Use};
 use pocketmesh_tidy::finding::report;
 use pocketmesh_tidy::workspace::cargo;
 use pocketmesh_tidy::{
-    Finding, Workspace, arrows, bans, budgets, commits, features, floors, layout, manifests,
-    openings, purity, vocabulary, wording,
+    Finding, Workspace, arrows, bans, budgets, commits, features, floors, layout, machines,
+    manifests, openings, purity, vocabulary, wording,
 };
 
 /// A target without an operating system.
@@ -118,6 +118,11 @@ fn every_file_has_an_opening_comment() {
 #[test]
 fn files_and_functions_fit_their_budgets() {
     assert_tidy(&budgets::check(&WORKSPACE.outlines, &WORKSPACE.ratchet));
+}
+
+#[test]
+fn the_protocol_is_composed_of_small_machines() {
+    assert_tidy(&machines::check(&WORKSPACE.outlines));
 }
 
 #[test]

@@ -156,6 +156,15 @@ pub const FLEET_INVITATIONS_MAX: usize = 16;
 /// The largest accepted difference between our wall clock and that in a peer's statement. Beyond it
 /// the statement is stale.
 pub const CLOCK_SKEW: Duration = Duration::from_secs(120);
+/// The lifetime of our offers: each must cross the mesh, and its lease must be answered.
+pub const OFFER_LIFE: Duration = Duration::from_secs(60);
+/// The number of heartbeats that a peer may miss.
+pub const HEARTBEATS_MISSED_MAX: u32 = 3;
+/// The period over which the offers of a requester are counted.
+pub const OFFER_PERIOD: Duration = Duration::from_secs(60);
+/// Offers of one requester that are passed on within one [`OFFER_PERIOD`], and notices that close
+/// them. Guess: enough for twenty jobs that look for workers as often as they may.
+pub const OFFERS_PER_PERIOD_MAX: u32 = 120;
 /// The longest lifetime of an offer.
 pub const OFFER_LIFE_MAX: Duration = Duration::from_secs(600);
 

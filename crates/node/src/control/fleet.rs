@@ -5,7 +5,7 @@ use crate::driver::{Driver, Request};
 use pocketmesh_api::{
     Answer, Code, Failure, Fleet, FleetChange, FleetCode, FleetControl, FleetMember, InviteDevice,
 };
-use pocketmesh_protocol::{self as protocol, Reply, fleet::Command};
+use pocketmesh_protocol::{self as protocol, FleetCommand, Reply};
 use pocketmesh_types::limits;
 use pocketmesh_wire::{
     Key,
@@ -23,7 +23,7 @@ impl FleetControl for ControlServer {
     async fn invite(&self, request: InviteDevice) -> Answer<FleetCode> {
         let name = name_of(request.name)?;
         self.hand_over_key().await?;
-        match self.command_fleet(Command::Invite { name }).await? {
+        match self.command_fleet(FleetCommand::Invite { name }).await? {
             Reply::Invited(invitation) => Ok(FleetCode {
                 code: invitation.to_string(),
                 expires: invitation.expires,
@@ -34,12 +34,12 @@ impl FleetControl for ControlServer {
 
     async fn change_fleet(&self, change: FleetChange) -> Answer<Fleet> {
         let command = match change {
-            FleetChange::Join { code, name } => Command::Join {
+            FleetChange::Join { code, name } => FleetCommand::Join {
                 invitation: code.trim().parse().map_err(invalid)?,
                 name: name_of(name)?,
             },
-            FleetChange::Remove(member) => Command::Remove(member),
-            FleetChange::Leave => Command::Leave,
+            FleetChange::Remove(member) => FleetCommand::Remove(member),
+            FleetChange::Leave => FleetCommand::Leave,
         };
         self.command_fleet(command).await?;
         self.fleet().await
@@ -62,7 +62,7 @@ impl ControlServer {
         self.requests.send(request).await.map_err(|_| stopping())
     }
 
-    async fn command_fleet(&self, command: Command) -> Answer<Reply> {
+    async fn command_fleet(&self, command: FleetCommand) -> Answer<Reply> {
         match self.command(protocol::Command::Fleet(command)).await? {
             Reply::Refused(reason) => Err(invalid(reason)),
             reply => Ok(reply),

@@ -68,7 +68,7 @@ pub async fn rerun(server: &ControlServer, id: JobId, request: RerunJob) -> Answ
     let prepared = PreparedJob {
         job,
         inputs: earlier.inputs,
-        reduce: earlier.reduce.map(Box::new),
+        reduce: earlier.reduce,
         // The deadline of the old job may have passed.
         options: JobOptions {
             own_slots: earlier.own_slots,
@@ -83,7 +83,7 @@ impl Earlier {
     /// `None` if there is no such job, and a failure if it has not ended.
     fn of(driver: &Driver, id: &JobId) -> Option<Answer<Self>> {
         let jobs = driver.peer.jobs();
-        let job = jobs.get(id).filter(|_| !jobs.is_removed(id))?;
+        let job = jobs.shown(id)?;
         if !job.is_over() {
             let message = format!(
                 "job {} has not ended: wait for it, or stop it with `pocketmesh job stop`",

@@ -15,7 +15,9 @@ use crate::{
 use pocketmesh_api::{
     Answer, Code, Failure, Input, JobPrograms, Limits, Refusal, SubmitJob, Submitted,
 };
-use pocketmesh_protocol::{Command, FanIn, FinalTask, Inputs, JobOptions, ReduceSpec, Reply};
+use pocketmesh_protocol::{
+    Command, FanIn, FinalTask, Inputs, JobOptions, ReduceSpec, Reply, Submission,
+};
 use pocketmesh_types::{
     BlobId, JobId, JobSpec, Output, PerGib, Price, UnixTime, job::Invalid, limits,
     placeholder::escape,
@@ -49,14 +51,14 @@ pub async fn submit(server: &ControlServer, request: SubmitJob) -> Answer<Submit
     let program_len = prepare(server, &programs).await?;
     let reduce = match request.reduce {
         None => None,
-        Some(reduce) => Some(Box::new(ReduceSpec {
+        Some(reduce) => Some(ReduceSpec {
             program: reduce.program,
             program_len: len_of(server, reduce.program).await?,
             // Each run of this program is a task of its own, whose number means nothing to people.
             args: reduce.args.iter().map(|arg| escape(arg)).collect(),
             fan_in: fan_in_of(reduce.fan_in),
             partial: reduce.partial,
-        })),
+        }),
     };
     let job = JobSpec {
         program: request.program,
@@ -93,7 +95,7 @@ pub async fn submit(server: &ControlServer, request: SubmitJob) -> Answer<Submit
 pub struct PreparedJob {
     pub job: JobSpec,
     pub inputs: Inputs,
-    pub reduce: Option<Box<ReduceSpec>>,
+    pub reduce: Option<ReduceSpec>,
     pub options: JobOptions,
     /// Results of an earlier job that count for this one too.
     pub results: Vec<FinalTask>,
@@ -115,7 +117,7 @@ pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<
         options,
         results,
     } = prepared;
-    check(&job, reduce.as_deref()).map_err(Refusal::Bounds)?;
+    check(&job, reduce.as_ref()).map_err(Refusal::Bounds)?;
     let id = JobId(envelope::id(&job.clone().into()));
     pins::pin_inputs(&server.store, &job, &id);
     server.store.pin(inputs.names().id, id.0);
@@ -124,13 +126,13 @@ pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<
         server.store.pin(reduce.program, pins::inputs_of(&id));
     }
     let tasks = job.tasks;
-    let command = Command::Submit {
-        job: Box::new(job),
+    let command = Command::Submit(Box::new(Submission {
+        job,
         inputs,
         reduce,
         options,
         results,
-    };
+    }));
     match server.command(command).await? {
         Reply::Submitted(id) => submitted(server, id, tasks).await,
         Reply::Refused(reason) => {
@@ -189,10 +191,10 @@ fn options_of(server: &ControlServer, mesh: bool, deadline_ms: Option<u64>) -> J
 /// Describes a job that was just accepted.
 async fn submitted(server: &ControlServer, id: JobId, tasks: u32) -> Answer<Submitted> {
     let outlook = move |driver: &crate::driver::Driver| {
-        let active = driver.peer.jobs().get(&id)?;
+        let view = driver.peer.jobs().get(&id)?;
         Some((
-            promise::promise(driver, active),
-            crate::wallet::spending(driver, active),
+            promise::promise(driver, view),
+            crate::wallet::spending(driver, view),
         ))
     };
     let (promise, spending) = server

@@ -92,7 +92,7 @@ impl ControlServer {
     async fn task_of(&self, id: JobId, index: u64) -> Answer<(JobSpec, TaskIndex)> {
         let look = move |driver: &Driver| {
             let jobs = driver.peer.jobs();
-            let job = jobs.get(&id).filter(|_| !jobs.is_removed(&id))?;
+            let job = jobs.shown(&id)?;
             Some(job.spec().clone())
         };
         let spec = self

@@ -12,7 +12,7 @@ impl Driver {
             .peer
             .jobs()
             .get(&void.job)
-            .map(|active| active.spec().clone())
+            .map(|view| view.spec().clone())
         else {
             return;
         };

@@ -151,7 +151,7 @@ impl Claims {
         for id in ids {
             let open = jobs
                 .get(&id)
-                .map(|active| active.claims_open())
+                .map(|view| view.claims_open())
                 .unwrap_or_default();
             stale.retain(|(job, claim)| *job != id || !open.contains(claim));
         }

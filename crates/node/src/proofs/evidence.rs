@@ -7,7 +7,7 @@ use crate::{
     trees,
 };
 use pocketmesh_blobs::Store;
-use pocketmesh_protocol::{RunId, execution::lease::run_of};
+use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_types::{
     BlobId, Bytes, ClaimId, JobId, JobSpec, Outcome, PeerId, TaskIndex, TaskInput, Tree, limits,
 };
@@ -325,7 +325,7 @@ pub fn verify(evidence: &Evidence, settings: Sandbox) -> Verdict {
         (TaskInput::Inline(bytes), _) | (TaskInput::Blob(..), Some(bytes)) => bytes.to_vec(),
         _ => Vec::new(),
     };
-    let run = run_of(
+    let run = Run::of_task(
         RunId(0),
         terms,
         &evidence.job,

@@ -76,7 +76,7 @@ fn truth(store: &Store, job: &JobSpec, input: &TaskInput) -> Outcome {
     };
     let id_of_job = JobId(envelope::id(&job.clone().into()));
     let task = task_of(
-        run_of(RunId(0), job, &id_of_job, 0, input.clone()),
+        Run::of_task(RunId(0), job, &id_of_job, 0, input.clone()),
         store.get(id, len).expect("the input").into(),
         Arc::default(),
     );

@@ -27,9 +27,7 @@ use alloc::{collections::BTreeSet, vec::Vec};
 use backlog::Backlog;
 use core::time::Duration;
 use cost::Cost;
-use pocketmesh_types::{
-    BlobId, Bytes, ClaimId, Hash, Instant, JobId, JobSpec, LeaseId, TaskIndex, TaskInput, limits,
-};
+use pocketmesh_types::{BlobId, Bytes, ClaimId, Instant, LeaseId, TaskIndex, TaskInput, limits};
 use pocketmesh_wire::{
     Message,
     message::{Assigned, DeclineReason, LeaseReport},
@@ -175,7 +173,7 @@ impl WorkerLease {
 
     /// How to run a task of this lease.
     pub fn run_of(&self, run: RunId, task: TaskIndex, input: TaskInput) -> Run {
-        run_of(run, self.terms.job(), &self.terms.job_id(), task, input)
+        Run::of_task(run, self.terms.job(), &self.terms.job_id(), task, input)
     }
 
     /// Puts a task back to the front of the queue. The sandbox has it, but has not begun it.
@@ -220,27 +218,5 @@ impl WorkerLease {
     /// The requester has accepted these tasks. Returns how many of them it had not accepted before.
     pub fn settle(&mut self, tasks: &[TaskIndex]) -> u64 {
         self.results.settle(tasks)
-    }
-}
-
-/// How to run a task. This is the same on every peer.
-pub fn run_of(run: RunId, job: &JobSpec, id: &JobId, task: TaskIndex, stdin: TaskInput) -> Run {
-    Run {
-        run,
-        program: job.program,
-        name: job.name.clone(),
-        args: job.args_of(task),
-        env: job.env.clone(),
-        stdin,
-        files: job.files,
-        input_name: job.input_name.clone(),
-        limits: job.limits,
-        epoch: job.epoch,
-        seed: Hash::of_parts(
-            "pocketmesh task seed 1",
-            &[id.as_bytes(), &task.to_le_bytes()],
-        )
-        .0,
-        is_reduction: false,
     }
 }

@@ -1,6 +1,9 @@
 //! All leases that this worker holds, and what they add up to for each requester.
 
-use super::{lease::WorkerLease, slots::Slots};
+use super::{
+    lease::{WorkerLease, terms::LeaseTerms},
+    slots::Slots,
+};
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 use pocketmesh_types::{Instant, JobId, LeaseId, PeerId, TaskIndex};
@@ -97,6 +100,14 @@ impl Leases {
     pub fn serves(&self, job: &JobId) -> bool {
         let mut leases = self.0.values();
         leases.any(|lease| lease.terms().job_id() == *job && lease.leaving().is_none())
+    }
+
+    /// The requesters whose leases we hold because they are members.
+    pub fn members(&self) -> impl Iterator<Item = PeerId> {
+        let leases = self.0.values().map(WorkerLease::terms);
+        leases
+            .filter(|terms| terms.is_for_member())
+            .map(LeaseTerms::requester)
     }
 
     /// The requester of each lease, and the number of tasks that we have executed under it.

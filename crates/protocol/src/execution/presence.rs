@@ -1,11 +1,11 @@
 //! Which requesters are there: heartbeats, and what becomes of a lease while its requester is
-//! disconnected. specs/leases.md §3.
+//! disconnected, or when it has left our fleet. specs/leases.md §3.
 
-use super::{Execution, HEARTBEATS_MISSED_MAX, earning};
+use super::{Execution, earning, lease::WorkerLease};
 use crate::{context::Context, effect::Effect, timers::Timer};
 use alloc::vec::Vec;
 use core::time::Duration;
-use pocketmesh_types::{LeaseId, PeerId};
+use pocketmesh_types::{LeaseId, PeerId, limits};
 use pocketmesh_wire::message::{DeclineReason, Heartbeat};
 
 /// The longest time to wait for a disconnected requester, whatever heartbeat it has set.
@@ -20,7 +20,7 @@ impl Execution {
             .iter()
             .filter(|(_, lease)| lease.terms().requester() == peer)
         {
-            let wait = (lease.terms().heartbeat() * HEARTBEATS_MISSED_MAX).min(GONE_MAX);
+            let wait = (lease.terms().heartbeat() * limits::HEARTBEATS_MISSED_MAX).min(GONE_MAX);
             context
                 .timers
                 .set(Timer::RequesterGone(id), context.now + wait);
@@ -61,6 +61,17 @@ impl Execution {
     /// A requester did not come back in time.
     pub fn on_requester_gone(&mut self, context: &mut Context, id: LeaseId) {
         self.drop_lease(context, id);
+        self.start_runs(context);
+    }
+
+    /// This requester is no member any more. We give up what it has granted us as one.
+    pub fn on_removed(&mut self, context: &mut Context, requester: PeerId) {
+        let is_its = |lease: &WorkerLease| {
+            lease.terms().is_for_member() && lease.terms().requester() == requester
+        };
+        for id in self.leases.ids_where(is_its) {
+            self.give_up(context, id, DeclineReason::Unknown);
+        }
         self.start_runs(context);
     }
 

@@ -5,12 +5,10 @@
 //! is final when all of these audits have agreed, and void when one has not.
 
 use crate::{
-    jobs::{
-        pace::Paces,
-        plan::{AuditPlan, Sample},
-    },
+    jobs::{pace::Paces, plan::AuditPlan},
     record::FinalTask,
     reputation::Windows as Seen,
+    status::Sample,
     verification::{
         Audit,
         sizing::Ppm,
@@ -31,44 +29,44 @@ const FIRST_AUDITS: u32 = 3;
 /// A result on its way into a window.
 #[derive(Debug)]
 pub struct Delivery {
-    pub lease: LeaseId,
-    pub worker: PeerId,
+    pub(super) lease: LeaseId,
+    pub(super) worker: PeerId,
     /// The claim that states it.
-    pub claim: ClaimId,
-    pub result: FinalTask,
+    pub(super) claim: ClaimId,
+    pub(super) result: FinalTask,
 }
 
 /// Results that were delivered since the last call of `Job::take_delivered`.
 #[derive(Debug, Default)]
 pub struct Delivered {
     /// The results that are held now, one batch for each record.
-    pub batches: Vec<Batch>,
+    pub(super) batches: Vec<Batch>,
     /// Whether tasks were reopened, because their workers were excluded meanwhile.
-    pub has_reopened: bool,
+    pub(super) has_reopened: bool,
 }
 
 /// Results of one window that one claim has delivered.
 #[derive(Debug)]
 pub struct Batch {
-    pub window: WindowId,
-    pub worker: PeerId,
-    pub claim: ClaimId,
-    pub tasks: Vec<FinalTask>,
+    pub(super) window: WindowId,
+    pub(super) worker: PeerId,
+    pub(super) claim: ClaimId,
+    pub(super) tasks: Vec<FinalTask>,
 }
 
 /// A result in a window.
 #[derive(Debug, Clone, Copy)]
 pub struct Held {
-    pub window: WindowId,
+    pub(super) window: WindowId,
     /// The lease under which it was delivered. The default if that was before a restart.
-    pub lease: LeaseId,
+    pub(super) lease: LeaseId,
     /// The worker of a second seat that agreed with it, and its lease.
-    pub beside: Option<(LeaseId, PeerId)>,
+    pub(super) beside: Option<(LeaseId, PeerId)>,
     /// The claim that states it.
-    pub claim: ClaimId,
-    pub outcome: Outcome,
+    pub(super) claim: ClaimId,
+    pub(super) outcome: Outcome,
     /// The length of the task's input, in bytes.
-    pub input_len: u64,
+    pub(super) input_len: u64,
 }
 
 impl Held {
@@ -89,24 +87,24 @@ impl Held {
 #[derive(Debug)]
 pub struct Crew {
     /// The workers with a live lease, without members of our fleet.
-    pub workers: Vec<PeerId>,
+    pub(super) workers: Vec<PeerId>,
     /// How the windows of all jobs have ended so far.
-    pub seen: Seen,
+    pub(super) seen: Seen,
     /// The number of tasks that no worker was given.
-    pub untouched: u32,
+    pub(super) untouched: u32,
 }
 
 /// Results that were drawn from a window. Their tasks run once more.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Draw {
-    pub window: WindowId,
+    pub(super) window: WindowId,
     /// The worker that delivered the results.
-    pub owner: PeerId,
-    pub tasks: Vec<TaskIndex>,
+    pub(super) owner: PeerId,
+    pub(super) tasks: Vec<TaskIndex>,
     /// Whether the requester runs them itself.
-    pub is_own: bool,
+    pub(super) is_own: bool,
     /// Whether the window takes no more results.
-    pub is_last: bool,
+    pub(super) is_last: bool,
 }
 
 /// The windows of a job, and the results that they hold.

@@ -7,8 +7,7 @@
 //! | --- | --- |
 //! | this one | how the job continues and ends, and when a lease ends |
 //! | [`judging`] | what follows from claims and from our own runs |
-//! | `presence` | what follows when workers come and go |
-//! | [`hiring`] | who gets a lease |
+//! | [`hiring`] | who gets a lease, and which workers are still there |
 //! | [`seating`] | which worker runs which task |
 //! | [`own_tasks`] | which tasks this device runs |
 //! | [`auditing`] | which tasks run once more, and what follows from the outcome |
@@ -20,38 +19,38 @@
 //! has to do next.
 
 pub mod auditing;
-mod deadline;
 pub mod finals;
 pub mod hearing;
 pub mod hiring;
 pub mod judging;
 pub mod own_tasks;
-mod presence;
 pub mod seating;
 pub mod view;
-pub mod waiting;
+mod waiting;
 
 use crate::{
     context::Context,
     effect::{Event, LeaseEnded},
-    input::{Inputs, JobOptions, RunId},
+    input::RunId,
     jobs::{
         audits::{Audits, Batch, Delivered, Draw},
         budget::Budget,
         faults::{Fault, fault_of},
         lease::GrantedLease,
+        life::Life,
         market::Market,
         outputs::Outputs,
         own_runs::OwnRuns,
         parts::Parts,
         plan::AuditPlan,
-        progress::{Counts, Phase},
         roster::Roster,
         tally::Tally,
         tasks::Tasks,
         trials::Trials,
     },
+    options::{Inputs, JobOptions},
     record::{End, Record},
+    status::Counts,
     timers::Timer,
     verification::{Seat, Stage, windows::WindowId},
 };
@@ -61,10 +60,9 @@ use core::time::Duration;
 use finals::Finals;
 use hearing::Hearing;
 use hiring::Hiring;
-use pocketmesh_types::{ClaimId, JobId, JobSpec, LeaseId, OfferId, PeerId, TaskIndex, UnixTime};
+use pocketmesh_types::{ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, TaskIndex, UnixTime};
 use pocketmesh_wire::message::{DeclineReason, EndReason, LeaseEnd};
 use seating::Seating;
-use waiting::Idle;
 
 /// The time between two checks of the leases.
 const SWEEP: Duration = Duration::from_millis(250);
@@ -79,11 +77,7 @@ const SWEEP: Duration = Duration::from_millis(250);
 pub struct Job {
     id: JobId,
     spec: JobSpec,
-    submitted_at: UnixTime,
-    deadline: Option<UnixTime>,
-    closed_at: Option<UnixTime>,
-    phase: Phase,
-    idle: Idle,
+    life: Life,
     counts: Counts,
     /// Which task is next, and which are final.
     tasks: Tasks,
@@ -115,11 +109,7 @@ impl Job {
         let plan = AuditPlan::new(spec.tasks, spec.policy);
         Self {
             id,
-            submitted_at,
-            deadline: options.deadline,
-            closed_at: None,
-            phase: Phase::Running,
-            idle: Idle::default(),
+            life: Life::new(submitted_at, options.deadline),
             counts: Counts::default(),
             tasks: Tasks::new(spec.tasks),
             tally: Tally::new(plan.rule()),
@@ -141,7 +131,7 @@ impl Job {
         Hiring {
             job: self.id,
             spec: &self.spec,
-            phase: self.phase,
+            phase: self.life.phase(),
             audits: &mut self.audits,
             market: &mut self.market,
             own_runs: &self.own_runs,
@@ -157,7 +147,7 @@ impl Job {
         Seating {
             job: self.id,
             spec: &self.spec,
-            phase: self.phase,
+            phase: self.life.phase(),
             audits: &self.audits,
             budget: &self.budget,
             own_runs: &mut self.own_runs,
@@ -188,7 +178,7 @@ impl Job {
         Finals {
             job: self.id,
             spec: &self.spec,
-            phase: self.phase,
+            phase: self.life.phase(),
             audits: &mut self.audits,
             counts: &mut self.counts,
             outputs: &mut self.outputs,
@@ -212,44 +202,47 @@ impl Job {
         }
     }
 
-    /// Whether this is our open offer, or the one before.
-    pub fn is_offering(&self, offer: &OfferId) -> bool {
-        self.market.is_offering(offer)
-    }
-
-    /// The outputs that the job waits for.
-    pub fn outputs(&self) -> &Outputs {
-        &self.outputs
-    }
-
-    /// Who works on the job, and who may not.
-    pub fn roster(&self) -> &Roster {
-        &self.roster
+    /// Sets the timers of a job that begins, or continues after a restart.
+    pub fn begin(&mut self, context: &mut Context) {
+        // The owner thinks in wall-clock time. From here on only the monotonic clock counts, so
+        // that a clock which is corrected does not end the job.
+        if let Some(left) = self.life.time_left(context.wall()) {
+            let at = context.now + left;
+            context.timers.set(Timer::Deadline(self.id), at);
+        }
+        // The audits from before a restart go on: the same ones, without those that had agreed.
+        for (window, is_own) in self.audits.take_restored() {
+            self.start_audits(context, window, is_own);
+        }
+        context.timers.set(Timer::OfferAgain(self.id), context.now);
     }
 
     /// The owner stops the job. Returns whether it was running.
     pub fn stop(&mut self) -> bool {
-        let is_running = self.phase == Phase::Running;
-        if is_running {
-            self.phase = Phase::Closing(End::Stopped);
-        }
-        is_running
+        self.life.end(End::Stopped)
+    }
+
+    /// The deadline has passed. The job ends with the results that are final.
+    pub fn expire(&mut self, context: &mut Context) {
+        let wait = waiting::wait_of(self, context);
+        self.life.expire(wait.map(|wait| wait.reason));
+    }
+
+    /// Notes whether anybody works on the job now.
+    pub fn note_idleness(&mut self, now: Instant) {
+        let is_busy = self.roster.is_working() || self.own_runs.running() > 0;
+        self.life.set_busy(now, is_busy);
     }
 
     /// Decides whether the job ends now, and how. The caller stores the end.
     pub fn take_end(&mut self, context: &mut Context) -> Option<End> {
-        if self.phase == Phase::Running && self.tasks.left() == 0 {
-            let is_complete = self.counts.unresolved == 0;
-            self.phase = Phase::Closing(if is_complete {
-                End::Complete
-            } else {
-                End::Partial
+        if self.tasks.left() == 0 {
+            self.life.end(match self.counts.unresolved {
+                0 => End::Complete,
+                _ => End::Partial,
             });
         }
-        let Phase::Closing(end) = self.phase else {
-            return None;
-        };
-        self.phase = Phase::Storing(end);
+        let end = self.life.take_end()?;
         self.market.withdraw(context);
         context.timers.cancel(Timer::Deadline(self.id));
         Some(end)
@@ -262,12 +255,8 @@ impl Job {
     }
 
     /// The end is on disk.
-    pub fn on_end_stored(&mut self, context: &mut Context) {
-        let Phase::Storing(end) = self.phase else {
-            return;
-        };
-        self.phase = Phase::Over(end);
-        self.closed_at = Some(context.wall());
+    pub fn on_end_stored(&mut self, context: &mut Context, end: End) {
+        self.life.close(end, context.wall());
         self.market.forget_last();
         context.notify(Event::JobClosed { job: self.id, end });
         if matches!(end, End::Stopped | End::Expired) {
@@ -281,16 +270,14 @@ impl Job {
 
     /// The job had ended before the restart.
     pub fn restore_end(&mut self, end: End, at: UnixTime) {
-        self.phase = Phase::Over(end);
-        self.closed_at = Some(at);
+        self.life.close(end, at);
     }
 
     /// Whether the job has ended and expects no more messages. If so, it forgets everything that is
     /// not needed for display.
     pub fn is_finished(&mut self) -> bool {
-        let is_finished = matches!(self.phase, Phase::Over(_))
-            && self.roster.is_empty()
-            && !self.trials.wait_for_runs();
+        let is_finished =
+            self.life.is_over() && self.roster.is_empty() && !self.trials.wait_for_runs();
         if is_finished {
             self.audits.clear();
             self.outputs.clear();
@@ -310,9 +297,9 @@ impl Job {
             || self.tally.is_any_asked()
             || !(self.audits.is_empty() && self.tasks.is_settled() && self.own_runs.is_idle());
         let ends = !is_busy && !self.own_runs.takes_part();
-        if self.phase == Phase::Running && ends && self.seating().is_broke(context) {
+        if self.life.is_running() && ends && self.seating().is_broke(context) {
             context.notify(Event::BudgetSpent { job: self.id });
-            self.phase = Phase::Closing(End::Partial);
+            self.life.end(End::Partial);
         }
     }
 
@@ -354,7 +341,7 @@ impl Job {
 
     /// Draws results for audits, from the windows that are due.
     pub fn take_draws(&mut self, context: &mut Context) -> Vec<Draw> {
-        if self.phase != Phase::Running || self.audits.plan().target().is_none() {
+        if !self.life.is_running() || self.audits.plan().target().is_none() {
             return Vec::new();
         }
         let is_handed_out = self.seating().is_handed_out(context);
@@ -369,17 +356,26 @@ impl Job {
         self.hiring().hurry(context);
     }
 
-    /// Continues the audits that were under way before the restart: the same ones, without those
-    /// that had already agreed.
-    pub fn resume_audits(&mut self, context: &mut Context) {
-        for (window, is_own) in self.audits.take_restored() {
-            self.start_audits(context, window, is_own);
-        }
-    }
-
     fn start_audits(&mut self, context: &mut Context, window: WindowId, is_own: bool) {
         let tasks = self.auditing().begin(context.now, window, is_own);
         self.steps(context, &tasks);
+    }
+
+    /// Hires the members of our fleet, and strangers if that does not suffice.
+    pub fn find_workers(&mut self, context: &mut Context) {
+        self.hire_members(context);
+        self.hiring().offer(context);
+    }
+
+    /// Hires the members of our fleet that are free, and gives them tasks. Returns whether there
+    /// were any.
+    pub fn hire_members(&mut self, context: &mut Context) -> bool {
+        let has_hired = self.hiring().hire_members(context);
+        if has_hired {
+            self.seating().fill_all(context);
+            self.watch(context);
+        }
+        has_hired
     }
 
     /// The auction's time is up, or it has enough bids. The winners get their first tasks.
@@ -387,6 +383,14 @@ impl Job {
         if self.hiring().close(context) {
             self.seating().fill_all(context);
             self.watch(context);
+        }
+    }
+
+    /// A peer has connected. If it is a worker, we resend what it may have missed.
+    pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) {
+        for lease in self.hiring().on_connected(context, peer) {
+            self.seating().assign_again(context, lease);
+            self.seating().ask_again(context, lease);
         }
     }
 
@@ -539,7 +543,7 @@ impl Job {
     /// We refuted a claim of this worker in another job. What it has delivered for this job is void
     /// too. Returns whether it had a lease.
     pub fn on_refuted(&mut self, context: &mut Context, worker: PeerId) -> bool {
-        if self.phase != Phase::Running || self.roster.leases_of(&worker).is_empty() {
+        if !self.life.is_running() || self.roster.leases_of(&worker).is_empty() {
             return false;
         }
         let job = self.id;
@@ -548,12 +552,36 @@ impl Job {
         true
     }
 
+    /// A worker is no member of our fleet any more. It gets no further tasks of this job, and what
+    /// it has delivered does not count unless it is final. Returns whether it was hired.
+    pub fn on_removed(&mut self, context: &mut Context, worker: PeerId) -> bool {
+        let members = self.roster.of_members();
+        let leases: Vec<LeaseId> = members
+            .filter(|&(_, member)| member == worker)
+            .map(|(lease, _)| lease)
+            .collect();
+        if leases.is_empty() {
+            return false;
+        }
+        let job = self.id;
+        // Nothing waits for this record. If it is lost, the device is a stranger for the job after
+        // the restart, and its results are audited.
+        context.store(Record::BrokeOff { job, worker });
+        self.exclude(context, worker);
+        for lease in leases {
+            // It does not learn why.
+            self.end_lease(context, lease, EndReason::Unknown);
+            self.vacate_all(context, lease, true);
+        }
+        true
+    }
+
     /// Ends the leases of a job that has ended, except those of workers that it still expects to
     /// hear from. Returns whether there were any.
     pub fn release_idle(&mut self, context: &mut Context) -> bool {
-        let Phase::Over(_) = self.phase else {
+        if !self.life.is_over() {
             return false;
-        };
+        }
         let mut idle = self.roster.live_ids();
         let hearing = self.hearing();
         idle.retain(|lease| !hearing.needs(context.now, lease));

@@ -1,8 +1,8 @@
 //! Which jobs and records survive a restart, and for how long they are kept. specs/jobs.md §2,
 //! specs/journal.md §6.
 
-use super::{Jobs, job::Job, reduction::Reduction, releasing::Release, view::JobView};
-use crate::{context::Context, input::JobOptions, record::Record, settlement, timers::Timer};
+use super::{Jobs, job::Job, view::JobView};
+use crate::{context::Context, options::JobOptions, record::Record, settlement, status::Release};
 use alloc::{collections::BTreeSet, vec::Vec};
 use pocketmesh_types::JobId;
 use pocketmesh_wire::envelope;
@@ -30,11 +30,9 @@ impl Jobs {
                     own_slots: *own_slots,
                     deadline: *deadline,
                 };
-                self.jobs
-                    .insert(id, Job::new(id, job.clone(), *inputs, options, *at));
-                let reduction = reduce.clone().map(Reduction::new);
-                self.reductions
-                    .extend(reduction.map(|reduction| (id, reduction)));
+                self.table
+                    .insert(Job::new(id, job.clone(), *inputs, options, *at));
+                self.reductions.insert(id, reduce.clone());
                 if let Some(reduction) = level_of.and_then(|of| self.reductions.get_mut(&of)) {
                     reduction.add_level(id);
                 }
@@ -51,10 +49,10 @@ impl Jobs {
                     at: *at,
                     is_removed: *removed,
                 };
-                self.note_release(*job, release);
+                self.releases.insert(&self.table, *job, release);
                 return;
             }
-            other => job_of(other).and_then(|id| self.jobs.get_mut(&id)),
+            other => job_of(other),
         };
         // What a record says about other peers remains true even if the job is forgotten.
         match &record {
@@ -69,29 +67,25 @@ impl Jobs {
             Record::Reputation { windows, peers } => context.reputation.restore(*windows, peers),
             _ => {}
         }
-        if let Some(job) = job {
-            restore_of(job, context, record);
+        if let Some(id) = job {
+            self.table.with(&id, |job| restore_of(job, context, record));
         }
     }
 
     /// Continues the jobs after the last record was replayed.
     pub fn resume(&mut self, context: &mut Context) {
-        for job in self.jobs.values_mut() {
-            job.finals().resume(context);
+        let ids: Vec<JobId> = self.iter().map(JobView::id).collect();
+        for id in &ids {
+            self.table.with(id, |job| job.finals().resume(context));
         }
-        for (&id, job) in &mut self.jobs {
-            if JobView::of(job).is_running() {
-                job.watch_deadline(context);
-                job.resume_audits(context);
-                context.timers.set(Timer::OfferAgain(id), context.now);
-                self.running.insert(id);
-                self.changed.insert(id);
+        for &id in &ids {
+            if self.get(&id).is_some_and(JobView::is_running) {
+                self.table.begin(context, id);
             }
         }
         self.after(context);
-        let reduced: Vec<JobId> = self.reductions.keys().copied().collect();
-        for job in reduced {
-            self.reduce(context, job);
+        for id in ids {
+            self.reductions.step(context, &self.table, id);
         }
     }
 
@@ -102,7 +96,7 @@ impl Jobs {
         let (mut over, open): (Vec<JobView<'_>>, Vec<JobView<'_>>) = self
             .iter()
             .partition(|job| job.is_over() && credit.is_settled(&job.id()));
-        over.retain(|job| !self.is_removed(&job.id()));
+        over.retain(|job| !self.releases.is_removed(&job.id()));
         over.sort_unstable_by_key(|job| core::cmp::Reverse((job.closed_at(), job.id())));
         let mut tasks = 0;
         let newest = over
@@ -118,7 +112,7 @@ impl Jobs {
             .chain(open)
             .map(JobView::id)
             .collect();
-        for (job, reduction) in &self.reductions {
+        for (job, reduction) in self.reductions.iter() {
             // The reduction reads the job's results.
             if kept.contains(job) || self.is_reducing(job) {
                 kept.insert(*job);
@@ -130,12 +124,12 @@ impl Jobs {
 
     /// Forgets a job that has ended. Returns whether it did.
     pub fn forget(&mut self, id: &JobId) -> bool {
-        let is_over = self.get(id).is_some_and(JobView::is_over) && !self.running.contains(id);
-        if is_over {
+        let is_forgotten = self.table.remove(id);
+        if is_forgotten {
             self.reductions.remove(id);
             self.releases.remove(id);
         }
-        is_over && self.jobs.remove(id).is_some()
+        is_forgotten
     }
 }
 

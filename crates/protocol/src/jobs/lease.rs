@@ -3,6 +3,7 @@
 use crate::{
     effect::LeaseEnded,
     jobs::heartbeats::{HEARTBEAT, Heartbeats},
+    status::Service,
 };
 use alloc::collections::BTreeSet;
 use core::time::Duration;
@@ -57,16 +58,16 @@ const OPEN_MIN: usize = 64;
 /// The worker that gets a lease, and at which price.
 #[derive(Debug, Clone, Copy)]
 pub struct Holder {
-    pub worker: PeerId,
+    pub(super) worker: PeerId,
     /// Whether it is a member of our fleet. Then it is paid nothing.
-    pub is_member: bool,
+    pub(super) is_member: bool,
     /// The public prefix of its address, if one is known.
-    pub prefix: Option<Prefix>,
+    pub(super) prefix: Option<Prefix>,
     /// The number of tasks that its device runs at once, as the worker states it.
-    pub slots: u16,
+    pub(super) slots: u16,
     /// Its architecture, as the worker states it.
-    pub arch: Arch,
-    pub price: Price,
+    pub(super) arch: Arch,
+    pub(super) price: Price,
 }
 
 /// What the requester knows about a worker under one lease.
@@ -110,27 +111,6 @@ struct Quota {
     done: usize,
 }
 
-/// What a worker has done under a lease.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Service {
-    /// Seats with a commitment or a claim.
-    pub done: u64,
-    /// The time that these took, all together.
-    pub busy: Duration,
-    /// Tasks that it returned unfinished.
-    pub returned: u64,
-    /// Audits that it did not finish in time.
-    pub late_audits: u32,
-    /// Seats whose outcome is final.
-    pub accepted: u64,
-    /// Accepted seats whose claims arrived when the task was already final.
-    pub late: u64,
-    /// Claims that were refuted, or dropped because of that.
-    pub voided: u64,
-    /// What it is owed for the accepted seats.
-    pub owed: Credits,
-}
-
 impl GrantedLease {
     /// A lease that is granted now.
     pub fn new(now: Instant, holder: Holder, is_connected: bool) -> Self {
@@ -168,6 +148,11 @@ impl GrantedLease {
     /// The worker, its device and its price.
     pub fn holder(&self) -> &Holder {
         &self.holder
+    }
+
+    /// The number of tasks that the worker runs at once.
+    pub fn slots(&self) -> u16 {
+        self.holder.slots
     }
 
     /// Whether the worker is a member of our fleet.
@@ -272,7 +257,7 @@ impl GrantedLease {
 
     /// Whether too many heartbeats are missing.
     pub fn is_silent(&self, now: Instant) -> bool {
-        now.since(self.heard) > HEARTBEAT * crate::execution::HEARTBEATS_MISSED_MAX
+        now.since(self.heard) > HEARTBEAT * limits::HEARTBEATS_MISSED_MAX
     }
 
     /// The lease has ended.

@@ -7,6 +7,7 @@ use crate::{
     jobs::refusals::Refusals,
     lottery::{self, Reach, Turnout},
     record::Record,
+    status::Auctioned,
     timers::Timer,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
@@ -21,8 +22,6 @@ use pocketmesh_wire::{
     message::{Bid, Ext, Lease, NoBid, Offer, OfferClosed, Standing},
 };
 
-/// The lifetime of an offer: it must cross the mesh, and its lease must be answered.
-pub const OFFER_LIFE: Duration = Duration::from_secs(60);
 /// The time between an auction and the next offer of a job without enough workers. It doubles while
 /// auctions bring nobody.
 const OFFER_AGAIN_MIN: Duration = Duration::from_secs(1);
@@ -38,46 +37,37 @@ const SEEK: Duration = Duration::from_secs(3);
 /// The number of auctions that are kept for people to see.
 const AUCTIONS_KEPT_MAX: usize = 256;
 
-/// The result of one auction, for people.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Auctioned {
-    pub bids: usize,
-    pub leases: usize,
-    /// How long bids were taken.
-    pub open_for: Duration,
-}
-
 /// A bidder's device, as the bidder describes it.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Device {
     /// The number of tasks that it runs at once.
-    pub slots: u16,
-    pub arch: Arch,
+    pub(super) slots: u16,
+    pub(super) arch: Arch,
 }
 
 /// What a job wants at the moment of an offer.
 #[derive(Debug, Clone, Copy)]
 pub struct Demand {
     /// The number of leases.
-    pub seats: usize,
+    pub(super) seats: usize,
     /// The number of peers that could bid.
-    pub free: usize,
+    pub(super) free: usize,
     /// The number of tasks that are not final.
-    pub tasks: TaskIndex,
+    pub(super) tasks: TaskIndex,
     /// The length of all inputs together, in bytes.
-    pub input_bytes: u64,
+    pub(super) input_bytes: u64,
     /// The mean fuel of a task, if it is known.
-    pub expected_fuel: Option<Fuel>,
+    pub(super) expected_fuel: Option<Fuel>,
 }
 
 /// What a lease states besides the job and its price.
 #[derive(Debug, Clone, Copy)]
 pub struct LeaseTerms {
     /// The time between two heartbeats of the worker.
-    pub heartbeat: Duration,
+    pub(super) heartbeat: Duration,
     /// Whether the worker has to commit to results before it claims them.
-    pub commits_first: bool,
-    pub payment: PaymentTerms,
+    pub(super) commits_first: bool,
+    pub(super) payment: PaymentTerms,
 }
 
 /// Whether a bidder can win.
@@ -92,18 +82,18 @@ pub enum Eligibility {
 /// A winner of an auction.
 #[derive(Debug, Clone, Copy)]
 pub struct Winner {
-    pub worker: PeerId,
-    pub price: Price,
-    pub device: Device,
+    pub(super) worker: PeerId,
+    pub(super) price: Price,
+    pub(super) device: Device,
 }
 
 /// A closed auction.
 #[derive(Debug)]
 pub struct Closed {
-    pub offer: OfferId,
-    pub winners: Vec<Winner>,
+    pub(super) offer: OfferId,
+    pub(super) winners: Vec<Winner>,
     /// The number of bids that took part.
-    pub bids: usize,
+    pub(super) bids: usize,
 }
 
 /// Where a job finds its workers.
@@ -309,7 +299,7 @@ impl Market {
             contacts: context.mesh.contacts().to_vec(),
             nonce_hash: auction::nonce_hash(&nonce),
             closes_ms: u32::try_from(window.as_millis()).expect("some seconds at most"),
-            expires: context.wall() + OFFER_LIFE,
+            expires: context.wall() + limits::OFFER_LIFE,
             attempt: self.offers,
             ext: Ext::new(),
         };

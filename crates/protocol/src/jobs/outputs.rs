@@ -21,9 +21,9 @@ pub struct Outputs {
 #[derive(Debug, Default)]
 pub struct Awaited {
     /// The peers that were asked for it.
-    pub asked: BTreeSet<PeerId>,
+    pub(super) asked: BTreeSet<PeerId>,
     /// The tasks that wait for it.
-    pub tasks: BTreeSet<TaskIndex>,
+    pub(super) tasks: BTreeSet<TaskIndex>,
 }
 
 impl Outputs {

@@ -19,12 +19,17 @@ const ALONE_MAX: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy)]
 pub struct Effort {
     /// The tasks that it has finished or is running.
-    pub tasks: u64,
+    pub(super) tasks: u64,
     /// How long it took for them.
-    pub time: Duration,
+    pub(super) time: Duration,
 }
 
 impl Effort {
+    /// The seconds from one task to the next.
+    pub fn seconds_per_task(self) -> f64 {
+        self.time.as_secs_f64() / self.tasks.max(1) as f64
+    }
+
     /// How many tasks the device runs within [`ALONE_MAX`] at this pace.
     fn within_limit(self) -> u64 {
         let tasks = u128::from(self.tasks.max(1)) * ALONE_MAX.as_nanos();

@@ -32,9 +32,9 @@ pub struct Parts {
 /// Who waits for an input.
 #[derive(Debug, Default)]
 pub struct Request {
-    pub leases: BTreeSet<LeaseId>,
+    pub(super) leases: BTreeSet<LeaseId>,
     /// Whether we need it for a run of our own.
-    pub is_own: bool,
+    pub(super) is_own: bool,
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -3,6 +3,7 @@
 
 use crate::{
     reputation::Windows,
+    status::{Sample, WindowSize},
     verification::{
         Rule,
         sizing::{self, Ppb, Ppm},
@@ -46,22 +47,6 @@ pub struct AuditPlan {
     leases_max: usize,
     /// The average number of wrong results accepted from short windows so far, at worst.
     wrong_in_short: f64,
-}
-
-/// How many results are audited, and by whom.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Sample {
-    pub count: u32,
-    /// Whether the requester runs them itself.
-    pub is_own: bool,
-}
-
-/// The number of results in a window.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct WindowSize {
-    /// Each worker's share of the job, within the bounds.
-    pub usual: u32,
-    pub most: u32,
 }
 
 impl AuditPlan {

@@ -5,7 +5,8 @@
 
 use crate::{
     effect::Run,
-    input::{Groups, ReduceSpec, RunId},
+    input::{Groups, RunId},
+    options::ReduceSpec,
     record::ReduceError,
 };
 use alloc::{format, string::String, vec::Vec};
@@ -15,8 +16,8 @@ use pocketmesh_types::{
 
 /// The reduction of one job, from its submission to the merged output.
 ///
-/// It takes one step at a time. [`Jobs`](super::Jobs) begins the next one when the job or its last
-/// level has ended:
+/// It takes one step at a time. The next one begins when the job or its last level
+/// has ended:
 ///
 /// ```text
 /// Waiting → Gathering ┬→ Busy: the program runs on this device, and its outcome is stored → Over

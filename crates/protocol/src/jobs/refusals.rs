@@ -3,19 +3,10 @@
 //! Nothing is decided by this. Peers may lie about their reasons, so it only helps the owner of the
 //! job to see what it lacks.
 
+use crate::status::Refused;
 use alloc::collections::BTreeMap;
 use pocketmesh_types::{NoBidReason, PeerId, limits};
 use pocketmesh_wire::message::NoBid;
-
-/// The reason that most of the peers have.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Refused {
-    pub reason: NoBidReason,
-    /// The number of peers that have it.
-    pub peers: usize,
-    /// The limit of the peer that comes closest to bidding, in the unit of [`NoBid::limit`].
-    pub limit: Option<u64>,
-}
 
 /// The last answer of each peer that did not bid.
 #[derive(Debug, Default)]

@@ -19,27 +19,27 @@ const WITNESS_WAIT: Duration = Duration::from_secs(30);
 /// What a trial has to know about a worker.
 #[derive(Debug, Clone, Copy)]
 pub struct Party {
-    pub worker: PeerId,
-    pub arch: Arch,
-    pub prefix: Option<Prefix>,
+    pub(super) worker: PeerId,
+    pub(super) arch: Arch,
+    pub(super) prefix: Option<Prefix>,
 }
 
 /// What a worker is accused of.
 #[derive(Debug, Clone, Copy)]
 pub struct Charge {
-    pub accused: Party,
+    pub(super) accused: Party,
     /// The refuted claim.
-    pub claim: ClaimId,
+    pub(super) claim: ClaimId,
     /// The outcome of our own run.
-    pub outcome: Outcome,
+    pub(super) outcome: Outcome,
 }
 
 /// A proved charge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Conviction {
-    pub worker: PeerId,
-    pub claim: ClaimId,
-    pub witness: PeerId,
+    pub(super) worker: PeerId,
+    pub(super) claim: ClaimId,
+    pub(super) witness: PeerId,
 }
 
 /// How our second run of a task has ended.

@@ -5,12 +5,10 @@ use crate::{
     bidding, execution,
     fleet::Fleet,
     input::{Item, RunId},
-    jobs::{
-        Jobs,
-        waiting::{Wait, WaitReason},
-    },
+    jobs::Jobs,
     reputation::Reputation,
     settlement,
+    status::{Wait, WaitReason},
 };
 use alloc::collections::{BTreeMap, BTreeSet};
 use pocketmesh_types::{JobId, NoBidReason, PeerId};
@@ -49,7 +47,7 @@ impl Peer {
 
     /// What one of our jobs waits for. `None` if somebody works on it, or if it has ended.
     pub fn wait_of(&self, job: &JobId) -> Option<Wait> {
-        let wait = self.jobs.wait_of(&self.context, job)?;
+        let wait = self.jobs.get(job)?.wait(&self.context)?;
         let is_silent = matches!(wait.reason, WaitReason::NoAnswer { .. });
         if is_silent && self.has_double() {
             let reason = WaitReason::IdentityElsewhere;

@@ -1,9 +1,11 @@
 //! Audits after delivery: which results become final or void, and who audits them.
 //! specs/verification.md §4.
 
-use crate::verification::refuted;
-use crate::world::{Crash, World, audited, job, millis, model::Behaviour, seconds};
-use pocketmesh_protocol::{End, Event, Inputs, Record, jobs::progress::Counts};
+use crate::{
+    verification::refuted,
+    world::{Crash, World, audited, job, millis, model::Behaviour, seconds},
+};
+use pocketmesh_protocol::{End, Event, Inputs, Record, status::Counts};
 use pocketmesh_types::{Arch, Auditors, JobId, JobSpec, PeerId, Regime, Target, TaskIndex};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,8 +70,8 @@ fn a_big_job_runs_once_and_its_audits_go_to_others() {
     let (mut world, requester, _) = fast_mesh(1, 4, &[]);
     let job = audited(job("big", 8_000, 1), target(Auditors::Mesh));
     let (id, counts) = run(&mut world, requester, &job);
-    let active = world.peer(requester).jobs().get(&id).unwrap();
-    assert_eq!(active.plan().regime(), Regime::Big);
+    let view = world.peer(requester).jobs().get(&id).unwrap();
+    assert_eq!(view.plan().regime(), Regime::Big);
     assert_eq!(counts.own_runs, 0, "{counts:?}");
     assert!(
         counts.audits >= 4 * 100 && counts.audits < 8 * 106,
@@ -82,7 +84,7 @@ fn a_big_job_runs_once_and_its_audits_go_to_others() {
         "once each, the audits, and a few hedges at the end: {hedged}"
     );
     assert_eq!((counts.voided_windows, counts.refuted), (0, 0));
-    let paid: u64 = active.workers().iter().map(|row| row.accepted).sum();
+    let paid: u64 = view.workers().iter().map(|row| row.accepted).sum();
     assert_eq!(
         paid, executions,
         "audits and hedges are paid like any other seat"
@@ -245,8 +247,8 @@ fn a_job_too_large_to_confirm_here_is_audited_if_that_is_cheaper_than_second_sea
         world.node_mut(requester).speed = seconds(2);
         let job = audited(job("cheap", 4_000, 1), target(Auditors::Mesh));
         let (id, counts) = run(&mut world, requester, &job);
-        let active = world.peer(requester).jobs().get(&id).unwrap();
-        assert_eq!(active.plan().regime(), Regime::Big);
+        let view = world.peer(requester).jobs().get(&id).unwrap();
+        assert_eq!(view.plan().regime(), Regime::Big);
         let own_max = if liars.is_empty() { 100 } else { 400 };
         assert!(
             counts.own_runs < own_max && counts.audits > 400,
@@ -260,7 +262,7 @@ fn a_job_too_large_to_confirm_here_is_audited_if_that_is_cheaper_than_second_sea
                 .flat_map(|worker| world.node(*worker).ran.values());
             let executions = u64::from(ran.sum::<u32>());
             assert!(executions < 4_000 * 3 / 2, "{executions}");
-            let paid: u64 = active.workers().iter().map(|row| row.accepted).sum();
+            let paid: u64 = view.workers().iter().map(|row| row.accepted).sum();
             assert_eq!(
                 paid, executions,
                 "each worker is paid once, whether or not it had committed before"
@@ -304,19 +306,19 @@ fn a_job_gets_no_more_workers_than_keep_its_audits_cheap() {
     world.node_mut(requester).speed = seconds(1);
     let job = audited(job("shared", 4_000, 1), target(Auditors::Mesh));
     let (id, _) = run(&mut world, requester, &job);
-    let active = world.peer(requester).jobs().get(&id).unwrap();
+    let view = world.peer(requester).jobs().get(&id).unwrap();
     let seen = world.peer(requester).reputation().windows();
-    let most = active.plan().leases_for_cheap_audits();
+    let most = view.plan().leases_for_cheap_audits();
     assert!(
-        (16..40).contains(&most) && active.workers().len() <= most,
+        (16..40).contains(&most) && view.workers().len() <= most,
         "{most}"
     );
     assert!(
-        active.plan().is_big(seen, most, target(Auditors::Mesh))
-            && !active.plan().is_big(seen, most + 1, target(Auditors::Mesh))
+        view.plan().is_big(seen, most, target(Auditors::Mesh))
+            && !view.plan().is_big(seen, most + 1, target(Auditors::Mesh))
     );
     assert!(
-        !active.plan().is_big(seen, most, target(Auditors::Own)),
+        !view.plan().is_big(seen, most, target(Auditors::Own)),
         "own audits would cost the requester as much as the job"
     );
 }
@@ -539,9 +541,9 @@ fn audits_are_assigned_however_many_one_worker_has_done() {
     let job = audited(job("big", 8_000, 1), target(Auditors::Mesh));
     let id = world.submit(requester, &job, Inputs::None);
     assert_eq!(world.finish(requester, id, seconds(2_000)), End::Complete);
-    let active = world.peer(requester).jobs().get(&id).unwrap();
+    let view = world.peer(requester).jobs().get(&id).unwrap();
     assert_eq!(
-        (active.counts().own_runs, active.leases().len()),
+        (view.counts().own_runs, view.leases().len()),
         (0, 4),
         "no auditor waits until it gives up"
     );
@@ -570,12 +572,12 @@ fn a_worker_refuted_in_one_job_loses_its_leases_in_all_jobs() {
     let small = world.submit(requester, &job("small", 50, 2), Inputs::None);
     world.finish(requester, small, seconds(60));
     assert_eq!(refuted(&world, requester), [workers[2]].into());
-    let active = world.peer(requester).jobs().get(&big).unwrap();
+    let view = world.peer(requester).jobs().get(&big).unwrap();
     assert!(
-        active.is_excluded(&workers[2])
-            && active
+        view.is_excluded(&workers[2])
+            && view
                 .live()
                 .all(|(_, granted)| granted.worker() != workers[2])
     );
-    assert!(!active.has_window(&workers[2]));
+    assert!(!view.has_window(&workers[2]));
 }

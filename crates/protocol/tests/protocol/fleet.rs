@@ -1,7 +1,7 @@
 //! Who belongs to a fleet, and who learns of it. specs/fleet.md.
 
 use crate::world::{World, contact_of, model::Behaviour, seconds};
-use pocketmesh_protocol::{Command, Input, Reply, fleet};
+use pocketmesh_protocol::{Command, FleetCommand, Input, Reply, fleet};
 use pocketmesh_types::{Hash, PeerId, UnixTime, limits};
 use pocketmesh_wire::{
     Key, Message,
@@ -32,7 +32,7 @@ pub fn fleet_of(members: usize, others: usize) -> (World, PeerId, Vec<PeerId>) {
 }
 
 /// Gives a command, and returns the reply.
-pub fn ask(world: &mut World, device: PeerId, command: fleet::Command) -> Reply {
+pub fn ask(world: &mut World, device: PeerId, command: FleetCommand) -> Reply {
     let before = world.node(device).replies.len();
     world.command(device, Command::Fleet(command));
     let end = world.now + seconds(60);
@@ -42,7 +42,7 @@ pub fn ask(world: &mut World, device: PeerId, command: fleet::Command) -> Reply 
 
 fn invite(world: &mut World, owner: PeerId) -> Invitation {
     let name = "desktop".into();
-    match ask(world, owner, fleet::Command::Invite { name }) {
+    match ask(world, owner, FleetCommand::Invite { name }) {
         Reply::Invited(invitation) => invitation,
         other => panic!("{other:?}"),
     }
@@ -50,7 +50,7 @@ fn invite(world: &mut World, owner: PeerId) -> Invitation {
 
 fn join(world: &mut World, device: PeerId, invitation: Invitation) -> Reply {
     let name = "phone".into();
-    ask(world, device, fleet::Command::Join { invitation, name })
+    ask(world, device, FleetCommand::Join { invitation, name })
 }
 
 fn refusal(refusal: &fleet::Refusal) -> Reply {
@@ -143,8 +143,8 @@ fn a_secret_is_good_for_one_device_and_for_a_quarter_of_an_hour() {
 #[test]
 fn only_the_owners_device_invites_and_removes() {
     let (mut world, owner, devices) = fleet_of(2, 2);
-    let invite = |name: &str| fleet::Command::Invite { name: name.into() };
-    let remove = |name: &str| fleet::Command::Remove(name.into());
+    let invite = |name: &str| FleetCommand::Invite { name: name.into() };
+    let remove = |name: &str| FleetCommand::Remove(name.into());
     world.node_mut(devices[0]).fleet_key = Some([8; 32]);
     world.restart(devices[0], seconds(1));
     let not_owner = refusal(&fleet::Refusal::NotOwner("desktop".into()));
@@ -167,7 +167,7 @@ fn a_removal_reaches_connected_members_and_later_those_that_were_away() {
     world.disconnect(owner, devices[1]);
     world.disconnect(owner, devices[2]);
     for name in ["phone-2", "phone-3"] {
-        let remove = fleet::Command::Remove(name.into());
+        let remove = FleetCommand::Remove(name.into());
         assert_eq!(ask(&mut world, owner, remove), Reply::FleetChanged);
     }
     world.run_for(seconds(1));
@@ -193,10 +193,10 @@ fn a_removal_reaches_connected_members_and_later_those_that_were_away() {
 fn a_device_that_leaves_is_taken_off_the_list() {
     let (mut world, owner, devices) = fleet_of(2, 2);
     assert_eq!(
-        ask(&mut world, owner, fleet::Command::Leave),
+        ask(&mut world, owner, FleetCommand::Leave),
         refusal(&fleet::Refusal::Owner)
     );
-    let left = ask(&mut world, devices[0], fleet::Command::Leave);
+    let left = ask(&mut world, devices[0], FleetCommand::Leave);
     assert_eq!(left, Reply::FleetChanged);
     world.run_for(seconds(1));
     assert_eq!(names(&world, devices[0]).len(), 0);

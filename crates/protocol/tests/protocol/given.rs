@@ -11,8 +11,8 @@ use pocketmesh_wire::{
 
 /// The current lease of a worker.
 fn lease_of(world: &World, requester: PeerId, job: &JobSpec, worker: PeerId) -> LeaseId {
-    let active = world.peer(requester).jobs().get(&id_of(job)).unwrap();
-    *active
+    let view = world.peer(requester).jobs().get(&id_of(job)).unwrap();
+    *view
         .live()
         .find(|(_, granted)| granted.worker() == worker)
         .unwrap()
@@ -73,10 +73,10 @@ fn claims_about_unassigned_tasks_cost_the_lease_and_leave_nothing() {
         [(workers[0], "a result of a task that it was not given")],
         "after the first claim"
     );
-    let active = world.peer(requester).jobs().get(&id).unwrap();
-    assert!(active.is_excluded(&workers[0]) && active.live().all(|(live, _)| *live != lease));
+    let view = world.peer(requester).jobs().get(&id).unwrap();
+    assert!(view.is_excluded(&workers[0]) && view.live().all(|(live, _)| *live != lease));
     assert!(
-        active.leases()[&lease].given().is_empty(),
+        view.leases()[&lease].given().is_empty(),
         "and nothing is remembered for it"
     );
 }

@@ -88,12 +88,12 @@ fn a_job_waits_for_workers_and_goes_on_when_they_come() {
         None,
         "two workers cannot make three replicas"
     );
-    let active = world.peer(requester).jobs().get(&id).unwrap();
-    assert_eq!(active.finals().len(), 0);
+    let view = world.peer(requester).jobs().get(&id).unwrap();
+    assert_eq!(view.finals().len(), 0);
     assert!(
-        active.ballots().len() <= 2 * 64,
+        view.ballots().len() <= 2 * 64,
         "they do not run ahead forever: {}",
-        active.ballots().len()
+        view.ballots().len()
     );
     let late = world.add(Behaviour::Honest, 2);
     world.connect(requester, late);
@@ -417,15 +417,15 @@ fn ten_million_tasks_take_no_more_memory_than_their_windows() {
     let id = world.submit(requester, &job("count", 10_000_000, 2), Inputs::None);
     for _ in 0..10 {
         world.run_for(millis(500));
-        let active = world.peer(requester).jobs().get(&id).unwrap();
+        let view = world.peer(requester).jobs().get(&id).unwrap();
         assert!(
-            active.ballots().len() <= 3 * 4 * 512,
+            view.ballots().len() <= 3 * 4 * 512,
             "{} ballots",
-            active.ballots().len()
+            view.ballots().len()
         );
-        assert!(active.wanting() <= active.ballots().len());
-        let rows = active.finals().ranges().count();
-        assert!(rows <= active.ballots().len() + 1, "{rows} ranges");
+        assert!(view.wanting() <= view.ballots().len());
+        let rows = view.finals().ranges().count();
+        assert!(rows <= view.ballots().len() + 1, "{rows} ranges");
     }
     assert!(world.finals(requester, id).len() > 5_000);
 }

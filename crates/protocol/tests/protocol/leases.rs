@@ -3,9 +3,8 @@
 
 use crate::world::{World, fuel, job, millis, model::Behaviour, seconds};
 use pocketmesh_protocol::{
-    Effect, End, Event, Input, Inputs, Peer,
-    effect::LeaseEnded,
-    jobs::view::{JobView, WorkerView},
+    Effect, End, Event, Input, Inputs, Peer, effect::LeaseEnded, jobs::view::JobView,
+    status::WorkerView,
 };
 use pocketmesh_types::{Credits, JobId, LeaseId, PeerId, PerGib, Price, TaskInput};
 use pocketmesh_wire::{
@@ -13,12 +12,12 @@ use pocketmesh_wire::{
     message::{Assign, Assigned, DeclineReason, EndReason, Lease},
 };
 
-fn active(world: &World, requester: PeerId, id: JobId) -> JobView<'_> {
+fn shown(world: &World, requester: PeerId, id: JobId) -> JobView<'_> {
     world.peer(requester).jobs().get(&id).unwrap()
 }
 
 fn view(world: &World, requester: PeerId, id: JobId, worker: PeerId) -> WorkerView {
-    active(world, requester, id)
+    shown(world, requester, id)
         .workers()
         .into_iter()
         .find(|view| view.worker == worker)
@@ -384,9 +383,9 @@ fn a_requester_with_a_full_disk_assigns_nothing_until_there_is_room() {
         world.run_for(seconds(4));
         world.tell(requester, Input::DiskFull(true));
         world.run_for(seconds(5));
-        let done = active(&world, requester, id).progress().done;
+        let done = shown(&world, requester, id).progress().done;
         world.run_for(seconds(600));
-        let progress = active(&world, requester, id).progress();
+        let progress = shown(&world, requester, id).progress();
         assert!(done > 100 && progress.done == done, "{progress:?}");
         assert_eq!(world.end_of(requester, id), None);
         world.tell(requester, Input::DiskFull(false));
@@ -467,7 +466,7 @@ fn a_task_returned_three_times_is_run_here() {
     let id = world.submit(requester, &job, Inputs::None);
     assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
     world.assert_right(requester, &job, &Inputs::None);
-    assert_eq!(active(&world, requester, id).counts().own_runs, 3);
+    assert_eq!(shown(&world, requester, id).counts().own_runs, 3);
 }
 
 #[test]
@@ -684,9 +683,9 @@ fn repeated_messages_change_nothing() {
                 .all(|&count| count == u32::from(replicas))
         );
         assert_eq!(
-            active(&world, requester, id).counts().executions,
+            shown(&world, requester, id).counts().executions,
             u64::from(replicas) * 200
         );
-        assert_eq!(active(&world, requester, id).counts().refuted, 0);
+        assert_eq!(shown(&world, requester, id).counts().refuted, 0);
     }
 }

@@ -5,7 +5,7 @@ use crate::{
     world::{Crash, World, audited, id_of, job, millis, model::Behaviour, seconds},
 };
 use pocketmesh_ledger::record::Content;
-use pocketmesh_protocol::{Command, End, Event, Input, Inputs, Reply, fleet};
+use pocketmesh_protocol::{Command, End, Event, FleetCommand, Input, Inputs, Reply};
 use pocketmesh_types::{JobId, JobSpec, PeerId, Target};
 use std::time::Duration;
 
@@ -66,8 +66,8 @@ fn leased(world: &World, owner: PeerId, to: PeerId) -> usize {
     )
 }
 
-fn remove(member: PeerId) -> fleet::Command {
-    fleet::Command::Remove(member.to_string())
+fn remove(member: PeerId) -> FleetCommand {
+    FleetCommand::Remove(member.to_string())
 }
 
 #[test]

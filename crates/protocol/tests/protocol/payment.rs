@@ -131,10 +131,10 @@ fn every_accepted_seat_is_paid_with_its_fee_and_no_other() {
     let id = world.submit(requester, &job, inputs);
     world.finish(requester, id, seconds(120));
     let paid = settled(&mut world, requester, &workers);
-    let active = world.peer(requester).jobs().get(&id).unwrap();
-    let due = active.leases().values().map(|lease| {
+    let view = world.peer(requester).jobs().get(&id).unwrap();
+    let due = view.leases().values().map(|lease| {
         let fee = if lease.service().accepted > 0 {
-            lease.holder().price.fee(job.program_len).0
+            lease.price().expect("a stranger").fee(job.program_len).0
         } else {
             0
         };
@@ -145,7 +145,7 @@ fn every_accepted_seat_is_paid_with_its_fee_and_no_other() {
         bytes_paid(&world, requester, id) > 200 << 20,
         "each blob went to two"
     );
-    let accepted: u64 = active
+    let accepted: u64 = view
         .leases()
         .values()
         .map(|lease| lease.service().accepted)
@@ -197,8 +197,8 @@ fn a_big_job_is_paid_while_its_windows_fill_and_its_audits_too() {
     );
     assert_eq!(world.finish(requester, id, seconds(600)), End::Complete);
     settled(&mut world, requester, &workers);
-    let active = world.peer(requester).jobs().get(&id).unwrap();
-    let accepted: u64 = active
+    let view = world.peer(requester).jobs().get(&id).unwrap();
+    let accepted: u64 = view
         .leases()
         .values()
         .map(|lease| lease.service().accepted)

@@ -5,7 +5,7 @@ use crate::world::{
 };
 use pocketmesh_protocol::{
     Command, Effect, End, Executed, Input, Inputs, Item, JobOptions, NoOutcome, Peer, RecordId,
-    RunId, settlement::SettlementConfig,
+    RunId, Submission, settlement::SettlementConfig,
 };
 use pocketmesh_types::{
     Auditors, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, LeaseId,
@@ -521,13 +521,13 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
             slots: rng.below(3) as u16,
         },
         8 => {
-            let job = Box::new(JobSpec {
+            let job = JobSpec {
                 nonce: [rng.below(3) as u8; 16],
                 ..names.job.clone()
-            });
+            };
             Input::Command {
                 id: pocketmesh_protocol::CommandId(1),
-                command: Command::Submit {
+                command: Command::Submit(Box::new(Submission {
                     job,
                     inputs: Inputs::None,
                     reduce: None,
@@ -536,7 +536,7 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
                         deadline: (rng.below(8) == 0).then(|| UnixTime(rng.below(u64::MAX))),
                     },
                     results: Vec::new(),
-                },
+                })),
             }
         }
         9 => Input::WallClock(UnixTime(rng.below(u64::MAX))),

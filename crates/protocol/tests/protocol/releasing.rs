@@ -1,10 +1,14 @@
 //! What becomes of a job when its owner has the result, or does not want it: specs/jobs.md §10. And
 //! a job that takes over results of an earlier one.
 
-use crate::world::{World, id_of, job, merging, millis, model::right, model::run_of, seconds};
+use crate::world::{
+    World, id_of, job, merging, millis,
+    model::{right, run_of},
+    seconds,
+};
 use pocketmesh_protocol::{
     Command, End, Event, FanIn, FinalTask, Inputs, Item, JobOptions, Record, ReduceError,
-    ReduceSpec, Reply, jobs::releasing::Release,
+    ReduceSpec, Reply, Submission, status::Release,
 };
 use pocketmesh_types::{Exit, JobId, JobSpec, Outcome, PeerId, UnixTime};
 
@@ -19,13 +23,13 @@ fn submit(
     let items = &mut world.node_mut(to).items;
     items.insert(Item::Blob(job.program));
     items.insert(Item::Tree(job.files.id));
-    let command = Command::Submit {
-        job: Box::new(job.clone()),
+    let command = Command::Submit(Box::new(Submission {
+        job: job.clone(),
         inputs: Inputs::None,
-        reduce: reduce.map(Box::new),
+        reduce,
         options: JobOptions::default(),
         results,
-    };
+    }));
     world.command(to, command);
     id_of(job)
 }
@@ -38,7 +42,7 @@ fn ask(world: &mut World, to: PeerId, command: Command) -> Reply {
 }
 
 fn release_of(world: &World, requester: PeerId, job: JobId) -> Option<Release> {
-    world.peer(requester).jobs().release_of(&job)
+    world.peer(requester).jobs().releases().get(&job)
 }
 
 fn is_kept(world: &World, requester: PeerId, job: JobId) -> bool {
@@ -118,7 +122,7 @@ fn a_removed_job_takes_the_levels_of_its_reduction_along() {
     assert_eq!(ask(&mut world, requester, removed), Reply::Released);
     let jobs = world.peer(requester).jobs();
     let levels = jobs.reduction(&id).unwrap().levels();
-    assert!(!levels.is_empty() && levels.iter().all(|level| jobs.is_removed(level)));
+    assert!(!levels.is_empty() && levels.iter().all(|level| jobs.releases().is_removed(level)));
 }
 
 #[test]

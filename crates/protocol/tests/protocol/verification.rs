@@ -104,7 +104,7 @@ fn disagreement_voids_the_liar_and_only_the_liar() {
                 for &honest in workers.iter().filter(|&&worker| worker != workers[liar]) {
                     assert_eq!(voided(honest), 0);
                 }
-                let excluded = |view: &&pocketmesh_protocol::jobs::view::WorkerView| view.excluded;
+                let excluded = |view: &&pocketmesh_protocol::status::WorkerView| view.excluded;
                 assert!(
                     seen.workers()
                         .iter()

@@ -9,10 +9,10 @@ use pocketmesh_ledger::service::Unpaid;
 use pocketmesh_protocol::{
     End, Input, Inputs, JobOptions,
     context::Context,
-    jobs::{market::Market, refusals::Refused, waiting::WaitReason},
-    offers::PER_REQUESTER_MAX,
+    jobs::market::Market,
+    status::{Refused, WaitReason},
 };
-use pocketmesh_types::{JobId, JobSpec, NoBidReason, PeerId, PerGib, Price};
+use pocketmesh_types::{JobId, JobSpec, NoBidReason, PeerId, PerGib, Price, limits};
 use std::collections::BTreeMap;
 
 fn reason(world: &World, requester: PeerId, job: JobId) -> Option<WaitReason> {
@@ -190,7 +190,7 @@ fn a_job_that_is_one_of_many_says_when_its_turn_comes() {
 #[test]
 fn a_turn_that_has_passed_is_no_reason_to_wait() {
     let mut context = Context::new(config(0));
-    for _ in 0..PER_REQUESTER_MAX {
+    for _ in 0..limits::OFFERS_PER_PERIOD_MAX {
         context.turns.take(context.now);
     }
     let mut market = Market::new(JobId::default());

@@ -6,8 +6,8 @@ use crate::targets::any_signer::{AnySigner, open};
 use arbitrary::{Result, Unstructured};
 use pocketmesh_ledger::record::Payment;
 use pocketmesh_protocol::{
-    Command, CommandId, Config, Effect, Executed, FanIn, Gathered, Groups, Input, Inputs, Item,
-    JobOptions, NoOutcome, Peer, RecordId, ReduceSpec, Reply, RunId, fleet,
+    Command, CommandId, Config, Effect, Executed, FanIn, FleetCommand, Gathered, Groups, Input,
+    Inputs, Item, JobOptions, NoOutcome, Peer, RecordId, ReduceSpec, Reply, RunId, Submission,
     settlement::{SettlementConfig, StoreId},
 };
 use pocketmesh_types::{
@@ -108,13 +108,13 @@ impl Scene {
         for peer in STRANGERS {
             self.feed(Input::PeerConnected { peer, prefix: None });
         }
-        let command = Command::Submit {
-            job: Box::new(messages::job(job).clone()),
+        let command = Command::Submit(Box::new(Submission {
+            job: messages::job(job).clone(),
             inputs: Inputs::None,
             reduce: None,
             options: JobOptions::default(),
             results: Vec::new(),
-        };
+        }));
         self.feed(Input::Command {
             id: CommandId(0),
             command,
@@ -234,16 +234,16 @@ impl Scene {
                     fan_in: FanIn::Sizes,
                     partial: false,
                 };
-                let command = Command::Submit {
-                    job: Box::new(messages::job(job).clone()),
+                let command = Command::Submit(Box::new(Submission {
+                    job: messages::job(job).clone(),
                     inputs: Inputs::None,
-                    reduce: (what == 1).then(|| Box::new(reduce)),
+                    reduce: (what == 1).then_some(reduce),
                     options: JobOptions {
                         own_slots: rng.int_in_range(0..=2)?,
                         deadline: *rng.choose(&[None, Some(UnixTime(WALL_AT_START))])?,
                     },
                     results: Vec::new(),
-                };
+                }));
                 Input::Command {
                     id: CommandId(1),
                     command,
@@ -284,15 +284,11 @@ impl Scene {
         })
     }
 
-    fn any_fleet_command(
-        &self,
-        rng: &mut Unstructured<'_>,
-        peer: PeerId,
-    ) -> Result<fleet::Command> {
+    fn any_fleet_command(&self, rng: &mut Unstructured<'_>, peer: PeerId) -> Result<FleetCommand> {
         let name = "desktop".into();
         Ok(match rng.int_in_range(0..=3)? {
-            0 => fleet::Command::Invite { name },
-            1 => fleet::Command::Join {
+            0 => FleetCommand::Invite { name },
+            1 => FleetCommand::Join {
                 invitation: Invitation {
                     owner: Key::from_seed(&FLEET_KEY).peer(),
                     device: peer,
@@ -302,8 +298,8 @@ impl Scene {
                 },
                 name,
             },
-            2 => fleet::Command::Remove(peer.to_string()),
-            _ => fleet::Command::Leave,
+            2 => FleetCommand::Remove(peer.to_string()),
+            _ => FleetCommand::Leave,
         })
     }
 

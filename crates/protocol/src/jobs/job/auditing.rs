@@ -8,11 +8,11 @@ use crate::{
         budget,
         own_runs::OwnRuns,
         parts::Parts,
-        progress::Counts,
         roster::Roster,
         tally::Tally,
         tasks::Tasks,
     },
+    status::Counts,
     verification::{
         Audit,
         windows::{Window, WindowId},

@@ -10,13 +10,13 @@ use crate::{
         budget,
         outputs::Outputs,
         parts::Parts,
-        progress::{Counts, Phase},
         roster::Roster,
         tally::Tally,
         tasks::Tasks,
         trials::Trials,
     },
     record::FinalTask,
+    status::{Counts, Phase},
     verification::windows::{Window, WindowId},
 };
 use alloc::{collections::BTreeMap, vec::Vec};

@@ -6,12 +6,12 @@ use crate::{
     jobs::{
         audits::{Audits, Held},
         lease::GrantedLease,
-        progress::Counts,
         roster::Roster,
         tally::Tally,
         trials::{Charge, Conviction, Party, SecondRun, Testimony, Trials},
     },
     record::Record,
+    status::Counts,
     verification::Ballot,
 };
 use alloc::vec::Vec;
@@ -20,13 +20,13 @@ use pocketmesh_types::{ClaimId, Instant, JobId, LeaseId, Outcome, PeerId, TaskIn
 /// A claim that our own run refutes.
 #[derive(Debug, Clone, Copy)]
 pub struct Refutation {
-    pub worker: PeerId,
+    pub(super) worker: PeerId,
     /// The last known lease of the worker.
-    pub lease: LeaseId,
-    pub claim: ClaimId,
-    pub claimed: Outcome,
+    pub(super) lease: LeaseId,
+    pub(super) claim: ClaimId,
+    pub(super) claimed: Outcome,
     /// The outcome of our own run.
-    pub outcome: Outcome,
+    pub(super) outcome: Outcome,
 }
 
 /// The part of a job that tries workers, borrowed for one step.

@@ -7,27 +7,28 @@ use crate::{
         audits::Audits,
         budget,
         heartbeats::HEARTBEAT,
-        lease::{GrantedLease, Holder},
+        lease::{GRACE, GrantedLease, Holder},
         market::{Demand, Eligibility, LeaseTerms, Market, Winner, lease_for},
         own_runs::{Effort, OwnRuns},
         parts::Parts,
-        progress::Phase,
         roster::Roster,
         tally::Tally,
         tasks::Tasks,
     },
+    status::Phase,
+    timers::Timer,
 };
 use alloc::vec::Vec;
-use pocketmesh_types::{Arch, Hash, JobId, JobSpec, LeaseId, OfferId, PeerId, Price};
+use pocketmesh_types::{Arch, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price};
 use pocketmesh_wire::{
     envelope,
-    message::{Bid, NoBid},
+    message::{Bid, LeaseReport, NoBid},
 };
 
 /// The part of a job that finds workers, borrowed for one step.
 ///
 /// It hires the members of our fleet, asks the market for as many others as there is work for, and
-/// adds them to the roster. It gives them no tasks.
+/// adds them to the roster, where it notes when they come and go. It gives them no tasks.
 #[derive(Debug)]
 pub struct Hiring<'a> {
     pub(super) job: JobId,
@@ -214,6 +215,40 @@ impl Hiring<'_> {
         let is_connected = context.mesh.is_connected(&winner.worker);
         let granted = GrantedLease::new(context.now, holder, is_connected);
         self.roster.add(lease, granted);
+    }
+
+    /// We have heard from the worker of a lease.
+    pub fn on_heard(&mut self, now: Instant, lease: &LeaseId) {
+        if let Some(granted) = self.roster.get_mut(lease) {
+            granted.hear(now);
+        }
+    }
+
+    /// A heartbeat says how far the worker of a lease is.
+    pub fn on_report(&mut self, now: Instant, report: &LeaseReport) {
+        if let Some(granted) = self.roster.get_mut(&report.lease) {
+            granted.on_report(now, report);
+        }
+    }
+
+    /// A peer has connected. Returns its leases, if it is a worker that has come back.
+    pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) -> Vec<LeaseId> {
+        let leases = self.roster.connect(context.now, &peer);
+        // In a large mesh most peers are strangers, and there are always some that could bid. So
+        // one more connection changes nothing.
+        if context.mesh.strangers() == 0 {
+            self.hurry(context);
+        }
+        leases
+    }
+
+    /// A peer has disconnected, perhaps only for a moment.
+    pub fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
+        self.market.on_disconnected(&peer);
+        if self.roster.disconnect(context.now, &peer) {
+            let at = context.now + GRACE;
+            context.timers.set_sooner(Timer::Overdue(self.job), at);
+        }
     }
 
     fn plan_next(&self, context: &mut Context) {

@@ -4,10 +4,9 @@
 use super::seating::Seating;
 use crate::{
     context::Context,
-    effect::{Effect, Event},
-    execution::lease::run_of,
+    effect::{Effect, Event, Run},
     input::RunId,
-    jobs::progress::Phase,
+    status::Phase,
     verification::Ballot,
 };
 use pocketmesh_types::TaskIndex;
@@ -70,7 +69,9 @@ impl Seating<'_> {
             context.notify(Event::Disputed { job, task });
         }
         let input = self.parts.input(task);
-        context.emit(Effect::Execute(run_of(run, self.spec, &job, task, input)));
+        context.emit(Effect::Execute(Run::of_task(
+            run, self.spec, &job, task, input,
+        )));
         Some((run, task))
     }
 

@@ -13,12 +13,12 @@ use crate::{
         lease::GrantedLease,
         own_runs::OwnRuns,
         parts::Parts,
-        progress::Phase,
         roster::Roster,
         tally::Tally,
         tasks::Tasks,
         trials::Trials,
     },
+    status::Phase,
     verification::{Ballot, Stage},
 };
 use alloc::{collections::BTreeMap, vec::Vec};

@@ -1,14 +1,12 @@
 //! What the daemon, the simulator and people can see of a job.
 
-use super::{Job, waiting::WaitReason};
+use super::{Job, waiting};
 use crate::{
+    context::Context,
     jobs::{
-        lease::GrantedLease,
-        market::Auctioned,
-        own_runs::OwnRuns,
-        plan::AuditPlan,
-        progress::{Counts, Phase},
+        lease::GrantedLease, outputs::Outputs, own_runs::OwnRuns, plan::AuditPlan, roster::Roster,
     },
+    status::{Auctioned, Counts, Phase, Progress, Wait, WaitReason, WorkerView},
     verification::Ballot,
 };
 use alloc::{
@@ -16,47 +14,8 @@ use alloc::{
     vec::Vec,
 };
 use pocketmesh_types::{
-    ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, PeerId, Price, RangeSet, TaskIndex, UnixTime,
+    ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, OfferId, PeerId, RangeSet, TaskIndex, UnixTime,
 };
-
-/// A job's progress, at one moment.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Progress {
-    pub phase: Phase,
-    pub tasks: TaskIndex,
-    /// Tasks whose results are final.
-    pub done: TaskIndex,
-    /// Tasks whose results are here, and held until their audits agree.
-    pub held: TaskIndex,
-    /// Tasks that somebody is working on.
-    pub running: usize,
-    /// Workers that take its tasks.
-    pub workers: usize,
-    pub counts: Counts,
-}
-
-/// What one worker did for a job.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WorkerView {
-    pub worker: PeerId,
-    /// The price of its last lease.
-    pub price: Price,
-    /// Seats with a commitment or a claim.
-    pub done: u64,
-    /// Tasks that it holds.
-    pub running: usize,
-    /// Seats whose outcome is final.
-    pub accepted: u64,
-    /// Accepted seats that came late.
-    pub late: u64,
-    /// Claims that were refuted, or dropped because of that.
-    pub voided: u64,
-    pub owed: Credits,
-    /// Whether it has a lease now.
-    pub leased: bool,
-    /// Whether a claim of it was refuted, or it broke the protocol.
-    pub excluded: bool,
-}
 
 /// A read-only view of a job.
 ///
@@ -82,32 +41,37 @@ impl<'a> JobView<'a> {
 
     /// When the job was submitted.
     pub fn submitted_at(self) -> UnixTime {
-        self.0.submitted_at
+        self.0.life.submitted_at()
     }
 
     /// When the job was closed. `None` before that.
     pub fn closed_at(self) -> Option<UnixTime> {
-        self.0.closed_at
+        self.0.life.closed_at()
     }
 
     /// How far the job is.
     pub fn phase(self) -> Phase {
-        self.0.phase
+        self.0.life.phase()
     }
 
     /// Whether the job has not ended.
     pub fn is_running(self) -> bool {
-        self.0.phase == Phase::Running
+        self.0.life.is_running()
     }
 
     /// Whether the job has ended, and the record of that is on disk.
     pub fn is_over(self) -> bool {
-        matches!(self.0.phase, Phase::Over(_))
+        self.0.life.is_over()
+    }
+
+    /// What the job waits for. `None` if somebody works on it, or if it has ended.
+    pub fn wait(self, context: &Context) -> Option<Wait> {
+        waiting::wait_of(self.0, context)
     }
 
     /// What the job waited for when its deadline passed, if nobody worked on it.
     pub fn waited_for(self) -> Option<WaitReason> {
-        self.0.waited_for()
+        self.0.life.waited_for()
     }
 
     /// What the job has counted.
@@ -169,6 +133,21 @@ impl<'a> JobView<'a> {
     /// Whether an auction is open.
     pub fn is_offered(self) -> bool {
         self.0.market.is_open()
+    }
+
+    /// Whether this is our open offer, or the one before.
+    pub fn is_offering(self, offer: &OfferId) -> bool {
+        self.0.market.is_offering(offer)
+    }
+
+    /// The outputs that the job waits for.
+    pub fn outputs(self) -> &'a Outputs {
+        &self.0.outputs
+    }
+
+    /// Who works on the job, and who may not.
+    pub fn roster(self) -> &'a Roster {
+        &self.0.roster
     }
 
     /// The auctions so far, the oldest first.

@@ -5,118 +5,18 @@
 use super::Job;
 use crate::{
     context::Context,
-    effect::LeaseEnded,
-    jobs::{budget, progress::Phase, refusals::Refused},
+    jobs::budget,
+    status::{Wait, WaitReason},
 };
-use core::time::Duration;
-use pocketmesh_types::{Instant, PeerId};
+use pocketmesh_types::PeerId;
 
-/// The time during which nobody works on a job.
-#[derive(Debug, Default)]
-pub struct Idle {
-    /// When the current period began. `None` if somebody works on the job.
-    since: Option<Instant>,
-    /// What the job waited for when its deadline passed.
-    at_deadline: Option<WaitReason>,
-}
-
-/// What a job waits for, and since when.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Wait {
-    pub reason: WaitReason,
-    pub lasts: Duration,
-}
-
-/// Why nobody works on a job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum WaitReason {
-    /// This device has no room for results.
-    DiskFull,
-    /// Another device has this peer's identity, and answers may reach that one.
-    IdentityElsewhere,
-    NoPeers,
-    /// Other jobs of this peer were offered first.
-    Turn {
-        /// The time until the turn of this job.
-        left: Duration,
-    },
-    /// The job was not offered yet, or is offered again soon.
-    NextOffer,
-    /// Bids are taken.
-    Bids {
-        /// The estimated number of peers that may hear the offer.
-        peers: usize,
-    },
-    /// Peers do not bid, and have said why.
-    Refused {
-        refused: Refused,
-        /// The number of peers that could bid.
-        peers: usize,
-    },
-    /// Nobody has answered.
-    NoAnswer {
-        offers: usize,
-    },
-    /// All connected peers have returned a wrong result or withheld one.
-    Distrusted {
-        peers: usize,
-    },
-    /// There are workers, but fewer than must agree on a task.
-    FewWorkers {
-        workers: usize,
-        /// The number that a task needs.
-        seats: usize,
-        /// Why other peers do not bid, if they have said so.
-        refused: Option<Refused>,
-    },
-    /// All workers have left. This is how the last lease ended.
-    Left(LeaseEnded),
-    /// The workers have returned most of their tasks without a result, and rest.
-    Resting {
-        workers: usize,
-    },
-    /// The workers go on when they are paid for earlier results.
-    Payments {
-        workers: usize,
-    },
-    /// The same, but this peer can make no payments, because its journal has failed.
-    PaymentsStopped,
-    /// Results are held until their audits agree.
-    Audits {
-        results: usize,
-    },
-    /// The workers have finished their tasks, and not delivered all results.
-    Results {
-        workers: usize,
-    },
-}
-
-impl Job {
-    /// Notes whether anybody works on the job now.
-    pub fn note_idleness(&mut self, now: Instant) {
-        let is_busy = self.roster.is_working() || self.own_runs.running() > 0;
-        let is_idle = self.phase == Phase::Running && !is_busy;
-        self.idle.since = is_idle.then(|| self.idle.since.unwrap_or(now));
-    }
-
-    /// What the job waits for. `None` if somebody works on it, or if it has ended.
-    pub fn wait(&self, context: &Context) -> Option<Wait> {
-        let since = self.idle.since?;
-        Some(Wait {
-            reason: reason_of(self, context),
-            lasts: context.now.since(since),
-        })
-    }
-
-    /// Notes what the job waits for, because its deadline has passed.
-    pub fn note_deadline(&mut self, context: &Context) {
-        self.idle.at_deadline = self.wait(context).map(|wait| wait.reason);
-    }
-
-    /// What the job waited for when its deadline passed, if nobody worked on it.
-    pub fn waited_for(&self) -> Option<WaitReason> {
-        self.idle.at_deadline
-    }
+/// What a job waits for. `None` if somebody works on it, or if it has ended.
+pub fn wait_of(job: &Job, context: &Context) -> Option<Wait> {
+    let since = job.life.idle_since()?;
+    Some(Wait {
+        reason: reason_of(job, context),
+        lasts: context.now.since(since),
+    })
 }
 
 /// The first of these causes that applies. Each one hides those after it.

@@ -24,13 +24,7 @@ impl World {
     pub fn submit_reduced(&mut self, to: PeerId, job: &JobSpec, fan_in: FanIn) -> JobId {
         let reduce = reduce(fan_in);
         self.node_mut(to).items.insert(Item::Blob(reduce.program));
-        self.submit_with(
-            to,
-            job,
-            Inputs::None,
-            Some(Box::new(reduce)),
-            JobOptions::default(),
-        )
+        self.submit_with(to, job, Inputs::None, Some(reduce), JobOptions::default())
     }
 
     /// Gathers the final outputs of a job: in groups if their number is given, and joined if not.

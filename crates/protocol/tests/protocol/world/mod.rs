@@ -14,8 +14,7 @@ use model::{Behaviour, Tampering, right};
 use pocketmesh_ledger::{record::Content, service::Unpaid};
 use pocketmesh_protocol::{
     Command, CommandId, Config, Effect, End, Event, Executed, FinalTask, Gathered, Input, Inputs,
-    Item, JobOptions, NoOutcome, Peer, Record, RecordId, ReduceSpec, Reply, Run, RunId,
-    execution::lease,
+    Item, JobOptions, NoOutcome, Peer, Record, RecordId, ReduceSpec, Reply, Run, RunId, Submission,
     settlement::{SettlementConfig, StoreId},
     verification::windows::WindowId,
 };
@@ -555,7 +554,7 @@ impl World {
         to: PeerId,
         job: &JobSpec,
         inputs: Inputs,
-        reduce: Option<Box<ReduceSpec>>,
+        reduce: Option<ReduceSpec>,
         options: JobOptions,
     ) -> JobId {
         let node = self.nodes.get_mut(&to).unwrap();
@@ -563,13 +562,13 @@ impl World {
         node.items.insert(Item::Tree(job.files.id));
         self.command(
             to,
-            Command::Submit {
-                job: Box::new(job.clone()),
+            Command::Submit(Box::new(Submission {
+                job: job.clone(),
                 inputs,
                 reduce,
                 options,
                 results: Vec::new(),
-            },
+            })),
         );
         id_of(job)
     }
@@ -731,7 +730,7 @@ impl World {
                 .get(&id_of(job))
                 .and_then(|inputs| inputs[task as usize].clone())
                 .unwrap_or_default();
-            let (executed, items) = right(&lease::run_of(RunId(0), job, &id_of(job), task, input));
+            let (executed, items) = right(&Run::of_task(RunId(0), job, &id_of(job), task, input));
             assert_eq!(found.outcome, Some(executed.outcome), "task {task}");
             let small = executed.inline.first().cloned();
             assert_eq!(found.stdout, small, "output of task {task}");

@@ -2,7 +2,7 @@
 //! of their protocol.
 
 use super::{World, fuel, millis, seconds};
-use pocketmesh_protocol::{Executed, Inputs, Item, NoOutcome, Run, RunId, execution::lease};
+use pocketmesh_protocol::{Executed, Inputs, Item, NoOutcome, Run, RunId};
 use pocketmesh_types::{
     BlobId, Bytes, Exit, Fuel, Hash, JobSpec, LeaseId, Outcome, Output, PeerId, TaskIndex,
     TaskInput, limits,
@@ -83,7 +83,7 @@ pub struct Tampering {
 /// The run of a task, as every peer would execute it.
 pub fn run_of(job: &JobSpec, task: TaskIndex, inputs: &Inputs) -> Run {
     assert_eq!(*inputs, Inputs::None, "only the world knows other inputs");
-    lease::run_of(RunId(0), job, &super::id_of(job), task, TaskInput::None)
+    Run::of_task(RunId(0), job, &super::id_of(job), task, TaskInput::None)
 }
 
 /// The task's index, from its arguments. A run that merges all outputs is no task.

@@ -1,26 +1,64 @@
 //! Takes the steps of reductions: after a job or a level has ended, and after a restart.
 //! specs/jobs.md §9.
 
-use super::{
-    Jobs, OwnRun, Storing, job::Job, progress::Phase, reduction::Reduction, view::JobView,
-};
+use super::{job::view::JobView, reduction::Reduction, table::Table};
 use crate::{
     context::Context,
     effect::{Effect, Event},
-    input::{Executed, Gathered, JobOptions, NoOutcome},
+    input::{Executed, Gathered, NoOutcome, RecordId, RunId, Submission},
+    options::{JobOptions, ReduceSpec},
     record::{End, Record, ReduceError},
+    status::Phase,
 };
 use alloc::{
-    boxed::Box,
+    collections::BTreeMap,
     format,
     string::{String, ToString},
+    vec::Vec,
 };
 use pocketmesh_types::{Credits, JobId, Outcome};
 
-impl Jobs {
+/// The reductions of those jobs that have one. It reads jobs, and changes none: a new level is
+/// returned to the caller, who submits it.
+#[derive(Debug, Default)]
+pub struct Reductions {
+    reductions: BTreeMap<JobId, Reduction>,
+    runs: BTreeMap<RunId, JobId>,
+    /// Results on their way to the disk.
+    storing: BTreeMap<RecordId, (JobId, Result<Outcome, ReduceError>)>,
+}
+
+impl Reductions {
     /// The reduction of a job, if it has one.
-    pub fn reduction(&self, job: &JobId) -> Option<&Reduction> {
+    pub fn get(&self, job: &JobId) -> Option<&Reduction> {
         self.reductions.get(job)
+    }
+
+    /// The reduction of a job, to replay its records.
+    pub fn get_mut(&mut self, job: &JobId) -> Option<&mut Reduction> {
+        self.reductions.get_mut(job)
+    }
+
+    /// All reductions, with their jobs.
+    pub fn iter(&self) -> impl Iterator<Item = (&JobId, &Reduction)> {
+        self.reductions.iter()
+    }
+
+    /// Notes how the outputs of a job are to be merged, if they are.
+    pub fn insert(&mut self, job: JobId, spec: Option<ReduceSpec>) {
+        if let Some(spec) = spec {
+            self.reductions.insert(job, Reduction::new(spec));
+        }
+    }
+
+    /// Forgets the reduction of a job that is forgotten.
+    pub fn remove(&mut self, job: &JobId) {
+        self.reductions.remove(job);
+    }
+
+    /// The reduce programs that run on this device, with their jobs.
+    pub fn runs(&self) -> &BTreeMap<RunId, JobId> {
+        &self.runs
     }
 
     /// The job to whose reduction this level belongs.
@@ -32,30 +70,25 @@ impl Jobs {
     }
 
     /// Whether a job has ended, and its outputs are not merged yet.
-    pub fn is_reducing(&self, job: &JobId) -> bool {
+    pub fn is_reducing(&self, table: &Table, job: &JobId) -> bool {
         let has_result =
             |job: JobView<'_>| job.is_over() && job.phase() != Phase::Over(End::Stopped);
-        self.get(job).is_some_and(has_result)
+        table.get(job).is_some_and(has_result)
             && self
-                .reduction(job)
+                .get(job)
                 .is_some_and(|reduction| reduction.outcome().is_none())
     }
 
     /// The level of a job's reduction that has not ended.
-    pub fn level_under_way(&self, job: &JobId) -> Option<JobId> {
-        let level = self.reduction(job)?.levels().last()?;
-        let is_open = self.get(level)?.closed_at().is_none();
+    pub fn level_under_way(&self, table: &Table, job: &JobId) -> Option<JobId> {
+        let level = self.get(job)?.levels().last()?;
+        let is_open = table.get(level)?.closed_at().is_none();
         is_open.then_some(*level)
     }
 
-    /// A job has ended. If it has a reduction or is a level of one, that continues.
-    pub(super) fn reduce_after(&mut self, context: &mut Context, over: JobId) {
-        self.reduce(context, self.parent_of(&over).unwrap_or(over));
-    }
-
     /// Takes the next step of a job's reduction, if it waits for that and the outputs are here.
-    pub(super) fn reduce(&mut self, context: &mut Context, id: JobId) {
-        if !self.is_reducing(&id) {
+    pub fn step(&mut self, context: &mut Context, table: &Table, id: JobId) {
+        if !self.is_reducing(table, &id) {
             return;
         }
         let reduction = self.reductions.get_mut(&id).filter(|it| it.is_waiting());
@@ -63,7 +96,7 @@ impl Jobs {
             return;
         };
         let from = reduction.levels().last().copied().unwrap_or(id);
-        let Some(outputs) = self.jobs.get(&from).map(JobView::of) else {
+        let Some(outputs) = table.get(&from) else {
             return;
         };
         match check_outputs(outputs, from != id, reduction.spec().partial) {
@@ -85,85 +118,66 @@ impl Jobs {
     pub fn on_gathered(
         &mut self,
         context: &mut Context,
+        table: &Table,
         id: JobId,
         result: Result<Gathered, String>,
     ) {
         let reduction = self.reductions.get_mut(&id).filter(|it| it.is_gathering());
-        let Some((reduction, job)) = reduction.zip(self.jobs.get(&id).map(JobView::of)) else {
+        let Some((reduction, job)) = reduction.zip(table.get(&id)) else {
             return;
         };
         match result {
             Ok(Gathered::Joined(stdin)) => {
                 let run = reduction.run_of(context.next_run(), job.spec(), &id, stdin);
                 reduction.set_busy();
-                self.runs.insert(run.run, OwnRun::Reduction(id));
+                self.runs.insert(run.run, id);
                 context.emit(Effect::Execute(run));
             }
-            Ok(Gathered::Groups(groups)) => {
-                reduction.prepare(groups);
-                self.submit_level(context, id);
-            }
+            Ok(Gathered::Groups(groups)) => reduction.prepare(groups),
             Ok(Gathered::Single(outcome)) => self.store_result(context, id, Ok(outcome)),
             Err(reason) => self.store_result(context, id, Err(ReduceError::Failed(reason))),
         }
     }
 
-    /// Submits the next level of a job's reduction, if its inputs are here.
+    /// Returns the next level of a job's reduction once, when its inputs are here.
     ///
     /// The level may spend what the job has left of its budget. That is known only when nobody
     /// works on the job and the earlier levels any more, because a worker is also paid for a result
     /// that came too late to matter.
-    pub(super) fn submit_level(&mut self, context: &mut Context, id: JobId) {
-        let Some((reduction, job)) = self.reductions.get(&id).zip(self.get(&id)) else {
-            return;
-        };
-        let Some(groups) = reduction.ready() else {
-            return;
-        };
-        let is_spending = |job: &JobId| self.running.contains(job);
-        let may_spend_more = is_spending(&id) || reduction.levels().iter().any(is_spending);
-        if job.spec().budget.is_some() && may_spend_more {
-            return;
+    pub fn take_level(
+        &mut self,
+        context: &Context,
+        table: &Table,
+        id: JobId,
+    ) -> Option<Submission> {
+        let job = table.get(&id)?;
+        let reduction = self.reductions.get_mut(&id)?;
+        let groups = *reduction.ready()?;
+        let spenders = || reduction.levels().iter().chain([&id]);
+        let budget = job.spec().budget;
+        if budget.is_some() && spenders().any(|job| table.is_open(job)) {
+            return None;
         }
-        let inputs = groups.inputs;
-        let budget = self.left_of_budget(context, &id);
-        let level = reduction.level_of(job.spec(), &id, groups, budget);
-        // The deadline of a job concerns its own tasks. What they have produced is merged after it.
-        let options = JobOptions {
-            own_slots: job.own_slots(),
-            deadline: None,
-        };
-        match self.store_job(context, level, inputs, options, None, Some(id)) {
-            Ok((record, level)) => {
-                self.storing.insert(record, Storing::Level(id, level));
-                if let Some(reduction) = self.reductions.get_mut(&id) {
-                    reduction.set_busy();
-                }
-            }
-            Err(reason) => self.store_result(context, id, Err(ReduceError::Failed(reason))),
-        }
-    }
-
-    /// What a job and the levels of its reduction have left of the job's budget.
-    fn left_of_budget(&self, context: &Context, id: &JobId) -> Option<Credits> {
-        let budget = self.get(id)?.spec().budget?;
-        let settlement = &context.settlement;
-        let cost = |job: &JobId| {
-            if settlement.is_settled(job) {
-                settlement.paid_for(job).0
-            } else {
-                settlement.cost_of(job).0
-            }
-        };
-        let levels = self.reduction(id)?.levels().iter();
-        let spent = levels.map(cost).fold(cost(id), u128::saturating_add);
-        Some(Credits(budget.0.saturating_sub(spent)))
+        let spend = |left: Credits, job| Credits(left.0.saturating_sub(cost_of(context, job).0));
+        let left = budget.map(|budget| spenders().fold(budget, spend));
+        reduction.set_busy();
+        Some(Submission {
+            job: reduction.level_of(job.spec(), &id, &groups, left),
+            inputs: groups.inputs,
+            reduce: None,
+            // The deadline of a job concerns its own tasks. Their outputs are merged after it.
+            options: JobOptions {
+                own_slots: job.own_slots(),
+                deadline: None,
+            },
+            results: Vec::new(),
+        })
     }
 
     /// A level is on disk. Workers are sought for it, as for any other job.
-    pub(super) fn on_level_stored(&mut self, context: &mut Context, of: JobId, level: Job) {
-        let tasks = JobView::of(&level).spec().tasks;
-        let level = self.add(context, level);
+    pub fn on_level_stored(&mut self, context: &mut Context, of: JobId, level: JobView<'_>) {
+        let tasks = level.spec().tasks;
+        let level = level.id();
         if let Some(reduction) = self.reductions.get_mut(&of) {
             reduction.add_level(level);
             context.notify(Event::LevelSubmitted {
@@ -176,12 +190,15 @@ impl Jobs {
     }
 
     /// The reduce program of a job has ended on this device.
-    pub(super) fn on_reduced(
+    pub fn on_finished(
         &mut self,
         context: &mut Context,
-        job: JobId,
+        run: RunId,
         result: Result<Executed, NoOutcome>,
     ) {
+        let Some(job) = self.runs.remove(&run) else {
+            return;
+        };
         let outcome = match result {
             Ok(executed) if executed.outcome.is_success() => Ok(executed.outcome),
             Ok(executed) => Err(format!(
@@ -196,7 +213,7 @@ impl Jobs {
     }
 
     /// A reduction has ended. Its result counts once it is on disk.
-    fn store_result(
+    pub fn store_result(
         &mut self,
         context: &mut Context,
         job: JobId,
@@ -206,25 +223,30 @@ impl Jobs {
             job,
             outcome: outcome.clone(),
         });
-        let storing = Storing::Reduced(job, Box::new(outcome));
-        self.storing.insert(record, storing);
+        self.storing.insert(record, (job, outcome));
         if let Some(reduction) = self.reductions.get_mut(&job) {
             reduction.set_busy();
         }
     }
 
-    /// The result of a reduction is on disk.
-    pub(super) fn on_result_stored(
-        &mut self,
-        context: &mut Context,
-        job: JobId,
-        outcome: Result<Outcome, ReduceError>,
-    ) {
-        let failure = outcome.as_ref().err().cloned();
-        if let Some(reduction) = self.reductions.get_mut(&job) {
+    /// A record is on disk. If it is the result of a reduction, that counts from now on.
+    pub fn on_stored(&mut self, context: &mut Context, record: RecordId) {
+        if let Some((job, outcome)) = self.storing.remove(&record)
+            && let Some(reduction) = self.reductions.get_mut(&job)
+        {
+            let failure = outcome.as_ref().err().cloned();
             reduction.end(outcome);
             context.notify(Event::Reduced { job, failure });
         }
+    }
+}
+
+/// What a job has cost, whether that is paid or still owed.
+fn cost_of(context: &Context, job: &JobId) -> Credits {
+    if context.settlement.is_settled(job) {
+        context.settlement.paid_for(job)
+    } else {
+        context.settlement.cost_of(job)
     }
 }
 

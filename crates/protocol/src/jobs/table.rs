@@ -1,0 +1,122 @@
+//! All jobs of this peer, and which of them need attention.
+
+use super::job::{Job, view::JobView};
+use crate::context::Context;
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+use pocketmesh_types::{JobId, PeerId};
+
+/// The jobs of this peer, by id. It notes which of them an input has changed.
+#[derive(Debug, Default)]
+pub struct Table {
+    jobs: BTreeMap<JobId, Job>,
+    /// The jobs that still have something to do or to wait for. The others are kept only for
+    /// display.
+    open: BTreeSet<JobId>,
+    /// Those of them that have changed, and whose decisions are not carried out yet.
+    changed: BTreeSet<JobId>,
+    /// Workers whose claims were just refuted in one job. They lose their leases in all jobs.
+    refuted: Vec<PeerId>,
+}
+
+impl Table {
+    /// All jobs, in the order of their ids.
+    pub fn iter(&self) -> impl Iterator<Item = JobView<'_>> {
+        self.jobs.values().map(JobView::of)
+    }
+
+    /// The job with this id.
+    pub fn get(&self, id: &JobId) -> Option<JobView<'_>> {
+        self.jobs.get(id).map(JobView::of)
+    }
+
+    /// The jobs that still have something to do or to wait for.
+    pub fn open(&self) -> impl Iterator<Item = JobView<'_>> {
+        self.open.iter().filter_map(|id| self.get(id))
+    }
+
+    /// Whether a job still has something to do or to wait for.
+    pub fn is_open(&self, id: &JobId) -> bool {
+        self.open.contains(id)
+    }
+
+    /// The first open job for which `which` holds.
+    pub fn find(&self, which: impl Fn(&JobView<'_>) -> bool) -> Option<JobId> {
+        self.open().find(which).map(JobView::id)
+    }
+
+    /// Adds a job that is on disk. It does nothing before it [begins](Self::begin).
+    pub fn insert(&mut self, job: Job) {
+        self.jobs.insert(JobView::of(&job).id(), job);
+    }
+
+    /// Begins a job, or continues it after a restart.
+    pub fn begin(&mut self, context: &mut Context, id: JobId) {
+        self.open.insert(id);
+        self.change(context, id, Job::begin);
+    }
+
+    /// Nothing more can happen to a job.
+    pub fn finish(&mut self, id: &JobId) {
+        self.open.remove(id);
+    }
+
+    /// Forgets a job, if it has ended and is finished. Returns whether it did.
+    pub fn remove(&mut self, id: &JobId) -> bool {
+        let is_over = self.get(id).is_some_and(JobView::is_over) && !self.is_open(id);
+        is_over && self.jobs.remove(id).is_some()
+    }
+
+    /// Calls `act` with one job, and returns its result. The job does not count as changed.
+    pub fn with<T>(&mut self, id: &JobId, act: impl FnOnce(&mut Job) -> T) -> Option<T> {
+        let job = self.jobs.get_mut(id)?;
+        let result = act(job);
+        self.refuted.append(&mut job.take_refuted());
+        Some(result)
+    }
+
+    /// Notes that a job has changed.
+    pub fn mark(&mut self, id: JobId) {
+        if self.is_open(&id) {
+            self.changed.insert(id);
+        }
+    }
+
+    /// Calls `act` with one job, which counts as changed then.
+    pub fn change(
+        &mut self,
+        context: &mut Context,
+        id: JobId,
+        act: impl FnOnce(&mut Job, &mut Context),
+    ) {
+        self.with(&id, |job| act(job, context));
+        self.mark(id);
+    }
+
+    /// Calls `act` with every open job. `act` returns whether it has changed the job.
+    pub fn change_open(
+        &mut self,
+        context: &mut Context,
+        mut act: impl FnMut(&mut Job, &mut Context) -> bool,
+    ) {
+        for id in &self.open {
+            if let Some(job) = self.jobs.get_mut(id) {
+                if act(job, context) {
+                    self.changed.insert(*id);
+                }
+                self.refuted.append(&mut job.take_refuted());
+            }
+        }
+    }
+
+    /// Returns the jobs that have changed since the last call. First, workers that were refuted in
+    /// one job lose their leases in the others.
+    pub fn take_changed(&mut self, context: &mut Context) -> BTreeSet<JobId> {
+        for worker in core::mem::take(&mut self.refuted) {
+            self.change_open(context, |job, context| job.on_refuted(context, worker));
+        }
+        core::mem::take(&mut self.changed)
+    }
+}

@@ -1,0 +1,88 @@
+//! What a requester knows about its job besides the [`JobSpec`](pocketmesh_types::JobSpec). It is
+//! submitted and stored with the job. Workers do not learn of it.
+
+use alloc::{string::String, vec::Vec};
+use pocketmesh_types::{BlobId, Output, UnixTime, bytes};
+use serde::{Deserialize, Serialize};
+
+/// What the owner wants of a job besides its result.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct JobOptions {
+    /// The number of its tasks that this device itself runs at once. With 0, it leaves all of them
+    /// to others, and runs only what it checks.
+    pub own_slots: u16,
+    /// When the job ends at the latest, with the results that it has by then.
+    pub deadline: Option<UnixTime>,
+}
+
+/// How the outputs of a job are to be merged.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReduceSpec {
+    /// A WASI preview 1 command. It reads consecutive outputs, joined, on its standard input.
+    pub program: BlobId,
+    /// In bytes.
+    pub program_len: u64,
+    /// The arguments after the program's name.
+    pub args: Vec<String>,
+    pub fan_in: FanIn,
+    /// Whether outputs are merged even if some of the tasks failed.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub partial: bool,
+}
+
+/// How many outputs one run of the reduce program reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FanIn {
+    /// As many as their sizes allow.
+    Sizes,
+    Count(u32),
+    /// All of them, in a single run on this device.
+    All,
+}
+
+/// Describes the inputs of a job's tasks. The inputs themselves are in the job's
+/// [table](pocketmesh_types::parts), which only the driver reads.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Inputs {
+    /// Tasks have no input; they differ only in their index.
+    #[default]
+    None,
+    /// One input for each task, in the job's table.
+    Cut {
+        /// The sum of all lengths, in bytes.
+        bytes: u64,
+        /// The greatest length, in bytes.
+        #[serde(default, skip_serializing_if = "bytes::is_zero")]
+        longest: u64,
+        /// The names of the files from which they were cut: a blob that only the driver reads.
+        /// Empty if nobody has to know them.
+        #[serde(default, skip_serializing_if = "Output::is_empty")]
+        names: Output,
+    },
+}
+
+impl Inputs {
+    /// The sum of the lengths of all inputs, in bytes.
+    pub fn bytes(self) -> u64 {
+        match self {
+            Self::None => 0,
+            Self::Cut { bytes, .. } => bytes,
+        }
+    }
+
+    /// The length of the longest input, in bytes.
+    pub fn longest(self) -> u64 {
+        match self {
+            Self::None => 0,
+            Self::Cut { longest, .. } => longest,
+        }
+    }
+
+    /// The blob with the names of the files that they were cut from. Empty if there is none.
+    pub fn names(self) -> Output {
+        match self {
+            Self::None => Output::default(),
+            Self::Cut { names, .. } => names,
+        }
+    }
+}

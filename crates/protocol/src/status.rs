@@ -1,0 +1,221 @@
+//! What a driver reads about the jobs of a peer: plain values, each true at one moment.
+//! specs/jobs.md §1, §11.
+//!
+//! A driver gets copies of them, so changing one changes no job.
+
+use crate::{effect::LeaseEnded, record::End};
+use core::time::Duration;
+use pocketmesh_types::{Credits, NoBidReason, PeerId, Price, TaskIndex, UnixTime};
+
+/// A job's progress, at one moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Progress {
+    pub phase: Phase,
+    pub tasks: TaskIndex,
+    /// Tasks whose results are final.
+    pub done: TaskIndex,
+    /// Tasks whose results are here, and held until their audits agree.
+    pub held: TaskIndex,
+    /// Tasks that somebody is working on.
+    pub running: usize,
+    /// Workers that take its tasks.
+    pub workers: usize,
+    pub counts: Counts,
+}
+
+/// How far a job is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Phase {
+    Running,
+    /// The job has ended, and the record of it is to be written.
+    Closing(End),
+    /// The record is on its way to the disk.
+    Storing(End),
+    /// The record is on disk. Late claims are still accepted.
+    Over(End),
+}
+
+/// What a job has counted.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// Seats with a claim or a commitment.
+    pub executions: u64,
+    /// Claims refuted by our own run.
+    pub refuted: u64,
+    /// Claims dropped because another claim of the same worker was refuted.
+    pub dropped: u64,
+    pub own_runs: u64,
+    /// Results drawn for audits.
+    pub audits: u64,
+    /// Audit windows that became final.
+    pub windows: u32,
+    /// Audit windows that were voided.
+    pub voided_windows: u32,
+    pub convicted: u32,
+    /// Tasks for which our own host produced two outcomes.
+    pub contradictions: u32,
+    /// Final tasks whose program failed.
+    pub unsuccessful: u32,
+    /// Final tasks without an outcome.
+    pub unresolved: u32,
+}
+
+/// What one worker did for a job.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WorkerView {
+    pub worker: PeerId,
+    /// The price of its last lease.
+    pub price: Price,
+    /// Seats with a commitment or a claim.
+    pub done: u64,
+    /// Tasks that it holds.
+    pub running: usize,
+    /// Seats whose outcome is final.
+    pub accepted: u64,
+    /// Accepted seats that came late.
+    pub late: u64,
+    /// Claims that were refuted, or dropped because of that.
+    pub voided: u64,
+    pub owed: Credits,
+    /// Whether it has a lease now.
+    pub leased: bool,
+    /// Whether a claim of it was refuted, or it broke the protocol.
+    pub excluded: bool,
+}
+
+/// What a worker has done under a lease.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Service {
+    /// Seats with a commitment or a claim.
+    pub done: u64,
+    /// The time that these took, all together.
+    pub busy: Duration,
+    /// Tasks that it returned unfinished.
+    pub returned: u64,
+    /// Audits that it did not finish in time.
+    pub late_audits: u32,
+    /// Seats whose outcome is final.
+    pub accepted: u64,
+    /// Accepted seats whose claims arrived when the task was already final.
+    pub late: u64,
+    /// Claims that were refuted, or dropped because of that.
+    pub voided: u64,
+    /// What it is owed for the accepted seats.
+    pub owed: Credits,
+}
+
+/// How many results are audited, and by whom.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Sample {
+    pub count: u32,
+    /// Whether the requester runs them itself.
+    pub is_own: bool,
+}
+
+/// The number of results in a window.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WindowSize {
+    /// Each worker's share of the job, within the bounds.
+    pub usual: u32,
+    pub most: u32,
+}
+
+/// The result of one auction, for people.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Auctioned {
+    pub bids: usize,
+    pub leases: usize,
+    /// How long bids were taken.
+    pub open_for: Duration,
+}
+
+/// What a job waits for, and since when.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Wait {
+    pub reason: WaitReason,
+    pub lasts: Duration,
+}
+
+/// Why nobody works on a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WaitReason {
+    /// This device has no room for results.
+    DiskFull,
+    /// Another device has this peer's identity, and answers may reach that one.
+    IdentityElsewhere,
+    NoPeers,
+    /// Other jobs of this peer were offered first.
+    Turn {
+        /// The time until the turn of this job.
+        left: Duration,
+    },
+    /// The job was not offered yet, or is offered again soon.
+    NextOffer,
+    /// Bids are taken.
+    Bids {
+        /// The estimated number of peers that may hear the offer.
+        peers: usize,
+    },
+    /// Peers do not bid, and have said why.
+    Refused {
+        refused: Refused,
+        /// The number of peers that could bid.
+        peers: usize,
+    },
+    /// Nobody has answered.
+    NoAnswer {
+        offers: usize,
+    },
+    /// All connected peers have returned a wrong result or withheld one.
+    Distrusted {
+        peers: usize,
+    },
+    /// There are workers, but fewer than must agree on a task.
+    FewWorkers {
+        workers: usize,
+        /// The number that a task needs.
+        seats: usize,
+        /// Why other peers do not bid, if they have said so.
+        refused: Option<Refused>,
+    },
+    /// All workers have left. This is how the last lease ended.
+    Left(LeaseEnded),
+    /// The workers have returned most of their tasks without a result, and rest.
+    Resting {
+        workers: usize,
+    },
+    /// The workers go on when they are paid for earlier results.
+    Payments {
+        workers: usize,
+    },
+    /// The same, but this peer can make no payments, because its journal has failed.
+    PaymentsStopped,
+    /// Results are held until their audits agree.
+    Audits {
+        results: usize,
+    },
+    /// The workers have finished their tasks, and not delivered all results.
+    Results {
+        workers: usize,
+    },
+}
+
+/// Why peers do not bid: the reason that most of them give.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Refused {
+    pub reason: NoBidReason,
+    /// The number of peers that have it.
+    pub peers: usize,
+    /// The limit of the peer that comes closest to bidding, in the unit of
+    /// [`NoBid::limit`](pocketmesh_wire::message::NoBid::limit).
+    pub limit: Option<u64>,
+}
+
+/// Why the outputs of a job need not be kept any more.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Release {
+    /// The wall-clock time of the decision.
+    pub at: UnixTime,
+    /// Whether the owner has removed the job. Otherwise the owner has fetched its result.
+    pub is_removed: bool,
+}

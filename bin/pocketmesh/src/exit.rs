@@ -85,12 +85,10 @@ impl Error {
     pub fn report(self) -> ExitCode {
         if let Some(message) = self.message {
             use io::Write;
+            let line = format!("error: {}", crate::terminal::one_line(&message));
+            let folded = crate::fold::for_stream(io::stderr(), &line);
             // Standard error may be closed too.
-            let _ = writeln!(
-                io::stderr(),
-                "error: {}",
-                crate::terminal::one_line(&message)
-            );
+            let _ = writeln!(io::stderr(), "{folded}");
         }
         self.exit.into()
     }

@@ -3,8 +3,8 @@
 use crate::terminal::one_line;
 use pocketmesh_api::{FailedTask, InputPart};
 
-/// How many of the last lines on standard error are shown: a panic's place and message, Rust's hint
-/// about backtraces, and the line that names the trap.
+/// How many of the last lines on standard error are shown: a panic's place and message, and the
+/// line that names the trap.
 const LINES_MAX: usize = 4;
 /// How much of each line is shown: enough for all functions in the line that names a trap.
 const LINE_CHARS_MAX: usize = 1000;
@@ -29,7 +29,8 @@ fn described(task: &FailedTask) -> Vec<String> {
     let said: Vec<_> = task
         .stderr
         .lines()
-        .filter(|line| !line.trim().is_empty())
+        // Rust's hint leads nowhere: a WebAssembly program cannot walk its own stack.
+        .filter(|line| !line.trim().is_empty() && !line.contains("RUST_BACKTRACE=1"))
         .collect();
     for line in &said[said.len().saturating_sub(LINES_MAX)..] {
         let line: String = line.chars().take(LINE_CHARS_MAX).collect();

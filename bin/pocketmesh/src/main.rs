@@ -10,6 +10,7 @@ mod commands;
 mod context;
 mod exit;
 mod failed;
+mod fold;
 mod fresh_folder;
 mod input_files;
 mod inputs;

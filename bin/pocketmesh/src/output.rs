@@ -1,6 +1,7 @@
 //! What a command prints: text for people, JSON for scripts, and the bytes of results.
 
 use crate::exit::Error;
+use crate::fold;
 use crate::terminal::{self, Sanitiser};
 use futures::{StreamExt, stream};
 use pocketmesh_api::{Chunk, Chunks};
@@ -16,6 +17,11 @@ pub fn text(text: impl AsRef<str>) -> Result<(), Error> {
         "\n"
     };
     write(text.as_bytes()).and_then(|()| write(ending.as_bytes()))
+}
+
+/// Prints sentences and tables for people, folded to the width of their terminal.
+pub fn page(page: impl AsRef<str>) -> Result<(), Error> {
+    text(fold::for_stream(io::stdout(), page.as_ref()))
 }
 
 /// Prints a value as indented JSON.
@@ -34,7 +40,8 @@ pub fn json_line(value: &impl Serialize) -> Result<(), Error> {
 
 /// Prints a note for people to standard error. Lost if that is closed.
 pub fn note(text: impl AsRef<str>) {
-    let _ = writeln!(io::stderr(), "{}", text.as_ref());
+    let folded = fold::for_stream(io::stderr(), text.as_ref());
+    let _ = writeln!(io::stderr(), "{folded}");
 }
 
 /// Prints a job's output. A file or pipe gets the exact bytes; on a terminal, control characters

@@ -18,7 +18,7 @@ pub fn total(spending: &Spending) -> Option<String> {
 /// The cost so far, with everything that is known about it.
 pub fn line(spending: &Spending) -> String {
     let mut text = format!(
-        "credit: {} nano-credits for accepted results, {} of it paid",
+        "credit: {} nano-credits for results and fees, {} of it paid",
         nano(spending.owed),
         nano(spending.paid)
     );
@@ -58,7 +58,7 @@ mod tests {
             per_result: Some(nano(2)),
             expected: Some(nano(40)),
         };
-        let expected = "credit: 20.000 nano-credits for accepted results, 15.000 of it paid; \
+        let expected = "credit: 20.000 nano-credits for results and fees, 15.000 of it paid; \
                         2.000 per verified result; about 40.000 expected in total; at most \
                         100.000; between peers, not redeemable";
         assert_eq!(line(&half), expected);

@@ -15,8 +15,12 @@ pub fn errors(promise: &Promise) -> String {
         (CheckedBy::Replicas, _) if promise.executions < 2.0 => {
             "not known, because nobody checks the results".into()
         }
-        (CheckedBy::Audits(Regime::Small), _) => "none: this device runs every task too".into(),
-        _ if promise.error == Some(0.0) => "none: only your own devices run tasks".into(),
+        (CheckedBy::Audits(Regime::Small), _) => {
+            "no wrong results: this device checks every task".into()
+        }
+        _ if promise.error == Some(0.0) => {
+            "no wrong results: only your own devices run tasks".into()
+        }
         (_, Some(share)) => format!(
             "up to {} on average if {} of workers cheat",
             quantity::percent(share),

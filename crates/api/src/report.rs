@@ -41,7 +41,7 @@ pub struct Report {
     pub executions: u64,
     /// The fuel of all accepted outcomes.
     pub fuel: Fuel,
-    /// What all workers have earned with accepted tasks.
+    /// What all workers have earned with accepted tasks, without the fees that `spending` includes.
     pub owed: Credits,
     pub created: UnixTime,
     /// When the job became final; for a provisional result, when the report was written.

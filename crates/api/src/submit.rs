@@ -100,6 +100,10 @@ pub enum Input {
         /// The files to cut, in order.
         sources: Vec<Source>,
         split: Split,
+        /// Whether the client has repeated the first line of each file in all of its parts. Reports
+        /// leave these lines out when they say where a part is in its file.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        header: bool,
     },
 }
 

@@ -50,8 +50,8 @@ pub struct Spending {
     pub per_gib: PerGib,
     /// The most that the whole job may cost, if its owner set a budget.
     pub budget: Option<Credits>,
-    /// The cost of everything accepted so far, including fees already paid for fetching and
-    /// compiling the program.
+    /// The cost of everything accepted so far, including the fees for fetching and compiling the
+    /// program. While the job runs, a fee counts once it is paid.
     pub owed: Credits,
     /// The part of `owed` that is covered by receipts and vouchers.
     pub paid: Credits,

@@ -13,7 +13,7 @@ use pocketmesh_types::{
 use serde::{Deserialize, Serialize};
 use std::{
     fs::File,
-    io::{self, BufReader, Read as _, Seek as _, SeekFrom},
+    io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom},
     sync::Arc,
 };
 
@@ -26,14 +26,35 @@ struct Names {
     split: Split,
     /// One name for each source blob. Empty if the blob continues the file of the one before.
     files: Vec<String>,
+    /// For each source blob, the bytes of the line that all parts repeat. Empty without headers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    headers: Vec<u64>,
 }
 
-/// Stores the names of a job's sources. The caller has to pin the blob.
-pub fn put(store: &Store, sources: &[Source], split: Split) -> Result<Output, PutError> {
-    let files = sources.iter().map(|source| source.name.clone()).collect();
-    let text = serde_json::to_vec(&Names { split, files }).map_err(io::Error::other)?;
+/// Stores the names of a job's sources. With `has_header`, each part begins with the first line of
+/// its file. The caller has to pin the blob.
+pub fn put(
+    store: &Store,
+    sources: &[Source],
+    split: Split,
+    has_header: bool,
+) -> Result<Output, PutError> {
+    let with_header = sources.iter().filter(|_| has_header);
+    let names = Names {
+        split,
+        files: sources.iter().map(|source| source.name.clone()).collect(),
+        headers: with_header
+            .map(|source| first_line_len(store, source))
+            .collect::<io::Result<_>>()?,
+    };
+    let text = serde_json::to_vec(&names).map_err(io::Error::other)?;
     store.put_durable(&text)?;
     Ok(Output::of(&text))
+}
+
+fn first_line_len(store: &Store, source: &Source) -> io::Result<u64> {
+    let (file, _) = store.open_file(source.blob).map_err(io::Error::other)?;
+    Ok(BufReader::new(file).skip_until(b'\n')? as u64)
 }
 
 /// Walks over the inputs of a job's tasks, in task order.
@@ -85,14 +106,20 @@ impl InputParts {
             last = Some(self.step()?);
         }
         let part = last?;
-        let start = part.start - self.file_start;
+        let before = self.parts - 1;
+        let header = self.names.headers.get(self.file).copied().unwrap_or(0);
+        let header_lines = u64::from(header > 0);
+        // The owner's file has the header once, and not in each of the parts before this one.
+        let start = (part.start - self.file_start).checked_sub(before * header)?;
         Some(InputPart {
             file: self.names.files.get(self.file)?.clone(),
             line: match self.names.split {
-                Split::Lines(lines) => Some((self.parts - 1) * lines.max(1) + 1),
+                Split::Lines(lines) => {
+                    Some(before * (lines.max(1) - header_lines) + header_lines + 1)
+                }
                 Split::Bytes(_) | Split::File => None,
             },
-            start,
+            start: start + header,
             end: start + part.len,
         })
     }
@@ -132,7 +159,7 @@ mod tests {
     use crate::split::split;
 
     /// Splits files with these names and contents, and describes the input of each task.
-    fn described(files: &[(&str, &str)], how: Split) -> Vec<String> {
+    fn described(files: &[(&str, &str)], how: Split, has_header: bool) -> Vec<String> {
         let folder = tempfile::tempdir().expect("a folder");
         let store = Store::open(folder.path(), 1 << 30).expect("a store");
         let source = |(name, text): &(&str, &str)| Source {
@@ -142,7 +169,7 @@ mod tests {
         };
         let sources: Vec<Source> = files.iter().map(source).collect();
         let cut = split(&store, &sources, how).expect("parts");
-        let names = put(&store, &sources, how).expect("stored");
+        let names = put(&store, &sources, how, has_header).expect("stored");
         let mut parts = InputParts::open(&store, cut.table, names).expect("names");
         let describe = |task| {
             let InputPart {
@@ -168,7 +195,7 @@ mod tests {
             ("", "6\n"),
         ];
         assert_eq!(
-            described(&files, Split::Lines(2)),
+            described(&files, Split::Lines(2), false),
             [
                 "a: line 1, 0..4",
                 "a: line 3, 4..6",
@@ -177,12 +204,30 @@ mod tests {
             ]
         );
         assert_eq!(
-            described(&files[..3], Split::Bytes(5)),
+            described(&files[..3], Split::Bytes(5), false),
             ["a: 0..5", "a: 5..6", "b: 0..4"]
         );
         assert_eq!(
-            described(&files[..3], Split::File),
+            described(&files[..3], Split::File, false),
             ["a: 0..6", "none: 0..0", "b: 0..4"]
+        );
+    }
+
+    #[test]
+    fn a_repeated_header_does_not_shift_lines_and_bytes() {
+        let files = [
+            ("a", "id\n1\n2\nid\n3\n4\n"),
+            ("", "id\n5\n"),
+            ("b", "name\n6\n"),
+        ];
+        assert_eq!(
+            described(&files, Split::Lines(3), true),
+            [
+                "a: line 2, 3..7",
+                "a: line 4, 7..11",
+                "a: line 6, 11..13",
+                "b: line 2, 5..7"
+            ]
         );
     }
 
@@ -197,7 +242,7 @@ mod tests {
             len: text.len() as u64,
         }];
         let cut = split(&store, &sources, Split::Lines(1)).expect("parts");
-        let names = put(&store, &sources, Split::Lines(1)).expect("stored");
+        let names = put(&store, &sources, Split::Lines(1), false).expect("stored");
         let mut parts = InputParts::open(&store, cut.table, names).expect("names");
         assert_eq!(parts.of(40).expect("a part").line, Some(41));
         assert_eq!(parts.of(99).expect("a part").start, 198);

@@ -121,10 +121,21 @@ fn per_execution(view: JobView<'_>) -> Option<Credits> {
     Some(view.spec().tariff(price).cost(work))
 }
 
-/// The accepted work, plus the fees once they are paid.
+/// The accepted work, plus the fees of the leases: those that are paid while the job runs, and all
+/// that will be paid once it has ended.
 fn owed(driver: &Driver, view: JobView<'_>) -> Credits {
-    sum(view.workers().into_iter().map(|worker| worker.owed))
-        .max(driver.peer.settlement().paid_for(&view.id()))
+    let settlement = driver.peer.settlement();
+    let work = sum(view.workers().into_iter().map(|worker| worker.owed));
+    let so_far = work.max(settlement.paid_for(&view.id()));
+    if !view.is_over() {
+        return so_far;
+    }
+    // The first receipt of a lease pays its fee, so a lease without results costs nothing.
+    let leases = view.leases().iter();
+    let unused = leases.filter(|(_, granted)| granted.service().accepted == 0);
+    let saved = sum(unused.map(|(lease, _)| settlement.fee_due(lease)));
+    let in_all = settlement.cost_of(&view.id()).checked_sub(saved);
+    so_far.max(in_all.unwrap_or_default())
 }
 
 /// The cost of the levels of a job's reduction so far, in atto-credits.

@@ -52,7 +52,10 @@ pub enum ProgramError {
     /// A function of WASI preview 1, imported with the wrong type.
     #[error("the program imports a WASI function with the wrong type: {}", printable(.0))]
     ImportType(String),
-    #[error("the program has no `_start` function: build it as a command, not as a library")]
+    #[error(
+        "the program has no `_start` function: build it for wasm32-wasip1, as a command and not \
+         as a library"
+    )]
     NoStart,
     #[error(
         "the program needs {needs} bytes of memory from the start, and {allowed} are allowed: \

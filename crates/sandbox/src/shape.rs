@@ -223,11 +223,12 @@ impl Shape {
     }
 
     fn on_memories(&mut self, memories: MemorySectionReader<'_>) -> Result<(), ProgramError> {
-        if memories.count() > 1 {
-            return Err(ProgramError::Proposal(Proposal::MultiMemory));
-        }
-        for memory in memories {
+        for (before, memory) in memories.into_iter().enumerate() {
+            // A section that only announces more memories is malformed, and uses no proposal.
             let memory = memory?;
+            if before > 0 {
+                return Err(ProgramError::Proposal(Proposal::MultiMemory));
+            }
             proposal::check_memory(&memory)?;
             self.memory = memory.initial.saturating_mul(WASM_PAGE_BYTES);
         }

@@ -50,7 +50,7 @@ pub async fn run(context: &Context) -> Outcome {
             findings: &findings,
         })?;
     } else {
-        output::text(findings.iter().map(Finding::to_string).collect::<String>())?;
+        output::page(findings.iter().map(Finding::to_string).collect::<String>())?;
     }
     Ok(if healthy {
         Exit::Complete

@@ -9,7 +9,7 @@ use crate::sources::Program;
 use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{failed, output, quantity, spending, trust, wait};
-use pocketmesh_api::{JobDetail, JobSummary, OfferRow, RerunJob, ResultScope, WorkerRow};
+use pocketmesh_api::{JobDetail, JobState, JobSummary, OfferRow, RerunJob, ResultScope, WorkerRow};
 use pocketmesh_node::home::Size;
 use std::path::Path;
 use std::time::Duration;
@@ -37,7 +37,7 @@ async fn list(context: &Context, wide: bool) -> Outcome {
         let program = &context.program;
         context.note(format!("no jobs yet: `{program} run PROG.wasm` starts one"));
     } else {
-        output::text(jobs_table(&jobs, wide).to_string())?;
+        output::page(jobs_table(&jobs, wide).to_string())?;
     }
     Ok(Exit::Complete)
 }
@@ -47,7 +47,7 @@ async fn describe(context: &Context, job: &str) -> Outcome {
     if context.json {
         output::json(&detail)?;
     } else {
-        output::text(description(&detail))?;
+        output::page(description(&detail))?;
     }
     Ok(Exit::Complete)
 }
@@ -190,7 +190,9 @@ fn jobs_table(jobs: &[JobSummary], wide: bool) -> Table {
         if wide {
             row.push(disk(job));
         }
-        row.push(one_line(&job.message));
+        if job.state != JobState::Complete {
+            row.push(one_line(&job.message));
+        }
         table.row(row);
     }
     table
@@ -209,7 +211,7 @@ fn description(detail: &JobDetail) -> String {
         "job         {}\n\
          name        {}\n\
          state       {}\n\
-         tasks       {} of {} final, {} held for audits, {} running, {} failed\n\
+         tasks       {} of {} ended, {} of them failed; {} held for audits, {} running\n\
          executions  {} by workers, {} here, {} voided\n\
          age         {}\n",
         job.id,
@@ -217,9 +219,9 @@ fn description(detail: &JobDetail) -> String {
         state_text(job),
         job.done,
         job.tasks,
+        job.failed_tasks,
         job.held,
         job.running,
-        job.failed_tasks,
         job.executions,
         job.own_runs,
         job.voided,
@@ -286,7 +288,7 @@ fn workers_table(workers: &[WorkerRow]) -> Table {
     ]);
     for worker in workers {
         table.row([
-            worker.peer.to_string(),
+            worker.peer.short(),
             worker.price.0.to_string(),
             worker.done.to_string(),
             worker.accepted.to_string(),

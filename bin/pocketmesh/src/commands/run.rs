@@ -162,7 +162,7 @@ async fn show(
         let files = quantity::count(report.files, "file");
         let get = command(context, "job get", id);
         context.note(format!(
-            "the tasks left {files} under /out: fetch them with `{get} -o DIR`"
+            "the tasks left {files}: fetch them with `{get} -o DIR`"
         ));
     }
     let has_all = dir.is_some() || !context.json && report.files == 0;
@@ -199,10 +199,12 @@ fn verdict(context: &Context, report: &Report, which: ResultScope) -> Exit {
     }
     if let Some(task) = report.failed.first() {
         let exec = command(context, "exec --job", &report.job.to_string());
+        let rerun = command(context, "job rerun", &report.job.to_string());
         context.note(format!(
-            "repeat it here with `{exec} --task {}`",
+            "to repeat one here: `{exec} --task {}`",
             task.index
         ));
+        context.note(format!("after a fix: `{rerun} FIXED.wasm --failed`"));
     }
     Exit::Partial
 }

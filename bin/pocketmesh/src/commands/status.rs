@@ -14,7 +14,7 @@ pub async fn show(context: &Context) -> Outcome {
     if context.json {
         output::json(&status)?;
     } else {
-        output::text(text(&status))?;
+        output::page(text(&status))?;
     }
     Ok(Exit::Complete)
 }
@@ -44,7 +44,7 @@ fn text(status: &Status) -> String {
          offers     {} heard, {} bid on, {} won{}\n\
          work       {} tasks executed, {} accepted, {} voided\n\
          jobs       {} active, {} finished\n\
-         storage    {} of {} used, {} of it needed{}{}",
+         storage    {} of {} used, {} of it kept for jobs{}{}",
         status.peer,
         one_line(&status.network),
         one_line(&status.version),

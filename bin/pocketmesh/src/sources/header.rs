@@ -1,7 +1,6 @@
 //! `--header`: repeats the first line of an input at the start of each part.
 //!
-//! This happens during the upload. The daemon knows nothing of it, and splits the input into parts
-//! that are one line longer.
+//! This happens during the upload. The daemon splits the input into parts that are one line longer.
 
 use futures::{StreamExt, stream};
 use pocketmesh_api::{Chunk, Chunks, Split};

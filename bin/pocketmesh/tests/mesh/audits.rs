@@ -77,9 +77,11 @@ fn three_saboteurs_of_ten_are_caught_with_proofs_and_the_picture_is_right() {
         let all = &job["cost"]["all_per_result"];
         println!("{paid} executions per paid result, {all} in total");
         // One execution by a worker and one by the requester. Voided results and hedges add only to
-        // the second figure.
+        // the second figure. On a busy machine the job outgrows its requester, and the remaining
+        // tasks get a second worker and audits.
+        let most = if job["cost"]["audits"] == 0 { 2.5 } else { 3.5 };
         assert!(
-            (1.9..2.5).contains(&paid.as_f64().expect("a number")),
+            (1.9..most).contains(&paid.as_f64().expect("a number")),
             "{job}"
         );
         assert!(all.as_f64() >= Some(1.9), "{job}");

@@ -304,7 +304,7 @@ fn files_reach_every_task_and_return_by_its_number() {
     let output = mesh.ok(2, &args);
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(
-        said.contains("the tasks left 2 files under /out") && said.contains("-o DIR"),
+        said.contains("the tasks left 2 files") && said.contains("-o DIR"),
         "{said}"
     );
     let job = mesh.only_job(2)["id"].as_str().expect("an id").to_owned();

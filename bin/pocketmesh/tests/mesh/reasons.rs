@@ -1,8 +1,7 @@
 //! Why nobody works on a job, as the owners on both sides read it. specs/jobs.md §11.
 
 use crate::rig::{Killed, Testnet, guest};
-use serde_json::Value;
-use std::fs;
+use std::{cell::Cell, fs, process::Command};
 
 /// The page that lists all reasons with their texts.
 const PAGE: &str = include_str!("../../../../specs/jobs.md");
@@ -51,10 +50,13 @@ fn submit(mesh: &Testnet, args: &[&str]) -> String {
 
 /// Waits until the newest job waits for this reason, and returns what its owner reads.
 fn standing(mesh: &Testnet, code: &str) -> String {
-    let waits = |job: &Value| job["waits_for"] == code;
-    mesh.wait_until(code, || waits(&mesh.only_job(REQUESTER)));
-    let job = mesh.only_job(REQUESTER);
-    job["message"].as_str().expect("a text").to_owned()
+    let message = Cell::new(None);
+    mesh.wait_until(code, || {
+        let job = mesh.only_job(REQUESTER);
+        message.set(job["message"].as_str().map(str::to_owned));
+        job["waits_for"] == code
+    });
+    message.take().expect("a text")
 }
 
 fn wait_for_peers(mesh: &Testnet, count: u64) {
@@ -99,6 +101,48 @@ fn both_owners_read_why_nobody_bids() {
         }
         mesh.ok(REQUESTER, &["job", "stop", &job]);
     }
+}
+
+#[test]
+fn peers_that_hang_are_told_apart_from_peers_that_refuse() {
+    let mesh = Testnet::start(3);
+    let pids = WORKERS.map(|worker| mesh.pid(worker).to_string());
+    let signal = |name| {
+        let status = Command::new("kill").arg(name).args(&pids).status();
+        assert!(status.expect("kill runs").success());
+    };
+    signal("-STOP");
+    submit(&mesh, &[&guest("noop")]);
+    let said = standing(&mesh, "no_answer");
+    signal("-CONT");
+    let advice = texts("no_answer")[0].split_once(':').expect("advice").1;
+    assert!(
+        said.starts_with("no peer has answered") && said.ends_with(advice),
+        "{said}"
+    );
+    assert_eq!(mesh.wait_for_end(REQUESTER)["state"], "complete");
+}
+
+#[test]
+fn a_job_says_that_the_quota_is_full_and_continues_when_there_is_room() {
+    let mesh = Testnet::start(3);
+    let usual = configuration(&mesh, REQUESTER);
+    mesh.kill(REQUESTER);
+    configure(&mesh, REQUESTER, &usual, "[storage]", "quota = \"3 MiB\"");
+    let _requester = mesh.restart_beside(REQUESTER, WORKERS[0]);
+    let textgen = guest("textgen");
+    let write = |seed| submit(&mesh, &[&textgen, "--replicas", "1", "--", seed, "2000000"]);
+    let unfetched = write("1");
+    mesh.wait_for_end(REQUESTER);
+    write("2");
+    let said = standing(&mesh, "quota_full");
+    let advice = texts("quota_full")[0].split_once(';').expect("advice").1;
+    assert!(
+        said.contains("of 3 MiB") && said.ends_with(advice),
+        "{said}"
+    );
+    mesh.ok(REQUESTER, &["job", "rm", &unfetched]);
+    assert_eq!(mesh.wait_for_end(REQUESTER)["state"], "complete");
 }
 
 #[test]

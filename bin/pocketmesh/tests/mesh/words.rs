@@ -184,3 +184,26 @@ fn fetched_results_make_room_and_removed_jobs_stay_removed() {
     assert!(said.contains(&all[0][..6]), "{said}");
     drop(daemon);
 }
+
+#[test]
+fn the_cost_at_the_end_of_a_job_includes_fees_that_are_not_paid_yet() {
+    let mesh = Testnet::start(3);
+    let nano = |amount: &Value| {
+        amount
+            .as_str()
+            .expect("an amount")
+            .parse::<f64>()
+            .expect("a number")
+            / 1e9
+    };
+    for _ in 0..10 {
+        let report = mesh.json(1, &["run", &guest("noop"), "--replicas", "2"]);
+        let told = nano(&report["spending"]["owed"]);
+        assert!(told > nano(&report["owed"]), "no fees: {report}");
+        let id = report["job"].as_str().expect("an id");
+        mesh.wait_until("what was told is paid", || {
+            let paid = nano(&mesh.json(1, &["job", "describe", id])["spending"]["paid"]);
+            (paid - told).abs() < 0.001
+        });
+    }
+}

@@ -229,10 +229,12 @@ async fn jobs_arrive_as_they_were_described() {
         job(Input::None),
         job(Input::Range { start: 5, end: 15 }),
         job(Input::Split {
+            header: false,
             sources: vec![source.clone()],
             split: Split::Lines(100),
         }),
         job(Input::Split {
+            header: false,
             sources: vec![source.clone(), source.clone()],
             split: Split::Bytes(1 << 16),
         }),
@@ -253,6 +255,7 @@ async fn jobs_arrive_as_they_were_described() {
             }],
             input_name: "input.txt".into(),
             ..job(Input::Split {
+                header: false,
                 sources: vec![source],
                 split: Split::File,
             })

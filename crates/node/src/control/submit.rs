@@ -301,14 +301,16 @@ async fn divide(server: &ControlServer, input: &Input) -> Answer<Divided> {
         Input::Split {
             sources,
             split: how,
+            header,
         } => {
             super::sources::fetch_missing(server, sources).await?;
             let store = server.store.clone();
             let sources = sources.clone();
             let how = *how;
+            let header = *header;
             let split = tokio::task::spawn_blocking(move || {
                 let cut = split::split(&store, &sources, how)?;
-                let names = input_names::put(&store, &sources, how)?;
+                let names = input_names::put(&store, &sources, how, header)?;
                 Ok::<_, SplitError>((cut, names))
             });
             let (cut, names) = split

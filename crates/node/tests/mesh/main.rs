@@ -95,6 +95,7 @@ async fn word_count(mesh: &Mesh, number: usize, text: &str) -> (SubmitJob, [Blob
     let mut job = rig::job(
         map,
         Input::Split {
+            header: false,
             sources: vec![source],
             split: Split::Lines(400),
         },

@@ -23,6 +23,7 @@ async fn cores_hardly_wait_for_inputs_after_the_first() {
         len: bytes.len() as u64,
     };
     let input = Input::Split {
+        header: false,
         sources: vec![source],
         split: Split::Bytes(INPUT_BYTES as u64),
     };

@@ -228,6 +228,19 @@ fn a_trap_says_which_it_was_and_in_which_functions() {
 }
 
 #[test]
+fn a_panic_names_the_functions_of_its_author() {
+    let wasm = wat(r#"(module (func $abort unreachable)
+        (func $_RNvNtC4core9panicking9panic_fmt (call $abort))
+        (func $_RNvC3sum5parse (call 1))
+        (func $_ZN3sum4main17h0123456789abcdefE (export "_start") (call 2)))"#);
+    let said = String::from_utf8(outcome(&wasm, task()).written.stderr).expect("text");
+    assert!(
+        said.ends_with("executed in sum::parse, called by sum::main\n"),
+        "{said}"
+    );
+}
+
+#[test]
 fn an_exception_that_is_not_caught_is_a_trap() {
     let wasm =
         wat(r#"(module (tag $t) (func $parse (throw $t)) (func (export "_start") (call $parse)))"#);

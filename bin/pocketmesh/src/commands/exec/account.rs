@@ -129,6 +129,9 @@ impl Account {
     fn comparison(&self) -> String {
         match (&self.exit_in_job, self.same_as_in_job) {
             (Some(_), Some(true)) => ", the same outcome as in the job".into(),
+            (Some(exit), _) if *exit == self.exit => {
+                ", as in the job, but with other output or fuel".into()
+            }
             (Some(exit), _) => format!("; the outcome in the job was another one: {exit}"),
             (None, _) => String::new(),
         }

@@ -139,7 +139,11 @@ impl Plan {
                     *split
                 };
                 let sources = upload(client, activity, sources, split, self.header).await?;
-                Input::Split { sources, split }
+                Input::Split {
+                    sources,
+                    split,
+                    header: self.header,
+                }
             }
         };
         let files = self.files.upload(client, activity).await?;

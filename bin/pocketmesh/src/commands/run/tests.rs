@@ -136,12 +136,12 @@ fn a_small_job_is_done_here() {
         "task    210 ms, measured on 8 runs here",
         "time    42 s on this device",
         "cost    nothing",
-        "errors  none: only your own devices run tasks",
+        "errors  no wrong results: only your own devices run tasks",
     ];
     assert_before(&job, &promise, &free, &before);
     let after = [
         "done    400 tasks in 1 min 15 s; runs: 400 here",
-        "errors  none: only your own devices run tasks",
+        "errors  no wrong results: only your own devices run tasks",
         "result  in out",
     ];
     assert_after(&job, [400, 0, 0], &promise, &free, &after);
@@ -223,12 +223,12 @@ fn a_fleet_works_for_nothing() {
         "task    1.0 s, measured on 8 runs here",
         "time    30 min on this device, 10 min with your fleet",
         "cost    nothing",
-        "errors  none: only your own devices run tasks",
+        "errors  no wrong results: only your own devices run tasks",
     ];
     assert_before(&job, &promise, &free, &before);
     let after = [
         "done    3600 tasks in 1 min 15 s; runs: 1200 here, 2400 elsewhere",
-        "errors  none: only your own devices run tasks",
+        "errors  no wrong results: only your own devices run tasks",
         "result  in out",
     ];
     assert_after(&job, [1_200, 2_400, 0], &promise, &free, &after);
@@ -249,12 +249,12 @@ fn a_lonely_job_takes_as_long_as_it_takes() {
         "task    1.0 s, measured on 1 run here",
         "time    3.3 h on this device",
         "cost    nothing",
-        "errors  none: only your own devices run tasks",
+        "errors  no wrong results: only your own devices run tasks",
     ];
     assert_before(&job, &promise, &free, &before);
     let after = [
         "done    12000 tasks in 1 min 15 s; runs: 12000 here",
-        "errors  none: only your own devices run tasks",
+        "errors  no wrong results: only your own devices run tasks",
         "result  in out",
     ];
     assert_after(&job, [12_000, 0, 0], &promise, &free, &after);
@@ -306,7 +306,7 @@ fn how_results_are_checked_is_said_before_a_task_has_ended() {
     assert!(forecast.is_outdated(&small));
     assert_eq!(
         forecast.update(&small, &promise(Regime::Small, 0.0), &free),
-        ["errors  none: this device runs every task too"]
+        ["errors  no wrong results: this device checks every task"]
     );
     assert_eq!(
         forecast.update(

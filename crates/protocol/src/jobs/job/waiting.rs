@@ -29,7 +29,8 @@ fn reason_of(job: &Job, context: &Context) -> WaitReason {
     let has_member = employed.any(|(_, granted)| granted.is_member());
     if context.capacity.is_disk_full() {
         WaitReason::DiskFull
-    } else if mesh.size() == 0 {
+    } else if mesh.connected().next().is_none() {
+        // The estimate of the mesh's size outlasts the last connection, so it does not count.
         WaitReason::NoPeers
     } else if has_member || workers >= seats {
         reason_of_workers(job, context, workers)

@@ -1,0 +1,60 @@
+//! Folds lines that are too long for a terminal, so that columns stay columns and commands can
+//! still be copied. Files and pipes get each line in one piece.
+
+use std::os::fd::AsFd;
+
+/// The narrowest column that text is folded into.
+const COLUMN_MIN: usize = 30;
+
+/// Folds `text` to the width of `stream`, if that is a terminal.
+pub fn for_stream(stream: impl AsFd, text: &str) -> String {
+    let Some((width, _)) = terminal_size::terminal_size_of(stream) else {
+        return text.to_owned();
+    };
+    let lines = text.split('\n').map(|line| fold(line, width.0.into()));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Folds one line. It continues under its last column, which begins after two spaces, or slightly
+/// indented if that column is too narrow.
+fn fold(line: &str, width: usize) -> String {
+    let (columns, text) = line.split_at(line.rfind("  ").map_or(0, |gap| gap + 2));
+    let mut used = columns.chars().count();
+    let is_column = used > 0 && used + COLUMN_MIN <= width;
+    let indent = if is_column { used } else { 2 };
+    let mut folded = columns.to_owned();
+    let mut is_command = false;
+    let words = text.split_inclusive(|character| {
+        is_command ^= character == '`';
+        character == ' ' && !is_command
+    });
+    for word in words {
+        if used > indent && used + word.trim_end().chars().count() > width {
+            folded = format!("{}\n{:indent$}", folded.trim_end(), "");
+            used = indent;
+        }
+        folded += word;
+        used += word.chars().count();
+    }
+    folded
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_line_continues_under_its_last_column() {
+        let line = "state  no peer bids: their owners do not let them work now";
+        let folded = "state  no peer bids: their owners do not\n       let them work now";
+        assert_eq!(fold(line, 40), folded);
+        assert_eq!(fold(line, 80), line);
+    }
+
+    #[test]
+    fn a_command_stays_in_one_piece() {
+        let line = "fetch it with `pocketmesh job get 0123 -o DIR` later";
+        let folded = "fetch it with\n  `pocketmesh job get 0123 -o DIR`\n  later";
+        assert_eq!(fold(line, 30), folded);
+    }
+}

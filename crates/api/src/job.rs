@@ -58,7 +58,7 @@ pub enum JobState {
     Complete,
     /// Final: some tasks failed or could not be decided. The result holds the others.
     Partial,
-    /// Final, without a result.
+    /// Final: the reduce program failed. The result is the tasks' outputs, unmerged.
     Failed,
     /// Final: the owner stopped the job.
     Stopped,
@@ -75,7 +75,7 @@ impl JobState {
 
     /// Whether a result can be fetched.
     pub fn has_result(self) -> bool {
-        matches!(self, Self::Complete | Self::Partial)
+        matches!(self, Self::Complete | Self::Partial | Self::Failed)
     }
 
     /// The name as in JSON.

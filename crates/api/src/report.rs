@@ -83,6 +83,9 @@ pub struct TaskResult {
     /// The value of `{index}` in the task.
     pub index: u64,
     pub state: TaskState,
+    /// `None` if the program did not exit by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
     /// The length of its standard output in bytes.
     pub stdout: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]

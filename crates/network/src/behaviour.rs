@@ -51,7 +51,7 @@ impl Behaviour {
             .streams
             .iter()
             .map(|name| names.protocol(name))
-            .chain([names.direct()]);
+            .chain([names.direct(), names.instance()]);
         Ok(Self {
             gate: gate::Behaviour::new(config.limits.connections_per_prefix),
             limits: libp2p_connection_limits::Behaviour::new(connection_limits(&config.limits)),

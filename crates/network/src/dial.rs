@@ -25,7 +25,7 @@ pub enum DialError {
     BadAddress(Multiaddr),
     #[error("{host} has no address: {reason}")]
     Unresolved { host: String, reason: String },
-    #[error("{0} is this peer itself")]
+    #[error("{0} is this peer itself, or a device with a copy of its key")]
     Own(Multiaddr),
     #[error("no peer could be reached at {address}: {reason}")]
     Unreachable {

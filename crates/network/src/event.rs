@@ -54,6 +54,8 @@ pub enum Event {
     Misbehaved { peer: PeerId, reason: Misbehaviour },
     /// We listen on a new address. It ends with our own `/p2p/…`.
     Listening(Multiaddr),
+    /// A neighbour says that another device is connected to it with our identity.
+    Double,
 }
 
 /// A violation of the transport protocol.

@@ -2,6 +2,7 @@
 
 use crate::position::{self, Position};
 use libp2p::{StreamProtocol, gossipsub::IdentTopic};
+use std::hash::{BuildHasher, RandomState};
 
 /// The prefix of all names.
 const ROOT: &str = "/pocketmesh/";
@@ -10,6 +11,8 @@ const ROOT: &str = "/pocketmesh/";
 #[derive(Debug, Clone)]
 pub(crate) struct Names {
     network: String,
+    /// Differs between any two starts of a peer.
+    instance: u64,
 }
 
 impl Names {
@@ -17,6 +20,7 @@ impl Names {
     pub(crate) fn new(network: &str) -> Self {
         Self {
             network: network.into(),
+            instance: RandomState::new().hash_one(network),
         }
     }
 
@@ -45,6 +49,17 @@ impl Names {
     /// The protocol of direct messages.
     pub(crate) fn direct(&self) -> StreamProtocol {
         self.protocol("direct")
+    }
+
+    /// The protocol that only this process announces.
+    pub(crate) fn instance(&self) -> StreamProtocol {
+        self.protocol(&format!("instance/{:016x}", self.instance))
+    }
+
+    /// Whether `protocol` is that of some process.
+    pub(crate) fn is_instance(&self, protocol: &StreamProtocol) -> bool {
+        let start = format!("{ROOT}{}/instance/", self.network);
+        protocol.as_ref().starts_with(&start)
     }
 
     /// The protocol of the distributed hash table.

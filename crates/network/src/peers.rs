@@ -18,6 +18,8 @@ pub(crate) type DialReply = oneshot::Sender<Result<PeerId, DialError>>;
 pub(crate) struct Link {
     pub(crate) address: Multiaddr,
     pub(crate) direction: Direction,
+    /// The protocol that names the process at the other end, once it is identified.
+    pub(crate) instance: Option<libp2p::StreamProtocol>,
 }
 
 /// The steps from a connection to a session.

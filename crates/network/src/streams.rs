@@ -75,10 +75,21 @@ impl Behaviour {
     /// Opens a stream on any connection with `peer_id`. Without a connection, `reply` is dropped.
     /// The caller must poll the swarm next.
     pub(crate) fn open(&mut self, peer_id: PeerId, protocol: StreamProtocol, reply: Reply) {
+        self.open_on(peer_id, NotifyHandler::Any, protocol, reply);
+    }
+
+    /// The same on a chosen connection.
+    pub(crate) fn open_on(
+        &mut self,
+        peer_id: PeerId,
+        handler: NotifyHandler,
+        protocol: StreamProtocol,
+        reply: Reply,
+    ) {
         let event = Open { protocol, reply };
         self.queue.push_back(ToSwarm::NotifyHandler {
             peer_id,
-            handler: NotifyHandler::Any,
+            handler,
             event,
         });
     }

@@ -61,6 +61,8 @@ pub struct FetchEnded {
     pub item: Item,
     /// Whether the whole item is now stored.
     pub found: bool,
+    /// Whether it failed because our own store is full.
+    pub lacks_room: bool,
 }
 
 /// The exchange of blobs with other peers.
@@ -124,7 +126,11 @@ impl ItemFault {
             .map(PeerId::to_string)
             .unwrap_or_default();
         match self {
-            Self::Missing | Self::NoRoom(_) => {}
+            Self::Missing => {}
+            Self::NoRoom(bytes) => tracing::warn!(
+                bytes,
+                "no room for the data of a job: raise `quota` in [storage]"
+            ),
             Self::LongList(_) | Self::List(_) => {
                 tracing::warn!(from, error = %self, "refused a tree of files")
             }
@@ -196,7 +202,15 @@ impl Exchange {
         if let Some(found) = refused {
             tracing::debug!(?cause, "refused a fetch: too many are queued for its cause");
             let fetched = self.fetched.clone();
-            tokio::spawn(async move { fetched.send(FetchEnded { item, found }).await });
+            tokio::spawn(async move {
+                fetched
+                    .send(FetchEnded {
+                        item,
+                        found,
+                        lacks_room,
+                    })
+                    .await
+            });
         }
         self.start_queued();
     }
@@ -254,12 +268,17 @@ impl Exchange {
             lock(&self.queue).put_aside(cause, request, bytes);
             return self.start_queued();
         }
+        let lacks_room = matches!(fetched, Err(ItemFault::NoRoom(_)));
         let found = fetched.inspect_err(|fault| fault.log(&from)).is_ok();
         let mut ended: Vec<FetchEnded> = Vec::new();
         ended.extend(
             lock(&self.queue)
                 .end(cause, item, found)
-                .map(|found| FetchEnded { item, found }),
+                .map(|found| FetchEnded {
+                    item,
+                    found,
+                    lacks_room,
+                }),
         );
         if let [only] = from.from.as_slice()
             && !found
@@ -269,7 +288,11 @@ impl Exchange {
                 lock(&self.queue)
                     .give_up(cause, *only)
                     .into_iter()
-                    .map(|item| FetchEnded { item, found: false }),
+                    .map(|item| FetchEnded {
+                        item,
+                        found: false,
+                        lacks_room: false,
+                    }),
             );
         }
         self.start_queued();

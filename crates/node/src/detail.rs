@@ -7,7 +7,7 @@ use pocketmesh_api::{
 use pocketmesh_protocol::{
     End, ReduceError,
     jobs::{reduction::Reduction, view::JobView},
-    status::{Counts, Phase, WaitReason, WorkerView},
+    status::{Phase, WaitReason, WorkerView},
 };
 use pocketmesh_types::{Credits, Fuel, JobId, TaskIndex, outcome::Output, text};
 use std::time::Duration;
@@ -69,6 +69,8 @@ fn state_of(view: JobView<'_>, reduction: Option<&Reduction>) -> JobState {
             // The outputs are not merged, and so they are the result.
             Some(Some(Err(ReduceError::TasksFailed(_)))) => JobState::Partial,
             Some(Some(Err(_))) => JobState::Failed,
+            // The disk has lost outputs since the job ended.
+            None if view.finals().len() < view.spec().tasks => JobState::Partial,
             _ if end == End::Complete && view.counts().unsuccessful == 0 => JobState::Complete,
             _ => JobState::Partial,
         },
@@ -93,13 +95,10 @@ struct Wait {
 
 /// What a job waits for. `None` if somebody works on it, or did a moment ago.
 fn wait_of(driver: &Driver, view: JobView<'_>) -> Option<Wait> {
-    if view.is_running()
-        && view.awaits_data()
-        && let Some(lacking) = driver.exchange.lacking_bytes()
-    {
+    if view.is_running() && driver.lacks_room(&view.id()) {
         return Some(Wait {
             code: reasons::QUOTA_FULL,
-            text: reasons::of_quota(&driver.store.usage(), lacking),
+            text: reasons::of_quota(&driver.store.usage()),
         });
     }
     let wait = driver.peer.wait_of(&view.id())?;
@@ -182,12 +181,23 @@ fn standing(view: JobView<'_>) -> String {
 fn partial(driver: &Driver, view: JobView<'_>, reduction: Option<&Reduction>) -> String {
     let left = view.spec().tasks.saturating_sub(view.finals().len());
     if view.phase() == Phase::Over(End::Expired) {
-        let why = view.waited_for();
-        let why = why.map(|reason| format!("; {}", explain(driver, view, &reason)));
+        let notes = driver.job_notes.of(&view.id());
+        let why = if notes.is_some_and(|notes| notes.lacked_room) {
+            Some("; the storage quota of this device was full".into())
+        } else {
+            let reason = view.waited_for();
+            reason.map(|reason| format!("; {}", explain(driver, view, &reason)))
+        };
         return format!(
             "{} without a final result when the deadline passed{}",
             text::count(left.into(), "task"),
             why.unwrap_or_default()
+        );
+    }
+    if view.phase() == Phase::Over(End::Complete) && left > 0 {
+        let lost = text::count(left.into(), "result");
+        return format!(
+            "the disk has lost {lost}: `pocketmesh job rerun --failed` makes up for it"
         );
     }
     if view.spec().budget.is_some() && left > 0 {
@@ -196,15 +206,8 @@ fn partial(driver: &Driver, view: JobView<'_>, reduction: Option<&Reduction>) ->
              (`--fuel`, `--output-limit`)"
         );
     }
-    let Counts {
-        unsuccessful,
-        unresolved,
-        ..
-    } = view.counts();
-    let mut message = format!("{} failed", text::count(unsuccessful.into(), "task"));
-    if unresolved > 0 {
-        message += &format!(", {unresolved} could not be decided");
-    }
+    let failed = u64::from(view.counts().unsuccessful + view.counts().unresolved);
+    let mut message = format!("{} failed", text::count(failed, "task"));
     if let Some(Err(ReduceError::TasksFailed(_))) = reduction.and_then(Reduction::outcome) {
         message += "; the outputs are not merged, because that would hide it: `--reduce-partial` \
                     merges what there is";

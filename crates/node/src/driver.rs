@@ -10,6 +10,7 @@ mod prove;
 mod records;
 mod reduce;
 mod requests;
+mod runs;
 
 pub use assemble::{Opened, assemble};
 pub use requests::Request;
@@ -36,7 +37,7 @@ use pocketmesh_network::{DisconnectReason, Event, Events, Handle};
 use pocketmesh_protocol::{
     Command, CommandId, Effect, Event as PeerEvent, Gathered, Input, Peer, Reply, RunId,
 };
-use pocketmesh_sandbox::{Executor, Priority};
+use pocketmesh_sandbox::Executor;
 use pocketmesh_store::{Index, journal};
 use pocketmesh_types::{Bytes, JobId, OfferId, Output, PeerId, TaskIndex};
 use pocketmesh_wire::{Envelope, Key, Message, OpenError};
@@ -81,7 +82,7 @@ pub struct EventSources {
 /// effect that takes time, such as a fetch or an execution, runs on another task or thread and
 /// reports its end through one of the [`EventSources`].
 ///
-/// The driver never decides anything about leases, results or money. What it does decide is local:
+/// The driver never decides anything about leases, results or credit. What it does decide is local:
 /// when the disk is full, what is logged, and what the owner is shown.
 pub struct Driver {
     pub home: Home,
@@ -96,6 +97,7 @@ pub struct Driver {
     /// Reports task inputs that were read.
     parts: mpsc::Sender<PartsRead>,
     runner: TaskRunner,
+    own_runs: BTreeMap<RunId, runs::OwnRun>,
     /// Checks programs. The executor of `runner` may be another one.
     pub executor: Arc<dyn Executor>,
     pub journal: Appender,
@@ -178,24 +180,9 @@ impl Driver {
                 event = next_of(&mut sources.journal), if !self.journal.is_broken() => {
                     self.on_journal(event).await?;
                 }
-                Some((run, result)) = sources.finished.recv() => {
-                    if let (Some(requester), Ok(executed)) = (self.peer.client_of(run), &result) {
-                        self.exchange.restrict(&executed.outcome, requester);
-                    }
-                    // On a full disk, a failed execution is not the task's fault: see
-                    // `is_out_of_space`.
-                    let is_lost = result.is_err() && self.peer.jobs().runs_here(&run);
-                    if !(is_lost && self.is_out_of_space().await?) {
-                        self.tell(Input::ExecutionFinished { run, result }).await?;
-                    }
-                }
+                Some(finished) = sources.finished.recv() => self.on_finished(finished).await?,
                 Some(read) = sources.parts.recv() => self.on_parts_read(read).await?,
-                Some(FetchEnded { item, found }) = sources.fetched.recv() => {
-                    let is_lost = !found && self.peer.jobs().awaits(&item);
-                    if !(is_lost && self.is_out_of_space().await?) {
-                        self.tell(Input::Fetched { item, found }).await?;
-                    }
-                }
+                Some(ended) = sources.fetched.recv() => self.on_fetched(ended).await?,
                 Some(request) = sources.requests.recv() => {
                     let effects = self.on_request(request);
                     self.perform(effects).await?;
@@ -210,7 +197,7 @@ impl Driver {
                     let times = self.runner.processor_times();
                     self.tell(Input::ProcessorTime(times)).await?;
                     self.check_disk().await?;
-                    self.exchange.use_room();
+                    self.use_room();
                 }
                 _ = housekeeping.tick() => self.run_housekeeping().await?,
             }
@@ -250,11 +237,8 @@ impl Driver {
                         let _ = self.network.report(token, acceptance).await;
                     }
                 }
-                Effect::Execute(run) => {
-                    let priority = self.priority_of(run.run);
-                    self.runner.execute(run, priority);
-                }
-                Effect::Cancel(run) => self.runner.cancel(run),
+                Effect::Execute(run) => self.execute(run),
+                Effect::Cancel(run) => self.cancel(run),
                 Effect::Suspend(run) => self.runner.suspend(run),
                 Effect::Resume(run) => self.runner.resume(run),
                 Effect::Fetch {
@@ -314,19 +298,6 @@ impl Driver {
         }
     }
 
-    /// Our own jobs compete with the owner's other programs. So do those of our fleet, while we
-    /// have none. The work of other peers waits for all of them, unless this device is dedicated to
-    /// it.
-    fn priority_of(&self, run: RunId) -> Priority {
-        let jobs = self.peer.jobs();
-        let is_ours = jobs.runs_here(&run) || (jobs.are_over() && self.peer.is_for_member(run));
-        if is_ours || self.dedicated {
-            Priority::Normal
-        } else {
-            Priority::Idle
-        }
-    }
-
     /// Reads task inputs for one of our jobs, without blocking the loop.
     fn read_parts(&self, job: JobId, table: Output, tasks: Vec<TaskIndex>) {
         let input_reader = self.input_reader.clone();
@@ -334,6 +305,17 @@ impl Driver {
         // The receiver is gone only when the daemon stops.
         let tell = async move |read| drop(done.send((job, read)).await);
         tokio::spawn(input_reader.read_all(parts::owner(&job), table, tasks, tell));
+    }
+
+    async fn on_fetched(&mut self, ended: FetchEnded) -> Result<(), LoopError> {
+        let FetchEnded { item, found, .. } = ended;
+        if !found && self.peer.jobs().awaits(&item) && self.is_out_of_space().await? {
+            return Ok(());
+        }
+        if ended.lacks_room {
+            self.tell(Input::NoRoom(item)).await?;
+        }
+        self.tell(Input::Fetched { item, found }).await
     }
 
     async fn on_parts_read(&mut self, read: PartsRead) -> Result<(), LoopError> {
@@ -423,6 +405,7 @@ impl Driver {
                 tracing::info!(%peer, ?via, "learned of a peer");
                 Ok(())
             }
+            Event::Double => self.tell(Input::Double).await,
             Event::Misbehaved { .. } => Ok(()),
             Event::Listening(address) => {
                 tracing::info!(%address, "listening");

@@ -118,14 +118,13 @@ pub fn of_job(reason: &WaitReason, job: &JobSpec) -> String {
     }
 }
 
-/// Why a job waits for room in the blob store. An output of it needs `lacking` more bytes.
-pub fn of_quota(usage: &Usage, lacking: u64) -> String {
+/// Why a job waits for room in the blob store.
+pub fn of_quota(usage: &Usage) -> String {
     format!(
-        "the storage quota of this device is full: {} of {} are still needed, and {} more are \
-         wanted; fetch or remove results (`pocketmesh job list --wide`), or raise `quota`",
+        "the storage quota of this device is full: {} of {} are still needed, and an output does \
+         not fit; fetch or remove results (`pocketmesh job list --wide`), or raise `quota`",
         Size(usage.pinned_bytes),
         Size(usage.quota_bytes),
-        Size(lacking),
     )
 }
 
@@ -210,6 +209,7 @@ pub fn of_end(reason: LeaseEnded) -> &'static str {
             DeclineReason::ProgramUnavailable => {
                 "could not fetch the program or its files from this device"
             }
+            DeclineReason::NoRoom => "has no room for the program or its files in its quota",
             DeclineReason::ProgramRefused => "cannot run the program",
             DeclineReason::NoCredit => "has no trust left for this device, or was not paid in time",
             DeclineReason::Unjust => "says that this device has rejected a correct result",
@@ -364,7 +364,7 @@ mod tests {
             pinned_bytes: 900 << 20,
             quota_bytes: 1 << 30,
         };
-        let row = format!("| `{QUOTA_FULL}` | {} |", of_quota(&usage, 200 << 20));
+        let row = format!("| `{QUOTA_FULL}` | {} |", of_quota(&usage));
         assert!(
             PAGE.contains(&row),
             "specs/jobs.md §11 lacks this row: {row}"

@@ -1,6 +1,6 @@
 //! What became of each task of a job: `report.json`, and the failed tasks in a job's details.
 //!
-//! Whoever reads them wants to know which tasks are in the result, which input a failed one had,
+//! Their reader wants to know which tasks are in the result, which input a failed one had,
 //! and what it said.
 
 use crate::{
@@ -14,8 +14,11 @@ use pocketmesh_api::{FailedTask, InputPart, JobDetail, Report, ResultRow, TaskRe
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::{FinalTask, jobs::reduction::Reduction};
 use pocketmesh_store::index::UseError;
-use pocketmesh_types::{BlobId, Fuel, Hash, JobId, JobSpec, Output, TaskIndex, limits};
+use pocketmesh_types::{
+    BlobId, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, TaskIndex, limits,
+};
 use std::{
+    collections::BTreeMap,
     fmt::Display,
     io::{self, Read},
 };
@@ -46,6 +49,8 @@ pub struct TaskLister {
     finals: ResultFilter,
     /// Whether a reduce program has merged the outputs.
     is_reduced: bool,
+    /// Why tasks had no outcome on this device.
+    failures: BTreeMap<TaskIndex, String>,
 }
 
 impl TaskLister {
@@ -61,6 +66,9 @@ impl TaskLister {
             names: notes.map(|notes| notes.inputs.names()).unwrap_or_default(),
             finals: ResultFilter::finals(view.finals()),
             is_reduced: matches!(merged, Some(Ok(_))),
+            failures: notes
+                .map(|notes| notes.failures.clone())
+                .unwrap_or_default(),
         })
     }
 
@@ -83,8 +91,7 @@ impl TaskLister {
         for result in results.of_job(&self.job) {
             let result = result.map_err(text)?;
             let state = self.state_of(&result);
-            let stdout = result.outcome.map_or(0, |outcome| outcome.stdout.len);
-            let input = listing.add(result.task, state, stdout);
+            let input = listing.add(result.task, state, result.outcome);
             if let Some(outcome) = result.outcome {
                 fuel = fuel.saturating_add(outcome.fuel.0);
                 let files = trees::read(store, outcome.files).map_err(text)?;
@@ -178,11 +185,12 @@ impl TaskLister {
 
     fn describe(&self, result: &FinalTask, input: Option<InputPart>, store: &Store) -> FailedTask {
         let exit = result.outcome.map(|outcome| outcome.exit.to_string());
+        let exit = exit.or_else(|| self.failures.get(&result.task).cloned());
         // It is gone if the owner has fetched the result and its space was needed.
         let stderr = stderr_end(result, store, STDERR_SHOWN_BYTES).unwrap_or_default();
         FailedTask {
             index: self.spec.index_of(result.task),
-            exit: exit.unwrap_or_else(|| "could not be decided".into()),
+            exit: exit.unwrap_or_else(|| "no device could finish it".into()),
             stderr: String::from_utf8_lossy(&stderr).into_owned(),
             input,
         }
@@ -205,27 +213,41 @@ struct Listing<'a> {
 impl Listing<'_> {
     /// Adds a task, and those before it as missing. Returns its input, if it is listed or has
     /// failed.
-    fn add(&mut self, task: TaskIndex, state: TaskState, stdout: u64) -> Option<InputPart> {
+    fn add(
+        &mut self,
+        task: TaskIndex,
+        state: TaskState,
+        outcome: Option<Outcome>,
+    ) -> Option<InputPart> {
         if self.spec.tasks > LISTED_MAX {
             let has_failed = state == TaskState::Failed;
             return has_failed.then(|| self.input_of(task)).flatten();
         }
         self.skip_to(task);
-        self.push(task, state, stdout)
+        self.push(task, state, outcome)
     }
 
     fn skip_to(&mut self, task: TaskIndex) {
         while self.next < task {
-            self.push(self.next, TaskState::Missing, 0);
+            self.push(self.next, TaskState::Missing, None);
         }
     }
 
-    fn push(&mut self, task: TaskIndex, state: TaskState, stdout: u64) -> Option<InputPart> {
+    fn push(
+        &mut self,
+        task: TaskIndex,
+        state: TaskState,
+        outcome: Option<Outcome>,
+    ) -> Option<InputPart> {
         let input = self.input_of(task);
         self.rows.push(TaskResult {
             index: self.spec.index_of(task),
             state,
-            stdout,
+            exit_code: match outcome.map(|outcome| outcome.exit) {
+                Some(Exit::Code(code)) => Some(code),
+                _ => None,
+            },
+            stdout: outcome.map_or(0, |outcome| outcome.stdout.len),
             input: input.clone(),
         });
         self.next = task + 1;
@@ -294,7 +316,7 @@ mod tests {
     use super::*;
     use crate::{pins::tests::job, results::Results};
     use pocketmesh_store::{FolderLock, Index};
-    use pocketmesh_types::{Bytes, Exit, Outcome, RangeSet};
+    use pocketmesh_types::{Bytes, RangeSet};
 
     /// Lists a job with the tasks 100 to 104, of which those with an outcome in `ended` have a
     /// result.
@@ -313,13 +335,14 @@ mod tests {
             names: Output::default(),
             finals: ResultFilter::finals(&finals),
             is_reduced: false,
+            failures: BTreeMap::new(),
         };
         let folder = tempfile::tempdir().expect("a folder");
         let store = Store::open(folder.path(), 1 << 20).expect("a store");
         let mut listing = lister.listing(&store);
         for &(task, exit, stderr) in ended {
             let result = result(task, exit, stderr);
-            listing.add(task, lister.state_of(&result), 0);
+            listing.add(task, lister.state_of(&result), None);
             let failed = lister.describe(&result, None, &store);
             assert_eq!(failed.index, 100 + u64::from(task));
             assert_eq!(failed.stderr.as_bytes(), stderr);
@@ -402,6 +425,7 @@ mod tests {
             names: Output::default(),
             finals: ResultFilter::all(),
             is_reduced: false,
+            failures: BTreeMap::new(),
         };
         let ended = [
             result(0, Exit::Code(0), b""),

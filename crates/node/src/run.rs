@@ -10,7 +10,7 @@ use crate::{
     home::Home,
     peers,
     recover::recover,
-    runner::QUEUE_LEN,
+    runner::{QUEUE_LEN, not_stored},
     sandbox,
     space::DiskMonitor,
 };
@@ -182,7 +182,7 @@ fn start_executor(home: &Home, store: &Store) -> Result<Arc<dyn Executor>, RunEr
     let saver: OutputStore = Arc::new(move |mut bytes, len| {
         let id = saver_store
             .put_reader(&mut bytes, len, Durability::Refetchable)
-            .map_err(std::io::Error::other)?;
+            .map_err(not_stored)?;
         Ok(Output { id, len })
     });
     Ok(sandbox::start(options, loader(store), Some(saver))?)

@@ -2,13 +2,14 @@
 
 use crate::{lock::lock, reduce, trees};
 use pocketmesh_blobs::{Store, store::PutError};
-use pocketmesh_protocol::{Executed, NoOutcome, Run, RunId};
+use pocketmesh_protocol::{Executed, Run, RunId};
 use pocketmesh_sandbox::{
     self as sandbox, Executor, Failure, OutputData, Priority, Stdin, Submission, Task, Ticket,
 };
 use pocketmesh_types::{BlobId, Bytes, Output, TaskInput, Tree, limits};
 use std::{
     collections::BTreeMap,
+    io,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -23,7 +24,7 @@ pub const QUEUE_LEN: usize = 4096;
 const STDIN_HELD_BYTES: u64 = 64 << 10;
 
 /// The end of an execution.
-pub type Finished = (RunId, Result<Executed, NoOutcome>);
+pub type Finished = (RunId, Result<Executed, Failure>);
 
 /// A tree of files, and the id of its list.
 type NamedTree = (BlobId, Arc<Tree>);
@@ -86,7 +87,7 @@ impl TaskRunner {
         };
         match stdin.zip(self.read_tree(run.files)) {
             Some((stdin, files)) => self.submit(run, priority, stdin, files),
-            None => self.finish(run.run, Err(NoOutcome::HostFailed)),
+            None => self.finish(run.run, Err(Failure::Host("its input is gone".into()))),
         }
     }
 
@@ -171,7 +172,7 @@ impl TaskRunner {
             Ok(ticket) => drop(tickets.insert(id, ticket)),
             Err(_) => {
                 drop(tickets);
-                self.finish(id, Err(NoOutcome::HostFailed));
+                self.finish(id, Err(Failure::Host("too many tasks wait".into())));
             }
         }
     }
@@ -183,20 +184,9 @@ impl TaskRunner {
         keep: impl FnOnce(sandbox::Executed<OutputData>) -> Result<Executed, PutError>,
     ) {
         lock(&self.tickets).remove(&run);
-        let result = match result {
-            Ok(executed) => keep(executed).map_err(|error| {
-                tracing::warn!(%error, "failed to store an output");
-                NoOutcome::HostFailed
-            }),
-            Err(Failure::Load(sandbox::LoadError::Program(error))) => {
-                tracing::warn!(%error, "the sandbox refused a program");
-                Err(NoOutcome::ProgramRefused)
-            }
-            Err(error) => {
-                tracing::debug!(%error, "a task ended without an outcome");
-                Err(NoOutcome::HostFailed)
-            }
-        };
+        let result = result.and_then(|executed| {
+            keep(executed).map_err(|error| Failure::NotStored(not_stored(error)))
+        });
         self.finish(run, result);
     }
 
@@ -243,12 +233,20 @@ impl TaskRunner {
         }
     }
 
-    fn finish(&self, run: RunId, result: Result<Executed, NoOutcome>) {
+    fn finish(&self, run: RunId, result: Result<Executed, Failure>) {
         // The channel holds as many results as the executor accepts tasks, and its receiver lives
         // as long as the daemon.
         if self.finished.try_send((run, result)).is_err() {
             tracing::error!("lost a finished task: the queue to the event loop is full");
         }
+    }
+}
+
+/// Converts an error of the store for the sandbox. Its kind says whether the quota is full.
+pub fn not_stored(error: PutError) -> io::Error {
+    match error {
+        PutError::QuotaExceeded { .. } => io::Error::new(io::ErrorKind::QuotaExceeded, error),
+        _ => io::Error::other(error),
     }
 }
 

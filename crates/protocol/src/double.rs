@@ -32,8 +32,13 @@ impl Double {
         // has expired.
         let is_fresh = expires > context.wall();
         if is_fresh && expires > context.started_at() + limits::OFFER_LIFE {
-            self.heard = Some(context.now);
+            self.notice(context.now);
         }
+    }
+
+    /// There is a sign of another device with our identity.
+    pub fn notice(&mut self, now: Instant) {
+        self.heard = Some(now);
     }
 
     /// Whether we have heard of another device with our identity recently.

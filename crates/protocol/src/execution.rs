@@ -269,6 +269,14 @@ impl Execution {
         self.start_runs(context);
     }
 
+    /// We have no room for an item. If a lease cannot begin without it, its requester learns why.
+    pub fn on_no_room(&mut self, context: &mut Context, item: Item) {
+        let needs_it = |lease: &WorkerLease| lease.backlog().all_wait_for(&item);
+        for id in self.leases.ids_where(needs_it) {
+            self.give_up(context, id, DeclineReason::NoRoom);
+        }
+    }
+
     /// The number of slots that could run something but have nothing to run.
     fn idle_slots(&self, context: &Context) -> usize {
         let mut leases = self.leases.values();

@@ -94,6 +94,8 @@ pub enum Input {
         /// Whether the complete item is now in our store.
         found: bool,
     },
+    /// Our store has no room for an item that we fetch. [`Fetched`](Self::Fetched) follows.
+    NoRoom(Item),
     /// What the network knows about the mesh. The driver reports it at the start and from time to
     /// time.
     Mesh {
@@ -103,6 +105,8 @@ pub enum Input {
         /// first few are used.
         contacts: Vec<Bytes>,
     },
+    /// A neighbour says that another device has our identity. It is shown, and decides nothing.
+    Double,
     /// The blobs that we have sent to a peer.
     Sent {
         peer: PeerId,

@@ -133,6 +133,11 @@ impl Jobs {
         self.runs.contains_key(run) || self.reductions.runs().contains_key(run)
     }
 
+    /// The task of ours that this run executes.
+    pub fn task_of(&self, run: &RunId) -> Option<(JobId, TaskIndex)> {
+        self.runs.get(run).copied()
+    }
+
     /// The number of runs of our own jobs that are under way here.
     pub fn own_runs(&self) -> usize {
         self.runs.len() + self.reductions.runs().len()

@@ -191,6 +191,8 @@ impl Peer {
                 self.jobs.on_fetched(&mut self.context, item, found);
             }
             Input::Mesh { peers, contacts } => self.context.mesh.on_report(peers, contacts),
+            Input::Double => self.double.notice(self.context.now),
+            Input::NoRoom(item) => self.execution.on_no_room(&mut self.context, item),
             Input::Sent { peer, bytes } => self.context.reputation.sent(peer, bytes),
             Input::PartsRead { job, parts } => {
                 self.jobs.on_parts_read(&mut self.context, job, parts)

@@ -274,6 +274,9 @@ pub enum Failure {
     /// This machine could not provide what the limits promise.
     #[error("this machine failed the task: {0}")]
     Host(String),
+    /// The error of the [`OutputStore`](crate::OutputStore).
+    #[error("this machine failed the task: what it wrote could not be stored: {0}")]
+    NotStored(std::io::Error),
     #[error("the sandbox failed: {0}")]
     Panicked(String),
 }

@@ -17,7 +17,7 @@ use crate::fresh_folder::FreshFolder;
 use crate::terminal::one_line;
 use crate::{failed, output, quantity, result_folder, wait};
 use plan::Plan;
-use pocketmesh_api::{Client, JobState, Report, ResultScope, Submitted};
+use pocketmesh_api::{Client, ClientError, JobState, Report, ResultScope, Submitted};
 use std::fmt::Display;
 
 /// How many digits of a job id are shown in messages. Unique in practice, and accepted wherever an
@@ -105,6 +105,11 @@ async fn finish(
     folder: Option<FreshFolder>,
 ) -> Outcome {
     let last = follow::follow(context, client, id, which).await?;
+    if last.state == JobState::Failed {
+        let get = command(context, "job get", id);
+        let advice = format!("`{get} -o DIR` fetches the outputs of the tasks, unmerged");
+        return Err(Error::failed(&last.message).advise(advice));
+    }
     if last.state.is_final() && !last.state.has_result() {
         let describe = command(context, "job describe", id);
         return Err(Error::failed(format!(
@@ -125,13 +130,18 @@ pub async fn fetch(
     which: ResultScope,
     folder: Option<FreshFolder>,
 ) -> Outcome {
-    let fetched = show(context, client, id, which, folder).await;
-    fetched.map_err(|error| {
-        let get = command(context, "job get", id);
-        error.advise(format!(
-            "the result is still with the daemon: fetch it with `{get} -o DIR`"
-        ))
-    })
+    let error = match show(context, client, id, which, folder).await {
+        Ok(exit) => return Ok(exit),
+        Err(error) => error,
+    };
+    if let Err(ClientError::Failed(_)) = client.job_report(id, which).await {
+        // The daemon does not have the result either.
+        return Err(error);
+    }
+    let get = command(context, "job get", id);
+    Err(error.advise(format!(
+        "the result is still with the daemon: fetch it with `{get} -o DIR`"
+    )))
 }
 
 /// The same, with errors that do not say where the result is.

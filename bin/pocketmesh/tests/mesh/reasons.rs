@@ -1,6 +1,6 @@
 //! Why nobody works on a job, as the owners on both sides read it. specs/jobs.md §11.
 
-use crate::rig::{Killed, Testnet, guest};
+use crate::rig::{Killed, Testnet, command, guest};
 use std::{cell::Cell, fs, process::Command};
 
 /// The page that lists all reasons with their texts.
@@ -123,26 +123,79 @@ fn peers_that_hang_are_told_apart_from_peers_that_refuse() {
     assert_eq!(mesh.wait_for_end(REQUESTER)["state"], "complete");
 }
 
+/// Restarts a peer with a storage quota of 3 MiB.
+fn with_small_quota(mesh: &Testnet, peer: usize, beside: usize) -> Killed {
+    let usual = configuration(mesh, peer);
+    mesh.kill(peer);
+    configure(mesh, peer, &usual, "[storage]", "quota = \"3 MiB\"");
+    mesh.restart_beside(peer, beside)
+}
+
 #[test]
 fn a_job_says_that_the_quota_is_full_and_continues_when_there_is_room() {
     let mesh = Testnet::start(3);
-    let usual = configuration(&mesh, REQUESTER);
-    mesh.kill(REQUESTER);
-    configure(&mesh, REQUESTER, &usual, "[storage]", "quota = \"3 MiB\"");
-    let _requester = mesh.restart_beside(REQUESTER, WORKERS[0]);
-    let textgen = guest("textgen");
-    let write = |seed| submit(&mesh, &[&textgen, "--replicas", "1", "--", seed, "2000000"]);
-    let unfetched = write("1");
+    let _requester = with_small_quota(&mesh, REQUESTER, WORKERS[0]);
+    // A job that runs on this device, unless the flags say otherwise.
+    let write = |seed, flags: &[&str]| {
+        let mut run = command();
+        run.arg("--data-dir").arg(mesh.home(REQUESTER));
+        run.args(["run", "--id-only", &guest("textgen")])
+            .args(flags);
+        let output = run.args(["--", seed, "2000000"]).output().expect("it runs");
+        String::from_utf8_lossy(&output.stdout).trim().to_owned()
+    };
+    let mut unfetched = write("1", &[]);
     mesh.wait_for_end(REQUESTER);
-    write("2");
-    let said = standing(&mesh, "quota_full");
-    let advice = texts("quota_full")[0].split_once(';').expect("advice").1;
+    for (seed, flags) in [("2", &[][..]), ("3", &["--mesh", "--replicas", "1"])] {
+        let waiting = write(seed, flags);
+        let said = standing(&mesh, "quota_full");
+        let advice = texts("quota_full")[0].split_once(';').expect("advice").1;
+        assert!(
+            said.contains("of 3 MiB") && said.ends_with(advice),
+            "{said}"
+        );
+        mesh.ok(REQUESTER, &["job", "rm", &unfetched]);
+        assert_eq!(mesh.wait_for_end(REQUESTER)["state"], "complete");
+        unfetched = waiting;
+    }
+}
+
+#[test]
+fn workers_without_room_do_not_blame_the_requester() {
+    let mesh = Testnet::start(3);
+    let _workers = WORKERS.map(|worker| with_small_quota(&mesh, worker, REQUESTER));
+    let file = mesh.dir().join("large");
+    fs::write(&file, vec![7; 4 << 20]).expect("written");
+    submit(
+        &mesh,
+        &[&guest("noop"), "-i", &format!("{}:large", file.display())],
+    );
+    let said = standing(&mesh, "workers_left");
     assert!(
-        said.contains("of 3 MiB") && said.ends_with(advice),
+        said.contains("has no room for the program or its files"),
         "{said}"
     );
-    mesh.ok(REQUESTER, &["job", "rm", &unfetched]);
-    assert_eq!(mesh.wait_for_end(REQUESTER)["state"], "complete");
+}
+
+#[test]
+fn two_devices_with_one_identity_are_both_told_and_a_restarted_one_is_not() {
+    let mesh = Testnet::start(3);
+    let [neighbour, copy] = WORKERS;
+    let is_told = |peer| mesh.json(peer, &["status"])["identity_elsewhere"] == true;
+    mesh.kill(copy);
+    mesh.kill(REQUESTER);
+    let _original = mesh.restart_beside(REQUESTER, neighbour);
+    wait_for_peers(&mesh, 1);
+    assert!(!is_told(REQUESTER));
+    let key = |peer| mesh.home(peer).join("identity.key");
+    fs::copy(key(REQUESTER), key(copy)).expect("copied");
+    let _copy = mesh.restart_beside(copy, neighbour);
+    mesh.wait_until("both are told", || is_told(REQUESTER) && is_told(copy));
+    for command in ["status", "doctor"] {
+        let text = shown(&mesh, copy, command);
+        assert!(text.contains("another device has the identity"), "{text}");
+    }
+    assert!(!is_told(neighbour));
 }
 
 #[test]

@@ -81,6 +81,7 @@ fn a_failed_task_has_one_number_everywhere_and_is_quoted() {
     let report = report(&mesh, "out");
     assert_eq!(report["failed"][0]["index"], 107, "{report}");
     assert_eq!(report["failed"][0]["stderr"], SAID, "{report}");
+    assert_eq!(report["results"][1]["exit_code"], 8, "{report}");
     let states = [&report["results"][0], &report["results"][1]]
         .map(|row| (row["index"].as_u64(), row["state"].as_str()));
     assert_eq!(
@@ -206,4 +207,63 @@ fn the_cost_at_the_end_of_a_job_includes_fees_that_are_not_paid_yet() {
             (paid - told).abs() < 0.001
         });
     }
+}
+
+#[test]
+fn a_task_without_an_outcome_says_why() {
+    let mesh = Testnet::start(3);
+    let path = mesh.dir().join("endless.wasm").display().to_string();
+    for (body, why) in [
+        ("(loop (br 0))", "raise `--timeout`"),
+        ("(call 0) (call 0)", "call stack is too deep"),
+    ] {
+        let text = format!(r#"(module (func (export "_start") {body}))"#);
+        fs::write(&path, wat::parse_str(text).expect("well-formed")).expect("written");
+        let said = mesh.fails(1, 3, &["run", &path, "--timeout", "300ms"]);
+        assert!(
+            said.contains("1 task failed") && said.contains(why),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn the_outputs_of_tasks_outlive_a_failed_reduction() {
+    let mesh = Testnet::start(3);
+    let twice = program(&mesh, "twice", false);
+    let judge = program(&mesh, "judge", true);
+    let people = inputs(&mesh);
+    let run = [
+        "run",
+        &twice,
+        "-i",
+        &people,
+        "--reduce",
+        &judge,
+        "--reduce-args",
+        "7",
+    ];
+    let said = mesh.fails(1, 1, &run);
+    assert!(
+        said.contains(SAID.trim_end()) && said.contains("job get"),
+        "{said}"
+    );
+    let out = mesh.dir().join("out").display().to_string();
+    mesh.fails(1, 3, &["job", "get", &id_of(&mesh.only_job(1)), "-o", &out]);
+    assert_eq!(read(&mesh, "out/stdout"), "anna\nanna\nbert\nbert\n");
+}
+
+#[test]
+fn a_job_whose_outputs_are_lost_is_not_complete() {
+    let mesh = Testnet::start(3);
+    mesh.ok(
+        1,
+        &["run", &guest("textgen"), "--detach", "--", "1", "200000"],
+    );
+    let id = id_of(&mesh.wait_for_end(1));
+    mesh.kill(1);
+    fs::remove_dir_all(mesh.home(1).join("blobs")).expect("removed");
+    let _daemon = mesh.restart_beside(1, 0);
+    let said = mesh.fails(1, 3, &["job", "get", &id]);
+    assert!(said.contains("the disk has lost 1 result"), "{said}");
 }

@@ -492,6 +492,7 @@ pub fn report(job: JobSummary) -> Report {
         failed: vec![failed()],
         outputs_apart: true,
         results: vec![TaskResult {
+            exit_code: Some(0),
             index: 103,
             state: TaskState::Failed,
             stdout: 7,

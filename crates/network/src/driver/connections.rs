@@ -49,7 +49,14 @@ impl Driver {
             .entry(peer)
             .or_insert_with(|| Peer::new(now, now + self.limits.identify_within));
         let is_new = entry.links.is_empty();
-        entry.links.insert(connection, Link { address, direction });
+        entry.links.insert(
+            connection,
+            Link {
+                address,
+                direction,
+                instance: None,
+            },
+        );
         match origin {
             Some(Origin::Transient(_)) if is_new => {
                 entry.transient = Some(Transient {
@@ -109,7 +116,12 @@ impl Driver {
         }
     }
 
-    pub(super) fn on_identified(&mut self, id: &libp2p::PeerId, info: identify::Info) {
+    pub(super) fn on_identified(
+        &mut self,
+        id: &libp2p::PeerId,
+        connection: ConnectionId,
+        info: identify::Info,
+    ) {
         let Some(peer) = identity::ours_of(id).filter(|peer| self.peers.contains_key(peer)) else {
             return;
         };
@@ -141,6 +153,7 @@ impl Driver {
                 &"far more often than they can change",
             );
         }
+        self.look_for_double(peer, connection, &info.protocols);
         self.apply_self_report(peer, now);
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;

@@ -172,7 +172,9 @@ impl Driver {
             bootstrap_peer.peer = Some(self.shared.me);
         }
         let is_own = bootstrap_peer.peer == Some(self.shared.me);
-        if !is_own {
+        // Our own id at an address on which we do not listen may be a copy of our key.
+        let filter = self.swarm.behaviour().kademlia.dial_filter();
+        if !is_own || !filter.is_own(&without_peer(&bootstrap_peer.address)) {
             self.shared.fail(error.clone());
         }
         if bootstrap_peer.failed(now, connected) && !is_own {

@@ -7,6 +7,7 @@
 mod commands;
 mod connections;
 mod dials;
+mod doubles;
 mod eviction;
 mod gossiping;
 mod sessions;
@@ -61,6 +62,8 @@ const ANNOUNCED_MAX: usize = 64;
 enum Finished {
     Session(PeerId, End),
     Opened(PeerId, Result<Stream, streams::OpenError>),
+    /// With the connection whose process is to be told next.
+    ToldDouble(PeerId, Option<ConnectionId>),
     Resolved(Attempt, Result<Vec<Multiaddr>, crate::DialError>),
 }
 
@@ -221,8 +224,12 @@ impl Driver {
 
     fn on_behaviour_event(&mut self, event: BehaviourEvent) {
         match event {
-            BehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
-                self.on_identified(&peer_id, info);
+            BehaviourEvent::Identify(identify::Event::Received {
+                peer_id,
+                info,
+                connection_id,
+            }) => {
+                self.on_identified(&peer_id, connection_id, info);
             }
             BehaviourEvent::Ping(ping::Event {
                 peer,
@@ -246,6 +253,8 @@ impl Driver {
         match finished {
             Ok(Finished::Session(peer, end)) => self.on_session_ended(peer, &end),
             Ok(Finished::Opened(peer, outcome)) => self.on_direct_opened(peer, outcome),
+            Ok(Finished::ToldDouble(peer, Some(next))) => self.tell_double(peer, next, None),
+            Ok(Finished::ToldDouble(_, None)) => {}
             Ok(Finished::Resolved(attempt, outcome)) => self.on_resolved(attempt, outcome),
             Err(error) => tracing::error!(%error, "a background task panicked"),
         }

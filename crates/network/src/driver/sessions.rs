@@ -188,6 +188,10 @@ impl Driver {
         if protocol == self.names.direct() {
             return self.on_direct_inbound(peer, stream);
         }
+        if protocol == self.names.instance() {
+            self.notify(Event::Double);
+            return;
+        }
         let name = self
             .shared
             .streams

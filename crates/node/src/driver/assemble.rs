@@ -107,6 +107,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         proof_store,
         job_notes: recovered.job_notes,
         owner_log: OwnerLog::default(),
+        own_runs: BTreeMap::new(),
         replies: BTreeMap::new(),
         gathered,
         ends,

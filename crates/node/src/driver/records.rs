@@ -42,6 +42,9 @@ impl Driver {
                 job,
                 outcome: Ok(outcome),
             } => pins::pin_outcome(&self.store, outcome, job),
+            Record::Closed { job, .. } => {
+                self.job_notes.of_mut(*job).lacked_room = self.lacks_room(job);
+            }
             _ => {}
         }
         self.journal.append_record(id, record);

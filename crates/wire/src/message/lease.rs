@@ -65,6 +65,8 @@ pub enum DeclineReason {
     NotAsOffered,
     /// The program or its files could not be fetched.
     ProgramUnavailable,
+    /// The worker's storage quota has no room for the program or the job's files.
+    NoRoom,
     /// The program cannot run under this execution profile.
     ProgramRefused,
     /// The requester has no credit left with this worker, or does not pay.

@@ -442,7 +442,10 @@ impl<'a> RunnerThread<'a> {
             match error {
                 LinkError::TimedOut => running.finish(Err(Failure::WallClock)),
                 LinkError::Interrupted => running.finish(Err(Failure::Stopped)),
-                LinkError::StoreFailed(_) => running.finish(Err(Failure::Host(error.to_string()))),
+                LinkError::StoreFailed(error) => {
+                    let error = std::io::Error::new(error.kind(), error.to_string());
+                    running.finish(Err(Failure::NotStored(error)));
+                }
                 // It was stopped earlier, and its callback has been called.
                 LinkError::Died(_) | LinkError::ReadFailed(_) if running.is_finished() => {}
                 LinkError::Died(_) | LinkError::ReadFailed(_) => {

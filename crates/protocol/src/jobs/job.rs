@@ -541,9 +541,10 @@ impl Job {
     }
 
     /// We refuted a claim of this worker in another job. What it has delivered for this job is void
-    /// too. Returns whether it had a lease.
+    /// too, even if its lease has ended. Returns whether the job has changed.
     pub fn on_refuted(&mut self, context: &mut Context, worker: PeerId) -> bool {
-        if !self.life.is_running() || self.roster.leases_of(&worker).is_empty() {
+        let has_left = self.roster.leases_of(&worker).is_empty();
+        if !self.life.is_running() || (has_left && !self.audits.has_window(&worker)) {
             return false;
         }
         let job = self.id;

@@ -7,6 +7,7 @@ use crate::{
 };
 use pocketmesh_protocol::{End, Event, Inputs, Record, status::Counts};
 use pocketmesh_types::{Arch, Auditors, JobId, JobSpec, PeerId, Regime, Target, TaskIndex};
+use pocketmesh_wire::message::{Decline, DeclineReason};
 use std::collections::{BTreeMap, BTreeSet};
 
 fn target(by: Auditors) -> Target {
@@ -580,4 +581,33 @@ fn a_worker_refuted_in_one_job_loses_its_leases_in_all_jobs() {
                 .all(|(_, granted)| granted.worker() != workers[2])
     );
     assert!(!view.has_window(&workers[2]));
+}
+
+#[test]
+fn a_worker_cannot_save_its_held_results_by_leaving_before_it_is_refuted() {
+    let (mut world, requester, workers) = fast_mesh(16, 4, &[]);
+    let cheat = workers[2];
+    let job_of = audited(job("big", 400_000, 1), target(Auditors::Mesh));
+    let big = world.submit(requester, &job_of, Inputs::None);
+    world.run_for(millis(500));
+    let view = world.peer(requester).jobs().get(&big).unwrap();
+    let lease = view.roster().leases_of(&cheat)[0];
+    let reason = DeclineReason::Busy;
+    world.inject(
+        cheat,
+        requester,
+        Decline { lease, reason }.into(),
+        Vec::new(),
+    );
+    world.node_mut(cheat).behaviour = Behaviour::Wrong;
+    // The audits of its last results take long, so that these are still held.
+    for worker in workers.into_iter().filter(|&worker| worker != cheat) {
+        world.node_mut(worker).speed = seconds(30);
+    }
+    let small = audited(job("small", 8, 1), Target::default());
+    world.submit(requester, &small, Inputs::None);
+    world.run_for(seconds(3));
+    assert_eq!(refuted(&world, requester), [cheat].into());
+    let view = world.peer(requester).jobs().get(&big).unwrap();
+    assert!(!view.has_window(&cheat) && view.counts().voided_windows > 0);
 }

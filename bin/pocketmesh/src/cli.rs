@@ -194,8 +194,8 @@ pub struct Run {
     /// such as 'logs/**/*.txt', `-` for this command's standard input, or the id of a blob that the
     /// daemon or one of its peers has.
     ///
-    /// SRC:DST is a file or folder that every task finds as /in/DST. If DST is empty, a file, or
-    /// the contents of a folder, go directly into /in. Write `\:` for a colon that belongs to a
+    /// SRC:DST is a file or folder that every task finds as /in/DST. If DST is empty, the file (or
+    /// the folder's contents) goes directly into /in. Write `\:` for a colon that belongs to a
     /// name.
     #[arg(short, long, value_name = "SRC[:DST]")]
     pub input: Vec<PathBuf>,
@@ -230,8 +230,8 @@ pub struct Run {
     pub fan_in: Option<u32>,
     /// Merge the outputs even if some of the tasks failed
     ///
-    /// By default the tasks' own outputs are the result then, because a merged one would not show
-    /// what it lacks.
+    /// Without this flag, a job with failed tasks returns its outputs unmerged, because merging
+    /// would hide the gaps.
     #[arg(long, requires = "reduce")]
     pub reduce_partial: bool,
     /// The exit codes that count as success, e.g. 0,10,20 [default: 0]
@@ -387,8 +387,8 @@ pub struct Exec {
     /// SRC is a file for the task's standard input, or `-` for this command's own. Several are
     /// joined.
     ///
-    /// SRC:DST is a file or folder that the task finds as /in/DST. If DST is empty, a file, or the
-    /// contents of a folder, go directly into /in.
+    /// SRC:DST is a file or folder that the task finds as /in/DST. If DST is empty, the file (or all
+    /// in the named folder) goes directly into /in.
     #[arg(short, long, value_name = "SRC[:DST]")]
     pub input: Vec<PathBuf>,
     /// Write the files that the task leaves to this folder, which must be empty or new

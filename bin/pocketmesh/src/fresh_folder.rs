@@ -17,6 +17,8 @@ use tempfile::TempDir;
 
 /// The folder that a new file system has from the start.
 const OF_FILE_SYSTEM: &str = "lost+found";
+/// How the name of a temporary folder begins.
+const PARTIAL: &str = ".pocketmesh-";
 
 /// A folder that is being written.
 ///
@@ -63,9 +65,7 @@ impl FreshFolder {
             )));
         }
         let place = if is_new { parent(dir) } else { dir };
-        let partial = tempfile::Builder::new()
-            .prefix(".pocketmesh-")
-            .tempdir_in(place);
+        let partial = tempfile::Builder::new().prefix(PARTIAL).tempdir_in(place);
         Ok(Self {
             dir: dir.into(),
             partial: partial.map_err(cannot)?,
@@ -171,11 +171,13 @@ fn make_folder(path: &Path) -> io::Result<()> {
     }
 }
 
-/// The first name in a folder, except for that of the file system.
+/// The first name in a folder, except for that of the file system and what a killed run has left.
 fn first_name_in(dir: &Path) -> io::Result<Option<OsString>> {
     let mut names = fs::read_dir(dir)?.map(|entry| entry.map(|entry| entry.file_name()));
     let is_of_others = |name: &io::Result<OsString>| {
-        let is_given = name.as_ref().is_ok_and(|name| name == OF_FILE_SYSTEM);
+        let is_given = name.as_ref().is_ok_and(|name| {
+            name == OF_FILE_SYSTEM || name.to_string_lossy().starts_with(PARTIAL)
+        });
         !is_given
     };
     names.find(is_of_others).transpose()
@@ -225,6 +227,13 @@ mod tests {
             assert_eq!(error.exit, crate::exit::Exit::Usage, "{bad}");
         }
         assert_eq!(fs::read_dir(root.path()).expect("listed").count(), 4);
+    }
+
+    #[test]
+    fn what_a_killed_run_has_left_is_no_obstacle() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let _killed = FreshFolder::begin(folder.path()).expect("begun");
+        FreshFolder::begin(folder.path()).expect("begun again");
     }
 
     #[test]

@@ -183,6 +183,16 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
+    fn a_pattern_fills_a_folder_and_files_of_the_kernel_are_read_to_their_end() {
+        let placement = Placement::new(Path::new("/proc/self/{comm,stat}"), OsStr::new("me"));
+        let found = InputFiles::find(&[placement.expect("a place")]).expect("found");
+        let places: Vec<_> = found.files().iter().map(|file| &file.place).collect();
+        assert_eq!(places, ["me/comm", "me/stat"]);
+        assert!(!found.files()[0].read().expect("read").is_empty());
+    }
+
+    #[test]
     fn places_are_relative_to_in() {
         let cases = [
             ("", "", true),

@@ -81,10 +81,12 @@ impl InputArgs {
     }
 }
 
-/// Splits `SRC:DST` at its last colon that does not follow a backslash.
+/// Splits `SRC:DST` at its last colon, except for those in `\:` and in a class like `[:digit:]`.
 fn split(value: &Path) -> (PathBuf, Option<OsString>) {
     let bytes = value.as_os_str().as_bytes();
-    let is_separator = |&at: &usize| bytes[at] == b':' && bytes[at - 1] != b'\\';
+    let is_separator = |&at: &usize| {
+        bytes[at] == b':' && !matches!(bytes[at - 1..], [b'\\' | b'[', ..] | [_, _, b']', ..])
+    };
     match (1..bytes.len()).rev().find(is_separator) {
         None => (unescaped(bytes).into(), None),
         Some(colon) => (

@@ -1,7 +1,7 @@
 //! Programs and inputs on this side of the daemon: found, checked, and then streamed to it.
 
 pub mod header;
-mod pattern;
+pub mod pattern;
 mod segments;
 
 use crate::exit::Error;
@@ -233,6 +233,14 @@ fn cannot_read(path: &Path, error: &io::Error) -> Error {
     Error::usage(format!("cannot read the input {}: {error}", path.display()))
 }
 
+/// The length of a file in bytes. `None` if only reading it tells: that holds for pipes, devices,
+/// and the files of `/proc` and `/sys`, whose stated length is not that of their content.
+pub fn known_len(path: &Path, metadata: &Metadata) -> Option<u64> {
+    let is_of_kernel = |real: PathBuf| real.starts_with("/proc") || real.starts_with("/sys");
+    let is_known = metadata.is_file() && !path.canonicalize().is_ok_and(is_of_kernel);
+    is_known.then_some(metadata.len())
+}
+
 /// Fails if a source is too large to be one task's input.
 pub fn check_whole(sources: &[Source]) -> Result<(), Error> {
     match sources
@@ -304,8 +312,7 @@ impl Source {
             Self::Stdin | Self::Blob(_) => None,
             Self::File(path) => std::fs::metadata(path)
                 .ok()
-                .filter(Metadata::is_file)
-                .map(|metadata| metadata.len()),
+                .and_then(|metadata| known_len(path, &metadata)),
         }
     }
 

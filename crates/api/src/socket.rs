@@ -28,6 +28,8 @@ pub enum BindError {
         .0.display()
     )]
     InUse(PathBuf),
+    #[error("the file {} is in the place of the control socket: move it away", .0.display())]
+    Foreign(PathBuf),
     /// The path does not fit into a socket address.
     #[error(
         "the socket path {} is longer than {SOCKET_PATH_BYTES_MAX} bytes: choose a shorter data \
@@ -51,6 +53,9 @@ impl Listener {
         }
         if UnixStream::connect(&path).is_ok() {
             return Err(BindError::InUse(path));
+        }
+        if fs::symlink_metadata(&path).is_ok_and(|found| found.is_file() && found.len() > 0) {
+            return Err(BindError::Foreign(path));
         }
         match bind_hidden(&path) {
             Ok((inner, file)) => Ok(Self { inner, path, file }),
@@ -165,5 +170,6 @@ mod tests {
         fs::write(&path, "of somebody else").expect("written");
         drop(listener);
         assert!(path.exists());
+        assert!(matches!(Listener::bind(&path), Err(BindError::Foreign(_))));
     }
 }

@@ -88,7 +88,7 @@ async fn show(context: &Context, mesh: &Mesh) -> Result<(), Error> {
     let dir = quoted(&mesh.peers()[1].dir.to_string_lossy());
     output::text(format!(
         "{table}\n\
-         to run a command on a peer, name its data folder:\n  pocketmesh --data-dir {dir} \
+         to aim any command at a peer, name its data folder:\n  pocketmesh --data-dir {dir} \
          status\n  pocketmesh --data-dir {dir} run PROG.wasm --range 0..100 -- '{{index}}'\n\
          Ctrl-C stops all peers."
     ))

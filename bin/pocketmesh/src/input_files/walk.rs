@@ -2,6 +2,7 @@
 
 use super::{InputFile, Placement, cannot_read, too_large};
 use crate::exit::Error;
+use crate::sources::{known_len, pattern};
 use pocketmesh_types::limits::{BLOB_BYTES_MAX, TREE_FILES_MAX};
 use pocketmesh_types::tree::{self, TreeError};
 use std::fs::{self, Metadata};
@@ -21,6 +22,11 @@ struct Walk<'a> {
 /// Adds all files of one `SRC:DST` to `files`.
 pub(super) fn walk(placement: &Placement, files: &mut Vec<InputFile>) -> Result<(), Error> {
     let source = &placement.source;
+    if let Some(text) = source.to_str().filter(|text| pattern::is_pattern(text))
+        && source.symlink_metadata().is_err()
+    {
+        return walk_matches(text, &placement.place, files);
+    }
     let metadata = fs::metadata(source).map_err(|error| {
         cannot_read(source, &error).advise("write `\\:` for a colon that belongs to a name")
     })?;
@@ -49,6 +55,23 @@ pub(super) fn walk(placement: &Placement, files: &mut Vec<InputFile>) -> Result<
             "there is no file in the folder {}",
             source.display()
         )));
+    }
+    Ok(())
+}
+
+/// Adds the files that match a pattern. Each keeps its name, in the folder `place`.
+fn walk_matches(text: &str, place: &str, files: &mut Vec<InputFile>) -> Result<(), Error> {
+    let matches = pattern::files(text)?;
+    if matches.is_empty() {
+        return Err(Error::usage(format!("no file matches the pattern {text}")));
+    }
+    for source in matches {
+        let placement = Placement {
+            source,
+            place: place.into(),
+            is_folder: true,
+        };
+        walk(&placement, files)?;
     }
     Ok(())
 }
@@ -111,7 +134,7 @@ fn add(
     files.push(InputFile {
         place,
         path: path.into(),
-        len: Some(metadata.len()),
+        len: known_len(path, metadata),
     });
     Ok(())
 }

@@ -2,7 +2,8 @@
 //!
 //! `*`, `?` and `[…]` match within one name, and `**` any number of folders. None of them matches a
 //! name that begins with a dot, unless the pattern has that dot. Links are matched, but `**` does
-//! not enter linked folders, which could form a loop.
+//! not enter linked folders, which could form a loop. `{a,b}` stands for each of its words, and a
+//! backslash takes the next character as it is.
 
 use super::cannot_read;
 use crate::exit::Error;
@@ -11,6 +12,17 @@ use pocketmesh_types::limits::SOURCES_PER_JOB_MAX;
 use std::collections::BTreeSet;
 use std::fs::{self, DirEntry};
 use std::path::{Path, PathBuf};
+
+/// How a shell writes a set of characters, and how [`Pattern`] does.
+const SPELLINGS: [(&str, &str); 7] = [
+    ("[^", "[!"),
+    ("[:alnum:]", "0-9A-Za-z"),
+    ("[:alpha:]", "A-Za-z"),
+    ("[:digit:]", "0-9"),
+    ("[:lower:]", "a-z"),
+    ("[:upper:]", "A-Z"),
+    ("[:xdigit:]", "0-9A-Fa-f"),
+];
 
 /// One name of a pattern, between two slashes.
 #[derive(Debug)]
@@ -25,25 +37,41 @@ enum Step {
 
 /// Whether a path that does not exist may be a pattern.
 pub fn is_pattern(text: &str) -> bool {
-    text.contains(['*', '?', '['])
+    text.contains(['*', '?', '[', '{', '\\'])
 }
 
 /// The files that match `pattern`, sorted, and at most one more than a job may have.
 pub fn files(pattern: &str) -> Result<BTreeSet<PathBuf>, Error> {
+    let mut found = BTreeSet::new();
+    add_files(pattern, &mut found)?;
+    Ok(found)
+}
+
+fn add_files(pattern: &str, found: &mut BTreeSet<PathBuf>) -> Result<(), Error> {
+    if let Some((start, after)) = pattern.split_once('}')
+        && let Some((before, words)) = start.rsplit_once('{')
+        && words.contains(',')
+        && !before.ends_with('\\')
+    {
+        let mut words = words.split(',');
+        return words.try_for_each(|word| add_files(&format!("{before}{word}{after}"), found));
+    }
     let mut steps: Vec<Step> = pattern
         .split('/')
         .filter(|name| !name.is_empty())
         .map(step)
         .collect();
+    // Such a pattern matches only folders, and a folder stands for all files in it.
+    if pattern.ends_with('/') {
+        steps.push(Step::Folders);
+    }
     if matches!(steps.last(), Some(Step::Folders)) {
         steps.push(step("*"));
     }
     // Two of them in a row match the same files as one, but would search each folder many times.
     steps.dedup_by(|a, b| matches!((a, b), (Step::Folders, Step::Folders)));
     let start = if pattern.starts_with('/') { "/" } else { "" };
-    let mut found = BTreeSet::new();
-    search(Path::new(start), &steps, &mut found)?;
-    Ok(found)
+    search(Path::new(start), &steps, found)
 }
 
 fn step(name: &str) -> Step {
@@ -51,7 +79,7 @@ fn step(name: &str) -> Step {
         return Step::Folders;
     }
     // A shell takes several stars within a name for one, and an unclosed bracket for itself.
-    let mut squeezed = name.to_owned();
+    let mut squeezed = translated(name);
     while squeezed.contains("**") {
         squeezed = squeezed.replace("**", "*");
     }
@@ -60,6 +88,20 @@ fn step(name: &str) -> Step {
         Ok(pattern) if is_pattern(name) => Step::Any(pattern, name.starts_with('.')),
         _ => Step::Name(name.into()),
     }
+}
+
+/// Rewrites a shell's pattern for [`Pattern`].
+fn translated(name: &str) -> String {
+    let mut text = String::new();
+    let mut characters = name.chars();
+    while let Some(character) = characters.next() {
+        match character {
+            '\\' => text += &Pattern::escape(&characters.next().unwrap_or('\\').to_string()),
+            _ => text.push(character),
+        }
+    }
+    let spellings = SPELLINGS.iter();
+    spellings.fold(text, |text, (theirs, ours)| text.replace(theirs, ours))
 }
 
 /// Adds the files below `path` that match all `steps`.
@@ -162,7 +204,7 @@ mod tests {
             "in/deep/f.txt",
             ".git/g.txt",
         ]);
-        let cases: [(&str, &[&str]); 13] = [
+        let cases: [(&str, &[&str]); 19] = [
             ("?.txt", &["a.txt", "b.txt"]),
             ("[!a]*.csv", &["c.csv"]),
             ("*.csv", &["c.csv"]),
@@ -176,6 +218,12 @@ mod tests {
             ("**/*.csv", &["c.csv"]),
             ("**/**/[ef].txt", &["in/deep/f.txt", "in/e.txt"]),
             ("a.txt/*", &[]),
+            ("[^a].txt", &["b.txt"]),
+            ("[[:digit:]]*", &["10:30.txt"]),
+            ("[bc].{txt,csv}", &["b.txt", "c.csv"]),
+            ("{a,in/{e,z}}.txt", &["a.txt", "in/e.txt"]),
+            (r"x\[1.txt", &["x[1.txt"]),
+            ("in/*/", &["in/deep/f.txt"]),
         ];
         for (pattern, expected) in cases {
             assert_eq!(place.matching(pattern), expected, "{pattern}");

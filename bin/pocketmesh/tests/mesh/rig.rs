@@ -111,7 +111,7 @@ impl Testnet {
         let ready = lines
             .by_ref()
             .map_while(Result::ok)
-            .any(|line| line.contains("to run a command on a peer"));
+            .any(|line| line.contains("to aim any command at a peer"));
         assert!(ready, "the testnet ended before it was ready");
         thread::spawn(move || lines.for_each(drop));
         Self {

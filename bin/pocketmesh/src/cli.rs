@@ -387,8 +387,8 @@ pub struct Exec {
     /// SRC is a file for the task's standard input, or `-` for this command's own. Several are
     /// joined.
     ///
-    /// SRC:DST is a file or folder that the task finds as /in/DST. If DST is empty, the file (or all
-    /// in the named folder) goes directly into /in.
+    /// SRC:DST is a file or folder that the task finds as /in/DST. If DST is empty, the file (or
+    /// the folder's contents) goes directly into /in.
     #[arg(short, long, value_name = "SRC[:DST]")]
     pub input: Vec<PathBuf>,
     /// Write the files that the task leaves to this folder, which must be empty or new

@@ -207,7 +207,7 @@ impl Exchange {
                     .send(FetchEnded {
                         item,
                         found,
-                        lacks_room,
+                        lacks_room: false,
                     })
                     .await
             });

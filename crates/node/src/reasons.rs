@@ -32,6 +32,7 @@ pub fn code(reason: &WaitReason) -> &'static str {
         WaitReason::NoAnswer { .. } => "no_answer",
         WaitReason::Distrusted { .. } => "distrusted",
         WaitReason::FewWorkers { .. } => "few_workers",
+        WaitReason::Silent { .. } => "workers_silent",
         WaitReason::Left(_) => "workers_left",
         WaitReason::Resting { .. } => "workers_fail",
         WaitReason::Payments { .. } => "payments",
@@ -89,6 +90,10 @@ pub fn of_job(reason: &WaitReason, job: &JobSpec) -> String {
             seats,
             refused,
         } => few(*workers, *seats, *refused, job),
+        WaitReason::Silent { workers } => format!(
+            "{} stopped answering: if that lasts, the tasks go to others",
+            count(*workers as u64, "worker")
+        ),
         WaitReason::Left(reason) => format!(
             "all workers have left, and the job will be offered again; the last one {}",
             of_end(*reason)
@@ -314,6 +319,7 @@ mod tests {
                 seats: 2,
                 refused: None,
             },
+            WaitReason::Silent { workers: 2 },
             WaitReason::Left(LeaseEnded::Disconnected),
             WaitReason::Resting { workers: 2 },
             WaitReason::Payments { workers: 2 },

@@ -178,6 +178,10 @@ pub enum WaitReason {
         /// Why other peers do not bid, if they have said so.
         refused: Option<Refused>,
     },
+    /// All workers have missed a heartbeat.
+    Silent {
+        workers: usize,
+    },
     /// All workers have left. This is how the last lease ended.
     Left(LeaseEnded),
     /// The workers have returned most of their tasks without a result, and rest.

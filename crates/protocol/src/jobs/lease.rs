@@ -150,6 +150,11 @@ impl GrantedLease {
         &self.holder
     }
 
+    /// The time since we last heard from the worker.
+    pub fn silence(&self, now: Instant) -> Duration {
+        now.since(self.heard)
+    }
+
     /// The number of tasks that the worker runs at once.
     pub fn slots(&self) -> u16 {
         self.holder.slots

@@ -238,3 +238,22 @@ fn a_job_keeps_its_results_at_its_deadline_and_its_workers_stop() {
         assert_eq!(world.finals(requester, id).len(), finals);
     }
 }
+
+#[test]
+fn a_job_says_that_its_workers_are_silent_before_it_gives_them_up() {
+    let (mut world, requester, workers) = World::mesh(1, 1);
+    world.node_mut(workers[0]).speed = seconds(50);
+    let id = world.submit(requester, &job("long", 1, 1), Inputs::None);
+    world.run_for(seconds(12));
+    assert_eq!(
+        world.peer(requester).wait_of(&id),
+        None,
+        "heartbeats arrive"
+    );
+    world.node_mut(workers[0]).behaviour = Behaviour::Silent;
+    let is_told = |world: &World| {
+        let wait = world.peer(requester).wait_of(&id);
+        wait.is_some_and(|wait| wait.reason == WaitReason::Silent { workers: 1 })
+    };
+    assert!(world.run_until(world.now + seconds(12), is_told));
+}

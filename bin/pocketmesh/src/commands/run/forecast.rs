@@ -29,6 +29,8 @@ impl Forecast {
     /// Whether there is something new to tell.
     pub fn is_outdated(&self, job: &JobSummary) -> bool {
         let has_estimate = job.estimate.is_some_and(|estimate| self.is_new(estimate));
+        // The pace of a job that waits says nothing about its tasks.
+        let has_estimate = has_estimate && job.waits_for.is_none();
         !job.state.is_final() && (has_estimate || self.has_other_checks(job))
     }
 

@@ -5,17 +5,39 @@
 use super::Job;
 use crate::{
     context::Context,
-    jobs::budget,
+    jobs::{budget, heartbeats::HEARTBEAT},
     status::{Wait, WaitReason},
 };
+use core::time::Duration;
 use pocketmesh_types::PeerId;
+
+/// A heartbeat is missed after this time, which includes a second for its way.
+const SILENT_AFTER: Duration = HEARTBEAT.saturating_add(Duration::from_secs(1));
 
 /// What a job waits for. `None` if somebody works on it, or if it has ended.
 pub fn wait_of(job: &Job, context: &Context) -> Option<Wait> {
-    let since = job.life.idle_since()?;
+    let Some(since) = job.life.idle_since() else {
+        return silence_of(job, context);
+    };
     Some(Wait {
         reason: reason_of(job, context),
         lasts: context.now.since(since),
+    })
+}
+
+/// Workers have tasks, but all of them have missed a heartbeat, and this device runs none.
+fn silence_of(job: &Job, context: &Context) -> Option<Wait> {
+    let silences = || {
+        job.roster
+            .live()
+            .map(|(_, granted)| granted.silence(context.now))
+    };
+    let lasts = silences().min()?;
+    let is_silent = job.life.is_running() && job.own_runs.running() == 0 && lasts > SILENT_AFTER;
+    let workers = silences().count();
+    is_silent.then_some(Wait {
+        reason: WaitReason::Silent { workers },
+        lasts,
     })
 }
 

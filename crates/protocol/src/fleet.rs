@@ -74,7 +74,7 @@ pub enum Refusal {
 /// newer one wins. So a change also reaches those that were away.
 ///
 /// Members run each other's tasks. Jobs and leases are not known here: after each change, the peer
-/// asks who [works for us](Self::workers), and who [is no member](Self::is_member) any more.
+/// asks who [works for us](Self::workers), and who is no longer [a member](Self::is_member).
 #[derive(Debug, Default)]
 pub struct Fleet {
     /// The owner's key, on the owner's device.

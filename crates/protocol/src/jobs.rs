@@ -443,7 +443,7 @@ impl Jobs {
         self.after(context);
     }
 
-    /// This worker is no member of our fleet any more. It loses its leases.
+    /// This worker is no longer a member of our fleet. It loses its leases.
     pub fn on_removed(&mut self, context: &mut Context, worker: PeerId) {
         self.table
             .change_open(context, |job, context| job.on_removed(context, worker));

@@ -13,7 +13,7 @@ pub struct Seen {
     pub served: u32,
     /// Leases under which it fell silent, or withheld a result that it had committed to.
     pub failed: u32,
-    /// Its claims that our own run refuted.
+    /// How many of its claims our own runs refuted.
     pub refuted: u32,
     /// Jobs in which it was convicted of a wrong claim.
     pub convicted: u32,

@@ -98,7 +98,8 @@ impl AccessControl {
             shared.left -= bytes;
             uplink.promise(peer, bytes);
         }
-        // Rules 2 and 4: a promise or the strangers' share pays for the blob.
+        // Rules 2 and 4: the upload counts against the peer's reserved share, or else that of
+        // strangers.
         uplink.serves(&peer)
     }
 }

@@ -25,7 +25,7 @@ enum Cause {
 struct Backoff {
     failures: u32,
     until: Instant,
-    /// Whether a connection ends it, because the author was only unreachable.
+    /// Whether the author was merely unreachable. If so, the backoff ends when it connects.
     unreached: bool,
 }
 

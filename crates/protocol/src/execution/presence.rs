@@ -64,7 +64,7 @@ impl Execution {
         self.start_runs(context);
     }
 
-    /// This requester is no member any more. We give up what it has granted us as one.
+    /// This requester is no longer a member. We give up what it has granted us as one.
     pub fn on_removed(&mut self, context: &mut Context, requester: PeerId) {
         let is_its = |lease: &WorkerLease| {
             lease.terms().is_for_member() && lease.terms().requester() == requester

@@ -553,7 +553,7 @@ impl Job {
         true
     }
 
-    /// A worker is no member of our fleet any more. It gets no further tasks of this job, and what
+    /// A worker is no longer a member of our fleet. It gets no further tasks of this job, and what
     /// it has delivered does not count unless it is final. Returns whether it was hired.
     pub fn on_removed(&mut self, context: &mut Context, worker: PeerId) -> bool {
         let members = self.roster.of_members();

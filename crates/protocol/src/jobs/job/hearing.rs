@@ -208,8 +208,8 @@ fn party(granted: &GrantedLease) -> Party {
     }
 }
 
-/// The same for a possible witness. A member of our fleet is none, because it is not unrelated to
-/// us.
+/// The same for a possible witness. A member of our fleet cannot be one: witnesses must be
+/// unrelated to us.
 fn stranger(granted: &GrantedLease) -> Option<Party> {
     (!granted.is_member()).then(|| party(granted))
 }

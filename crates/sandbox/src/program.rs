@@ -79,7 +79,8 @@ pub enum ProgramError {
     },
     #[error(
         "the program has too many or too large tables: at most {max} with {elements} elements each \
-         are allowed",
+         are allowed; link less code into it, or ask for more at {ask_at}",
+        ask_at = proposal::ASK_AT,
         max = limiter::TABLES_MAX,
         elements = limiter::TABLE_ELEMENTS_MAX
     )]

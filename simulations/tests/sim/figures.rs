@@ -66,6 +66,12 @@ fn long_tasks_finish_on_busy_devices() {
 }
 
 #[test]
+fn the_bound_for_strangers_holds_beside_the_owners_devices() {
+    passes("local-first", 1);
+    passes("fleet-mixed", 1);
+}
+
+#[test]
 fn a_requester_that_voids_everything_refutes_nobody() {
     let report = passes("hostile-requester", 1);
     assert_eq!(report.figure("honest_refuted"), 0.0);

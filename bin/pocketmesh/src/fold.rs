@@ -15,14 +15,18 @@ pub fn for_stream(stream: impl AsFd, text: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Folds one line. It continues under its last column, which begins after two spaces, or slightly
-/// indented if that column is too narrow.
+/// Folds one line. It continues under its last column, which begins after two spaces. If that
+/// column is too narrow, all of its text goes below.
 fn fold(line: &str, width: usize) -> String {
     let (columns, text) = line.split_at(line.rfind("  ").map_or(0, |gap| gap + 2));
     let mut used = columns.chars().count();
     let is_column = used > 0 && used + COLUMN_MIN <= width;
     let indent = if is_column { used } else { 2 };
     let mut folded = columns.to_owned();
+    if used > 0 && !is_column && line.chars().count() > width {
+        let below = fold(&format!("  {text}"), width.max(indent + COLUMN_MIN));
+        return format!("{}\n{below}", columns.trim_end());
+    }
     let mut is_command = false;
     let words = text.split_inclusive(|character| {
         is_command ^= character == '`';
@@ -49,6 +53,7 @@ mod tests {
         let folded = "state  no peer bids: their owners do not\n       let them work now";
         assert_eq!(fold(line, 40), folded);
         assert_eq!(fold(line, 80), line);
+        assert!(fold(line, 36).starts_with("state\n  no peer bids"));
     }
 
     #[test]

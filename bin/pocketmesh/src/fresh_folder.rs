@@ -9,7 +9,7 @@
 
 use crate::exit::Error;
 use pocketmesh_types::tree;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -29,6 +29,8 @@ pub struct FreshFolder {
     dir: PathBuf,
     /// Inside `dir` if that exists, and beside it otherwise.
     partial: TempDir,
+    /// Shows others that `partial` is in use.
+    _lock: File,
     is_new: bool,
 }
 
@@ -65,10 +67,17 @@ impl FreshFolder {
             )));
         }
         let place = if is_new { parent(dir) } else { dir };
-        let partial = tempfile::Builder::new().prefix(PARTIAL).tempdir_in(place);
+        let partial = tempfile::Builder::new()
+            .prefix(PARTIAL)
+            .tempdir_in(place)
+            .map_err(cannot)?;
+        let lock = File::open(partial.path()).map_err(cannot)?;
+        // Where the file system has no locks, no folder counts as abandoned.
+        let _ = lock.try_lock();
         Ok(Self {
             dir: dir.into(),
-            partial: partial.map_err(cannot)?,
+            partial,
+            _lock: lock,
             is_new,
         })
     }
@@ -175,12 +184,18 @@ fn make_folder(path: &Path) -> io::Result<()> {
 fn first_name_in(dir: &Path) -> io::Result<Option<OsString>> {
     let mut names = fs::read_dir(dir)?.map(|entry| entry.map(|entry| entry.file_name()));
     let is_of_others = |name: &io::Result<OsString>| {
-        let is_given = name.as_ref().is_ok_and(|name| {
-            name == OF_FILE_SYSTEM || name.to_string_lossy().starts_with(PARTIAL)
-        });
+        let is_given = name
+            .as_ref()
+            .is_ok_and(|name| name == OF_FILE_SYSTEM || is_abandoned(dir, name));
         !is_given
     };
     names.find(is_of_others).transpose()
+}
+
+/// Whether this is the temporary folder of a command that is no longer running.
+fn is_abandoned(dir: &Path, name: &OsStr) -> bool {
+    let is_free = |folder: File| folder.try_lock().is_ok();
+    name.to_string_lossy().starts_with(PARTIAL) && File::open(dir.join(name)).is_ok_and(is_free)
 }
 
 /// The folder that contains `path`.
@@ -232,7 +247,7 @@ mod tests {
     #[test]
     fn what_a_killed_run_has_left_is_no_obstacle() {
         let folder = tempfile::tempdir().expect("a folder");
-        let _killed = FreshFolder::begin(folder.path()).expect("begun");
+        fs::create_dir(folder.path().join(format!("{PARTIAL}killed"))).expect("made");
         FreshFolder::begin(folder.path()).expect("begun again");
     }
 

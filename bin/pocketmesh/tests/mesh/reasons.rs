@@ -112,7 +112,7 @@ fn peers_that_hang_are_told_apart_from_peers_that_refuse() {
         assert!(status.expect("kill runs").success());
     };
     signal("-STOP");
-    submit(&mesh, &[&guest("noop")]);
+    submit(&mesh, &[&guest("primes"), "--", "0", "100", "10"]);
     let said = standing(&mesh, "no_answer");
     signal("-CONT");
     let advice = texts("no_answer")[0].split_once(':').expect("advice").1;
@@ -189,6 +189,7 @@ fn two_devices_with_one_identity_are_both_told_and_a_restarted_one_is_not() {
     assert!(!is_told(REQUESTER));
     let key = |peer| mesh.home(peer).join("identity.key");
     fs::copy(key(REQUESTER), key(copy)).expect("copied");
+    fs::remove_dir_all(mesh.home(copy).join("journal")).expect("removed");
     let _copy = mesh.restart_beside(copy, neighbour);
     mesh.wait_until("both are told", || is_told(REQUESTER) && is_told(copy));
     for command in ["status", "doctor"] {

@@ -198,7 +198,7 @@ fn the_cost_at_the_end_of_a_job_includes_fees_that_are_not_paid_yet() {
             / 1e9
     };
     for _ in 0..10 {
-        let report = mesh.json(1, &["run", &guest("noop"), "--replicas", "2"]);
+        let report = mesh.json(1, &["run", &guest("primes"), "--replicas", "2", "--", "0"]);
         let told = nano(&report["spending"]["owed"]);
         assert!(told > nano(&report["owed"]), "no fees: {report}");
         let id = report["job"].as_str().expect("an id");

@@ -604,10 +604,13 @@ fn a_worker_cannot_save_its_held_results_by_leaving_before_it_is_refuted() {
     for worker in workers.into_iter().filter(|&worker| worker != cheat) {
         world.node_mut(worker).speed = seconds(30);
     }
-    let small = audited(job("small", 8, 1), Target::default());
+    let small = audited(job("small", 200, 1), Target::default());
     world.submit(requester, &small, Inputs::None);
     world.run_for(seconds(3));
     assert_eq!(refuted(&world, requester), [cheat].into());
     let view = world.peer(requester).jobs().get(&big).unwrap();
+    let leases = view.leases().values();
+    let its = leases.filter(|granted| granted.worker() == cheat);
+    assert_eq!(its.count(), 1, "it was not hired again");
     assert!(!view.has_window(&cheat) && view.counts().voided_windows > 0);
 }

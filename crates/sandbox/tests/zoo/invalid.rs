@@ -399,8 +399,8 @@ fn whole() -> Vec<u8> {
 const CUT_OFF: &[(End, usize)] = &[(NOT_WASM, 8), (INVALID, 314), (NO_START, 3), (code(5), 2)];
 const FLIPPED: &[(End, usize)] = &[
     (NOT_WASM, 51),
-    (INVALID, 947),
-    (OFF, 25),
+    (INVALID, 953),
+    (OFF, 19),
     (UNKNOWN_IMPORT, 342),
     (WRONG_TYPE, 21),
     (NO_START, 30),
@@ -415,8 +415,8 @@ const FLIPPED: &[(End, usize)] = &[
 ];
 const REPLACED: &[(End, usize)] = &[
     (NOT_WASM, 51),
-    (INVALID, 1208),
-    (OFF, 19),
+    (INVALID, 1213),
+    (OFF, 14),
     (UNKNOWN_IMPORT, 194),
     (NO_START, 21),
     (TRAP, 83),

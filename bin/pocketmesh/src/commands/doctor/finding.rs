@@ -69,9 +69,14 @@ impl fmt::Display for Finding {
             Verdict::Lacks => "lacks",
             Verdict::Fails => "FAILS",
         };
-        writeln!(f, "{verdict:<6} {:<18} {}", self.what, one_line(&self.text))?;
+        writeln!(
+            f,
+            "{verdict:<6} {:<18}  {}",
+            self.what,
+            one_line(&self.text)
+        )?;
         match &self.remedy {
-            Some(remedy) => writeln!(f, "{:<26}{}", "", one_line(remedy)),
+            Some(remedy) => writeln!(f, "{:<27}{}", "", one_line(remedy)),
             None => Ok(()),
         }
     }
@@ -85,12 +90,15 @@ mod tests {
     fn a_finding_and_its_remedy_are_one_line_each() {
         assert_eq!(
             Finding::ok("disk", "1 GiB\nfree").to_string(),
-            "ok     disk               1 GiB free\n"
+            "ok     disk                1 GiB free\n"
         );
         let lacking = Finding::lacks("daemon", "not running").remedy("start it");
         assert_eq!(
             lacking.to_string(),
-            format!("lacks  daemon             not running\n{:26}start it\n", "")
+            format!(
+                "lacks  daemon              not running\n{:27}start it\n",
+                ""
+            )
         );
     }
 }

@@ -209,7 +209,8 @@ impl GrantedLease {
     /// The same near the end of a job, when each worker may hold only its `share` of the remaining
     /// tasks.
     pub fn quota_of(&self, share: usize) -> usize {
-        self.quota.tasks.min(share.max(self.quota.least))
+        // A task that waits for a slot here could run on an idle one elsewhere.
+        self.quota.tasks.min(share.max(self.holder.slots.into()))
     }
 
     /// The number of seats that may be open at once.

@@ -689,3 +689,21 @@ fn repeated_messages_change_nothing() {
         assert_eq!(shown(&world, requester, id).counts().refuted, 0);
     }
 }
+
+#[test]
+fn no_task_waits_at_one_worker_while_another_is_idle() {
+    let (mut world, requester, workers) = World::mesh(1, 2);
+    let slots = world.node(workers[0]).slots;
+    for &worker in &workers {
+        world.node_mut(worker).speed = seconds(20);
+    }
+    let few = job("few", 2 * u32::from(slots), 1);
+    let id = world.submit(requester, &few, Inputs::None);
+    world.run_for(seconds(5));
+    for worker in workers {
+        assert_eq!(
+            view(&world, requester, id, worker).running,
+            usize::from(slots)
+        );
+    }
+}

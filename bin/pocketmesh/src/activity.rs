@@ -1,4 +1,4 @@
-//! Says what a command is doing while a person waits. Shown on a terminal only.
+//! Says what a command is doing while a person waits. A log gets only the slow steps.
 
 use crate::context::Context;
 use futures::StreamExt;
@@ -9,15 +9,23 @@ use std::borrow::Cow;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tokio::time::{Instant, interval_at};
 
 /// Smaller uploads finish before anybody could read a bar.
 const BAR_FROM_BYTES: u64 = 64 << 20;
 /// How often the spinner moves.
 const TICK: Duration = Duration::from_millis(100);
+/// A slow step is logged after this time, and then at that interval.
+const LOG_AFTER: Duration = Duration::from_millis(200);
+const LOG_EVERY: Duration = Duration::from_secs(5);
 
 /// A line on standard error that names the current step. Dropping this removes it, which must
 /// happen before anything else is printed.
-pub struct Activity(ProgressBar);
+pub struct Activity {
+    line: ProgressBar,
+    /// Whether standard error is a file or a pipe, in which a line cannot be replaced.
+    is_logged: bool,
+}
 
 impl Activity {
     /// `inputs` are those of the command line. Nothing is shown while a person types one of them.
@@ -25,25 +33,40 @@ impl Activity {
         let is_typed =
             inputs.iter().any(|input| input == Path::new("-")) && io::stdin().is_terminal();
         if context.quiet || is_typed || !io::stderr().is_terminal() {
-            return Self(ProgressBar::with_draw_target(
-                None,
-                ProgressDrawTarget::hidden(),
-            ));
+            return Self {
+                line: ProgressBar::with_draw_target(None, ProgressDrawTarget::hidden()),
+                is_logged: !context.quiet && !io::stderr().is_terminal(),
+            };
         }
         let line = ProgressBar::new_spinner();
         line.enable_steady_tick(TICK);
-        Self(line)
+        Self {
+            line,
+            is_logged: false,
+        }
     }
 
     /// Shows the next step.
     pub fn show(&self, step: impl Into<Cow<'static, str>>) {
-        self.0.set_style(ProgressStyle::default_spinner());
-        self.0.set_message(step);
+        self.line.set_style(ProgressStyle::default_spinner());
+        self.line.set_message(step);
     }
 
     /// Shows that a program of `len` bytes is being compiled.
     pub fn show_compiling(&self, len: usize) {
         self.show(format!("compiling the program ({})", Size(len as u64)));
+    }
+
+    /// Waits for the current step, which may take minutes, and logs that it is still under way.
+    pub async fn wait_for<T>(&self, step: impl Future<Output = T>) -> T {
+        let mut step = std::pin::pin!(step);
+        let mut ticks = interval_at(Instant::now() + LOG_AFTER, LOG_EVERY);
+        loop {
+            tokio::select! {
+                done = &mut step => return done,
+                _ = ticks.tick(), if self.is_logged => crate::output::note(self.line.message()),
+            }
+        }
     }
 
     /// Shows an upload of `bytes` bytes. Standard input, whose length is unknown, does not count.
@@ -52,18 +75,18 @@ impl Activity {
         if bytes < BAR_FROM_BYTES {
             return;
         }
-        self.0.set_length(bytes);
+        self.line.set_length(bytes);
         // A template that does not parse is a bug, but no reason to stop an upload.
         if let Ok(style) =
             ProgressStyle::with_template("  {bar:28.cyan/blue} {bytes} of {total_bytes} uploaded")
         {
-            self.0.set_style(style.progress_chars("━╸─"));
+            self.line.set_style(style.progress_chars("━╸─"));
         }
     }
 
     /// Passes uploaded chunks through and counts their bytes.
     pub fn watch(&self, chunks: Chunks) -> Chunks {
-        let line = self.0.clone();
+        let line = self.line.clone();
         chunks
             .inspect(move |chunk| line.inc(chunk.as_ref().map_or(0, |chunk| chunk.len() as u64)))
             .boxed()
@@ -71,12 +94,12 @@ impl Activity {
 
     /// Counts bytes that need no upload, because the same content was uploaded before.
     pub fn skip(&self, bytes: u64) {
-        self.0.inc(bytes);
+        self.line.inc(bytes);
     }
 }
 
 impl Drop for Activity {
     fn drop(&mut self) {
-        self.0.finish_and_clear();
+        self.line.finish_and_clear();
     }
 }

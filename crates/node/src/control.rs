@@ -350,6 +350,7 @@ fn status_of(driver: &Driver, network: String) -> Status {
                 _ if stopped.is_some() => "nobody is served while payments are stopped".into(),
                 _ if disk_full.is_some() => "nobody is served while the disk is full".into(),
                 (true, 0) => "ready: no lease at present".into(),
+                (true, 1) => "working under 1 lease".into(),
                 (true, leases) => format!("working under {leases} leases"),
             },
         },

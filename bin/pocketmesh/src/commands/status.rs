@@ -52,7 +52,8 @@ fn text(status: &Status) -> String {
         addresses.join("\n           "),
         status.peers,
         if provide.active { "yes" } else { "no" },
-        provide.running,
+        // Further tasks wait for a core.
+        provide.running.min(provide.cores),
         provide.cores,
         Size(provide.memory),
         provide.price.0,

@@ -123,7 +123,9 @@ impl Plan {
         };
         if !client.check_programs(&programs).await?.compiled {
             activity.show_compiling(self.program.bytes.len());
-            client.compile_programs(&programs).await?;
+            activity
+                .wait_for(client.compile_programs(&programs))
+                .await?;
         }
         activity.show_upload(self.bytes());
         let input = match &self.tasks {

@@ -10,8 +10,8 @@ use libp2p::{
 };
 
 /// libp2p keeps the name of this type private, but not its variants.
-pub(crate) type Request =
-    <<Behaviour<MemoryStore> as NetworkBehaviour>::ConnectionHandler as ConnectionHandler>::FromBehaviour;
+pub(crate) type Request = <Handler as ConnectionHandler>::FromBehaviour;
+type Handler = <Behaviour<MemoryStore> as NetworkBehaviour>::ConnectionHandler;
 
 /// The asker's limit, less room for the other fields of the message.
 const PEERS_BYTES_MAX: usize = (16 << 10) - 256;

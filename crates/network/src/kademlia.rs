@@ -168,7 +168,7 @@ impl Behaviour {
         }
     }
 
-    /// If the table is empty, cancels the query that libp2p schedules for every new address on which
+    /// If the table is empty, cancels the query that libp2p schedules for each new address on which
     /// we listen. It would only log a warning. libp2p schedules it again for the first peer.
     fn cancel_futile_query(&mut self) {
         if self.inner.kbuckets().next().is_none() {

@@ -63,7 +63,7 @@ use worker::Worker;
 /// client                                              worker
 /// results due → receipts, voucher
 /// Pay  → on disk → on_paid
-///                  Send                     →         on_statements: check against delivered results
+///                  Send                     →         on_statements: check against deliveries
 ///                                                     Store → on disk → on_stored
 /// on_statements                             ←         AckPayment
 /// ```

@@ -432,7 +432,7 @@ fn the_order_of_the_bids_makes_no_difference() {
     let mut rng = TestRng::new(2);
     for round in 0..3_000 {
         let (bids, seats) = (rng.range(0, 40), rng.range(1, 12) as u16);
-        let mut bids = random_bids(&mut rng, bids, 60); // Low prices, so that many scores are equal.
+        let mut bids = random_bids(&mut rng, bids, 60); // Low prices, so many scores are equal.
         let before = by_bidder(&bids, clear(&nonce(round), seats, Price(50), &bids));
         rng.shuffle(&mut bids);
         assert_eq!(
@@ -728,7 +728,8 @@ fn a_clique_that_underbids_fills_all_seats_no_more_often_than_the_draw_allows() 
         let found = filled as f64 / AUCTIONS as f64;
         let sigma = (exact * (1.0 - exact) / AUCTIONS as f64).sqrt();
         println!(
-            "{clique} of {bids} bids, {seats} seats: {found:.4}, exactly {exact:.4}, bound {bound:.4}"
+            "{clique} of {bids} bids, {seats} seats: {found:.4}, exactly {exact:.4}, bound \
+             {bound:.4}"
         );
         assert!(
             (found - exact).abs() <= 3.0 * sigma,

@@ -260,7 +260,8 @@ fn the_wanted_number_of_bids_comes_from_10_peers_and_from_100_000() {
         }
         let bids = sent as f64 / offers as f64;
         println!(
-            "{peers:>6} peers: {bids:.1} bids for {wanted} wanted, a second round for {second_rounds} of {offers}"
+            "{peers:>6} peers: {bids:.1} bids for {wanted} wanted, a second round for \
+             {second_rounds} of {offers}"
         );
         assert!(
             bids < 1.8 * f64::from(wanted),

@@ -166,7 +166,7 @@ impl Engine {
         })
     }
 
-    /// Checks that tasks with these limits can run the program `id`. If it is not compiled yet, only
+    /// Checks that tasks with these limits can run the program `id`. If not compiled yet, only
     /// its bytes are checked. Returns whether it is compiled.
     pub(crate) fn check_early(
         &self,

@@ -174,7 +174,8 @@ fn description() -> String {
     }
     text += "nan-canonicalization on\ncollector none\n";
     text += &format!(
-        "fuel default division={DIVISION_FUEL} float={FLOAT_FUEL} float-division={FLOAT_DIVISION_FUEL} "
+        "fuel default division={DIVISION_FUEL} float={FLOAT_FUEL} \
+         float-division={FLOAT_DIVISION_FUEL} "
     );
     text += &format!(
         "grow={GROW_FUEL} memory=1/{} bulk={BULK_FUEL} throw={THROW_FUEL}\n",

@@ -44,7 +44,8 @@ pub enum ProgramError {
     Proposal(Proposal),
     /// An import that is not a function of WASI preview 1.
     #[error(
-        "the program imports `{}` from `{}`, which the mesh does not offer: build it for wasm32-wasip1",
+        "the program imports `{}` from `{}`, which the mesh does not offer: build it for \
+         wasm32-wasip1",
         printable(name),
         printable(module)
     )]

@@ -53,7 +53,8 @@ pub(crate) fn linker(engine: &Engine) -> wasmtime::Result<Linker<Host>> {
 pub(crate) fn description() -> String {
     format!(
         "wasi preview1 call={} byte={} item={} poll={} items-max={}\n\
-        files work=/ name={} node={} listed={} node-bytes={} listed-bytes={} nodes-max={} descriptors-max={} move-max={} path-max={}\n\
+        files work=/ name={} node={} listed={} node-bytes={} listed-bytes={} nodes-max={} \
+        descriptors-max={} move-max={} path-max={}\n\
         trees files-max={} list-max={} path-max={} name-max={}\n",
         guest::CALL_FUEL,
         guest::BYTE_FUEL,

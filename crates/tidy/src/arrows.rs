@@ -242,7 +242,8 @@ fn restricted_imports_of(package: &Package) -> impl Iterator<Item = Finding> + '
         is_forbidden.then(|| {
             let allowed = restriction.only_in.join(", ");
             let message = format!(
-                "`{}` imports `{}`, which only {allowed} may use: ask that crate for it, because {}",
+                "`{}` imports `{}`, which only {allowed} may use: ask that crate for it, because \
+                 {}",
                 package.name, dependency.name, restriction.why
             );
             Finding::of_file(&package.manifest, message)

@@ -165,7 +165,8 @@ fn log(context: &Context) -> Result<(), Error> {
         (_, 0) => "error,pocketmesh=warn,pocketmesh_node::owner_log=info",
         (_, 1) => "warn,pocketmesh=info,pocketmesh_node=info",
         (_, 2) => {
-            "info,pocketmesh=debug,pocketmesh_node=debug,pocketmesh_network=debug,pocketmesh_api=debug"
+            "info,pocketmesh=debug,pocketmesh_node=debug,\
+             pocketmesh_network=debug,pocketmesh_api=debug"
         }
         _ => "debug",
     };

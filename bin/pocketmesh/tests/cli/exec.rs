@@ -250,9 +250,11 @@ fn files_are_passed_in_and_collected() {
 
 /// Prints its arguments and its environment, each text with a zero at its end.
 const ECHO: &str = r#"(module
-    (import "wasi_snapshot_preview1" "args_sizes_get" (func $arg_sizes (param i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "args_sizes_get" (func $arg_sizes (param i32 i32)
+        (result i32)))
     (import "wasi_snapshot_preview1" "args_get" (func $args (param i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "environ_sizes_get" (func $env_sizes (param i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "environ_sizes_get" (func $env_sizes (param i32 i32)
+        (result i32)))
     (import "wasi_snapshot_preview1" "environ_get" (func $env (param i32 i32) (result i32)))
     (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
     (memory (export "memory") 1)

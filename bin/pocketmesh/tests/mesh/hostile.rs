@@ -105,14 +105,17 @@ fn files(count: u32, len: u32) -> String {
             (loop $more
                 (local.set $digit (i32.const 0))
                 (loop $letters
-                    (i32.store8 offset=68 (local.get $digit) (i32.add (i32.const 97) (i32.and (i32.const 15)
+                    (i32.store8 offset=68 (local.get $digit)
+                        (i32.add (i32.const 97) (i32.and (i32.const 15)
                         (i32.shr_u (local.get $file) (i32.shl (local.get $digit) (i32.const 2))))))
                     (br_if $letters (i32.gt_u (i32.const 8)
                         (local.tee $digit (i32.add (local.get $digit) (i32.const 1))))))
-                (if (call $path_open (i32.const 3) (i32.const 0) (i32.const 64) (i32.const 12) (i32.const 1)
+                (if (call $path_open (i32.const 3) (i32.const 0) (i32.const 64) (i32.const 12)
+                    (i32.const 1)
                         (i64.const -1) (i64.const -1) (i32.const 0) (i32.const 8))
                     (then (return)))
-                (drop (call $fd_write (i32.load (i32.const 8)) (i32.const 0) (i32.const 1) (i32.const 12)))
+                (drop (call $fd_write (i32.load (i32.const 8)) (i32.const 0) (i32.const 1)
+                    (i32.const 12)))
                 (drop (call $fd_close (i32.load (i32.const 8))))
                 (br_if $more (i32.lt_u (local.tee $file (i32.add (local.get $file) (i32.const 1)))
                     (i32.const {count})))))"#

@@ -559,9 +559,10 @@ async fn a_full_disk_fails_the_fetch_clearly_and_keeps_other_blobs() {
         "{error}"
     );
     assert!(error.to_string().contains("No space left"), "{error}");
-    assert!(
-        matches!(fetcher.store.put(&noise(3 * MIB as usize, 18)), Err(PutError::Io(error)) if full(&error))
-    );
+    assert!(matches!(
+        fetcher.store.put(&noise(3 * MIB as usize, 18)),
+        Err(PutError::Io(error)) if full(&error)
+    ));
 
     fetcher.store.verify(kept).unwrap();
     assert!(!fetcher.store.contains(id));

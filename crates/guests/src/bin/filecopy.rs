@@ -17,7 +17,8 @@ fn main() -> ExitCode {
 }
 
 fn copy(path: &Path) -> io::Result<()> {
-    let about = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
+    let about =
+        |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
     let bytes = fs::read(path).map_err(about)?;
     let place = Path::new("/out").join(path.file_name().unwrap_or(OsStr::new("file")));
     fs::write(&place, bytes.to_ascii_uppercase()).map_err(about)?;

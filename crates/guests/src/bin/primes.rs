@@ -7,14 +7,21 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     let mut args: Vec<String> = std::env::args().skip(1).collect();
     let text = args.pop_if(|last| last == "--text").is_some();
-    let range = arguments::numbers(&args, [20_000_000, 140_000]).and_then(|(index, [base, span])| {
-        let low = base.checked_add(index.checked_mul(span)?)?;
-        Some((low, low.checked_add(span)?))
-    });
+    let range =
+        arguments::numbers(&args, [20_000_000, 140_000]).and_then(|(index, [base, span])| {
+            let low = base.checked_add(index.checked_mul(span)?)?;
+            Some((low, low.checked_add(span)?))
+        });
     let Some((low, high)) = range else {
-        return arguments::usage("primes INDEX [BASE=20000000] [SPAN=140000] [--text], the range below 2^32");
+        return arguments::usage(
+            "primes INDEX [BASE=20000000] [SPAN=140000] [--text], the range below 2^32",
+        );
     };
     let count = primes::count(low, high);
-    let bytes = if text { format!("{count}\n").into_bytes() } else { count.to_le_bytes().to_vec() };
+    let bytes = if text {
+        format!("{count}\n").into_bytes()
+    } else {
+        count.to_le_bytes().to_vec()
+    };
     arguments::finish(arguments::print(&bytes))
 }

@@ -9,5 +9,7 @@ fn main() -> ExitCode {
     let Some((index, [bytes])) = arguments::numbers(&args, [65536]) else {
         return arguments::usage("textgen INDEX [BYTES=65536]");
     };
-    arguments::finish(arguments::print(text::generate(index, bytes as usize).as_bytes()))
+    arguments::finish(arguments::print(
+        text::generate(index, bytes as usize).as_bytes(),
+    ))
 }

@@ -9,7 +9,7 @@
 //! h(c)  = probability that no audit exposes the window
 //!       = C(n−c, k) / C(n, k)                        audited by the requester
 //!       = Σᵢ Hypergeom(i; n, c, k) · fⁱ              audited by workers
-//! error = max_c  f·h·(c/n) / (1 − f + f·h)           voided results are assigned again, to the same pool
+//! error = max_c  f·h·(c/n) / (1 − f + f·h)           voided results go back to the same pool
 //! ```
 //!
 //! the number of audits is the smallest k whose error is at most the target, whichever c the

@@ -409,7 +409,12 @@ fn a_requester_that_voids_a_correct_result_is_no_longer_served() {
     assert_eq!(world.end_of(requester, id), None, "it has lost its workers");
     for &worker in &workers {
         let node = world.node(worker);
-        let contested = |event: &Event| matches!(event, Event::Contested { requester: by, .. } if *by == requester);
+        let contested = |event: &Event| {
+            matches!(
+                event,
+                Event::Contested { requester: by, .. } if *by == requester
+            )
+        };
         assert!(
             node.events.iter().any(|(_, event)| contested(event)),
             "{worker} stands by its claim"

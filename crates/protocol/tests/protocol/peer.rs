@@ -353,7 +353,11 @@ fn play(script: Script, slots: u16, job: JobSpec) -> (World, PeerId, Vec<PeerId>
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 300,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     /// A stranger's bid may win. Then it is a worker that says anything at all, and loses its
     /// lease.
@@ -393,7 +397,11 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 12, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 12,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
     fn no_stranger_disturbs_audit_windows(script in script(), slots in 0..3_u16) {

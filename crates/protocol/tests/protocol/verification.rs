@@ -235,7 +235,13 @@ fn a_withheld_reveal_is_waited_for_no_longer_than_five_seconds() {
         refuted(&world, requester).is_empty(),
         "nothing is proved against it"
     );
-    let ended = |event: &Event| matches!(event, Event::LeaseEnded { worker, reason: LeaseEnded::Ended(EndReason::Silent), .. } if *worker == workers[1]);
+    let ended = |event: &Event| {
+        matches!(
+            event,
+            Event::LeaseEnded { worker, reason: LeaseEnded::Ended(EndReason::Silent), .. }
+                if *worker == workers[1]
+        )
+    };
     assert_eq!(world.events(requester, ended), 1);
 }
 

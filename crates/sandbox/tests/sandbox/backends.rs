@@ -68,11 +68,13 @@ const ENDS: [&str; 12] = [
     "unreachable",
     "(loop $more (br_if $more (i32.div_u (i32.const 100) (i32.sub (i32.const 50)
         (local.tee $i (i32.add (local.get $i) (i32.const 1)))))))",
-    "(loop $more (drop (i32.load (i32.mul (i32.const 1000) (local.tee $i (i32.add (local.get $i) (i32.const 1))))))
+    "(loop $more (drop
+        (i32.load (i32.mul (i32.const 1000) (local.tee $i (i32.add (local.get $i) (i32.const 1))))))
         (br $more))",
     "(drop (i32.load (i32.const -1)))",
     "(memory.fill (i32.const 131000) (i32.const 0) (i32.const 100))",
-    "(memory.fill (i32.const 0) (i32.const 1) (i32.const 100000)) (memory.copy (i32.const 9) (i32.const 0) (i32.const 90000))",
+    "(memory.fill (i32.const 0) (i32.const 1) (i32.const 100000)) \
+     (memory.copy (i32.const 9) (i32.const 0) (i32.const 90000))",
     "(call_indirect (i32.const 0))",
     "(call_indirect (i32.const 9))",
     "(drop (i32.trunc_f64_s (f64.const nan)))",
@@ -84,10 +86,12 @@ const ENDS: [&str; 12] = [
      (f32.store (i32.const 80) (f32.min (f32.const nan:0x200001) (f32.const 1)))
      (f64.store (i32.const 88) (f64.promote_f32 (f32.const -nan:0x300000)))
      (f32.store (i32.const 96) (f32.demote_f64 (f64.const -nan:0x8000000000003)))
-     (f64.store (i32.const 104) (f64.add (f64.const -nan:0x8000000000001) (f64.const nan:0x8000000000002)))
+     (f64.store (i32.const 104) (f64.add (f64.const -nan:0x8000000000001)
+         (f64.const nan:0x8000000000002)))
      (v128.store (i32.const 112) (f64x2.mul (v128.const i64x2 0xfff8000000000123 0x7ff8000000000456)
         (v128.const f64x2 1 1)))
-     (v128.store (i32.const 128) (f32x4.sub (f32x4.splat (f32.const inf)) (f32x4.splat (f32.const inf))))
+     (v128.store (i32.const 128) (f32x4.sub (f32x4.splat (f32.const inf))
+         (f32x4.splat (f32.const inf))))
      (call $put (i32.const 1) (i32.const 64) (i32.const 80))",
 ];
 

@@ -763,7 +763,8 @@ fn calls_without_an_effect_succeed() {
     let none = script.text("out/x");
     for (path, answer) in [(file, FINE), (input, ROFS), (none, NOENT)] {
         let call = format!(
-            "$path_times (i32.const 3) (i32.const 0) {path} (i64.const 1) (i64.const 1) (i32.const 1)"
+            "$path_times (i32.const 3) (i32.const 0) {path} (i64.const 1) (i64.const 1) \
+             (i32.const 1)"
         );
         script.call(&call, 32, answer);
     }
@@ -872,7 +873,8 @@ fn pointers_beyond_the_memory_change_nothing() {
     script.open("tmp/f", CREATE, BOTH, value(4));
     let path = script.text("tmp/g");
     let open = format!(
-        "$open (i32.const 3) (i32.const 0) {path} (i32.const 1) (i64.const -1) (i64.const -1) (i32.const 0)"
+        "$open (i32.const 3) (i32.const 0) {path} (i32.const 1) (i64.const -1) (i64.const -1) \
+         (i32.const 0)"
     );
     script.call(&format!("{open} (i32.const {})", END - 3), 32, FAULT);
     script.stat("tmp/g", NOENT);

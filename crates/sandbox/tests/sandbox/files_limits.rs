@@ -87,7 +87,8 @@ fn a_gap_is_filled_with_zeros_only_if_they_fit() {
 fn memory_and_files_take_from_each_other() {
     let grow = |pages: i32, result: i32| {
         format!(
-            "(if (i32.ne (memory.grow (i32.const {pages})) (i32.const {result})) (then (call $exit (i32.const 1))))"
+            "(if (i32.ne (memory.grow (i32.const {pages})) (i32.const {result})) \
+                (then (call $exit (i32.const 1))))"
         )
     };
     let mut script = Script::default();
@@ -142,22 +143,28 @@ fn flood(import: &str, call: &str) -> Vec<u8> {
     wat(&format!(
         r#"(module
             (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
-            (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+            (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32)
+                (result i32)))
             (import "wasi_snapshot_preview1" "fd_close" (func $close (param i32) (result i32)))
             {import}
             (memory (export "memory") 1)
             (data (i32.const 100) "tmp/aaaa")
             (func (export "_start") (local $made i32) (local $errno i32) (local $digit i32)
                 (loop $more
-                    (i32.store8 (i32.const 104) (i32.add (i32.const 97) (i32.shr_u (local.get $made) (i32.const 12))))
+                    (i32.store8 (i32.const 104)
+                        (i32.add (i32.const 97) (i32.shr_u (local.get $made) (i32.const 12))))
                     (i32.store8 (i32.const 105)
-                        (i32.add (i32.const 97) (i32.and (i32.const 15) (i32.shr_u (local.get $made) (i32.const 8)))))
+                        (i32.add (i32.const 97)
+                            (i32.and (i32.const 15) (i32.shr_u (local.get $made) (i32.const 8)))))
                     (i32.store8 (i32.const 106)
-                        (i32.add (i32.const 97) (i32.and (i32.const 15) (i32.shr_u (local.get $made) (i32.const 4)))))
-                    (i32.store8 (i32.const 107) (i32.add (i32.const 97) (i32.and (i32.const 15) (local.get $made))))
+                        (i32.add (i32.const 97)
+                            (i32.and (i32.const 15) (i32.shr_u (local.get $made) (i32.const 4)))))
+                    (i32.store8 (i32.const 107)
+                        (i32.add (i32.const 97) (i32.and (i32.const 15) (local.get $made))))
                     (local.set $errno {call})
                     (if (i32.eqz (local.get $errno))
-                        (then (local.set $made (i32.add (local.get $made) (i32.const 1))) (br $more))))
+                        (then (local.set $made (i32.add (local.get $made) (i32.const 1)))
+                            (br $more))))
                 (i32.store (i32.const 0) (local.get $made))
                 (i32.store (i32.const 16) (i32.const 0)) (i32.store (i32.const 20) (i32.const 4))
                 (drop (call $write (i32.const 1) (i32.const 16) (i32.const 1) (i32.const 24)))
@@ -167,7 +174,8 @@ fn flood(import: &str, call: &str) -> Vec<u8> {
 
 #[test]
 fn a_flood_of_files_ends_at_a_number() {
-    let mkdir = r#"(import "wasi_snapshot_preview1" "path_create_directory" (func $mkdir (param i32 i32 i32) (result i32)))"#;
+    let mkdir = r#"(import "wasi_snapshot_preview1" "path_create_directory"
+        (func $mkdir (param i32 i32 i32) (result i32)))"#;
     let run = outcome(
         &flood(
             mkdir,
@@ -185,7 +193,8 @@ fn a_flood_of_files_ends_at_a_number() {
 fn a_flood_of_files_ends_at_the_memory_limit() {
     let open = r#"(import "wasi_snapshot_preview1" "path_open"
         (func $open (param i32 i32 i32 i32 i32 i64 i64 i32 i32) (result i32)))"#;
-    let call = "(call $open (i32.const 3) (i32.const 0) (i32.const 100) (i32.const 8) (i32.const 1) (i64.const 64)
+    let call = "(call $open (i32.const 3) (i32.const 0) (i32.const 100) (i32.const 8) (i32.const 1)
+        (i64.const 64)
         (i64.const 0) (i32.const 0) (i32.const 8)) (drop (call $close (i32.load (i32.const 8))))";
     let run = outcome(
         &flood(open, call),
@@ -456,9 +465,12 @@ fn one_call_moves_a_limited_number_of_bytes() {
     // The same MiB, 1,024 times.
     script.raw(&format!(
         "(loop $more
-            (i32.store (i32.add (i32.const {LIST}) (i32.mul (local.get $i) (i32.const 8))) (i32.const {BUFFER}))
-            (i32.store offset=4 (i32.add (i32.const {LIST}) (i32.mul (local.get $i) (i32.const 8))) (i32.const {BUFFER_BYTES}))
-            (br_if $more (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 1))) (i32.const 1024))))"
+            (i32.store (i32.add (i32.const {LIST}) (i32.mul (local.get $i) (i32.const 8)))
+                (i32.const {BUFFER}))
+            (i32.store offset=4 (i32.add (i32.const {LIST}) (i32.mul (local.get $i) (i32.const 8)))
+                (i32.const {BUFFER_BYTES}))
+            (br_if $more (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 1)))
+                (i32.const 1024))))"
     ));
     let moved = value(64 << 20);
     script.call(
@@ -486,7 +498,8 @@ fn one_call_moves_a_limited_number_of_bytes() {
 fn loops_of_file_calls_end() {
     let loops = [
         "$mkdir (i32.const 3) (i32.const 4096) (i32.const 4096)",
-        "$open (i32.const 3) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i64.const 0) (i64.const 0) (i32.const 0) (i32.const 0)",
+        "$open (i32.const 3) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i64.const 0) \
+         (i64.const 0) (i32.const 0) (i32.const 0)",
         "$readdir (i32.const 3) (i32.const 4096) (i32.const 4096) (i64.const 0) (i32.const 0)",
         "$seek (i32.const 4) (i64.const 0) (i32.const 0) (i32.const 0)",
         "$read (i32.const 4) (i32.const 0) (i32.const 0) (i32.const 0)",

@@ -63,40 +63,60 @@ const CALLS_MAX: usize = (NUMBERS - ERRNOS) / 4;
 /// The functions, under the names that calls use here.
 const IMPORTS: &str = r#"
     (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
-    (import "wasi_snapshot_preview1" "fd_advise" (func $advise (param i32 i64 i64 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_allocate" (func $allocate (param i32 i64 i64) (result i32)))
+    (import "wasi_snapshot_preview1" "fd_advise" (func $advise (param i32 i64 i64 i32)
+        (result i32)))
+    (import "wasi_snapshot_preview1" "fd_allocate" (func $allocate (param i32 i64 i64)
+        (result i32)))
     (import "wasi_snapshot_preview1" "fd_close" (func $close (param i32) (result i32)))
     (import "wasi_snapshot_preview1" "fd_datasync" (func $datasync (param i32) (result i32)))
     (import "wasi_snapshot_preview1" "fd_fdstat_get" (func $fdstat (param i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_fdstat_set_flags" (func $flags (param i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_fdstat_set_rights" (func $rights (param i32 i64 i64) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_filestat_get" (func $filestat (param i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_filestat_set_size" (func $set_size (param i32 i64) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_filestat_set_times" (func $times (param i32 i64 i64 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_pread" (func $pread (param i32 i32 i32 i64 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_prestat_dir_name" (func $prestat_name (param i32 i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "fd_fdstat_set_flags" (func $flags (param i32 i32)
+        (result i32)))
+    (import "wasi_snapshot_preview1" "fd_fdstat_set_rights" (func $rights (param i32 i64 i64)
+        (result i32)))
+    (import "wasi_snapshot_preview1" "fd_filestat_get" (func $filestat (param i32 i32)
+        (result i32)))
+    (import "wasi_snapshot_preview1" "fd_filestat_set_size" (func $set_size (param i32 i64)
+        (result i32)))
+    (import "wasi_snapshot_preview1" "fd_filestat_set_times" (func $times (param i32 i64 i64 i32)
+        (result i32)))
+    (import "wasi_snapshot_preview1" "fd_pread" (func $pread (param i32 i32 i32 i64 i32)
+        (result i32)))
+    (import "wasi_snapshot_preview1" "fd_prestat_dir_name" (func $prestat_name (param i32 i32 i32)
+        (result i32)))
     (import "wasi_snapshot_preview1" "fd_prestat_get" (func $prestat (param i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_pwrite" (func $pwrite (param i32 i32 i32 i64 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "fd_pwrite" (func $pwrite (param i32 i32 i32 i64 i32)
+        (result i32)))
     (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_readdir" (func $readdir (param i32 i32 i32 i64 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "fd_readdir" (func $readdir (param i32 i32 i32 i64 i32)
+        (result i32)))
     (import "wasi_snapshot_preview1" "fd_renumber" (func $renumber (param i32 i32) (result i32)))
     (import "wasi_snapshot_preview1" "fd_seek" (func $seek (param i32 i64 i32 i32) (result i32)))
     (import "wasi_snapshot_preview1" "fd_sync" (func $sync (param i32) (result i32)))
     (import "wasi_snapshot_preview1" "fd_tell" (func $tell (param i32 i32) (result i32)))
     (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "path_create_directory" (func $mkdir (param i32 i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "path_filestat_get" (func $stat (param i32 i32 i32 i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "path_create_directory" (func $mkdir (param i32 i32 i32)
+        (result i32)))
+    (import "wasi_snapshot_preview1" "path_filestat_get" (func $stat (param i32 i32 i32 i32 i32)
+        (result i32)))
     (import "wasi_snapshot_preview1" "path_filestat_set_times"
         (func $path_times (param i32 i32 i32 i32 i64 i64 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "path_link" (func $link (param i32 i32 i32 i32 i32 i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "path_link" (func $link (param i32 i32 i32 i32 i32 i32 i32)
+        (result i32)))
     (import "wasi_snapshot_preview1" "path_open"
         (func $open (param i32 i32 i32 i32 i32 i64 i64 i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "path_readlink" (func $readlink (param i32 i32 i32 i32 i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "path_remove_directory" (func $rmdir (param i32 i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "path_rename" (func $rename (param i32 i32 i32 i32 i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "path_symlink" (func $symlink (param i32 i32 i32 i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "path_unlink_file" (func $unlink (param i32 i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "poll_oneoff" (func $poll (param i32 i32 i32 i32) (result i32)))"#;
+    (import "wasi_snapshot_preview1" "path_readlink" (func $readlink (param i32 i32 i32 i32 i32 i32)
+        (result i32)))
+    (import "wasi_snapshot_preview1" "path_remove_directory" (func $rmdir (param i32 i32 i32)
+        (result i32)))
+    (import "wasi_snapshot_preview1" "path_rename" (func $rename (param i32 i32 i32 i32 i32 i32)
+        (result i32)))
+    (import "wasi_snapshot_preview1" "path_symlink" (func $symlink (param i32 i32 i32 i32 i32)
+        (result i32)))
+    (import "wasi_snapshot_preview1" "path_unlink_file" (func $unlink (param i32 i32 i32)
+        (result i32)))
+    (import "wasi_snapshot_preview1" "poll_oneoff" (func $poll (param i32 i32 i32 i32)
+        (result i32)))"#;
 
 /// The program under construction.
 #[derive(Default)]
@@ -121,10 +141,19 @@ impl Script {
         let errno = ERRNOS + 4 * index;
         let kept = NUMBERS + 8 * index;
         let body = &mut self.body;
-        writeln!(body, "(i64.store (i32.const {NUMBER}) (i64.const 0)) (i64.store (i32.const {number}) (i64.const 0))")
-            .and_then(|()| writeln!(body, "(i32.store (i32.const {errno}) (call {call}))"))
-            .and_then(|()| writeln!(body, "(i64.store (i32.const {kept}) (i64.load (i32.const {number})))"))
-            .expect("text grows");
+        writeln!(
+            body,
+            "(i64.store (i32.const {NUMBER}) (i64.const 0)) \
+             (i64.store (i32.const {number}) (i64.const 0))"
+        )
+        .and_then(|()| writeln!(body, "(i32.store (i32.const {errno}) (call {call}))"))
+        .and_then(|()| {
+            writeln!(
+                body,
+                "(i64.store (i32.const {kept}) (i64.load (i32.const {number})))"
+            )
+        })
+        .expect("text grows");
         self.expected.push((call.to_owned(), answer));
     }
 
@@ -195,7 +224,8 @@ impl Script {
         let path = self.text(path);
         self.call(
             &format!(
-                "$open (i32.const {fd}) (i32.const 1) {path} (i32.const {how}) (i64.const {rights}) (i64.const -1)
+                "$open (i32.const {fd}) (i32.const 1) {path} (i32.const {how}) (i64.const {rights})
+                 (i64.const -1)
                     (i32.const {flags}) (i32.const {NUMBER})"
             ),
             NUMBER,
@@ -246,7 +276,8 @@ impl Script {
         self.vector(&bytes);
         self.call(
             &format!(
-                "$pwrite (i32.const {fd}) (i32.const {VECTOR}) (i32.const 1) (i64.const {at}) (i32.const {NUMBER})"
+                "$pwrite (i32.const {fd}) (i32.const {VECTOR}) (i32.const 1) (i64.const {at}) \
+                 (i32.const {NUMBER})"
             ),
             NUMBER,
             answer,
@@ -270,7 +301,8 @@ impl Script {
         self.vector(&format!("(i32.const {BUFFER}) (i32.const {len})"));
         self.call(
             &format!(
-                "$pread (i32.const {fd}) (i32.const {VECTOR}) (i32.const 1) (i64.const {at}) (i32.const {NUMBER})"
+                "$pread (i32.const {fd}) (i32.const {VECTOR}) (i32.const 1) (i64.const {at}) \
+                 (i32.const {NUMBER})"
             ),
             NUMBER,
             answer,
@@ -281,7 +313,10 @@ impl Script {
     /// Lists a directory, and copies the entries to standard error.
     pub fn readdir(&mut self, fd: u32, len: usize, cookie: u64, answer: Answer) {
         self.call(
-            &format!("$readdir (i32.const {fd}) (i32.const {BUFFER}) (i32.const {len}) (i64.const {cookie}) (i32.const {NUMBER})"),
+            &format!(
+                "$readdir (i32.const {fd}) (i32.const {BUFFER}) (i32.const {len}) \
+                (i64.const {cookie}) (i32.const {NUMBER})"
+            ),
             NUMBER,
             answer,
         );
@@ -297,7 +332,10 @@ impl Script {
 
     pub fn seek(&mut self, fd: u32, offset: i64, whence: u32, answer: Answer) {
         self.call(
-            &format!("$seek (i32.const {fd}) (i64.const {offset}) (i32.const {whence}) (i32.const {NUMBER})"),
+            &format!(
+                "$seek (i32.const {fd}) (i64.const {offset}) (i32.const {whence}) \
+                (i32.const {NUMBER})"
+            ),
             NUMBER,
             answer,
         );
@@ -326,7 +364,8 @@ impl Script {
                 (func $put (param $fd i32) (param $at i32) (param $len i32)
                     (i32.store (i32.const {VECTOR}) (local.get $at))
                     (i32.store (i32.const {}) (local.get $len))
-                    (drop (call $write (local.get $fd) (i32.const {VECTOR}) (i32.const 1) (i32.const 8))))
+                    (drop (call $write (local.get $fd) (i32.const {VECTOR}) (i32.const 1)
+                        (i32.const 8))))
                 (func (export "_start") (local $i i32) {}
                     (call $put (i32.const 1) (i32.const {ERRNOS}) (i32.const {}))
                     (call $put (i32.const 1) (i32.const {NUMBERS}) (i32.const {}))))"#,

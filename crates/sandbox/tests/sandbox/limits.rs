@@ -16,8 +16,10 @@ const ENDLESS_CALLS: [&str; 5] = [
     "(loop $more (drop (call $yield)) (br $more))",
     "(loop $more (drop (call $time (i32.const 0) (i64.const 0) (i32.const 0))) (br $more))",
     "(loop $more (drop (call $random (i32.const 0) (i32.const 65536))) (br $more))",
-    "(loop $more (drop (call $write (i32.const 7) (i32.const 0) (i32.const 0) (i32.const 0))) (br $more))",
-    "(loop $more (drop (call $poll (i32.const 1024) (i32.const 2048) (i32.const 1) (i32.const 8))) (br $more))",
+    "(loop $more (drop (call $write (i32.const 7) (i32.const 0) (i32.const 0) (i32.const 0))) \
+        (br $more))",
+    "(loop $more (drop (call $poll (i32.const 1024) (i32.const 2048) (i32.const 1) (i32.const 8))) \
+        (br $more))",
 ];
 
 #[test]
@@ -39,7 +41,8 @@ fn running_out_of_fuel_is_an_outcome_that_costs_the_limit() {
 #[test]
 fn the_fuel_limit_is_exact_to_the_unit() {
     let wasm = command(
-        "(drop (call $yield)) (loop $more (br_if $more (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 1))) (i32.const 999))))",
+        "(drop (call $yield)) (loop $more (br_if $more \
+            (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 1))) (i32.const 999))))",
     );
     let needs = outcome(&wasm, task()).outcome.fuel.0;
     let ends = |fuel| outcome(&wasm, limited(|limits| limits.fuel = Fuel(fuel))).outcome;
@@ -270,7 +273,8 @@ fn a_start_function_counts_as_part_of_the_program() {
     let started = |body: &str| {
         let wasm = wat(&format!(
             r#"(module (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
-                (memory (export "memory") 1) (func $first {body}) (start $first) (func (export "_start")))"#
+                (memory (export "memory") 1) (func $first {body}) (start $first)
+                (func (export "_start")))"#
         ));
         outcome(&wasm, limited(|limits| limits.fuel = Fuel(1_000_000)))
             .outcome
@@ -296,8 +300,10 @@ fn a_task_sees_no_memory_of_the_previous_one() {
         (loop $more
             (if (i64.ne (i64.load (local.get $i)) (i64.const 0)) (then (call $exit (i32.const 1))))
             (i64.store (local.get $i) (i64.const -1))
-            (br_if $more (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 8))) (i32.const 786432))))
-        (if (i32.ne (table.grow (ref.func $put) (i32.const 3)) (i32.const 1)) (then (call $exit (i32.const 2))))";
+            (br_if $more (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 8)))
+                (i32.const 786432))))
+        (if (i32.ne (table.grow (ref.func $put) (i32.const 3)) (i32.const 1))
+            (then (call $exit (i32.const 2))))";
     let one = command(soil);
     let other = command(&format!("{soil} (drop (i32.const 0))"));
     for _ in 0..40 {

@@ -68,7 +68,8 @@ fn an_unknown_import_is_refused_by_name() {
 #[test]
 fn a_known_import_of_the_wrong_type_is_refused() {
     let wasm = wat(
-        r#"(module (import "wasi_snapshot_preview1" "proc_exit" (func (param i64))) (func (export "_start")))"#,
+        r#"(module (import "wasi_snapshot_preview1" "proc_exit" (func (param i64)))
+            (func (export "_start")))"#,
     );
     assert!(matches!(refusal(&wasm), ProgramError::ImportType(text) if text.contains("proc_exit")));
 }

@@ -141,7 +141,8 @@ fn a_sleep_moves_the_clock_and_takes_no_time() {
 #[test]
 fn random_numbers_come_from_the_seed() {
     let wasm = command(
-        "(drop (call $random (i32.const 0) (i32.const 32))) (call $put (i32.const 1) (i32.const 0) (i32.const 32))",
+        "(drop (call $random (i32.const 0) (i32.const 32))) (call $put (i32.const 1) (i32.const 0) \
+            (i32.const 32))",
     );
     let [once, again, other] =
         [[1; 32], [1; 32], [2; 32]].map(|seed| outcome(&wasm, Task { seed, ..task() }));
@@ -210,13 +211,15 @@ fn a_program_without_memory_gets_faults() {
 
 #[test]
 fn absurd_lists_are_bounded() {
-    let write = "(call $exit (call $write (i32.const 1) (i32.const 0) (i32.const 0x7fffffff) (i32.const 0)))";
+    let write = "(call $exit (call $write (i32.const 1) (i32.const 0) (i32.const 0x7fffffff) \
+        (i32.const 0)))";
     assert_eq!(
         exit_of(write),
         Exit::Code(0),
         "the first 1024 buffers, all empty"
     );
-    let poll = "(call $exit (call $poll (i32.const 0) (i32.const 0) (i32.const 0x7fffffff) (i32.const 0)))";
+    let poll = "(call $exit (call $poll (i32.const 0) (i32.const 0) (i32.const 0x7fffffff) \
+        (i32.const 0)))";
     assert_eq!(exit_of(poll), INVAL);
     assert_eq!(
         exit_of(
@@ -347,7 +350,8 @@ fn every_function_of_preview_1_is_there_and_returns_an_errno() {
             .collect();
         let drop = if name == "proc_exit" { "" } else { "drop" };
         let wasm = wat(&format!(
-            r#"(module (import "wasi_snapshot_preview1" "{name}" (func $f (param {parameters}) {result}))
+            r#"(module (import "wasi_snapshot_preview1" "{name}" (func $f (param {parameters})
+                {result}))
                 (memory (export "memory") 1) (func (export "_start") (call $f {zeros}) {drop}))"#
         ));
         load(&ENGINE, &wasm);

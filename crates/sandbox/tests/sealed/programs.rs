@@ -239,7 +239,8 @@ fn refusals_are_explained_as_without_a_sealed_process() {
         r#"(module (import "wasi_snapshot_preview1" "fd_read" (func)) (func (export "_start")))"#,
         r#"(module (func (export "main")))"#,
         r#"(module (memory i64 1) (func (export "_start")))"#,
-        r#"(module (table 1 funcref) (table 1 funcref) (table 1 funcref) (table 1 funcref) (table 1 funcref)
+        r#"(module (table 1 funcref) (table 1 funcref) (table 1 funcref) (table 1 funcref)
+            (table 1 funcref)
             (func (export "_start")))"#,
     ];
     let foreign = [

@@ -205,7 +205,8 @@ fn every_kind_of_end_is_reported() {
     ];
     let programs = ends_with.map(|(body, _)| command(body));
     let deep = crate::rig::wat(
-        r#"(module (memory (export "memory") 1) (func $deeper (call $deeper)) (func (export "_start") (call $deeper)))"#,
+        r#"(module (memory (export "memory") 1) (func $deeper (call $deeper))
+            (func (export "_start") (call $deeper)))"#,
     );
     let served: Vec<&[u8]> = programs.iter().chain([&deep]).map(Vec::as_slice).collect();
     let sealed = start(honest(1), &served);

@@ -67,7 +67,8 @@ fn traps() -> Vec<Animal> {
         Animal::text(
             "arithmetic/a call with another type",
             module(
-                r#"(table funcref (elem $f)) (func $f (export "_start") (drop (call_indirect (result i32) (i32.const 0))))"#,
+                r#"(table funcref (elem $f))
+                   (func $f (export "_start") (drop (call_indirect (result i32) (i32.const 0))))"#,
             ),
             TRAP,
         ),

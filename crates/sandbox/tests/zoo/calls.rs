@@ -51,7 +51,8 @@ fn cheap() -> Vec<[Animal; 2]> {
         Animal::endless(
             "calls/sched_yield from the start function",
             module(
-                r#"(func $first (loop $more (drop (call $sched_yield )) (br $more))) (start $first) (func (export "_start"))"#,
+                r#"(func $first (loop $more (drop (call $sched_yield )) (br $more))) (start $first)
+                   (func (export "_start"))"#,
             ),
         ),
     ]
@@ -90,8 +91,10 @@ fn lists() -> Vec<[Animal; 2]> {
     let subscribe = "(loop $fill
             (i64.store (i32.add (i32.const 24) (local.get $i)) (i64.const -1))
             (i32.store (i32.add (i32.const 16) (local.get $i)) (i32.const 1))
-            (br_if $fill (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 48))) (i32.const 49152))))";
-    let poll = "(loop $more (drop (call $poll_oneoff (i32.const 0) (i32.const 0) (i32.const 1024) (i32.const 65532))) (br $more))";
+            (br_if $fill (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 48)))
+                (i32.const 49152))))";
+    let poll = "(loop $more (drop (call $poll_oneoff (i32.const 0) (i32.const 0) (i32.const 1024) \
+        (i32.const 65532))) (br $more))";
     vec![
         storm(
             "fd_write of 1,024 empty buffers",
@@ -126,7 +129,8 @@ fn lists() -> Vec<[Animal; 2]> {
 
 /// Calls that fail. A failing call must cost fuel, too.
 fn wrong() -> Vec<[Animal; 2]> {
-    let path = "(i32.const 3) (i32.const 0) (i32.const 0) (i32.const 60000) (i32.const 0) (i64.const -1) (i64.const -1) (i32.const 0) (i32.const 0)";
+    let path = "(i32.const 3) (i32.const 0) (i32.const 0) (i32.const 60000) (i32.const 0) \
+        (i64.const -1) (i64.const -1) (i32.const 0) (i32.const 0)";
     vec![
         storm("fd_close of nothing", "fd_close (i32.const -1)"),
         storm(
@@ -158,7 +162,8 @@ fn wrong() -> Vec<[Animal; 2]> {
         storm("path_open of a long name", &format!("path_open {path}")),
         storm(
             "path_symlink",
-            "path_symlink (i32.const 0) (i32.const 60000) (i32.const 3) (i32.const 0) (i32.const 60000)",
+            "path_symlink (i32.const 0) (i32.const 60000) (i32.const 3) (i32.const 0) \
+             (i32.const 60000)",
         ),
         storm(
             "sock_accept",

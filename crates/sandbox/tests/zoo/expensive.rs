@@ -32,7 +32,8 @@ pub fn ordinary() -> Animal {
         (loop $next
             (if (i32.eqz (i32.rem_u (i32.sub (i32.const 2147483647) (local.get $i)) (local.get $j)))
                 (then (local.set $i (i32.add (local.get $i) (i32.const 1)))))
-            (br_if $next (i32.lt_u (local.tee $j (i32.add (local.get $j) (i32.const 2))) (i32.const 46341))))";
+            (br_if $next (i32.lt_u (local.tee $j (i32.add (local.get $j) (i32.const 2)))
+                (i32.const 46341))))";
     Animal::text("dear/ordinary code", forever(body), OUT_OF_FUEL)
         .with(|limits| limits.fuel.0 = 500_000_000)
 }
@@ -42,7 +43,8 @@ fn memory() -> Vec<Animal> {
         (drop (memory.grow (i32.const 16383)))
         (loop $more
             (i32.store8 (local.get $i) (i32.const 1))
-            (br_if $more (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 4096))) (i32.const 0x3fff0000))))
+            (br_if $more (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 4096)))
+                (i32.const 0x3fff0000))))
         (call $proc_exit (memory.size))";
     // Each line of 64 bytes contains the address of another one. The path through all of them
     // follows a generator with full period.
@@ -50,9 +52,11 @@ fn memory() -> Vec<Animal> {
         (drop (memory.grow (i32.const 2047)))
         (loop $more
             (i32.store (i32.shl (local.get $i) (i32.const 6))
-                (i32.shl (i32.and (i32.add (i32.mul (local.get $i) (i32.const 1664525)) (i32.const 1013904223))
+                (i32.shl (i32.and (i32.add (i32.mul (local.get $i) (i32.const 1664525))
+                    (i32.const 1013904223))
                     (i32.const 0x1fffff)) (i32.const 6)))
-            (br_if $more (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 1))) (i32.const 0x200000))))
+            (br_if $more (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 1)))
+                (i32.const 0x200000))))
         (local.set $i (i32.const 0))
         (loop $more (local.set $i (i32.load (local.get $i))) (br $more))";
     let large = |limits: &mut pocketmesh_types::job::TaskLimits| {
@@ -81,7 +85,8 @@ fn values() -> Vec<Animal> {
         let parameters = format!("{ty} ").repeat(count);
         let values = first.repeat(count);
         let text = format!(
-            r#"(func (export "_start") {values} (loop $more (param {parameters}) {next} (br $more)))"#
+            r#"(func (export "_start") {values} (loop $more (param {parameters}) {next}
+                (br $more)))"#
         );
         Animal::text(
             &format!("dear/a branch that shifts {count} values of {ty} by one"),
@@ -112,7 +117,8 @@ fn values() -> Vec<Animal> {
         module(&format!(
             r#"(memory 2) (func (export "_start") (local $i i32) {names} {start}
                 (loop $more
-                    (if (i32.eqz (local.tee $i (i32.add (local.get $i) (i32.const 1)))) (then {others} {shifted}))
+                    (if (i32.eqz (local.tee $i (i32.add (local.get $i) (i32.const 1))))
+                        (then {others} {shifted}))
                     (br_if $more (i32.ne (local.get $i) (i32.const -5))))
                 {end})"#
         ))
@@ -135,7 +141,8 @@ fn subnormals() -> Vec<Animal> {
     let endless = |name: &str, ty: &str, tiny: &str, sum: &str| {
         let text = module(&format!(
             r#"(memory 1) (data (i32.const 0) "{}")
-               (func (export "_start") (loop $more ({ty}.store (i32.const 1024) {sum}) (br $more)))"#,
+               (func (export "_start") (loop $more ({ty}.store (i32.const 1024) {sum})
+                   (br $more)))"#,
             tiny.repeat(64)
         ));
         Animal::text(

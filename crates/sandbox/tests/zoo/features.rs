@@ -30,11 +30,13 @@ fn off() -> Vec<(&'static str, &'static str)> {
         ("threads: a fence", "(func (atomic.fence))"),
         (
             "threads: waiting",
-            "(memory 1) (func (drop (memory.atomic.wait32 (i32.const 0) (i32.const 0) (i64.const -1))))",
+            "(memory 1) (func (drop (memory.atomic.wait32 (i32.const 0) (i32.const 0) \
+                (i64.const -1))))",
         ),
         (
             "relaxed SIMD: a multiplication that may round twice",
-            "(func (param v128) (result v128) (f32x4.relaxed_madd (local.get 0) (local.get 0) (local.get 0)))",
+            "(func (param v128) (result v128) (f32x4.relaxed_madd (local.get 0) (local.get 0) \
+                (local.get 0)))",
         ),
         (
             "relaxed SIMD: a shuffle with wild lanes",
@@ -88,8 +90,10 @@ fn on() -> Animal {
         (func $thrower (throw $e (i32.const 1)))
         (global i32 (i32.add (i32.const 1) (i32.const 2)))
         (elem declare func $two) (func $two (result i32 i64) (i32.const 1) (i64.const 2))
-        (func (memory.init $d (i32.const 0) (i32.const 0) (i32.const 1)) (data.drop $d) (table.set $t (i32.const 0) (ref.func $two))
-            (drop (i64x2.splat (i64.const 1))) (drop (i32.extend8_s (i32.const 255))) (drop (i32.trunc_sat_f32_s (f32.const nan)))
+        (func (memory.init $d (i32.const 0) (i32.const 0) (i32.const 1)) (data.drop $d)
+            (table.set $t (i32.const 0) (ref.func $two))
+            (drop (i64x2.splat (i64.const 1))) (drop (i32.extend8_s (i32.const 255)))
+            (drop (i32.trunc_sat_f32_s (f32.const nan)))
             (call $two) (drop) (drop))"#,
         DONE,
     )

@@ -66,7 +66,8 @@ fn print_prices(animals: &[Animal], harness: &Harness) -> bool {
     let usual =
         per_fuel(&expensive::ordinary(), harness).expect("ordinary code comes to an outcome");
     println!(
-        "nanoseconds of processor time for a unit of fuel, and how many times those of ordinary code ({usual:.3}):"
+        "nanoseconds of processor time for a unit of fuel, and how many times those of ordinary \
+         code ({usual:.3}):"
     );
     let mut is_fair = true;
     for animal in animals.iter().filter(long) {

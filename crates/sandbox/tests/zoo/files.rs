@@ -32,7 +32,8 @@ fn with_path(path: &str, body: &str) -> String {
     module(&format!(
         r#"
         (data (i32.const 1000) "{path}") (memory (export "memory") 1)
-        (data (i32.const 0) "tmp/f0000") (data (i32.const 50) "out/f0000") (data (i32.const 100) "tmp")
+        (data (i32.const 0) "tmp/f0000") (data (i32.const 50) "out/f0000")
+        (data (i32.const 100) "tmp")
         (data (i32.const 110) "out") (data (i32.const 120) "in/f") (data (i32.const 130) "f0000")
         (data (i32.const 300) "\00\04\00\00\00\10\00\00")
         (func $must (param i32) (if (local.get 0) (then (call $proc_exit (local.get 0)))))
@@ -42,15 +43,18 @@ fn with_path(path: &str, body: &str) -> String {
                 (i32.store8 (i32.add (local.get $at) (i32.sub (i32.const 3) (local.get $digit)))
                     (i32.add (i32.const 97) (i32.and (local.get $n) (i32.const 15))))
                 (local.set $n (i32.shr_u (local.get $n) (i32.const 4)))
-                (br_if $more (i32.lt_u (local.tee $digit (i32.add (local.get $digit) (i32.const 1))) (i32.const 4)))))
+                (br_if $more (i32.lt_u (local.tee $digit (i32.add (local.get $digit) (i32.const 1)))
+                    (i32.const 4)))))
         ;; Opens what is named at `path`, made if it is not there; returns its descriptor.
         (func $create (param $path i32) (param $len i32) (result i32)
-            (call $must (call $path_open (i32.const 3) (i32.const 0) (local.get $path) (local.get $len) (i32.const 1)
+            (call $must (call $path_open (i32.const 3) (i32.const 0) (local.get $path)
+                (local.get $len) (i32.const 1)
                 (i64.const -1) (i64.const -1) (i32.const 0) (i32.const 200)))
             (i32.load (i32.const 200)))
         ;; Opens the directory named at `path`.
         (func $folder (param $in i32) (param $path i32) (param $len i32) (result i32)
-            (call $must (call $path_open (local.get $in) (i32.const 0) (local.get $path) (local.get $len) (i32.const 2)
+            (call $must (call $path_open (local.get $in) (i32.const 0) (local.get $path)
+                (local.get $len) (i32.const 2)
                 (i64.const 0) (i64.const 0) (i32.const 0) (i32.const 200)))
             (i32.load (i32.const 200)))
         ;; Makes `count` files in `/tmp`.
@@ -61,7 +65,8 @@ fn with_path(path: &str, body: &str) -> String {
                 (br_if $more (local.tee $count (i32.sub (local.get $count) (i32.const 1))))))
         ;; Writes 4 KiB to a descriptor.
         (func $write (param $fd i32)
-            (call $must (call $fd_write (local.get $fd) (i32.const 300) (i32.const 1) (i32.const 200))))
+            (call $must (call $fd_write (local.get $fd) (i32.const 300) (i32.const 1)
+                (i32.const 200))))
         (func (export "_start") (local $fd i32) (local $i i32) {body})"#
     ))
 }
@@ -120,7 +125,10 @@ fn giants() -> Vec<Animal> {
     vec![
         animal(
             "a file without end",
-            &format!("(local.set $fd (call $create (i32.const 0) (i32.const 9))) {}", ever),
+            &format!(
+                "(local.set $fd (call $create (i32.const 0) (i32.const 9))) {}",
+                ever
+            ),
             NOSPC,
         ),
         animal(
@@ -135,7 +143,8 @@ fn giants() -> Vec<Animal> {
         animal(
             "a file to keep that is larger than all output",
             &format!(
-                "(local.set $fd (call $create (i32.const 50) (i32.const 9))) {} (call $write (local.get $fd))",
+                "(local.set $fd (call $create (i32.const 50) (i32.const 9))) {} \
+                 (call $write (local.get $fd))",
                 "(call $write (local.get $fd))".repeat(16)
             ),
             OUTPUT_LIMIT,
@@ -154,7 +163,8 @@ fn giants() -> Vec<Animal> {
         animal(
             "all memory for files, none left to grow into",
             &format!(
-                "(call $must (call $fd_filestat_set_size (call $create (i32.const 0) (i32.const 9)) (i64.const {})))
+                "(call $must (call $fd_filestat_set_size (call $create (i32.const 0) (i32.const 9))
+                    (i64.const {})))
              (call $proc_exit (memory.grow (i32.const 1)))",
                 62 << 16
             ),
@@ -169,19 +179,22 @@ fn sizes() -> Vec<Animal> {
         animal(
             name,
             &format!(
-                "(local.set $fd (call $create (i32.const 0) (i32.const 9))) (call $proc_exit (call ${call}))"
+                "(local.set $fd (call $create (i32.const 0) (i32.const 9))) \
+                 (call $proc_exit (call ${call}))"
             ),
             end,
         )
     };
     let far = |at: &str| {
         format!(
-            "fd_pwrite (local.get $fd) (i32.const 300) (i32.const 1) (i64.const {at}) (i32.const 200)"
+            "fd_pwrite (local.get $fd) (i32.const 300) (i32.const 1) (i64.const {at}) \
+             (i32.const 200)"
         )
     };
     let read = |at: &str| {
         format!(
-            "fd_pread (local.get $fd) (i32.const 300) (i32.const 1) (i64.const {at}) (i32.const 200)"
+            "fd_pread (local.get $fd) (i32.const 300) (i32.const 1) (i64.const {at}) \
+             (i32.const 200)"
         )
     };
     vec![
@@ -239,7 +252,8 @@ fn sizes() -> Vec<Animal> {
         ),
         sized(
             "a listing of a file",
-            "fd_readdir (local.get $fd) (i32.const 1024) (i32.const 1024) (i64.const 0) (i32.const 200)",
+            "fd_readdir (local.get $fd) (i32.const 1024) (i32.const 1024) (i64.const 0) \
+             (i32.const 200)",
             code(54),
         ),
         sized(
@@ -254,9 +268,14 @@ fn sizes() -> Vec<Animal> {
 fn places() -> Vec<Animal> {
     let path = |name: &str, path: &str, end: End| {
         let len = wat_len(path);
-        let text = with_path(path, &format!(
-            "(call $proc_exit (call $path_open (i32.const 3) (i32.const 1) (i32.const 1000) (i32.const {len}) (i32.const 1)
-                (i64.const -1) (i64.const -1) (i32.const 0) (i32.const 200)))"));
+        let text = with_path(
+            path,
+            &format!(
+                "(call $proc_exit (call $path_open (i32.const 3) (i32.const 1) (i32.const 1000)
+                (i32.const {len}) (i32.const 1)
+                (i64.const -1) (i64.const -1) (i32.const 0) (i32.const 200)))"
+            ),
+        );
         Animal::text(&format!("files/a path {name}"), text, end)
     };
     vec![
@@ -294,31 +313,73 @@ fn wat_len(text: &str) -> usize {
 /// Sequences that other systems have handled wrongly.
 fn tricks() -> Vec<Animal> {
     vec![
-        Animal::text("files/a folder put into itself", with_path("tmp/f/in", "
+        Animal::text(
+            "files/a folder put into itself",
+            with_path(
+                "tmp/f/in",
+                "
             (call $must (call $path_create_directory (i32.const 3) (i32.const 0) (i32.const 5)))
-            (call $proc_exit (call $path_rename (i32.const 3) (i32.const 0) (i32.const 5) (i32.const 3) (i32.const 1000) (i32.const 8)))"), code(28)),
-        animal("the roots renamed", "
-            (call $proc_exit (call $path_rename (i32.const 3) (i32.const 100) (i32.const 3) (i32.const 3) (i32.const 130) (i32.const 1)))", code(69)),
-        animal("the folder underfoot removed, then a file made in it", "
+            (call $proc_exit (call $path_rename (i32.const 3) (i32.const 0) (i32.const 5)
+                (i32.const 3) (i32.const 1000) (i32.const 8)))",
+            ),
+            code(28),
+        ),
+        animal(
+            "the roots renamed",
+            "
+            (call $proc_exit (call $path_rename (i32.const 3) (i32.const 100) (i32.const 3)
+                (i32.const 3) (i32.const 130) (i32.const 1)))",
+            code(69),
+        ),
+        animal(
+            "the folder underfoot removed, then a file made in it",
+            "
             (call $must (call $path_create_directory (i32.const 3) (i32.const 0) (i32.const 5)))
             (local.set $fd (call $folder (i32.const 3) (i32.const 0) (i32.const 5)))
             (call $must (call $path_remove_directory (i32.const 3) (i32.const 0) (i32.const 5)))
-            (call $proc_exit (call $path_create_directory (local.get $fd) (i32.const 130) (i32.const 1)))", code(44)),
-        animal("a symbolic link", "
-            (call $proc_exit (call $path_symlink (i32.const 100) (i32.const 3) (i32.const 3) (i32.const 0) (i32.const 9)))", code(58)),
-        animal("a hard link", "
+            (call $proc_exit (call $path_create_directory (local.get $fd) (i32.const 130)
+                (i32.const 1)))",
+            code(44),
+        ),
+        animal(
+            "a symbolic link",
+            "
+            (call $proc_exit (call $path_symlink (i32.const 100) (i32.const 3) (i32.const 3)
+                (i32.const 0) (i32.const 9)))",
+            code(58),
+        ),
+        animal(
+            "a hard link",
+            "
             (call $must (call $fd_close (call $create (i32.const 0) (i32.const 9))))
-            (call $proc_exit (call $path_link (i32.const 3) (i32.const 0) (i32.const 0) (i32.const 9) (i32.const 3) (i32.const 50) (i32.const 9)))", code(58)),
-        animal("the root closed, then used", "
+            (call $proc_exit (call $path_link (i32.const 3) (i32.const 0) (i32.const 0)
+                (i32.const 9) (i32.const 3) (i32.const 50) (i32.const 9)))",
+            code(58),
+        ),
+        animal(
+            "the root closed, then used",
+            "
             (call $must (call $fd_close (i32.const 3)))
-            (call $proc_exit (call $path_create_directory (i32.const 3) (i32.const 0) (i32.const 5)))", code(8)),
-        animal("a listing from the end of all entries", "
-            (call $must (call $fd_readdir (i32.const 3) (i32.const 1024) (i32.const 1024) (i64.const -1) (i32.const 200)))
-            (call $proc_exit (i32.load (i32.const 200)))", DONE),
-        animal("a standard stream that is a file now", "
+            (call $proc_exit (call $path_create_directory (i32.const 3) (i32.const 0)
+                (i32.const 5)))",
+            code(8),
+        ),
+        animal(
+            "a listing from the end of all entries",
+            "
+            (call $must (call $fd_readdir (i32.const 3) (i32.const 1024) (i32.const 1024)
+                (i64.const -1) (i32.const 200)))
+            (call $proc_exit (i32.load (i32.const 200)))",
+            DONE,
+        ),
+        animal(
+            "a standard stream that is a file now",
+            "
             (local.set $fd (call $create (i32.const 50) (i32.const 9)))
             (call $must (call $fd_renumber (local.get $fd) (i32.const 1)))
-            (loop $more (call $write (i32.const 1)) (br $more))", OUTPUT_LIMIT),
+            (loop $more (call $write (i32.const 1)) (br $more))",
+            OUTPUT_LIMIT,
+        ),
     ]
 }
 
@@ -331,42 +392,90 @@ fn storms() -> Vec<[Animal; 2]> {
         )
     };
     let open = "(local.set $fd (call $create (i32.const 0) (i32.const 9)))";
-    let crowd = "(call $fill (i32.const 4000)) (local.set $fd (call $folder (i32.const 3) (i32.const 100) (i32.const 3)))";
+    let crowd = "(call $fill (i32.const 4000)) \
+        (local.set $fd (call $folder (i32.const 3) (i32.const 100) (i32.const 3)))";
     let list = |cookie: &str, len: u32| {
         format!(
-            "(call $must (call $fd_readdir (local.get $fd) (i32.const 1024) (i32.const {len}) (i64.const {cookie}) (i32.const 200)))"
+            "(call $must (call $fd_readdir (local.get $fd) (i32.const 1024) (i32.const {len}) \
+                (i64.const {cookie}) (i32.const 200)))"
         )
     };
     vec![
-        storm("one file made and removed", "", "(call $must (call $fd_close (call $create (i32.const 0) (i32.const 9))))
-            (call $must (call $path_unlink_file (i32.const 3) (i32.const 0) (i32.const 9)))"),
-        storm("one file opened and closed", "", "(call $must (call $fd_close (call $create (i32.const 0) (i32.const 9))))"),
-        storm("a name that is not there looked up", "", "(drop (call $path_filestat_get (i32.const 3) (i32.const 0) (i32.const 50) (i32.const 9) (i32.const 400)))"),
-        storm("a file renamed to and fro", "(call $must (call $fd_close (call $create (i32.const 0) (i32.const 9))))",
-            "(call $must (call $path_rename (i32.const 3) (i32.const 0) (i32.const 9) (i32.const 3) (i32.const 50) (i32.const 9)))
-             (call $must (call $path_rename (i32.const 3) (i32.const 50) (i32.const 9) (i32.const 3) (i32.const 0) (i32.const 9)))"),
-        storm("a megabyte of nothing given and taken", open,
+        storm(
+            "one file made and removed",
+            "",
+            "(call $must (call $fd_close (call $create (i32.const 0) (i32.const 9))))
+            (call $must (call $path_unlink_file (i32.const 3) (i32.const 0) (i32.const 9)))",
+        ),
+        storm(
+            "one file opened and closed",
+            "",
+            "(call $must (call $fd_close (call $create (i32.const 0) (i32.const 9))))",
+        ),
+        storm(
+            "a name that is not there looked up",
+            "",
+            "(drop (call $path_filestat_get (i32.const 3) (i32.const 0) (i32.const 50) \
+                (i32.const 9) (i32.const 400)))",
+        ),
+        storm(
+            "a file renamed to and fro",
+            "(call $must (call $fd_close (call $create (i32.const 0) (i32.const 9))))",
+            "(call $must (call $path_rename (i32.const 3) (i32.const 0) (i32.const 9) (i32.const 3)
+                (i32.const 50) (i32.const 9)))
+             (call $must (call $path_rename (i32.const 3) (i32.const 50) (i32.const 9) (i32.const 3)
+                 (i32.const 0) (i32.const 9)))",
+        ),
+        storm(
+            "a megabyte of nothing given and taken",
+            open,
             "(call $must (call $fd_filestat_set_size (local.get $fd) (i64.const 0x100000)))
-             (call $must (call $fd_filestat_set_size (local.get $fd) (i64.const 0)))"),
-        storm("the last byte of a chunk written and cut off", open,
-            "(call $must (call $fd_pwrite (local.get $fd) (i32.const 300) (i32.const 1) (i64.const 61000) (i32.const 200)))
-             (call $must (call $fd_filestat_set_size (local.get $fd) (i64.const 61001)))"),
-        storm("reads at the end", open, "(call $must (call $fd_read (local.get $fd) (i32.const 300) (i32.const 1) (i32.const 200)))"),
+             (call $must (call $fd_filestat_set_size (local.get $fd) (i64.const 0)))",
+        ),
+        storm(
+            "the last byte of a chunk written and cut off",
+            open,
+            "(call $must (call $fd_pwrite (local.get $fd) (i32.const 300) (i32.const 1)
+                (i64.const 61000) (i32.const 200)))
+             (call $must (call $fd_filestat_set_size (local.get $fd) (i64.const 61001)))",
+        ),
+        storm(
+            "reads at the end",
+            open,
+            "(call $must (call $fd_read (local.get $fd) (i32.const 300) (i32.const 1) \
+                (i32.const 200)))",
+        ),
         storm("4,000 files listed", crowd, &list("0", 60_000)),
         storm("4,000 files listed, a byte at a time", crowd, &list("0", 1)),
-        storm("4,000 files listed, a byte at a time from the last one", &format!("{crowd} {}", list("0", 24)), &list("3999", 1)),
-        storm("4,000 files listed where there is no memory to remember them", &format!("{crowd}
+        storm(
+            "4,000 files listed, a byte at a time from the last one",
+            &format!("{crowd} {}", list("0", 24)),
+            &list("3999", 1),
+        ),
+        storm(
+            "4,000 files listed where there is no memory to remember them",
+            &format!(
+                "{crowd}
             (local.set $i (call $create (i32.const 0) (i32.const 9)))
-            (loop $fill (br_if $fill (i32.eqz (call $fd_write (local.get $i) (i32.const 300) (i32.const 1) (i32.const 200)))))"),
-            &list("0", 1)),
-        storm("a folder of 4,000 files renamed to where it is", crowd, "(drop (call $path_rename (i32.const 3) (i32.const 100) (i32.const 3) (i32.const 3) (i32.const 100) (i32.const 3)))"),
+            (loop $fill (br_if $fill (i32.eqz (call $fd_write (local.get $i) (i32.const 300)
+                (i32.const 1) (i32.const 200)))))"
+            ),
+            &list("0", 1),
+        ),
+        storm(
+            "a folder of 4,000 files renamed to where it is",
+            crowd,
+            "(drop (call $path_rename (i32.const 3) (i32.const 100) (i32.const 3) (i32.const 3) \
+                (i32.const 100) (i32.const 3)))",
+        ),
         crowded_folder(),
     ]
 }
 
 /// A directory with many files. The program tries to move it into itself, which fails each time.
 fn crowded_folder() -> [Animal; 2] {
-    let text = command("
+    let text = command(
+        "
         (call $must (call $path_create_directory (i32.const 3) (i32.const 0) (i32.const 5)))
         (local.set $fd (call $folder (i32.const 3) (i32.const 0) (i32.const 5)))
         (local.set $i (i32.const 4000))
@@ -375,8 +484,10 @@ fn crowded_folder() -> [Animal; 2] {
             (call $must (call $path_create_directory (local.get $fd) (i32.const 130) (i32.const 5)))
             (br_if $fill (local.tee $i (i32.sub (local.get $i) (i32.const 1)))))
         (loop $more
-            (drop (call $path_rename (i32.const 3) (i32.const 0) (i32.const 5) (local.get $fd) (i32.const 100) (i32.const 3)))
-            (br $more))");
+            (drop (call $path_rename (i32.const 3) (i32.const 0) (i32.const 5) (local.get $fd)
+                (i32.const 100) (i32.const 3)))
+            (br $more))",
+    );
     Animal::endless(
         "files/a folder of 4,000 moved into itself, which is refused",
         text,

@@ -180,7 +180,8 @@ fn ways_in() -> Vec<Animal> {
         ),
         text(
             "a library",
-            r#"(module (func (export "_initialize")) (func (export "add") (param i32) (result i32) local.get 0))"#,
+            r#"(module (func (export "_initialize")) (func (export "add") (param i32)
+                (result i32) local.get 0))"#,
             NO_START,
         ),
         text(
@@ -192,7 +193,8 @@ fn ways_in() -> Vec<Animal> {
             "a _start that is the host's",
             &format!(
                 r#"(module
-            (import "{WASI}" "sched_yield" (func $yield (result i32))) (export "_start" (func $yield)))"#
+            (import "{WASI}" "sched_yield" (func $yield (result i32)))
+            (export "_start" (func $yield)))"#
             ),
             NO_START,
         ),
@@ -200,7 +202,8 @@ fn ways_in() -> Vec<Animal> {
             "one function of the host, twice under other names",
             &format!(
                 r#"(module
-            (import "{WASI}" "sched_yield" (func $a (result i32))) (import "{WASI}" "sched_yield" (func $b (result i32)))
+            (import "{WASI}" "sched_yield" (func $a (result i32))) (import "{WASI}" "sched_yield"
+                (func $b (result i32)))
             (func (export "_start") (drop (i32.add (call $a) (call $b)))))"#
             ),
             DONE,
@@ -218,14 +221,17 @@ fn ways_in() -> Vec<Animal> {
         text(
             "two exports of a name that would write on a terminal",
             r#"(module
-            (func (export "_start")) (memory 1) (export "\1b[2J\e2\80\ae" (memory 0)) (export "\1b[2J\e2\80\ae" (memory 0)))"#,
+            (func (export "_start")) (memory 1) (export "\1b[2J\e2\80\ae" (memory 0))
+            (export "\1b[2J\e2\80\ae" (memory 0)))"#,
             End::Refused(Refusal::Invalid),
         ),
         text(
             "everything exported",
             r#"(module
-            (memory (export "memory") 1) (table (export "table") 1 funcref) (global (export "stack") (mut i32) (i32.const 0))
-            (func (export "_start")) (func (export "malloc") (param i32) (result i32) local.get 0))"#,
+            (memory (export "memory") 1) (table (export "table") 1 funcref)
+            (global (export "stack") (mut i32) (i32.const 0))
+            (func (export "_start")) (func (export "malloc") (param i32)
+                (result i32) local.get 0))"#,
             DONE,
         ),
     ]

@@ -386,9 +386,12 @@ const WHOLE: &str = r#"(module
         (loop $more
             (memory.fill (i32.const 512) (local.get 0) (i32.const 64))
             (local.set 1 (f64.sqrt (f64.convert_i32_u (local.get 0))))
-            (drop (call_indirect (type $sum) (local.get 0) (i64.trunc_sat_f64_s (local.get 1)) (i32.const 0)))
-            (br_if $more (i32.lt_u (local.tee 0 (i32.add (local.get 0) (i32.const 1))) (i32.const 9))))
-        (if (call $write (i32.const 1) (i32.const 16) (i32.const 1) (i32.const 8)) (then (unreachable)))
+            (drop (call_indirect (type $sum) (local.get 0) (i64.trunc_sat_f64_s (local.get 1))
+                (i32.const 0)))
+            (br_if $more (i32.lt_u (local.tee 0 (i32.add (local.get 0) (i32.const 1)))
+                (i32.const 9))))
+        (if (call $write (i32.const 1) (i32.const 16) (i32.const 1) (i32.const 8))
+            (then (unreachable)))
         (call $exit (global.get $g)))
     (data (i32.const 16) "\20\00\00\00\05\00\00\00") (data (i32.const 32) "hello"))"#;
 

@@ -20,7 +20,8 @@ fn plain() -> Vec<[Animal; 2]> {
         (table 2 funcref) (elem (i32.const 0) $a $b) (type $f (func (param i32) (result i32)))
         (func $a (type $f) (i32.const 1)) (func $b (type $f) (i32.const 0))
         (func (export "_start") (local i32)
-            (loop $more (local.set 0 (call_indirect (type $f) (i32.const 5) (local.get 0))) (br $more)))"#;
+            (loop $more (local.set 0 (call_indirect (type $f) (i32.const 5) (local.get 0)))
+                (br $more)))"#;
     vec![
         Animal::endless("loops/plain", command("(loop $more (br $more))")),
         Animal::endless(
@@ -30,18 +31,28 @@ fn plain() -> Vec<[Animal; 2]> {
             (func $first (loop $more (br $more))) (start $first) (func (export "_start"))"#,
             ),
         ),
-        Animal::endless("loops/by br_table", command("(loop $more (br_table $more $more $more (local.get $i)))")),
-        Animal::endless("loops/two functions that take turns in a table", module(mutual)),
+        Animal::endless(
+            "loops/by br_table",
+            command("(loop $more (br_table $more $more $more (local.get $i)))"),
+        ),
+        Animal::endless(
+            "loops/two functions that take turns in a table",
+            module(mutual),
+        ),
         Animal::endless(
             "loops/divisions, which are slow",
             command(
                 "(local.set $n (i64.const 1)) (loop $more
-                (local.set $n (i64.div_u (i64.const -1) (i64.or (local.get $n) (i64.const 1)))) (br $more))",
+                (local.set $n (i64.div_u (i64.const -1) (i64.or (local.get $n) (i64.const 1))))
+                (br $more))",
             ),
         ),
         Animal::endless(
             "loops/square roots of NaN",
-            command("(loop $more (drop (f64x2.sqrt (f64x2.splat (f64.const nan:0x4)))) (br $more))"),
+            command(
+                "(loop $more (drop (f64x2.sqrt (f64x2.splat (f64.const nan:0x4)))) \
+                (br $more))",
+            ),
         ),
         Animal::endless("loops/128 loops in one another", command(&nested(128))),
         Animal::endless(
@@ -60,7 +71,8 @@ fn bulk() -> Vec<[Animal; 2]> {
     let memory = |name: &str, bulk: &str| {
         let text = module(&format!(
             r#"
-            (memory 1024) (data $d "data") (func (export "_start") (loop $more ({bulk}) (br $more)))"#
+            (memory 1024) (data $d "data")
+            (func (export "_start") (loop $more ({bulk}) (br $more)))"#
         ));
         Animal::endless(&format!("loops/{name}"), text)
             .map(|animal| animal.with(|limits| limits.memory = 64 << 20))
@@ -116,7 +128,8 @@ fn growing() -> Vec<[Animal; 2]> {
         module(&format!(
             r#"
             (table $t 1 funcref)
-            (func (export "_start") (loop $more (drop (table.grow $t (ref.null func) (i32.const {amount}))) (br $more)))"#
+            (func (export "_start") (loop $more
+                (drop (table.grow $t (ref.null func) (i32.const {amount}))) (br $more)))"#
         ))
     };
     vec![
@@ -164,7 +177,8 @@ fn single_instructions() -> Vec<Animal> {
         Animal::text(
             "loops/a loop that ends in time",
             command(
-                "(loop $more (br_if $more (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 1))) (i32.const 1000000))))",
+                "(loop $more (br_if $more (i32.lt_u \
+                    (local.tee $i (i32.add (local.get $i) (i32.const 1))) (i32.const 1000000))))",
             ),
             DONE,
         ),

@@ -60,7 +60,8 @@ fn growth() -> Vec<Animal> {
         Animal::text(
             "memory/grown beyond its own maximum",
             module(
-                r#"(memory 1 2) (func (export "_start") (call $proc_exit (memory.grow (i32.const 2))))"#,
+                r#"(memory 1 2) (func (export "_start")
+                    (call $proc_exit (memory.grow (i32.const 2))))"#,
             ),
             code(-1),
         ),
@@ -191,7 +192,8 @@ fn tables() -> Vec<Animal> {
         let text = module(&format!(
             r#"
             (table {table} funcref)
-            (func (export "_start") (call $proc_exit (table.grow (ref.null func) (i32.const {amount}))))"#
+            (func (export "_start")
+                (call $proc_exit (table.grow (ref.null func) (i32.const {amount}))))"#
         ));
         Animal::text(&format!("memory/{name}"), text, end)
     };

@@ -86,7 +86,8 @@ fn floods() -> Vec<Animal> {
 fn lists() -> Vec<Animal> {
     let list = |name: &str, fill: &str, count: i64, end: End| {
         let body = format!(
-            "{fill} (call $proc_exit (call $fd_write (i32.const 1) (i32.const 0) (i32.const {count}) (i32.const 65532)))"
+            "{fill} (call $proc_exit (call $fd_write (i32.const 1) (i32.const 0) \
+                (i32.const {count}) (i32.const 65532)))"
         );
         Animal::text(&format!("output/{name}"), command(&body), end)
     };
@@ -96,16 +97,42 @@ fn lists() -> Vec<Animal> {
             "(loop $fill
             (i32.store (local.get $i) (i32.const {at}))
             (i32.store offset=4 (local.get $i) (i32.const {len}))
-            (br_if $fill (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 8))) (i32.const {}))))",
+            (br_if $fill (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 8)))
+                (i32.const {}))))",
             count * 8
         )
     };
     vec![
-        list("1,024 buffers that are one", &filled(1024, 0, 64), 1024, code(0)),
-        list("1,024 buffers that are one, a byte too long", &filled(1024, 0, 65), 1024, OUTPUT_LIMIT),
-        list("more buffers than are looked at", &filled(2048, 0, 64), 2048, code(0)),
-        list("2^29 buffers, so that the list's length wraps to 0", &filled(1, 0, 1), 1 << 29, code(0)),
-        list("a buffer across the end of memory", &filled(2, 65535, 2), 2, code(21)),
+        list(
+            "1,024 buffers that are one",
+            &filled(1024, 0, 64),
+            1024,
+            code(0),
+        ),
+        list(
+            "1,024 buffers that are one, a byte too long",
+            &filled(1024, 0, 65),
+            1024,
+            OUTPUT_LIMIT,
+        ),
+        list(
+            "more buffers than are looked at",
+            &filled(2048, 0, 64),
+            2048,
+            code(0),
+        ),
+        list(
+            "2^29 buffers, so that the list's length wraps to 0",
+            &filled(1, 0, 1),
+            1 << 29,
+            code(0),
+        ),
+        list(
+            "a buffer across the end of memory",
+            &filled(2, 65535, 2),
+            2,
+            code(21),
+        ),
         list("a buffer that wraps", &filled(1, -1, 2), 1, code(21)),
         list("a buffer of 2^32-1 bytes", &filled(1, 0, -1), 1, code(21)),
         list("a list across the end of memory", "", 8193, code(0)),
@@ -120,7 +147,8 @@ fn lists() -> Vec<Animal> {
             "output/nowhere to put the count: nothing is written",
             writer(
                 "(i32.store (i32.const 4) (i32.const 9))
-             (if (i32.ne (call $fd_write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 0xffffd)) (i32.const 21))
+             (if (i32.ne (call $fd_write (i32.const 1) (i32.const 0) (i32.const 1)
+                 (i32.const 0xffffd)) (i32.const 21))
                  (then unreachable))
              (call $put (i32.const 1) (i32.const 65536))",
             ),

@@ -141,14 +141,16 @@ fn wraps() -> Vec<Animal> {
         Animal::text(
             "pointers/without any memory to point into",
             module(
-                r#"(func (export "_start") (call $proc_exit (call $random_get (i32.const 0) (i32.const 0))))"#,
+                r#"(func (export "_start")
+                    (call $proc_exit (call $random_get (i32.const 0) (i32.const 0))))"#,
             ),
             FAULT,
         ),
         Animal::text(
             "pointers/into a memory that is not exported",
             module(
-                r#"(memory 1) (func (export "_start") (call $proc_exit (call $random_get (i32.const 0) (i32.const 1))))"#,
+                r#"(memory 1) (func (export "_start")
+                    (call $proc_exit (call $random_get (i32.const 0) (i32.const 1))))"#,
             ),
             FAULT,
         ),
@@ -157,7 +159,8 @@ fn wraps() -> Vec<Animal> {
             module(
                 r#"
             (memory (export "Memory") 1)
-            (func (export "_start") (call $proc_exit (call $fd_write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8))))"#,
+            (func (export "_start") (call $proc_exit (call $fd_write (i32.const 1) (i32.const 0)
+                (i32.const 1) (i32.const 8))))"#,
             ),
             FAULT,
         ),
@@ -166,7 +169,8 @@ fn wraps() -> Vec<Animal> {
             module(
                 r#"
             (func (export "memory"))
-            (func (export "_start") (call $proc_exit (call $random_get (i32.const 0) (i32.const 1))))"#,
+            (func (export "_start")
+                (call $proc_exit (call $random_get (i32.const 0) (i32.const 1))))"#,
             ),
             FAULT,
         ),
@@ -219,7 +223,8 @@ fn start_functions() -> Vec<Animal> {
             (global $runs (mut i32) (i32.const 0))
             (func $twice (export "_start")
                 (global.set $runs (i32.add (global.get $runs) (i32.const 1)))
-                (if (i32.eq (global.get $runs) (i32.const 2)) (then (call $proc_exit (i32.const 2)))))
+                (if (i32.eq (global.get $runs) (i32.const 2))
+                    (then (call $proc_exit (i32.const 2)))))
             (start $twice)"#,
             ),
             code(2),
@@ -244,7 +249,8 @@ fn exits() -> Vec<Animal> {
 /// Descriptors that are used after closing.
 fn closings() -> Vec<Animal> {
     let close = "(loop $close (drop (call $fd_close (local.get $i)))
-        (br_if $close (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 1))) (i32.const 64))))";
+        (br_if $close (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 1)))
+            (i32.const 64))))";
     let closed = |name: &str, call: &str, end: End| {
         let body = format!("{close} (call $proc_exit (call ${call}))");
         Animal::text(

@@ -39,7 +39,8 @@ fn endless() -> Vec<Animal> {
         exhausted(
             "two functions that call each other",
             r#"
-            (func $even (call $odd)) (func $odd (call $even)) (func (export "_start") (call $even))"#,
+            (func $even (call $odd)) (func $odd (call $even))
+            (func (export "_start") (call $even))"#,
         ),
         exhausted(
             "a table whose one entry calls the table",
@@ -79,7 +80,8 @@ fn deep_and_back() -> Vec<Animal> {
             r#"
             (memory (export "memory") 1)
             (func $down (param i32)
-                (if (i32.eqz (local.get 0)) (then {bottom}) (else (call $down (i32.sub (local.get 0) (i32.const 1))))))
+                (if (i32.eqz (local.get 0)) (then {bottom})
+                    (else (call $down (i32.sub (local.get 0) (i32.const 1))))))
             (func (export "_start") (call $down (i32.const 5000)))"#
         ));
         Animal::text(&format!("stack/5,000 calls down, {name}"), text, end)

@@ -15,7 +15,8 @@ pub fn module(fields: &str) -> String {
 /// A command with one page of memory, the locals `$i`, `$j` and `$n`, and this body.
 pub fn command(body: &str) -> String {
     module(&format!(
-        r#"(memory (export "memory") 1) (func (export "_start") (local $i i32) (local $j i32) (local $n i64) {body})"#
+        r#"(memory (export "memory") 1) (func (export "_start") (local $i i32) (local $j i32)
+            (local $n i64) {body})"#
     ))
 }
 

@@ -188,11 +188,13 @@ fn the_audit_names_the_first_bad_record_and_its_fault() {
     });
     expect(
         flipped,
-        "record 1 of the journal is bad: its voucher 0 cannot be relied upon: its signature is wrong",
+        "record 1 of the journal is bad: its voucher 0 cannot be relied upon: its signature is \
+         wrong",
     );
     expect(
         complaint(&|records| drop(records.remove(1))),
-        "record 1 of the journal is bad: the voucher does not follow: its sum is 15000 atto-credits, but with its receipts it should be 10000",
+        "record 1 of the journal is bad: the voucher does not follow: its sum is 15000 \
+         atto-credits, but with its receipts it should be 10000",
     );
     expect(
         complaint(&|records| records[1] = records[0].clone()),
@@ -210,7 +212,8 @@ fn the_audit_names_the_first_bad_record_and_its_fault() {
         complaint(&|records| records[3].content = Content::Acknowledged(ack(15_000, &client())));
     expect(
         by_worker,
-        "record 3 of the journal is bad: its acknowledgement 0 cannot be relied upon: it is signed by a peer that cannot make it",
+        "record 3 of the journal is bad: its acknowledgement 0 cannot be relied upon: it is signed \
+         by a peer that cannot make it",
     );
     let too_much =
         complaint(&|records| records[3].content = Content::Acknowledged(ack(15_001, &worker())));
@@ -220,12 +223,14 @@ fn the_audit_names_the_first_bad_record_and_its_fault() {
     });
     expect(
         receipt,
-        "record 0 of the journal is bad: the voucher does not follow: its root does not cover the receipts of its lane",
+        "record 0 of the journal is bad: the voucher does not follow: its root does not cover the \
+         receipts of its lane",
     );
     let kind = complaint(&|records| paid(&mut records[0]).voucher = ack(1, &worker()));
     expect(
         kind,
-        "record 0 of the journal is bad: its voucher 0 cannot be relied upon: it is a statement of another kind",
+        "record 0 of the journal is bad: its voucher 0 cannot be relied upon: it is a statement of \
+         another kind",
     );
 }
 

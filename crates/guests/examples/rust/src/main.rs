@@ -27,7 +27,10 @@ struct Failure {
 
 impl Failure {
     fn usage(message: &str) -> Self {
-        Self { code: 2, message: format!("{message}\nusage: denoise PICTURE STRIP STRIPS") }
+        Self {
+            code: 2,
+            message: format!("{message}\nusage: denoise PICTURE STRIP STRIPS"),
+        }
     }
 
     fn with(message: String) -> Self {
@@ -50,18 +53,33 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &[String]) -> Result<String, Failure> {
-    let [path, strip, strips] = args else { return Err(Failure::usage("three arguments are needed")) };
-    let number = |text: &String| text.parse::<usize>().map_err(|_| Failure::usage(&format!("{text} is no number")));
+    let [path, strip, strips] = args else {
+        return Err(Failure::usage("three arguments are needed"));
+    };
+    let number = |text: &String| {
+        text.parse::<usize>()
+            .map_err(|_| Failure::usage(&format!("{text} is no number")))
+    };
     let (strip, strips) = (number(strip)?, number(strips)?);
     if strip >= strips {
         return Err(Failure::usage("strips are numbered from 0 to STRIPS - 1"));
     }
     let bytes = std::fs::read(path).map_err(|error| Failure::with(format!("{path}: {error}")))?;
-    let picture = Picture::parse(&bytes).map_err(|what| Failure::with(format!("{path}: {what}")))?;
+    let picture =
+        Picture::parse(&bytes).map_err(|what| Failure::with(format!("{path}: {what}")))?;
     let rows = picture.height * strip / strips..picture.height * (strip + 1) / strips;
     let quiet = median::rows(&picture, rows.clone());
-    let changed = quiet.samples.iter().zip(picture.row_samples(rows.clone())).filter(|(new, old)| new != old).count();
+    let changed = quiet
+        .samples
+        .iter()
+        .zip(picture.row_samples(rows.clone()))
+        .filter(|(new, old)| new != old)
+        .count();
     let out = format!("/out/strip-{strip:04}.{}", quiet.extension());
-    std::fs::write(&out, quiet.to_bytes()).map_err(|error| Failure::with(format!("{out}: {error}")))?;
-    Ok(format!("strip {strip} of {strips}: rows {} to {}, {changed} samples changed", rows.start, rows.end))
+    std::fs::write(&out, quiet.to_bytes())
+        .map_err(|error| Failure::with(format!("{out}: {error}")))?;
+    Ok(format!(
+        "strip {strip} of {strips}: rows {} to {}, {changed} samples changed",
+        rows.start, rows.end
+    ))
 }

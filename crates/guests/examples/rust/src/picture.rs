@@ -25,10 +25,19 @@ impl<'a> Picture<'a> {
         if largest != 255 {
             return Err("only samples from 0 to 255 are understood");
         }
-        let size = width.checked_mul(height).and_then(|pixels| pixels.checked_mul(channels));
-        let samples =
-            rest.get(1..).filter(|samples| Some(samples.len()) == size).ok_or("too few or too many samples")?;
-        Ok(Self { width, height, channels, samples: samples.into() })
+        let size = width
+            .checked_mul(height)
+            .and_then(|pixels| pixels.checked_mul(channels));
+        let samples = rest
+            .get(1..)
+            .filter(|samples| Some(samples.len()) == size)
+            .ok_or("too few or too many samples")?;
+        Ok(Self {
+            width,
+            height,
+            channels,
+            samples: samples.into(),
+        })
     }
 
     /// The samples of these rows.
@@ -56,10 +65,20 @@ impl<'a> Picture<'a> {
 fn header_number(mut bytes: &[u8]) -> Result<(usize, &[u8]), &'static str> {
     bytes = bytes.trim_ascii_start();
     while bytes.first() == Some(&b'#') {
-        let end = bytes.iter().position(|byte| *byte == b'\n').unwrap_or(bytes.len());
+        let end = bytes
+            .iter()
+            .position(|byte| *byte == b'\n')
+            .unwrap_or(bytes.len());
         bytes = bytes[end..].trim_ascii_start();
     }
-    let digits = bytes.iter().take_while(|byte| byte.is_ascii_digit()).count();
-    let number = std::str::from_utf8(&bytes[..digits]).ok().and_then(|text| text.parse().ok());
-    number.map(|number| (number, &bytes[digits..])).ok_or("a header without width, height and largest sample")
+    let digits = bytes
+        .iter()
+        .take_while(|byte| byte.is_ascii_digit())
+        .count();
+    let number = std::str::from_utf8(&bytes[..digits])
+        .ok()
+        .and_then(|text| text.parse().ok());
+    number
+        .map(|number| (number, &bytes[digits..]))
+        .ok_or("a header without width, height and largest sample")
 }

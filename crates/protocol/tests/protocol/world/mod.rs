@@ -515,8 +515,12 @@ impl World {
     pub fn disconnect(&mut self, a: PeerId, b: PeerId) {
         for (one, other) in [(a, b), (b, a)] {
             if self.links.remove(&(one, other)) {
-                self.queue
-                    .retain(|_, what| !matches!(what, What::Say { to, from, .. } if (*to, *from) == (one, other)));
+                self.queue.retain(|_, what| {
+                    !matches!(
+                        what,
+                        What::Say { to, from, .. } if (*to, *from) == (one, other)
+                    )
+                });
                 if self.nodes[&one].peer.is_some() {
                     self.tell(one, Input::PeerDisconnected { peer: other });
                 }

@@ -221,7 +221,12 @@ impl ProgramStore {
         let answer = exchange(&mut link, wasm, &wait);
         let end = link.terminate();
         let answer = answer.map_err(|error| {
-            tracing::warn!(program = %id.short(), %error, end, "checking or compiling a program failed");
+            tracing::warn!(
+                program = %id.short(),
+                %error,
+                end,
+                "checking or compiling a program failed"
+            );
             match error {
                 LinkError::Interrupted => ProgramError::NoCompiler(error.to_string()).into(),
                 LinkError::TimedOut | LinkError::Died(_) | LinkError::StoreFailed(_) => {

@@ -347,7 +347,7 @@ impl Handle {
     }
 
     /// Peers that were connected at some time, with their addresses, the most useful first. Pass
-    /// them to the next run as [`Config::known`].
+    /// them to the next run as [`crate::Config::known`].
     pub async fn known_addresses(&self) -> Result<Vec<(PeerId, Vec<Multiaddr>)>, Stopped> {
         self.ask(|reply| Command::Known { reply }).await
     }

@@ -131,7 +131,7 @@ pub enum Effect {
     /// the evidence.
     KeepClaim { job: JobId, claim: ClaimId },
     /// Sign this acknowledgement, and send it to the client as the only statement of a
-    /// [`Payment`](pocketmesh_wire::Payment).
+    /// [`Payment`].
     AckPayment(PaymentAck),
     /// Answer a command.
     Reply { command: CommandId, reply: Reply },

@@ -91,7 +91,7 @@ const HEARD: u64 = 5;
 
 impl Reach {
     /// The reach of an offer for which this share of the whole mesh is to bid first. `draw` is a
-    /// uniform random number. It decides between two depths so that, on average, exactly [`HEARD`]
+    /// uniform random number. It decides between two depths so that, on average, exactly `HEARD`
     /// times that share hears the offer, whatever the size of the mesh.
     pub fn of(share: u64, draw: u64) -> Self {
         let Some(heard) = share.max(1).checked_mul(HEARD) else {

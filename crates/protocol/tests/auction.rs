@@ -432,7 +432,7 @@ fn the_order_of_the_bids_makes_no_difference() {
     let mut rng = TestRng::new(2);
     for round in 0..3_000 {
         let (bids, seats) = (rng.range(0, 40), rng.range(1, 12) as u16);
-        let mut bids = random_bids(&mut rng, bids, 60); // Low prices, so many scores are equal.
+        let mut bids = random_bids(&mut rng, bids, 60); // Low prices make scores equal.
         let before = by_bidder(&bids, clear(&nonce(round), seats, Price(50), &bids));
         rng.shuffle(&mut bids);
         assert_eq!(

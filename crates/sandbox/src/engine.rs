@@ -84,7 +84,7 @@ pub enum LoadError {
     Program(#[from] ProgramError),
 }
 
-/// Validates, compiles and runs programs under the [profile](crate::profile).
+/// Validates, compiles and runs programs under the profile.
 ///
 /// An engine caches what it compiles: in memory, and in [`Config::cache_dir`] if there is one. It
 /// never trusts compiled code from anybody else. Clones share everything.

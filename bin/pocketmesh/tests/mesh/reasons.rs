@@ -189,7 +189,7 @@ fn two_devices_with_one_identity_are_both_told_and_a_restarted_one_is_not() {
     assert!(!is_told(REQUESTER));
     let key = |peer| mesh.home(peer).join("identity.key");
     fs::copy(key(REQUESTER), key(copy)).expect("copied");
-    fs::remove_dir_all(mesh.home(copy).join("journal")).expect("removed");
+    fs::remove_file(mesh.home(copy).join("journal")).expect("removed");
     let _copy = mesh.restart_beside(copy, neighbour);
     mesh.wait_until("both are told", || is_told(REQUESTER) && is_told(copy));
     for command in ["status", "doctor"] {

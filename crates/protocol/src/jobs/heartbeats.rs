@@ -10,7 +10,7 @@ pub const HEARTBEAT: Duration = Duration::from_secs(5);
 /// Whether the tasks of a lease receive processor time, as their worker says.
 ///
 /// A worker may lie. So its progress gives it more time, but not without a bound: see
-/// [`faults`](super::faults).
+/// `faults`.
 #[derive(Debug, Clone, Copy)]
 pub struct Heartbeats {
     /// The most processor time that the worker has stated, in microseconds.

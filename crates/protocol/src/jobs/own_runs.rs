@@ -93,7 +93,7 @@ impl OwnRuns {
     }
 
     /// Whether this device and the `members` of its fleet need no help: as far as is known, they
-    /// run the remaining tasks within [`ALONE_MAX`].
+    /// run the remaining tasks within a minute.
     ///
     /// The estimate counts running tasks as if they ended now. So its time is too short at first,
     /// and right before long: a job of long tasks asks for help after a few seconds.

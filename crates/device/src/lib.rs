@@ -1,0 +1,1 @@
+//! The owner's rules, and the sensors of the device that they refer to.

@@ -420,7 +420,7 @@ impl World {
                 // Jobs in scenarios have no inputs.
                 Effect::ReadParts { .. } | Effect::ReleaseParts { .. } => {}
                 // The simulator writes no proofs of fraud.
-                Effect::KeepClaim { .. } => {}
+                Effect::KeepClaim { .. } | Effect::ExtendRelay { .. } => {}
                 Effect::Store { id, record } => self.store(at, id, record),
                 credit @ (Effect::Pay { .. }
                 | Effect::StoreCredit { .. }

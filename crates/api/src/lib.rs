@@ -46,7 +46,7 @@ pub use report::{FailedTask, InputPart, Report, TaskResult, TaskState};
 pub use reputation::Reputation;
 pub use server::serve;
 pub use socket::{BindError, Listener, SOCKET_PATH_BYTES_MAX};
-pub use status::{JobCounts, JobSpace, Offers, Provide, Status, Storage, Work};
+pub use status::{JobCounts, JobSpace, Offers, Provide, Reach, Status, Storage, Work};
 pub use submit::{
     CheckedPrograms, Input, JobPrograms, Limits, Reduce, Source, Split, SubmitJob, Submitted,
 };

@@ -1,6 +1,6 @@
 //! The state of the whole daemon at one moment.
 
-use pocketmesh_types::{JobId, NoBidReason, PeerId, PerGib, Price};
+use pocketmesh_types::{JobId, Nat, NoBidReason, PeerId, PerGib, Price, Relayed};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ pub struct Status {
     pub peer: PeerId,
     pub network: String,
     pub version: String,
-    /// The addresses at which others can dial this peer, each with `/p2p/…`.
+    /// The addresses on which it listens, each with `/p2p/…`.
     pub addresses: Vec<String>,
     /// Milliseconds since the daemon started.
     pub uptime_ms: u64,
@@ -18,6 +18,8 @@ pub struct Status {
     /// Why the last attempt to reach a peer failed, if none is connected.
     #[serde(default)]
     pub unreached: Option<String>,
+    #[serde(default)]
+    pub reach: Reach,
     pub provide: Provide,
     /// Offers of other peers since the start.
     pub offers: Offers,
@@ -60,6 +62,20 @@ pub struct Provide {
     pub running: u32,
     /// One sentence on why it offers what it does.
     pub reason: String,
+}
+
+/// How other peers reach this one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reach {
+    pub nat: Nat,
+    /// The addresses that they are told, the most useful first, each with `/p2p/…`.
+    pub advertised: Vec<String>,
+    /// The relays through which some of these addresses lead.
+    pub relays: Vec<PeerId>,
+    /// Whether this peer relays for others at the moment.
+    pub is_relay: bool,
+    /// Relayed bytes since the start.
+    pub relayed: Relayed,
 }
 
 /// Counts the offers of other peers.

@@ -1,7 +1,7 @@
 //! Credit with other peers: who owes what to whom. Credit is not money, and nobody redeems it.
 
 use crate::JobEvent;
-use pocketmesh_types::{Credits, PeerId, PerGib, Price};
+use pocketmesh_types::{Credits, PeerId, PerGib, Price, Relayed};
 use serde::{Deserialize, Serialize};
 
 /// The balances with all peers.
@@ -15,6 +15,9 @@ pub struct Wallet {
     pub owed_to_us: Credits,
     /// The sum of what we owe to other peers.
     pub owed_by_us: Credits,
+    /// Relayed bytes since the daemon started. What was paid for them is part of the accounts.
+    #[serde(default)]
+    pub relayed: Relayed,
     /// Why this peer makes and accepts no payments, if it has stopped doing so.
     pub stopped: Option<String>,
     /// The latest remarks about payments, oldest first.

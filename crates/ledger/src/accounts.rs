@@ -446,6 +446,9 @@ impl Accounts {
         // Two receipts of one payment may not name the same seat either.
         let mut together: BTreeMap<JobId, RangeSet> = BTreeMap::new();
         for (at, (_, receipt)) in receipts.iter().enumerate() {
+            if receipt.is_for_relaying() {
+                continue;
+            }
             let job = receipt.job;
             self.seats
                 .check(other, job, receipt.payee, &receipt.tasks)
@@ -464,7 +467,10 @@ impl Accounts {
     }
 
     fn take_seats(&mut self, other: PeerId, receipts: &[(ReceiptId, Receipt)]) {
-        for (_, receipt) in receipts {
+        for (_, receipt) in receipts
+            .iter()
+            .filter(|(_, receipt)| !receipt.is_for_relaying())
+        {
             self.seats
                 .take(other, receipt.job, receipt.payee, &receipt.tasks);
         }

@@ -4,7 +4,7 @@
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use pocketmesh_types::Prefix;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Addresses kept per peer: enough for a few interfaces in two address families.
 pub(crate) const ADDRESSES_PER_PEER_MAX: usize = 8;
@@ -86,26 +86,95 @@ pub(crate) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     })
 }
 
-/// The socket of an address that is exactly `/ip4|ip6/…/tcp/…`, with or without a trailing
-/// `/p2p/…`.
-pub(crate) fn tcp_socket(address: &Multiaddr) -> Option<SocketAddr> {
-    let mut parts = address.iter();
-    let ip = match parts.next()? {
-        Protocol::Ip4(ip) => IpAddr::from(ip),
-        Protocol::Ip6(ip) => IpAddr::from(ip),
-        _ => return None,
-    };
-    let Protocol::Tcp(port) = parts.next()? else {
-        return None;
-    };
-    match (parts.next(), parts.next()) {
-        (None | Some(Protocol::P2p(_)), None) => Some(SocketAddr::new(ip, port)),
+/// The prefix of the first host in `address`, if that is public.
+pub(crate) fn prefix(address: &Multiaddr) -> Option<Prefix> {
+    ip_of(address).and_then(prefix_of)
+}
+
+/// The transport of a direct connection. TCP sorts first, because fewer networks block it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Transport {
+    Tcp,
+    Quic,
+}
+
+/// An address that can be dialled directly.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Socket {
+    pub(crate) transport: Transport,
+    pub(crate) ip: IpAddr,
+    pub(crate) port: u16,
+}
+
+impl Socket {
+    /// Parses `/ip4|ip6/…/tcp/…` or `/ip4|ip6/…/udp/…/quic-v1`, with or without `/p2p/…`.
+    pub(crate) fn of(address: &Multiaddr) -> Option<Self> {
+        let (transport, port) = port_of(address)?;
+        let ip = ip_of(address)?;
+        Some(Self {
+            transport,
+            ip,
+            port,
+        })
+    }
+
+    pub(crate) fn is_public(&self) -> bool {
+        scope(self.ip) == Scope::Global
+    }
+
+    pub(crate) fn is_private(&self) -> bool {
+        scope(self.ip) == Scope::Private
+    }
+}
+
+impl From<Socket> for Multiaddr {
+    fn from(
+        Socket {
+            transport,
+            ip,
+            port,
+        }: Socket,
+    ) -> Self {
+        let host = Self::from(ip);
+        match transport {
+            Transport::Tcp => host.with(Protocol::Tcp(port)),
+            Transport::Quic => host.with(Protocol::Udp(port)).with(Protocol::QuicV1),
+        }
+    }
+}
+
+/// What follows the host in a direct address.
+pub(crate) fn port_of(address: &Multiaddr) -> Option<(Transport, u16)> {
+    let (address, _) = split_peer(address.clone());
+    let mut parts = address.iter().skip(1);
+    match (parts.next()?, parts.next(), parts.next()) {
+        (Protocol::Tcp(port), None, _) => Some((Transport::Tcp, port)),
+        (Protocol::Udp(port), Some(Protocol::QuicV1), None) => Some((Transport::Quic, port)),
         _ => None,
     }
 }
 
-pub(crate) fn of_socket(socket: SocketAddr) -> Multiaddr {
-    Multiaddr::from(socket.ip()).with(Protocol::Tcp(socket.port()))
+/// Whether `address` leads through a relay.
+pub(crate) fn is_circuit(address: &Multiaddr) -> bool {
+    address.iter().any(|part| part == Protocol::P2pCircuit)
+}
+
+/// Parses `SOCKET/p2p/RELAY/p2p-circuit`, with or without a trailing `/p2p/…`.
+fn split_circuit(address: &Multiaddr) -> Option<(Socket, PeerId)> {
+    let (mut relay, _) = split_peer(address.clone());
+    relay.pop().filter(|last| *last == Protocol::P2pCircuit)?;
+    Socket::of(&relay).zip(split_peer(relay).1)
+}
+
+/// The relay through which `address` leads.
+pub(crate) fn relay_of(address: &Multiaddr) -> Option<pocketmesh_types::PeerId> {
+    crate::identity::ours_of(&split_circuit(address)?.1)
+}
+
+/// The socket that a dial of `address` connects to: that of the peer, or that of its relay.
+pub(crate) fn first_hop(address: &Multiaddr) -> Option<Socket> {
+    let socket = Socket::of(address).or_else(|| Some(split_circuit(address)?.0));
+    socket.filter(|socket| socket.port != 0)
 }
 
 /// Splits a trailing `/p2p/…` off the address.
@@ -145,12 +214,12 @@ impl DialFilter {
     /// address leads back to ourselves unless we listen on loopback too. Without this check a peer
     /// could make others connect to hosts of its choice inside their own networks.
     pub(crate) fn allows(&self, address: &Multiaddr) -> bool {
-        let Some(socket) = tcp_socket(address).filter(|socket| socket.port() != 0) else {
+        let Some(socket) = first_hop(address) else {
             return false;
         };
-        match scope(socket.ip()) {
+        match scope(socket.ip) {
             Scope::Global => true,
-            Scope::Private => self.own_ips().any(|own| same_subnet(own, socket.ip())),
+            Scope::Private => self.own_ips().any(|own| same_subnet(own, socket.ip)),
             Scope::Loopback => self.own_ips().any(|own| scope(own) == Scope::Loopback),
             Scope::Nowhere => false,
         }

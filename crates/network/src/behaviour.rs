@@ -2,49 +2,74 @@
 //! here.
 
 use crate::{
-    config::{Config, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, Limits},
+    config::{Config, IDLE_TIMEOUT, Limits},
     gate,
     gossip::{self, Gossip},
     identity, kademlia,
     names::Names,
+    nat::{autonat, public_only::PublicOnly},
     streams,
+    traffic::Meters,
+    transport,
 };
 use libp2p::{
-    Swarm, SwarmBuilder, identify,
+    Swarm, dcutr, identify,
     identity::Keypair,
-    mdns, noise, ping,
+    mdns, ping, relay,
     swarm::{NetworkBehaviour, behaviour::toggle::Toggle},
-    tcp, yamux,
 };
 use libp2p_connection_limits::ConnectionLimits;
-use std::{error::Error, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 /// Above this share of the machine's memory, new connections are refused.
 const MEMORY_SHARE_MAX: f64 = 0.9;
-/// Two peers that dial each other at once end up with two connections. More have no use.
-const CONNECTIONS_PER_PEER_MAX: u32 = 2;
+/// Two peers that dial each other at once end up with two connections. AutoNAT adds one for each
+/// address that it tests, for a moment.
+const CONNECTIONS_PER_PEER_MAX: u32 = 6;
+/// How often an idle connection is checked. Each ping wakes the radio of a phone at the other end.
+const PING_INTERVAL: Duration = Duration::from_secs(120);
+/// How often a peer is asked to identify itself again. It reports changes without being asked.
+const IDENTIFY_INTERVAL: Duration = Duration::from_secs(3600);
+/// Circuits through a relay at once. Each takes 16 KiB, and the buffers of its two streams.
+const CIRCUITS_MAX: usize = 512;
+/// The part of them that one peer may open.
+const CIRCUITS_PER_PEER_MAX: usize = 64;
+/// A circuit is limited by its bytes, not by time. libp2p needs some bound.
+const CIRCUIT_LIFE: Duration = Duration::from_secs(24 * 3600);
 
 /// All behaviours of a connection. The limits come first: the others never see a connection that
 /// the limits refuse.
 #[derive(NetworkBehaviour)]
 pub(crate) struct Behaviour {
-    gate: gate::Behaviour,
+    pub(crate) gate: gate::Behaviour,
     limits: libp2p_connection_limits::Behaviour,
     memory: libp2p_memory_connection_limits::Behaviour,
-    identify: identify::Behaviour,
+    pub(crate) identify: identify::Behaviour,
     ping: ping::Behaviour,
     pub(crate) kademlia: kademlia::Behaviour,
     pub(crate) gossip: Gossip,
     mdns: Toggle<mdns::tokio::Behaviour>,
     pub(crate) streams: streams::Behaviour,
+    pub(crate) autonat: autonat::Behaviour,
+    pub(crate) dial_back: PublicOnly<libp2p::autonat::v2::server::Behaviour>,
+    pub(crate) relay: relay::Behaviour,
+    circuits: relay::client::Behaviour,
+    pub(crate) hole_punching: PublicOnly<dcutr::Behaviour>,
 }
 
 impl Behaviour {
-    fn new(key: &Keypair, config: &Config, names: &Names) -> Result<Self, String> {
+    fn new(
+        key: &Keypair,
+        config: &Config,
+        names: &Names,
+        circuits: relay::client::Behaviour,
+    ) -> Result<Self, String> {
         let me = key.public().to_peer_id();
         let identify = identify::Config::new(names.identity(), key.public())
             .with_agent_version(config.agent.clone())
-            .with_push_listen_addr_updates(true)
+            .with_interval(IDENTIFY_INTERVAL)
+            // The driver chooses the addresses that others hear of.
+            .with_hide_listen_addrs(true)
             // The cache would add addresses to a dial that have not passed our filter.
             .with_cache_size(0);
         let accepted = config
@@ -59,17 +84,17 @@ impl Behaviour {
                 MEMORY_SHARE_MAX,
             ),
             identify: identify::Behaviour::new(identify),
-            ping: ping::Behaviour::new(ping::Config::new()),
-            kademlia: kademlia::Behaviour::new(me, names.kademlia(), config.dht),
-            gossip: gossip::build(names, me)?,
+            ping: ping::Behaviour::new(ping::Config::new().with_interval(PING_INTERVAL)),
+            kademlia: kademlia::Behaviour::new(me, names.kademlia(), config.limits.resists_eclipse),
+            gossip: gossip::build(names, me, config.frugal)?,
             mdns: config.mdns.then(|| multicast(me)).flatten().into(),
             streams: streams::Behaviour::new(accepted),
+            autonat: autonat::Behaviour::default(),
+            dial_back: PublicOnly::new(Default::default()),
+            relay: relay(me, &config.limits),
+            circuits,
+            hole_punching: PublicOnly::new(dcutr::Behaviour::new(me)),
         })
-    }
-
-    /// Refuses connections with `peer` for `span`.
-    pub(crate) fn ban(&mut self, peer: libp2p::PeerId, span: Duration) {
-        self.gate.ban(peer, span);
     }
 }
 
@@ -86,28 +111,42 @@ fn connection_limits(limits: &Limits) -> ConnectionLimits {
 /// network works without it.
 fn multicast(me: libp2p::PeerId) -> Option<mdns::tokio::Behaviour> {
     mdns::tokio::Behaviour::new(mdns::Config::default(), me)
-        .inspect_err(|error| tracing::warn!(%error, "no discovery on the local network"))
+        .inspect_err(|error| tracing::info!(%error, "no discovery on the local network"))
         .ok()
 }
 
+/// A relay that is switched off until the driver finds this peer reachable.
+fn relay(me: libp2p::PeerId, limits: &Limits) -> relay::Behaviour {
+    // Requests and circuits count towards the limits in bytes, which `traffic` enforces.
+    let config = relay::Config {
+        max_reservations: limits.connections as usize,
+        max_circuits: CIRCUITS_MAX,
+        max_circuits_per_peer: CIRCUITS_PER_PEER_MAX,
+        max_circuit_duration: CIRCUIT_LIFE,
+        max_circuit_bytes: 0,
+        reservation_rate_limiters: Vec::new(),
+        circuit_src_rate_limiters: Vec::new(),
+        ..relay::Config::default()
+    };
+    let mut relay = relay::Behaviour::new(me, config);
+    relay.set_status(Some(relay::Status::Disable));
+    relay
+}
+
 /// A swarm that listens nowhere yet. Takes the seed out of `config` and wipes it.
-pub(crate) fn build_swarm(config: &mut Config, names: &Names) -> Result<Swarm<Behaviour>, String> {
+pub(crate) fn build_swarm(
+    config: &mut Config,
+    names: &Names,
+    meters: Arc<Meters>,
+) -> Result<Swarm<Behaviour>, String> {
     let key = identity::keypair(std::mem::take(&mut config.seed));
-    let config = &*config;
-    let builder = SwarmBuilder::with_existing_identity(key)
-        .with_tokio()
-        .with_tcp(
-            tcp::Config::default().nodelay(true),
-            noise::Config::new,
-            yamux::Config::default,
-        )
-        .map_err(|error| error.to_string())?
-        .with_behaviour(|key| {
-            Behaviour::new(key, config, names).map_err(Box::<dyn Error + Send + Sync>::from)
-        })
-        .map_err(|error| error.to_string())?;
-    Ok(builder
-        .with_swarm_config(|config| config.with_idle_connection_timeout(IDLE_TIMEOUT))
-        .with_connection_timeout(HANDSHAKE_TIMEOUT)
-        .build())
+    let me = key.public().to_peer_id();
+    let (through_relays, circuits) = relay::client::new(me);
+    let transport =
+        transport::build(&key, through_relays, meters).map_err(|error| error.to_string())?;
+    let behaviour = Behaviour::new(&key, config, names, circuits)?;
+    let settings = libp2p::swarm::Config::with_tokio_executor()
+        .with_idle_connection_timeout(IDLE_TIMEOUT)
+        .with_smart_dial();
+    Ok(Swarm::new(transport, behaviour, me, settings))
 }

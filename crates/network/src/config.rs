@@ -1,5 +1,6 @@
 //! The configuration of the network, and the bounds that only this crate needs.
 
+use crate::traffic::RelayLimits;
 use libp2p::Multiaddr;
 use pocketmesh_types::{PeerId, fairness::Rate, limits};
 use std::time::Duration;
@@ -14,8 +15,18 @@ pub struct Config {
     pub seed: Zeroizing<[u8; 32]>,
     /// The network's name: `a-z`, `0-9` and `-`. Peers of other networks are refused.
     pub network: String,
-    /// Addresses to listen on, `/ip4/…/tcp/…` or `/ip6/…/tcp/…`. Port 0 picks a free port.
+    /// Addresses to listen on: `/ip4|ip6/…/tcp/…` or `…/udp/…/quic-v1`. Port 0 picks a free port.
     pub listen: Vec<Multiaddr>,
+    /// Addresses that the owner knows to be public. They are not tested.
+    pub announce: Vec<Multiaddr>,
+    /// Whether to ask the router to forward our ports, once we know that there is one.
+    pub port_mapping: bool,
+    /// What this peer carries as a relay while it is reachable. `None` if it is no relay.
+    pub relay: Option<RelayLimits>,
+    /// What the owner allows at the start.
+    pub rules: Rules,
+    /// Saves battery and data: few neighbours, slow timers, no relaying, and no answers to queries.
+    pub frugal: bool,
     /// Bootstrap addresses, with or without `/p2p/…`. `/dns4/…/tcp/…` is resolved at every attempt.
     pub bootstrap: Vec<Multiaddr>,
     /// Peers of an earlier run, from [`Handle::known_addresses`](crate::Handle::known_addresses).
@@ -23,8 +34,7 @@ pub struct Config {
     pub known: Vec<(PeerId, Vec<Multiaddr>)>,
     /// Whether to discover peers on the local network by multicast.
     pub mdns: bool,
-    /// Whether this peer answers queries of the distributed hash table. Only directly reachable
-    /// peers should be servers.
+    /// Whether this peer answers queries of the distributed hash table.
     pub dht: DhtRole,
     /// Names of the bulk protocols for which inbound streams are accepted.
     pub streams: Vec<&'static str>,
@@ -41,6 +51,11 @@ impl Config {
             seed: Zeroizing::new(seed),
             network: network.into(),
             listen: Vec::new(),
+            announce: Vec::new(),
+            port_mapping: false,
+            relay: None,
+            rules: Rules::default(),
+            frugal: false,
             bootstrap: Vec::new(),
             known: Vec::new(),
             mdns: false,
@@ -52,12 +67,33 @@ impl Config {
     }
 }
 
+/// What the device's owner allows at the moment.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Rules {
+    /// The limit for all that is sent, in bytes per second.
+    pub upload: Option<u64>,
+    /// The limit for all that is received, in bytes per second.
+    pub download: Option<u64>,
+    pub participation: Participation,
+}
+
+/// How much a peer does for the mesh.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Participation {
+    #[default]
+    Full,
+    /// It stays connected and can publish. It gets no gossip, answers no queries and relays nothing.
+    OwnJobs,
+    /// It has no connections.
+    Offline,
+}
+
 /// A peer's role in the distributed hash table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DhtRole {
-    /// Answers queries and is listed in routing tables. For peers that others can reach.
+    /// Answers queries and is listed in routing tables, unless a NAT keeps others out.
     Server,
-    /// Only sends queries. For phones and peers behind a NAT.
+    /// Only sends queries. No routing table lists it.
     Client,
 }
 
@@ -94,6 +130,8 @@ pub struct Limits {
     pub unproven_for: Duration,
     /// An inbound peer that was of no use for this long can be evicted when inbound slots run out.
     pub evictable_after: Duration,
+    /// Whether lookups take disjoint paths, and records are published around crowds.
+    pub resists_eclipse: bool,
 }
 
 impl Limits {
@@ -120,6 +158,7 @@ impl Default for Limits {
             unproven: None,
             unproven_for: Duration::from_secs(60),
             evictable_after: Duration::from_secs(300),
+            resists_eclipse: true,
         }
     }
 }

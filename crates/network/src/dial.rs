@@ -1,13 +1,14 @@
 //! Dials requested by the user: parsing the address, and explaining a failure.
 
-use crate::{address, gate::Refusal, identity};
+use crate::{address, dns, gate::Refusal, identity};
+use futures::future::join_all;
 use libp2p::{
     Multiaddr, PeerId, TransportError,
     multiaddr::Protocol,
     swarm::{ConnectionDenied, DialError as SwarmError},
 };
-use std::{error::Error, io, time::Duration};
-use tokio::{net::lookup_host, time::timeout};
+use std::{error::Error, io, net::IpAddr, time::Duration};
+use tokio::time::timeout;
 
 /// How long we wait for a name server.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -19,8 +20,8 @@ const RESOLVED_MAX: usize = 8;
 pub enum DialError {
     /// The address has a form that cannot be dialled.
     #[error(
-        "cannot dial {0}: give /ip4/ADDRESS/tcp/PORT, /ip6/… or /dns4/NAME/tcp/PORT, with or \
-         without /p2p/PEER"
+        "cannot dial {0}: give /ip4/ADDRESS/tcp/PORT, /ip6/…, /dns/NAME/…, …/udp/PORT/quic-v1 or \
+         /dnsaddr/NAME, with or without /p2p/PEER"
     )]
     BadAddress(Multiaddr),
     #[error("{host} has no address: {reason}")]
@@ -57,82 +58,66 @@ pub enum DialError {
 pub(crate) struct Target {
     /// The peer that must answer, if the address names one.
     pub(crate) peer: Option<PeerId>,
-    destination: Destination,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Destination {
-    Address(Multiaddr),
-    Name {
-        host: String,
-        port: u16,
-        family: Family,
-    },
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Family {
-    Any,
-    V4,
-    V6,
+    address: Multiaddr,
 }
 
 impl Target {
     pub(crate) fn parse(given: &Multiaddr) -> Result<Self, DialError> {
         let (address, peer) = address::split_peer(given.clone());
-        let destination = match address::tcp_socket(&address) {
-            Some(socket) if socket.port() != 0 => Some(Destination::Address(address)),
-            Some(_) => None,
-            None => name_of(&address),
+        let is_valid = match address.iter().next() {
+            Some(Protocol::Dnsaddr(_)) => address.iter().count() == 1,
+            Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)) => {
+                address::port_of(&address).is_some_and(|(_, port)| port != 0)
+            }
+            // A relay has to be told whom we want.
+            _ if address::is_circuit(&address) && peer.is_none() => false,
+            _ => address::first_hop(&address).is_some(),
         };
-        let destination = destination.ok_or_else(|| DialError::BadAddress(given.clone()))?;
-        Ok(Self { peer, destination })
+        is_valid
+            .then_some(Self { peer, address })
+            .ok_or_else(|| DialError::BadAddress(given.clone()))
     }
 
-    /// The addresses to try, in order. Looks up a host name.
+    /// The addresses to try, in order. Looks up a name.
     pub(crate) async fn resolve(self) -> Result<Vec<Multiaddr>, DialError> {
-        let (host, port, family) = match self.destination {
-            Destination::Address(address) => return Ok(vec![address]),
-            Destination::Name { host, port, family } => (host, port, family),
+        let reason = match timeout(RESOLVE_TIMEOUT, self.look_up()).await {
+            Ok(Ok(found)) if found.is_empty() => "none of this kind is listed".into(),
+            Ok(Ok(found)) => return Ok(found.into_iter().take(RESOLVED_MAX).collect()),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "the name server does not answer".into(),
         };
-        let unresolved = |reason: String| DialError::Unresolved {
-            host: host.clone(),
-            reason,
-        };
-        let sockets = match timeout(RESOLVE_TIMEOUT, lookup_host((host.as_str(), port))).await {
-            Ok(Ok(sockets)) => sockets,
-            Ok(Err(error)) => return Err(unresolved(error.to_string())),
-            Err(_) => return Err(unresolved("the name server does not answer".into())),
-        };
-        let wanted = sockets.filter(|socket| match family {
-            Family::Any => true,
-            Family::V4 => socket.is_ipv4(),
-            Family::V6 => socket.is_ipv6(),
-        });
-        let addresses: Vec<_> = wanted.take(RESOLVED_MAX).map(address::of_socket).collect();
-        if addresses.is_empty() {
-            Err(unresolved("no address of that family".into()))
-        } else {
-            Ok(addresses)
-        }
+        let host = self
+            .address
+            .to_string()
+            .split('/')
+            .nth(2)
+            .unwrap_or_default()
+            .into();
+        Err(DialError::Unresolved { host, reason })
     }
-}
 
-fn name_of(address: &Multiaddr) -> Option<Destination> {
-    let mut parts = address.iter();
-    let (host, family) = match parts.next()? {
-        Protocol::Dns(host) => (host, Family::Any),
-        Protocol::Dns4(host) => (host, Family::V4),
-        Protocol::Dns6(host) => (host, Family::V6),
-        _ => return None,
-    };
-    match (parts.next()?, parts.next()) {
-        (Protocol::Tcp(port), None) if port != 0 => Some(Destination::Name {
-            host: host.into_owned(),
-            port,
-            family,
-        }),
-        _ => None,
+    async fn look_up(&self) -> io::Result<Vec<Multiaddr>> {
+        let Some(Protocol::Dnsaddr(name)) = self.address.iter().next() else {
+            return self.look_up_host().await;
+        };
+        let listed = dns::list(&name).await?;
+        let mut targets: Vec<_> = listed.iter().flat_map(Self::parse).collect();
+        targets.retain(|listed| self.peer.is_none() || listed.peer == self.peer);
+        let found = join_all(targets.iter().take(RESOLVED_MAX).map(Self::look_up_host)).await;
+        Ok(found.into_iter().flatten().flatten().collect())
+    }
+
+    async fn look_up_host(&self) -> io::Result<Vec<Multiaddr>> {
+        let (name, is_wanted): (_, fn(&IpAddr) -> bool) = match self.address.iter().next() {
+            Some(Protocol::Dns(name)) => (name, |_| true),
+            Some(Protocol::Dns4(name)) => (name, IpAddr::is_ipv4),
+            Some(Protocol::Dns6(name)) => (name, IpAddr::is_ipv6),
+            _ => return Ok(vec![self.address.clone()]),
+        };
+        let ips = dns::host(&name).await?.into_iter().filter(is_wanted);
+        Ok(ips
+            .filter_map(|ip| self.address.replace(0, |_| Some(ip.into())))
+            .collect())
     }
 }
 
@@ -239,7 +224,7 @@ mod tests {
         let bare = parse("/ip4/10.0.0.1/tcp/4001").expect("an address");
         let full = parse(&format!("/ip4/10.0.0.1/tcp/4001/p2p/{peer}")).expect("an address");
         assert_eq!((bare.peer, full.peer), (None, Some(peer)));
-        assert_eq!(bare.destination, full.destination);
+        assert_eq!(bare.address, full.address);
     }
 
     #[test]
@@ -247,7 +232,7 @@ mod tests {
         for bad in [
             "/ip4/10.0.0.1",
             "/ip4/10.0.0.1/tcp/0",
-            "/ip4/10.0.0.1/udp/1/quic-v1",
+            "/ip4/10.0.0.1/udp/1",
             "/dns4/x/tcp/1/ws",
             "/tcp/1",
         ] {

@@ -5,7 +5,11 @@
 //! the source says, it can only cause a dial. All tables are bounded, and peers that never answered
 //! are evicted first.
 
-use crate::{address::ADDRESSES_PER_PEER_MAX, identity, position::Position};
+use crate::{
+    address::{self, ADDRESSES_PER_PEER_MAX},
+    identity,
+    position::Position,
+};
 use libp2p::Multiaddr;
 use pocketmesh_types::{PeerId, Via, limits::OFFER_DEPTH_MAX};
 use std::{
@@ -33,6 +37,8 @@ const RETRY_LAST: Duration = Duration::from_secs(300);
 const QUERY_FIRST: Duration = Duration::from_secs(1);
 const QUERY_LAST_FEW: Duration = Duration::from_secs(15);
 const QUERY_LAST: Duration = Duration::from_secs(300);
+/// A frugal peer waits this many times longer between queries.
+const FRUGAL_SLOWDOWN: u32 = 32;
 /// Delay before the first query after a change: changes usually come in groups.
 const QUERY_SOON: Duration = Duration::from_millis(150);
 
@@ -211,7 +217,9 @@ impl Discovery {
         let due = self
             .candidates
             .iter()
-            .filter(|(peer, c)| !c.connected && c.next_dial <= now && !busy(peer));
+            .filter(|(peer, c)| !c.connected && c.next_dial <= now && !busy(peer))
+            // Relaying costs credit, so it is for business and not for gossip.
+            .filter(|(_, c)| !c.addresses.iter().all(address::is_circuit));
         // Ties are broken by a keyed hash, different on every peer. With a common order, the whole
         // mesh would dial the same peers first.
         let mut due: Vec<_> = due
@@ -229,11 +237,46 @@ impl Discovery {
         }
         let due = chosen.into_iter();
         due.filter_map(|peer| {
-            let candidate = self.candidates.get_mut(&peer)?;
-            candidate.next_dial = now + backoff(RETRY_FIRST, candidate.failures + 5, RETRY_LAST);
-            Some((peer, candidate.addresses.clone()))
+            let mut addresses = self.take_if_due(&peer, now)?;
+            addresses.retain(|address| !address::is_circuit(address));
+            Some((peer, addresses))
         })
         .collect()
+    }
+
+    /// The addresses of `peer`, if it may be dialled now. It is not due again until that dial has had
+    /// time to finish.
+    pub(crate) fn take_if_due(&mut self, peer: &PeerId, now: Instant) -> Option<Vec<Multiaddr>> {
+        let candidate = self
+            .candidates
+            .get_mut(peer)
+            .filter(|c| c.next_dial <= now)?;
+        candidate.next_dial = now + backoff(RETRY_FIRST, candidate.failures + 5, RETRY_LAST);
+        Some(candidate.addresses.clone())
+    }
+
+    /// The addresses that we know of `peer`.
+    pub(crate) fn addresses_of(&self, peer: &PeerId) -> &[Multiaddr] {
+        self.candidates.get(peer).map_or(&[], |c| &c.addresses)
+    }
+
+    /// The candidate that has gone unchecked for the longest time, with its addresses.
+    pub(crate) fn take_feeler(&mut self, now: Instant) -> Option<(PeerId, Vec<Multiaddr>)> {
+        let is_direct = |c: &Candidate| !c.addresses.iter().any(address::is_circuit);
+        let idle = self
+            .candidates
+            .iter()
+            .filter(|(_, c)| !c.connected && is_direct(c));
+        let peer = *idle.min_by_key(|(_, c)| c.next_dial)?.0;
+        Some((peer, self.take_if_due(&peer, now)?))
+    }
+
+    /// Forgets all failures, because our own network was to blame for them.
+    pub(crate) fn retry(&mut self, now: Instant) {
+        for candidate in self.candidates.values_mut().filter(|c| c.failures > 0) {
+            candidate.failures = 0;
+            candidate.next_dial = now;
+        }
     }
 
     pub(crate) fn on_dial_failed(&mut self, peer: &PeerId, now: Instant) {
@@ -254,7 +297,6 @@ impl Discovery {
             candidate.connected = true;
             candidate.last_connected = Some(now);
         }
-        self.query_soon(now);
     }
 
     /// The last connection with `peer` closed. It is not dialled again for `pause`.
@@ -285,7 +327,7 @@ impl Discovery {
 
     /// Whether a query is due now. If so, schedules the next one, depending on the number of
     /// connected peers.
-    pub(crate) fn take_due_query(&mut self, now: Instant, connected: usize) -> bool {
+    pub(crate) fn take_due_query(&mut self, now: Instant, connected: usize, frugal: bool) -> bool {
         let due = self.next_query.is_some_and(|next| next <= now);
         if due {
             let last = if connected < FEW_PEERS {
@@ -293,7 +335,8 @@ impl Discovery {
             } else {
                 QUERY_LAST
             };
-            self.next_query = Some(now + backoff(QUERY_FIRST, self.queries, last));
+            let slowdown = if frugal { FRUGAL_SLOWDOWN } else { 1 };
+            self.next_query = Some(now + backoff(QUERY_FIRST, self.queries, last) * slowdown);
             self.queries += 1;
         }
         due
@@ -343,6 +386,12 @@ impl BootstrapPeer {
         let due = !self.dialling && self.next_dial <= now;
         self.dialling |= due;
         due
+    }
+
+    /// Forgets all failures, because our own network was to blame for them.
+    pub(crate) fn retry(&mut self, now: Instant) {
+        self.failures = 0;
+        self.next_dial = now;
     }
 
     pub(crate) fn answered(&mut self, peer: PeerId, now: Instant) {
@@ -508,21 +557,21 @@ mod tests {
         let mut discovery = Discovery::new(ME);
         let mut now = Instant::now();
         assert!(
-            !discovery.take_due_query(now, 0),
+            !discovery.take_due_query(now, 0, false),
             "there is no peer to query"
         );
         discovery.query_soon(now);
         now += QUERY_SOON;
         let mut waits = vec![];
         for _ in 0..6 {
-            assert!(discovery.take_due_query(now, 3));
+            assert!(discovery.take_due_query(now, 3, false));
             let next = discovery.next_query.expect("set");
             waits.push((next - now).as_secs());
             now = next;
         }
         assert_eq!(waits, [1, 2, 4, 8, 15, 15]);
         discovery.query_soon(now);
-        assert!(discovery.take_due_query(now + QUERY_SOON, 3));
+        assert!(discovery.take_due_query(now + QUERY_SOON, 3, false));
     }
 
     #[test]

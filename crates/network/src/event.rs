@@ -52,8 +52,10 @@ pub enum Event {
     },
     /// A peer violated the transport protocol. We have banned it and lowered its score.
     Misbehaved { peer: PeerId, reason: Misbehaviour },
-    /// We listen on a new address. It ends with our own `/p2p/…`.
-    Listening(Multiaddr),
+    /// [`Handle::reachability`](crate::Handle::reachability) has changed.
+    Reachability,
+    /// It is time to call [`Handle::take_relayed`](crate::Handle::take_relayed).
+    Relayed,
     /// A neighbour says that another device is connected to it with our identity.
     Double,
 }

@@ -46,10 +46,14 @@ pub(crate) enum Refusal {
     PrefixFull(usize),
     #[error("too many connections were set up from that address prefix lately")]
     TooFrequent,
+    #[error("the owner's rules keep this device offline: see `pocketmesh status --why`")]
+    Offline,
 }
 
 /// The admission rules and the counts that they need.
 pub(crate) struct Behaviour {
+    /// Whether everybody is refused.
+    pub(crate) is_closed: bool,
     banned: HashMap<PeerId, Instant>,
     per_prefix: HashMap<Prefix, usize>,
     /// Inbound connections being set up. They count too: otherwise one prefix could take every slot
@@ -64,6 +68,7 @@ impl Behaviour {
     /// Admits at most `per_prefix_max` connections per public prefix.
     pub(crate) fn new(per_prefix_max: usize) -> Self {
         Self {
+            is_closed: false,
             banned: HashMap::new(),
             per_prefix: HashMap::new(),
             pending: HashMap::new(),
@@ -99,7 +104,16 @@ impl Behaviour {
         Err(Refusal::Banned(left.as_secs() + 1))
     }
 
+    fn check_open(&self) -> Result<(), Refusal> {
+        if self.is_closed {
+            Err(Refusal::Offline)
+        } else {
+            Ok(())
+        }
+    }
+
     fn check_prefix(&self, address: &Multiaddr) -> Result<(), Refusal> {
+        self.check_open()?;
         let count = prefix(address)
             .and_then(|prefix| self.per_prefix.get(&prefix))
             .copied()
@@ -157,8 +171,9 @@ impl Behaviour {
     }
 }
 
+/// Circuits have no prefix here: their relay applies these limits to its own connections.
 fn prefix(address: &Multiaddr) -> Option<Prefix> {
-    address::ip_of(address).and_then(address::prefix_of)
+    address::prefix(address).filter(|_| !address::is_circuit(address))
 }
 
 impl NetworkBehaviour for Behaviour {
@@ -198,6 +213,7 @@ impl NetworkBehaviour for Behaviour {
         _: &[Multiaddr],
         _: Endpoint,
     ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
+        self.check_open().map_err(ConnectionDenied::new)?;
         if let Some(peer) = peer {
             self.check_peer(&peer).map_err(ConnectionDenied::new)?;
         }

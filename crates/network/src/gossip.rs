@@ -19,6 +19,8 @@ use std::{
 const ENVELOPE_BYTES_MAX: usize = 1 << 10;
 /// Peers outside the mesh hear of a message at the next heartbeat, so the interval is short.
 const HEARTBEAT: Duration = Duration::from_millis(300);
+/// A frugal peer wakes up this many times less often. Its messages and scores last that much longer.
+const FRUGAL_SLOWDOWN: u32 = 16;
 /// Heartbeats for which a message waits for its verdict: 6 s.
 const HISTORY: usize = 20;
 /// Heartbeats for which a message is advertised to peers outside the mesh: 1.5 s.
@@ -53,7 +55,7 @@ pub(crate) type Gossip =
     Behaviour<gossipsub::IdentityTransform, MaxCountSubscriptionFilter<OurTopics>>;
 
 /// GossipSub, subscribed to the topic of `me` at every depth.
-pub(crate) fn build(names: &Names, me: libp2p::PeerId) -> Result<Gossip, String> {
+pub(crate) fn build(names: &Names, me: libp2p::PeerId, frugal: bool) -> Result<Gossip, String> {
     let position = Position::of_peer(me);
     let topics: Vec<_> = (0..=OFFER_DEPTH_MAX)
         .map(|depth| names.offers(&position, depth))
@@ -63,10 +65,12 @@ pub(crate) fn build(names: &Names, me: libp2p::PeerId) -> Result<Gossip, String>
         max_subscribed_topics: TOPICS,
         max_subscriptions_per_request: TOPICS,
     };
-    let config = config(names)?;
+    let slowdown = if frugal { FRUGAL_SLOWDOWN } else { 1 };
+    let config = config(names, HEARTBEAT * slowdown)?;
     let mut gossip =
         Gossip::new_with_subscription_filter(MessageAuthenticity::Anonymous, config, filter)?;
-    let scores = scores(topics.iter().map(|topic| topic.hash()));
+    let mut scores = scores(topics.iter().map(|topic| topic.hash()));
+    scores.decay_interval *= slowdown;
     gossip.with_peer_score(scores, thresholds())?;
     for topic in &topics {
         gossip.subscribe(topic).map_err(|error| error.to_string())?;
@@ -74,10 +78,10 @@ pub(crate) fn build(names: &Names, me: libp2p::PeerId) -> Result<Gossip, String>
     Ok(gossip)
 }
 
-fn config(names: &Names) -> Result<gossipsub::Config, String> {
+fn config(names: &Names, heartbeat: Duration) -> Result<gossipsub::Config, String> {
     ConfigBuilder::default()
         .protocol_id_prefix(names.gossip())
-        .heartbeat_interval(HEARTBEAT)
+        .heartbeat_interval(heartbeat)
         // The default is five seconds. Until the first heartbeat a peer forwards only to neighbours
         // that happen to have grafted it.
         .heartbeat_initial_delay(HEARTBEAT)
@@ -190,12 +194,12 @@ mod tests {
 
     #[test]
     fn the_parameters_are_consistent() {
-        assert!(build(&Names::new("test"), libp2p::PeerId::random()).is_ok());
+        assert!(build(&Names::new("test"), libp2p::PeerId::random(), false).is_ok());
     }
 
     #[test]
     fn the_mesh_has_gossipsubs_own_degree() {
-        let config = config(&Names::new("test")).expect("consistent");
+        let config = config(&Names::new("test"), HEARTBEAT).expect("consistent");
         // The simulator assumes this degree: simulations/overlay.toml.
         assert_eq!(config.mesh_n(), gossipsub::Config::default().mesh_n());
     }

@@ -2,24 +2,27 @@
 //! task. [`Handle::send`] never waits. The other methods wait for the driver, which never blocks.
 
 use crate::{
-    address,
+    config::{Config, Rules},
     dial::DialError,
     event::GossipToken,
+    lock::lock,
     outbox::{Outboxes, SendError},
     providers::{FOUND_MAX, Provider},
     read_budget::ReadBudgets,
     streams::{self, OpenError},
+    traffic::{Meters, RelayLimits, Traffic},
 };
 use libp2p::{Multiaddr, Stream, multiaddr::Protocol};
 use pocketmesh_types::{
-    Acceptance, Direction, PeerId, Via,
-    limits::{CONTACT_BYTES_MAX, CONTACTS_MAX, OFFER_BYTES_MAX, OFFER_DEPTH_MAX},
+    Acceptance, Direction, Nat, PeerId, Relayed, Via,
+    limits::{CONTACTS_MAX, OFFER_BYTES_MAX, OFFER_DEPTH_MAX},
 };
 use std::{
-    sync::{Arc, PoisonError, RwLock},
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
     time::Duration,
 };
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// The network has been shut down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -67,6 +70,20 @@ pub struct PeerInfo {
     pub queued_bytes: usize,
 }
 
+/// How others can reach this peer, and what it therefore does for them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Reachability {
+    pub nat: Nat,
+    /// The addresses that others are told, the most useful first, without our own `/p2p/…`.
+    pub addresses: Vec<Multiaddr>,
+    /// The relays through which some of these addresses lead.
+    pub relays: Vec<PeerId>,
+    /// Whether it relays for others.
+    pub is_relay: bool,
+    /// Whether it answers queries of the distributed hash table.
+    pub serves_dht: bool,
+}
+
 /// State shared by the driver and all handles.
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -74,25 +91,31 @@ pub(crate) struct Shared {
     pub(crate) streams: Vec<&'static str>,
     pub(crate) outboxes: Outboxes,
     pub(crate) read_budgets: ReadBudgets,
-    listening: RwLock<Vec<Multiaddr>>,
-    failure: RwLock<Option<DialError>>,
+    pub(crate) meters: Arc<Meters>,
+    pub(crate) rules: watch::Sender<Rules>,
+    pub(crate) reachability: Mutex<Reachability>,
+    listening: Mutex<Vec<Multiaddr>>,
+    failure: Mutex<Option<DialError>>,
 }
 
 impl Shared {
-    pub(crate) fn new(me: PeerId, streams: Vec<&'static str>) -> Self {
+    pub(crate) fn new(me: PeerId, config: &Config, meters: Arc<Meters>) -> Self {
         Self {
             me,
-            streams,
+            streams: config.streams.clone(),
+            meters,
+            rules: watch::Sender::new(config.rules),
+            reachability: Mutex::default(),
             outboxes: Outboxes::default(),
             read_budgets: ReadBudgets::default(),
-            listening: RwLock::default(),
-            failure: RwLock::default(),
+            listening: Mutex::default(),
+            failure: Mutex::default(),
         }
     }
 
     /// Notes why a peer could not become a neighbour.
     pub(crate) fn fail(&self, error: DialError) {
-        *self.failure.write().unwrap_or_else(PoisonError::into_inner) = Some(error);
+        *lock(&self.failure) = Some(error);
     }
 
     /// `address` with our own `/p2p/…` appended.
@@ -100,31 +123,19 @@ impl Shared {
         address.with(Protocol::P2p(crate::identity::libp2p_of(self.me)))
     }
 
-    /// Adds a listen address. Returns false if it was known.
-    pub(crate) fn listen(&self, address: &Multiaddr) -> bool {
-        let mut listening = self
-            .listening
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
-        let new = !listening.contains(address);
-        if new {
+    pub(crate) fn listen(&self, address: &Multiaddr) {
+        let mut listening = lock(&self.listening);
+        if !listening.contains(address) {
             listening.push(address.clone());
         }
-        new
     }
 
     pub(crate) fn unlisten(&self, address: &Multiaddr) {
-        self.listening
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
-            .retain(|known| known != address);
+        lock(&self.listening).retain(|known| known != address);
     }
 
-    fn listening(&self) -> Vec<Multiaddr> {
-        self.listening
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+    pub(crate) fn listening(&self) -> Vec<Multiaddr> {
+        lock(&self.listening).clone()
     }
 }
 
@@ -156,6 +167,7 @@ pub(crate) enum Command {
         reason: DisconnectReason,
     },
     Useful(Vec<PeerId>),
+    Relay(Option<RelayLimits>),
     Open {
         peer: PeerId,
         protocol: &'static str,
@@ -207,11 +219,7 @@ impl Handle {
     /// Why the last peer that answered could not become a neighbour, or why nobody answered at the
     /// last bootstrap address. `None` if neither has happened.
     pub fn failure(&self) -> Option<DialError> {
-        self.shared
-            .failure
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        lock(&self.shared.failure).clone()
     }
 
     /// Queues a message for a connected peer; never waits.
@@ -231,7 +239,8 @@ impl Handle {
     }
 
     /// Reports that these peers are of use now. They will not be evicted for
-    /// [`Limits::evictable_after`](crate::Limits::evictable_after).
+    /// [`Limits::evictable_after`](crate::Limits::evictable_after). Until the next call they
+    /// are also dialled whenever they are not connected, through relays if necessary.
     pub async fn note_use(&self, peers: Vec<PeerId>) -> Result<(), Stopped> {
         self.command(Command::Useful(peers)).await
     }
@@ -281,20 +290,50 @@ impl Handle {
         self.command(Command::Reach { peer, contacts }).await
     }
 
-    /// The addresses at which others can reach us, encoded for [`Self::reach`]. Public addresses
-    /// come first.
+    /// The most useful addresses at which others can reach us, encoded for [`Self::reach`].
     pub fn contacts(&self) -> Vec<Vec<u8>> {
-        let mut addresses = self.shared.listening();
-        addresses.sort_by_key(|address| {
-            address::ip_of(address)
-                .and_then(address::prefix_of)
-                .is_none()
-        });
-        let bytes = addresses
+        let addresses = self.reachability().addresses;
+        addresses
             .iter()
+            .take(CONTACTS_MAX)
             .map(Multiaddr::to_vec)
-            .filter(|bytes| bytes.len() <= CONTACT_BYTES_MAX);
-        bytes.take(CONTACTS_MAX).collect()
+            .collect()
+    }
+
+    /// How others can reach this peer at the moment.
+    pub fn reachability(&self) -> Reachability {
+        lock(&self.shared.reachability).clone()
+    }
+
+    /// Applies the owner's rules. Never waits.
+    pub fn set_rules(&self, rules: Rules) {
+        self.shared
+            .rules
+            .send_if_modified(|old| std::mem::replace(old, rules) != rules);
+    }
+
+    /// All traffic since the start, relaying included.
+    pub fn traffic(&self) -> Traffic {
+        Traffic {
+            sent: self.shared.meters.upload.total(),
+            received: self.shared.meters.download.total(),
+        }
+    }
+
+    /// Changes [`Config::relay`].
+    pub async fn set_relay(&self, limits: Option<RelayLimits>) -> Result<(), Stopped> {
+        self.command(Command::Relay(limits)).await
+    }
+
+    /// The bytes that were relayed since the last call, for each client and each relay of ours.
+    pub fn take_relayed(&self) -> BTreeMap<PeerId, Relayed> {
+        self.shared.meters.relayed.take()
+    }
+
+    /// Reports that a client has paid for relayed bytes, which no longer count towards its
+    /// [free share](RelayLimits::free).
+    pub fn extend_relay(&self, client: &PeerId, bytes: u64) {
+        self.shared.meters.relayed.on_paid(client, bytes);
     }
 
     /// The estimated number of other peers in the mesh. Exact while there are few.

@@ -1,19 +1,20 @@
-//! Wraps libp2p's Kademlia and adds six things:
+//! Wraps libp2p's Kademlia and adds these things:
 //!
 //! - a report of which peer named which others,
 //! - a filter for the addresses that third parties advertise,
 //! - bounds on the provider records that others store here ([`providers`](crate::providers)),
 //! - a bound on the addresses per peer, in the table and in answers ([`answer`](crate::answer)),
-//! - a new local port for each dial,
+//! - a bound on the peers of one prefix in each bucket,
+//! - a defence against peers that crowd around a key ([`crowd`](crate::crowd)),
 //! - silence while no peer is known.
 //!
 //! libp2p reports what a query found, but not which peer said so. This wrapper sees every answer on
 //! its way to the inner behaviour and extracts that. It never changes how a query runs.
 
 use crate::{
-    address::{ADDRESSES_PER_PEER_MAX, DialFilter, split_peer},
+    address::{self, ADDRESSES_PER_PEER_MAX, DialFilter, split_peer},
     answer,
-    config::DhtRole,
+    crowd::Crowds,
     position::Position,
     providers::{self, Provider, Providers},
 };
@@ -25,13 +26,14 @@ use libp2p::{
         store::{MemoryStore, RecordStore},
     },
     swarm::{
-        ConnectionDenied, ConnectionHandler, ConnectionId, FromSwarm, NetworkBehaviour, THandler,
-        THandlerInEvent, THandlerOutEvent, ToSwarm, dial_opts::DialOpts,
+        ConnectionDenied, ConnectionHandler, ConnectionId, FromSwarm, NetworkBehaviour,
+        NotifyHandler, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
     },
 };
+use pocketmesh_types::Prefix;
 use std::{
-    collections::{BTreeSet, VecDeque},
-    task::{Context, Poll},
+    collections::{BTreeSet, HashMap, VecDeque},
+    task::{Context, Poll, ready},
     time::{Duration, Instant},
 };
 use tokio::sync::mpsc;
@@ -45,6 +47,8 @@ type HandlerEvent =
 const QUERY_TIMEOUT: Duration = Duration::from_secs(20);
 /// Concurrent queries. Queries that wait for dead peers must not accumulate.
 const QUERIES_MAX: usize = 4;
+/// Peers of one public /24 or /48 in one bucket. Filling a bucket then takes ten networks.
+const PER_PREFIX_MAX: usize = 2;
 /// Reports that wait for the driver, which normally takes them at once.
 const REPORTS_MAX: usize = 64;
 
@@ -66,16 +70,25 @@ pub(crate) struct Behaviour {
     inner: Inner,
     me: PeerId,
     dial_filter: DialFilter,
+    /// The prefix from which each peer in the table was connected, if it is public.
+    prefixes: HashMap<PeerId, Prefix>,
+    /// `None` if this defence is switched off.
+    crowds: Option<Crowds>,
     reports: VecDeque<Event>,
+    /// Records for peers around a crowd.
+    records: VecDeque<(PeerId, answer::Request)>,
     providers: Providers,
 }
 
 impl Behaviour {
     /// A routing table for `me` that speaks `protocol`.
-    pub(crate) fn new(me: PeerId, protocol: StreamProtocol, role: DhtRole) -> Self {
+    pub(crate) fn new(me: PeerId, protocol: StreamProtocol, resists_eclipse: bool) -> Self {
         let mut config = kad::Config::new(protocol);
         config
             .set_query_timeout(QUERY_TIMEOUT)
+            .disjoint_query_paths(resists_eclipse)
+            // Only `admit` decides who enters the table.
+            .set_kbucket_inserts(kad::BucketInserts::Manual)
             // `on_kad` checks every record before it is stored.
             .set_record_filtering(kad::StoreInserts::FilterBoth)
             .set_provider_record_ttl(Some(providers::RECORD_TTL))
@@ -83,15 +96,15 @@ impl Behaviour {
             // `discovery` schedules the queries.
             .set_periodic_bootstrap_interval(None);
         let mut inner = Inner::with_config(me, providers::store(me), config);
-        inner.set_mode(Some(match role {
-            DhtRole::Server => kad::Mode::Server,
-            DhtRole::Client => kad::Mode::Client,
-        }));
+        inner.set_mode(Some(kad::Mode::Client));
         Self {
             inner,
             me,
             dial_filter: DialFilter::default(),
+            prefixes: HashMap::new(),
+            crowds: resists_eclipse.then(Crowds::default),
             reports: VecDeque::new(),
+            records: VecDeque::new(),
             providers: Providers::default(),
         }
     }
@@ -101,9 +114,55 @@ impl Behaviour {
         &self.dial_filter
     }
 
+    /// Sets whether this peer answers queries.
+    pub(crate) fn set_server(&mut self, is_server: bool) {
+        let mode = if is_server {
+            kad::Mode::Server
+        } else {
+            kad::Mode::Client
+        };
+        self.inner.set_mode(Some(mode));
+    }
+
+    /// Enters a server that is connected from `prefix` into the table, unless its bucket has enough
+    /// peers from there.
+    pub(crate) fn admit(&mut self, peer: PeerId, prefix: Option<Prefix>, addresses: &[Multiaddr]) {
+        if let Some(prefix) = prefix
+            && let Some(bucket) = self.inner.kbucket(peer)
+        {
+            let members: Vec<PeerId> = bucket
+                .iter()
+                .map(|entry| *entry.node.key.preimage())
+                .collect();
+            // While a peer waits for a place in this bucket, libp2p lets no other one enter.
+            if bucket.has_pending() && !members.contains(&peer) {
+                return;
+            }
+            let me = kad::KBucketKey::from(self.me);
+            let is_here =
+                |other: PeerId| bucket.contains(&me.distance(&kad::KBucketKey::from(other)));
+            if !bucket.has_pending() {
+                self.prefixes
+                    .retain(|other, _| members.contains(other) || !is_here(*other));
+            }
+            let others = members.iter().filter(|other| **other != peer);
+            let alike = others.filter(|other| self.prefixes.get(other) == Some(&prefix));
+            if alike.count() >= PER_PREFIX_MAX {
+                return self.remove(&peer);
+            }
+            self.prefixes.insert(peer, prefix);
+        }
+        self.set_addresses(peer, addresses);
+    }
+
+    /// Removes a peer from the table.
+    pub(crate) fn remove(&mut self, peer: &PeerId) {
+        self.inner.remove_peer(peer);
+    }
+
     /// Replaces the addresses of `peer` by those that it has just advertised itself. An empty list
     /// changes nothing.
-    pub(crate) fn set_addresses(&mut self, peer: PeerId, addresses: &[Multiaddr]) {
+    fn set_addresses(&mut self, peer: PeerId, addresses: &[Multiaddr]) {
         let addresses = &addresses[..addresses.len().min(ADDRESSES_PER_PEER_MAX)];
         if addresses.is_empty() {
             return;
@@ -245,6 +304,12 @@ impl Behaviour {
 
     /// Handles the events about provider records, and passes all events on to the driver.
     fn on_kad(&mut self, event: kad::Event) -> Event {
+        if let kad::Event::OutboundQueryProgressed { id, step, .. } = &event
+            && step.last
+            && let Some(crowds) = &mut self.crowds
+        {
+            crowds.on_finished(*id);
+        }
         match &event {
             kad::Event::InboundRequest {
                 request:
@@ -306,13 +371,6 @@ impl Behaviour {
     }
 }
 
-/// The same dial from a new local port. If two peers dial each other from their listening ports at
-/// the same moment, TCP's simultaneous open makes each believe that it is the dialler.
-fn from_new_port(opts: &DialOpts) -> Option<DialOpts> {
-    opts.get_peer_id()
-        .map(|peer| DialOpts::peer_id(peer).allocate_new_port().build())
-}
-
 impl NetworkBehaviour for Behaviour {
     type ConnectionHandler = <Inner as NetworkBehaviour>::ConnectionHandler;
     type ToSwarm = Event;
@@ -365,6 +423,8 @@ impl NetworkBehaviour for Behaviour {
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
         match &event {
+            // A relay chooses these addresses, so they say nothing about our own subnets.
+            FromSwarm::NewListenAddr(new) if address::is_circuit(new.addr) => return,
             FromSwarm::NewListenAddr(new) => self.dial_filter.add(new.addr.clone()),
             FromSwarm::ExpiredListenAddr(expired) => self.dial_filter.remove(expired.addr),
             _ => {}
@@ -382,8 +442,17 @@ impl NetworkBehaviour for Behaviour {
         connection: ConnectionId,
         event: THandlerOutEvent<Self>,
     ) {
-        if let HandlerEvent::FindNodeRes { closer_peers, .. } = &event {
+        if let HandlerEvent::FindNodeRes {
+            closer_peers,
+            query_id,
+        } = &event
+        {
             self.report(from, closer_peers);
+            let record = self
+                .crowds
+                .as_ref()
+                .and_then(|crowds| crowds.on_answer(*query_id));
+            self.records.extend(record.map(|record| (from, record)));
         }
         if let HandlerEvent::GetProvidersRes {
             provider_peers,
@@ -406,14 +475,28 @@ impl NetworkBehaviour for Behaviour {
         if let Some(report) = self.reports.pop_front() {
             return Poll::Ready(ToSwarm::GenerateEvent(report));
         }
-        self.inner.poll(cx).map(|action| match action {
-            ToSwarm::Dial { opts } => ToSwarm::Dial {
-                opts: from_new_port(&opts).unwrap_or(opts),
-            },
-            other => other
+        if let Some((peer_id, event)) = self.records.pop_front() {
+            let handler = NotifyHandler::Any;
+            return Poll::Ready(ToSwarm::NotifyHandler {
+                peer_id,
+                handler,
+                event,
+            });
+        }
+        let action = ready!(self.inner.poll(cx));
+        if let ToSwarm::NotifyHandler { peer_id, event, .. } = &action
+            && matches!(event, answer::Request::AddProvider { .. })
+        {
+            let peers = self.estimate_mesh_size();
+            if let Some(crowds) = &mut self.crowds {
+                crowds.on_request(&mut self.inner, *peer_id, event, peers);
+            }
+        }
+        Poll::Ready(
+            action
                 .map_out(|event| self.on_kad(event))
                 .map_in(answer::fit),
-        })
+        )
     }
 }
 
@@ -432,11 +515,7 @@ mod tests {
     }
 
     fn table() -> Behaviour {
-        Behaviour::new(
-            PeerId::random(),
-            StreamProtocol::new("/test/kad/1"),
-            DhtRole::Server,
-        )
+        Behaviour::new(PeerId::random(), StreamProtocol::new("/test/kad/1"), true)
     }
 
     fn known(table: &mut Behaviour, peer: PeerId) -> Vec<Multiaddr> {
@@ -458,6 +537,20 @@ mod tests {
         table.set_addresses(peer, &at(1_004..1_006));
         table.set_addresses(peer, &[]);
         assert_eq!(known(&mut table, peer), at(1_004..1_006));
+    }
+
+    #[test]
+    fn a_bucket_takes_two_peers_of_each_prefix() {
+        let mut table = table();
+        for n in 0..999 {
+            table.admit(
+                PeerId::random(),
+                Some(Prefix::V4([(n % 3) as u8; 3])),
+                &at(1..2),
+            );
+        }
+        let sizes = table.inner.kbuckets().map(|bucket| bucket.num_entries());
+        assert_eq!(sizes.max(), Some(6));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Networking on libp2p: discovery, gossip and direct messages.
+//! Networking on libp2p: discovery, NAT traversal, gossip and direct messages.
 //!
 //! [`start`] binds the addresses, runs the swarm in a task and returns a [`Handle`] for commands
 //! and [`Events`] for what happens. Payloads are opaque: this crate never signs, verifies or
@@ -30,8 +30,10 @@ mod address;
 mod answer;
 mod behaviour;
 mod config;
+mod crowd;
 mod dial;
 mod discovery;
+mod dns;
 mod driver;
 mod event;
 mod frame;
@@ -40,7 +42,9 @@ mod gossip;
 mod handle;
 mod identity;
 mod kademlia;
+mod lock;
 mod names;
+mod nat;
 mod outbox;
 mod peers;
 mod position;
@@ -50,14 +54,19 @@ mod self_report;
 mod session;
 mod start;
 mod streams;
+mod traffic;
+mod transport;
 
-pub use config::{BadNetworkName, Config, DhtRole, Limits, check_network_name};
+pub use config::{
+    BadNetworkName, Config, DhtRole, Limits, Participation, Rules, check_network_name,
+};
 pub use dial::DialError;
 pub use event::{Event, Events, GossipToken, Misbehaviour};
-pub use handle::{DisconnectReason, Handle, PeerInfo, PublishError, Stopped};
+pub use handle::{DisconnectReason, Handle, PeerInfo, PublishError, Reachability, Stopped};
 pub use libp2p::{Multiaddr, Stream};
 pub use outbox::SendError;
 pub use position::max_depth;
 pub use providers::Provider;
 pub use start::{StartError, start};
 pub use streams::OpenError;
+pub use traffic::{RelayLimits, Traffic};

@@ -1,8 +1,8 @@
 //! The state of each peer that has a connection or a session. Only data; the driver acts on it.
 
-use crate::{dial::DialError, self_report::SelfReports};
-use libp2p::{Multiaddr, Stream, swarm::ConnectionId};
-use pocketmesh_types::{Direction, PeerId};
+use crate::{address, dial::DialError, nat::assessment::Observation, self_report::SelfReports};
+use libp2p::{Multiaddr, Stream, core::transport::ListenerId, swarm::ConnectionId};
+use pocketmesh_types::{Direction, PeerId, Prefix};
 use std::{
     collections::BTreeMap,
     sync::{Arc, atomic::AtomicU64},
@@ -20,6 +20,37 @@ pub(crate) struct Link {
     pub(crate) direction: Direction,
     /// The protocol that names the process at the other end, once it is identified.
     pub(crate) instance: Option<libp2p::StreamProtocol>,
+    /// The public prefix of the peer, or that of its relay.
+    pub(crate) prefix: Option<Prefix>,
+    /// Where the peer sees us, if this is a direct connection over the internet.
+    pub(crate) observation: Option<Observation>,
+    pub(crate) is_identified: bool,
+    /// Whether it may be dead, and has not answered a probe yet.
+    pub(crate) is_in_doubt: bool,
+}
+
+impl Link {
+    pub(crate) fn is_relayed(&self) -> bool {
+        address::is_circuit(&self.address)
+    }
+}
+
+/// Our reservation at a peer that is a relay.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Reservation {
+    None,
+    Requested(ListenerId),
+    Accepted(ListenerId),
+    Refused { until: Instant },
+}
+
+impl Reservation {
+    pub(crate) fn listener(self) -> Option<ListenerId> {
+        match self {
+            Self::Requested(listener) | Self::Accepted(listener) => Some(listener),
+            Self::None | Self::Refused { .. } => None,
+        }
+    }
 }
 
 /// The steps from a connection to a session.
@@ -51,11 +82,13 @@ pub(crate) struct Live {
     pub(crate) since: Instant,
     /// Counts messages in both directions.
     pub(crate) messages: Arc<AtomicU64>,
+    /// The count when its connections were last probed.
+    pub(crate) probed: Activity,
 }
 
-/// The message count of a transient connection, and when it last changed.
+/// A session's message count, and when it was read.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Transient {
+pub(crate) struct Activity {
     pub(crate) messages: u64,
     pub(crate) since: Instant,
 }
@@ -70,6 +103,9 @@ pub(crate) struct Peer {
     /// Consecutive sessions that broke early. The delay before the next one grows with it.
     pub(crate) broken: u32,
     pub(crate) agent: String,
+    /// Whether it offers to relay.
+    pub(crate) is_relay: bool,
+    pub(crate) reservation: Reservation,
     /// What it reports about itself through identify.
     pub(crate) self_reports: SelfReports,
     /// When it was last of use; initially the time of connection.
@@ -80,7 +116,7 @@ pub(crate) struct Peer {
     /// What they are told if the dial fails.
     pub(crate) dial_error: DialError,
     /// Set while the connection exists only for one bid or offer. It is closed when idle.
-    pub(crate) transient: Option<Transient>,
+    pub(crate) transient: Option<Activity>,
     /// How long we do not dial it after its last connection has closed.
     pub(crate) pause: Duration,
 }
@@ -94,6 +130,8 @@ impl Peer {
             early: None,
             broken: 0,
             agent: String::new(),
+            is_relay: false,
+            reservation: Reservation::None,
             self_reports: SelfReports::new(now),
             useful_at: now,
             round_trip: None,
@@ -102,6 +140,12 @@ impl Peer {
             transient: None,
             pause: Duration::ZERO,
         }
+    }
+
+    /// The connection for new streams: the oldest that is known to work, and direct if possible.
+    pub(crate) fn best_link(&self) -> Option<(ConnectionId, &Link)> {
+        let links = self.links.iter().map(|(id, link)| (*id, link));
+        links.min_by_key(|(_, link)| (!link.is_identified, link.is_in_doubt, link.is_relayed()))
     }
 
     /// Whether messages can be sent to it.

@@ -50,6 +50,11 @@ impl Position {
         head[..usize::from(depth.min(OFFER_DEPTH_MAX))].to_owned()
     }
 
+    /// The share of the key space that is at least as near to this position as `other`.
+    pub(crate) fn distance(&self, other: &Self) -> f64 {
+        ((self.head() ^ other.head()) as f64 + 1.0) / 2.0_f64.powi(64)
+    }
+
     fn head(&self) -> u64 {
         u64::from_be_bytes(self.0[..8].try_into().expect("eight bytes of thirty-two"))
     }
@@ -61,12 +66,8 @@ impl Position {
     /// 1/√n. An attacker can raise the estimate at will by generating ids near us; specs/network.md
     /// §4 says why that is harmless.
     pub(crate) fn estimate_mesh_size(&self, nearest: &[Self]) -> usize {
-        let farthest = nearest
-            .iter()
-            .map(|position| position.head() ^ self.head())
-            .max()
-            .unwrap_or(u64::MAX);
-        let share = (farthest as f64 + 1.0) / 2.0_f64.powi(64);
+        let distances = nearest.iter().map(|position| self.distance(position));
+        let share = distances.reduce(f64::max).unwrap_or(1.0);
         (nearest.len() as f64 / share) as usize
     }
 }

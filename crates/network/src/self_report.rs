@@ -1,9 +1,9 @@
 //! What a peer reports about itself through identify: its addresses, and whether it answers queries
 //! of the hash table.
 //!
-//! Each report replaces the one before. We apply at most one report per minute, always the latest.
-//! So a peer that keeps changing its addresses costs us little, and its final state is applied in
-//! the end. specs/network.md §4.
+//! Each report replaces the one before. After the first few we apply one report per minute, always
+//! the latest. So a peer that keeps changing its addresses costs us little, and its final state is
+//! applied in the end. specs/discovery.md §2.
 
 use libp2p::Multiaddr;
 use pocketmesh_types::fairness::{Bucket, Rate};
@@ -11,8 +11,10 @@ use std::time::{Duration, Instant};
 
 /// How often a peer's report is applied at most.
 const APPLY_INTERVAL: Duration = Duration::from_secs(60);
-/// How often a peer may report. An honest peer does so when it connects, every five minutes, and
-/// when its addresses change.
+/// Reports that are applied at once before that. A peer behind a NAT finds its addresses in steps.
+const APPLY_BURST: u32 = 8;
+/// How often a peer may report. An honest peer does so when it connects, every hour, and when
+/// its addresses change.
 const REPORT_RATE: Rate = Rate {
     burst: 32,
     per_second: 1,
@@ -33,7 +35,8 @@ pub(crate) struct SelfReports {
     started: Instant,
     rate: Bucket,
     latest: Option<SelfReport>,
-    applied: Option<Instant>,
+    /// When the reports so far would have been applied, one in each interval.
+    busy_until: Instant,
 }
 
 impl SelfReports {
@@ -42,7 +45,7 @@ impl SelfReports {
             started: now,
             rate: Bucket::full(REPORT_RATE, pocketmesh_types::Instant(0)),
             latest: None,
-            applied: None,
+            busy_until: now,
         }
     }
 
@@ -59,16 +62,11 @@ impl SelfReports {
 
     /// The latest report, if it is new and one may be applied now.
     pub(crate) fn take_due(&mut self, now: Instant) -> Option<SelfReport> {
-        if self
-            .applied
-            .is_some_and(|applied| now < applied + APPLY_INTERVAL)
-        {
+        if self.busy_until > now + APPLY_INTERVAL * (APPLY_BURST - 1) {
             return None;
         }
         let report = self.latest.take()?;
-        // A peer that has just started may not know its addresses yet, so an empty report does not
-        // start the interval.
-        self.applied = Some(now).filter(|_| !report.addresses.is_empty());
+        self.busy_until = self.busy_until.max(now) + APPLY_INTERVAL;
         Some(report)
     }
 }
@@ -88,29 +86,15 @@ mod tests {
     }
 
     #[test]
-    fn the_first_report_is_applied_at_once_and_the_latest_a_minute_later() {
+    fn the_first_reports_are_applied_at_once_and_the_latest_a_minute_later() {
         let now = Instant::now();
         let mut reports = SelfReports::new(now);
-        let nothing = SelfReport {
-            addresses: vec![],
-            is_server: true,
-        };
-        assert!(reports.record(nothing.clone(), now));
-        assert_eq!(reports.take_due(now), Some(nothing));
-        assert!(reports.record(at(1), now));
-        assert_eq!(
-            (reports.take_due(now), reports.take_due(now)),
-            (Some(at(1)), None)
-        );
-        assert!(reports.record(at(2), now) && reports.record(at(3), now));
+        let applied = (0..20)
+            .filter(|&port| reports.record(at(port), now) && reports.take_due(now).is_some());
+        assert_eq!(applied.count(), 8);
         assert_eq!(reports.take_due(now + APPLY_INTERVAL / 2), None);
-        assert_eq!(
-            (
-                reports.take_due(now + APPLY_INTERVAL),
-                reports.take_due(now + 2 * APPLY_INTERVAL)
-            ),
-            (Some(at(3)), None)
-        );
+        assert_eq!(reports.take_due(now + APPLY_INTERVAL), Some(at(19)));
+        assert_eq!(reports.take_due(now + 2 * APPLY_INTERVAL), None);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Starts the network: checks the configuration, binds the addresses, and spawns the driver.
 
 use crate::{
-    address,
+    address::{Socket, Transport},
     behaviour::{self, Behaviour, BehaviourEvent},
     config::{self, COMMANDS_MAX, Config},
     dial,
@@ -10,12 +10,13 @@ use crate::{
     handle::{Handle, Shared},
     identity,
     names::Names,
+    traffic::Meters,
 };
 use futures::StreamExt;
 use libp2p::{Multiaddr, Swarm, TransportError, core::transport::ListenerId, swarm::SwarmEvent};
 use std::{
     io,
-    net::{SocketAddr, TcpListener},
+    net::{Ipv6Addr, TcpListener, UdpSocket},
     sync::Arc,
     time::Duration,
 };
@@ -29,7 +30,7 @@ const LISTEN_TIMEOUT: Duration = Duration::from_secs(10);
 pub enum StartError {
     #[error(transparent)]
     BadNetworkName(#[from] config::BadNetworkName),
-    #[error("cannot listen on {0}: give /ip4/ADDRESS/tcp/PORT or /ip6/ADDRESS/tcp/PORT")]
+    #[error("cannot listen on {0}: give /ip4/ADDRESS/tcp/PORT, /ip6/… or …/udp/PORT/quic-v1")]
     BadListenAddress(Multiaddr),
     #[error("bad bootstrap address: {0}")]
     BadBootstrapAddress(dial::DialError),
@@ -56,52 +57,71 @@ pub async fn start(mut config: Config) -> Result<(Handle, Events), StartError> {
         dial::Target::parse(address).map_err(StartError::BadBootstrapAddress)?;
     }
     let names = Names::new(&config.network);
-    let mut swarm = behaviour::build_swarm(&mut config, &names).map_err(StartError::Setup)?;
+    let meters = Arc::<Meters>::default();
+    let mut swarm = behaviour::build_swarm(&mut config, &names, Arc::clone(&meters))
+        .map_err(StartError::Setup)?;
     let me = identity::ours_of(swarm.local_peer_id()).expect("our key is ed25519");
-    let shared = Arc::new(Shared::new(me, config.streams.clone()));
-    let early = listen(&mut swarm, &config.listen, &shared).await?;
+    let shared = Arc::new(Shared::new(me, &config, meters));
+    let (early, wildcards) = listen(&mut swarm, &config.listen, &shared).await?;
 
     let (commands, received) = mpsc::channel(COMMANDS_MAX);
     let (sender, events) = event::channel();
-    tokio::spawn(Driver::new(swarm, names, config, shared.clone(), received, sender).run(early));
+    let mut driver = Driver::new(
+        swarm,
+        names,
+        config,
+        shared.clone(),
+        received,
+        sender,
+        wildcards,
+    );
+    driver.prepare(early);
+    tokio::spawn(driver.run());
     Ok((Handle { shared, commands }, events))
 }
 
 /// Swarm events from before the driver runs. It handles them first.
 type Early = Vec<SwarmEvent<BehaviourEvent>>;
 
-/// Binds all addresses and waits until the swarm confirms each.
+/// Binds all addresses and waits until the swarm confirms each. Also returns the wildcard
+/// addresses for which the system does not let libp2p list the interfaces.
 async fn listen(
     swarm: &mut Swarm<Behaviour>,
     wanted: &[Multiaddr],
     shared: &Shared,
-) -> Result<Early, StartError> {
+) -> Result<(Early, Vec<Socket>), StartError> {
     let mut sockets = Vec::with_capacity(wanted.len());
     // All ports are probed before the first one is bound. By default, a socket for all addresses of
     // IPv6 takes the port of IPv4 too, so a later probe would find it in use by ourselves.
     for address in wanted {
-        let socket = address::tcp_socket(address)
-            .ok_or_else(|| StartError::BadListenAddress(address.clone()))?;
+        let socket =
+            Socket::of(address).ok_or_else(|| StartError::BadListenAddress(address.clone()))?;
+        // The default configuration names both families, also on a device without IPv6.
+        if socket.ip == Ipv6Addr::UNSPECIFIED && UdpSocket::bind("[::1]:0").is_err() {
+            continue;
+        }
         probe(socket).map_err(|error| listen_error(address, &error))?;
         sockets.push((address, socket));
     }
     let mut early = Early::new();
+    let mut wildcards = Vec::new();
     for (address, socket) in sockets {
-        let listener =
-            swarm
-                .listen_on(address::of_socket(socket))
-                .map_err(|error| match error {
-                    TransportError::Other(error) => listen_error(address, &error),
-                    TransportError::MultiaddrNotSupported(address) => {
-                        StartError::BadListenAddress(address)
-                    }
-                })?;
+        let listener = match swarm.listen_on(socket.into()) {
+            Ok(listener) => listener,
+            // The probe has shown that the port is not to blame.
+            Err(_) if socket.ip.is_unspecified() => {
+                wildcards.push(socket);
+                continue;
+            }
+            Err(TransportError::Other(error)) => return Err(listen_error(address, &error)),
+            Err(_) => return Err(StartError::BadListenAddress(address.clone())),
+        };
         let bound = timeout(LISTEN_TIMEOUT, bound(swarm, listener, shared, &mut early)).await;
         bound
             .unwrap_or_else(|_| Err(io::Error::other("no network interface is up")))
             .map_err(|error| listen_error(address, &error))?;
     }
-    Ok(early)
+    Ok((early, wildcards))
 }
 
 /// Waits until `listener` is bound or fails, and collects other events in `early`.
@@ -139,11 +159,11 @@ async fn bound(
 
 /// Binds the port once with the standard library. libp2p shares ports, so a second daemon on the
 /// same port would start without an error, and each would get some of the connections.
-fn probe(socket: SocketAddr) -> io::Result<()> {
-    if socket.port() == 0 {
-        Ok(())
-    } else {
-        TcpListener::bind(socket).map(drop)
+fn probe(socket: Socket) -> io::Result<()> {
+    let at = (socket.ip, socket.port);
+    match socket.transport {
+        Transport::Tcp => TcpListener::bind(at).map(drop),
+        Transport::Quic => UdpSocket::bind(at).map(drop),
     }
 }
 

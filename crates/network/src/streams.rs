@@ -23,9 +23,12 @@ use std::{
     convert::Infallible,
     sync::Arc,
     task::{Context, Poll},
+    time::Duration,
 };
 use tokio::sync::oneshot;
 
+/// Time for the peer to accept or refuse a stream, even if the connection is congested.
+pub(crate) const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Streams being opened per connection. Further requests fail with [`OpenError::Busy`].
 const OPENING_MAX: usize = 32;
 /// Inbound streams waiting for the driver. It takes them at once, so more can only be an attack.
@@ -72,24 +75,19 @@ impl Behaviour {
         }
     }
 
-    /// Opens a stream on any connection with `peer_id`. Without a connection, `reply` is dropped.
-    /// The caller must poll the swarm next.
-    pub(crate) fn open(&mut self, peer_id: PeerId, protocol: StreamProtocol, reply: Reply) {
-        self.open_on(peer_id, NotifyHandler::Any, protocol, reply);
-    }
-
-    /// The same on a chosen connection.
-    pub(crate) fn open_on(
+    /// Opens a stream. If the connection is gone, `reply` is dropped. The caller must poll the swarm
+    /// next.
+    pub(crate) fn open(
         &mut self,
         peer_id: PeerId,
-        handler: NotifyHandler,
+        connection: ConnectionId,
         protocol: StreamProtocol,
         reply: Reply,
     ) {
         let event = Open { protocol, reply };
         self.queue.push_back(ToSwarm::NotifyHandler {
             peer_id,
-            handler,
+            handler: NotifyHandler::One(connection),
             event,
         });
     }
@@ -208,7 +206,8 @@ impl ConnectionHandler for Handler {
             return Poll::Pending;
         };
         self.negotiating += 1;
-        let protocol = SubstreamProtocol::new(ReadyUpgrade::new(protocol), reply);
+        let protocol =
+            SubstreamProtocol::new(ReadyUpgrade::new(protocol), reply).with_timeout(OPEN_TIMEOUT);
         Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest { protocol })
     }
 

@@ -337,6 +337,7 @@ fn status_of(driver: &Driver, network: String) -> Status {
         uptime_ms: driver.clock.now().0 / 1000,
         peers: u32::try_from(peers).unwrap_or(u32::MAX),
         unreached: (peers == 0).then(|| detail::unreached(driver)).flatten(),
+        reach: driver.reach(),
         provide: Provide {
             active: provide.enabled && stopped.is_none() && disk_full.is_none(),
             cores: provide.cores(),

@@ -4,6 +4,7 @@
 mod assemble;
 mod checkpoint;
 mod disk;
+mod mesh;
 mod payment_log;
 mod payments;
 mod prove;
@@ -274,6 +275,7 @@ impl Driver {
                 Effect::StoreCredit { id, content } => self.store_credit(id, content),
                 Effect::KeepClaim { job, claim } => self.claims.keep(job, claim),
                 Effect::AckPayment(ack) => self.acknowledge(ack),
+                Effect::ExtendRelay { client, bytes } => self.network.extend_relay(&client, bytes),
                 Effect::Reply { command, reply } => {
                     if let Some(waiting) = self.replies.remove(&command) {
                         // The caller may have disconnected.
@@ -342,10 +344,12 @@ impl Driver {
     async fn on_network(&mut self, event: Event) -> Result<(), LoopError> {
         match event {
             Event::Connected { peer, prefix, .. } => {
+                self.report_relayed().await?;
                 self.exchange.on_connected(peer, prefix);
                 self.tell(Input::PeerConnected { peer, prefix }).await
             }
             Event::Disconnected { peer } => {
+                self.report_relayed().await?;
                 self.exchange.on_disconnected(&peer);
                 self.tell(Input::PeerDisconnected { peer }).await
             }
@@ -407,10 +411,8 @@ impl Driver {
             }
             Event::Double => self.tell(Input::Double).await,
             Event::Misbehaved { .. } => Ok(()),
-            Event::Listening(address) => {
-                tracing::info!(%address, "listening");
-                Ok(())
-            }
+            Event::Relayed => self.report_relayed().await,
+            Event::Reachability => self.report_mesh().await,
         }
     }
 
@@ -530,23 +532,7 @@ impl Driver {
         self.owner_log.look(&self.peer);
         self.tell(Input::WallClock(wall())).await?;
         self.remove_expired_jobs().await?;
-        // This fails only when the network has stopped, which the loop notices by itself.
-        let _ = self
-            .network
-            .note_use(self.peer.partners().into_iter().collect())
-            .await;
         self.report_mesh().await
-    }
-
-    /// Tells the protocol the size of the mesh, the addresses of this peer, and the bytes sent to
-    /// each peer.
-    async fn report_mesh(&mut self) -> Result<(), LoopError> {
-        for (peer, bytes) in self.exchange.sent() {
-            self.tell(Input::Sent { peer, bytes }).await?;
-        }
-        let peers = self.network.mesh_size().await.unwrap_or_default();
-        let contacts = self.network.contacts().into_iter().map(Bytes).collect();
-        self.tell(Input::Mesh { peers, contacts }).await
     }
 
     /// Passes a command to the protocol. The reply comes once the loop has carried out the returned

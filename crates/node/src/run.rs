@@ -230,6 +230,9 @@ fn network_config(options: &Options) -> Result<pocketmesh_network::Config, RunEr
     let mut network = pocketmesh_network::Config::new([0; 32], config.network.clone());
     network.listen = addresses(listen)?;
     network.bootstrap = addresses(options.bootstrap.iter().chain(&config.bootstrap))?;
+    network.announce = addresses(&config.announce)?;
+    network.port_mapping = config.port_mapping;
+    network.relay = config.provide.relay_limits();
     network.mdns = options.mdns;
     network.streams = vec![blobs::PROTOCOL];
     network.limits.unproven = Some(limits::UNPROVEN_MESSAGES);

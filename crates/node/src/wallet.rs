@@ -4,7 +4,7 @@ use crate::{driver::Driver, estimate::estimate};
 use pocketmesh_api::{Account, JobEvent, Spending, Wallet};
 use pocketmesh_ledger::{Accounts, accounts::Standing};
 use pocketmesh_protocol::jobs::{reduction::Reduction, view::JobView};
-use pocketmesh_types::{Credits, PeerId, Price, Work};
+use pocketmesh_types::{Credits, PeerId, Price, Relayed, Work};
 
 /// Returns the balances with all peers, largest debts first, in either direction.
 pub fn wallet(driver: &Driver) -> Wallet {
@@ -19,6 +19,7 @@ pub fn wallet(driver: &Driver) -> Wallet {
         owed_to_us: sum(rows.iter().map(|row| row.owes_us)),
         owed_by_us: sum(rows.iter().map(|row| row.owed_by_us)),
         accounts: rows,
+        relayed: driver.peer.settlement().relayed(),
         stopped: driver.credit_stopped(),
         remarks: remarks.collect(),
     }
@@ -36,6 +37,7 @@ pub fn from_standings(me: PeerId, standings: &[(PeerId, Standing)]) -> Wallet {
         owed_to_us: sum(rows.iter().map(|row| row.owes_us)),
         owed_by_us: sum(rows.iter().map(|row| row.owed_by_us)),
         accounts: rows,
+        relayed: Relayed::default(),
         stopped: None,
         remarks: Vec::new(),
     }

@@ -133,6 +133,8 @@ pub enum Effect {
     /// Sign this acknowledgement, and send it to the client as the only statement of a
     /// [`Payment`].
     AckPayment(PaymentAck),
+    /// Relay this many more bytes for a client, because it has paid for them.
+    ExtendRelay { client: PeerId, bytes: u64 },
     /// Answer a command.
     Reply { command: CommandId, reply: Reply },
     /// Disconnect from this peer and ban it for a while.
@@ -164,6 +166,18 @@ impl From<settlement::Effect> for Effect {
                 attached: Vec::new(),
             },
             settlement::Effect::AckPayment(ack) => Self::AckPayment(ack),
+            settlement::Effect::Bill { to, bill } => Self::Send {
+                to,
+                message: bill.into(),
+                attached: Vec::new(),
+            },
+            settlement::Effect::ExtendRelay { client, bytes } => {
+                Self::ExtendRelay { client, bytes }
+            }
+            settlement::Effect::LeaveRelay(peer) => Self::Disconnect {
+                peer,
+                reason: "a bill for bytes that it did not relay",
+            },
             settlement::Effect::Notify(event) => Self::Notify(Event::Credit(event)),
         }
     }

@@ -8,11 +8,12 @@ use crate::{
     record::FinalTask,
     settlement::StoreId,
 };
-use alloc::{boxed::Box, string::String, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::record::Payment;
 use pocketmesh_types::{
-    BlobId, Bytes, JobId, JobSpec, Outcome, Output, PeerId, Prefix, TaskIndex, TaskInput, UnixTime,
+    BlobId, Bytes, JobId, JobSpec, Outcome, Output, PeerId, PerGib, Prefix, Relayed, TaskIndex,
+    TaskInput, UnixTime,
 };
 use pocketmesh_wire::{Message, Verified, fleet::Invitation};
 
@@ -112,6 +113,13 @@ pub enum Input {
         peer: PeerId,
         /// The total since the start.
         bytes: u64,
+    },
+    /// What the meters of relayed bytes have counted since the last such input. The driver reports
+    /// it from time to time, even if that is nothing, and before a peer connects or disconnects.
+    Relayed {
+        readings: BTreeMap<PeerId, Relayed>,
+        /// What this peer asks as a relay.
+        per_gib: PerGib,
     },
     /// Inputs of our own job were read, as [`Effect::ReadParts`](crate::Effect::ReadParts) asked.
     PartsRead {

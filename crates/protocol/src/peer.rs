@@ -21,11 +21,15 @@ use crate::{
     settlement::Refusal,
     timers::Timer,
 };
-use alloc::{collections::BTreeSet, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 use core::time::Duration;
 use pocketmesh_ledger::record::Content;
 use pocketmesh_types::{
-    Acceptance, ClaimId, Hash, Instant, JobId, LeaseId, OfferId, PeerId, Prefix, limits,
+    Acceptance, ClaimId, Hash, Instant, JobId, LeaseId, OfferId, PeerId, PerGib, Prefix, Relayed,
+    limits,
 };
 use pocketmesh_wire::{Key, Message, Verified, message::Offer};
 
@@ -194,6 +198,7 @@ impl Peer {
             Input::Double => self.double.notice(self.context.now),
             Input::NoRoom(item) => self.execution.on_no_room(&mut self.context, item),
             Input::Sent { peer, bytes } => self.context.reputation.sent(peer, bytes),
+            Input::Relayed { readings, per_gib } => self.on_relayed(readings, per_gib),
             Input::PartsRead { job, parts } => {
                 self.jobs.on_parts_read(&mut self.context, job, parts)
             }
@@ -339,10 +344,20 @@ impl Peer {
 
     fn on_disconnected(&mut self, peer: PeerId) {
         self.context.mesh.on_disconnected(&peer);
+        self.context.settlement.on_disconnected(&peer);
         self.clocks.forget(&peer);
         self.execution.on_disconnected(&mut self.context, peer);
         self.jobs.on_disconnected(&mut self.context, peer);
         self.fleet.on_disconnected(&peer);
+    }
+
+    /// Bytes outside of a session are not billed: the two meters would disagree about them.
+    fn on_relayed(&mut self, mut readings: BTreeMap<PeerId, Relayed>, per_gib: PerGib) {
+        let context = &mut self.context;
+        readings.retain(|peer, _| context.mesh.is_connected(peer));
+        context
+            .settlement
+            .on_relayed(readings, per_gib, context.now);
     }
 
     /// Judges a gossiped message. If it is passed on, we may also bid for its offer.
@@ -420,6 +435,7 @@ impl Peer {
                     .settlement
                     .on_statements(from, payment.statements, context.now, &open);
             }
+            Message::RelayBill(bill) => context.settlement.on_relay_bill(from, bill),
             Message::FleetJoin(join) => self.fleet.on_join(context, from, join),
             Message::FleetList(list) => self.fleet.on_list(context, from, list),
             // specs/offers.md §1: offers are only gossiped, so that every peer judges them alike.

@@ -13,12 +13,14 @@
 //! | `spent.rs` | as a client: what its jobs have cost |
 //! | `worker.rs` | as a worker: what is unpaid, and which payments match its results |
 //! | `service.rs` | as a worker: whom it serves without payment, and who comes first |
+//! | `relaying.rs` | as a relay or its client: what was metered, billed and paid |
 
 mod bookkeeper;
 mod config;
 mod effect;
 mod granted;
 mod outgoing;
+mod relaying;
 mod service;
 mod spent;
 mod worker;
@@ -27,7 +29,11 @@ pub use config::SettlementConfig;
 pub use effect::{Effect, Event, Refusal, StoreId};
 pub use worker::{Begin, first_cost};
 
-use alloc::{collections::BTreeSet, string::String, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    string::String,
+    vec::Vec,
+};
 use bookkeeper::Bookkeeper;
 use granted::Granted;
 use outgoing::{Outgoing, Sent};
@@ -39,8 +45,11 @@ use pocketmesh_ledger::{
     slices::{Payer, Row, Terms, WindowId},
 };
 use pocketmesh_types::{
-    Bytes, Credits, Fuel, Instant, JobId, LeaseId, PeerId, Statement, Tariff, TaskIndex,
+    Bytes, Credits, Fuel, Instant, JobId, LeaseId, PeerId, PerGib, Receipt, Relayed, Statement,
+    Tariff, TaskIndex, limits,
 };
+use pocketmesh_wire::message::RelayBill;
+use relaying::Relaying;
 use service::Service;
 use spent::Spent;
 use worker::Worker;
@@ -85,6 +94,7 @@ pub struct State<D = Embedded> {
     spent: Spent,
     worker: Worker,
     service: Service,
+    relaying: Relaying,
 }
 
 impl<D: SettlementDriver + 'static> State<D> {
@@ -96,6 +106,7 @@ impl<D: SettlementDriver + 'static> State<D> {
             outgoing: Outgoing::default(),
             spent: Spent::default(),
             worker: Worker::default(),
+            relaying: Relaying::default(),
             service: Service::new(unpaid, allowances),
         }
     }
@@ -124,7 +135,15 @@ impl<D: SettlementDriver + 'static> State<D> {
             // One payment to each payee is on its way at a time.
             if !self.bookkeeper.is_paying(&worker) && !self.outgoing.is_paying(&worker) {
                 let lane = self.outgoing.lane(&worker);
-                let receipts = self.granted.take_due(me, worker, lane);
+                let mut receipts = self.granted.take_due(me, worker, lane);
+                if receipts.len() < limits::RECEIPTS_PER_VOUCHER_MAX
+                    && let Some((bytes, per_gib)) = self.relaying.take_due(&worker)
+                {
+                    let previous = self.accounts().given(&worker, lane).0.root();
+                    receipts.push(Receipt::for_relaying(
+                        me, worker, lane, bytes, per_gib, previous,
+                    ));
+                }
                 self.bookkeeper.pay(worker, lane, receipts);
             }
             let unpaid = self.granted.owed_to(&worker);
@@ -202,8 +221,14 @@ impl<D: SettlementDriver + 'static> State<D> {
                     receipts: statements,
                     voucher: last,
                 };
-                self.worker
-                    .on_payment(&mut self.bookkeeper, from, payment, now, open);
+                self.worker.on_payment(
+                    &mut self.bookkeeper,
+                    &self.relaying,
+                    from,
+                    payment,
+                    now,
+                    open,
+                );
             }
             Ok(_) => self.bookkeeper.refuse(from, Refusal::Sender),
             Err(reason) => self.bookkeeper.refuse(
@@ -236,7 +261,48 @@ impl<D: SettlementDriver + 'static> State<D> {
     /// A record that [`Effect::Store`] asked for is on disk. If it is a payment to us, we can rely
     /// on it now.
     pub fn on_stored(&mut self, id: StoreId) {
-        self.worker.on_stored(&mut self.bookkeeper, id);
+        let Some(opened) = self.bookkeeper.on_received(id) else {
+            return;
+        };
+        self.worker.on_received(&mut self.bookkeeper, &opened);
+        let client = opened.voucher.client;
+        if let Some(bytes) = self.relaying.on_paid(&opened)
+            && self.service.trusts(&self.bookkeeper, &client)
+        {
+            self.bookkeeper.emit(Effect::ExtendRelay { client, bytes });
+        }
+    }
+
+    /// Takes new readings of the meters for relayed bytes. Bills our clients at `per_gib`, and checks
+    /// the bills of our relays.
+    pub fn on_relayed(
+        &mut self,
+        readings: BTreeMap<PeerId, Relayed>,
+        per_gib: PerGib,
+        now: Instant,
+    ) {
+        for (peer, reading) in readings {
+            self.relaying
+                .on_metered(&mut self.bookkeeper, peer, reading, per_gib);
+            self.granted.mark_unsettled(peer);
+        }
+        self.relaying.compare_meters(&mut self.bookkeeper, now);
+    }
+
+    /// A relay asks for payment. It gets no more than our own meter confirms.
+    pub fn on_relay_bill(&mut self, from: PeerId, bill: RelayBill) {
+        self.relaying.on_bill(from, bill);
+        self.granted.mark_unsettled(from);
+    }
+
+    /// A session has ended. Relayed bytes that are unpaid by now stay so.
+    pub fn on_disconnected(&mut self, peer: &PeerId) {
+        self.relaying.on_disconnected(peer);
+    }
+
+    /// All relayed bytes since the start.
+    pub fn relayed(&self) -> Relayed {
+        self.relaying.total()
     }
 
     /// Resends unacknowledged payments to connected payees: after one interval, then after two,

@@ -13,10 +13,12 @@ use pocketmesh_ledger::{
     service::{Allowances, Applicant, Priority, Rates, Unpaid},
     slices::{Dispute, Row, Terms},
 };
-use pocketmesh_protocol::settlement::{Begin, Effect, Event, Refusal, State, StoreId};
+use pocketmesh_protocol::settlement::{
+    Begin, Effect, Event, Refusal, SettlementConfig, State, StoreId,
+};
 use pocketmesh_types::{
     Bytes, Credits, Fuel, Hash, Instant, JobId, Lane, LeaseId, PeerId, PerGib, Prefix, Price,
-    Statement, Tariff, Voucher, limits, merkle::Frontier,
+    Relayed, Statement, Tariff, Voucher, limits, merkle::Frontier,
 };
 use sealing::{open, seal};
 use std::{
@@ -83,6 +85,8 @@ struct Node {
     disk: Vec<Record>,
     waiting: Vec<Waiting>,
     events: Vec<Event>,
+    /// Its effects as a relay, or as the client of one.
+    relaying: Vec<Effect>,
 }
 
 impl Node {
@@ -94,6 +98,7 @@ impl Node {
             disk: Vec::new(),
             waiting: Vec::new(),
             events: Vec::new(),
+            relaying: Vec::new(),
         }
     }
 
@@ -256,6 +261,9 @@ impl World {
                     }
                     Effect::Store { id, content } => {
                         node.waiting.push(Waiting::Stored(id, content))
+                    }
+                    Effect::Bill { .. } | Effect::ExtendRelay { .. } | Effect::LeaveRelay(_) => {
+                        node.relaying.push(effect)
                     }
                     Effect::Send { to, statements } => {
                         assert!(
@@ -1134,4 +1142,70 @@ fn bytes_are_paid_and_a_receipt_for_others_or_at_another_rate_is_disputed() {
         })
     );
     assert_eq!(world.standings().1, Credits(0));
+}
+
+const MIB: u64 = 1 << 20;
+const RELAY_PRICE: PerGib = PerGib(1_024);
+
+impl World {
+    /// The worker is a relay, and has metered `billed` where the client has metered `carried`. Returns
+    /// what each of them decides.
+    fn relay(&mut self, billed: u64, carried: u64) -> [Vec<Effect>; 2] {
+        self.now = self.now + Duration::from_secs(15);
+        let now = self.now;
+        let reading = |peer, by_us, for_us| [(peer, Relayed { by_us, for_us })].into();
+        self.worker()
+            .on_relayed(reading(CLIENT, billed, 0), RELAY_PRICE, now);
+        for effect in self.worker().take_effects() {
+            if let Effect::Bill { bill, .. } = effect {
+                self.client().on_relay_bill(WORKER, bill);
+            }
+        }
+        self.client()
+            .on_relayed(reading(WORKER, 0, carried), RELAY_PRICE, now);
+        self.settle();
+        [WORKER, CLIENT].map(|me| std::mem::take(&mut self.nodes.get_mut(&me).unwrap().relaying))
+    }
+}
+
+#[test]
+fn a_relay_is_paid_and_carries_more_until_the_client_owes_too_much() {
+    let mut world = World::new(1);
+    let base = RELAY_PRICE.cost(5 * MIB);
+    let driver = Embedded {
+        base,
+        per_mille: 0,
+        max: base,
+    };
+    let allowances = Allowances::new(SettlementConfig::new(open).rates, Instant(0));
+    *world.worker() = State::new(WORKER, driver, Unpaid::Idle, allowances);
+    let extended = Effect::ExtendRelay {
+        client: CLIENT,
+        bytes: 2 * MIB,
+    };
+    for expected in [vec![extended.clone()], vec![extended], vec![]] {
+        assert_eq!(world.relay(2 * MIB, 2 * MIB), [expected, vec![]]);
+    }
+    for node in world.nodes.values_mut() {
+        node.audit();
+        node.crash_after_checkpoint();
+    }
+    assert_eq!(
+        world.worker().accounts().standing(&CLIENT).owes_us,
+        RELAY_PRICE.cost(6 * MIB)
+    );
+}
+
+#[test]
+fn a_relay_that_inflates_its_meter_gets_nothing_for_it_and_loses_its_client() {
+    let mut world = World::new(1);
+    // Bytes that are still under way are no fraud.
+    assert_eq!(world.relay(50 * MIB, 40 * MIB)[1], []);
+    assert_eq!(world.relay(0, 10 * MIB)[1], []);
+    assert_eq!(world.relay(55 * MIB, 50 * MIB)[1], []);
+    assert_eq!(world.relay(0, 0)[1], [Effect::LeaveRelay(WORKER)]);
+    assert_eq!(
+        world.client().accounts().standing(&WORKER).owed_by_us,
+        RELAY_PRICE.cost(100 * MIB)
+    );
 }

@@ -42,3 +42,29 @@ pub enum Prefix {
     /// The first 48 bits of an IPv6 address.
     V6([u8; 6]),
 }
+
+/// What stands between a peer and the internet.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Nat {
+    /// No neighbour is on the internet, so nobody can tell.
+    #[default]
+    Unknown,
+    /// Nothing, or a router that forwards its port: others can dial it.
+    Open,
+    /// It has a public address, but dials to it do not arrive.
+    Firewall,
+    /// A router that keeps its outer port for all destinations. Holes can be punched through it.
+    Cone,
+    /// A router that picks a new outer port for each destination.
+    Symmetric,
+}
+
+/// Bytes of circuits that passed between this peer and others, in both directions together.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Relayed {
+    /// This peer was the relay.
+    pub by_us: u64,
+    /// This peer was the client of a relay.
+    pub for_us: u64,
+}

@@ -29,7 +29,7 @@ pub mod tree;
 
 pub use arch::Arch;
 pub use bytes::Bytes;
-pub use connection::{Direction, Prefix, Via};
+pub use connection::{Direction, Nat, Prefix, Relayed, Via};
 pub use credits::{Credits, Fuel, PerGib, Price, Tariff, Work};
 pub use gossip::Acceptance;
 pub use id::{

@@ -63,9 +63,12 @@ pub const OFFER_DEPTH_MAX: u8 = 16;
 /// Addresses in an offer under which the requester can be reached: IPv4 and IPv6, in the local
 /// network and outside.
 pub const CONTACTS_MAX: usize = 4;
-/// The length of one such address. The longest that is dialled today is `/ip6/…/tcp/…`, with 21
-/// bytes; the rest is for later formats.
-pub const CONTACT_BYTES_MAX: usize = 64;
+/// The length of one such address. The longest leads through a relay over IPv6 and QUIC, and has 66
+/// bytes.
+pub const CONTACT_BYTES_MAX: usize = 72;
+/// What a relay may ask, in nano-credits for a GiB. Its clients do not choose it by price, so it
+/// gets at most half of what a worker earns by default for moving the same bytes.
+pub const RELAY_PRICES: core::ops::RangeInclusive<u64> = 1..=12_500;
 /// Offers that a worker holds until their bidding round.
 pub const OFFERS_HELD_MAX: usize = 10_000;
 /// Bids that one auction accepts.

@@ -105,6 +105,45 @@ pub enum Invalid {
 }
 
 impl Receipt {
+    /// A receipt for relayed bytes. It has no tasks, and its job and its lease are all zeros.
+    /// `previous` is the root over the lane's earlier receipts, which makes this one unique.
+    pub fn for_relaying(
+        client: PeerId,
+        payee: PeerId,
+        lane: Lane,
+        bytes: u64,
+        per_gib: PerGib,
+        previous: Hash,
+    ) -> Self {
+        Self {
+            job: JobId(Hash([0; 32])),
+            lease: LeaseId(Hash([0; 32])),
+            client,
+            payee,
+            lane,
+            tasks: Vec::new(),
+            fuel: Fuel(0),
+            bytes,
+            price: Price(0),
+            per_gib,
+            fee: Credits(0),
+            results: previous,
+        }
+    }
+
+    /// Whether it pays a relay, and not a worker.
+    pub fn is_for_relaying(&self) -> bool {
+        *self
+            == Self::for_relaying(
+                self.client,
+                self.payee,
+                self.lane,
+                self.bytes,
+                self.per_gib,
+                self.results,
+            )
+    }
+
     /// The number of tasks. The ranges must be in order.
     pub fn count(&self) -> u64 {
         self.tasks
@@ -134,10 +173,10 @@ impl Receipt {
     pub fn check(&self) -> Result<(), Invalid> {
         let in_order = self.tasks.iter().all(|(start, end)| start < end);
         let apart = self.tasks.windows(2).all(|pair| pair[0].1 < pair[1].0);
-        let in_bounds = self
-            .tasks
-            .last()
-            .is_some_and(|&(_, end)| end <= limits::TASKS_PER_JOB_MAX);
+        let in_bounds = self.tasks.last().map_or_else(
+            || self.is_for_relaying(),
+            |&(_, end)| end <= limits::TASKS_PER_JOB_MAX,
+        );
         if !(in_bounds && in_order && apart && self.count() <= u64::from(limits::SLICE_TASKS_MAX)) {
             return Err(Invalid::Tasks);
         }

@@ -3,6 +3,7 @@
 pub mod auction;
 pub mod fleet;
 pub mod lease;
+pub mod relay;
 pub mod verdict;
 
 pub use auction::{Bid, BidEntry, Closing, NoBid, Offer, OfferClosed, Standing};
@@ -11,6 +12,7 @@ pub use lease::{
     Assign, Assigned, Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport,
     ReturnReason, ReturnTasks,
 };
+pub use relay::RelayBill;
 pub use verdict::{Claim, ClaimAck, Claimed, Commit, Committed, Reveal, Verdicts, Void};
 
 use crate::{
@@ -146,6 +148,8 @@ messages! {
     FleetJoin, "fleet-join", sealed: false, max: limits::BID_BYTES_MAX;
     /// The members of a fleet, with the signature of its owner.
     FleetList, "fleet-list", sealed: false, max: 2 * limits::BID_BYTES_MAX;
+    /// A relay asks its client to pay.
+    RelayBill, "relay-bill", sealed: false, max: limits::BID_BYTES_MAX;
 }
 
 /// Checks the bounds of one kind of message. Every opened envelope has passed this check.

@@ -11,8 +11,8 @@ use pocketmesh_wire::{
     message::{
         Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
         Decline, DeclineReason, EndReason, Ext, FleetJoin, FleetList, Heartbeat, Lease, LeaseEnd,
-        LeaseReport, NoBid, Offer, OfferClosed, ReturnReason, ReturnTasks, Reveal, Standing,
-        Verdicts, Void, verdict::commitment,
+        LeaseReport, NoBid, Offer, OfferClosed, RelayBill, ReturnReason, ReturnTasks, Reveal,
+        Standing, Verdicts, Void, verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -243,6 +243,11 @@ fn samples(worker: PeerId) -> Vec<Message> {
         FleetList {
             list: Some(SignedList::sign(&members(2), &key())),
             slots: 0,
+        }
+        .into(),
+        RelayBill {
+            bytes: 1 << 20,
+            per_gib: PerGib(5_000),
         }
         .into(),
     ]

@@ -136,7 +136,7 @@ fn announce(context: &Context, ready: &Ready) {
         let example = ready
             .addresses
             .iter()
-            .find(|address| !address.contains("/127."))
+            .find(|address| !address.contains("/127.") && !address.contains("/::1/"))
             .or(ready.addresses.first());
         let join = example.map(|address| {
             format!("\nothers can join with\n  pocketmesh daemon --bootstrap {address}")

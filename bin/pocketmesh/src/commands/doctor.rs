@@ -3,6 +3,7 @@
 
 mod finding;
 mod machine;
+mod reach;
 mod sandbox;
 mod seals;
 
@@ -96,7 +97,7 @@ async fn daemon(context: &Context) -> Vec<Finding> {
     let alone = status.unreached.as_deref();
     let alone = alone.map(|why| Finding::lacks("peers", format!("none is connected: {why}")));
     let findings = [running].into_iter().chain(alone).chain(clock);
-    let findings = findings.chain(double);
+    let findings = findings.chain(double).chain(reach::check(&status));
     findings.chain(not_bid(&status.offers)).collect()
 }
 

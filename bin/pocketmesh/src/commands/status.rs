@@ -1,5 +1,7 @@
 //! `status`: what the daemon is doing.
 
+pub mod reach;
+
 use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::terminal::one_line;
@@ -38,7 +40,7 @@ fn text(status: &Status) -> String {
          network    {}\n\
          version    {}, up {}\n\
          addresses  {}\n\
-         peers      {} connected\n\
+         peers      {} connected\n{}\
          provides   {}: {} of {} cores busy, {} of memory, {} nano-credits per gigafuel, at least \
          {} per GiB\n           {}\n\
          offers     {} heard, {} bid on, {} won{}\n\
@@ -51,6 +53,7 @@ fn text(status: &Status) -> String {
         quantity::span(Duration::from_millis(status.uptime_ms)),
         addresses.join("\n           "),
         status.peers,
+        reach::lines(&status.reach),
         if provide.active { "yes" } else { "no" },
         // Further tasks wait for a core.
         provide.running.min(provide.cores),

@@ -9,7 +9,8 @@ use crate::terminal::one_line;
 use crate::{output, quantity, wait};
 use pocketmesh_api::{ClientError, Wallet as Accounts};
 use pocketmesh_node::credit::{self, audit, history};
-use pocketmesh_node::wallet;
+use pocketmesh_node::{home::Size, wallet};
+use pocketmesh_types::Relayed;
 use std::collections::VecDeque;
 
 /// Printed below every table of amounts.
@@ -98,6 +99,13 @@ pub fn balance_text(accounts: &Accounts) -> String {
         table.row(cells);
         text += &format!("{table}{ABOUT_CREDIT}\n");
     }
+    if accounts.relayed != Relayed::default() {
+        text += &format!(
+            "bandwidth since the daemon started: {} relayed by us, {} for us\n",
+            Size(accounts.relayed.by_us),
+            Size(accounts.relayed.for_us)
+        );
+    }
     if let Some(reason) = &accounts.stopped {
         text += &format!("PAYMENTS ARE STOPPED: {}\n", one_line(reason));
     }
@@ -155,6 +163,7 @@ fn show_history(context: &Context, last: usize) -> Outcome {
             row.peer.to_string(),
             row.job
                 .map(|job| job.to_string()[..12].to_owned())
+                .or(row.bytes.map(|bytes| format!("bandwidth, {}", Size(bytes))))
                 .unwrap_or_default(),
             row.tasks.map(|tasks| tasks.to_string()).unwrap_or_default(),
             quantity::nano(row.amount),
@@ -274,6 +283,7 @@ mod tests {
             owed_to_us: Credits(5_000_000_000),
             owed_by_us: Credits(2_000_000_000),
             stopped: Some("the disk is gone".into()),
+            relayed: Relayed::default(),
             remarks: Vec::new(),
         };
         let text = balance_text(&wallet);

@@ -198,6 +198,7 @@ mod tests {
             owed_to_us: nano(owes_us),
             owed_by_us: nano(owed_by_us),
             stopped: None,
+            relayed: Default::default(),
             remarks: Vec::new(),
         }
     }

@@ -8,6 +8,7 @@ mod disk;
 mod executors;
 mod fleet;
 mod hostile;
+mod lab;
 mod large;
 mod lost;
 #[path = "../../../../crates/sandbox/tests/zoo/made.rs"]
@@ -15,6 +16,7 @@ mod lost;
 mod made;
 mod manners;
 mod memory;
+mod nat;
 #[path = "../../../../crates/sandbox/tests/preview1/mod.rs"]
 mod preview1;
 mod readme;

@@ -158,6 +158,7 @@ impl Control for Fake {
             addresses: vec!["/ip4/127.0.0.1/tcp/4001".into()],
             uptime_ms: 5,
             peers: 2,
+            reach: Default::default(),
             unreached: None,
             provide: Provide {
                 active: true,
@@ -458,6 +459,7 @@ pub fn wallet() -> Wallet {
         owed_to_us: account.owes_us,
         owed_by_us: none,
         stopped: Some("the journal could not be synced".into()),
+        relayed: Default::default(),
         remarks,
     }
 }

@@ -2,11 +2,12 @@
 
 use super::{Driver, dials::Origin};
 use crate::{
+    config::Participation,
     handle::{Command, DisconnectReason, PeerInfo},
     identity,
     peers::{Peer, Phase},
 };
-use libp2p::Multiaddr;
+use libp2p::{Multiaddr, gossipsub::IdentTopic};
 use pocketmesh_types::{PeerId, Via};
 use std::time::Duration;
 
@@ -32,17 +33,17 @@ impl Driver {
             Command::Report { token, acceptance } => self.report(&token, acceptance),
             Command::Dial { address, reply } => self.dial(Origin::User(reply), address),
             Command::Disconnect { peer, reason } => self.on_disconnect(peer, reason),
-            Command::Useful(peers) => self.note_use(peers),
+            Command::Useful(peers) => {
+                self.note_use(peers.iter().copied());
+                self.partners = peers;
+            }
+            Command::Relay(limits) => self.config.relay = limits,
             Command::Open {
                 peer,
                 protocol,
                 reply,
             } => {
-                let protocol = self.names.protocol(protocol);
-                self.swarm
-                    .behaviour_mut()
-                    .streams
-                    .open(identity::libp2p_of(peer), protocol, reply);
+                self.open(peer, self.names.protocol(protocol), reply);
             }
             Command::Provide(key) => self.swarm.behaviour_mut().kademlia.provide(key),
             Command::Withdraw(key) => self.swarm.behaviour_mut().kademlia.withdraw(key),
@@ -54,6 +55,30 @@ impl Driver {
             Command::Known { reply } => drop(reply.send(self.discovery.anchors())),
             // `run` handles this one before it gets here.
             Command::Shutdown { reply } => drop(reply),
+        }
+    }
+
+    /// Applies the owner's rules. The next tick adjusts the roles of this peer.
+    pub(super) fn apply_rules(&mut self) {
+        let rules = *self.rules.borrow_and_update();
+        self.shared.meters.upload.set_rate(rules.upload);
+        self.shared.meters.download.set_rate(rules.download);
+        let behaviour = self.swarm.behaviour_mut();
+        for topic in self
+            .topics
+            .keys()
+            .map(|hash| IdentTopic::new(hash.as_str()))
+        {
+            if rules.participation == Participation::Full {
+                // Our own topics pass our filter, so this cannot fail.
+                let _ = behaviour.gossip.subscribe(&topic);
+            } else {
+                behaviour.gossip.unsubscribe(&topic);
+            }
+        }
+        behaviour.gate.is_closed = rules.participation == Participation::Offline;
+        if behaviour.gate.is_closed {
+            self.disconnect_all();
         }
     }
 
@@ -75,7 +100,7 @@ impl Driver {
         let Phase::Live(live) = &entry.phase else {
             return None;
         };
-        let link = entry.links.values().next()?;
+        let (_, link) = entry.best_link()?;
         Some(PeerInfo {
             peer,
             address: link.address.clone(),

@@ -1,27 +1,35 @@
 //! Connections open and close, and peers identify themselves.
 
 use super::{
-    Driver,
+    Driver, Finished,
     dials::{self, Origin},
 };
 use crate::{
-    address::ADDRESSES_PER_PEER_MAX,
+    address::{self, ADDRESSES_PER_PEER_MAX, Socket},
     dial::DialError,
     gossip, identity, names,
-    peers::{self, Link, Peer, Phase, Transient},
+    nat::assessment::Observation,
+    peers::{self, Activity, Link, Peer, Phase},
     self_report::SelfReport,
 };
+use futures::FutureExt;
 use libp2p::{
     Multiaddr,
     core::ConnectedPoint,
-    identify, ping,
+    identify, ping, relay,
     swarm::{ConnectionId, StreamProtocol},
 };
 use pocketmesh_types::{Direction, PeerId, Via};
 use std::time::{Duration, Instant};
+use tokio::time::sleep;
 
 /// A peer from another network that dialled us gets this long to notice the mismatch itself.
 const REJECTION_GRACE: Duration = Duration::from_secs(1);
+/// A connection that tests a peer's address has done its work after this time.
+const DIAL_BACK_LIFE: Duration = Duration::from_secs(3);
+/// How long a session waits for hole punching, before it starts through the relay. If a direct
+/// connection comes later, the session has to start again.
+const PUNCH_GRACE: Duration = Duration::from_millis(1500);
 
 impl Driver {
     pub(super) fn on_established(
@@ -34,40 +42,38 @@ impl Driver {
         let Some(peer) = identity::ours_of(&id) else {
             return;
         };
+        if self.swarm.behaviour().dial_back.has_dialled(connection) {
+            self.tasks
+                .spawn(sleep(DIAL_BACK_LIFE).map(move |()| Finished::DialledBack(connection)));
+            return;
+        }
         let attempt = self.dials.remove(&connection);
         let origin = attempt.map(|attempt| attempt.origin);
         self.learn(peer, via(origin.as_ref(), endpoint));
-        let direction = if endpoint.is_dialer() {
-            Direction::Outbound
-        } else {
-            Direction::Inbound
-        };
-        let address = dials::without_peer(endpoint.get_remote_address());
+        let link = self.link_of(endpoint);
+        let direction = link.direction;
         let now = Instant::now();
+        let is_transient = match origin {
+            Some(Origin::Transient(_)) => true,
+            Some(_) => false,
+            // libp2p has dialled, for a query or to reach a relay.
+            None => {
+                endpoint.is_dialer() && self.chosen_count() >= self.config.limits.outbound_target
+            }
+        };
         let entry = self
             .peers
             .entry(peer)
-            .or_insert_with(|| Peer::new(now, now + self.limits.identify_within));
-        let is_new = entry.links.is_empty();
-        entry.links.insert(
-            connection,
-            Link {
-                address,
-                direction,
-                instance: None,
-            },
-        );
-        match origin {
-            Some(Origin::Transient(_)) if is_new => {
-                entry.transient = Some(Transient {
-                    messages: 0,
-                    since: Instant::now(),
-                });
-            }
-            Some(Origin::Transient(_)) | None => {}
-            // This connection is wanted permanently, not for one bid or offer.
-            Some(_) => entry.transient = None,
+            .or_insert_with(|| Peer::new(now, now + self.config.limits.identify_within));
+        if is_transient && entry.links.is_empty() {
+            entry.transient = Some(Activity {
+                messages: 0,
+                since: now,
+            });
+        } else if !is_transient && origin.is_some() {
+            entry.transient = None;
         }
+        entry.links.insert(connection, link);
         match origin {
             Some(Origin::User(reply)) if entry.is_live() => drop(reply.send(Ok(peer))),
             Some(Origin::User(reply)) => entry.dialled.push(reply),
@@ -77,6 +83,36 @@ impl Driver {
         if direction == Direction::Inbound {
             self.evict_useless(now);
         }
+    }
+
+    fn link_of(&self, endpoint: &ConnectedPoint) -> Link {
+        let (direction, address) = match endpoint {
+            ConnectedPoint::Dialer { address, .. } => (Direction::Outbound, address),
+            ConnectedPoint::Listener { local_addr, .. } if endpoint.is_relayed() => {
+                (Direction::Inbound, local_addr)
+            }
+            ConnectedPoint::Listener { send_back_addr, .. } => (Direction::Inbound, send_back_addr),
+        };
+        // libp2p uses any connection with the relay, whatever host a stranger has put before its name.
+        let relay =
+            address::relay_of(address).and_then(|relay| self.peers.get(&relay)?.best_link());
+        Link {
+            address: dials::without_peer(address),
+            direction,
+            instance: None,
+            prefix: relay.map_or(address::prefix(address), |(_, link)| link.prefix),
+            observation: None,
+            is_identified: false,
+            is_in_doubt: false,
+        }
+    }
+
+    pub(super) fn link_mut(
+        &mut self,
+        peer: &PeerId,
+        connection: ConnectionId,
+    ) -> Option<&mut Link> {
+        self.peers.get_mut(peer)?.links.get_mut(&connection)
     }
 
     pub(super) fn on_closed(&mut self, id: &libp2p::PeerId, connection: ConnectionId) {
@@ -122,7 +158,9 @@ impl Driver {
         connection: ConnectionId,
         info: identify::Info,
     ) {
-        let Some(peer) = identity::ours_of(id).filter(|peer| self.peers.contains_key(peer)) else {
+        let Some(peer) =
+            identity::ours_of(id).filter(|peer| self.link_mut(peer, connection).is_some())
+        else {
             return;
         };
         if let Some(reason) = self.incompatibility(&info) {
@@ -139,6 +177,7 @@ impl Driver {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
+        entry.is_relay = info.protocols.contains(&relay::HOP_PROTOCOL_NAME);
         entry.agent = peers::printable(&info.agent_version);
         if !entry.self_reports.record(
             SelfReport {
@@ -153,6 +192,7 @@ impl Driver {
                 &"far more often than they can change",
             );
         }
+        self.on_link_identified(peer, connection, &info.observed_addr);
         self.look_for_double(peer, connection, &info.protocols);
         self.apply_self_report(peer, now);
         let Some(entry) = self.peers.get_mut(&peer) else {
@@ -160,10 +200,54 @@ impl Driver {
         };
         if matches!(entry.phase, Phase::Unidentified { .. }) {
             // Its first identify: the peer is on our network.
-            entry.phase = Phase::Waiting { until: now };
+            let is_relayed = entry.best_link().is_some_and(|(_, link)| link.is_relayed());
+            let until = if is_relayed { now + PUNCH_GRACE } else { now };
+            entry.phase = Phase::Waiting { until };
             self.discovery.on_connected(&peer, now);
-            self.advance(peer, now);
+            // Queries open transient connections, which must not cause further queries.
+            if entry.is_chosen() || (entry.transient.is_none() && is_server && !self.config.frugal)
+            {
+                self.discovery.query_soon(now);
+            }
         }
+        self.advance(peer, now);
+    }
+
+    /// A connection works in both directions. If it is new, it may replace others.
+    fn on_link_identified(&mut self, peer: PeerId, connection: ConnectionId, seen_at: &Multiaddr) {
+        let Some(entry) = self.peers.get_mut(&peer) else {
+            return;
+        };
+        let is_first = entry.links.len() == 1;
+        let Some(link) = entry
+            .links
+            .get_mut(&connection)
+            .filter(|link| !link.is_identified)
+        else {
+            return;
+        };
+        link.is_identified = true;
+        if !link.is_relayed() {
+            let seen_at = Socket::of(seen_at).filter(Socket::is_public);
+            link.observation = link
+                .prefix
+                .zip(seen_at)
+                .map(|(observer, seen_at)| Observation {
+                    observer,
+                    seen_at,
+                    got_in: is_first && link.direction == Direction::Inbound,
+                });
+            for (&circuit, _) in entry.links.iter().filter(|(_, link)| link.is_relayed()) {
+                tracing::debug!(%peer, "a direct connection replaces the relay");
+                self.swarm.close_connection(circuit);
+                if let Phase::Waiting { until } = &mut entry.phase {
+                    *until = Instant::now();
+                }
+            }
+            self.gather_evidence();
+        }
+        // The peer may have dialled again because it has moved.
+        self.doubt(peer, Some(connection));
     }
 
     /// Applies the self-reports that peers have sent since theirs was last applied.
@@ -191,18 +275,25 @@ impl Driver {
             .links
             .values()
             .filter(|link| link.direction == Direction::Outbound);
-        let answered = dialled.map(|link| link.address.clone());
+        // A hole that was punched for us is of no use later, or to anybody else.
+        let is_behind_nat = addresses.iter().any(address::is_circuit);
+        let answered = dialled
+            .filter(|_| !is_behind_nat)
+            .map(|link| link.address.clone());
         let mut known: Vec<Multiaddr> = Vec::new();
         for address in answered.chain(addresses) {
             if known.len() < ADDRESSES_PER_PEER_MAX && !known.contains(&address) {
                 known.push(address);
             }
         }
-        if is_server {
-            self.swarm
-                .behaviour_mut()
-                .kademlia
-                .set_addresses(identity::libp2p_of(peer), &known);
+        let id = identity::libp2p_of(peer);
+        let kademlia = &mut self.swarm.behaviour_mut().kademlia;
+        match entry
+            .best_link()
+            .filter(|(_, link)| is_server && !link.is_relayed())
+        {
+            Some((_, link)) => kademlia.admit(id, link.prefix, &known),
+            None => kademlia.remove(&id),
         }
         self.discovery.replace(peer, known, now);
     }
@@ -264,8 +355,10 @@ impl Driver {
                 }
             }
             // The host or its network has disappeared without closing the connection.
-            Err(ping::Failure::Timeout) => drop(self.swarm.close_connection(connection)),
-            Err(_) => {}
+            Err(ping::Failure::Timeout | ping::Failure::Other { .. }) => {
+                self.swarm.close_connection(connection);
+            }
+            Err(ping::Failure::Unsupported) => {}
         }
     }
 
@@ -282,6 +375,13 @@ impl Driver {
         let _ = self.swarm.disconnect_peer_id(identity::libp2p_of(peer));
     }
 
+    pub(super) fn disconnect_all(&mut self) {
+        let peers: Vec<PeerId> = self.peers.keys().copied().collect();
+        peers
+            .into_iter()
+            .for_each(|peer| self.disconnect(peer, Duration::ZERO));
+    }
+
     /// Bans a peer that broke the rules: lowers its gossip score, disconnects it and refuses it for
     /// a while.
     pub(super) fn ban(&mut self, peer: PeerId, kind: &'static str, detail: &dyn std::fmt::Display) {
@@ -291,8 +391,8 @@ impl Driver {
         behaviour
             .gossip
             .set_application_score(&id, gossip::GRAYLIST);
-        behaviour.ban(id, self.limits.ban);
-        self.disconnect(peer, self.limits.ban);
+        behaviour.gate.ban(id, self.config.limits.ban);
+        self.disconnect(peer, self.config.limits.ban);
     }
 }
 

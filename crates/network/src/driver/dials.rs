@@ -10,13 +10,22 @@ use crate::{
 };
 use libp2p::{
     Multiaddr,
-    swarm::{ConnectionId, DialError as SwarmError, dial_opts::DialOpts, dial_opts::PeerCondition},
+    swarm::{
+        ConnectionId, DialError as SwarmError,
+        dial_opts::{DialOpts, PeerCondition},
+    },
 };
 use pocketmesh_types::PeerId;
-use std::{collections::VecDeque, time::Instant};
+use std::{
+    collections::VecDeque,
+    time::{Duration, Instant},
+};
 
 /// Concurrent dials of user-given and bootstrap addresses.
 const ATTEMPTS_MAX: usize = 256;
+
+/// How often a feeler checks a candidate, as in Bitcoin. Source: Heilman et al., 2015.
+pub(super) const FEELER_INTERVAL: Duration = Duration::from_secs(120);
 
 /// Why a dial is made.
 #[derive(Debug)]
@@ -26,7 +35,7 @@ pub(crate) enum Origin {
     /// The bootstrap address with this index.
     BootstrapPeer(usize),
     Candidate(PeerId),
-    /// To place a bid, or to publish one of our offers on its topic.
+    /// To place a bid, to publish an offer on its topic, or to see whether the peer is alive.
     Transient(PeerId),
 }
 
@@ -101,12 +110,8 @@ impl Driver {
             Some(peer) => DialOpts::peer_id(peer)
                 .condition(PeerCondition::Always)
                 .addresses(vec![address])
-                .allocate_new_port()
                 .build(),
-            None => DialOpts::unknown_peer_id()
-                .address(address)
-                .allocate_new_port()
-                .build(),
+            None => DialOpts::unknown_peer_id().address(address).build(),
         };
         self.begin(attempt, opts);
     }
@@ -202,18 +207,19 @@ impl Driver {
 
     /// Dials discovered peers until we have enough outbound connections.
     pub(super) fn dial_candidates(&mut self, now: Instant) {
-        let outbound = self.peers.values().filter(|peer| peer.is_chosen()).count();
+        let outbound = self.chosen_count();
         let dialling = self
             .dials
             .values()
             .filter(|attempt| matches!(attempt.origin, Origin::Candidate(_)))
             .count();
         let wanted = self
+            .config
             .limits
             .outbound_target
             .saturating_sub(outbound + dialling);
         let room = wanted.min(DIALLING_MAX.saturating_sub(dialling));
-        if room == 0 {
+        if room == 0 || self.swarm.behaviour().gate.is_closed {
             return;
         }
         let peers = &self.peers;
@@ -240,6 +246,34 @@ impl Driver {
         }
     }
 
+    /// The number of peers that we have chosen as neighbours.
+    pub(super) fn chosen_count(&self) -> usize {
+        self.peers.values().filter(|peer| peer.is_chosen()).count()
+    }
+
+    /// Dials the partners that are not connected.
+    pub(super) fn dial_partners(&mut self, now: Instant) {
+        for peer in self.partners.clone() {
+            if !self.peers.contains_key(&peer)
+                && let Some(addresses) = self.discovery.take_if_due(&peer, now)
+            {
+                self.reach(peer, addresses);
+            }
+        }
+    }
+
+    /// Checks one candidate from time to time, even if we have enough neighbours. So invented peers
+    /// leave the candidates, and live ones enter the table and the anchors.
+    pub(super) fn dial_feeler(&mut self, now: Instant) {
+        if now < self.next_feeler || self.config.frugal || self.chosen_count() == 0 {
+            return;
+        }
+        self.next_feeler = now + FEELER_INTERVAL;
+        if let Some((peer, addresses)) = self.discovery.take_feeler(now) {
+            self.reach(peer, addresses);
+        }
+    }
+
     /// Connects to a peer for a bid or an offer, at the addresses that a third party gave and at
     /// those we know.
     pub(super) fn reach(&mut self, peer: PeerId, addresses: Vec<Multiaddr>) {
@@ -249,12 +283,11 @@ impl Driver {
             || self.peers.contains_key(&peer)
             || self.dials.values().any(under_way);
         if !is_known && self.dials.len() < ATTEMPTS_MAX {
-            let addresses = self
-                .swarm
-                .behaviour()
-                .kademlia
-                .dial_filter()
-                .filter(addresses);
+            let addresses = self.swarm.behaviour().kademlia.dial_filter().filter(
+                addresses
+                    .into_iter()
+                    .chain(self.discovery.addresses_of(&peer).to_vec()),
+            );
             self.dial_peer(Origin::Transient(peer), peer, addresses);
         }
     }
@@ -266,7 +299,6 @@ impl Driver {
         let opts = DialOpts::peer_id(expected)
             .addresses(addresses)
             .extend_addresses_through_behaviour()
-            .allocate_new_port()
             .build();
         let addresses = VecDeque::from([given.clone()]);
         self.begin(

@@ -5,10 +5,7 @@
 
 use super::{Driver, Finished};
 use crate::identity;
-use libp2p::{
-    StreamProtocol,
-    swarm::{ConnectionId, NotifyHandler},
-};
+use libp2p::{StreamProtocol, swarm::ConnectionId};
 use pocketmesh_types::PeerId;
 use tokio::sync::oneshot;
 
@@ -50,9 +47,8 @@ impl Driver {
             return;
         };
         let (reply, outcome) = oneshot::channel();
-        let on = NotifyHandler::One(connection);
         let streams = &mut self.swarm.behaviour_mut().streams;
-        streams.open_on(identity::libp2p_of(peer), on, protocol, reply);
+        streams.open(identity::libp2p_of(peer), connection, protocol, reply);
         self.tasks.spawn(async move {
             let has_answered = matches!(outcome.await, Ok(Ok(_)));
             Finished::ToldDouble(peer, next.filter(|_| has_answered))

@@ -2,7 +2,7 @@
 //! use loses its slot when they run out. specs/network.md §6.
 
 use super::Driver;
-use crate::{address, identity, peers::Peer};
+use crate::{identity, peers::Peer};
 use pocketmesh_types::{Direction, PeerId, Prefix};
 use std::{
     collections::BTreeMap,
@@ -30,7 +30,7 @@ impl Driver {
     /// the longest ago. Our nearest neighbours in the hash table always stay: without them nobody
     /// finds us.
     pub(super) fn evict_useless(&mut self, now: Instant) {
-        let slots = self.limits.inbound() as usize;
+        let slots = self.config.limits.inbound() as usize;
         let links = self.peers.values().flat_map(|entry| entry.links.values());
         let taken = links
             .filter(|link| link.direction == Direction::Inbound)
@@ -46,7 +46,7 @@ impl Driver {
         }
         let unused_for = |entry: &Peer| now.saturating_duration_since(entry.useful_at);
         let evictable = inbound().filter(|(peer, entry)| {
-            unused_for(entry) >= self.limits.evictable_after
+            unused_for(entry) >= self.config.limits.evictable_after
                 && !neighbours.contains(&identity::libp2p_of(**peer))
         });
         let victim = evictable
@@ -60,6 +60,5 @@ impl Driver {
 }
 
 fn prefix(entry: &Peer) -> Option<Prefix> {
-    let link = entry.links.values().next()?;
-    address::ip_of(&link.address).and_then(address::prefix_of)
+    entry.best_link()?.1.prefix
 }

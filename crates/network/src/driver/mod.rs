@@ -2,7 +2,7 @@
 //! caller, and runs all timers. It never waits for the caller or for a peer.
 //!
 //! Each concern has its own file: [`dials`], [`connections`], [`sessions`], [`gossiping`],
-//! [`eviction`], [`commands`].
+//! [`reachability`], [`relays`], [`roaming`], [`eviction`], [`commands`].
 
 mod commands;
 mod connections;
@@ -10,25 +10,29 @@ mod dials;
 mod doubles;
 mod eviction;
 mod gossiping;
+mod reachability;
+mod relays;
+mod roaming;
 mod sessions;
 
 use crate::{
-    address,
+    address::{self, Socket},
     behaviour::{Behaviour, BehaviourEvent},
-    config::{Config, Limits},
+    config::{Config, Rules},
     discovery::{BootstrapPeer, Discovery},
     event::{self, Event},
     gossip::Unsent,
     handle::{Command, Shared},
     identity, kademlia,
     names::Names,
-    peers::Peer,
+    nat::mapping::Mappings,
+    peers::{Peer, Reservation},
     position::Position,
     session::End,
     streams,
 };
 use dials::Attempt;
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt, stream::SelectAll};
 use libp2p::{
     Multiaddr, Stream, Swarm,
     gossipsub::TopicHash,
@@ -36,13 +40,15 @@ use libp2p::{
     swarm::{ConnectionId, SwarmEvent},
 };
 use pocketmesh_types::{PeerId, Via, limits::OFFER_DEPTH_MAX};
+use reachability::Reach;
+use roaming::Roaming;
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
     sync::Arc,
     time::{Duration, Instant},
 };
 use tokio::{
-    sync::{mpsc, oneshot},
+    sync::{mpsc, oneshot, watch},
     task::JoinSet,
     time::{sleep, timeout},
 };
@@ -51,6 +57,10 @@ use tokio::{
 const TICK_BUSY: Duration = Duration::from_millis(100);
 /// Interval otherwise. Each tick wakes the processor up.
 const TICK_IDLE: Duration = Duration::from_secs(1);
+/// The same for a frugal peer.
+const TICK_FRUGAL: Duration = Duration::from_secs(5);
+/// The neighbours that a frugal peer chooses. Gossip needs six.
+const FRUGAL_NEIGHBOURS: usize = 8;
 /// Time that peers get at shutdown to receive their queued messages.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Warnings remembered, so that each is logged once.
@@ -64,6 +74,9 @@ enum Finished {
     Opened(PeerId, Result<Stream, streams::OpenError>),
     /// With the connection whose process is to be told next.
     ToldDouble(PeerId, Option<ConnectionId>),
+    /// With whether the connection stayed silent.
+    Probed(PeerId, ConnectionId, bool),
+    DialledBack(ConnectionId),
     Resolved(Attempt, Result<Vec<Multiaddr>, crate::DialError>),
 }
 
@@ -73,12 +86,19 @@ enum Finished {
 pub(crate) struct Driver {
     swarm: Swarm<Behaviour>,
     names: Names,
-    limits: Limits,
+    config: Config,
+    rules: watch::Receiver<Rules>,
     shared: Arc<Shared>,
     commands: mpsc::Receiver<Command>,
     events: event::Sender,
     peers: BTreeMap<PeerId, Peer>,
+    /// The peers that the caller has business with.
+    partners: Vec<PeerId>,
+    reach: Reach,
+    mappings: SelectAll<Mappings>,
+    roaming: Roaming,
     discovery: Discovery,
+    next_feeler: Instant,
     bootstrap_peers: Vec<BootstrapPeer>,
     dials: HashMap<ConnectionId, Attempt>,
     tasks: JoinSet<Finished>,
@@ -89,20 +109,30 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    /// Drives `swarm`, which is listening already.
+    /// Drives `swarm`, which is listening already, except on `wildcards`.
     pub(crate) fn new(
         swarm: Swarm<Behaviour>,
         names: Names,
-        config: Config,
+        mut config: Config,
         shared: Arc<Shared>,
         commands: mpsc::Receiver<Command>,
         events: event::Sender,
+        wildcards: Vec<Socket>,
     ) -> Self {
         let now = Instant::now();
         let position = Position::of_peer(*swarm.local_peer_id());
+        let known = std::mem::take(&mut config.known);
+        if config.frugal {
+            config.limits.outbound_target = FRUGAL_NEIGHBOURS;
+        }
         let mut driver = Self {
             swarm,
-            limits: config.limits,
+            rules: shared.rules.subscribe(),
+            partners: Vec::new(),
+            reach: Reach::default(),
+            mappings: SelectAll::new(),
+            roaming: Roaming::new(wildcards),
+            next_feeler: now + dials::FEELER_INTERVAL,
             discovery: Discovery::new(shared.me),
             shared,
             commands,
@@ -110,7 +140,8 @@ impl Driver {
             peers: BTreeMap::new(),
             bootstrap_peers: config
                 .bootstrap
-                .into_iter()
+                .iter()
+                .cloned()
                 .map(|address| BootstrapPeer::new(address, now))
                 .collect(),
             dials: HashMap::new(),
@@ -121,11 +152,12 @@ impl Driver {
             unsent: Unsent::default(),
             warned: HashSet::new(),
             names,
+            config,
         };
-        for (peer, addresses) in config.known {
+        for (peer, addresses) in known {
             let addresses = addresses
                 .iter()
-                .filter(|address| address::tcp_socket(address).is_some());
+                .filter(|address| address::first_hop(address).is_some());
             driver.heard_of(
                 peer,
                 Via::Saved,
@@ -135,14 +167,29 @@ impl Driver {
         driver
     }
 
-    /// Runs until the caller shuts the network down or drops its [`Events`](crate::Events). `early`
-    /// holds the swarm's events from before the driver started.
-    pub(crate) async fn run(mut self, early: Vec<SwarmEvent<BehaviourEvent>>) {
+    /// Handles the swarm's events from before the driver started. Afterwards the caller can read
+    /// the addresses of this peer.
+    pub(crate) fn prepare(&mut self, early: Vec<SwarmEvent<BehaviourEvent>>) {
+        self.apply_rules();
+        self.watch_network();
         early
             .into_iter()
             .for_each(|event| self.on_swarm_event(event));
+        while let Some(event) = self.swarm.select_next_some().now_or_never() {
+            self.on_swarm_event(event);
+        }
         self.on_tick();
+    }
+
+    /// Runs until the caller shuts the network down or drops its [`Events`](crate::Events).
+    pub(crate) async fn run(mut self) {
         let events = self.events.clone();
+        let meters = Arc::clone(&self.shared.meters);
+        let idle = if self.config.frugal {
+            TICK_FRUGAL
+        } else {
+            TICK_IDLE
+        };
         let mut tick = Box::pin(sleep(TICK_BUSY));
         let stop_reply = loop {
             tokio::select! {
@@ -153,11 +200,21 @@ impl Driver {
                     Some(command) => self.on_command(command),
                     None => break None,
                 },
+                Ok(()) = self.rules.changed() => {
+                    self.apply_rules();
+                    self.on_tick();
+                }
+                Some(port) = self.mappings.next() => self.on_forwarded(port),
+                () = meters.relayed.due.notified() => self.notify(Event::Relayed),
                 () = &mut tick => {
                     self.on_tick();
-                    tick.set(sleep(if self.is_busy() { TICK_BUSY } else { TICK_IDLE }));
+                    tick.set(sleep(idle));
                 }
                 () = events.closed() => return,
+            }
+            let soon = tokio::time::Instant::now() + TICK_BUSY;
+            if tick.deadline() > soon && self.is_busy() {
+                tick.as_mut().reset(soon);
             }
         };
         self.finish(stop_reply).await;
@@ -177,6 +234,14 @@ impl Driver {
         };
         // Peers that are too slow for this lose the rest.
         let _ = timeout(SHUTDOWN_TIMEOUT, sessions_end).await;
+        // The kernel closes no QUIC connection for us, so our peers would wait for its timeout.
+        self.disconnect_all();
+        let all_closed = async {
+            while self.swarm.connected_peers().next().is_some() {
+                self.swarm.select_next_some().await;
+            }
+        };
+        let _ = timeout(TICK_BUSY, all_closed).await;
         drop(self);
         if let Some(reply) = reply {
             let _ = reply.send(());
@@ -213,8 +278,25 @@ impl Driver {
             } => {
                 tracing::debug!(from = %send_back_addr, %error, "an inbound connection failed");
             }
-            SwarmEvent::NewListenAddr { address, .. } => self.on_listening(address),
-            SwarmEvent::ExpiredListenAddr { address, .. } => self.shared.unlisten(&address),
+            SwarmEvent::NewListenAddr {
+                address,
+                listener_id,
+            } if address::is_circuit(&address) => self.on_reserved(listener_id),
+            SwarmEvent::NewListenAddr { address, .. } => self.shared.listen(&address),
+            SwarmEvent::ExpiredListenAddr { address, .. } => {
+                self.shared.unlisten(&address);
+                self.doubt_connections();
+            }
+            SwarmEvent::ListenerClosed {
+                listener_id,
+                addresses,
+                ..
+            } => {
+                addresses
+                    .iter()
+                    .for_each(|address| self.shared.unlisten(address));
+                self.on_reservation_ended(listener_id);
+            }
             SwarmEvent::ListenerError { error, .. } => {
                 tracing::warn!(%error, "a listener failed to accept")
             }
@@ -244,6 +326,8 @@ impl Driver {
             }
             BehaviourEvent::Gossip(event) => self.on_gossip(event),
             BehaviourEvent::Mdns(mdns::Event::Discovered(peers)) => self.on_announced(peers),
+            BehaviourEvent::Autonat(test) => self.on_tested(&test.tested_addr, test.result.is_ok()),
+            BehaviourEvent::HolePunching(event) => tracing::debug!(?event, "hole punching"),
             BehaviourEvent::Streams(inbound) => self.on_inbound_stream(inbound),
             _ => {}
         }
@@ -255,6 +339,10 @@ impl Driver {
             Ok(Finished::Opened(peer, outcome)) => self.on_direct_opened(peer, outcome),
             Ok(Finished::ToldDouble(peer, Some(next))) => self.tell_double(peer, next, None),
             Ok(Finished::ToldDouble(_, None)) => {}
+            Ok(Finished::Probed(peer, connection, is_silent)) => {
+                self.on_probed(peer, connection, is_silent)
+            }
+            Ok(Finished::DialledBack(connection)) => drop(self.swarm.close_connection(connection)),
             Ok(Finished::Resolved(attempt, outcome)) => self.on_resolved(attempt, outcome),
             Err(error) => tracing::error!(%error, "a background task panicked"),
         }
@@ -262,27 +350,36 @@ impl Driver {
 
     fn on_tick(&mut self) {
         let now = Instant::now();
+        self.watch_network();
+        self.update_reachability(now);
+        if self.swarm.behaviour().gate.is_closed {
+            return;
+        }
         self.dial_bootstrap_peers(now);
+        self.dial_partners(now);
         self.dial_candidates(now);
+        self.dial_feeler(now);
+        self.probe_busy(now);
         self.advance_all(now);
         self.apply_self_reports(now);
         self.close_idle(now);
         self.publish_unsent(now);
-        if self.discovery.take_due_query(now, self.connected_count()) {
+        if self
+            .discovery
+            .take_due_query(now, self.connected_count(), self.config.frugal)
+        {
             self.swarm.behaviour_mut().kademlia.bootstrap();
         }
     }
 
     fn is_busy(&self) -> bool {
-        self.peers.values().any(|peer| !peer.is_live())
-            || self.unsent.is_searching()
-            || self.discovery.queries_soon(Instant::now())
-    }
-
-    fn on_listening(&mut self, address: Multiaddr) {
-        if self.shared.listen(&address) {
-            self.notify(Event::Listening(self.shared.full(address)));
-        }
+        let is_in_progress =
+            |peer: &Peer| !peer.is_live() || matches!(peer.reservation, Reservation::Requested(_));
+        !self.swarm.behaviour().gate.is_closed
+            && (self.peers.values().any(is_in_progress)
+                || self.reach.is_unannounced
+                || self.unsent.is_searching()
+                || self.discovery.queries_soon(Instant::now()))
     }
 
     fn on_reported(&mut self, from: &libp2p::PeerId, peers: Vec<(libp2p::PeerId, Vec<Multiaddr>)>) {

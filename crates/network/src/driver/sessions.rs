@@ -2,16 +2,15 @@
 
 use super::{Driver, Finished};
 use crate::{
-    address,
     discovery::backoff,
     event::Event,
     identity, outbox,
-    peers::{Live, Phase, Transient},
+    peers::{Activity, Live, Peer, Phase},
     read_budget::ReadBudget,
     session::{End, Session},
     streams::{self, OpenError},
 };
-use libp2p::Stream;
+use libp2p::{Stream, StreamProtocol};
 use pocketmesh_types::PeerId;
 use std::{
     sync::{
@@ -72,27 +71,33 @@ impl Driver {
             };
             let messages = live.messages.load(Ordering::Relaxed);
             if messages != transient.messages {
-                *transient = Transient {
+                *transient = Activity {
                     messages,
                     since: now,
                 };
-            } else if transient.since + self.limits.transient_idle <= now {
+            } else if transient.since + self.config.limits.transient_idle <= now {
                 idle.push(*peer);
             }
         }
+        let relays = self.relays_in_use();
+        idle.retain(|peer| !relays.contains(peer) && !self.partners.contains(peer));
         for peer in idle {
             tracing::debug!(%peer, "closing a connection that is no longer needed");
             self.disconnect(peer, Duration::ZERO);
         }
     }
 
+    /// Opens a stream on the best connection with a peer. Without one, `reply` is dropped.
+    pub(super) fn open(&mut self, peer: PeerId, protocol: StreamProtocol, reply: streams::Reply) {
+        if let Some((connection, _)) = self.peers.get(&peer).and_then(Peer::best_link) {
+            let streams = &mut self.swarm.behaviour_mut().streams;
+            streams.open(identity::libp2p_of(peer), connection, protocol, reply);
+        }
+    }
+
     fn open_direct(&mut self, peer: PeerId) {
         let (reply, outcome) = oneshot::channel();
-        let protocol = self.names.direct();
-        self.swarm
-            .behaviour_mut()
-            .streams
-            .open(identity::libp2p_of(peer), protocol, reply);
+        self.open(peer, self.names.direct(), reply);
         self.tasks.spawn(async move {
             let outcome = outcome.await.unwrap_or(Err(OpenError::NotConnected));
             Finished::Opened(peer, outcome)
@@ -133,24 +138,24 @@ impl Driver {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
-        let Some(link) = entry.links.values().next() else {
+        let Some((_, link)) = entry.best_link() else {
             return;
         };
-        let (outbox, queue) = outbox::outbox(&self.limits);
+        let (outbox, queue) = outbox::outbox(&self.config.limits);
         let (inbound_sender, inbound) = oneshot::channel();
         let (stop_sender, stop) = oneshot::channel();
         let messages = Arc::<AtomicU64>::default();
-        let read_budget = Arc::new(ReadBudget::new(&self.limits));
+        let read_budget = Arc::new(ReadBudget::new(&self.config.limits));
         let session = Session {
             peer,
             address: link.address.clone(),
-            prefix: address::ip_of(&link.address).and_then(address::prefix_of),
+            prefix: link.prefix,
             outbound,
             inbound,
             queue,
             events: self.events.clone(),
             stop,
-            write_stall: self.limits.write_stall,
+            write_stall: self.config.limits.write_stall,
             messages: Arc::clone(&messages),
             read_budget: Arc::clone(&read_budget),
         };
@@ -159,6 +164,10 @@ impl Driver {
             stop: Some(stop_sender),
             since: Instant::now(),
             messages,
+            probed: Activity {
+                messages: 0,
+                since: Instant::now(),
+            },
         };
         entry.phase = Phase::Live(live);
         entry.answer(&Ok(peer));

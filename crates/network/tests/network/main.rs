@@ -5,6 +5,7 @@
 
 mod bare;
 mod discovery;
+mod eclipse;
 mod floods;
 mod gossip;
 mod hostile;
@@ -13,4 +14,5 @@ mod messages;
 mod node;
 mod overlay;
 mod providers;
+mod relays;
 mod starting;

@@ -40,6 +40,7 @@ pub struct Row {
     pub peer: PeerId,
     /// The amount in atto-credits. For an acknowledgement, the sum of all payments on the lane.
     pub amount: Credits,
+    /// A receipt without a job is for relayed bytes.
     pub job: Option<JobId>,
     pub receipt: Option<ReceiptId>,
     pub lane: Option<Lane>,
@@ -129,10 +130,10 @@ fn rows(record: u64, at: UnixTime, entry: &Entry, accounts: &Accounts) -> Vec<Ro
     };
     let of_payment = |what, peer, payment: &Opened| {
         let slice = |(id, receipt): &(ReceiptId, pocketmesh_types::Receipt)| Row {
-            job: Some(receipt.job),
+            job: (!receipt.is_for_relaying()).then_some(receipt.job),
             receipt: Some(*id),
             lane: Some(receipt.lane),
-            tasks: Some(receipt.count()),
+            tasks: Some(receipt.count()).filter(|tasks| *tasks > 0),
             fuel: Some(receipt.fuel),
             bytes: Some(receipt.bytes),
             price: Some(receipt.price),

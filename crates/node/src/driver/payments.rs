@@ -2,7 +2,7 @@
 //! reports what is on disk. Also handles a failure of the journal. specs/settlement.md §7.
 
 use super::Driver;
-use crate::clock::wall;
+use crate::{clock::wall, home::Size};
 use pocketmesh_ledger::record::{Content, Payment};
 use pocketmesh_protocol::{
     Input, Reply,
@@ -64,6 +64,18 @@ impl Driver {
             ),
             Event::Refused { peer, why } => {
                 (Some(peer), format!("rejected a payment of {peer}: {why}"))
+            }
+            Event::Overbilled {
+                relay,
+                billed,
+                metered,
+            } => {
+                let text = format!(
+                    "left the relay {relay}: it billed {}, but carried only {}",
+                    Size(billed),
+                    Size(metered)
+                );
+                (Some(relay), text)
             }
             Event::Behind {
                 payee,

@@ -1,7 +1,6 @@
 //! Checks addresses that a person wrote, so that a mistake gets an answer at once and in words.
 //!
-//! `/ip4|ip6|dns|dns4|dns6/HOST/tcp/PORT`, with or without `/p2p/PEER` at the end, is what the
-//! network can dial today.
+//! specs/discovery.md §1 lists the forms that the network can dial.
 
 use pocketmesh_types::PeerId;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -43,24 +42,29 @@ fn check_shape(text: &str) -> Result<(), &'static str> {
     let kind = parts.next().unwrap_or_default();
     let host = parts.next().ok_or("the host is missing")?;
     check_host(kind, host)?;
-    match parts.next() {
-        Some("tcp") => {}
-        Some(_) => return Err("only tcp can be dialled"),
-        None => return Err("/tcp/PORT is missing"),
+    if kind != "dnsaddr" {
+        check_port(&mut parts)?;
     }
-    let port = parts.next().ok_or("the port is missing")?;
-    if port.is_empty()
-        || !port.bytes().all(|byte| byte.is_ascii_digit())
-        || port.parse::<u16>().is_err()
-    {
-        return Err("the port is not a number from 0 to 65535");
-    }
-    match (parts.next(), parts.next(), parts.next()) {
-        (None, ..) => Ok(()),
-        (Some("p2p"), Some(peer), None) if peer.parse::<PeerId>().is_ok() => Ok(()),
-        (Some("p2p"), ..) => Err("what follows /p2p/ is not the id of a peer"),
+    let is_peer = |text: &str| text.parse::<PeerId>().is_ok();
+    match parts.collect::<Vec<_>>()[..] {
+        [] => Ok(()),
+        ["p2p", peer] if is_peer(peer) => Ok(()),
+        ["p2p", relay, "p2p-circuit", "p2p", peer] if is_peer(relay) && is_peer(peer) => Ok(()),
+        ["p2p", ..] => Err("what follows /p2p/ is not the id of a peer"),
         _ => Err("something follows the port"),
     }
+}
+
+fn check_port<'a>(parts: &mut impl Iterator<Item = &'a str>) -> Result<(), &'static str> {
+    let transport = parts.next().ok_or("/tcp/PORT is missing")?;
+    let port = parts.next().ok_or("the port is missing")?;
+    if transport != "tcp" && (transport, parts.next()) != ("udp", Some("quic-v1")) {
+        return Err("only tcp and udp/PORT/quic-v1 can be dialled");
+    }
+    if !port.bytes().all(|byte| byte.is_ascii_digit()) || port.parse::<u16>().is_err() {
+        return Err("the port is not a number from 0 to 65535");
+    }
+    Ok(())
 }
 
 fn check_host(kind: &str, host: &str) -> Result<(), &'static str> {
@@ -79,7 +83,9 @@ fn check_host(kind: &str, host: &str) -> Result<(), &'static str> {
             .parse::<Ipv6Addr>()
             .map(drop)
             .map_err(|_| "the host is not an IPv6 address"),
-        "dns" | "dns4" | "dns6" => is_name(host).then_some(()).ok_or("the host is not a name"),
+        "dns" | "dns4" | "dns6" | "dnsaddr" => {
+            is_name(host).then_some(()).ok_or("the host is not a name")
+        }
         _ => Err("it does not start with /ip4, /ip6 or /dns4"),
     }
 }

@@ -5,7 +5,7 @@ use super::address::{self, AddressError};
 use super::size::Size;
 use super::span::Span;
 use pocketmesh_ledger::service::Unpaid;
-use pocketmesh_network::check_network_name;
+use pocketmesh_network::{RelayLimits, check_network_name};
 use pocketmesh_types::{PerGib, Price, limits};
 use serde::Deserialize;
 use std::num::NonZeroUsize;
@@ -28,6 +28,9 @@ const DEFAULT_QUOTA: Size = Size(10 << 30);
 const DEFAULT_STRANGERS: Size = Size(8 << 20);
 /// Two of the largest blobs, because one stranger gets at most half of it. *Guess*.
 const DEFAULT_STRANGERS_PER_DAY: Size = Size(2 << 30);
+/// What a relay carries for a peer in a day without payment: enough to keep a transfer going while
+/// its payments are under way.
+const RELAY_FREE_BYTES: u64 = 16 << 20;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Assumed if the device does not tell how much memory it has.
 const MEMORY_IF_UNKNOWN: u64 = 512 << 20;
@@ -39,6 +42,12 @@ pub struct Config {
     pub network: String,
     /// Multiaddrs to listen on.
     pub listen: Vec<String>,
+    /// Multiaddrs that the owner knows to be public.
+    #[serde(default)]
+    pub announce: Vec<String>,
+    /// Whether to ask the router to forward the ports.
+    #[serde(default = "yes")]
+    pub port_mapping: bool,
     /// Multiaddrs of peers through which this one joins the mesh.
     #[serde(default)]
     pub bootstrap: Vec<String>,
@@ -92,6 +101,14 @@ pub struct Provide {
     pub unpaid: Unpaid,
     /// The longest time limit of a task that is accepted from a stranger.
     pub max_task_time: Span,
+    /// Whether it carries the traffic of peers that cannot reach each other.
+    pub relay: bool,
+    /// What it asks of each end for that, in nano-credits.
+    pub relay_price: PerGib,
+    /// The most that it carries in a day for one peer.
+    pub relay_per_peer: Size,
+    /// The same for all peers together.
+    pub relay_per_day: Size,
 }
 
 /// The space and the uplink for blobs.
@@ -184,6 +201,10 @@ impl Default for Provide {
             floor_per_gib: PerGib(0),
             unpaid: Unpaid::Idle,
             max_task_time: Span(Duration::from_millis(limits::DEFAULT_TASK_WALL_MS)),
+            relay: true,
+            relay_price: PerGib(5_000),
+            relay_per_peer: Size(1 << 30),
+            relay_per_day: Size(4 << 30),
         }
     }
 }
@@ -204,6 +225,15 @@ impl Default for Storage {
 }
 
 impl Provide {
+    /// The limits of this device as a relay. `None` if it is none.
+    pub fn relay_limits(&self) -> Option<RelayLimits> {
+        self.relay.then_some(RelayLimits {
+            free: RELAY_FREE_BYTES,
+            per_peer: self.relay_per_peer.0,
+            total: self.relay_per_day.0,
+        })
+    }
+
     /// The number of tasks to run at once: as set, or half the number of cores.
     pub fn cores(&self) -> u32 {
         let half = || {
@@ -262,7 +292,11 @@ impl Config {
 
     fn check(&self) -> Result<(), ConfigError> {
         check_network(&self.network)?;
-        for (name, list) in [("listen", &self.listen), ("bootstrap", &self.bootstrap)] {
+        for (name, list) in [
+            ("listen", &self.listen),
+            ("announce", &self.announce),
+            ("bootstrap", &self.bootstrap),
+        ] {
             if list.len() > ADDRESSES_MAX {
                 return Err(ConfigError::TooMany(name));
             }
@@ -283,6 +317,9 @@ impl Config {
             return Err(ConfigError::Range(
                 "provide.memory: use at least 1 MiB, or `enabled = false` to offer nothing",
             ));
+        }
+        if !limits::RELAY_PRICES.contains(&self.provide.relay_price.0) {
+            return Err(ConfigError::Range("provide.relay_price: use 1 to 12500"));
         }
         if self.storage.quota.0 < 1 << 20 {
             return Err(ConfigError::Range("storage.quota: use at least 1 MiB"));

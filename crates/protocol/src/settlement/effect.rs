@@ -8,6 +8,7 @@ use pocketmesh_ledger::{
     slices::Dispute,
 };
 use pocketmesh_types::{Bytes, Credits, Lane, LeaseId, PaymentAck, PeerId, Receipt, Voucher};
+use pocketmesh_wire::message::RelayBill;
 
 /// Identifies a record that is being written to the journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +31,12 @@ pub enum Effect {
     Send { to: PeerId, statements: Vec<Bytes> },
     /// Sign this acknowledgement and send it to its client.
     AckPayment(PaymentAck),
+    /// Send this bill to a peer for which we relay.
+    Bill { to: PeerId, bill: RelayBill },
+    /// Relay this many more bytes for a client, because it has paid for them.
+    ExtendRelay { client: PeerId, bytes: u64 },
+    /// Stop using this relay.
+    LeaveRelay(PeerId),
     /// Report an event for the log.
     Notify(Event),
 }
@@ -46,6 +53,12 @@ pub enum Event {
     },
     /// A payment is invalid, or does not follow from those before it. We reject it.
     Refused { peer: PeerId, why: Refusal },
+    /// A relay has billed far more bytes than we have metered.
+    Overbilled {
+        relay: PeerId,
+        billed: u64,
+        metered: u64,
+    },
     /// A payee holds a voucher of ours that is missing from our journal, because somebody restored
     /// an older copy of it. We continue on another lane.
     Behind {

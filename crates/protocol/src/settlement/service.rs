@@ -58,6 +58,17 @@ impl Service {
         (priority.unwrap_or(Priority::Idle), standing.debt())
     }
 
+    /// Whether a client's debt is covered, or within what we accept on trust. Beyond that its vouchers
+    /// buy no more relaying, since promises cost nothing.
+    pub(super) fn trusts(&self, bookkeeper: &Bookkeeper, client: &PeerId) -> bool {
+        let (standing, credit) = bookkeeper.standing_and_credit(client);
+        match service::priority(Unpaid::Idle, &standing, credit, LEAST, |_| false) {
+            Some(Priority::Covered) => true,
+            Some(Priority::Trusted) => self.unpaid != Unpaid::None,
+            Some(Priority::Idle) | None => false,
+        }
+    }
+
     /// Whether work that is not covered needs no allowance.
     pub(super) fn is_unlimited(&self) -> bool {
         self.unpaid == Unpaid::Idle

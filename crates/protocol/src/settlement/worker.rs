@@ -3,7 +3,7 @@
 //!
 //! [`State`](super::State) describes the functions that it calls here under the same names.
 
-use super::{Effect, Event, Refusal, StoreId, bookkeeper::Bookkeeper, service::Service};
+use super::{Effect, Event, Refusal, bookkeeper::Bookkeeper, relaying::Relaying, service::Service};
 use alloc::collections::BTreeMap;
 use pocketmesh_ledger::{
     accounts::{Applied, Wrong},
@@ -344,6 +344,7 @@ impl Worker {
     pub(super) fn on_payment(
         &mut self,
         bookkeeper: &mut Bookkeeper,
+        relaying: &Relaying,
         from: PeerId,
         payment: Payment,
         now: Instant,
@@ -375,10 +376,12 @@ impl Worker {
         if let Err(declined) = bookkeeper.check_voucher(&opened.voucher) {
             return bookkeeper.refuse(from, declined.into());
         }
-        if !self.is_worth_recording(from, &opened, now) {
+        let is_billed = relaying.paid_by(&opened).is_some();
+        if !is_billed && !self.is_worth_recording(from, &opened, now) {
             return;
         }
-        let is_expected = self.ended.contains_key(&from)
+        let is_expected = is_billed
+            || self.ended.contains_key(&from)
             || opened
                 .receipts
                 .iter()
@@ -426,20 +429,17 @@ impl Worker {
         true
     }
 
-    /// If this record is a payment to us, we rely on it now, and acknowledge it.
-    pub(super) fn on_stored(&mut self, bookkeeper: &mut Bookkeeper, id: StoreId) {
-        let Some(opened) = bookkeeper.on_received(id) else {
-            return;
-        };
+    /// A payment to us is on disk. We rely on it now, and acknowledge it.
+    pub(super) fn on_received(&mut self, bookkeeper: &mut Bookkeeper, opened: &Opened) {
         for (_, receipt) in &opened.receipts {
             let known = self.change_earning(bookkeeper, &receipt.lease, |earning| {
                 earning.earner.on_paid(receipt);
                 earning.waiting_since = None;
             });
-            if known.is_none() {
+            if known.is_none() && !receipt.is_for_relaying() {
                 self.on_ended_paid(bookkeeper, opened.voucher.client, receipt);
             }
         }
-        bookkeeper.acknowledge(&opened);
+        bookkeeper.acknowledge(opened);
     }
 }

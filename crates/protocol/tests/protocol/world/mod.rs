@@ -802,6 +802,7 @@ impl World {
                 Effect::Resume(run) => self.resume(id, run),
                 Effect::Cancel(run) => self.cancel(id, run),
                 Effect::Fetch { item, from, .. } => self.fetch(id, item, &from),
+                Effect::ExtendRelay { .. } => {}
                 Effect::KeepClaim { claim, .. } => drop(self.node_mut(id).claims.insert(claim)),
                 Effect::ReadParts { job, tasks, .. } => self.read_parts(id, job, &tasks),
                 Effect::ReleaseParts { blobs, .. } => {

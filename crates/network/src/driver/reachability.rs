@@ -1,0 +1,178 @@
+//! Finds out how others can reach this peer, tells them, and takes on the roles that follow from
+//! it. specs/nat.md §1, §2.
+
+use super::Driver;
+use crate::{
+    address::{self, ADDRESSES_PER_PEER_MAX, Socket, Transport},
+    config::{DhtRole, Participation},
+    event::Event,
+    handle::Reachability,
+    lock::lock,
+    nat::{assessment::Evidence, autonat, mapping},
+};
+use libp2p::{Multiaddr, relay};
+use pocketmesh_types::Nat;
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
+
+/// Addresses are tested again after this time: a port may have been opened, or a tester may have
+/// lied. Each test costs up to 100 kB.
+const RETEST: Duration = Duration::from_secs(3600);
+
+/// What the driver knows about the way to this peer.
+#[derive(Default)]
+pub(super) struct Reach {
+    pub(super) evidence: Evidence,
+    /// The addresses of the last round of tests, and when it began.
+    last_round: Option<(BTreeSet<Socket>, Instant)>,
+    /// Rounds since the network changed. Neighbours that keep naming new addresses cause ever fewer.
+    rounds: u32,
+    has_asked_router: bool,
+    /// Whether neighbours have yet to hear of a change.
+    pub(super) is_unannounced: bool,
+}
+
+impl Driver {
+    /// Brings addresses, relays and roles up to date.
+    pub(super) fn update_reachability(&mut self, now: Instant) {
+        // One tick after the change, when the connections have learned of it.
+        if std::mem::take(&mut self.reach.is_unannounced) {
+            let neighbours: Vec<_> = self.swarm.connected_peers().copied().collect();
+            self.swarm.behaviour_mut().identify.push(neighbours);
+        }
+        self.gather_evidence();
+        self.test_addresses(now);
+        let nat = self.reach.evidence.nat();
+        let public = self.reach.evidence.public();
+        if matches!(nat, Nat::Cone | Nat::Symmetric) {
+            self.ask_router();
+        }
+        // Many peers have no IPv6, so a public address of that family is not enough.
+        let needs_relay = !public.iter().any(|socket| socket.ip.is_ipv4());
+        let circuits = if needs_relay {
+            self.keep_reservations(now)
+        } else {
+            Vec::new()
+        };
+        let serves =
+            self.rules.borrow().participation == Participation::Full && !self.config.frugal;
+        let meter = &self.shared.meters.relayed;
+        meter.set_limits(self.config.relay.filter(|_| serves), now);
+        self.apply(Reachability {
+            nat,
+            relays: circuits.iter().filter_map(address::relay_of).collect(),
+            addresses: advertised(&public, circuits, &self.reach.evidence.listening),
+            is_relay: nat == Nat::Open && meter.is_open(),
+            // A mesh on one local network needs a hash table too.
+            serves_dht: serves
+                && self.config.dht == DhtRole::Server
+                && matches!(nat, Nat::Open | Nat::Unknown),
+        });
+    }
+
+    pub(super) fn gather_evidence(&mut self) {
+        let evidence = &mut self.reach.evidence;
+        let links = self.peers.values().flat_map(|entry| entry.links.values());
+        evidence.observations = links.filter_map(|link| link.observation).collect();
+        evidence.listening = self
+            .shared
+            .listening()
+            .iter()
+            .filter_map(Socket::of)
+            .collect();
+        evidence.announced = self.config.announce.iter().filter_map(Socket::of).collect();
+        for socket in evidence.candidates().into_iter().chain(evidence.stable()) {
+            self.swarm.behaviour_mut().hole_punching.suggest(socket);
+        }
+    }
+
+    fn test_addresses(&mut self, now: Instant) {
+        let reach = &mut self.reach;
+        let candidates = reach.evidence.candidates();
+        let is_due = reach.last_round.as_ref().is_none_or(|(tested, at)| {
+            if candidates.is_subset(tested) {
+                !self.config.frugal && *at + RETEST <= now
+            } else {
+                *at + crate::discovery::backoff(autonat::ROUND, reach.rounds - 1, RETEST) <= now
+            }
+        });
+        let autonat = &mut self.swarm.behaviour_mut().autonat;
+        if is_due && !candidates.is_empty() && autonat.has_server() {
+            autonat.test(&candidates, now);
+            reach
+                .evidence
+                .tested
+                .retain(|socket, _| candidates.contains(socket));
+            reach.last_round = Some((candidates, now));
+            reach.rounds += 1;
+        }
+    }
+
+    /// A neighbour has tried to dial one of our addresses.
+    pub(super) fn on_tested(&mut self, address: &Multiaddr, has_arrived: bool) {
+        tracing::debug!(%address, has_arrived, "an address was tested");
+        let result = Socket::of(address).map(|socket| (socket, has_arrived));
+        self.reach.evidence.tested.extend(result);
+    }
+
+    fn ask_router(&mut self) {
+        if self.config.port_mapping && !std::mem::replace(&mut self.reach.has_asked_router, true) {
+            let mut sockets = self.reach.evidence.listening.clone();
+            sockets.retain(|own| own.ip.is_ipv4() && self.roaming.routes.contains(&own.ip));
+            self.mappings.push(mapping::request(&sockets));
+        }
+    }
+
+    /// The router forwards a port to us. There may be another router in front of it, so we test.
+    pub(super) fn on_forwarded(&mut self, port: (Transport, u16)) {
+        if self.reach.evidence.forwarded.insert(port) {
+            self.reach.last_round = None;
+        }
+    }
+
+    fn apply(&mut self, new: Reachability) {
+        // Behaviours add addresses by themselves. Only ours may stay.
+        let known: Vec<_> = self.swarm.external_addresses().cloned().collect();
+        for surplus in known.iter().filter(|known| !new.addresses.contains(known)) {
+            self.swarm.remove_external_address(surplus);
+        }
+        for missing in new.addresses.iter().filter(|new| !known.contains(new)) {
+            self.swarm.add_external_address(missing.clone());
+        }
+        if *lock(&self.shared.reachability) == new {
+            return;
+        }
+        tracing::debug!(?new, "reachability changed");
+        let behaviour = self.swarm.behaviour_mut();
+        behaviour.kademlia.set_server(new.serves_dht);
+        let status = if new.is_relay {
+            relay::Status::Enable
+        } else {
+            relay::Status::Disable
+        };
+        behaviour.relay.set_status(Some(status));
+        *lock(&self.shared.reachability) = new;
+        self.reach.is_unannounced = true;
+        self.notify(Event::Reachability);
+    }
+}
+
+/// The addresses for others. An offer has room for only the first few, so the kinds take turns.
+fn advertised(
+    public: &BTreeSet<Socket>,
+    circuits: Vec<Multiaddr>,
+    listening: &[Socket],
+) -> Vec<Multiaddr> {
+    let own = |is_wanted: fn(&Socket) -> bool| {
+        let sockets: BTreeSet<_> = listening.iter().copied().filter(is_wanted).collect();
+        sockets.into_iter().map(Multiaddr::from).collect()
+    };
+    let public = public.iter().copied().map(Multiaddr::from).collect();
+    let kinds: [Vec<Multiaddr>; 3] = [public, circuits, own(Socket::is_private)];
+    let turns = (0..ADDRESSES_PER_PEER_MAX)
+        .flat_map(|turn| kinds.iter().filter_map(move |kind| kind.get(turn).cloned()));
+    let all = turns.chain(own(|socket| socket.ip.is_loopback()));
+    all.take(ADDRESSES_PER_PEER_MAX).collect()
+}

@@ -1,0 +1,93 @@
+//! Keeps reservations at relays, through which others reach this peer. specs/nat.md §3.
+
+use super::Driver;
+use crate::{
+    address, identity,
+    peers::{Peer, Reservation},
+};
+use libp2p::{Multiaddr, core::transport::ListenerId, multiaddr::Protocol};
+use pocketmesh_types::{Direction, PeerId};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
+
+/// With two relays, this peer stays reachable while one of them fails.
+const RELAYS_WANTED: usize = 2;
+/// A relay that has refused us is not asked again for this long.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(60);
+
+impl Driver {
+    /// Asks the nearest relays among our neighbours until we have enough. Returns the addresses
+    /// through those that have accepted.
+    pub(super) fn keep_reservations(&mut self, now: Instant) -> Vec<Multiaddr> {
+        // Peers on our own network can dial us, unless we do not listen at all.
+        let accepts_local = self.config.listen.is_empty();
+        let mut relays: Vec<_> = self
+            .peers
+            .iter_mut()
+            .filter(|(_, entry)| entry.is_relay && entry.is_live())
+            .filter_map(|(peer, entry)| Some((circuit(*peer, entry)?, entry)))
+            .filter(|(circuit, _)| accepts_local || address::prefix(circuit).is_some())
+            .filter(|(_, entry)| !matches!(entry.reservation, Reservation::Refused { until } if now < until))
+            .collect();
+        relays.sort_by_key(|(_, entry)| {
+            let is_new = entry.reservation.listener().is_none();
+            (is_new, entry.round_trip.unwrap_or(Duration::MAX))
+        });
+        let mut accepted = Vec::new();
+        for (circuit, entry) in relays.into_iter().take(RELAYS_WANTED) {
+            match entry.reservation {
+                Reservation::Accepted(_) => accepted.push(circuit),
+                Reservation::Requested(_) => {}
+                Reservation::None | Reservation::Refused { .. } => {
+                    let listener = self.swarm.listen_on(circuit);
+                    entry.reservation = listener.map_or(Reservation::None, Reservation::Requested);
+                }
+            }
+        }
+        accepted.sort();
+        accepted
+    }
+
+    /// A relay has accepted our request.
+    pub(super) fn on_reserved(&mut self, listener: ListenerId) {
+        if let Some(reservation) = self.reservation(listener) {
+            *reservation = Reservation::Accepted(listener);
+        }
+    }
+
+    /// A relay has refused our request, or its connection has closed.
+    pub(super) fn on_reservation_ended(&mut self, listener: ListenerId) {
+        let until = Instant::now() + REFUSAL_PAUSE;
+        match self.reservation(listener) {
+            Some(held @ Reservation::Accepted(_)) => *held = Reservation::None,
+            Some(requested) => *requested = Reservation::Refused { until },
+            None => {}
+        }
+    }
+
+    fn reservation(&mut self, listener: ListenerId) -> Option<&mut Reservation> {
+        let mut all = self.peers.values_mut().map(|entry| &mut entry.reservation);
+        all.find(|reservation| reservation.listener() == Some(listener))
+    }
+
+    /// The relays that hold a reservation or carry a connection of ours.
+    pub(super) fn relays_in_use(&self) -> BTreeSet<PeerId> {
+        let links = self.peers.values().flat_map(|entry| entry.links.values());
+        let carrying = links.filter_map(|link| address::relay_of(&link.address));
+        let holding = self
+            .peers
+            .iter()
+            .filter(|(_, entry)| entry.reservation.listener().is_some());
+        carrying.chain(holding.map(|(peer, _)| *peer)).collect()
+    }
+}
+
+/// The address through a relay. It begins with one at which the relay has answered us.
+fn circuit(relay: PeerId, entry: &Peer) -> Option<Multiaddr> {
+    let mut links = entry.links.values();
+    let link = links.find(|link| link.direction == Direction::Outbound && !link.is_relayed())?;
+    let relay = Protocol::P2p(identity::libp2p_of(relay));
+    Some(link.address.clone().with(relay).with(Protocol::P2pCircuit))
+}

@@ -1,0 +1,13 @@
+//! Whether others can reach this peer, and at which addresses. specs/nat.md.
+//!
+//! | file | what it does |
+//! | --- | --- |
+//! | `assessment.rs` | draws the conclusions from what neighbours see, without any IO |
+//! | `autonat.rs` | has neighbours dial us back |
+//! | `mapping.rs` | asks the router to forward our ports |
+//! | `public_only.rs` | keeps strangers from making us dial into a private network |
+
+pub(crate) mod assessment;
+pub(crate) mod autonat;
+pub(crate) mod mapping;
+pub(crate) mod public_only;

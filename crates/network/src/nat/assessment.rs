@@ -1,0 +1,179 @@
+//! Concludes from the evidence whether this peer can be reached. specs/nat.md §1.
+
+use crate::address::{Socket, Transport};
+use pocketmesh_types::{Nat, Prefix};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
+
+/// Addresses that are worth a test: two transports, two families, and two forwarded ports.
+const CANDIDATES_MAX: usize = 6;
+
+/// Where a neighbour on the internet sees us.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Observation {
+    /// Each prefix has one vote, because names are free.
+    pub(crate) observer: Prefix,
+    pub(crate) seen_at: Socket,
+    /// Whether the neighbour dialled us there, without hole punching.
+    pub(crate) got_in: bool,
+}
+
+/// What is known about our addresses.
+#[derive(Debug, Default)]
+pub(crate) struct Evidence {
+    pub(crate) listening: Vec<Socket>,
+    /// Addresses that the owner says are public.
+    pub(crate) announced: Vec<Socket>,
+    pub(crate) observations: Vec<Observation>,
+    /// Ports that the router says it forwards to us.
+    pub(crate) forwarded: BTreeSet<(Transport, u16)>,
+    /// Whether the last dial to each address arrived.
+    pub(crate) tested: BTreeMap<Socket, bool>,
+}
+
+impl Evidence {
+    /// The public addresses that may lead to us.
+    pub(crate) fn candidates(&self) -> BTreeSet<Socket> {
+        let outer = [true, false].into_iter().filter_map(|v4| self.outer_ip(v4));
+        let translated = outer.flat_map(|ip| {
+            let own = self.listening.iter();
+            own.filter(move |own| own.ip.is_ipv4() == ip.is_ipv4())
+                .map(|own| (own.transport, own.port))
+                .chain(self.forwarded.iter().copied().filter(move |_| ip.is_ipv4()))
+                .map(move |(transport, port)| Socket {
+                    transport,
+                    ip,
+                    port,
+                })
+        });
+        let own = self.listening.iter().copied().filter(Socket::is_public);
+        let mut candidates = BTreeSet::new();
+        for socket in translated.chain(own) {
+            if candidates.len() < CANDIDATES_MAX {
+                candidates.insert(socket);
+            }
+        }
+        candidates
+    }
+
+    /// The address of one family at which most neighbours see us.
+    fn outer_ip(&self, is_v4: bool) -> Option<IpAddr> {
+        let votes = self.votes(|socket| socket.ip).into_iter();
+        let of_family = votes.filter(|(ip, _)| ip.is_ipv4() == is_v4);
+        Some(of_family.max_by_key(|(_, voters)| voters.len())?.0)
+    }
+
+    fn votes<K: Ord>(&self, key: impl Fn(Socket) -> K) -> BTreeMap<K, BTreeSet<Prefix>> {
+        let mut votes = BTreeMap::<K, BTreeSet<Prefix>>::new();
+        for seen in &self.observations {
+            votes
+                .entry(key(seen.seen_at))
+                .or_default()
+                .insert(seen.observer);
+        }
+        votes
+    }
+
+    /// The addresses at which others can reach us.
+    pub(crate) fn public(&self) -> BTreeSet<Socket> {
+        // The first peer of a mesh has nobody to ask for a test.
+        let is_likely = |socket: &Socket| {
+            let mut seen = self.observations.iter();
+            self.listening.contains(socket)
+                || seen.any(|seen| seen.got_in && seen.seen_at == *socket)
+        };
+        let mut public = self.candidates();
+        public.retain(|socket| {
+            self.tested
+                .get(socket)
+                .copied()
+                .unwrap_or(is_likely(socket))
+        });
+        public.extend(&self.announced);
+        public
+    }
+
+    /// Addresses that the router uses for us with every destination, so that holes can be punched.
+    pub(crate) fn stable(&self) -> impl Iterator<Item = Socket> {
+        let candidates = self.candidates();
+        let votes = self.votes(|socket| socket).into_iter();
+        votes
+            .filter(move |(socket, voters)| voters.len() > 1 || candidates.contains(socket))
+            .map(|(socket, _)| socket)
+    }
+
+    /// What stands between this peer and the internet.
+    pub(crate) fn nat(&self) -> Nat {
+        let is_own =
+            |seen: &Observation| self.listening.iter().any(|own| own.ip == seen.seen_at.ip);
+        if !self.public().is_empty() {
+            Nat::Open
+        } else if self.observations.is_empty() {
+            Nat::Unknown
+        } else if self.observations.iter().all(is_own) {
+            Nat::Firewall
+        } else if self.stable().next().is_some() {
+            Nat::Cone
+        } else {
+            Nat::Symmetric
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tcp(text: &str) -> Socket {
+        let socket: std::net::SocketAddr = text.parse().unwrap();
+        Socket {
+            transport: Transport::Tcp,
+            ip: socket.ip(),
+            port: socket.port(),
+        }
+    }
+
+    fn evidence(own: &str, seen: &[(u8, &str)]) -> Evidence {
+        let observation = |&(network, at): &(u8, &str)| Observation {
+            observer: Prefix::V4([network; 3]),
+            seen_at: tcp(at),
+            got_in: false,
+        };
+        Evidence {
+            listening: vec![tcp(own)],
+            observations: seen.iter().map(observation).collect(),
+            ..Evidence::default()
+        }
+    }
+
+    #[test]
+    fn the_ports_that_neighbours_see_tell_the_kind_of_nat() {
+        let nat = |seen| evidence("10.0.0.2:7", seen).nat();
+        assert_eq!(nat(&[]), Nat::Unknown);
+        assert_eq!(nat(&[(1, "9.9.9.9:7")]), Nat::Cone);
+        assert_eq!(nat(&[(1, "9.9.9.9:50"), (2, "9.9.9.9:50")]), Nat::Cone);
+        assert_eq!(nat(&[(1, "9.9.9.9:50"), (2, "9.9.9.9:51")]), Nat::Symmetric);
+    }
+
+    #[test]
+    fn a_test_overrules_what_was_likely() {
+        let mut server = evidence("[2a00::1]:7", &[(1, "[2a00::1]:7")]);
+        assert_eq!(server.nat(), Nat::Open);
+        server.tested.insert(tcp("[2a00::1]:7"), false);
+        assert_eq!(server.nat(), Nat::Firewall);
+
+        let mut home = evidence("10.0.0.2:7", &[(1, "9.9.9.9:50")]);
+        home.tested.insert(tcp("9.9.9.9:7"), true);
+        assert_eq!(home.public(), [tcp("9.9.9.9:7")].into());
+    }
+
+    #[test]
+    fn liars_in_one_prefix_have_one_vote() {
+        let mut seen = vec![(6, "66.6.6.6:7"); 8];
+        seen.extend([(1, "9.9.9.9:7"), (2, "9.9.9.9:7")]);
+        let candidates = evidence("10.0.0.2:7", &seen).candidates();
+        assert_eq!(candidates, [tcp("9.9.9.9:7")].into());
+    }
+}

@@ -1,0 +1,30 @@
+//! Counts and limits the bytes of all direct connections. specs/nat.md §4, specs/device.md.
+//!
+//! Every stream of every protocol passes through here, so no kind of traffic can escape the owner's
+//! limits. A relayed connection runs inside such a stream, and is not counted again.
+
+mod negotiation;
+mod pacer;
+mod relayed;
+mod stream;
+
+pub use relayed::RelayLimits;
+pub(crate) use stream::Metered;
+
+use pacer::Pacer;
+use relayed::RelayMeter;
+
+/// Bytes since the start, without the headers of packets.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Traffic {
+    pub sent: u64,
+    pub received: u64,
+}
+
+/// What all streams of a peer share.
+#[derive(Debug, Default)]
+pub(crate) struct Meters {
+    pub(crate) upload: Pacer,
+    pub(crate) download: Pacer,
+    pub(crate) relayed: RelayMeter,
+}

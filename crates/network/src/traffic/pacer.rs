@@ -1,0 +1,101 @@
+//! Limits the rate of one direction, for all streams together.
+
+use crate::lock::lock;
+use std::{sync::Mutex, time::Duration};
+use tokio::time::Instant;
+
+/// Unused time that may be caught up. Timers fire late, which would otherwise lower the rate.
+const CATCH_UP: Duration = Duration::from_millis(50);
+/// A stream's turn is short, so that a heartbeat does not wait long behind large transfers.
+const TURNS_PER_SECOND: u64 = 64;
+/// With smaller turns, most of the traffic would be headers.
+const TURN_BYTES_MIN: u64 = 512;
+
+/// Gives streams their turns in the order in which they ask.
+///
+/// The circuits of a relay have a queue of their own. While both queues are busy, each gets half of
+/// the rate, however many circuits there are.
+#[derive(Debug, Default)]
+pub(crate) struct Pacer(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// Bytes per second. `None` if there is no limit.
+    rate: Option<u64>,
+    /// When all bytes so far would have passed at that rate: our own, and the relayed ones.
+    busy_until: [Option<Instant>; 2],
+    total: u64,
+}
+
+impl Pacer {
+    /// Sets the limit, in bytes per second.
+    pub(crate) fn set_rate(&self, rate: Option<u64>) {
+        lock(&self.0).rate = rate.map(|rate| rate.max(TURN_BYTES_MIN));
+    }
+
+    /// The bytes that have passed since the start.
+    pub(crate) fn total(&self) -> u64 {
+        lock(&self.0).total
+    }
+
+    /// How many of `wanted` bytes a stream may move in one turn.
+    pub(super) fn turn(&self, wanted: u64) -> u64 {
+        let turn = |rate: u64| wanted.min((rate / TURNS_PER_SECOND).max(TURN_BYTES_MIN));
+        lock(&self.0).rate.map_or(wanted, turn)
+    }
+
+    /// Counts bytes that a stream has moved. Returns the time of its next turn, if it has to wait.
+    pub(super) fn charge(&self, bytes: u64, is_relayed: bool, now: Instant) -> Option<Instant> {
+        let mut state = lock(&self.0);
+        state.total += bytes;
+        let takes = Duration::from_secs_f64(bytes as f64 / state.rate? as f64);
+        let mut queues = state
+            .busy_until
+            .map(|until| until.map_or(now, |until| until.max(now)));
+        let [own, relayed] = &mut queues;
+        let (this, other) = if is_relayed {
+            (relayed, own)
+        } else {
+            (own, relayed)
+        };
+        // For as long as the other queue is still busy, the two delay each other.
+        let shared = takes.min(other.saturating_duration_since(*this));
+        *other += shared;
+        *this += takes + shared;
+        let until = *this;
+        state.busy_until = queues.map(Some);
+        (until > now + CATCH_UP).then(|| until - CATCH_UP)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The MiB that each stream moves in 100 s at 1 MiB/s. The first `own` are not relayed.
+    fn moved(own: usize, relayed: usize) -> Vec<u64> {
+        let pacer = Pacer::default();
+        pacer.set_rate(Some(1 << 20));
+        let start = Instant::now();
+        let mut streams: Vec<_> = (0..own + relayed).map(|n| (start, 0, n >= own)).collect();
+        while let Some((at, moved, is_relayed)) = streams.iter_mut().min()
+            && *at < start + Duration::from_secs(100)
+        {
+            let bytes = pacer.turn(u64::MAX);
+            *moved += bytes;
+            *at = pacer.charge(bytes, *is_relayed, *at).unwrap_or(*at);
+        }
+        streams
+            .iter()
+            .map(|stream| (stream.1 + (1 << 19)) >> 20)
+            .collect()
+    }
+
+    #[test]
+    fn streams_share_the_rate_and_circuits_get_half_of_it_if_we_need_the_rest() {
+        assert_eq!(moved(1, 0), [100]);
+        assert_eq!(moved(0, 20), [5; 20]);
+        assert_eq!(moved(1, 1), [50, 50]);
+        assert_eq!(moved(2, 50), [&[25, 25][..], &[1; 50]].concat());
+    }
+}

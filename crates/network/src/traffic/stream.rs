@@ -1,0 +1,222 @@
+//! Wraps a connection, so that each of its streams passes the meters.
+
+use super::{
+    Meters,
+    negotiation::Negotiation,
+    pacer::Pacer,
+    relayed::{Remote, Role},
+};
+use futures::{AsyncRead, AsyncWrite, FutureExt};
+use libp2p::{
+    core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent, StreamMuxerExt, SubstreamBox},
+    relay::{HOP_PROTOCOL_NAME, STOP_PROTOCOL_NAME},
+};
+use pocketmesh_types::{Direction, PeerId, Prefix};
+use std::{
+    io,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+use tokio::time::{Instant, Sleep, sleep, sleep_until};
+
+/// How often a circuit that waits for a payment looks whether it has arrived.
+const PAYMENT_POLL: Duration = Duration::from_millis(50);
+/// How long it waits before it breaks. A payment takes a round trip and two syncs.
+const PAYMENT_PATIENCE: Duration = Duration::from_secs(10);
+
+/// A direct connection whose streams are counted and limited.
+pub(crate) struct Metered {
+    inner: StreamMuxerBox,
+    meters: Arc<Meters>,
+    remote: Remote,
+}
+
+impl Metered {
+    pub(crate) fn new(
+        inner: StreamMuxerBox,
+        meters: Arc<Meters>,
+        peer: PeerId,
+        prefix: Option<Prefix>,
+    ) -> Self {
+        let remote = Remote { peer, prefix };
+        Self {
+            inner,
+            meters,
+            remote,
+        }
+    }
+
+    fn wrap(&self, inner: SubstreamBox, direction: Direction) -> Stream {
+        Stream {
+            inner,
+            direction,
+            negotiation: Some(Negotiation::default()),
+            account: Account {
+                meters: Arc::clone(&self.meters),
+                remote: self.remote,
+                role: None,
+            },
+            reading: Half::new(|meters| &meters.download),
+            writing: Half::new(|meters| &meters.upload),
+        }
+    }
+}
+
+impl StreamMuxer for Metered {
+    type Substream = Stream;
+    type Error = io::Error;
+
+    fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<Stream>> {
+        let opened = self.inner.poll_inbound_unpin(cx);
+        opened.map_ok(|stream| self.wrap(stream, Direction::Inbound))
+    }
+
+    fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<Stream>> {
+        let opened = self.inner.poll_outbound_unpin(cx);
+        opened.map_ok(|stream| self.wrap(stream, Direction::Outbound))
+    }
+
+    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.inner.poll_close_unpin(cx)
+    }
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<StreamMuxerEvent>> {
+        self.inner.poll_unpin(cx)
+    }
+}
+
+/// A stream of a [`Metered`] connection.
+pub(crate) struct Stream {
+    inner: SubstreamBox,
+    direction: Direction,
+    /// `None` once the protocol is known.
+    negotiation: Option<Negotiation>,
+    account: Account,
+    reading: Half,
+    writing: Half,
+}
+
+/// Where the bytes of a stream are counted.
+struct Account {
+    meters: Arc<Meters>,
+    remote: Remote,
+    /// `None` unless the stream belongs to the relay protocol.
+    role: Option<Role>,
+}
+
+/// The reading or the writing half of a stream.
+struct Half {
+    pacer: fn(&Meters) -> &Pacer,
+    pause: Option<Pin<Box<Sleep>>>,
+    unpaid_since: Option<Instant>,
+}
+
+impl Half {
+    fn new(pacer: fn(&Meters) -> &Pacer) -> Self {
+        Self {
+            pacer,
+            pause: None,
+            unpaid_since: None,
+        }
+    }
+
+    /// Waits until this half may move bytes. Returns how many, at most `wanted`.
+    fn poll_turn(
+        &mut self,
+        cx: &mut Context<'_>,
+        account: &Account,
+        wanted: usize,
+    ) -> Poll<io::Result<usize>> {
+        loop {
+            if let Some(pause) = &mut self.pause {
+                ready!(pause.poll_unpin(cx));
+                self.pause = None;
+            }
+            let allowance = match account.role {
+                Some(Role::Relay) => account.meters.relayed.allowance(account.remote),
+                _ => Some(u64::MAX),
+            };
+            match allowance {
+                Some(0) if self.still_waits() => self.pause = Some(Box::pin(sleep(PAYMENT_POLL))),
+                Some(0) | None => return Poll::Ready(Err(io::ErrorKind::QuotaExceeded.into())),
+                Some(bytes) => {
+                    self.unpaid_since = None;
+                    let turn = (self.pacer)(&account.meters).turn(bytes.min(wanted as u64));
+                    return Poll::Ready(Ok(turn as usize));
+                }
+            }
+        }
+    }
+
+    fn still_waits(&mut self) -> bool {
+        self.unpaid_since.get_or_insert_with(Instant::now).elapsed() < PAYMENT_PATIENCE
+    }
+
+    fn count(&mut self, account: &Account, bytes: usize) {
+        let is_relayed = account.role == Some(Role::Relay);
+        let next_turn =
+            (self.pacer)(&account.meters).charge(bytes as u64, is_relayed, Instant::now());
+        self.pause = next_turn.map(|at| Box::pin(sleep_until(at)));
+        if let Some(role) = account.role {
+            account
+                .meters
+                .relayed
+                .count(account.remote, role, bytes as u64);
+        }
+    }
+}
+
+/// A client opens `hop` to its relay, and the relay opens `stop` to the other client.
+fn role_of(protocol: &[u8], direction: Direction) -> Option<Role> {
+    let is_hop = protocol == HOP_PROTOCOL_NAME.as_ref().as_bytes();
+    let is_stop = protocol == STOP_PROTOCOL_NAME.as_ref().as_bytes();
+    match direction {
+        Direction::Inbound if is_hop => Some(Role::Relay),
+        Direction::Outbound if is_stop => Some(Role::Relay),
+        _ => (is_hop || is_stop).then_some(Role::Client),
+    }
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        let this = self.get_mut();
+        let most = ready!(this.reading.poll_turn(cx, &this.account, buffer.len()))?;
+        let read = ready!(Pin::new(&mut this.inner).poll_read(cx, &mut buffer[..most]))?;
+        this.reading.count(&this.account, read);
+        Poll::Ready(Ok(read))
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let this = self.get_mut();
+        let most = ready!(this.writing.poll_turn(cx, &this.account, bytes.len()))?;
+        let written = ready!(Pin::new(&mut this.inner).poll_write(cx, &bytes[..most]))?;
+        this.writing.count(&this.account, written);
+        if let Some(negotiation) = &mut this.negotiation
+            && let Some(protocol) = negotiation.feed(&bytes[..written])
+        {
+            this.account.role = role_of(&protocol, this.direction);
+            this.negotiation = None;
+        }
+        Poll::Ready(Ok(written))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_flush(cx)
+    }
+
+    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_close(cx)
+    }
+}

@@ -1,0 +1,166 @@
+//! Relays, their meters and limits, and the owner's rules. specs/nat.md.
+
+use crate::node::{Node, config, pair};
+use futures::{AsyncReadExt, AsyncWriteExt, future::join_all};
+use pocketmesh_network::{DialError, Event, Multiaddr, Participation, RelayLimits, Rules, Stream};
+use std::time::{Duration, Instant};
+
+const MIB: u64 = 1 << 20;
+
+/// A relay that carries `free` bytes for each peer without payment.
+async fn relay(free: u64) -> Node {
+    let mut config = config(1);
+    // Its clients use the address at which it has answered them.
+    config.announce = vec!["/ip4/192.0.2.1/tcp/1".parse().expect("an address")];
+    config.relay = Some(RelayLimits {
+        free,
+        per_peer: u64::MAX,
+        total: u64::MAX,
+    });
+    Node::start(config).await
+}
+
+/// A peer that listens nowhere, and its address through the relay.
+async fn hidden(seed: u8, relay: &Node) -> (Node, Multiaddr) {
+    let mut config = config(seed);
+    config.listen.clear();
+    let mut node = Node::join(config, relay.address()).await;
+    while node.handle.reachability().relays.is_empty() {
+        node.next().await;
+    }
+    let address = format!(
+        "{}/p2p/{}",
+        node.handle.reachability().addresses[0],
+        node.id()
+    );
+    (node, address.parse().expect("an address"))
+}
+
+async fn relayed_pair(relay: &Node) -> (Node, Node) {
+    let ((a, _), (mut b, address)) = tokio::join!(hidden(2, relay), hidden(3, relay));
+    assert_eq!(a.handle.dial(address).await, Ok(b.id()));
+    b.until_connected(a.id()).await;
+    (a, b)
+}
+
+/// Writes to a new stream for as long as it takes bytes. Returns its other end.
+async fn flood(from: &Node, to: &mut Node) -> Stream {
+    let mut stream = from.handle.open(to.id(), "blobs").await.expect("a stream");
+    tokio::spawn(async move { while stream.write_all(&[7; 16 << 10]).await.is_ok() {} });
+    to.until(|event| match event {
+        Event::Stream { stream, .. } => Some(stream),
+        _ => None,
+    })
+    .await
+}
+
+/// Reads until the stream breaks, but at most `bytes`. Returns how many there were.
+async fn drain(stream: &mut Stream, bytes: u64) -> u64 {
+    let mut read = Vec::new();
+    let _ = stream.take(bytes).read_to_end(&mut read).await;
+    read.len() as u64
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_gets_its_free_share_and_what_it_pays_for_and_no_more() {
+    let relay = relay(2 * MIB).await;
+    let (a, mut b) = relayed_pair(&relay).await;
+    let mut stream = flood(&a, &mut b).await;
+    assert_eq!(drain(&mut stream, MIB).await, MIB);
+    relay.handle.extend_relay(&a.id(), MIB);
+    relay.handle.extend_relay(&b.id(), MIB);
+    let rest = drain(&mut stream, 9 * MIB).await;
+    assert!((MIB * 19 / 10..2 * MIB).contains(&rest), "{rest}");
+    let carried = relay.handle.take_relayed();
+    assert_eq!(
+        carried.values().map(|bytes| bytes.by_us).max(),
+        Some(3 * MIB)
+    );
+}
+
+/// Only the lower bound of the time is checked, which holds on the slowest machine.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_owners_limits_hold_for_relaying() {
+    for (upload, download) in [(Some(MIB), None), (None, Some(MIB))] {
+        let relay = relay(u64::MAX).await;
+        relay.handle.set_rules(Rules {
+            upload,
+            download,
+            ..Rules::default()
+        });
+        let (a, mut b) = relayed_pair(&relay).await;
+        let began = Instant::now();
+        assert_eq!(drain(&mut flood(&a, &mut b).await, 2 * MIB).await, 2 * MIB);
+        let rate = 2.0 / began.elapsed().as_secs_f64();
+        println!("relayed at {rate:.3} MiB/s");
+        assert!(rate < 1.1 && relay.handle.traffic().sent > 2 * MIB);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hundred_busy_circuits_leave_room_for_the_relays_own_transfer() {
+    let relay = relay(u64::MAX).await;
+    relay.handle.set_rules(Rules {
+        upload: Some(8 * MIB),
+        ..Rules::default()
+    });
+    let mut senders = join_all((10..30).map(|seed| hidden(seed, &relay))).await;
+    let mut receivers = senders.split_off(10);
+    let dials = senders
+        .iter()
+        .flat_map(|(from, _)| receivers.iter().map(|(_, to)| from.handle.dial(to.clone())));
+    assert_eq!(join_all(dials).await.iter().flatten().count(), 100);
+    let mut streams = Vec::new();
+    for (from, _) in &senders {
+        for (to, _) in &mut receivers {
+            streams.push(flood(from, to).await);
+        }
+    }
+    for stream in streams {
+        tokio::spawn(async { futures::io::copy(stream, &mut futures::io::sink()).await });
+    }
+    tokio::time::sleep(Duration::from_millis(200)).await;
+
+    let mut own = flood(&relay, &mut senders[0].0).await;
+    let before = relay.handle.traffic().sent;
+    assert_eq!(drain(&mut own, 4 * MIB).await, 4 * MIB);
+    let share = 4.0 * MIB as f64 / (relay.handle.traffic().sent - before) as f64;
+    println!(
+        "the relay's own transfer got {:.0} % of its uplink",
+        share * 100.0
+    );
+    assert!(share > 0.05, "an equal share would be 1 %");
+}
+
+#[tokio::test]
+async fn an_offline_peer_refuses_everybody_and_returns_by_itself() {
+    let (mut a, b) = pair(config(1), config(2)).await;
+    let participation = Participation::Offline;
+    a.handle.set_rules(Rules {
+        participation,
+        ..Rules::default()
+    });
+    a.until_disconnected(b.id()).await;
+    assert!(matches!(
+        a.handle.dial(b.address()).await,
+        Err(DialError::Denied(_))
+    ));
+    assert!(b.handle.dial(a.bare_address()).await.is_err());
+    a.handle.set_rules(Rules::default());
+    a.until_connected(b.id()).await;
+}
+
+#[tokio::test]
+async fn a_relay_that_is_paused_breaks_its_circuits() {
+    let relay = relay(u64::MAX).await;
+    let (a, mut b) = relayed_pair(&relay).await;
+    let mut stream = flood(&a, &mut b).await;
+    let participation = Participation::OwnJobs;
+    relay.handle.set_rules(Rules {
+        participation,
+        ..Rules::default()
+    });
+    assert!(drain(&mut stream, 64 * MIB).await < 64 * MIB);
+    let found = relay.handle.reachability();
+    assert!(!found.is_relay && !found.serves_dht);
+}

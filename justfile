@@ -60,6 +60,22 @@ large:
 attacks:
     cargo test --release --locked --workspace --test mesh -- --ignored --nocapture no_stranger
 
+# Daemons behind real NATs: holes punched forty times, and five minutes of sleep. Needs root and nftables.
+nat:
+    cargo test --release --locked --workspace --test processes -- --include-ignored --nocapture nat::
+
+# Memory, processor time, wake-ups and traffic of an idle phone: fifteen minutes. Needs the same.
+idle:
+    cargo test --release --locked --workspace --test processes -- --ignored --nocapture an_idle_phone
+
+# Twenty Sybils next to a key among 200 peers, with and without the defence: some minutes.
+eclipse:
+    ulimit -n 65536 && cargo test --release --locked --workspace --test network -- --ignored --nocapture eclipse::
+
+# Twenty of forty daemons killed in the middle of a job.
+outage:
+    cargo test --release --locked --workspace --test processes -- --ignored --nocapture outage::
+
 # Daemons killed two hundred times while they work and are paid: some minutes.
 kills:
     POCKETMESH_KILLS=200 cargo test --release --locked --workspace --test processes -- killed_again

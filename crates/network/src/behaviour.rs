@@ -7,7 +7,7 @@ use crate::{
     gossip::{self, Gossip},
     identity, kademlia,
     names::Names,
-    nat::{autonat, public_only::PublicOnly},
+    nat::{autonat, public_only::PublicOnly, relay},
     streams,
     traffic::Meters,
     transport,
@@ -15,7 +15,7 @@ use crate::{
 use libp2p::{
     Swarm, dcutr, identify,
     identity::Keypair,
-    mdns, ping, relay,
+    mdns, ping,
     swarm::{NetworkBehaviour, behaviour::toggle::Toggle},
 };
 use libp2p_connection_limits::ConnectionLimits;
@@ -30,12 +30,6 @@ const CONNECTIONS_PER_PEER_MAX: u32 = 6;
 const PING_INTERVAL: Duration = Duration::from_secs(120);
 /// How often a peer is asked to identify itself again. It reports changes without being asked.
 const IDENTIFY_INTERVAL: Duration = Duration::from_secs(3600);
-/// Circuits through a relay at once. Each takes 16 KiB, and the buffers of its two streams.
-const CIRCUITS_MAX: usize = 512;
-/// The part of them that one peer may open.
-const CIRCUITS_PER_PEER_MAX: usize = 64;
-/// A circuit is limited by its bytes, not by time. libp2p needs some bound.
-const CIRCUIT_LIFE: Duration = Duration::from_secs(24 * 3600);
 
 /// All behaviours of a connection. The limits come first: the others never see a connection that
 /// the limits refuse.
@@ -53,7 +47,7 @@ pub(crate) struct Behaviour {
     pub(crate) autonat: autonat::Behaviour,
     pub(crate) dial_back: PublicOnly<libp2p::autonat::v2::server::Behaviour>,
     pub(crate) relay: relay::Behaviour,
-    circuits: relay::client::Behaviour,
+    circuits: libp2p::relay::client::Behaviour,
     pub(crate) hole_punching: PublicOnly<dcutr::Behaviour>,
 }
 
@@ -62,7 +56,7 @@ impl Behaviour {
         key: &Keypair,
         config: &Config,
         names: &Names,
-        circuits: relay::client::Behaviour,
+        circuits: libp2p::relay::client::Behaviour,
     ) -> Result<Self, String> {
         let me = key.public().to_peer_id();
         let identify = identify::Config::new(names.identity(), key.public())
@@ -91,7 +85,7 @@ impl Behaviour {
             streams: streams::Behaviour::new(accepted),
             autonat: autonat::Behaviour::default(),
             dial_back: PublicOnly::new(Default::default()),
-            relay: relay(me, &config.limits),
+            relay: relay::Behaviour::new(me, config.limits.connections),
             circuits,
             hole_punching: PublicOnly::new(dcutr::Behaviour::new(me)),
         })
@@ -115,24 +109,6 @@ fn multicast(me: libp2p::PeerId) -> Option<mdns::tokio::Behaviour> {
         .ok()
 }
 
-/// A relay that is switched off until the driver finds this peer reachable.
-fn relay(me: libp2p::PeerId, limits: &Limits) -> relay::Behaviour {
-    // Requests and circuits count towards the limits in bytes, which `traffic` enforces.
-    let config = relay::Config {
-        max_reservations: limits.connections as usize,
-        max_circuits: CIRCUITS_MAX,
-        max_circuits_per_peer: CIRCUITS_PER_PEER_MAX,
-        max_circuit_duration: CIRCUIT_LIFE,
-        max_circuit_bytes: 0,
-        reservation_rate_limiters: Vec::new(),
-        circuit_src_rate_limiters: Vec::new(),
-        ..relay::Config::default()
-    };
-    let mut relay = relay::Behaviour::new(me, config);
-    relay.set_status(Some(relay::Status::Disable));
-    relay
-}
-
 /// A swarm that listens nowhere yet. Takes the seed out of `config` and wipes it.
 pub(crate) fn build_swarm(
     config: &mut Config,
@@ -141,7 +117,7 @@ pub(crate) fn build_swarm(
 ) -> Result<Swarm<Behaviour>, String> {
     let key = identity::keypair(std::mem::take(&mut config.seed));
     let me = key.public().to_peer_id();
-    let (through_relays, circuits) = relay::client::new(me);
+    let (through_relays, circuits) = libp2p::relay::client::new(me);
     let transport =
         transport::build(&key, through_relays, meters).map_err(|error| error.to_string())?;
     let behaviour = Behaviour::new(&key, config, names, circuits)?;

@@ -6,8 +6,10 @@
 //! | `autonat.rs` | has neighbours dial us back |
 //! | `mapping.rs` | asks the router to forward our ports |
 //! | `public_only.rs` | keeps strangers from making us dial into a private network |
+//! | `relay.rs` | carries connections between peers that cannot reach each other |
 
 pub(crate) mod assessment;
 pub(crate) mod autonat;
 pub(crate) mod mapping;
 pub(crate) mod public_only;
+pub(crate) mod relay;

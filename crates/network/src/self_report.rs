@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 /// How often a peer's report is applied at most.
 const APPLY_INTERVAL: Duration = Duration::from_secs(60);
 /// Reports that are applied at once before that. A peer behind a NAT finds its addresses in steps.
-const APPLY_BURST: u32 = 8;
+const APPLY_BURST: u32 = 16;
 /// How often a peer may report. An honest peer does so when it connects, every hour, and when
 /// its addresses change.
 const REPORT_RATE: Rate = Rate {
@@ -91,7 +91,7 @@ mod tests {
         let mut reports = SelfReports::new(now);
         let applied = (0..20)
             .filter(|&port| reports.record(at(port), now) && reports.take_due(now).is_some());
-        assert_eq!(applied.count(), 8);
+        assert_eq!(applied.count(), 16);
         assert_eq!(reports.take_due(now + APPLY_INTERVAL / 2), None);
         assert_eq!(reports.take_due(now + APPLY_INTERVAL), Some(at(19)));
         assert_eq!(reports.take_due(now + 2 * APPLY_INTERVAL), None);

@@ -52,11 +52,19 @@ pub(crate) fn build(
     let quic = quic::tokio::Transport::new(config)
         .map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)));
     let direct = secure(Tcp::default().boxed(), key)?.or_transport(quic);
-    let direct = direct.map(move |either, endpoint| {
+    let direct = direct.map(|either, _| either.into_inner());
+    let all = secure(circuits.boxed(), key)?.or_transport(direct);
+    let metered = all.map(move |either, endpoint| {
         let (id, connection) = either.into_inner();
         // The gate refuses other keys before any stream is opened.
         let Some(peer) = identity::ours_of(&id) else {
             return (id, connection);
+        };
+        // The bytes of a circuit are counted on the connection with its relay.
+        let meters = if endpoint.is_relayed() {
+            Arc::default()
+        } else {
+            meters
         };
         let prefix = address::prefix(endpoint.get_remote_address());
         (
@@ -64,8 +72,7 @@ pub(crate) fn build(
             StreamMuxerBox::new(Metered::new(connection, meters, peer, prefix)),
         )
     });
-    let all = secure(circuits.boxed(), key)?.or_transport(direct);
-    Ok(all.map(|either, _| either.into_inner()).boxed())
+    Ok(metered.boxed())
 }
 
 /// Adds encryption and multiplexing, which QUIC has built in.

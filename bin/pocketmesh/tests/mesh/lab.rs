@@ -7,9 +7,12 @@ use crate::rig::{BINARY, Killed, LIMIT, Testnet, poll};
 use serde_json::Value;
 use std::{
     cell::RefCell,
+    env,
+    fs::{self, File},
     io::{self, Write},
     path::PathBuf,
     process::{Command, Stdio},
+    thread,
 };
 use tempfile::TempDir;
 
@@ -146,12 +149,11 @@ impl Lab {
     pub fn start(&self, host: &str, args: &[&str]) -> Device {
         let home = self.folder(host);
         let mut command = self.inside(host);
-        command
-            .args([BINARY, "--quiet", "daemon", "--dedicated"])
-            .args(args);
+        command.args([BINARY, "daemon", "--dedicated"]).args(args);
         command
             .env("POCKETMESH_HOME", &home)
             .env("XDG_CACHE_HOME", self.folder.path());
+        command.stderr(File::create(home.with_extension("log")).expect("a log"));
         let process = Testnet::started(command);
         Device { home, process }
     }
@@ -159,10 +161,18 @@ impl Lab {
 
 impl Drop for Lab {
     fn drop(&mut self) {
+        let mut logs = String::new();
         for host in self.hosts.take() {
+            let log = fs::read_to_string(self.folder(&host).with_extension("log"));
+            logs.extend(log.map(|log| format!("{host}:\n{log}")));
             let _ = Command::new("ip")
                 .args(["netns", "delete", &self.namespace(&host)])
                 .status();
+        }
+        if thread::panicking() || env::var_os("RUST_LOG").is_some() {
+            print!("{logs}");
+        } else {
+            assert!(!logs.contains("panicked"), "{logs}");
         }
     }
 }

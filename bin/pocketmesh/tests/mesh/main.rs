@@ -8,6 +8,7 @@ mod disk;
 mod executors;
 mod fleet;
 mod hostile;
+mod idle;
 mod lab;
 mod large;
 mod lost;
@@ -17,6 +18,7 @@ mod made;
 mod manners;
 mod memory;
 mod nat;
+mod outage;
 #[path = "../../../../crates/sandbox/tests/preview1/mod.rs"]
 mod preview1;
 mod readme;

@@ -176,7 +176,7 @@ fn until_served(requester: &Device, after: &str) {
 #[test]
 fn a_job_survives_new_addresses_of_both_sides() {
     let Some(lab) = Lab::new() else { return };
-    let _relay = relay(&lab);
+    let relay = relay(&lab);
     let [requester, _worker] = [2, 3].map(|site| at_home(&lab, site, CONE));
     lab.router(4, CONE);
     lab.router(5, SYMMETRIC);
@@ -191,6 +191,13 @@ fn a_job_survives_new_addresses_of_both_sides() {
         until_served(&requester, what);
     }
     wait_for_all(&requester, 300);
+
+    // The relay held a dead connection when the requester came back, and still hears its offers.
+    let heard = relay.count("/offers/heard");
+    submit(&requester, 1);
+    poll(LIMIT, "an offer is heard", || {
+        relay.count("/offers/heard") > heard
+    });
 }
 
 #[test]

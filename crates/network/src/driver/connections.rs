@@ -215,10 +215,11 @@ impl Driver {
 
     /// A connection works in both directions. If it is new, it may replace others.
     fn on_link_identified(&mut self, peer: PeerId, connection: ConnectionId, seen_at: &Multiaddr) {
+        // Without a relay, nobody can have punched a hole.
+        let may_be_punched = !self.relays_in_use().is_empty();
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
-        let is_first = entry.links.len() == 1;
         let Some(link) = entry
             .links
             .get_mut(&connection)
@@ -235,14 +236,14 @@ impl Driver {
                 .map(|(observer, seen_at)| Observation {
                     observer,
                     seen_at,
-                    got_in: is_first && link.direction == Direction::Inbound,
+                    got_in: !may_be_punched && link.direction == Direction::Inbound,
                 });
             for (&circuit, _) in entry.links.iter().filter(|(_, link)| link.is_relayed()) {
                 tracing::debug!(%peer, "a direct connection replaces the relay");
                 self.swarm.close_connection(circuit);
-                if let Phase::Waiting { until } = &mut entry.phase {
-                    *until = Instant::now();
-                }
+            }
+            if let Phase::Waiting { until } = &mut entry.phase {
+                *until = Instant::now();
             }
             self.gather_evidence();
         }

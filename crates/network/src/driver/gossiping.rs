@@ -9,7 +9,9 @@ use crate::{
 };
 use libp2p::{
     Multiaddr,
+    core::ConnectedPoint,
     gossipsub::{self, MessageAcceptance, PublishError},
+    swarm::{ConnectionId, FromSwarm, NetworkBehaviour, behaviour::ConnectionEstablished},
 };
 use pocketmesh_types::{Acceptance, PeerId};
 use std::time::{Duration, Instant};
@@ -115,6 +117,32 @@ impl Driver {
         if wanted > 0 {
             self.reach(peer, addresses);
         }
+    }
+
+    /// One of several connections with a peer has closed.
+    ///
+    /// GossipSub sends its subscriptions only when a peer first connects. But a peer that has moved or
+    /// restarted has forgotten them, while we still held its dead connection. So we tell GossipSub that
+    /// the peer is new. Without our subscriptions, it would never send us an offer.
+    pub(super) fn repeat_subscriptions(
+        &mut self,
+        peer_id: libp2p::PeerId,
+        connection_id: ConnectionId,
+    ) {
+        // Without an address, so that the score's list of addresses stays right.
+        let endpoint = &ConnectedPoint::Listener {
+            local_addr: Multiaddr::empty(),
+            send_back_addr: Multiaddr::empty(),
+        };
+        let first = ConnectionEstablished {
+            peer_id,
+            connection_id,
+            endpoint,
+            failed_addresses: &[],
+            other_established: 0,
+        };
+        let gossip = &mut self.swarm.behaviour_mut().gossip;
+        gossip.on_swarm_event(FromSwarm::ConnectionEstablished(first));
     }
 
     pub(super) fn report(&mut self, token: &GossipToken, acceptance: Acceptance) {

@@ -262,8 +262,14 @@ impl Driver {
             SwarmEvent::ConnectionClosed {
                 peer_id,
                 connection_id,
+                num_established,
                 ..
-            } => self.on_closed(&peer_id, connection_id),
+            } => {
+                self.on_closed(&peer_id, connection_id);
+                if num_established > 0 {
+                    self.repeat_subscriptions(peer_id, connection_id);
+                }
+            }
             SwarmEvent::OutgoingConnectionError {
                 connection_id,
                 peer_id,

@@ -10,7 +10,7 @@ use crate::{
     lock::lock,
     nat::{assessment::Evidence, autonat, mapping},
 };
-use libp2p::{Multiaddr, relay};
+use libp2p::Multiaddr;
 use pocketmesh_types::Nat;
 use std::{
     collections::BTreeSet,
@@ -89,6 +89,15 @@ impl Driver {
     }
 
     fn test_addresses(&mut self, now: Instant) {
+        // After a move, the neighbours that have not answered yet see our old address.
+        if self
+            .peers
+            .values()
+            .flat_map(|entry| entry.links.values())
+            .any(|link| link.is_in_doubt)
+        {
+            return;
+        }
         let reach = &mut self.reach;
         let candidates = reach.evidence.candidates();
         let is_due = reach.last_round.as_ref().is_none_or(|(tested, at)| {
@@ -147,12 +156,7 @@ impl Driver {
         tracing::debug!(?new, "reachability changed");
         let behaviour = self.swarm.behaviour_mut();
         behaviour.kademlia.set_server(new.serves_dht);
-        let status = if new.is_relay {
-            relay::Status::Enable
-        } else {
-            relay::Status::Disable
-        };
-        behaviour.relay.set_status(Some(status));
+        behaviour.relay.switch(new.is_relay);
         *lock(&self.shared.reachability) = new;
         self.reach.is_unannounced = true;
         self.notify(Event::Reachability);
@@ -169,10 +173,13 @@ fn advertised(
         let sockets: BTreeSet<_> = listening.iter().copied().filter(is_wanted).collect();
         sockets.into_iter().map(Multiaddr::from).collect()
     };
+    // Dialling loopback in vain would delay peers on other machines.
+    let is_local = public.is_empty() && circuits.is_empty();
     let public = public.iter().copied().map(Multiaddr::from).collect();
     let kinds: [Vec<Multiaddr>; 3] = [public, circuits, own(Socket::is_private)];
     let turns = (0..ADDRESSES_PER_PEER_MAX)
         .flat_map(|turn| kinds.iter().filter_map(move |kind| kind.get(turn).cloned()));
-    let all = turns.chain(own(|socket| socket.ip.is_loopback()));
+    let loopback = own(|socket| socket.ip.is_loopback());
+    let all = turns.chain(loopback.into_iter().filter(|_| is_local));
     all.take(ADDRESSES_PER_PEER_MAX).collect()
 }

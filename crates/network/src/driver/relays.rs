@@ -26,7 +26,7 @@ impl Driver {
         let mut relays: Vec<_> = self
             .peers
             .iter_mut()
-            .filter(|(_, entry)| entry.is_relay && entry.is_live())
+            .filter(|(_, entry)| entry.is_relay)
             .filter_map(|(peer, entry)| Some((circuit(*peer, entry)?, entry)))
             .filter(|(circuit, _)| accepts_local || address::prefix(circuit).is_some())
             .filter(|(_, entry)| !matches!(entry.reservation, Reservation::Refused { until } if now < until))

@@ -1,4 +1,7 @@
-//! Wraps a connection, so that each of its streams passes the meters.
+//! Wraps a connection, so that each of its streams passes the meters, and fails when it closes.
+//!
+//! Yamux does not wake the streams of a connection that we close ourselves, and waits for a dead
+//! peer to take its last bytes.
 
 use super::{
     Meters,
@@ -6,7 +9,11 @@ use super::{
     pacer::Pacer,
     relayed::{Remote, Role},
 };
-use futures::{AsyncRead, AsyncWrite, FutureExt};
+use futures::{
+    AsyncRead, AsyncWrite, FutureExt,
+    channel::oneshot,
+    future::{FusedFuture, Shared},
+};
 use libp2p::{
     core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent, StreamMuxerExt, SubstreamBox},
     relay::{HOP_PROTOCOL_NAME, STOP_PROTOCOL_NAME},
@@ -26,12 +33,21 @@ const PAYMENT_POLL: Duration = Duration::from_millis(50);
 /// How long it waits before it breaks. A payment takes a round trip and two syncs.
 const PAYMENT_PATIENCE: Duration = Duration::from_secs(10);
 
-/// A direct connection whose streams are counted and limited.
+/// Time for a peer to take our last bytes.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A connection whose streams are counted and limited.
 pub(crate) struct Metered {
     inner: StreamMuxerBox,
     meters: Arc<Meters>,
     remote: Remote,
+    /// Dropping it completes `closed`.
+    open: Option<oneshot::Sender<()>>,
+    closed: Closed,
+    close_timeout: Option<Pin<Box<Sleep>>>,
 }
+
+type Closed = Shared<oneshot::Receiver<()>>;
 
 impl Metered {
     pub(crate) fn new(
@@ -41,10 +57,14 @@ impl Metered {
         prefix: Option<Prefix>,
     ) -> Self {
         let remote = Remote { peer, prefix };
+        let (open, closed) = oneshot::channel();
         Self {
             inner,
             meters,
             remote,
+            open: Some(open),
+            closed: closed.shared(),
+            close_timeout: None,
         }
     }
 
@@ -58,8 +78,8 @@ impl Metered {
                 remote: self.remote,
                 role: None,
             },
-            reading: Half::new(|meters| &meters.download),
-            writing: Half::new(|meters| &meters.upload),
+            reading: Half::new(|meters| &meters.download, self.closed.clone()),
+            writing: Half::new(|meters| &meters.upload, self.closed.clone()),
         }
     }
 }
@@ -79,6 +99,13 @@ impl StreamMuxer for Metered {
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.open = None;
+        let timeout = self
+            .close_timeout
+            .get_or_insert_with(|| Box::pin(sleep(CLOSE_TIMEOUT)));
+        if timeout.poll_unpin(cx).is_ready() {
+            return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+        }
         self.inner.poll_close_unpin(cx)
     }
 
@@ -111,14 +138,16 @@ struct Half {
     pacer: fn(&Meters) -> &Pacer,
     pause: Option<Pin<Box<Sleep>>>,
     unpaid_since: Option<Instant>,
+    closed: Closed,
 }
 
 impl Half {
-    fn new(pacer: fn(&Meters) -> &Pacer) -> Self {
+    fn new(pacer: fn(&Meters) -> &Pacer, closed: Closed) -> Self {
         Self {
             pacer,
             pause: None,
             unpaid_since: None,
+            closed,
         }
     }
 
@@ -148,6 +177,20 @@ impl Half {
                 }
             }
         }
+    }
+
+    /// Turns waiting into an error if the connection is closed.
+    fn unless_closed(
+        &mut self,
+        cx: &mut Context<'_>,
+        moved: Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        if moved.is_pending()
+            && (self.closed.is_terminated() || self.closed.poll_unpin(cx).is_ready())
+        {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
+        moved
     }
 
     fn still_waits(&mut self) -> bool {
@@ -187,7 +230,8 @@ impl AsyncRead for Stream {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let most = ready!(this.reading.poll_turn(cx, &this.account, buffer.len()))?;
-        let read = ready!(Pin::new(&mut this.inner).poll_read(cx, &mut buffer[..most]))?;
+        let read = Pin::new(&mut this.inner).poll_read(cx, &mut buffer[..most]);
+        let read = ready!(this.reading.unless_closed(cx, read))?;
         this.reading.count(&this.account, read);
         Poll::Ready(Ok(read))
     }
@@ -201,7 +245,8 @@ impl AsyncWrite for Stream {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let most = ready!(this.writing.poll_turn(cx, &this.account, bytes.len()))?;
-        let written = ready!(Pin::new(&mut this.inner).poll_write(cx, &bytes[..most]))?;
+        let written = Pin::new(&mut this.inner).poll_write(cx, &bytes[..most]);
+        let written = ready!(this.writing.unless_closed(cx, written))?;
         this.writing.count(&this.account, written);
         if let Some(negotiation) = &mut this.negotiation
             && let Some(protocol) = negotiation.feed(&bytes[..written])

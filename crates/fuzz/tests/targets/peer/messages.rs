@@ -7,7 +7,7 @@ use pocketmesh_types::{
     Auditors, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, Lane, LeaseId,
     NoBidReason, OfferId, Outcome, Output, PaymentAck, PeerId, PerGib, Policy, Price, ProfileId,
     RangeSet, Receipt, ReceiptId, Statement, Target, TaskIndex, TaskInput, UnixTime, Voucher,
-    VoucherId, job::TaskLimits, merkle,
+    VoucherId, job::TaskLimits, limits, merkle,
 };
 use pocketmesh_wire::{
     Key, Message, Payment, envelope,
@@ -15,8 +15,8 @@ use pocketmesh_wire::{
     message::{
         Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
         Decline, DeclineReason, EndReason, FleetJoin, FleetList, Heartbeat, Lease, LeaseEnd,
-        LeaseReport, NoBid, Offer, OfferClosed, ReturnReason, ReturnTasks, Reveal, Standing,
-        Verdicts, Void, verdict::commitment,
+        LeaseReport, NoBid, Offer, OfferClosed, RelayBill, ReturnReason, ReturnTasks, Reveal,
+        Standing, Verdicts, Void, verdict::commitment,
     },
     statement,
 };
@@ -237,12 +237,19 @@ pub fn any_message(
     accounts: &Accounts,
     wall: UnixTime,
 ) -> Result<Incoming> {
-    let kind = rng.int_in_range(0..=21)?;
+    let kind = rng.int_in_range(0..=22)?;
     let (from, message) = match kind {
         0..=3 => (
             *rng.choose(&STRANGERS)?,
             auction_message(rng, known, wall, kind)?,
         ),
+        22 => {
+            let bill = RelayBill {
+                bytes: rng.arbitrary()?,
+                per_gib: PerGib(rng.int_in_range(limits::RELAY_PRICES)?),
+            };
+            (*rng.choose(&STRANGERS)?, bill.into())
+        }
         20 | 21 => (*rng.choose(&STRANGERS)?, fleet_message(rng, known, wall)?),
         _ => {
             let lease = *rng.choose(&known.leases)?;

@@ -12,7 +12,7 @@ use pocketmesh_protocol::{
 };
 use pocketmesh_types::{
     BlobId, Bytes, Hash, Instant, JobId, LeaseId, OfferId, Output, PeerId, PerGib, Prefix, Price,
-    Statement, TaskIndex, TaskInput, UnixTime, limits,
+    Relayed, Statement, TaskIndex, TaskInput, UnixTime, limits,
 };
 use pocketmesh_wire::{Key, Message, Signer, Verified, envelope, fleet::Invitation, statement};
 use std::time::Duration;
@@ -269,6 +269,13 @@ impl Scene {
                 peers: rng.arbitrary()?,
                 contacts: vec![Bytes(vec![1; 8]); 2],
             },
+            5 if rng.arbitrary()? => {
+                let [by_us, for_us] = rng.arbitrary::<[u32; 2]>()?.map(u64::from);
+                Input::Relayed {
+                    readings: [(peer, Relayed { by_us, for_us })].into(),
+                    per_gib: PerGib(1),
+                }
+            }
             5 => Input::Sent {
                 peer,
                 bytes: rng.arbitrary()?,

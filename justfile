@@ -70,11 +70,15 @@ idle:
 
 # Twenty Sybils next to a key among 200 peers, with and without the defence: some minutes.
 eclipse:
-    ulimit -n 65536 && cargo test --release --locked --workspace --test network -- --ignored --nocapture eclipse::
+    ulimit -n 20000 && cargo test --release --locked --workspace --test network -- --ignored --nocapture eclipse::
 
 # Twenty of forty daemons killed in the middle of a job.
 outage:
     cargo test --release --locked --workspace --test processes -- --ignored --nocapture outage::
+
+# What a long task and many short ones use of a core, if their share is 25 %. Forty seconds.
+cpu-share:
+    cargo test --release --locked --workspace --test sealed -- --ignored a_share
 
 # Daemons killed two hundred times while they work and are paid: some minutes.
 kills:

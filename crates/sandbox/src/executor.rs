@@ -76,6 +76,13 @@ pub trait Executor: Send + Sync {
         false
     }
 
+    /// Limits the work of [`Priority::Idle`], including the work under way: each running task, and
+    /// the compiler, gets at most `percent` of one core. 100 lifts the limit, and 0 counts as 1.
+    /// Pauses do not count towards any time limit.
+    ///
+    /// Executors that cannot [suspend](Self::suspends) tasks ignore this.
+    fn set_cpu_share(&self, _percent: u8) {}
+
     /// Queues a task. If the queue is full, the submission comes back and its callback is not
     /// called.
     fn submit(&self, submission: Submission) -> Result<Ticket, Box<Submission>>;

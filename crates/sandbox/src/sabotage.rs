@@ -159,6 +159,10 @@ impl Executor for Sabotaged {
         self.executor.suspends()
     }
 
+    fn set_cpu_share(&self, percent: u8) {
+        self.executor.set_cpu_share(percent);
+    }
+
     fn submit(&self, submission: Submission) -> Result<Ticket, Box<Submission>> {
         let Submission {
             task,

@@ -189,6 +189,10 @@ impl Executor for Sealed {
         true
     }
 
+    fn set_cpu_share(&self, percent: u8) {
+        self.idle.shared().set_cpu_share(percent);
+    }
+
     fn submit(&self, submission: Submission) -> Result<Ticket, Box<Submission>> {
         match submission.priority {
             Priority::Normal => self.normal.submit(submission),

@@ -12,6 +12,7 @@ mod queue;
 mod runner_thread;
 mod task_clock;
 mod task_result;
+mod throttle;
 mod waker;
 
 use compiler_thread::compile_programs;

@@ -16,6 +16,7 @@ mod programs;
 )]
 #[path = "../sandbox/rig.rs"]
 mod rig;
+mod share;
 mod tasks;
 mod watch;
 
@@ -45,6 +46,7 @@ fn test() -> ExitCode {
         programs::CLAIMS,
         faults::CLAIMS,
         inside::CLAIMS,
+        share::CLAIMS,
     ]
     .concat();
     let trial = |(name, claim): Claim| {
@@ -53,5 +55,9 @@ fn test() -> ExitCode {
             Ok(())
         })
     };
-    libtest_mimic::run(&arguments, claims.into_iter().map(trial).collect()).exit_code()
+    let measurements = share::MEASUREMENTS
+        .iter()
+        .map(|&claim| trial(claim).with_ignored_flag(true));
+    let trials = claims.into_iter().map(trial).chain(measurements);
+    libtest_mimic::run(&arguments, trials.collect()).exit_code()
 }

@@ -1,7 +1,7 @@
 //! The compiler thread: has programs compiled, one after another, while tasks of other programs
 //! run.
 
-use super::link::{Wait, wait_for};
+use super::link::wait_for;
 use super::queue::Shared;
 use crate::LoadError;
 use crate::executor::catch_panic;
@@ -10,21 +10,17 @@ use std::io;
 
 /// The main loop of the thread. The compilers it starts die with it.
 pub(in crate::sealed) fn compile_programs(shared: &Shared) {
-    let waker = shared.wakers.last();
+    let number = shared.wakers.len() - 1;
     let is_interrupted = || {
         shared.finish_stopped();
         shared.is_closed()
     };
     while !is_interrupted() {
         let Some(id) = shared.next_to_compile() else {
-            let _woken = wait_for(None, waker, None);
+            let _woken = wait_for(None, Some(&shared.wakers[number]), None);
             continue;
         };
-        let wait = Wait {
-            deadline: shared.programs.compile_deadline(),
-            waker,
-            is_interrupted: &is_interrupted,
-        };
+        let wait = shared.wait(number, shared.programs.compile_deadline(), &is_interrupted);
         let loaded = catch_panic(|| Ok(shared.programs.load(id, &*shared.loader, &wait)?));
         match loaded {
             Ok(_) => shared.on_compiled(id, None),

@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// From the start of a process until its seals are applied. This takes milliseconds, except on a
 /// machine that is busy with other things.
@@ -65,10 +65,7 @@ impl Launch {
             error,
         };
         let mut link = Link::open(self).map_err(spawn)?;
-        let wait = Wait {
-            deadline: wait.deadline.min(Instant::now() + START_WAIT),
-            ..*wait
-        };
+        let wait = wait.at_most(START_WAIT);
         match self.handshake(role, cpu_s, &mut link, &wait) {
             Ok(ready) if ready.profile == profile::id() => Ok((link, ready)),
             Ok(_) => Err(LaunchError::OtherVersion(self.command.clone())),

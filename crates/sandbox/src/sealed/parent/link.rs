@@ -6,6 +6,7 @@
 
 use super::launch::Launch;
 use super::task_clock::ProcessClock;
+use super::throttle::{SLICE, Throttle};
 use super::waker::Waker;
 use crate::sealed::frame::{Fields, HEADER_BYTES, Head, Header, Malformed, Outgoing};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -51,39 +52,94 @@ impl From<Malformed> for LinkError {
     }
 }
 
-/// How long to wait, and what may interrupt the wait.
+/// How long to wait, and what may interrupt the wait. Pauses of the throttle move the deadline.
 pub(in crate::sealed) struct Wait<'a> {
-    pub(in crate::sealed) deadline: Instant,
-    pub(in crate::sealed) waker: Option<&'a Waker>,
+    deadline: Instant,
+    waker: Option<&'a Waker>,
+    throttle: Option<&'a Throttle>,
+    /// The sum of the throttle's pauses when the wait began.
+    paused_before: Duration,
     /// Checked before waiting and after every wake-up. If it returns true, the wait is interrupted.
-    pub(in crate::sealed) is_interrupted: &'a dyn Fn() -> bool,
+    is_interrupted: &'a dyn Fn() -> bool,
 }
 
-impl Wait<'static> {
+impl<'a> Wait<'a> {
+    /// A wait of the thread that owns `waker` and `throttle`.
+    pub(super) fn new(
+        deadline: Instant,
+        waker: &'a Waker,
+        throttle: &'a Throttle,
+        is_interrupted: &'a dyn Fn() -> bool,
+    ) -> Self {
+        Self {
+            deadline,
+            waker: Some(waker),
+            throttle: Some(throttle),
+            paused_before: throttle.paused(),
+            is_interrupted,
+        }
+    }
+
     /// A wait that nothing interrupts.
     pub(in crate::sealed) fn until(deadline: Instant) -> Self {
         Self {
             deadline,
             waker: None,
+            throttle: None,
+            paused_before: Duration::ZERO,
             is_interrupted: &|| false,
         }
     }
-}
 
-impl Wait<'_> {
-    /// Waits until `fd` is ready.
-    fn until_ready(&self, fd: BorrowedFd<'_>, flags: PollFlags) -> Result<(), LinkError> {
-        loop {
-            if (self.is_interrupted)() {
-                return Err(LinkError::Interrupted);
-            }
-            let ready = wait_for(Some((fd, flags)), self.waker, Some(self.deadline));
-            match ready.map_err(|error| LinkError::Died(error.to_string()))? {
-                WaitEnd::Ready => return Ok(()),
-                WaitEnd::Woken => {}
-                WaitEnd::TimedOut => return Err(LinkError::TimedOut),
-            }
+    /// The same wait, but for at most `span` from now.
+    pub(super) fn at_most(&self, span: Duration) -> Self {
+        Self {
+            deadline: self.deadline.min(Instant::now() + span - self.paused()),
+            ..*self
         }
+    }
+
+    /// How long the throttle has paused the child since the wait began.
+    pub(super) fn paused(&self) -> Duration {
+        self.throttle.map_or(Duration::ZERO, Throttle::paused) - self.paused_before
+    }
+
+    /// The throttle, if it sets a limit now.
+    fn limit(&self) -> Option<&'a Throttle> {
+        self.throttle.filter(|throttle| throttle.is_limited())
+    }
+
+    /// Waits until `fd` is ready, the thread is woken, or the throttle is due.
+    fn poll(&self, fd: BorrowedFd<'_>, flags: PollFlags) -> Result<(), LinkError> {
+        let deadline = self.deadline + self.paused();
+        let until = self
+            .limit()
+            .map_or(deadline, |_| deadline.min(Instant::now() + SLICE));
+        match self.sleep(Some((fd, flags)), until)? {
+            WaitEnd::TimedOut if until == deadline => Err(LinkError::TimedOut),
+            _ => Ok(()),
+        }
+    }
+
+    fn sleep(
+        &self,
+        fd: Option<(BorrowedFd<'_>, PollFlags)>,
+        until: Instant,
+    ) -> Result<WaitEnd, LinkError> {
+        self.check_interruption()?;
+        let end = wait_for(fd, self.waker, Some(until));
+        let end = end.map_err(|error| LinkError::Died(error.to_string()))?;
+        if end == WaitEnd::Woken {
+            self.check_interruption()?;
+        }
+        Ok(end)
+    }
+
+    fn check_interruption(&self) -> Result<(), LinkError> {
+        if (self.is_interrupted)() {
+            return Err(LinkError::Interrupted);
+        }
+        Ok(())
     }
 }
 
@@ -146,6 +202,8 @@ impl<'a> Frame<'a> {
 pub(in crate::sealed) struct Link {
     child: Child,
     clock: Option<ProcessClock>,
+    /// The processor time that a throttle was charged for. `None` while there is no limit.
+    charged: Option<Duration>,
     stdin: ChildStdin,
     stdout: ChildStdout,
     stderr: ChildStderr,
@@ -167,6 +225,7 @@ impl Link {
         };
         let link = Self {
             clock: ProcessClock::of(&child),
+            charged: Some(Duration::ZERO),
             child,
             stdin,
             stdout,
@@ -238,7 +297,10 @@ impl Link {
         while !bytes.is_empty() {
             match rustix::io::write(&self.stdin, bytes) {
                 Ok(written) => bytes = &bytes[written..],
-                Err(Errno::AGAIN) => wait.until_ready(self.stdin.as_fd(), PollFlags::OUT)?,
+                Err(Errno::AGAIN) => {
+                    self.keep_to_share(wait)?;
+                    wait.poll(self.stdin.as_fd(), PollFlags::OUT)?;
+                }
                 Err(Errno::INTR) => {}
                 Err(_) => return Err(LinkError::Died("it closed its input".into())),
             }
@@ -308,17 +370,47 @@ impl Link {
         // actually arrive, at most to twice their number.
         self.incoming.reserve(READ_BYTES);
         loop {
+            self.keep_to_share(wait)?;
             match rustix::io::read(
                 &self.stdout,
                 rustix::buffer::spare_capacity(&mut self.incoming),
             ) {
                 Ok(0) => return Err(LinkError::Died("it ended".into())),
                 Ok(_) => return Ok(()),
-                Err(Errno::AGAIN) => wait.until_ready(self.stdout.as_fd(), PollFlags::IN)?,
+                Err(Errno::AGAIN) => {
+                    let polled = wait.poll(self.stdout.as_fd(), PollFlags::IN);
+                    // A child that is about to be killed has used processor time too.
+                    polled.inspect_err(|_| _ = self.charge(wait))?;
+                }
                 Err(Errno::INTR) => {}
                 Err(error) => return Err(LinkError::Died(error.to_string())),
             }
         }
+    }
+
+    /// Stops the child for as long as its work is ahead of its share of a core.
+    fn keep_to_share(&mut self, wait: &Wait<'_>) -> Result<(), LinkError> {
+        while let Some((pause, throttle)) = self.charge(wait).zip(wait.throttle) {
+            let stopped_at = Instant::now();
+            self.signal(Signal::STOP);
+            let slept = wait.sleep(None, stopped_at + pause);
+            self.signal(Signal::CONT);
+            throttle.record_pause(stopped_at.elapsed());
+            slept?;
+        }
+        Ok(())
+    }
+
+    /// Charges the child's processor time to the throttle. Returns how long it must pause.
+    fn charge(&mut self, wait: &Wait<'_>) -> Option<Duration> {
+        let before = self.charged.take();
+        let throttle = wait.limit()?;
+        let total = self.clock?.read()?;
+        self.charged = Some(total);
+        throttle.charge(
+            total.saturating_sub(before.unwrap_or(total)),
+            Instant::now(),
+        )
     }
 
     /// What to poll while the child is idle. An idle child sends nothing, so this becomes ready
@@ -378,5 +470,25 @@ impl Drop for Link {
 impl std::fmt::Debug for Link {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Link({})", self.child.id())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_pauses_during_a_wait_move_its_deadline() {
+        let hour = Duration::from_secs(3600);
+        let waker = Waker::new().expect("a pipe");
+        let (silent, _writer) = io::pipe().expect("a pipe");
+        let throttle = Throttle::unlimited();
+        throttle.set_share(25);
+        throttle.record_pause(hour);
+        let wait = Wait::new(Instant::now(), &waker, &throttle, &|| false);
+        let poll = || wait.poll(silent.as_fd(), PollFlags::IN);
+        assert!(matches!(poll(), Err(LinkError::TimedOut)));
+        throttle.record_pause(hour);
+        assert!(poll().is_ok());
     }
 }

@@ -214,10 +214,7 @@ impl ProgramStore {
         let mut link = self
             .start(Role::Compiler, cpu_s_of(wasm.len), wait)
             .map_err(no_compiler)?;
-        let wait = Wait {
-            deadline: wait.deadline.min(Instant::now() + self.compile_time),
-            ..*wait
-        };
+        let wait = wait.at_most(self.compile_time);
         let answer = exchange(&mut link, wasm, &wait);
         let end = link.terminate();
         let answer = answer.map_err(|error| {

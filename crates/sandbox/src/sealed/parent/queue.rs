@@ -6,9 +6,11 @@
 //! Callbacks are never called while the queue is locked.
 
 use super::batch::Batch;
+use super::link::Wait;
 use super::program_store::{Checked, ProgramStore};
 use super::runner_thread::Runner;
 use super::task_clock::TaskClock;
+use super::throttle::Throttle;
 use super::waker::Waker;
 use crate::LoadError;
 use crate::deadline::{PauseFlag, StopFlag};
@@ -146,6 +148,8 @@ pub(in crate::sealed) struct Shared {
     pub(super) tree_bytes: u64,
     /// One for each runner thread. The last one is for the compiler thread.
     pub(super) wakers: Vec<Waker>,
+    /// One for each thread, like `wakers`.
+    throttles: Vec<Throttle>,
     queue_max: usize,
     queue: Mutex<Queue>,
     closed: AtomicBool,
@@ -191,6 +195,7 @@ impl Shared {
             loader,
             outputs,
             tree_bytes,
+            throttles: wakers.iter().map(|_| Throttle::unlimited()).collect(),
             wakers,
             queue_max,
             queue: Mutex::default(),
@@ -201,6 +206,29 @@ impl Shared {
 
     pub(in crate::sealed) fn programs(&self) -> &ProgramStore {
         &self.programs
+    }
+
+    /// A wait of thread `number` for its child.
+    pub(super) fn wait<'a>(
+        &'a self,
+        number: usize,
+        deadline: Instant,
+        is_interrupted: &'a dyn Fn() -> bool,
+    ) -> Wait<'a> {
+        Wait::new(
+            deadline,
+            &self.wakers[number],
+            &self.throttles[number],
+            is_interrupted,
+        )
+    }
+
+    /// Limits the children of each thread to `percent` of a core.
+    pub(in crate::sealed) fn set_cpu_share(&self, percent: u8) {
+        for (throttle, waker) in self.throttles.iter().zip(&self.wakers) {
+            throttle.set_share(percent);
+            waker.wake();
+        }
     }
 
     /// Checks a program, without compiling it.

@@ -215,12 +215,7 @@ impl<'a> RunnerThread<'a> {
             shared.finish_stopped();
             shared.is_closed()
         };
-        let waker = Some(&shared.wakers[self.number]);
-        let wait = Wait {
-            deadline: Instant::now() + SEND_WAIT,
-            waker,
-            is_interrupted: &is_interrupted,
-        };
+        let wait = shared.wait(self.number, Instant::now() + SEND_WAIT, &is_interrupted);
         if self.runner.is_none() {
             let link = shared.programs.start_runner(&wait);
             let link = link.map_err(|error| SendError::NoRunner(error.to_string()))?;
@@ -335,16 +330,11 @@ impl<'a> RunnerThread<'a> {
 
     fn send_batch(&mut self, batch: &mut Batch, mut input: Option<Blob>) -> Result<(), LinkError> {
         let shared = self.shared;
-        let waker = Some(&self.shared.wakers[self.number]);
         let Some(runner) = &mut self.runner else {
             return Err(LinkError::Died("there is no runner".into()));
         };
         let closed = || shared.is_closed();
-        let wait = Wait {
-            deadline: Instant::now() + SEND_WAIT,
-            waker,
-            is_interrupted: &closed,
-        };
+        let wait = shared.wait(self.number, Instant::now() + SEND_WAIT, &closed);
         for (sequence, entry, handles) in batch.tasks() {
             let head = request::encode_task(sequence, handles.program, handles.tree, &entry.task);
             match (&entry.task.stdin, input.take()) {
@@ -371,7 +361,6 @@ impl<'a> RunnerThread<'a> {
     /// Collects results until the batch is done, or its running task is to be suspended.
     fn collect_results(&mut self, batch: &mut Batch) -> Result<BatchEnd, LinkError> {
         let shared = self.shared;
-        let waker = Some(&self.shared.wakers[self.number]);
         let Some(runner) = &mut self.runner else {
             return Err(LinkError::Died("there is no runner".into()));
         };
@@ -380,19 +369,11 @@ impl<'a> RunnerThread<'a> {
                 shared.finish_stopped();
                 shared.is_closed() || batch.has_stopped() || running.is_paused()
             };
-            let wait = Wait {
-                deadline: batch.deadline(),
-                waker,
-                is_interrupted: &is_interrupted,
-            };
+            let wait = shared.wait(self.number, batch.deadline(), &is_interrupted);
             let stopped = || shared.is_closed() || running.stop.is_raised();
             // Once the answer has begun, it gets more time: the disk that stores the output may be
             // slow.
-            let rest_wait = Wait {
-                deadline: batch.last_deadline() + SEND_WAIT,
-                waker,
-                is_interrupted: &stopped,
-            };
+            let rest_wait = shared.wait(self.number, batch.last_deadline() + SEND_WAIT, &stopped);
             let result = task_result::receive(
                 &mut runner.link,
                 running,
@@ -401,6 +382,8 @@ impl<'a> RunnerThread<'a> {
                 &wait,
                 &rest_wait,
             );
+            let paused = wait.paused();
+            batch.exclude_pause(paused);
             match result {
                 Ok(result) => batch.finish_running(result),
                 Err(LinkError::Interrupted) if shared.is_closed() => {

@@ -30,7 +30,7 @@ impl ProcessClock {
 
     /// The processor time so far. `None` once the process is gone.
     #[expect(unsafe_code, reason = "no crate offers a safe call for it")]
-    fn read(self) -> Option<Duration> {
+    pub(super) fn read(self) -> Option<Duration> {
         let mut time = libc::timespec {
             tv_sec: 0,
             tv_nsec: 0,

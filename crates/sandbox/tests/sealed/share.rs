@@ -1,0 +1,70 @@
+//! The owner's limit on the processor time of other people's work.
+
+use crate::Claim;
+use crate::rig::command;
+use crate::watch::{ENDLESS, ROOM, children, honest, next, start, submit, task_of};
+use pocketmesh_sandbox::{Executor as _, Failure};
+use pocketmesh_types::Fuel;
+use std::sync::mpsc::sync_channel;
+use std::time::{Duration, Instant};
+
+pub const CLAIMS: &[Claim] = &[
+    ("a_share_limits_a_task_that_is_running", || {
+        long_task(Duration::from_secs(3))
+    }),
+    ("a_share_limits_short_tasks", || {
+        short_tasks(Duration::from_secs(3))
+    }),
+];
+
+/// Too slow for every run: `just cpu-share`.
+pub const MEASUREMENTS: &[Claim] = &[("a_share_holds_for_twenty_seconds", || {
+    long_task(Duration::from_secs(20));
+    short_tasks(Duration::from_secs(20));
+})];
+
+fn time_of_children() -> Duration {
+    Duration::from_millis(children().iter().map(|child| 10 * child.ticks).sum())
+}
+
+/// Repeats `step` for `span`. A busy machine can only lower the share that this measures.
+fn assert_a_quarter(span: Duration, mut step: impl FnMut()) {
+    let started = Instant::now();
+    let before = time_of_children();
+    while started.elapsed() < span {
+        step();
+    }
+    let percent = 100.0 * (time_of_children() - before).div_duration_f64(started.elapsed());
+    println!("{percent:.1} % of a core in {span:?}");
+    assert!(percent <= 30.0);
+}
+
+fn long_task(span: Duration) {
+    let wasm = command(ENDLESS);
+    let sealed = start(honest(1), &[&wasm]);
+    let (done, ends) = sync_channel(ROOM);
+    let ticket = submit(&sealed, task_of(&wasm), &done);
+    let keeps_running = || assert!(ends.recv_timeout(Duration::from_millis(20)).is_err());
+    while ticket.processor_time().is_none() {
+        keeps_running();
+    }
+    sealed.set_cpu_share(25);
+    assert_a_quarter(span, keeps_running);
+    ticket.stop();
+    assert!(matches!(next(&ends), Err(Failure::Stopped)));
+}
+
+fn short_tasks(span: Duration) {
+    let wasm = command(ENDLESS);
+    let sealed = start(honest(1), &[&wasm]);
+    sealed.set_cpu_share(25);
+    let (done, ends) = sync_channel(ROOM);
+    let mut task = task_of(&wasm);
+    task.limits.fuel = Fuel(1_000_000);
+    let run_some = || {
+        (0..16).for_each(|_| drop(submit(&sealed, task.clone(), &done)));
+        (0..16).for_each(|_| drop(next(&ends).expect("an outcome")));
+    };
+    run_some();
+    assert_a_quarter(span, run_some);
+}

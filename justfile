@@ -84,6 +84,12 @@ cpu-share:
 kills:
     POCKETMESH_KILLS=200 cargo test --release --locked --workspace --test processes -- killed_again
 
-# The binary that is handed out.
-dist:
-    cargo build --profile dist --locked --bin pocketmesh
+# Static binaries, tar files and Debian packages: bin/pocketmesh/dist/README.md says what it needs.
+dist *args:
+    bin/pocketmesh/dist/build "$@"
+
+# Whether the code compiles for Android's own target. Needs `pip install ziglang`, but no NDK.
+check-android *args:
+    rustup target add aarch64-linux-android
+    CC_aarch64_linux_android="$PWD/bin/pocketmesh/dist/android-cc" AR_aarch64_linux_android=ar \
+        cargo check --release --locked --bin pocketmesh --target aarch64-linux-android "$@"

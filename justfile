@@ -93,3 +93,7 @@ check-android *args:
     rustup target add aarch64-linux-android
     CC_aarch64_linux_android="$PWD/bin/pocketmesh/dist/android-cc" AR_aarch64_linux_android=ar \
         cargo check --release --locked --bin pocketmesh --target aarch64-linux-android "$@"
+
+# The binary PHONE, installed in a jail with Android's rules, works with a testnet of the binary HOST.
+termux phone="target/aarch64-unknown-linux-musl/dist/pocketmesh" host="target/release/pocketmesh":
+    bin/pocketmesh/termux/jail/check "$1" "$2"

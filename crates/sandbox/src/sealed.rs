@@ -73,6 +73,9 @@ pub struct SealedConfig {
     pub compile_time: Duration,
     /// How much memory compiling a program may take, in bytes.
     pub compile_memory: u64,
+    /// How long a runner without a task is kept. It holds up to hundreds of megabytes of programs
+    /// and files, and starting another one takes milliseconds.
+    pub idle_time: Duration,
 }
 
 impl SealedConfig {
@@ -89,6 +92,7 @@ impl SealedConfig {
             memory: limits::TASK_MEMORY_BYTES_MAX,
             compile_time: Duration::from_secs(1200),
             compile_memory: 3 << 30,
+            idle_time: Duration::from_secs(60),
         }
     }
 }

@@ -8,6 +8,7 @@
 mod attempts;
 mod fake;
 mod faults;
+mod idle;
 mod inside;
 mod programs;
 #[expect(
@@ -47,6 +48,7 @@ fn test() -> ExitCode {
         faults::CLAIMS,
         inside::CLAIMS,
         share::CLAIMS,
+        idle::CLAIMS,
     ]
     .concat();
     let trial = |(name, claim): Claim| {

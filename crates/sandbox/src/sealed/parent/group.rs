@@ -54,10 +54,11 @@ impl Group {
             wake,
             threads: Vec::with_capacity(executors + 1),
         };
+        let idle_time = config.idle_time;
         for number in 0..executors {
             let shared = Arc::clone(&group.shared);
             group.spawn(format!("executor-{number}"), move || {
-                super::drive_runner(&shared, number)
+                super::drive_runner(&shared, number, idle_time)
             })?;
         }
         let shared = Arc::clone(&group.shared);

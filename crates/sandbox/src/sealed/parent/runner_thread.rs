@@ -34,12 +34,9 @@ const FAILED_STARTS_MAX: u32 = 3;
 /// The wait after the first failed start. It doubles with each further one, up to the maximum.
 const BACKOFF: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
-/// How long a runner without a task is kept. It holds up to hundreds of megabytes of programs and
-/// files, and starting another one takes milliseconds.
-const IDLE_MAX: Duration = Duration::from_secs(60);
 
-/// The main loop of a runner thread.
-pub(in crate::sealed) fn drive_runner(shared: &Shared, number: usize) {
+/// The main loop of a runner thread. It ends a runner that has had no task for `idle_time`.
+pub(in crate::sealed) fn drive_runner(shared: &Shared, number: usize, idle_time: Duration) {
     let mut thread = RunnerThread {
         shared,
         number,
@@ -48,12 +45,18 @@ pub(in crate::sealed) fn drive_runner(shared: &Shared, number: usize) {
         failed_starts: 0,
         sequence: 0,
     };
+    // The thread also wakes up for the tasks of other threads. That must not keep its runner alive.
+    let mut worked_at = Instant::now();
     while !thread.should_exit() {
         match shared.next_task(number) {
             Some(NextTask::Start(entry)) => thread.start(entry),
             Some(NextTask::Resume(suspended)) => thread.resume(*suspended),
-            None => thread.wait_for_work(),
+            None => {
+                thread.wait_for_work(worked_at + idle_time);
+                continue;
+            }
         }
+        worked_at = Instant::now();
     }
 }
 
@@ -118,11 +121,11 @@ impl<'a> RunnerThread<'a> {
     }
 
     /// Waits until there is work. Notices if the runner ends in the meantime, and ends it if there
-    /// is no work for long.
-    fn wait_for_work(&mut self) {
+    /// is no work by `keep_until`.
+    fn wait_for_work(&mut self, keep_until: Instant) {
         let fd = self.runner.as_ref().map(|runner| runner.link.end_event());
         let has_runners = self.runner.is_some() || self.spare.is_some();
-        let deadline = has_runners.then(|| Instant::now() + IDLE_MAX);
+        let deadline = has_runners.then_some(keep_until);
         match wait_for(fd, Some(&self.shared.wakers[self.number]), deadline) {
             Ok(WaitEnd::Ready) => self.end_runner("it ended while idle"),
             Ok(WaitEnd::TimedOut) => {

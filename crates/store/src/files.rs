@@ -48,7 +48,8 @@ pub(crate) trait Files {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Renames a file. Fails if there is one with the new name.
     fn rename_new(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Gives a file a second name (a hard link). Fails if the name is taken.
+    /// Gives a file a second name (a hard link), or a synced copy where links are refused. Fails
+    /// if the name is taken.
     fn link(&self, path: &Path, second: &Path) -> io::Result<()>;
     /// Removes a name, and the file with its last name.
     fn remove(&self, path: &Path) -> io::Result<()>;
@@ -129,7 +130,8 @@ impl Files for System {
     }
 
     fn link(&self, path: &Path, second: &Path) -> io::Result<()> {
-        fs::hard_link(path, second)
+        // Android denies hard links to apps, and some file systems have none. The error differs.
+        fs::hard_link(path, second).or_else(|_| copy_new(path, second))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
@@ -147,6 +149,15 @@ impl Files for System {
     }
 }
 
+/// Copies a file to a new one that only its owner can read, and syncs that.
+fn copy_new(from: &Path, to: &Path) -> io::Result<()> {
+    let mut original = File::open(from)?;
+    let mut copy = System.create(to, Access::Owner)?;
+    let copied = io::copy(&mut original, &mut copy).and_then(|_| copy.sync_all());
+    // Half a copy would only take space, on a disk that is probably full.
+    copied.inspect_err(|_| drop(fs::remove_file(to)))
+}
+
 /// Writes all of `bytes`. A short write is no error by itself: the next one returns the reason.
 pub(crate) fn write_all(disk: &mut impl Disk, mut bytes: &[u8]) -> io::Result<()> {
     while !bytes.is_empty() {
@@ -158,4 +169,21 @@ pub(crate) fn write_all(disk: &mut impl Disk, mut bytes: &[u8]) -> io::Result<()
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_cannot_be_linked_is_copied_but_replaces_nothing() {
+        let elsewhere = Path::new("/proc/self/cmdline");
+        let folder = tempfile::tempdir().unwrap();
+        let second = folder.path().join("second");
+        System.link(elsewhere, &second).unwrap();
+        let taken = System.link(elsewhere, &second).unwrap_err();
+        assert_eq!(taken.kind(), io::ErrorKind::AlreadyExists);
+        assert_eq!(fs::read(second).unwrap(), fs::read(elsewhere).unwrap());
+    }
 }

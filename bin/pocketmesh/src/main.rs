@@ -28,7 +28,7 @@ mod wait;
 
 use clap::Parser;
 use cli::Cli;
-use pocketmesh_node::sandbox::EXECUTOR_COMMAND;
+use pocketmesh_node::sandbox::{EXECUTOR_COMMAND, survive_forbidden_calls};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
@@ -40,6 +40,7 @@ fn main() -> ExitCode {
     {
         return pocketmesh_node::executor_main();
     }
+    survive_forbidden_calls();
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => return usage::show(&error),

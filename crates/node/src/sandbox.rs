@@ -1,4 +1,4 @@
-//! Starts the executor of programs, as the owner's settings say.
+//! Starts the executor of programs, as the owner's settings say and as the system allows.
 
 use crate::home::{Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_sandbox::sealed::{Sealed, SealedConfig, SealedError};
@@ -9,6 +9,8 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
+
+pub use pocketmesh_sandbox::platform::{Platform, survive_forbidden_calls};
 
 /// The hidden command that turns a process of this binary into an executor.
 pub const EXECUTOR_COMMAND: &str = "executor";
@@ -68,10 +70,12 @@ pub fn this_binary() -> io::Result<PathBuf> {
 pub fn sealed(plan: ExecutorOptions) -> Result<SealedConfig, StartError> {
     let command = this_binary().map_err(StartError::Binary)?;
     let usual = SealedConfig::new(command, vec![EXECUTOR_COMMAND.into()], plan.executors);
+    let platform = Platform::detect();
     Ok(SealedConfig {
         queue: plan.queue.saturating_sub(plan.executors.get()),
         cache_dir: plan.cache_dir,
-        backend: backend(plan.settings),
+        backend: backend(plan.settings, platform),
+        scarce_address_space: platform.scarce_address_space,
         memory: plan.memory,
         compile_memory: plan
             .compile_memory
@@ -82,9 +86,12 @@ pub fn sealed(plan: ExecutorOptions) -> Result<SealedConfig, StartError> {
 
 fn in_process(plan: ExecutorOptions, loader: Loader) -> Result<Pool, StartError> {
     let threads = plan.executors;
+    let platform = Platform::detect();
     let engine = Engine::new(&Config {
         cache_dir: plan.cache_dir,
-        backend: backend(plan.settings),
+        backend: backend(plan.settings, platform),
+        scarce_address_space: platform.scarce_address_space,
+        pooling: !platform.scarce_address_space,
         slots: u32::try_from(threads.get()).unwrap_or(u32::MAX),
         ..Config::default()
     })?;
@@ -92,9 +99,9 @@ fn in_process(plan: ExecutorOptions, loader: Loader) -> Result<Pool, StartError>
     Pool::start(PoolConfig { threads, queue }, engine, loader).map_err(StartError::Threads)
 }
 
-fn backend(settings: Sandbox) -> Backend {
+fn backend(settings: Sandbox, platform: Platform) -> Backend {
     match settings.backend {
-        SandboxBackend::Compiled => Backend::Cranelift,
-        SandboxBackend::Interpreted => Backend::Pulley,
+        SandboxBackend::Compiled if platform.allows_machine_code => Backend::Cranelift,
+        SandboxBackend::Compiled | SandboxBackend::Interpreted => Backend::Pulley,
     }
 }

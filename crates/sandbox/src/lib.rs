@@ -22,6 +22,8 @@ mod deadline;
 mod engine;
 mod executor;
 mod limiter;
+#[cfg(unix)]
+pub mod platform;
 mod pool;
 mod profile;
 mod program;

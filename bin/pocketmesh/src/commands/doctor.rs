@@ -3,6 +3,7 @@
 
 mod finding;
 mod machine;
+mod platform;
 mod reach;
 mod sandbox;
 mod seals;

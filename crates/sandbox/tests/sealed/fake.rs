@@ -3,6 +3,7 @@
 //! They encode frames as `specs/execution.md` defines them, and share no code with the daemon that
 //! they try to deceive.
 
+use rustix::process::{Signal, getpid, kill_process};
 use std::io::{self, Read, Write};
 use std::process::{ChildStdin, Command, ExitCode, Stdio};
 
@@ -63,6 +64,7 @@ fn relay(mode: &str, notes: Option<String>) -> io::Result<()> {
     loop {
         let frame = read_frame(&mut from)?;
         match frame[0] {
+            COMPILED if mode == "killed" => kill_process(getpid(), Signal::KILL)?,
             READY | COMPILED | HELD => io::stdout().write_all(&frame)?,
             _ => lie(mode, frame)?,
         }

@@ -171,7 +171,7 @@ fn runner_with(check: impl FnOnce(&Path)) {
     check(Path::new(&format!("/proc/{}", child.pid)));
 }
 
-fn an_executor_has_nothing_open_but_its_pipes() {
+pub fn an_executor_has_nothing_open_but_its_pipes() {
     // Without the close-on-exec flag, a child inherits this descriptor.
     let leaked = std::fs::File::open("/dev/null").expect("a file");
     rustix::io::fcntl_setfd(&leaked, rustix::io::FdFlags::empty()).expect("flags");

@@ -5,6 +5,8 @@
 //! lies, or as a process that seals itself and attempts what it should not be able to do. That is
 //! why it has a `main` of its own. Each file covers one concern; `rig` has what they share.
 
+#[cfg(target_os = "linux")]
+mod android;
 mod attempts;
 mod fake;
 mod faults;
@@ -49,6 +51,8 @@ fn test() -> ExitCode {
         inside::CLAIMS,
         share::CLAIMS,
         idle::CLAIMS,
+        #[cfg(target_os = "linux")]
+        android::CLAIMS,
     ]
     .concat();
     let trial = |(name, claim): Claim| {

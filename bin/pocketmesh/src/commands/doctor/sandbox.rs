@@ -1,9 +1,10 @@
 //! Checks that programs run here, how well they are sealed off, and how fast they compute.
 
 use super::finding::Finding;
-use super::seals;
+use super::{platform, seals};
 use pocketmesh_node::home::{Provide, Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_node::local::{self, LocalTask};
+use pocketmesh_node::sandbox::Platform;
 use pocketmesh_types::Price;
 
 /// The smallest program: `(module (func (export "_start")))`.
@@ -21,7 +22,9 @@ const TYPICAL_SECONDS: f64 = 1.0 / 3.0;
 pub async fn check(sandbox: Sandbox, provide: &Provide) -> Vec<Finding> {
     let price = provide.price;
     let checked = tokio::task::spawn_blocking(move || {
-        let mut findings = vec![programs(sandbox)];
+        let found = Platform::detect();
+        let mut findings = vec![programs(sandbox, found)];
+        findings.extend(platform::findings(sandbox, found));
         findings.extend(seal(sandbox));
         findings.push(speed(sandbox, price));
         findings
@@ -87,7 +90,7 @@ fn suggest(seconds_per_gigafuel: f64) -> u64 {
         .max(1.0) as u64
 }
 
-fn programs(sandbox: Sandbox) -> Finding {
+fn programs(sandbox: Sandbox, platform: Platform) -> Finding {
     let task = LocalTask {
         program: SMALLEST.to_vec(),
         name: "doctor".into(),
@@ -96,7 +99,10 @@ fn programs(sandbox: Sandbox) -> Finding {
     match local::run(task, sandbox) {
         Ok(ran) if ran.outcome.is_success() => {
             let backend = match sandbox.backend {
-                SandboxBackend::Compiled => "compiled to machine code",
+                SandboxBackend::Compiled if platform.allows_machine_code => {
+                    "compiled to machine code"
+                }
+                SandboxBackend::Compiled => "interpreted, because this system forbids machine code",
                 SandboxBackend::Interpreted => "interpreted",
             };
             Finding::ok(

@@ -44,9 +44,13 @@ fn landlock(seal: &Seal) -> Feature {
             Some(4 | 5) => "no file can be opened, no TCP connection made",
             _ => "no file can be opened",
         },
-        without: "only seccomp keeps executors from your files",
+        without: if seal.system_calls {
+            "only seccomp keeps executors from your files"
+        } else {
+            "executors can open your files"
+        },
         remedy: "use Linux 5.13 or later, with `landlock` among the kernel's security modules \
-                 (lsm=…)",
+                 (lsm=…); Android offers it to no app",
     }
 }
 

@@ -14,6 +14,7 @@ use rustix::io::{Errno, ioctl_fionbio};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{self, Read};
 use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, ExitStatus};
 use std::time::{Duration, Instant};
 
@@ -430,6 +431,14 @@ impl Link {
             Ok(status) => format!("{status}: {words}"),
             Err(error) => error.to_string(),
         }
+    }
+
+    /// Whether `SIGKILL` ended the child before it had used `processor_time`. Call this only after
+    /// the child has died.
+    pub(super) fn was_killed_before(&mut self, processor_time: Duration) -> bool {
+        let used = self.clock.and_then(ProcessClock::read);
+        let signal = self.reap().ok().and_then(|status| status.signal());
+        signal == Some(libc::SIGKILL) && used.is_some_and(|used| used < processor_time)
     }
 
     /// Counts the child's processor time. `None` if the system does not.

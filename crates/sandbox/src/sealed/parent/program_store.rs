@@ -211,11 +211,15 @@ impl ProgramStore {
         exchange: impl FnOnce(&mut Link, Wasm, &Wait<'_>) -> Exchange<T>,
     ) -> Result<T, LoadError> {
         let wasm = Wasm::new(id, wasm)?;
+        let cpu_s = cpu_s_of(wasm.len);
         let mut link = self
-            .start(Role::Compiler, cpu_s_of(wasm.len), wait)
+            .start(Role::Compiler, cpu_s, wait)
             .map_err(no_compiler)?;
         let wait = wait.at_most(self.compile_time);
         let answer = exchange(&mut link, wasm, &wait);
+        // Our limit on processor time kills too. Far below it, the program is not to blame.
+        let was_killed = matches!(answer, Err(LinkError::Died(_)))
+            && link.was_killed_before(Duration::from_secs(cpu_s / 2));
         let end = link.terminate();
         let answer = answer.map_err(|error| {
             tracing::warn!(
@@ -225,6 +229,9 @@ impl ProgramStore {
                 "checking or compiling a program failed"
             );
             match error {
+                _ if was_killed => {
+                    ProgramError::NoCompiler("the system killed the compiler".into()).into()
+                }
                 LinkError::Interrupted => ProgramError::NoCompiler(error.to_string()).into(),
                 LinkError::TimedOut | LinkError::Died(_) | LinkError::StoreFailed(_) => {
                     ProgramError::TooExpensive.into()

@@ -22,10 +22,8 @@ const SESSION_PRIORITY: &str = "/proc/self/autogroup";
 
 /// The steps that must come before anything is opened or started.
 pub(super) fn detach() -> Seal {
-    // SAFETY: this is the first thing that the process does, so nothing in it owns a descriptor
-    // from 3 on yet.
-    #[expect(unsafe_code, reason = "no crate offers a safe call for it")]
-    let closed = unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, 0) };
+    crate::platform::survive_forbidden_calls();
+    let descriptors_closed = close_descriptors().is_ok();
     let dies = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
     // If it still manages to create a file, other users cannot read it.
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
@@ -33,10 +31,29 @@ pub(super) fn detach() -> Seal {
     // other descriptors of the pipe, but nobody else uses them.
     let _ = rustix::io::ioctl_fionbio(std::io::stderr(), true);
     Seal {
-        descriptors_closed: closed == 0,
+        descriptors_closed,
         dies_with_parent: dies.is_ok(),
         ..Seal::default()
     }
+}
+
+/// Closes every descriptor but the three pipes.
+#[expect(unsafe_code, reason = "no crate offers a safe call for it")]
+fn close_descriptors() -> std::io::Result<()> {
+    // SAFETY: the process has only just started, so nothing in it owns a descriptor from 3 on.
+    if unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, 0) } == 0 {
+        return Ok(());
+    }
+    // Linux before 5.9 lacks that call, and older versions of Android forbid it.
+    let mut open = Vec::new();
+    for entry in std::fs::read_dir("/proc/self/fd")? {
+        open.extend(entry?.file_name().to_string_lossy().parse::<libc::c_int>());
+    }
+    for descriptor in open.into_iter().filter(|&number| number >= 3) {
+        // SAFETY: as above. The descriptor of the listing is closed already, and was not reused.
+        unsafe { libc::close(descriptor) };
+    }
+    Ok(())
 }
 
 /// The steps that must come after the engine has read what it needs from the machine.

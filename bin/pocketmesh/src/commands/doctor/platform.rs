@@ -1,0 +1,54 @@
+//! What the operating system denies to executors. On most desktops there is nothing to report.
+
+use super::finding::Finding;
+use pocketmesh_node::home::{Sandbox, SandboxExecutor};
+use pocketmesh_node::sandbox::Platform;
+use std::process::Command;
+
+/// The API level of Android 12, which began to kill the child processes of apps.
+const ANDROID_12: u32 = 31;
+/// The property behind the developer option that turns this off.
+const KILLER_PROPERTY: &str = "persist.sys.fflag.override.settings_enable_monitor_phantom_procs";
+
+/// One finding for each restriction that was found.
+pub fn findings(sandbox: Sandbox, platform: Platform) -> Vec<Finding> {
+    let addresses = platform.scarce_address_space.then(|| {
+        let text = "scarce, as on most phones: tasks reserve little of it, and run more slowly";
+        Finding::ok("address space", text)
+    });
+    [addresses, cpu_share(sandbox), process_killer()]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+/// The duty cycle needs a process to stop, and the clock of that process.
+fn cpu_share(sandbox: Sandbox) -> Option<Finding> {
+    let remedy = if cfg!(not(any(target_os = "linux", target_os = "android"))) {
+        "share fewer cores: `cores` in [provide]"
+    } else if sandbox.executor == SandboxExecutor::InProcess {
+        "set `executor = \"sealed\"` in [sandbox]"
+    } else {
+        return None;
+    };
+    let text = "cannot be enforced: each task may use a whole core";
+    Some(Finding::lacks("CPU share", text).remedy(remedy))
+}
+
+fn process_killer() -> Option<Finding> {
+    let level: u32 = android_property("ro.build.version.sdk")?.parse().ok()?;
+    if level < ANDROID_12 || android_property(KILLER_PROPERTY)? == "false" {
+        return None;
+    }
+    let text = "may kill long tasks, and the daemon, while Termux is in the background";
+    Some(Finding::lacks("Android", text).remedy(
+        "turn on \"Disable child process restrictions\" in the developer options; before Android \
+         14, see the Termux guide",
+    ))
+}
+
+/// `None` on other systems, and empty if the property is not set.
+fn android_property(name: &str) -> Option<String> {
+    let output = Command::new("getprop").arg(name).output().ok()?;
+    Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}

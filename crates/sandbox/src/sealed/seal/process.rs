@@ -118,7 +118,8 @@ fn lower_priority(has_own_session: bool) -> bool {
     if has_own_session {
         let _ = std::fs::write(SESSION_PRIORITY, LOWEST_PRIORITY.to_string());
     }
-    let param = libc::sched_param { sched_priority: 0 };
+    // The kernel's `sched_param` is this one number. musl's has more fields.
+    let param: libc::c_int = 0;
     // SAFETY: the pointer is to a live value of the right type. This is a direct call because
     // musl's wrapper always fails.
     #[expect(unsafe_code, reason = "no crate offers a safe call for it")]

@@ -7,7 +7,11 @@ use crate::{
     gossip::{self, Gossip},
     identity, kademlia,
     names::Names,
-    nat::{autonat, public_only::PublicOnly, relay},
+    nat::{
+        autonat, circuits,
+        public_only::{self, PublicOnly},
+        relay,
+    },
     streams,
     traffic::Meters,
     transport,
@@ -47,7 +51,7 @@ pub(crate) struct Behaviour {
     pub(crate) autonat: autonat::Behaviour,
     pub(crate) dial_back: PublicOnly<libp2p::autonat::v2::server::Behaviour>,
     pub(crate) relay: relay::Behaviour,
-    circuits: libp2p::relay::client::Behaviour,
+    circuits: circuits::Behaviour,
     pub(crate) hole_punching: PublicOnly<dcutr::Behaviour>,
 }
 
@@ -56,7 +60,7 @@ impl Behaviour {
         key: &Keypair,
         config: &Config,
         names: &Names,
-        circuits: libp2p::relay::client::Behaviour,
+        circuits: circuits::Behaviour,
     ) -> Result<Self, String> {
         let me = key.public().to_peer_id();
         let identify = identify::Config::new(names.identity(), key.public())
@@ -98,7 +102,9 @@ fn connection_limits(limits: &Limits) -> ConnectionLimits {
         .with_max_established_incoming(Some(limits.inbound()))
         .with_max_established_per_peer(Some(CONNECTIONS_PER_PEER_MAX))
         .with_max_pending_incoming(Some(limits.connections_pending))
-        .with_max_pending_outgoing(Some(limits.connections_pending))
+        .with_max_pending_outgoing(Some(
+            limits.connections_pending + 2 * public_only::DIALS_MAX as u32,
+        ))
 }
 
 /// Multicast discovery, if the system permits it. Phones and sandboxes often do not, and the
@@ -120,7 +126,7 @@ pub(crate) fn build_swarm(
     let (through_relays, circuits) = libp2p::relay::client::new(me);
     let transport =
         transport::build(&key, through_relays, meters).map_err(|error| error.to_string())?;
-    let behaviour = Behaviour::new(&key, config, names, circuits)?;
+    let behaviour = Behaviour::new(&key, config, names, circuits::Behaviour::new(circuits))?;
     let settings = libp2p::swarm::Config::with_tokio_executor()
         .with_idle_connection_timeout(IDLE_TIMEOUT)
         .with_smart_dial();

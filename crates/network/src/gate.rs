@@ -6,6 +6,7 @@ use crate::{address, identity};
 use libp2p::{
     Multiaddr, PeerId,
     core::{Endpoint, transport::PortUse},
+    multiaddr::Protocol,
     swarm::{
         ConnectionClosed, ConnectionDenied, ConnectionId, FromSwarm, ListenFailure,
         NetworkBehaviour, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
@@ -32,6 +33,8 @@ const CONNECTION_RATE: Rate = Rate {
     burst: 32,
     per_second: 1,
 };
+/// Inbound circuits being set up. They leave some slots to direct connections.
+const PENDING_CIRCUITS_MAX: usize = 24;
 /// Prefixes whose rate is tracked. Those that have been quiet for a while are forgotten.
 const TRACKED_PREFIXES_MAX: usize = 4096;
 
@@ -48,6 +51,8 @@ pub(crate) enum Refusal {
     TooFrequent,
     #[error("the owner's rules keep this device offline: see `pocketmesh status --why`")]
     Offline,
+    #[error("the peer is not the one that its relay has named")]
+    OtherSource,
 }
 
 /// The admission rules and the counts that they need.
@@ -59,6 +64,8 @@ pub(crate) struct Behaviour {
     /// Inbound connections being set up. They count too: otherwise one prefix could take every slot
     /// with handshakes that never finish.
     pending: HashMap<ConnectionId, Prefix>,
+    /// Inbound circuits being set up, with the peer that their relay names.
+    circuits: HashMap<ConnectionId, PeerId>,
     per_prefix_max: usize,
     started: Instant,
     rates: Buckets<Prefix>,
@@ -72,6 +79,7 @@ impl Behaviour {
             banned: HashMap::new(),
             per_prefix: HashMap::new(),
             pending: HashMap::new(),
+            circuits: HashMap::new(),
             per_prefix_max,
             started: Instant::now(),
             rates: Buckets::new(CONNECTION_RATE, TRACKED_PREFIXES_MAX),
@@ -144,6 +152,7 @@ impl Behaviour {
 
     /// The handshake succeeded or failed. After a success [`Self::on_established`] follows.
     fn on_handshake_ended(&mut self, connection: ConnectionId) {
+        self.circuits.remove(&connection);
         if let Some(prefix) = self.pending.remove(&connection) {
             self.release(prefix);
         }
@@ -189,6 +198,19 @@ impl NetworkBehaviour for Behaviour {
         self.check_prefix(remote).map_err(ConnectionDenied::new)?;
         self.check_rate(remote, self.started.elapsed())
             .map_err(ConnectionDenied::new)?;
+        // The remote address of a circuit is just the name of its source.
+        if let Some(Protocol::P2p(source)) = remote.iter().next() {
+            let is_repeated = self
+                .circuits
+                .values()
+                .filter(|other| **other == source)
+                .count()
+                > 1;
+            if is_repeated || self.circuits.len() >= PENDING_CIRCUITS_MAX {
+                return Err(ConnectionDenied::new(Refusal::TooFrequent));
+            }
+            self.circuits.insert(connection, source);
+        }
         self.on_pending(connection, remote);
         Ok(())
     }
@@ -200,6 +222,14 @@ impl NetworkBehaviour for Behaviour {
         _: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
+        // Otherwise one client of a relay could come under any number of names.
+        if self
+            .circuits
+            .get(&connection)
+            .is_some_and(|source| *source != peer)
+        {
+            return Err(ConnectionDenied::new(Refusal::OtherSource));
+        }
         self.on_handshake_ended(connection);
         self.check_prefix(remote).map_err(ConnectionDenied::new)?;
         self.check_peer(&peer).map_err(ConnectionDenied::new)?;

@@ -125,7 +125,10 @@ impl Shared {
 
     pub(crate) fn listen(&self, address: &Multiaddr) {
         let mut listening = lock(&self.listening);
-        if !listening.contains(address) {
+        // A link-local address cannot be dialled without the name of an interface.
+        let is_link_local =
+            matches!(address.iter().next(), Some(Protocol::Ip6(ip)) if ip.is_unicast_link_local());
+        if !is_link_local && !listening.contains(address) {
             listening.push(address.clone());
         }
     }

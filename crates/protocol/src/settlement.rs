@@ -136,8 +136,9 @@ impl<D: SettlementDriver + 'static> State<D> {
             if !self.bookkeeper.is_paying(&worker) && !self.outgoing.is_paying(&worker) {
                 let lane = self.outgoing.lane(&worker);
                 let mut receipts = self.granted.take_due(me, worker, lane);
+                let is_new = self.accounts().standing(&worker).given == Credits::default();
                 if receipts.len() < limits::RECEIPTS_PER_VOUCHER_MAX
-                    && let Some((bytes, per_gib)) = self.relaying.take_due(&worker)
+                    && let Some((bytes, per_gib)) = self.relaying.take_due(&worker, is_new)
                 {
                     let previous = self.accounts().given(&worker, lane).0.root();
                     receipts.push(Receipt::for_relaying(

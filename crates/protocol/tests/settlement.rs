@@ -1153,7 +1153,17 @@ impl World {
     fn relay(&mut self, billed: u64, carried: u64) -> [Vec<Effect>; 2] {
         self.now = self.now + Duration::from_secs(15);
         let now = self.now;
-        let reading = |peer, by_us, for_us| [(peer, Relayed { by_us, for_us })].into();
+        let reading = |peer, by_us, for_us| {
+            [(
+                peer,
+                Relayed {
+                    by_us,
+                    for_us,
+                    streams: 0,
+                },
+            )]
+            .into()
+        };
         self.worker()
             .on_relayed(reading(CLIENT, billed, 0), RELAY_PRICE, now);
         for effect in self.worker().take_effects() {

@@ -67,4 +67,6 @@ pub struct Relayed {
     pub by_us: u64,
     /// This peer was the client of a relay.
     pub for_us: u64,
+    /// The number of streams in which it was the client.
+    pub streams: u64,
 }

@@ -32,7 +32,7 @@ use crate::{
     streams,
 };
 use dials::Attempt;
-use futures::{FutureExt, StreamExt, stream::SelectAll};
+use futures::{FutureExt, StreamExt};
 use libp2p::{
     Multiaddr, Stream, Swarm,
     gossipsub::TopicHash,
@@ -95,7 +95,7 @@ pub(crate) struct Driver {
     /// The peers that the caller has business with.
     partners: Vec<PeerId>,
     reach: Reach,
-    mappings: SelectAll<Mappings>,
+    mappings: Mappings,
     roaming: Roaming,
     discovery: Discovery,
     next_feeler: Instant,
@@ -130,7 +130,7 @@ impl Driver {
             rules: shared.rules.subscribe(),
             partners: Vec::new(),
             reach: Reach::default(),
-            mappings: SelectAll::new(),
+            mappings: Mappings::new(),
             roaming: Roaming::new(wildcards),
             next_feeler: now + dials::FEELER_INTERVAL,
             discovery: Discovery::new(shared.me),
@@ -205,7 +205,10 @@ impl Driver {
                     self.on_tick();
                 }
                 Some(port) = self.mappings.next() => self.on_forwarded(port),
-                () = meters.relayed.due.notified() => self.notify(Event::Relayed),
+                () = meters.relayed.due.notified() => {
+                    self.note_use(meters.relayed.unread_peers());
+                    self.notify(Event::Relayed);
+                }
                 () = &mut tick => {
                     self.on_tick();
                     tick.set(sleep(idle));
@@ -334,6 +337,7 @@ impl Driver {
             BehaviourEvent::Mdns(mdns::Event::Discovered(peers)) => self.on_announced(peers),
             BehaviourEvent::Autonat(test) => self.on_tested(&test.tested_addr, test.result.is_ok()),
             BehaviourEvent::HolePunching(event) => tracing::debug!(?event, "hole punching"),
+            BehaviourEvent::Circuits(event) => self.on_circuit_event(event),
             BehaviourEvent::Streams(inbound) => self.on_inbound_stream(inbound),
             _ => {}
         }

@@ -5,6 +5,7 @@ use super::Driver;
 use crate::{
     address::{self, ADDRESSES_PER_PEER_MAX, Socket, Transport},
     config::{DhtRole, Participation},
+    discovery::backoff,
     event::Event,
     handle::Reachability,
     lock::lock,
@@ -21,15 +22,19 @@ use std::{
 /// lied. Each test costs up to 100 kB.
 const RETEST: Duration = Duration::from_secs(3600);
 
+/// Neighbours hear of changes no more often. They ban a peer that reports more than once a second.
+const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(1500);
+
 /// What the driver knows about the way to this peer.
 #[derive(Default)]
 pub(super) struct Reach {
     pub(super) evidence: Evidence,
-    /// The addresses of the last round of tests, and when it began.
-    last_round: Option<(BTreeSet<Socket>, Instant)>,
+    /// When the last round of tests began.
+    last_round: Option<Instant>,
     /// Rounds since the network changed. Neighbours that keep naming new addresses cause ever fewer.
     rounds: u32,
-    has_asked_router: bool,
+    asked_router: Option<Instant>,
+    announced: Option<Instant>,
     /// Whether neighbours have yet to hear of a change.
     pub(super) is_unannounced: bool,
 }
@@ -37,21 +42,15 @@ pub(super) struct Reach {
 impl Driver {
     /// Brings addresses, relays and roles up to date.
     pub(super) fn update_reachability(&mut self, now: Instant) {
-        // One tick after the change, when the connections have learned of it.
-        if std::mem::take(&mut self.reach.is_unannounced) {
-            let neighbours: Vec<_> = self.swarm.connected_peers().copied().collect();
-            self.swarm.behaviour_mut().identify.push(neighbours);
-        }
+        self.announce(now);
         self.gather_evidence();
         self.test_addresses(now);
         let nat = self.reach.evidence.nat();
         let public = self.reach.evidence.public();
-        if matches!(nat, Nat::Cone | Nat::Symmetric) {
-            self.ask_router();
-        }
         // Many peers have no IPv6, so a public address of that family is not enough.
         let needs_relay = !public.iter().any(|socket| socket.ip.is_ipv4());
         let circuits = if needs_relay {
+            self.ask_router(now);
             self.keep_reservations(now)
         } else {
             Vec::new()
@@ -70,6 +69,19 @@ impl Driver {
                 && self.config.dht == DhtRole::Server
                 && matches!(nat, Nat::Open | Nat::Unknown),
         });
+    }
+
+    /// Tells our neighbours of a change. That is at least one tick later, when all connections know it.
+    fn announce(&mut self, now: Instant) {
+        let is_due = self
+            .reach
+            .announced
+            .is_none_or(|at| at + ANNOUNCE_INTERVAL <= now);
+        if is_due && std::mem::take(&mut self.reach.is_unannounced) {
+            self.reach.announced = Some(now);
+            let neighbours: Vec<_> = self.swarm.connected_peers().copied().collect();
+            self.swarm.behaviour_mut().identify.push(neighbours);
+        }
     }
 
     pub(super) fn gather_evidence(&mut self) {
@@ -100,11 +112,13 @@ impl Driver {
         }
         let reach = &mut self.reach;
         let candidates = reach.evidence.candidates();
-        let is_due = reach.last_round.as_ref().is_none_or(|(tested, at)| {
-            if candidates.is_subset(tested) {
-                !self.config.frugal && *at + RETEST <= now
+        let is_due = reach.last_round.is_none_or(|at| {
+            // A test that times out has no result.
+            let has_result = |socket| reach.evidence.tested.contains_key(socket);
+            if candidates.iter().all(has_result) {
+                !self.config.frugal && at + RETEST <= now
             } else {
-                *at + crate::discovery::backoff(autonat::ROUND, reach.rounds - 1, RETEST) <= now
+                at + backoff(autonat::ROUND, reach.rounds - 1, RETEST) <= now
             }
         });
         let autonat = &mut self.swarm.behaviour_mut().autonat;
@@ -114,7 +128,7 @@ impl Driver {
                 .evidence
                 .tested
                 .retain(|socket, _| candidates.contains(socket));
-            reach.last_round = Some((candidates, now));
+            reach.last_round = Some(now);
             reach.rounds += 1;
         }
     }
@@ -126,11 +140,20 @@ impl Driver {
         self.reach.evidence.tested.extend(result);
     }
 
-    fn ask_router(&mut self) {
-        if self.config.port_mapping && !std::mem::replace(&mut self.reach.has_asked_router, true) {
-            let mut sockets = self.reach.evidence.listening.clone();
+    /// Asks again every hour, for as long as we have no public address of IPv4.
+    fn ask_router(&mut self, now: Instant) {
+        let is_due = self.reach.asked_router.is_none_or(|at| at + RETEST <= now);
+        let evidence = &mut self.reach.evidence;
+        let is_online = evidence
+            .observations
+            .iter()
+            .any(|seen| seen.seen_at.ip.is_ipv4());
+        if self.config.port_mapping && is_due && is_online {
+            let mut sockets = evidence.listening.clone();
             sockets.retain(|own| own.ip.is_ipv4() && self.roaming.routes.contains(&own.ip));
-            self.mappings.push(mapping::request(&sockets));
+            evidence.forwarded.clear();
+            self.mappings = mapping::request(&sockets);
+            self.reach.asked_router = Some(now);
         }
     }
 

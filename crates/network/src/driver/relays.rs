@@ -2,10 +2,11 @@
 
 use super::Driver;
 use crate::{
-    address, identity,
+    address::{self, Socket},
+    identity,
     peers::{Peer, Reservation},
 };
-use libp2p::{Multiaddr, core::transport::ListenerId, multiaddr::Protocol};
+use libp2p::{Multiaddr, core::transport::ListenerId, multiaddr::Protocol, relay::client};
 use pocketmesh_types::{Direction, PeerId};
 use std::{
     collections::BTreeSet,
@@ -16,6 +17,8 @@ use std::{
 const RELAYS_WANTED: usize = 2;
 /// A relay that has refused us is not asked again for this long.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(60);
+/// The same after a reservation has ended.
+const RENEWAL_PAUSE: Duration = Duration::from_secs(2);
 
 impl Driver {
     /// Asks the nearest relays among our neighbours until we have enough. Returns the addresses
@@ -27,7 +30,7 @@ impl Driver {
             .peers
             .iter_mut()
             .filter(|(_, entry)| entry.is_relay)
-            .filter_map(|(peer, entry)| Some((circuit(*peer, entry)?, entry)))
+            .filter_map(|(peer, entry)| Some((circuit(*peer, entry, self.discovery.addresses_of(peer))?, entry)))
             .filter(|(circuit, _)| accepts_local || address::prefix(circuit).is_some())
             .filter(|(_, entry)| !matches!(entry.reservation, Reservation::Refused { until } if now < until))
             .collect();
@@ -46,6 +49,7 @@ impl Driver {
                 }
             }
         }
+        self.shared.meters.relayed.set_relays(self.relays_in_use());
         accepted.sort();
         accepted
     }
@@ -59,11 +63,35 @@ impl Driver {
 
     /// A relay has refused our request, or its connection has closed.
     pub(super) fn on_reservation_ended(&mut self, listener: ListenerId) {
-        let until = Instant::now() + REFUSAL_PAUSE;
-        match self.reservation(listener) {
-            Some(held @ Reservation::Accepted(_)) => *held = Reservation::None,
-            Some(requested) => *requested = Reservation::Refused { until },
-            None => {}
+        if let Some(reservation) = self.reservation(listener) {
+            let pause = match reservation {
+                Reservation::Accepted(_) => RENEWAL_PAUSE,
+                _ => REFUSAL_PAUSE,
+            };
+            *reservation = Reservation::Refused {
+                until: Instant::now() + pause,
+            };
+        }
+    }
+
+    /// Bans a relay whose reservation does not last as long as its connection. Each renewal would cost
+    /// us traffic and memory.
+    pub(super) fn on_circuit_event(&mut self, event: Result<client::Event, libp2p::PeerId>) {
+        let (Err(relay)
+        | Ok(client::Event::ReservationReqAccepted {
+            relay_peer_id: relay,
+            renewal: true,
+            ..
+        })) = event
+        else {
+            return;
+        };
+        if let Some(relay) = identity::ours_of(&relay) {
+            self.ban(
+                relay,
+                "a relay broke the rules",
+                &"its reservation has a wrong expiry",
+            );
         }
     }
 
@@ -84,10 +112,21 @@ impl Driver {
     }
 }
 
-/// The address through a relay. It begins with one at which the relay has answered us.
-fn circuit(relay: PeerId, entry: &Peer) -> Option<Multiaddr> {
-    let mut links = entry.links.values();
-    let link = links.find(|link| link.direction == Direction::Outbound && !link.is_relayed())?;
+/// The address through a relay that has answered our dial. Everybody can dial IPv4 and TCP, so we
+/// prefer those among its `known` addresses.
+fn circuit(relay: PeerId, entry: &Peer, known: &[Multiaddr]) -> Option<Multiaddr> {
+    let dialled = entry
+        .links
+        .values()
+        .filter(|link| link.direction == Direction::Outbound);
+    let answered = dialled.filter_map(|link| Socket::of(&link.address)).min()?;
+    let public = known
+        .iter()
+        .filter_map(Socket::of)
+        .filter(Socket::is_public);
+    let best = public
+        .min_by_key(|socket| (socket.ip.is_ipv6(), *socket))
+        .unwrap_or(answered);
     let relay = Protocol::P2p(identity::libp2p_of(relay));
-    Some(link.address.clone().with(relay).with(Protocol::P2pCircuit))
+    Some(Multiaddr::from(best).with(relay).with(Protocol::P2pCircuit))
 }

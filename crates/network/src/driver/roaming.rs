@@ -89,6 +89,10 @@ impl Driver {
             self.mappings.clear();
             self.doubt_connections();
         } else if last_tick.elapsed().is_ok_and(|gap| gap >= SLEEP_MIN) {
+            // A port mapping may have expired, since our timers have slept too.
+            if !self.reach.evidence.forwarded.is_empty() {
+                self.reach = Reach::default();
+            }
             self.doubt_connections();
         }
         self.rebind();

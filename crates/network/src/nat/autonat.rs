@@ -4,6 +4,7 @@
 //! one again. So each round of tests gets a new client, which learns only the addresses that we
 //! choose, and is not polled after the round.
 
+use super::HasLeft;
 use crate::address::Socket;
 use libp2p::{
     Multiaddr, PeerId,
@@ -24,16 +25,7 @@ use std::{
 /// The length of a round. The client asks after 5 s, and a server answers within 10 s.
 pub(crate) const ROUND: Duration = Duration::from_secs(20);
 
-/// libp2p keeps the name of this type private, but not its variants.
 type OutboundEvent = <THandlerOutEvent<Inner> as HasLeft>::Left;
-
-trait HasLeft {
-    type Left;
-}
-
-impl<L, R> HasLeft for Either<L, R> {
-    type Left = L;
-}
 
 /// The client of the current round, and the connections that the next one has to be told of.
 #[derive(Default)]

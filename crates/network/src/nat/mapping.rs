@@ -4,7 +4,7 @@ use crate::address::{Socket, Transport};
 use crab_nat::{InternetProtocol, PortMapping, PortMappingOptions};
 use futures::{
     StreamExt,
-    stream::{self, BoxStream},
+    stream::{self, BoxStream, SelectAll},
 };
 use libp2p::{
     core::transport::ListenerId,
@@ -19,17 +19,18 @@ const RENEWAL_MIN: Duration = Duration::from_secs(30);
 
 /// Yields each outer port that the router has agreed to forward. The mappings are renewed for as
 /// long as the stream is polled.
-pub(crate) type Mappings = BoxStream<'static, (Transport, u16)>;
+pub(crate) type Mappings = SelectAll<Ports>;
+type Ports = BoxStream<'static, (Transport, u16)>;
 
 /// Asks for a mapping to each of `sockets`.
 pub(crate) fn request(sockets: &[Socket]) -> Mappings {
     let by_pcp = sockets.iter().copied().map(by_pcp);
-    stream::select_all(by_pcp.chain([by_upnp(sockets)])).boxed()
+    stream::select_all(by_pcp.chain([by_upnp(sockets)]))
 }
 
 /// libp2p's UPnP looks for a router only once. So it runs outside the swarm, and is replaced when
 /// the network changes.
-fn by_upnp(sockets: &[Socket]) -> Mappings {
+fn by_upnp(sockets: &[Socket]) -> Ports {
     let mut upnp = upnp::tokio::Behaviour::default();
     for &socket in sockets {
         upnp.on_swarm_event(FromSwarm::NewListenAddr(NewListenAddr {
@@ -45,7 +46,7 @@ fn by_upnp(sockets: &[Socket]) -> Mappings {
     mapped.map(|outer| (outer.transport, outer.port)).boxed()
 }
 
-fn by_pcp(socket: Socket) -> Mappings {
+fn by_pcp(socket: Socket) -> Ports {
     let next = move |held: Option<PortMapping>| async move {
         let mapping = match held {
             Some(mut mapping) => {

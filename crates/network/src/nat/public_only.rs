@@ -15,7 +15,7 @@ use libp2p::{
 };
 use pocketmesh_types::fairness::{Bucket, Rate};
 use std::{
-    collections::HashSet,
+    collections::{HashMap, HashSet},
     task::{Context, Poll, ready},
     time::Instant,
 };
@@ -26,12 +26,19 @@ const DIAL_RATE: Rate = Rate {
     per_second: 4,
 };
 
+/// Dials under way. A silent host holds each for seconds, which must not block our own dials.
+pub(crate) const DIALS_MAX: usize = 32;
+/// The part of them that one peer may cause.
+const DIALS_PER_PEER_MAX: usize = 6;
+
 /// Lets `B` dial only public addresses, and not too many. It learns of our own addresses only
 /// through [`suggest`](Self::suggest).
 pub(crate) struct PublicOnly<B> {
     inner: B,
     /// The dials of `inner`, and the connections that came of them.
     dials: HashSet<ConnectionId>,
+    /// The dials that are under way, and for whom.
+    pending: HashMap<ConnectionId, Option<PeerId>>,
     budget: Bucket,
     started: Instant,
 }
@@ -41,6 +48,7 @@ impl<B: NetworkBehaviour> PublicOnly<B> {
         Self {
             inner,
             dials: HashSet::new(),
+            pending: HashMap::new(),
             budget: Bucket::full(DIAL_RATE, pocketmesh_types::Instant::default()),
             started: Instant::now(),
         }
@@ -56,10 +64,18 @@ impl<B: NetworkBehaviour> PublicOnly<B> {
         autonat::suggest(&mut self.inner, socket);
     }
 
-    fn admits(&mut self, addresses: &[Multiaddr]) -> bool {
+    fn admits(&mut self, peer: Option<PeerId>, addresses: &[Multiaddr]) -> bool {
         let is_public = |address| Socket::of(address).is_some_and(|socket| socket.is_public());
         let now = pocketmesh_types::Instant::default() + self.started.elapsed();
-        addresses.iter().all(is_public) && self.budget.take(addresses.len() as u128, DIAL_RATE, now)
+        self.pending.len() <= DIALS_MAX
+            && self
+                .pending
+                .values()
+                .filter(|other| **other == peer)
+                .count()
+                <= DIALS_PER_PEER_MAX
+            && addresses.iter().all(is_public)
+            && self.budget.take(addresses.len() as u128, DIAL_RATE, now)
     }
 }
 
@@ -70,11 +86,11 @@ impl<B: NetworkBehaviour> NetworkBehaviour for PublicOnly<B> {
     fn handle_pending_outbound_connection(
         &mut self,
         connection: ConnectionId,
-        _: Option<PeerId>,
+        peer: Option<PeerId>,
         addresses: &[Multiaddr],
         _: Endpoint,
     ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
-        if self.has_dialled(connection) && !self.admits(addresses) {
+        if self.has_dialled(connection) && !self.admits(peer, addresses) {
             return Err(ConnectionDenied::new(
                 "a private address, or too many dials",
             ));
@@ -108,7 +124,11 @@ impl<B: NetworkBehaviour> NetworkBehaviour for PublicOnly<B> {
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
         match event {
             FromSwarm::NewExternalAddrCandidate(_) => return,
-            FromSwarm::DialFailure(failed) => drop(self.dials.remove(&failed.connection_id)),
+            FromSwarm::DialFailure(failed) => {
+                self.dials.remove(&failed.connection_id);
+                self.pending.remove(&failed.connection_id);
+            }
+            FromSwarm::ConnectionEstablished(new) => drop(self.pending.remove(&new.connection_id)),
             FromSwarm::ConnectionClosed(closed) => drop(self.dials.remove(&closed.connection_id)),
             _ => {}
         }
@@ -129,7 +149,31 @@ impl<B: NetworkBehaviour> NetworkBehaviour for PublicOnly<B> {
         let action = ready!(self.inner.poll(cx));
         if let ToSwarm::Dial { opts } = &action {
             self.dials.insert(opts.connection_id());
+            self.pending
+                .insert(opts.connection_id(), opts.get_peer_id());
         }
         Poll::Ready(action)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_private_address_spoils_a_dial_and_the_rate_is_bounded() {
+        let mut guard = PublicOnly::new(libp2p::swarm::dummy::Behaviour);
+        let public: Multiaddr = "/ip4/9.9.9.9/tcp/1".parse().unwrap();
+        for host in [
+            "ip4/192.168.0.1",
+            "ip4/127.0.0.1",
+            "ip6/::ffff:10.0.0.1",
+            "dns/router",
+        ] {
+            let private = format!("/{host}/tcp/80").parse().unwrap();
+            assert!(!guard.admits(None, &[public.clone(), private]), "{host}");
+        }
+        assert!(guard.admits(None, &vec![public.clone(); 400]));
+        assert!(!guard.admits(None, &vec![public; 400]));
     }
 }

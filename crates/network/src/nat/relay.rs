@@ -1,18 +1,24 @@
 //! This peer as a relay: libp2p's circuit relay v2, with limits in bytes instead of its own.
 //!
-//! When libp2p's relay is switched on or off, it notifies all connections, and those that are
-//! relayed themselves panic. So this wrapper hides them from it.
+//! This wrapper avoids two faults of libp2p's relay:
+//!
+//! - When it is switched on or off, it notifies all connections, and those that are relayed
+//!   themselves panic. So they are hidden from it.
+//! - It never answers the eleventh of simultaneous requests for one client, and an offer brings a
+//!   hundred bidders. So requests wait in a queue.
 
+use super::HasLeft;
 use libp2p::{
     Multiaddr, PeerId,
     core::{Endpoint, transport::PortUse},
     relay::{self, Status},
     swarm::{
-        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
-        THandlerOutEvent, ToSwarm,
+        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, NotifyHandler, THandler,
+        THandlerInEvent, THandlerOutEvent, ToSwarm, derive_prelude::Either,
     },
 };
 use std::{
+    collections::HashMap,
     task::{Context, Poll},
     time::Duration,
 };
@@ -20,12 +26,24 @@ use std::{
 /// Circuits through a relay at once. Each takes 16 KiB, and the buffers of its two streams.
 const CIRCUITS_MAX: usize = 512;
 /// The part of them that one peer may open.
-const CIRCUITS_PER_PEER_MAX: usize = 64;
+const CIRCUITS_PER_PEER_MAX: usize = 16;
+/// Circuits to one client that are set up at once.
+const OPENING_MAX: usize = 8;
 /// Circuits and reservations end with their connections. libp2p wants a time limit too.
 const LIFE: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
+type Action = ToSwarm<relay::Event, THandlerInEvent<relay::Behaviour>>;
+type Order = <THandlerInEvent<relay::Behaviour> as HasLeft>::Left;
+type Report = <THandlerOutEvent<relay::Behaviour> as HasLeft>::Left;
+
 /// A relay that can be switched on and off.
-pub(crate) struct Behaviour(relay::Behaviour);
+pub(crate) struct Behaviour {
+    inner: relay::Behaviour,
+    /// The number of circuits that are being set up on each connection.
+    opening: HashMap<ConnectionId, usize>,
+    /// Further ones, oldest first.
+    waiting: Vec<(ConnectionId, Action)>,
+}
 
 impl Behaviour {
     /// A relay for at most `clients` peers. It is switched off.
@@ -42,7 +60,11 @@ impl Behaviour {
             circuit_src_rate_limiters: Vec::new(),
             ..relay::Config::default()
         };
-        let mut relay = Self(relay::Behaviour::new(me, config));
+        let mut relay = Self {
+            inner: relay::Behaviour::new(me, config),
+            opening: HashMap::new(),
+            waiting: Vec::new(),
+        };
         relay.switch(false);
         relay
     }
@@ -53,7 +75,7 @@ impl Behaviour {
         } else {
             Status::Disable
         };
-        self.0.set_status(Some(status));
+        self.inner.set_status(Some(status));
     }
 }
 
@@ -68,7 +90,7 @@ impl NetworkBehaviour for Behaviour {
         local: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.0
+        self.inner
             .handle_established_inbound_connection(connection, peer, local, remote)
     }
 
@@ -80,14 +102,20 @@ impl NetworkBehaviour for Behaviour {
         role: Endpoint,
         port: PortUse,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.0
+        self.inner
             .handle_established_outbound_connection(connection, peer, address, role, port)
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
-        if !matches!(event, FromSwarm::ConnectionEstablished(new) if new.endpoint.is_relayed()) {
-            self.0.on_swarm_event(event);
+        match event {
+            FromSwarm::ConnectionEstablished(new) if new.endpoint.is_relayed() => return,
+            FromSwarm::ConnectionClosed(closed) => {
+                self.opening.remove(&closed.connection_id);
+                self.waiting.retain(|(to, _)| *to != closed.connection_id);
+            }
+            _ => {}
         }
+        self.inner.on_swarm_event(event);
     }
 
     fn on_connection_handler_event(
@@ -96,10 +124,37 @@ impl NetworkBehaviour for Behaviour {
         connection: ConnectionId,
         event: THandlerOutEvent<Self>,
     ) {
-        self.0.on_connection_handler_event(peer, connection, event);
+        if let Either::Left(
+            Report::OutboundConnectNegotiated { .. }
+            | Report::OutboundConnectNegotiationFailed { .. },
+        ) = event
+            && let Some(opening) = self.opening.get_mut(&connection)
+        {
+            *opening = opening.saturating_sub(1);
+        }
+        self.inner
+            .on_connection_handler_event(peer, connection, event);
     }
 
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<relay::Event, THandlerInEvent<Self>>> {
-        self.0.poll(cx)
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Action> {
+        while let Poll::Ready(action) = self.inner.poll(cx) {
+            match action {
+                ToSwarm::NotifyHandler {
+                    handler: NotifyHandler::One(to),
+                    event: Either::Left(Order::NegotiateOutboundConnect { .. }),
+                    ..
+                } => self.waiting.push((to, action)),
+                _ => return Poll::Ready(action),
+            }
+        }
+        // Requests whose senders have left do not count towards libp2p's limit any more.
+        self.waiting.truncate(CIRCUITS_MAX);
+        let has_room = |(to, _): &(_, _)| self.opening.get(to) < Some(&OPENING_MAX);
+        let Some(next) = self.waiting.iter().position(has_room) else {
+            return Poll::Pending;
+        };
+        let (to, action) = self.waiting.remove(next);
+        *self.opening.entry(to).or_default() += 1;
+        Poll::Ready(action)
     }
 }

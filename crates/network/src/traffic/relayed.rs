@@ -1,9 +1,10 @@
 //! Meters relayed bytes, and enforces the limits of this peer as a relay. specs/nat.md §4.
 
 use crate::lock::lock;
-use pocketmesh_types::{PeerId, Prefix, Relayed};
+use libp2p::relay::{HOP_PROTOCOL_NAME, STOP_PROTOCOL_NAME};
+use pocketmesh_types::{Direction, PeerId, Prefix, Relayed};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Mutex,
     time::{Duration, Instant},
 };
@@ -66,6 +67,8 @@ struct State {
     /// `None` while this peer is no relay.
     limits: Option<RelayLimits>,
     today: Today,
+    /// The relays that may open circuits to us at our expense.
+    relays: BTreeSet<PeerId>,
     unread: BTreeMap<PeerId, Relayed>,
     unread_bytes: u64,
 }
@@ -109,6 +112,33 @@ impl RelayMeter {
         (left > 0).then(|| left.min(limits.free.saturating_sub(unpaid)))
     }
 
+    /// Sets the relays that we have asked to carry circuits to us.
+    pub(crate) fn set_relays(&self, relays: BTreeSet<PeerId>) {
+        lock(&self.state).relays = relays;
+    }
+
+    /// Our role in a new stream of `protocol`. A client opens `hop` to its relay, and the relay opens
+    /// `stop` to the other client.
+    pub(super) fn on_stream(
+        &self,
+        peer: PeerId,
+        protocol: &[u8],
+        direction: Direction,
+    ) -> Option<Role> {
+        let is_hop = protocol == HOP_PROTOCOL_NAME.as_ref().as_bytes();
+        let is_stop = protocol == STOP_PROTOCOL_NAME.as_ref().as_bytes();
+        let mut state = lock(&self.state);
+        let role = match direction {
+            Direction::Inbound if is_hop => Role::Relay,
+            Direction::Outbound if is_stop => Role::Relay,
+            Direction::Outbound if is_hop => Role::Client,
+            Direction::Inbound if is_stop && state.relays.contains(&peer) => Role::Client,
+            _ => return None,
+        };
+        entry(&mut state.unread, peer).streams += u64::from(role == Role::Client);
+        Some(role)
+    }
+
     pub(super) fn count(&self, remote: Remote, role: Role, bytes: u64) {
         let state = &mut *lock(&self.state);
         let unread = entry(&mut state.unread, remote.peer);
@@ -133,6 +163,11 @@ impl RelayMeter {
         if let Some(unpaid) = lock(&self.state).today.unpaid.get_mut(client) {
             *unpaid = unpaid.saturating_sub(bytes);
         }
+    }
+
+    /// The peers that the next reading will name.
+    pub(crate) fn unread_peers(&self) -> Vec<PeerId> {
+        lock(&self.state).unread.keys().copied().collect()
     }
 
     /// The bytes since the last call, by peer.

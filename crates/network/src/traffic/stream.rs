@@ -14,15 +14,17 @@ use futures::{
     channel::oneshot,
     future::{FusedFuture, Shared},
 };
-use libp2p::{
-    core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent, StreamMuxerExt, SubstreamBox},
-    relay::{HOP_PROTOCOL_NAME, STOP_PROTOCOL_NAME},
+use libp2p::core::muxing::{
+    StreamMuxer, StreamMuxerBox, StreamMuxerEvent, StreamMuxerExt, SubstreamBox,
 };
 use pocketmesh_types::{Direction, PeerId, Prefix};
 use std::{
     io,
     pin::Pin,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -41,6 +43,9 @@ pub(crate) struct Metered {
     inner: StreamMuxerBox,
     meters: Arc<Meters>,
     remote: Remote,
+    /// Set when we can carry no more circuits to this peer. The connection then fails, which is the only
+    /// way to end its reservation, and the peer looks for another relay.
+    is_exhausted: Arc<AtomicBool>,
     /// Dropping it completes `closed`.
     open: Option<oneshot::Sender<()>>,
     closed: Closed,
@@ -62,6 +67,7 @@ impl Metered {
             inner,
             meters,
             remote,
+            is_exhausted: Arc::default(),
             open: Some(open),
             closed: closed.shared(),
             close_timeout: None,
@@ -71,12 +77,13 @@ impl Metered {
     fn wrap(&self, inner: SubstreamBox, direction: Direction) -> Stream {
         Stream {
             inner,
-            direction,
             negotiation: Some(Negotiation::default()),
             account: Account {
                 meters: Arc::clone(&self.meters),
                 remote: self.remote,
                 role: None,
+                direction,
+                is_exhausted: Arc::clone(&self.is_exhausted),
             },
             reading: Half::new(|meters| &meters.download, self.closed.clone()),
             writing: Half::new(|meters| &meters.upload, self.closed.clone()),
@@ -110,6 +117,9 @@ impl StreamMuxer for Metered {
     }
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<StreamMuxerEvent>> {
+        if self.is_exhausted.load(Ordering::Relaxed) {
+            return Poll::Ready(Err(io::ErrorKind::QuotaExceeded.into()));
+        }
         self.inner.poll_unpin(cx)
     }
 }
@@ -117,7 +127,6 @@ impl StreamMuxer for Metered {
 /// A stream of a [`Metered`] connection.
 pub(crate) struct Stream {
     inner: SubstreamBox,
-    direction: Direction,
     /// `None` once the protocol is known.
     negotiation: Option<Negotiation>,
     account: Account,
@@ -131,6 +140,8 @@ struct Account {
     remote: Remote,
     /// `None` unless the stream belongs to the relay protocol.
     role: Option<Role>,
+    direction: Direction,
+    is_exhausted: Arc<AtomicBool>,
 }
 
 /// The reading or the writing half of a stream.
@@ -169,7 +180,13 @@ impl Half {
             };
             match allowance {
                 Some(0) if self.still_waits() => self.pause = Some(Box::pin(sleep(PAYMENT_POLL))),
-                Some(0) | None => return Poll::Ready(Err(io::ErrorKind::QuotaExceeded.into())),
+                Some(0) | None => {
+                    let has_reserved = account.direction == Direction::Outbound;
+                    account
+                        .is_exhausted
+                        .fetch_or(has_reserved, Ordering::Relaxed);
+                    return Poll::Ready(Err(io::ErrorKind::QuotaExceeded.into()));
+                }
                 Some(bytes) => {
                     self.unpaid_since = None;
                     let turn = (self.pacer)(&account.meters).turn(bytes.min(wanted as u64));
@@ -211,17 +228,6 @@ impl Half {
     }
 }
 
-/// A client opens `hop` to its relay, and the relay opens `stop` to the other client.
-fn role_of(protocol: &[u8], direction: Direction) -> Option<Role> {
-    let is_hop = protocol == HOP_PROTOCOL_NAME.as_ref().as_bytes();
-    let is_stop = protocol == STOP_PROTOCOL_NAME.as_ref().as_bytes();
-    match direction {
-        Direction::Inbound if is_hop => Some(Role::Relay),
-        Direction::Outbound if is_stop => Some(Role::Relay),
-        _ => (is_hop || is_stop).then_some(Role::Client),
-    }
-}
-
 impl AsyncRead for Stream {
     fn poll_read(
         self: Pin<&mut Self>,
@@ -251,7 +257,14 @@ impl AsyncWrite for Stream {
         if let Some(negotiation) = &mut this.negotiation
             && let Some(protocol) = negotiation.feed(&bytes[..written])
         {
-            this.account.role = role_of(&protocol, this.direction);
+            let Account {
+                meters,
+                remote,
+                role,
+                direction,
+                ..
+            } = &mut this.account;
+            *role = meters.relayed.on_stream(remote.peer, &protocol, *direction);
             this.negotiation = None;
         }
         Poll::Ready(Ok(written))

@@ -21,7 +21,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 #[derive(NetworkBehaviour)]
 pub struct Behaviour {
     identify: identify::Behaviour,
-    streams: libp2p_stream::Behaviour,
+    pub streams: libp2p_stream::Behaviour,
     pub kademlia: kad::Behaviour<MemoryStore>,
 }
 

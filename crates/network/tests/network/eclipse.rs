@@ -16,7 +16,7 @@ use libp2p::{
 };
 use pocketmesh_network::Handle;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 const SYBILS: usize = 20;
 
@@ -57,6 +57,18 @@ async fn attack(key: [u8; 32], honest: &[Handle], victims: &[Multiaddr]) {
             .iter()
             .for_each(|victim| drop(sybil.dial(victim.clone())));
         let friends: Vec<_> = addresses.iter().map(|(peer, _)| *peer).collect();
+        // It stays in their tables without a connection, which saves this test 8,000 open files.
+        let _ = timeout(
+            Duration::from_secs(2),
+            sybil.by_ref().for_each(async |_| ()),
+        )
+        .await;
+        for victim in Vec::from_iter(sybil.connected_peers().copied()) {
+            if !friends.contains(&victim) {
+                sybil.behaviour_mut().kademlia.remove_peer(&victim);
+                let _ = sybil.disconnect_peer_id(victim);
+            }
+        }
         tokio::spawn(async move {
             loop {
                 let event = sybil.select_next_some().await;
@@ -75,7 +87,6 @@ async fn attack(key: [u8; 32], honest: &[Handle], victims: &[Multiaddr]) {
                 }
             }
         });
-        sleep(Duration::from_millis(500)).await;
     }
 }
 
@@ -121,7 +132,7 @@ async fn measure(resists_eclipse: bool) -> f64 {
 }
 
 #[test]
-#[ignore = "takes minutes, and 50,000 open files: `just eclipse`"]
+#[ignore = "takes minutes, and 20,000 open files: `just eclipse`"]
 fn sybils_next_to_a_key_do_not_hide_its_provider() {
     assert!(measure(true) >= 0.95);
     assert!(

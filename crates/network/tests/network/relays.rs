@@ -1,9 +1,13 @@
 //! Relays, their meters and limits, and the owner's rules. specs/nat.md.
 
-use crate::node::{Node, config, pair};
-use futures::{AsyncReadExt, AsyncWriteExt, future::join_all};
+use crate::{
+    bare,
+    node::{Node, config, pair},
+};
+use futures::{AsyncReadExt, AsyncWriteExt, StreamExt, future::join_all};
+use libp2p::{relay::HOP_PROTOCOL_NAME, swarm::SwarmEvent};
 use pocketmesh_network::{DialError, Event, Multiaddr, Participation, RelayLimits, Rules, Stream};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 const MIB: u64 = 1 << 20;
 
@@ -163,4 +167,57 @@ async fn a_relay_that_is_paused_breaks_its_circuits() {
     assert!(drain(&mut stream, 64 * MIB).await < 64 * MIB);
     let found = relay.handle.reachability();
     assert!(!found.is_relay && !found.serves_dht);
+}
+
+#[tokio::test]
+async fn twenty_bidders_reach_a_peer_at_once() {
+    let relay = relay(MIB).await;
+    let (_requester, address) = hidden(2, &relay).await;
+    let bidders = join_all((10..30).map(|seed| hidden(seed, &relay))).await;
+    let dials = bidders
+        .iter()
+        .map(|(from, _)| from.handle.dial(address.clone()));
+    assert_eq!(join_all(dials).await.iter().flatten().count(), 20);
+}
+
+#[tokio::test]
+async fn a_relay_whose_reservations_expire_absurdly_is_banned() {
+    for expiry in [
+        u64::MAX,
+        UNIX_EPOCH.elapsed().expect("a clock").as_secs() + 5,
+    ] {
+        let mut hostile = bare::swarm("test");
+        let mut control = hostile.behaviour().streams.new_control();
+        let mut requests = control.accept(HOP_PROTOCOL_NAME).expect("accepted once");
+        hostile
+            .listen_on(config(0).listen.remove(0))
+            .expect("a port");
+        let SwarmEvent::NewListenAddr { address, .. } = hostile.select_next_some().await else {
+            panic!("it does not listen");
+        };
+        tokio::spawn(hostile.for_each(async |_| ()));
+        tokio::spawn(async move {
+            while let Some((_, mut stream)) = requests.next().await {
+                // HopMessage { type: STATUS, reservation: { expire, addrs: [/ip4/9.9.9.9] }, status: OK }
+                let varint =
+                    (0..10).map(|at| (expiry >> (7 * at)) as u8 & 0x7f | u8::from(at < 9) << 7);
+                let answer = [24, 8, 2, 26, 18, 8]
+                    .into_iter()
+                    .chain(varint)
+                    .chain([18, 5, 4, 9, 9, 9, 9, 40, 100]);
+                let _ = stream.write_all(&Vec::from_iter(answer)).await;
+                drain(&mut stream, 99).await;
+            }
+        });
+        let mut config = config(2);
+        config.listen.clear();
+        let mut victim = Node::start(config).await;
+        let relay = victim.handle.dial(address.clone()).await.expect("a peer");
+        victim.until_connected(relay).await;
+        victim.until_disconnected(relay).await;
+        assert!(matches!(
+            victim.handle.dial(address).await,
+            Err(DialError::Denied(_))
+        ));
+    }
 }

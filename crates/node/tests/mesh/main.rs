@@ -3,6 +3,7 @@
 mod hostile;
 mod levels;
 mod prefetch;
+mod relay;
 mod restart;
 mod rig;
 

@@ -62,6 +62,16 @@ fn in_process(home: &Home) -> Home {
     Home::open(home.dir()).expect("a data folder")
 }
 
+/// Starts a daemon that listens nowhere, so that it needs the relay at this address.
+pub async fn start_hidden(relay: String) -> Daemon {
+    let folder = tempfile::tempdir().expect("a folder");
+    let dir = folder.path().join("peer");
+    let config = "network = 'test'\nlisten = []\nsandbox.executor = 'in-process'";
+    std::fs::create_dir(&dir).expect("a folder");
+    std::fs::write(dir.join("config.toml"), config).expect("written");
+    start(folder, vec![relay], false).await
+}
+
 /// Starts a daemon in a folder.
 pub async fn start(folder: TempDir, bootstrap: Vec<String>, sabotage: bool) -> Daemon {
     let dir = folder.path().join("peer");
@@ -85,7 +95,12 @@ pub async fn start(folder: TempDir, bootstrap: Vec<String>, sabotage: bool) -> D
         let options = Options {
             home: home.clone(),
             lock: lock_folder(home.dir()).await.expect("a free folder"),
-            listen: vec!["/ip4/127.0.0.1/tcp/0".into()],
+            listen: Vec::from_iter(
+                home.config()
+                    .listen
+                    .first()
+                    .map(|_| "/ip4/127.0.0.1/tcp/0".into()),
+            ),
             bootstrap: bootstrap.clone(),
             mdns: false,
             dedicated: true,

@@ -14,12 +14,18 @@ use pocketmesh_wire::message::RelayBill;
 /// Less is neither billed nor paid, because each payment costs both sides a record. So the few
 /// kilobytes that hole punching needs are free.
 const BILL_BYTES_MIN: u64 = 128 << 10;
-/// Bytes that an honest relay may have sent in vain, into circuits that broke: two full windows.
-const LOST_BYTES_MAX: u64 = 2 << 20;
+/// Bytes that an honest relay may have sent in vain, into a stream that broke: a full window.
+const LOST_BYTES_MAX: u64 = 1 << 20;
 /// Beyond that, the two meters may differ by one byte in this many.
 const TOLERANCE: u64 = 100;
 /// Time for billed bytes to arrive.
 const IN_FLIGHT_MAX: Duration = Duration::from_secs(10);
+/// Relays that get their first payment from us in a day. Each keeps an account for good, and any
+/// offer can name a new one.
+const NEW_RELAYS_MAX: usize = 16;
+const DAY: Duration = Duration::from_secs(24 * 3600);
+/// Clients whose unpaid bills outlast their session.
+const DEBTORS_MAX: usize = 4096;
 
 /// The readings and bills of the current sessions.
 #[derive(Debug, Default)]
@@ -27,6 +33,9 @@ pub(super) struct Relaying {
     clients: BTreeMap<PeerId, Client>,
     relays: BTreeMap<PeerId, Relay>,
     total: Relayed,
+    /// When the current day began, and the relays that were new in it.
+    day_began: Instant,
+    new_relays: usize,
 }
 
 /// A peer for which we relay. Amounts are in bytes.
@@ -45,6 +54,7 @@ struct Relay {
     metered: u64,
     billed: u64,
     paid: u64,
+    streams: u64,
     /// Since when its bills exceed our meter by more than we tolerate.
     inflated_since: Option<Instant>,
 }
@@ -55,7 +65,8 @@ impl Relay {
     }
 
     fn is_caught(&mut self, now: Instant) -> bool {
-        if self.billed.saturating_sub(self.metered) <= LOST_BYTES_MAX + self.metered / TOLERANCE {
+        let lost = LOST_BYTES_MAX.saturating_mul(self.streams + 1);
+        if self.billed.saturating_sub(self.metered) <= lost + self.metered / TOLERANCE {
             self.inflated_since = None;
             return false;
         }
@@ -78,7 +89,10 @@ impl Relaying {
     ) {
         self.total.by_us += reading.by_us;
         self.total.for_us += reading.for_us;
-        self.relays.entry(peer).or_default().metered += reading.for_us;
+        self.total.streams += reading.streams;
+        let relay = self.relays.entry(peer).or_default();
+        relay.metered += reading.for_us;
+        relay.streams += reading.streams;
         let client = self.clients.entry(peer).or_insert(Client {
             per_gib,
             unbilled: 0,
@@ -103,6 +117,10 @@ impl Relaying {
 
     /// Leaves the relays whose bills have been too high for too long.
     pub(super) fn compare_meters(&mut self, bookkeeper: &mut Bookkeeper, now: Instant) {
+        if now.since(self.day_began) >= DAY {
+            self.day_began = now;
+            self.new_relays = 0;
+        }
         for (
             relay,
             Relay {
@@ -119,10 +137,14 @@ impl Relaying {
         }
     }
 
-    /// Takes the bytes that are due to a relay, with their price.
-    pub(super) fn take_due(&mut self, payee: &PeerId) -> Option<(u64, PerGib)> {
+    /// Takes the bytes that are due to a relay, with their price. It `is_new` if we have never paid it.
+    pub(super) fn take_due(&mut self, payee: &PeerId, is_new: bool) -> Option<(u64, PerGib)> {
         let relay = self.relays.get_mut(payee)?;
         let due = Some(relay.due()).filter(|due| *due >= BILL_BYTES_MIN)?;
+        if is_new && self.new_relays >= NEW_RELAYS_MAX {
+            return None;
+        }
+        self.new_relays += usize::from(is_new);
         relay.paid += due;
         Some((due, relay.per_gib))
     }
@@ -145,7 +167,19 @@ impl Relaying {
     }
 
     pub(super) fn on_disconnected(&mut self, peer: &PeerId) {
-        self.clients.remove(peer);
+        // A payment that was under way is sent again in the next session.
+        if let Some(client) = self.clients.remove(peer)
+            && client.unpaid >= BILL_BYTES_MIN
+            && self.clients.len() < DEBTORS_MAX
+        {
+            self.clients.insert(
+                *peer,
+                Client {
+                    unbilled: 0,
+                    ..client
+                },
+            );
+        }
         self.relays.remove(peer);
     }
 }

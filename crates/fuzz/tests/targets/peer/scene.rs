@@ -272,7 +272,15 @@ impl Scene {
             5 if rng.arbitrary()? => {
                 let [by_us, for_us] = rng.arbitrary::<[u32; 2]>()?.map(u64::from);
                 Input::Relayed {
-                    readings: [(peer, Relayed { by_us, for_us })].into(),
+                    readings: [(
+                        peer,
+                        Relayed {
+                            by_us,
+                            for_us,
+                            streams: 1,
+                        },
+                    )]
+                    .into(),
                     per_gib: PerGib(1),
                 }
             }

@@ -1,0 +1,75 @@
+//! A relay that bills twice what it carries. specs/nat.md §4.
+
+use crate::rig::{self, LIMIT, Mesh};
+use pocketmesh_api::Input;
+use pocketmesh_network::{Config, Event, RelayLimits};
+use pocketmesh_types::PerGib;
+use pocketmesh_wire::{Envelope, Key, message::RelayBill};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+const PRICE: PerGib = PerGib(1_000);
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_relay_that_inflates_its_meter_loses_both_ends() {
+    let mut config = Config::new([9; 32], "test");
+    config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")];
+    config.announce = config.listen.clone();
+    config.relay = Some(RelayLimits {
+        free: u64::MAX,
+        per_peer: u64::MAX,
+        total: u64::MAX,
+    });
+    let (relay, mut events) = pocketmesh_network::start(config).await.expect("it starts");
+    let through = relay.listen_addrs()[0].to_string();
+    let mut mesh = Mesh {
+        daemons: Vec::new(),
+    };
+    for _ in 0..2 {
+        mesh.daemons.push(rig::start_hidden(through.clone()).await);
+    }
+    let address = format!("{through}/p2p-circuit/p2p/{}", mesh.peer(1));
+    let connect = async {
+        while mesh.client(0).connect(&address).await.is_err() {
+            sleep(Duration::from_millis(200)).await;
+        }
+    };
+    timeout(LIMIT, connect).await.expect("a circuit");
+
+    let program = mesh.upload(0, &rig::guest("textgen")).await;
+    let mut job = rig::job(program, Input::Range { start: 0, end: 160 }, &["{index}"]);
+    job.verification = Default::default();
+    mesh.run(0, job).await;
+    let carried = relay.take_relayed();
+    for (&client, reading) in &carried {
+        assert!(reading.by_us > 5 << 20, "{reading:?}");
+        let bill = RelayBill {
+            bytes: 2 * reading.by_us,
+            per_gib: PRICE,
+        };
+        let sealed = Envelope::seal(&bill.into(), Vec::new(), &Key::from_seed(&[9; 32]));
+        relay.send(client, sealed.encode()).expect("connected");
+    }
+    let mut left = 0;
+    while left < 2 {
+        let event = timeout(LIMIT, events.recv())
+            .await
+            .expect("both ends leave");
+        left += u32::from(matches!(event, Some(Event::Disconnected { .. })));
+    }
+    for end in 0..2 {
+        let wallet = mesh.client(end).wallet().await.expect("a wallet");
+        assert!(
+            wallet
+                .remarks
+                .iter()
+                .any(|remark| remark.text.contains("left the relay"))
+        );
+        let account = wallet
+            .accounts
+            .iter()
+            .find(|account| account.peer == relay.peer_id());
+        let fair = PRICE.cost(carried[&wallet.peer].by_us * 101 / 100);
+        assert!(account.expect("it was paid").owed_by_us <= fair);
+    }
+}

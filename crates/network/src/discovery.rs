@@ -337,7 +337,7 @@ impl Discovery {
             };
             let slowdown = if frugal { FRUGAL_SLOWDOWN } else { 1 };
             self.next_query = Some(now + backoff(QUERY_FIRST, self.queries, last) * slowdown);
-            self.queries += 1;
+            self.queries += if connected < FEW_PEERS { 1 } else { 3 };
         }
         due
     }

@@ -204,8 +204,9 @@ impl Driver {
             let until = if is_relayed { now + PUNCH_GRACE } else { now };
             entry.phase = Phase::Waiting { until };
             self.discovery.on_connected(&peer, now);
-            // Queries open transient connections, which must not cause further queries.
-            if entry.is_chosen() || (entry.transient.is_none() && is_server && !self.config.frugal)
+            // Queries open connections. If those caused queries at either end, it would never stop.
+            if entry.is_chosen()
+                || (is_server && self.peers.len() <= self.config.limits.outbound_target)
             {
                 self.discovery.query_soon(now);
             }

@@ -95,7 +95,11 @@ async fn success(peers: &[Handle], provider: &Handle, key: [u8; 32]) -> f64 {
     provider.provide(key).await.expect("it runs");
     sleep(Duration::from_secs(10)).await;
     let finds = async |peer: &Handle| peer.providers(key).await.ok()?.recv().await;
-    let found: Vec<_> = stream::iter(peers).then(finds).collect().await;
+    let found: Vec<_> = stream::iter(peers)
+        .map(finds)
+        .buffer_unordered(4)
+        .collect()
+        .await;
     found.iter().flatten().count() as f64 / peers.len() as f64
 }
 
@@ -119,9 +123,11 @@ async fn measure(resists_eclipse: bool) -> f64 {
         sleep(Duration::from_millis(200)).await;
     }
     sleep(Duration::from_secs(30)).await;
+    println!("the mesh stands");
     let everybody: Vec<_> = peers.iter().flat_map(Handle::listen_addrs).collect();
     attack([42; 32], &peers, &everybody).await;
     sleep(Duration::from_secs(20)).await;
+    println!("the Sybils have joined");
     let provider = peers.swap_remove(100);
     let attacked = success(&peers, &provider, [42; 32]).await;
     let other = success(&peers, &provider, [7; 32]).await;

@@ -36,8 +36,14 @@ async fn a_relay_that_inflates_its_meter_loses_both_ends() {
     };
     timeout(LIMIT, connect).await.expect("a circuit");
 
-    let program = mesh.upload(0, &rig::guest("textgen")).await;
-    let mut job = rig::job(program, Input::Range { start: 0, end: 160 }, &["{index}"]);
+    // A custom section of 8 MiB, which the worker has to fetch.
+    let padded = [
+        rig::guest("textgen"),
+        vec![0, 0x80, 0x80, 0x80, 4],
+        vec![0; 8 << 20],
+    ];
+    let program = mesh.upload(0, &padded.concat()).await;
+    let mut job = rig::job(program, Input::Range { start: 0, end: 2 }, &["{index}"]);
     job.verification = Default::default();
     mesh.run(0, job).await;
     let carried = relay.take_relayed();

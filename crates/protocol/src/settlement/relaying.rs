@@ -20,7 +20,7 @@ const LOST_BYTES_MAX: u64 = 1 << 20;
 const TOLERANCE: u64 = 100;
 /// Time for billed bytes to arrive.
 const IN_FLIGHT_MAX: Duration = Duration::from_secs(10);
-/// Relays that get their first payment from us in a day. Each keeps an account for good, and any
+/// Relays that get their first payment from us in a day. Their accounts are never closed, and any
 /// offer can name a new one.
 const NEW_RELAYS_MAX: usize = 16;
 const DAY: Duration = Duration::from_secs(24 * 3600);

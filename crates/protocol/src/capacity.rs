@@ -7,6 +7,7 @@ use pocketmesh_types::NoBidReason;
 pub struct Capacity {
     /// How many tasks the device runs at once, as the driver has reported it.
     slots: u16,
+    is_finishing: bool,
     is_disk_full: bool,
     has_credit_failed: bool,
     own_runs: usize,
@@ -17,6 +18,7 @@ impl Capacity {
     pub fn new(slots: u16) -> Self {
         Self {
             slots,
+            is_finishing: false,
             is_disk_full: false,
             has_credit_failed: false,
             own_runs: 0,
@@ -27,21 +29,45 @@ impl Capacity {
     /// because nobody could pay for the work, and while the disk is full, because tasks would have
     /// no room for what they read and write.
     pub fn slots(&self) -> u16 {
+        if self.has_credit_failed || self.is_disk_full {
+            0
+        } else {
+            self.slots
+        }
+    }
+
+    /// The slots for new leases.
+    pub fn open_slots(&self) -> u16 {
         match self.obstacle() {
             Some(_) => 0,
             None => self.slots,
         }
     }
 
-    /// Why this device runs no tasks for others. `None` if it does.
+    /// Why this device accepts no new leases. `None` if it does.
     pub fn obstacle(&self) -> Option<NoBidReason> {
         if self.has_credit_failed {
             Some(NoBidReason::JournalFailed)
         } else if self.is_disk_full {
             Some(NoBidReason::DiskFull)
         } else {
-            (self.slots == 0).then_some(NoBidReason::Paused)
+            (self.slots == 0 || self.is_finishing).then_some(NoBidReason::Paused)
         }
+    }
+
+    /// The slots that the driver has reported last.
+    pub fn reported_slots(&self) -> u16 {
+        self.slots
+    }
+
+    /// Whether the device only completes the tasks that it has begun.
+    pub fn is_finishing(&self) -> bool {
+        self.is_finishing
+    }
+
+    /// The device only completes the tasks that it has begun, or accepts others again.
+    pub fn set_finishing(&mut self, is_finishing: bool) {
+        self.is_finishing = is_finishing;
     }
 
     /// Whether the disk lacks room for new work.

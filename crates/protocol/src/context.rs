@@ -16,6 +16,7 @@ use crate::{
 use alloc::vec::Vec;
 use core::time::Duration;
 use pocketmesh_ledger::service::Applicant;
+use pocketmesh_ledger::service::Unpaid;
 use pocketmesh_types::{
     Arch, BlobId, Bytes, Hash, Instant, JobSpec, Output, PeerId, PerGib, Price, ProfileId,
     UnixTime, limits,
@@ -55,6 +56,16 @@ pub struct Config {
     pub settlement: SettlementConfig,
 }
 
+/// The fields of [`Config`] that the owner may change while the peer runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Terms {
+    pub ask: Price,
+    pub floor_per_gib: PerGib,
+    pub memory_max: u64,
+    pub task_time_max: Duration,
+    pub unpaid: Unpaid,
+}
+
 /// The environment of a peer's machines.
 ///
 /// [`Peer`](crate::Peer) owns it and lends it to one machine after another:
@@ -69,7 +80,7 @@ pub struct Config {
 /// Machines leave no messages for each other here. They return what others have to know.
 #[derive(Debug)]
 pub struct Context {
-    /// What the peer was told at its start. It never changes.
+    /// What the peer was told at its start. Only its [`Terms`] can change.
     pub config: Config,
     /// The time at which the current input arrived.
     pub now: Instant,
@@ -111,6 +122,16 @@ impl Context {
             runs: 0,
             records: 0,
         }
+    }
+
+    /// The owner has changed the terms.
+    pub fn set_terms(&mut self, terms: Terms) {
+        self.config.ask = terms.ask;
+        self.config.floor_per_gib = terms.floor_per_gib;
+        self.config.memory_max = terms.memory_max;
+        self.config.task_time_max = terms.task_time_max;
+        self.config.settlement.unpaid = terms.unpaid;
+        self.settlement.set_unpaid(terms.unpaid);
     }
 
     /// Adds an effect.

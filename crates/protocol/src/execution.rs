@@ -206,7 +206,7 @@ impl Execution {
             Some(DeclineReason::Unjust)
         } else if !context.programs.are_accepted_from(from, context.now) {
             Some(DeclineReason::ProgramRefused)
-        } else if context.capacity.slots() == 0 {
+        } else if context.capacity.open_slots() == 0 {
             Some(DeclineReason::DevicePaused)
         } else if self.leases.count() >= limits::LEASES_PER_WORKER_MAX {
             Some(DeclineReason::Busy)
@@ -468,16 +468,23 @@ impl Execution {
     }
 
     /// The number of slots may have changed. With none left, we return all unfinished tasks at
-    /// once, and give up each lease when its results are delivered.
+    /// once, and give up each lease when its results are delivered. A device that finishes keeps
+    /// the tasks that it has begun.
     pub fn on_device_changed(&mut self, context: &mut Context) {
-        if context.capacity.slots() == 0 {
+        if context.capacity.open_slots() == 0 {
             for id in self.leases.ids_where(|_| true) {
                 let Some(lease) = self.leases.get_mut(&id) else {
                     continue;
                 };
                 lease.leave(DeclineReason::DevicePaused);
-                let unfinished = lease.backlog().tasks();
-                self.return_tasks(context, id, unfinished, ReturnReason::DevicePaused);
+                let returned = if context.capacity.slots() == 0 {
+                    lease.backlog().tasks()
+                } else {
+                    let queued = self.sharing.slots().queued().iter();
+                    let queued = queued.filter(|run| run.lease == id).map(|run| run.task);
+                    queued.chain(lease.backlog().not_begun()).collect()
+                };
+                self.return_tasks(context, id, returned, ReturnReason::DevicePaused);
                 self.flush(context, id);
                 self.leave_if_done(context, id);
             }

@@ -517,7 +517,7 @@ impl Fleet {
             && self.is_member(context, &peer)
         {
             let list = Some(held.signed.clone());
-            let slots = context.capacity.slots();
+            let slots = context.capacity.open_slots();
             context.send(peer, FleetList { list, slots });
         }
     }

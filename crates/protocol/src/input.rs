@@ -4,6 +4,7 @@
 //! counterpart.
 
 use crate::{
+    context::Terms,
     options::{Inputs, JobOptions, ReduceSpec},
     record::FinalTask,
     settlement::StoreId,
@@ -155,6 +156,11 @@ pub enum Input {
         /// How many tasks it runs at once; 0 while it may not work.
         slots: u16,
     },
+    /// Whether the device only completes the tasks that it has begun for others. If so, the peer
+    /// returns all their other tasks, and accepts no leases.
+    Finishing(bool),
+    /// The owner has changed the terms. Leases keep the price at which they were granted.
+    TermsChanged(Terms),
     /// Whether the disk lacks room for new work. If so, the peer accepts and assigns no tasks, and
     /// makes no offers.
     DiskFull(bool),

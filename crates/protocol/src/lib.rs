@@ -35,7 +35,7 @@ pub mod timers;
 pub mod turns;
 pub mod verification;
 
-pub use context::Config;
+pub use context::{Config, Terms};
 pub use effect::{Effect, Event, Reply, Run};
 pub use input::{
     Command, CommandId, Executed, FleetCommand, Gathered, Groups, Input, Item, NoOutcome, RecordId,

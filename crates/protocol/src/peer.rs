@@ -227,6 +227,11 @@ impl Peer {
                 self.context.capacity.set_slots(slots);
                 self.on_device_changed();
             }
+            Input::Finishing(is_finishing) => {
+                self.context.capacity.set_finishing(is_finishing);
+                self.on_device_changed();
+            }
+            Input::TermsChanged(terms) => self.context.set_terms(terms),
             Input::DiskFull(is_full) => self.on_disk_full(is_full),
             Input::WallClock(wall) => {
                 self.context.set_wall_clock(wall);

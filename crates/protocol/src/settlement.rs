@@ -519,6 +519,11 @@ impl<D: SettlementDriver + 'static> State<D> {
         self.service.rank(&self.bookkeeper, client)
     }
 
+    /// Changes how peers without credit are served.
+    pub fn set_unpaid(&mut self, unpaid: Unpaid) {
+        self.service.set_unpaid(unpaid);
+    }
+
     /// Whether a peer has never worked for us, and has no credit with us.
     pub fn is_stranger(&self, peer: &PeerId) -> bool {
         service::is_stranger(&self.bookkeeper, peer)

@@ -2,7 +2,9 @@
 
 use super::Peer;
 use crate::{
-    bidding, execution,
+    bidding,
+    capacity::Capacity,
+    execution,
     fleet::Fleet,
     input::{Item, RunId},
     jobs::Jobs,
@@ -17,6 +19,11 @@ impl Peer {
     /// The jobs that this peer submitted.
     pub fn jobs(&self) -> &Jobs {
         &self.jobs
+    }
+
+    /// How much work this device can take on.
+    pub fn capacity(&self) -> &Capacity {
+        &self.context.capacity
     }
 
     /// The devices of this peer's owner.

@@ -20,6 +20,10 @@ impl Service {
         Self { unpaid, allowances }
     }
 
+    pub(super) fn set_unpaid(&mut self, unpaid: Unpaid) {
+        self.unpaid = unpaid;
+    }
+
     /// Draws the cost from the peer's allowance, if that decides.
     pub(super) fn priority(
         &mut self,

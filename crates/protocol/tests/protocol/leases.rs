@@ -312,6 +312,29 @@ fn a_paused_device_returns_its_tasks_and_keeps_finished_results() {
 }
 
 #[test]
+fn a_finishing_device_completes_only_the_tasks_that_it_has_begun() {
+    let (mut world, requester, workers) = World::mesh(38, 1);
+    let worker = workers[0];
+    world.node_mut(worker).speed = seconds(10);
+    world.tell(worker, Input::DeviceChanged { slots: 1 });
+    let id = world.submit(requester, &job("count", 20, 1), Inputs::None);
+    world.run_for(seconds(5));
+    assert_eq!(
+        world.peer(worker).load(),
+        (1, 2),
+        "one task runs, one waits"
+    );
+    let bids = world.peer(worker).bidding().bid;
+    world.tell(worker, Input::Finishing(true));
+    world.run_for(seconds(60));
+    assert_eq!(world.peer(worker).load(), (0, 0), "it has left");
+    assert_eq!(world.peer(worker).bidding().bid, bids);
+    assert_eq!(view(&world, requester, id, worker).accepted, 1);
+    world.tell(worker, Input::Finishing(false));
+    assert_eq!(world.finish(requester, id, seconds(600)), End::Complete);
+}
+
+#[test]
 fn workers_that_leave_at_once_confirm_each_others_results_when_they_are_back() {
     let (mut world, requester, workers) = World::mesh(51, 2);
     let job = job("count", 2_000, 2);

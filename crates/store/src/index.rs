@@ -18,11 +18,14 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     thread,
+    time::Duration,
 };
 pub use tree::{Tree, UseError};
 
 /// The cache size for a phone. sled's own default is 1 GiB.
 pub const CACHE_BYTES_DEFAULT: u64 = 16 << 20;
+/// How often changes are written to disk: sled's own default.
+pub const FLUSH_EVERY_DEFAULT: Duration = Duration::from_millis(500);
 /// The name of the thread that opens sled. A damaged index may make it panic. We handle that, but
 /// Rust prints the panic first. To silence it, the binary's panic hook can check for this name.
 pub const OPENER_THREAD: &str = "index-open";
@@ -39,7 +42,7 @@ pub struct Index {
 /// The state of the index when it was opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Condition {
-    /// It is readable. A crash may have cost the last half second of changes. sled also drops a
+    /// It is readable. A crash may have cost the changes since the last flush. sled also drops a
     /// torn end of its log silently, so more may be missing (measured: 12 % of the pairs after the
     /// last megabyte of the file was cut off). Callers that need complete data must compare it with
     /// the journal.
@@ -85,13 +88,22 @@ enum OpenFailure {
 impl Index {
     /// Opens the index of a folder. `cache_bytes` is the approximate size of its cache. Blocks.
     pub fn open(folder: &FolderLock, cache_bytes: u64) -> Result<(Self, Condition), OpenError> {
+        Self::open_flushing(folder, cache_bytes, FLUSH_EVERY_DEFAULT)
+    }
+
+    /// The same with another time between flushes. sled wakes for each, even without changes.
+    pub fn open_flushing(
+        folder: &FolderLock,
+        cache_bytes: u64,
+        every: Duration,
+    ) -> Result<(Self, Condition), OpenError> {
         let path = folder.path().join(FOLDER_NAME);
         let error = |source| OpenError {
             path: path.clone(),
             source,
         };
         let existed = path.try_exists().map_err(error)?;
-        match try_open(&path, cache_bytes) {
+        match try_open(&path, cache_bytes, every) {
             Ok(sled) => Ok((
                 Self { sled },
                 if existed {
@@ -108,7 +120,7 @@ impl Index {
                     reason,
                     "the index was damaged and starts empty"
                 );
-                match try_open(&path, cache_bytes) {
+                match try_open(&path, cache_bytes, every) {
                     Ok(sled) => Ok((Self { sled }, Condition::Rebuilt { reason })),
                     Err(OpenFailure::Environment(source)) => Err(error(source)),
                     Err(OpenFailure::Damaged(again)) => Err(error(io::Error::other(again))),
@@ -147,7 +159,7 @@ impl Index {
         })
     }
 
-    /// Returns once all changes are on disk. Without this call it takes up to half a second.
+    /// Returns once all changes are on disk. Without this call they wait for the next flush.
     /// Blocks.
     pub fn flush(&self) -> Result<(), UseError> {
         self.sled.run(|db| db.flush()).map(drop)
@@ -185,8 +197,11 @@ fn drop_guarded<T>(value: T) {
     let _ = catch_unwind(AssertUnwindSafe(|| drop(value)));
 }
 
-fn try_open(path: &Path, cache_bytes: u64) -> Result<Guarded, OpenFailure> {
-    let config = sled::Config::new().path(path).cache_capacity(cache_bytes);
+fn try_open(path: &Path, cache_bytes: u64, flush_every: Duration) -> Result<Guarded, OpenFailure> {
+    let config = sled::Config::new()
+        .path(path)
+        .cache_capacity(cache_bytes)
+        .flush_every_ms(u64::try_from(flush_every.as_millis()).ok());
     let opener = thread::Builder::new().name(OPENER_THREAD.into());
     let opener = opener
         .spawn(move || config.open().and_then(read_all))

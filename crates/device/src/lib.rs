@@ -1,1 +1,16 @@
-//! The owner's rules, and the sensors of the device that they refer to.
+//! The owner's rules, and the sensors of the device that they refer to. specs/device.md.
+//!
+//! [`sensors::read`] measures what the [`Rules`] ask about. [`State`] turns these [`Readings`] and
+//! the time into a [`Verdict`], without any IO. This crate never acts on a verdict: the daemon
+//! does.
+
+mod readings;
+mod reason;
+mod rules;
+pub mod sensors;
+mod state;
+
+pub use readings::{Battery, Readings};
+pub use reason::Reason;
+pub use rules::{Hours, Rules, Weekday};
+pub use state::{Saved, State, Verdict};

@@ -50,12 +50,13 @@ const NETWORK: &str = "pocketmesh-network";
 const SANDBOX: &str = "pocketmesh-sandbox";
 const BLOBS: &str = "pocketmesh-blobs";
 const STORE: &str = "pocketmesh-store";
+const DEVICE: &str = "pocketmesh-device";
 const API: &str = "pocketmesh-api";
 const NODE: &str = "pocketmesh-node";
 
 const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
 const DAEMON: &[&str] = &[
-    TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, API,
+    TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, API,
 ];
 const WHY_IO: &str =
     "crates that do IO know only plain values, and `node` carries these between them";
@@ -99,6 +100,11 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: STORE,
+        may_import: NOUNS,
+        why: WHY_IO,
+    },
+    Rule {
+        package: DEVICE,
         may_import: NOUNS,
         why: WHY_IO,
     },

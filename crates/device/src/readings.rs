@@ -1,0 +1,41 @@
+//! What the sensors have measured.
+
+use crate::sensors::CpuUsage;
+use pocketmesh_types::UnixTime;
+use std::time::Duration;
+
+/// The condition of a device. A value is `None` if it is unknown, or if no rule asks for it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Readings {
+    pub battery: Battery,
+    /// The hottest thermal zone, in °C.
+    pub cpu_temperature: Option<u8>,
+    pub is_metered: Option<bool>,
+    /// How long the desktop has been idle. Zero while somebody uses it.
+    pub idle_for: Option<Duration>,
+    pub cpu_usage: CpuUsage,
+    /// The share of the last ten seconds in which a program waited for memory, in percent.
+    pub memory_pressure: Option<u8>,
+    /// Those of `exclusive_apps` that run.
+    pub apps: Option<Vec<String>>,
+    /// The seconds by which local time is ahead of UTC.
+    pub utc_offset: Option<i32>,
+}
+
+/// The power supply of a device. An unknown value is `None`, never zero.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Battery {
+    /// A device without a battery is plugged in.
+    pub is_plugged: Option<bool>,
+    /// In percent.
+    pub charge: Option<u8>,
+    /// In °C.
+    pub temperature: Option<u8>,
+}
+
+impl Readings {
+    /// The minutes since 1970 on the local clock, or in UTC if the time zone is unknown.
+    pub fn local_minutes(&self, wall: UnixTime) -> u64 {
+        (wall.0 / 1000).saturating_add_signed(self.utc_offset.unwrap_or(0).into()) / 60
+    }
+}

@@ -1,0 +1,253 @@
+//! Decides whether a device works for others. specs/device.md §3.
+
+use crate::{Readings, Reason, Rules};
+use pocketmesh_types::{Instant, UnixTime, mode::Mode};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, time::Duration};
+
+/// How long a reason outlasts the last reading that showed it. Each stop throws work away, so a
+/// loose cable must not start tasks again and again. *Guess*.
+const HOLD: Duration = Duration::from_secs(30);
+/// How far a value must be back within its limit before work resumes, because the work itself
+/// drains and heats the device. *Guess*.
+const CHARGE_MARGIN_PERCENT: u8 = 2;
+const TEMPERATURE_MARGIN_CELSIUS: u8 = 3;
+const DAY_MINUTES: u64 = 24 * 60;
+
+/// What a device may do now.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Verdict {
+    /// Why it does not work for others. `None` if it does.
+    pub pause: Option<Reason>,
+    /// Whether the last reading no longer shows that reason, so that it will end soon.
+    pub is_ending: bool,
+    /// Whether it may use the network only while its owner needs it.
+    pub is_offline: bool,
+}
+
+/// The part of the [`State`] that must survive a restart.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Saved {
+    mode: Mode,
+    temporary: Option<Temporary>,
+    /// The local day of `traffic`, counted from 1970.
+    day: u64,
+    traffic: u64,
+}
+
+/// A mode that ends by the wall clock, which goes on while the device sleeps or is off.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Temporary {
+    mode: Mode,
+    until: UnixTime,
+}
+
+/// The owner's rules as a state machine.
+///
+/// The daemon reports [readings](Self::on_readings), [traffic](Self::on_traffic) and the owner's
+/// changes, and asks for the [`verdict`](Self::verdict). The machine reads no clock and no sensor.
+/// It stops work at the first bad reading, and resumes it with hysteresis.
+#[derive(Debug, Default)]
+pub struct State {
+    rules: Rules,
+    saved: Saved,
+    readings: Readings,
+    read_at: Instant,
+    /// The reasons that come from sensors, each with the last time at which a reading showed it.
+    held: BTreeMap<Reason, Instant>,
+}
+
+impl State {
+    /// Continues from a saved state. Report readings before asking for a verdict.
+    pub fn new(saved: Saved) -> Self {
+        Self {
+            saved,
+            ..Self::default()
+        }
+    }
+
+    /// The sensors were read for these rules, which hold from now on.
+    pub fn on_readings(&mut self, now: Instant, rules: &Rules, readings: Readings) {
+        // An owner who relaxes a rule wants to see the effect at once.
+        if self.rules != *rules {
+            self.rules = rules.clone();
+            self.held.clear();
+        }
+        self.readings = readings;
+        self.read_at = now;
+        for (reason, is_shown) in self.conditions() {
+            if is_shown {
+                self.held.insert(reason, now);
+            }
+        }
+        self.held.retain(|_, shown| now.since(*shown) < HOLD);
+    }
+
+    /// Each reason that comes from a sensor, and whether the readings show it.
+    fn conditions(&self) -> [(Reason, bool); 11] {
+        let Self {
+            rules, readings, ..
+        } = self;
+        let battery = readings.battery;
+        let margin = |reason, margin| {
+            if self.held.contains_key(&reason) {
+                margin
+            } else {
+                0
+            }
+        };
+        let heat = |reason, value, limit: Option<u8>| {
+            let margin = margin(reason, TEMPERATURE_MARGIN_CELSIUS);
+            (
+                reason,
+                exceeds(value, limit.map(|limit| limit.saturating_sub(margin))),
+            )
+        };
+        let charge_min = rules.battery_charge_min_pct.map(|limit| {
+            limit
+                .saturating_add(margin(Reason::BatteryLow, CHARGE_MARGIN_PERCENT))
+                .min(100)
+        });
+        let is_active = readings
+            .idle_for
+            .is_some_and(|idle| idle <= rules.idle_time_to_run.0);
+        let runs_app = readings.apps.as_ref().is_some_and(|apps| !apps.is_empty());
+        let is_busy = exceeds(readings.cpu_usage.percent(), rules.suspend_cpu_usage);
+        let lacks_memory = exceeds(readings.memory_pressure, rules.suspend_memory_pressure);
+        let needs_wifi = rules.network_wifi_only;
+        let needs_plug = !rules.run_on_batteries;
+        [
+            (
+                Reason::Metered,
+                needs_wifi && readings.is_metered == Some(true),
+            ),
+            (
+                Reason::NetworkUnknown,
+                needs_wifi && readings.is_metered.is_none(),
+            ),
+            heat(
+                Reason::BatteryHot,
+                battery.temperature,
+                rules.battery_max_temperature,
+            ),
+            heat(
+                Reason::CpuHot,
+                readings.cpu_temperature,
+                rules.cpu_max_temperature,
+            ),
+            (
+                Reason::OnBattery,
+                needs_plug && battery.is_plugged == Some(false),
+            ),
+            (
+                Reason::PowerUnknown,
+                needs_plug && battery.is_plugged.is_none(),
+            ),
+            (Reason::BatteryLow, exceeds(charge_min, battery.charge)),
+            (Reason::ExclusiveApp, runs_app),
+            (Reason::UserActive, !rules.run_if_user_active && is_active),
+            (Reason::CpuBusy, is_busy),
+            (Reason::MemoryPressure, lacks_memory),
+        ]
+    }
+
+    /// The device has sent or received further bytes.
+    pub fn on_traffic(&mut self, wall: UnixTime, bytes: u64) {
+        self.saved.traffic = self.traffic(wall).saturating_add(bytes);
+        self.saved.day = self.day(wall);
+    }
+
+    /// Sets the mode. After `until`, the last mode without an end holds again.
+    pub fn set_mode(&mut self, mode: Mode, until: Option<UnixTime>) {
+        self.saved.temporary = until.map(|until| Temporary { mode, until });
+        if until.is_none() {
+            self.saved.mode = mode;
+        }
+    }
+
+    /// What the device may do at this time.
+    pub fn verdict(&self, wall: UnixTime) -> Verdict {
+        let mut reasons: Vec<Reason> = self.held.keys().copied().collect();
+        if self.traffic_left(wall) == Some(0) {
+            reasons.push(Reason::DailyLimit);
+        }
+        let hour = (self.readings.local_minutes(wall) % DAY_MINUTES / 60) as u8;
+        if !self.rules.hours_of(self.day(wall)).contain(hour) {
+            reasons.push(Reason::Hours);
+        }
+        match self.mode(wall) {
+            Mode::Always => reasons.retain(|reason| reason.always_holds()),
+            Mode::Auto => {}
+            Mode::Never => reasons.push(Reason::Never),
+            Mode::Finish => reasons.push(Reason::Finish),
+        }
+        let pause = reasons.iter().copied().min();
+        let shown = pause.and_then(|reason| self.held.get(&reason));
+        Verdict {
+            pause,
+            is_ending: shown.is_some_and(|&shown| shown < self.read_at),
+            is_offline: reasons.into_iter().any(Reason::forbids_traffic),
+        }
+    }
+
+    /// The mode at this time.
+    pub fn mode(&self, wall: UnixTime) -> Mode {
+        self.temporary(wall)
+            .map_or(self.saved.mode, |temporary| temporary.mode)
+    }
+
+    /// When that mode ends, if it does.
+    pub fn mode_ends(&self, wall: UnixTime) -> Option<UnixTime> {
+        self.temporary(wall).map(|temporary| temporary.until)
+    }
+
+    /// The bytes sent and received since local midnight.
+    pub fn traffic(&self, wall: UnixTime) -> u64 {
+        if self.saved.day == self.day(wall) {
+            self.saved.traffic
+        } else {
+            0
+        }
+    }
+
+    /// The bytes that remain of the daily limit, if there is one.
+    pub fn traffic_left(&self, wall: UnixTime) -> Option<u64> {
+        let limit = self.rules.daily_xfer_limit?;
+        Some(limit.0.saturating_sub(self.traffic(wall)))
+    }
+
+    /// The rules in force.
+    pub fn rules(&self) -> &Rules {
+        &self.rules
+    }
+
+    /// The last readings.
+    pub fn readings(&self) -> &Readings {
+        &self.readings
+    }
+
+    /// When they were taken.
+    pub fn read_at(&self) -> Instant {
+        self.read_at
+    }
+
+    /// What [`new`](Self::new) needs after a restart.
+    pub fn saved(&self) -> Saved {
+        self.saved
+    }
+
+    fn temporary(&self, wall: UnixTime) -> Option<Temporary> {
+        self.saved
+            .temporary
+            .filter(|temporary| wall < temporary.until)
+    }
+
+    fn day(&self, wall: UnixTime) -> u64 {
+        self.readings.local_minutes(wall) / DAY_MINUTES
+    }
+}
+
+/// Whether both values are known, and the first is the larger one.
+fn exceeds(value: Option<u8>, limit: Option<u8>) -> bool {
+    value.zip(limit).is_some_and(|(value, limit)| value > limit)
+}

@@ -1,0 +1,212 @@
+//! The verdict in virtual time, and the sensors on a fake sysfs. specs/device.md.
+//!
+//! `bin/pocketmesh/tests/mesh/rules.rs` follows each rule from its sensor to a returned task.
+
+use pocketmesh_device::{Battery, Readings, Reason, Rules, State, sensors};
+use pocketmesh_types::{Instant, UnixTime, mode::Mode};
+use std::fs;
+
+/// Hours after the midnight, in UTC, with which Monday 5 January 1970 began.
+fn hour(hours: u64) -> UnixTime {
+    UnixTime((4 * 24 + hours) * 3_600_000)
+}
+
+fn rules(text: &str) -> Rules {
+    toml::from_str(text).expect("rules")
+}
+
+fn state(text: &str, readings: Readings) -> State {
+    let mut state = State::default();
+    state.on_readings(Instant(0), &rules(text), readings);
+    state
+}
+
+fn battery(is_plugged: bool, charge: u8, temperature: u8) -> Readings {
+    Readings {
+        battery: Battery {
+            is_plugged: Some(is_plugged),
+            charge: Some(charge),
+            temperature: Some(temperature),
+        },
+        ..Readings::default()
+    }
+}
+
+fn two_hours_east() -> Readings {
+    Readings {
+        utc_offset: Some(7200),
+        ..Readings::default()
+    }
+}
+
+/// Whether the device works after each of these readings, taken this many seconds apart.
+fn works<const N: usize>(text: &str, seconds: u64, readings: [Readings; N]) -> [bool; N] {
+    let mut state = State::default();
+    let mut now = Instant(0);
+    readings.map(|readings| {
+        now.0 += seconds * 1_000_000;
+        state.on_readings(now, &rules(text), readings);
+        state.verdict(hour(0)).pause.is_none()
+    })
+}
+
+#[test]
+fn a_loose_cable_stops_the_work_once() {
+    let readings = [true, false, true, false, true, true].map(|plug| battery(plug, 100, 20));
+    assert_eq!(
+        works("run_on_batteries = false", 20, readings),
+        [true, false, false, false, false, true]
+    );
+}
+
+#[test]
+fn work_resumes_only_well_within_a_limit() {
+    let expected = [true, false, false, true, true];
+    let warm = [40, 41, 38, 37, 40].map(|celsius| battery(true, 100, celsius));
+    assert_eq!(works("battery_max_temperature = 40", 60, warm), expected);
+    let low = [90, 89, 91, 92, 90].map(|charge| battery(true, charge, 20));
+    assert_eq!(works("battery_charge_min_pct = 90", 60, low), expected);
+    let full = [99, 100].map(|charge| battery(true, charge, 20));
+    assert_eq!(
+        works("battery_charge_min_pct = 100", 60, full),
+        [false, true]
+    );
+}
+
+#[test]
+fn an_unknown_battery_is_neither_empty_nor_plugged_in() {
+    let pause = |text| state(text, Readings::default()).verdict(hour(0)).pause;
+    assert_eq!(pause("battery_charge_min_pct = 90"), None);
+    assert_eq!(
+        pause("run_on_batteries = false"),
+        Some(Reason::PowerUnknown)
+    );
+}
+
+#[test]
+fn hours_follow_the_local_clock_and_the_weekday() {
+    let text = "start_hour = 22\nend_hour = 2\n\
+                day_prefs.tue = { start_hour = 24, end_hour = 0 }\n\
+                day_prefs.wed = { start_hour = 9, end_hour = 11 }";
+    let state = state(text, two_hours_east());
+    let works = |utc: &u64| state.verdict(hour(*utc)).pause.is_none();
+    let local: Vec<u64> = (0..80).filter(works).map(|utc| utc + 2).collect();
+    assert_eq!(local, [22, 23, 48 + 9, 48 + 10, 72, 72 + 1]);
+}
+
+#[test]
+fn the_daily_limit_holds_until_local_midnight_in_every_mode() {
+    let mut state = state("daily_xfer_limit = '100 MiB'", two_hours_east());
+    state.on_traffic(hour(1), (100 << 20) - 1);
+    assert!(!state.verdict(hour(1)).is_offline);
+    state.on_traffic(hour(2), 1);
+    for mode in [Mode::Always, Mode::Auto, Mode::Never, Mode::Finish] {
+        state.set_mode(mode, None);
+        assert!(state.verdict(hour(21)).is_offline);
+        assert!(!state.verdict(hour(22)).is_offline);
+    }
+    state.on_traffic(hour(22), 5);
+    assert_eq!(state.traffic(hour(23)), 5);
+}
+
+#[test]
+fn a_mode_with_a_duration_gives_way_to_the_one_before() {
+    let mut state = state("run_on_batteries = false", battery(false, 50, 20));
+    state.set_mode(Mode::Never, None);
+    state.set_mode(Mode::Always, Some(hour(2)));
+    assert_eq!(state.verdict(hour(1)).pause, None);
+    assert_eq!(state.verdict(hour(2)).pause, Some(Reason::Never));
+}
+
+#[test]
+fn no_mode_lets_a_hot_device_work() {
+    let mut state = state("battery_max_temperature = 40", battery(true, 50, 45));
+    for mode in [Mode::Always, Mode::Finish] {
+        state.set_mode(mode, None);
+        assert_eq!(state.verdict(hour(0)).pause, Some(Reason::BatteryHot));
+    }
+}
+
+#[test]
+fn values_out_of_range_are_refused() {
+    for text in [
+        "cpu_usage_limit = 0",
+        "battery_charge_min_pct = 101",
+        "suspend_cpu_usage = 0",
+        "end_hour = 25",
+        "max_bytes_sec_up = 0",
+        "daily_xfer_limit = 100",
+    ] {
+        assert!(rules(text).check().is_err(), "{text}");
+    }
+}
+
+/// Reads the sensors of a device that has only these files.
+async fn read(text: &str, folder: &str, files: &[(&str, &str)], last: Readings) -> Readings {
+    let root = tempfile::tempdir().expect("a folder");
+    for (name, content) in files {
+        let path = root.path().join(folder).join(name);
+        fs::create_dir_all(path.parent().expect("a folder")).expect("created");
+        fs::write(path, content).expect("written");
+    }
+    let sysroot = root.path().into();
+    sensors::read(
+        Rules {
+            sysroot,
+            ..rules(text)
+        },
+        last,
+    )
+    .await
+}
+
+#[tokio::test]
+async fn only_the_devices_own_battery_counts_and_only_if_a_rule_asks() {
+    let supplies = async |text, files| {
+        read(text, "sys/class/power_supply", files, Readings::default())
+            .await
+            .battery
+    };
+    let files = [
+        ("mouse/type", "Battery"),
+        ("mouse/scope", "Device"),
+        ("mouse/capacity", "5"),
+        ("BAT0/type", "Battery"),
+        ("BAT0/capacity", "80\n"),
+        ("BAT0/temp", "312"),
+        ("BAT0/status", "Discharging"),
+        ("AC/type", "Mains"),
+        ("AC/online", "1"),
+    ];
+    let rule = "run_on_batteries = false";
+    assert_eq!(
+        supplies(rule, &files[..]).await,
+        battery(true, 80, 31).battery
+    );
+    assert_eq!(supplies(rule, &files[..7]).await.is_plugged, Some(false));
+    assert_eq!(supplies(rule, &files[..4]).await, Battery::default());
+    assert_eq!(supplies(rule, &files[..3]).await.is_plugged, Some(true));
+    assert_eq!(supplies("", &files[..]).await, Battery::default());
+}
+
+#[tokio::test]
+async fn our_own_tasks_do_not_make_the_processor_busy() {
+    let rule = "suspend_cpu_usage = 25";
+    let first = read(
+        rule,
+        "proc",
+        &[("stat", "cpu 900 0 0 100 0")],
+        Readings::default(),
+    )
+    .await;
+    assert_eq!(first.cpu_usage.percent(), None);
+    let executor = format!(
+        "7 (a) b) R {} 0 0 0 0 0 0 0 0 0 700 100 0 0",
+        std::process::id()
+    );
+    let files = [("stat", "cpu 1700 0 100 200 0"), ("7/stat", &executor)];
+    assert_eq!(
+        read(rule, "proc", &files, first).await.cpu_usage.percent(),
+        Some(10)
+    );
+}

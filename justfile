@@ -80,6 +80,10 @@ outage:
 cpu-share:
     cargo test --release --locked --workspace --test sealed -- --ignored a_share
 
+# How exactly the owner's limits on processor and traffic hold. Two minutes, on an idle machine.
+rules:
+    cargo test --release --locked --workspace --test processes -- --ignored --nocapture rules::figures
+
 # Daemons killed two hundred times while they work and are paid: some minutes.
 kills:
     POCKETMESH_KILLS=200 cargo test --release --locked --workspace --test processes -- killed_again

@@ -4,6 +4,7 @@ mod blob;
 mod credit;
 mod fleet;
 mod job;
+mod provide;
 
 use crate::quantity;
 pub use blob::Blob;
@@ -12,10 +13,11 @@ pub use credit::{Ledger, Receipts, Wallet};
 pub use fleet::Fleet;
 pub use job::{Job, Rerun};
 use pocketmesh_api::Split;
-use pocketmesh_node::home::Size;
+use pocketmesh_node::home::{Profile, Size};
 use pocketmesh_node::sabotage::Sabotage;
 use pocketmesh_types::limits::REPLICAS_MAX;
 use pocketmesh_types::{Auditors, Credits, Policy, Target};
+pub use provide::Provide;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -61,6 +63,9 @@ pub enum Command {
         /// The network to join, e.g. lab; it cannot be changed later [default: main]
         #[arg(long, value_name = "NAME")]
         network: Option<String>,
+        /// Choose the settings that suit this kind of device: phone, laptop, desktop or server
+        #[arg(long, value_name = "KIND")]
+        profile: Option<Profile>,
     },
     /// Run the peer until it is stopped
     Daemon(Daemon),
@@ -71,7 +76,14 @@ pub enum Command {
     /// Show the version
     Version,
     /// Show what the daemon is doing
-    Status,
+    Status {
+        /// Show why this device works for others or does not, and check each of your rules
+        #[arg(long)]
+        why: bool,
+    },
+    /// Choose when this device works for others
+    #[command(subcommand)]
+    Provide(Provide),
     /// Check this machine: what it can provide, what is missing, and how to fix it
     Doctor,
     /// List the connected peers, or connect to one

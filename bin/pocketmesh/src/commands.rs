@@ -11,6 +11,7 @@ mod identity;
 mod job;
 mod ledger;
 pub mod peers;
+mod provide;
 pub mod receipts;
 mod reputation;
 mod run;
@@ -31,12 +32,14 @@ pub async fn dispatch(cli: Cli) -> Outcome {
     }
     let context = Context::new(cli.global)?;
     match cli.command {
-        Command::Init { network } => identity::init(&context, network),
+        Command::Init { network, profile } => identity::init(&context, network, profile),
         Command::Daemon(args) => daemon::run(&context, args).await,
         Command::Stop => daemon::stop(&context).await,
         Command::Id => identity::id(&context),
         Command::Version => identity::version(&context),
-        Command::Status => status::show(&context).await,
+        Command::Status { why: false } => status::show(&context).await,
+        Command::Status { why: true } => provide::why(&context).await,
+        Command::Provide(command) => provide::set(&context, command).await,
         Command::Doctor => doctor::run(&context).await,
         Command::Peers(command) => peers::dispatch(&context, command).await,
         Command::Bootstrap(command) => bootstrap::dispatch(&context, command).await,

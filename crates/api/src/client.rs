@@ -8,8 +8,8 @@ mod transport;
 use crate::control::Answer;
 use crate::{
     Blob, Bootstrap, CheckedPrograms, Chunks, Connect, Connected, Failure, JobDetail, JobPrograms,
-    JobSummary, Peer, Report, Reputation, ResultScope, Status, SubmitJob, Submitted, TaskFiles,
-    Update, Wallet,
+    JobSummary, Peer, Report, Reputation, ResultScope, Rules, SetMode, Status, SubmitJob,
+    Submitted, TaskFiles, Update, Wallet,
 };
 use axum::body::Body;
 use futures::stream::BoxStream;
@@ -93,6 +93,16 @@ impl Client {
     /// Asks the daemon to stop. The daemon answers before it does.
     pub async fn stop(&self) -> Reply<()> {
         self.post("/v1/stop", Body::empty(), QUICK).await
+    }
+
+    /// Returns what the owner's rules allow, by fresh readings.
+    pub async fn rules(&self) -> Reply<Rules> {
+        self.post("/v1/rules/check", Body::empty(), DIAL).await
+    }
+
+    /// Sets when the device works for others.
+    pub async fn set_mode(&self, change: &SetMode) -> Reply<Rules> {
+        self.post_json("/v1/rules/mode", change, DIAL).await
     }
 
     /// Lists the connected peers.

@@ -2,8 +2,8 @@
 
 use crate::{
     Blob, BlobControl, Bootstrap, CheckedPrograms, Chunks, Connected, Failure, FileLists,
-    FleetControl, JobDetail, JobPrograms, JobSummary, Peer, Report, Reputation, Status, SubmitJob,
-    Submitted, TaskControl, Update, Wallet,
+    FleetControl, JobDetail, JobPrograms, JobSummary, Peer, Report, Reputation, Rules, SetMode,
+    Status, SubmitJob, Submitted, TaskControl, Update, Wallet,
 };
 use futures::stream::BoxStream;
 use pocketmesh_types::{BlobId, JobId};
@@ -42,6 +42,12 @@ pub type Answer<T> = Result<T, Failure>;
 pub trait Control: BlobControl + FleetControl + TaskControl {
     /// Returns the state of the whole daemon.
     fn status(&self) -> impl Future<Output = Answer<Status>> + Send;
+
+    /// Reads the configuration and the sensors, and returns what the owner's rules allow.
+    fn rules(&self) -> impl Future<Output = Answer<Rules>> + Send;
+
+    /// Sets and saves the mode, and then answers like [`rules`](Self::rules).
+    fn set_mode(&self, change: SetMode) -> impl Future<Output = Answer<Rules>> + Send;
 
     /// Lists the connected peers.
     fn peers(&self) -> impl Future<Output = Answer<Vec<Peer>>> + Send;

@@ -19,6 +19,7 @@ pub mod job;
 pub mod peer;
 pub mod report;
 pub mod reputation;
+pub mod rules;
 pub mod server;
 pub mod socket;
 pub mod status;
@@ -44,6 +45,7 @@ pub use job::{
 pub use peer::{Bootstrap, Connect, Connected, Peer};
 pub use report::{FailedTask, InputPart, Report, TaskResult, TaskState};
 pub use reputation::Reputation;
+pub use rules::{Pause, RuleCheck, Rules, SetMode};
 pub use server::serve;
 pub use socket::{BindError, Listener, SOCKET_PATH_BYTES_MAX};
 pub use status::{JobCounts, JobSpace, Offers, Provide, Reach, Status, Storage, Work};

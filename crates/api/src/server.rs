@@ -28,8 +28,9 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 const HEAD_BYTES_MAX: usize = 16 << 10;
 /// The time that running requests get to finish when the daemon stops.
 const GRACE: Duration = Duration::from_secs(1);
-/// How often the server checks that clients can still find its socket.
-const RESTORE_EVERY: Duration = Duration::from_secs(2);
+/// How often the server checks that clients can still find its socket. Each check wakes an idle
+/// device.
+const RESTORE_EVERY: Duration = Duration::from_secs(5);
 /// The pause after a failed accept, which almost always means "too many open files".
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 

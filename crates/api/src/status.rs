@@ -1,5 +1,6 @@
 //! The state of the whole daemon at one moment.
 
+use crate::Rules;
 use pocketmesh_types::{JobId, Nat, NoBidReason, PeerId, PerGib, Price, Relayed};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -21,6 +22,9 @@ pub struct Status {
     #[serde(default)]
     pub reach: Reach,
     pub provide: Provide,
+    /// What the owner's rules allow, by the last readings.
+    #[serde(default)]
+    pub rules: Rules,
     /// Offers of other peers since the start.
     pub offers: Offers,
     /// Tasks executed for other peers since the start.

@@ -388,6 +388,21 @@ impl Exchange {
         });
     }
 
+    /// Sets whether strangers get blobs. Peers to which we have promised some always do.
+    pub fn serve_strangers(&self, are_served: bool) {
+        lock(&self.access).serve_strangers(are_served);
+    }
+
+    /// Whether a peer has a stream open on which it can ask for blobs.
+    pub fn is_serving(&self) -> bool {
+        !self.slots.are_all_free()
+    }
+
+    /// Whether a command of the owner waits for a blob.
+    pub fn fetches_for_owner(&self) -> bool {
+        self.own_fetches.available_permits() < OWN_FETCHES_MAX
+    }
+
     fn admits(&self, peer: PeerId, blob: BlobId) -> bool {
         let is_ours = || {
             self.store

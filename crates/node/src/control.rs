@@ -6,6 +6,7 @@ mod fleet;
 mod programs;
 mod receipts;
 mod rerun;
+mod rules;
 mod server;
 mod sources;
 mod submit;
@@ -26,13 +27,13 @@ use futures::{StreamExt, stream};
 use pocketmesh_api::{
     Answer, Blob, Bootstrap, CheckedPrograms, Chunk, Chunks, Code, Connected, Control, Failure,
     FileLists, JobCounts, JobDetail, JobPrograms, JobState, JobSummary, Offers, Peer, Provide,
-    Report, Reputation, ResultScope, Status, Storage, SubmitJob, Submitted, Update, Updates,
-    Wallet, Work,
+    Report, Reputation, ResultScope, Rules, SetMode, Status, Storage, SubmitJob, Submitted, Update,
+    Updates, Wallet, Work,
 };
 use pocketmesh_blobs::{Durability, Store, store::GetError};
 use pocketmesh_network::{Multiaddr, PeerInfo};
 use pocketmesh_protocol::Command;
-use pocketmesh_types::{BlobId, JobId, UnixTime, limits, outcome::Output};
+use pocketmesh_types::{BlobId, JobId, UnixTime, limits, outcome::Output, text::count};
 use server::{PIECE_BYTES, ask, put_failure, stopping};
 use std::{
     io::{self, Read},
@@ -56,6 +57,14 @@ impl Control for ControlServer {
         Ok(Status { storage, ..status })
     }
 
+    async fn rules(&self) -> Answer<Rules> {
+        self.check_rules(None).await
+    }
+
+    async fn set_mode(&self, change: SetMode) -> Answer<Rules> {
+        self.check_rules(Some(change)).await
+    }
+
     async fn peers(&self) -> Answer<Vec<Peer>> {
         let peers = self.network.peers().await.map_err(|_| stopping())?;
         Ok(peers.into_iter().map(peer_of).collect())
@@ -63,6 +72,7 @@ impl Control for ControlServer {
 
     async fn connect(&self, address: String) -> Answer<Connected> {
         let address = parse(&address)?;
+        self.go_online().await?;
         let peer = self.network.dial(address).await;
         peer.map(|peer| Connected { peer })
             .map_err(|error| Failure::new(Code::Unreachable, error.to_string()))
@@ -315,7 +325,8 @@ fn status_of(driver: &Driver, network: String) -> Status {
     let provide = &driver.home.config().provide;
     let offers = driver.peer.bidding();
     let work = driver.peer.execution();
-    let (leases, running) = driver.peer.load();
+    let (_, running) = driver.peer.load();
+    let rules = driver.rules();
     let jobs = driver.peer.jobs();
     let states = jobs
         .iter()
@@ -336,25 +347,21 @@ fn status_of(driver: &Driver, network: String) -> Status {
             .collect(),
         uptime_ms: driver.clock.now().0 / 1000,
         peers: u32::try_from(peers).unwrap_or(u32::MAX),
-        unreached: (peers == 0).then(|| detail::unreached(driver)).flatten(),
         reach: driver.reach(),
+        unreached: (peers == 0 && !rules.offline)
+            .then(|| detail::unreached(driver))
+            .flatten(),
         provide: Provide {
-            active: provide.enabled && stopped.is_none() && disk_full.is_none(),
+            active: driver.peer.capacity().obstacle().is_none(),
             cores: provide.cores(),
             memory: provide.memory(),
             price: provide.price,
             floor_per_gib: provide.floor_per_gib,
             unpaid: provide.unpaid.name().into(),
             running: u32::try_from(running).unwrap_or(u32::MAX),
-            reason: match (provide.enabled, leases) {
-                (false, _) => "switched off in the configuration: provide.enabled = false".into(),
-                _ if stopped.is_some() => "nobody is served while payments are stopped".into(),
-                _ if disk_full.is_some() => "nobody is served while the disk is full".into(),
-                (true, 0) => "ready: no lease at present".into(),
-                (true, 1) => "working under 1 lease".into(),
-                (true, leases) => format!("working under {leases} leases"),
-            },
+            reason: provide_reason(driver, &rules),
         },
+        rules,
         offers: Offers {
             heard: offers.heard,
             bid: offers.bid,
@@ -376,6 +383,24 @@ fn status_of(driver: &Driver, network: String) -> Status {
         disk_full,
         clock_ahead_ms: driver.peer.clock_ahead_ms(),
         identity_elsewhere: driver.peer.has_double(),
+    }
+}
+
+/// Why the device works for others or does not, in one sentence.
+fn provide_reason(driver: &Driver, rules: &Rules) -> String {
+    let (leases, _) = driver.peer.load();
+    if !driver.home.config().provide.enabled {
+        "switched off in the configuration: provide.enabled = false".into()
+    } else if driver.credit_stopped().is_some() {
+        "nobody is served while payments are stopped".into()
+    } else if driver.space.is_full() {
+        "nobody is served while the disk is full".into()
+    } else if let Some(pause) = &rules.paused {
+        format!("paused: {}", pause.text)
+    } else if leases == 0 {
+        "ready: no lease at present".into()
+    } else {
+        format!("working under {}", count(leases as u64, "lease"))
     }
 }
 

@@ -11,6 +11,7 @@ mod prove;
 mod records;
 mod reduce;
 mod requests;
+mod rules;
 mod runs;
 
 pub use assemble::{Opened, assemble};
@@ -19,6 +20,7 @@ pub use requests::Request;
 use crate::{
     blobs::{Exchange, FetchEnded, Holders, access::bytes_announced},
     clock::{Clock, wall},
+    device::Device,
     gossip::{self, GossipFilter, PendingGossip, RawGossip},
     home::Home,
     job_notes::{NotesTable, describe},
@@ -29,7 +31,8 @@ use crate::{
     proofs::{Claims, ProofStore},
     results::Results,
     runner::{Finished, TaskRunner},
-    space::{self, DiskMonitor},
+    settings::Settings,
+    space::DiskMonitor,
 };
 use futures::future::BoxFuture;
 use payment_log::PaymentLog;
@@ -43,10 +46,7 @@ use pocketmesh_store::{Index, journal};
 use pocketmesh_types::{Bytes, JobId, OfferId, Output, PeerId, TaskIndex};
 use pocketmesh_wire::{Envelope, Key, Message, OpenError};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::{
-    sync::{mpsc, oneshot, watch},
-    time::MissedTickBehavior,
-};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// How often the protocol is told the wall-clock time, and known peers are saved.
 const HOUSEKEEPING: Duration = Duration::from_secs(15);
@@ -110,6 +110,10 @@ pub struct Driver {
     pub payment_log: PaymentLog,
     /// The free space on the disk.
     pub space: DiskMonitor,
+    pub device: Device,
+    settings: Settings,
+    /// Requests that wait for the sensors.
+    rules_replies: Vec<rules::RulesReply>,
     /// Why payments are stopped from the start on, if they are.
     damage: Option<String>,
     index: Arc<Index>,
@@ -158,7 +162,7 @@ impl Driver {
         let effects = self.peer.handle(self.clock.now(), Input::WallClock(wall()));
         self.perform(effects).await?;
         self.report_mesh().await?;
-        self.check_disk().await?;
+        self.check_device().await?;
         if let Some(reason) = self.damage.take() {
             self.tell(Input::CreditFailed { reason }).await?;
         }
@@ -166,13 +170,13 @@ impl Driver {
         self.perform(effects).await?;
         let mut housekeeping =
             tokio::time::interval_at(tokio::time::Instant::now() + FIRST_SAVE, HOUSEKEEPING);
-        let mut device = tokio::time::interval(space::CHECK_EVERY);
-        device.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut checked = self.clock.now();
         while !self.stopping {
             if let Some(failed) = self.on_journal_failure() {
                 self.tell(failed).await?;
             }
             let deadline = self.peer.next_deadline().map(|at| self.clock.at(at));
+            let next_check = self.clock.at(checked + self.check_interval());
             tokio::select! {
                 () = &mut stop => return Ok(()),
                 event = sources.network.recv() => {
@@ -194,12 +198,11 @@ impl Driver {
                     }
                 }
                 () = sleep_until(deadline) => self.tell(Input::DeadlineReached).await?,
-                _ = device.tick() => {
-                    let times = self.runner.processor_times();
-                    self.tell(Input::ProcessorTime(times)).await?;
-                    self.check_disk().await?;
-                    self.use_room();
+                () = tokio::time::sleep_until(next_check) => {
+                    checked = self.clock.now();
+                    self.check_device().await?;
                 }
+                () = self.device.has_read() => self.on_readings().await?,
                 _ = housekeeping.tick() => self.run_housekeeping().await?,
             }
         }

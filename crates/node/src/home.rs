@@ -8,9 +8,8 @@ pub mod address;
 mod config;
 mod create;
 mod key;
-mod size;
+mod profile;
 mod socket;
-mod span;
 
 pub use config::{
     Config, ConfigError, DEFAULT_NETWORK, Provide, Sandbox, SandboxBackend, SandboxExecutor,
@@ -18,9 +17,10 @@ pub use config::{
 };
 pub use create::{InitError, InitOptions};
 pub use key::{KeyError, Seed};
-pub use size::{ParseError as SizeError, Size};
+pub use pocketmesh_types::size::{ParseError as SizeError, Size};
+pub use pocketmesh_types::span::{ParseError as SpanError, Span};
+pub use profile::{Profile, Setting};
 pub use socket::PlaceError;
-pub use span::{ParseError as SpanError, Span};
 
 use pocketmesh_store::{FolderLock, atomic_file};
 use pocketmesh_types::text::quoted;
@@ -103,7 +103,7 @@ pub enum OpenError {
     Io(PathBuf, #[source] io::Error),
 }
 
-/// Why the bootstrap list was not changed.
+/// Why the configuration was not changed.
 #[derive(Debug, thiserror::Error)]
 pub enum EditError {
     /// The text is not an address.
@@ -205,6 +205,34 @@ impl Home {
     /// The path of the configuration.
     pub fn config_path(&self) -> PathBuf {
         self.dir.join(CONFIG)
+    }
+
+    /// Reads the text of the configuration.
+    pub(crate) fn config_text(&self) -> Result<String, OpenError> {
+        read_text(&self.config_path())
+    }
+
+    /// Takes `text` as the configuration. If it is invalid, the old one stays.
+    pub(crate) fn load_config(&mut self, text: &str) -> Result<(), OpenError> {
+        let config = parse(&self.dir, text)?;
+        self.require_network(&config.network)?;
+        self.config = config;
+        Ok(())
+    }
+
+    /// Writes the settings of a profile into the configuration.
+    pub fn apply_profile(&mut self, profile: Profile) -> Result<(), EditError> {
+        let path = self.config_path();
+        let text = profile
+            .apply(self.config_text()?)
+            .map_err(|error| OpenError::Config(path.clone(), error.into()))?;
+        self.load_config(&text)?;
+        atomic_file::edit(&path, text.as_bytes()).map_err(|error| EditError::Io(path, error))
+    }
+
+    /// The file with the mode of `pocketmesh provide`, and today's traffic.
+    pub(crate) fn device_state(&self) -> PathBuf {
+        self.dir.join("device.json")
     }
 
     /// Reads the identity.

@@ -4,6 +4,7 @@
 //! more.
 
 use crate::job_notes::describe;
+use pocketmesh_api::Pause;
 use pocketmesh_protocol::{Event, Peer};
 use pocketmesh_types::{PeerId, text::count};
 use std::collections::BTreeSet;
@@ -15,6 +16,8 @@ pub struct OwnerLog {
     is_connected: Option<bool>,
     /// The requesters for which this device works.
     clients: BTreeSet<PeerId>,
+    /// The code of the reason for which sharing is paused.
+    pause: Option<String>,
 }
 
 impl OwnerLog {
@@ -42,6 +45,18 @@ impl OwnerLog {
         for line in connected.into_iter().chain(done) {
             tracing::info!("{line}");
         }
+    }
+
+    /// Logs that sharing is paused or goes on, if that is new.
+    pub fn on_pause(&mut self, pause: Option<Pause>) {
+        if self.pause.as_ref() == pause.as_ref().map(|pause| &pause.code) {
+            return;
+        }
+        match &pause {
+            Some(pause) => tracing::info!("sharing is paused: {}; {}", pause.text, pause.remedy),
+            None => tracing::info!("your rules allow sharing again"),
+        }
+        self.pause = pause.map(|pause| pause.code);
     }
 
     fn on_client(&mut self, requester: PeerId) -> Option<String> {

@@ -39,6 +39,10 @@ pub async fn save(network: Handle, index: Arc<Index>) {
     }
     let saved = tokio::task::spawn_blocking(move || {
         let tree = index.tree(TREE)?;
+        // An idle device should not write to its disk.
+        if load(&tree).iter().eq(known.iter().take(SAVED_MAX)) {
+            return Ok(());
+        }
         tree.clear()?;
         for (rank, (peer, addresses)) in (0u8..).zip(known.into_iter().take(SAVED_MAX)) {
             let text: Vec<String> = addresses.iter().map(Multiaddr::to_string).collect();

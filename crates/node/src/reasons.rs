@@ -230,7 +230,7 @@ pub fn of_end(reason: LeaseEnded) -> &'static str {
 /// Why this device did not bid for offers of others.
 pub fn of_worker(reason: NoBidReason) -> &'static str {
     match reason {
-        NoBidReason::Paused => "this device works for nobody: `enabled = false` in [provide]",
+        NoBidReason::Paused => "this device was paused or switched off: see `status --why`",
         NoBidReason::DiskFull => "this device's disk was full",
         NoBidReason::JournalFailed => "this device's journal has failed, so nobody could pay it",
         NoBidReason::OtherProfile => {

@@ -6,6 +6,7 @@ pub use error::RunError;
 
 use crate::{
     blobs, credit,
+    device::Device,
     driver::{Opened, assemble},
     home::Home,
     peers,
@@ -33,6 +34,9 @@ use std::{
 
 /// The memory that sled may use as a cache.
 const INDEX_CACHE_BYTES: u64 = 16 << 20;
+
+/// How often a frugal device flushes its index. The journal restores what a crash loses. *Guess*.
+const INDEX_FLUSH_FRUGAL: Duration = Duration::from_secs(15);
 
 /// How long a start waits for another daemon to release the data folder, and how often it checks.
 const LOCK_PATIENCE: Duration = Duration::from_secs(2);
@@ -81,7 +85,7 @@ pub async fn run(
     let seed = home.seed()?;
     let key = Key::from_seed(seed.bytes());
     let mut space = DiskMonitor::open(&home);
-    let index = open_index(&lock, &mut space)?;
+    let index = open_index(&home, &lock, &mut space)?;
     let notes = blobs::notes::IndexNotes(index.tree(blobs::notes::TREE)?);
     let store =
         Store::open_with_notes(home.blobs(), home.config().storage.quota.0, Box::new(notes))?;
@@ -89,7 +93,9 @@ pub async fn run(
     let config = protocol_config(&home, &key, seed.bytes(), executor.as_ref())?;
     let recovered = recover(&home, &lock, index, config, &store)?;
 
+    let device = Device::open(&home).await;
     let mut network_config = network_config(&options)?;
+    network_config.rules = device.network_rules(false);
     network_config.seed = zeroize::Zeroizing::new(*seed.bytes());
     network_config.known = peers::load(&recovered.index.tree(peers::TREE)?);
     let (network, network_events) = pocketmesh_network::start(network_config).await?;
@@ -113,6 +119,7 @@ pub async fn run(
     let (mut driver, mut sources, server) = assemble(Opened {
         home,
         space,
+        device,
         key,
         network: network.clone(),
         network_events,
@@ -131,6 +138,8 @@ pub async fn run(
     on_ready(&ready);
     let outcome = driver.run(&mut sources, stop.boxed()).await;
     driver.high_water_mark.save();
+    driver.device.count(network.traffic());
+    driver.device.save_count();
     drop(end_serving);
     peers::save(network.clone(), index).await;
     network.shutdown().await;
@@ -167,10 +176,10 @@ fn loader(store: &Store) -> Loader {
 
 fn start_executor(home: &Home, store: &Store) -> Result<Arc<dyn Executor>, RunError> {
     let provide = &home.config().provide;
-    let tasks = provide.cores().max(home.config().jobs.cores().into());
+    let tasks = home.config().executors();
     let options = sandbox::ExecutorOptions {
         settings: home.config().sandbox,
-        executors: NonZeroUsize::new(tasks as usize).unwrap_or(NonZeroUsize::MIN),
+        executors: NonZeroUsize::new(tasks.into()).unwrap_or(NonZeroUsize::MIN),
         queue: QUEUE_LEN,
         cache_dir: Some(home.cache().into()),
         // The owner's own jobs may need more memory than the device offers to others.
@@ -195,26 +204,23 @@ fn protocol_config(
     executor: &dyn Executor,
 ) -> Result<Config, RunError> {
     let provide = &home.config().provide;
+    let terms = provide.terms();
     let mut rng = [0; 32];
     getrandom::fill(&mut rng).map_err(RunError::Entropy)?;
     Ok(Config {
         me: key.peer(),
         profile: executor.profile(),
-        ask: provide.price,
-        floor_per_gib: provide.floor_per_gib,
-        slots: if provide.enabled {
-            u16::try_from(provide.cores()).unwrap_or(u16::MAX)
-        } else {
-            0
-        },
+        ask: terms.ask,
+        floor_per_gib: terms.floor_per_gib,
+        slots: provide.slots(),
         arch: Arch::of_name(std::env::consts::ARCH),
-        memory_max: provide.memory() / u64::from(provide.cores().max(1)),
-        task_time_max: provide.max_task_time.0,
+        memory_max: terms.memory_max,
+        task_time_max: terms.task_time_max,
         suspends: executor.suspends(),
         seed: rng,
         salt_key: Hash::of_parts("pocketmesh salt key 1", &[seed]).0,
         settlement: SettlementConfig {
-            unpaid: provide.unpaid,
+            unpaid: terms.unpaid,
             ..SettlementConfig::new(credit::open_sealed)
         },
     })
@@ -234,6 +240,7 @@ fn network_config(options: &Options) -> Result<pocketmesh_network::Config, RunEr
     network.port_mapping = config.port_mapping;
     network.relay = config.provide.relay_limits();
     network.mdns = options.mdns;
+    network.frugal = config.frugal;
     network.streams = vec![blobs::PROTOCOL];
     network.limits.unproven = Some(limits::UNPROVEN_MESSAGES);
     Ok(network)
@@ -249,8 +256,13 @@ fn addresses<'a>(texts: impl IntoIterator<Item = &'a String>) -> Result<Vec<Mult
 
 /// Opens the index. If the disk is too full for it, the daemon starts without an index. It
 /// restarts, and rebuilds the index, once there is space.
-fn open_index(lock: &FolderLock, space: &mut DiskMonitor) -> Result<Index, RunError> {
-    let (index, condition) = match Index::open(lock, INDEX_CACHE_BYTES) {
+fn open_index(home: &Home, lock: &FolderLock, space: &mut DiskMonitor) -> Result<Index, RunError> {
+    let flush_every = if home.config().frugal {
+        INDEX_FLUSH_FRUGAL
+    } else {
+        index::FLUSH_EVERY_DEFAULT
+    };
+    let (index, condition) = match Index::open_flushing(lock, INDEX_CACHE_BYTES, flush_every) {
         Err(error) if error.is_disk_full() || space.is_full() => {
             tracing::warn!(%error, "the daemon starts without its index, so results cannot be \
                                     shown");

@@ -3,7 +3,11 @@
 
 use crate::home::{Home, Size};
 use pocketmesh_store::{Capacity, Reserve};
-use std::{io, path::Path, time::Duration};
+use std::{
+    io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 /// How often the daemon checks the disk. Even a fast disk writes less in this time than the space
 /// that must stay free.
@@ -80,7 +84,8 @@ impl DiskSpace {
 /// Watches the disk of a data folder. The values are those of the last check.
 #[derive(Debug)]
 pub struct DiskMonitor {
-    home: Home,
+    folder: PathBuf,
+    keep_free: Option<Size>,
     reserve: Reserve,
     room: Option<DiskSpace>,
     is_full: bool,
@@ -96,7 +101,8 @@ impl DiskMonitor {
         let reserve = Reserve::of(home.dir());
 
         let mut space = Self {
-            home: home.clone(),
+            folder: home.dir().into(),
+            keep_free: home.config().storage.keep_free,
             reserve,
             room: None,
             is_full: false,
@@ -113,9 +119,14 @@ impl DiskMonitor {
         space
     }
 
+    /// Changes the space that must stay free, from the next check on.
+    pub fn set_keep_free(&mut self, keep_free: Option<Size>) {
+        self.keep_free = keep_free;
+    }
+
     /// Checks the disk again.
     pub fn refresh(&mut self) {
-        match DiskSpace::of(self.home.dir(), self.home.config().storage.keep_free) {
+        match DiskSpace::of(&self.folder, self.keep_free) {
             Ok(room) => {
                 let was_full = self.is_full;
                 self.is_full = room.shortage(was_full).is_some();

@@ -5,6 +5,7 @@ mod finding;
 mod machine;
 mod platform;
 mod reach;
+mod rules;
 mod sandbox;
 mod seals;
 
@@ -42,6 +43,7 @@ pub async fn run(context: &Context) -> Outcome {
     ];
     findings.extend(machine::sharing(&provide));
     findings.extend(sandbox::check(sandbox, &provide).await);
+    findings.extend(rules::check(context, home.as_ref().ok()).await);
     findings.extend(daemon(context).await);
     let healthy = findings
         .iter()

@@ -4,31 +4,39 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use pocketmesh_node::Home;
-use pocketmesh_node::home::{InitOptions, Size};
+use pocketmesh_node::home::{InitOptions, Profile, Setting, Size};
 use serde_json::json;
 
 /// Creates a new peer.
-pub fn init(context: &Context, network: Option<String>) -> Outcome {
+pub fn init(context: &Context, network: Option<String>, profile: Option<Profile>) -> Outcome {
     if Home::is_initialised(&context.dir) {
+        if profile.is_some() {
+            context.note("--profile applies only to a new peer: edit config.toml instead");
+        }
         return init_again(context, network);
     }
-    let home = Home::init(&context.dir, InitOptions { network })?;
-    show(context, &home, true)
+    let mut home = Home::init(&context.dir, InitOptions { network })?;
+    if let Some(profile) = profile {
+        home.apply_profile(profile)?;
+    }
+    let settings = profile.map(Profile::settings).unwrap_or_default();
+    show(context, &home, true, &settings)
 }
 
 /// A second `init` changes nothing, so that scripts can start with one.
 fn init_again(context: &Context, network: Option<String>) -> Outcome {
     let home = context.home()?;
     home.require_network(network.as_deref().unwrap_or(&home.config().network))?;
-    show(context, &home, false)
+    show(context, &home, false, &[])
 }
 
-fn show(context: &Context, home: &Home, created: bool) -> Outcome {
+fn show(context: &Context, home: &Home, created: bool, settings: &[Setting]) -> Outcome {
     let peer = home.seed().map_err(Error::failed)?.peer();
     if context.json {
         let network = &home.config().network;
         output::json(&json!({
             "peer": peer, "network": network, "data_dir": home.dir(), "created": created,
+            "settings": settings,
         }))?;
         return Ok(Exit::Complete);
     }
@@ -37,13 +45,13 @@ fn show(context: &Context, home: &Home, created: bool) -> Outcome {
     } else {
         "this folder already holds a peer; nothing was changed\n"
     };
-    let welcome = welcome(context, home, &peer.to_string());
+    let welcome = welcome(context, home, &peer.to_string(), settings);
     output::text(format!("{already}{welcome}"))?;
     Ok(Exit::Complete)
 }
 
 /// What a person should know before starting the daemon.
-fn welcome(context: &Context, home: &Home, peer: &str) -> String {
+fn welcome(context: &Context, home: &Home, peer: &str, settings: &[Setting]) -> String {
     let config = home.config();
     let gives = if config.provide.enabled {
         format!(
@@ -61,13 +69,32 @@ fn welcome(context: &Context, home: &Home, peer: &str) -> String {
     format!(
         "peer     {peer}\n\
          network  {}\n\
-         folder   {}\n\n  {gives}.\n  to change this, edit {}\n\n\
+         folder   {}\n\n  {gives}.\n{}  to change this, edit {}\n\n\
          next: `{} daemon`",
         config.network,
         home.dir().display(),
+        profile_lines(settings),
         home.config_path().display(),
         context.program,
     )
+}
+
+/// What a profile has set, one setting per line.
+fn profile_lines(settings: &[Setting]) -> String {
+    if settings.is_empty() {
+        return String::new();
+    }
+    let lines: String = settings
+        .iter()
+        .map(
+            |Setting {
+                 key,
+                 value,
+                 meaning,
+             }| format!("    {meaning:<34} {key} = {value}\n"),
+        )
+        .collect();
+    format!("\n  the profile has set:\n{lines}\n")
 }
 
 /// Prints the peer's id.

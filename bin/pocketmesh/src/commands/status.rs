@@ -2,6 +2,7 @@
 
 pub mod reach;
 
+use super::provide::ignored_settings;
 use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::terminal::one_line;
@@ -123,7 +124,9 @@ fn warnings(status: &Status) -> String {
         .unreached
         .as_ref()
         .map(|why| format!("NO PEER IS CONNECTED: {why}"));
-    [stopped, full, clock, double, alone]
+    let settings =
+        ignored_settings(&status.rules).map(|why| format!("SETTINGS ARE NOT IN FORCE: {why}"));
+    [stopped, full, clock, double, alone, settings]
         .into_iter()
         .flatten()
         .map(|line| format!("\n{}", one_line(&line)))

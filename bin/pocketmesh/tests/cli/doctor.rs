@@ -87,3 +87,18 @@ fn it_fails_if_others_can_enter_the_data_folder() {
         ended.stdout
     );
 }
+
+#[test]
+fn a_phone_without_its_sensors_is_told_what_to_install() {
+    let place = Place::new();
+    place.run(&["init", "--profile", "phone"]).succeeds();
+    let output = place
+        .command(&["doctor"])
+        .env("PATH", place.path("empty"))
+        .output()
+        .unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    for part in ["sharing is paused", "on Wi-Fi", "pkg install termux-api"] {
+        assert!(text.contains(part), "{text}");
+    }
+}

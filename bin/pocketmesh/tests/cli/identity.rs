@@ -152,3 +152,20 @@ fn an_error_in_the_configuration_is_reported_with_its_line() {
         .run(&["daemon"])
         .fails(2, &["config.toml: line 3: unknown field `ports`"]);
 }
+
+#[test]
+fn a_profile_sets_what_it_says() {
+    for profile in ["phone", "laptop", "desktop", "server"] {
+        let place = Place::new();
+        let answer = place.run(&["init", "--json", "--profile", profile]).json();
+        let text = fs::read_to_string(place.home().join("config.toml")).unwrap();
+        let config: toml::Value = toml::from_str(&text).unwrap();
+        let settings = answer["settings"].as_array().unwrap();
+        assert!(!settings.is_empty());
+        for setting in settings {
+            let keys = setting["key"].as_str().unwrap().split('.');
+            let value = keys.fold(&config, |table, key| &table[key]);
+            assert_eq!(setting["value"], value.to_string(), "{profile}");
+        }
+    }
+}

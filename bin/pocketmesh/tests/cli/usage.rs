@@ -13,6 +13,7 @@ fn every_command_has_help() {
         "id",
         "version",
         "status",
+        "provide",
         "peers",
         "bootstrap",
         "fleet",

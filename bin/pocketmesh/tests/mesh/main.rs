@@ -24,6 +24,7 @@ mod preview1;
 mod readme;
 mod reasons;
 mod rig;
+mod rules;
 mod sharing;
 #[expect(
     dead_code,

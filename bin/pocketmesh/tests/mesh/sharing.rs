@@ -4,7 +4,7 @@ use crate::rig::{Testnet, guest};
 use crate::text::module;
 
 /// A program whose tasks run until their time limit, which is longer than any test.
-fn endless() -> Vec<u8> {
+pub fn endless() -> Vec<u8> {
     let text =
         module(r#"(memory (export "memory") 1) (func (export "_start") (loop $more (br $more)))"#);
     wat::parse_str(text).expect("well-formed text")

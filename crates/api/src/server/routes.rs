@@ -2,7 +2,7 @@
 
 use super::{answer, body, fleet, held, tasks};
 use crate::{
-    Code, Connect, Control, Failure, JobPrograms, ResultScope, SubmitJob, control::Answer,
+    Code, Connect, Control, Failure, JobPrograms, ResultScope, SetMode, SubmitJob, control::Answer,
 };
 use axum::Router;
 use axum::body::Body;
@@ -22,6 +22,8 @@ pub(super) fn router<C: Control>(control: Arc<C>) -> Router {
     tasks::routes(fleet::routes(held::routes(Router::new())))
         .route("/v1/status", get(status::<C>))
         .route("/v1/stop", post(stop::<C>))
+        .route("/v1/rules/check", post(rules::<C>))
+        .route("/v1/rules/mode", post(set_mode::<C>))
         .route("/v1/peers", get(peers::<C>))
         .route("/v1/peers/connect", post(connect::<C>))
         .route("/v1/bootstrap", get(bootstrap_list::<C>))
@@ -60,6 +62,17 @@ async fn status<C: Control>(State(control): Daemon<C>) -> Response {
 
 async fn stop<C: Control>(State(control): Daemon<C>) -> Response {
     answer::json(control.stop().await)
+}
+
+async fn rules<C: Control>(State(control): Daemon<C>) -> Response {
+    answer::json(control.rules().await)
+}
+
+async fn set_mode<C: Control>(State(control): Daemon<C>, body: Body) -> Response {
+    match body::json::<SetMode>(body).await {
+        Ok(change) => answer::json(control.set_mode(change).await),
+        Err(failure) => failure.into_response(),
+    }
 }
 
 async fn peers<C: Control>(State(control): Daemon<C>) -> Response {

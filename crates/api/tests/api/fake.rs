@@ -170,6 +170,7 @@ impl Control for Fake {
                 running: 0,
                 reason: "idle".into(),
             },
+            rules: Rules::default(),
             offers: Offers {
                 heard: 3,
                 bid: 2,
@@ -402,6 +403,17 @@ impl Control for Fake {
             .expect("not poisoned")
             .retain(|known| *known != address);
         self.bootstrap_list().await
+    }
+
+    async fn rules(&self) -> Answer<Rules> {
+        Ok(Rules::default())
+    }
+
+    async fn set_mode(&self, change: SetMode) -> Answer<Rules> {
+        Ok(Rules {
+            mode: change.mode,
+            ..Rules::default()
+        })
     }
 
     async fn stop(&self) -> Answer<()> {

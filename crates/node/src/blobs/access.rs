@@ -6,6 +6,7 @@
 //!    from us twice. The blob came to us from one of them or from their requester. So a list of
 //!    co-fetchers never makes us send more than twice what we received.
 //! 4. Every other peer is a stranger. Strangers share a small part of the uplink.
+//! 5. While the owner's rules pause this device, co-fetchers and strangers get nothing more.
 
 use pocketmesh_blobs::Uplink;
 use pocketmesh_types::{BlobId, Outcome, Output, PeerId, TaskInput};
@@ -29,6 +30,7 @@ const PORTION_BYTES: u64 = 2 << 20;
 pub struct AccessControl {
     results: Recent<PeerId>,
     shared: Recent<Shared>,
+    serves_strangers: bool,
 }
 
 #[derive(Debug)]
@@ -43,6 +45,7 @@ impl Default for AccessControl {
         Self {
             results: Recent::new(RESULTS_MAX),
             shared: Recent::new(SHARED_MAX),
+            serves_strangers: true,
         }
     }
 }
@@ -69,6 +72,11 @@ impl AccessControl {
         }
     }
 
+    /// Sets whether peers without a promise get anything.
+    pub fn serve_strangers(&mut self, are_served: bool) {
+        self.serves_strangers = are_served;
+    }
+
     /// Whether `peer` may download a blob now. `is_ours` says whether this peer also holds the blob
     /// for itself.
     pub fn admits(
@@ -87,6 +95,10 @@ impl AccessControl {
             && !is_ours()
         {
             return false;
+        }
+        // Rule 5: our own jobs and finished results still need their blobs.
+        if !self.serves_strangers {
+            return uplink.promised_to(&peer) > 0;
         }
         // Rule 3: co-fetchers get their share in portions, before the previous one is used up.
         if let Some(shared) = self.shared.values.get_mut(&blob)

@@ -24,6 +24,11 @@ pub struct Slot {
 }
 
 impl Slots {
+    /// Whether no stream is being served.
+    pub fn are_all_free(&self) -> bool {
+        lock(&self.0).is_empty()
+    }
+
     /// Takes a slot for another stream to `peer`, if there is one.
     pub fn take(&self, peer: PeerId, is_stranger: bool) -> Option<Slot> {
         let mut serving = lock(&self.0);

@@ -58,6 +58,9 @@ impl BlobControl for ControlServer {
     }
 
     async fn fetch_blob(&self, id: BlobId, request: FetchBlob) -> Answer<FetchUpdates> {
+        if !self.store.contains(id) {
+            self.go_online().await?;
+        }
         let progress = Arc::new(Progress::default());
         let wanted = Wanted {
             durability: Durability::Durable,

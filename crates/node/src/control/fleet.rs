@@ -41,6 +41,7 @@ impl FleetControl for ControlServer {
             FleetChange::Remove(member) => FleetCommand::Remove(member),
             FleetChange::Leave => FleetCommand::Leave,
         };
+        self.go_online().await?;
         self.command_fleet(command).await?;
         self.fleet().await
     }

@@ -32,7 +32,7 @@ pub const PIECE_BYTES: usize = 64 << 10;
 /// never delays the loop.
 pub struct ControlServer {
     /// The data folder, whose configuration can be edited.
-    pub home: Mutex<Home>,
+    pub home: Arc<Mutex<Home>>,
     /// The channel to the event loop.
     pub requests: mpsc::Sender<Request>,
     pub network: Handle,

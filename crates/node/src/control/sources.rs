@@ -19,6 +19,7 @@ pub async fn fetch_missing(server: &ControlServer, sources: &[Source]) -> Answer
 
 /// Fetches from the connected peers, and from peers that a search finds.
 async fn fetch(server: &ControlServer, id: BlobId) -> Answer<()> {
+    server.go_online().await?;
     let connected = server.network.peers().await.map_err(|_| stopping())?;
     let from: Vec<PeerId> = connected.into_iter().map(|peer| peer.peer).collect();
     let wanted = Wanted {

@@ -5,6 +5,7 @@ use crate::{
     blobs::Exchange,
     clock::Clock,
     control::ControlServer,
+    device::Device,
     gossip::{GossipFilter, PendingGossip},
     home::{Home, Size},
     owner_log::OwnerLog,
@@ -12,6 +13,7 @@ use crate::{
     proofs::ProofStore,
     recover::Recovered,
     runner::TaskRunner,
+    settings::Settings,
     space::DiskMonitor,
 };
 use pocketmesh_blobs::{Rates, Store, Strangers, Uplink};
@@ -28,6 +30,7 @@ use tokio::sync::{mpsc, watch};
 pub struct Opened {
     pub home: Home,
     pub space: DiskMonitor,
+    pub device: Device,
     pub key: Key,
     pub network: Handle,
     pub network_events: Events,
@@ -45,15 +48,12 @@ pub struct Opened {
 pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
     let Opened {
         home,
-        space,
-        key,
         network,
-        network_events,
         store,
         executor,
         task_executor,
         recovered,
-        dedicated,
+        ..
     } = opened;
     let (runner, finished) = TaskRunner::new(task_executor, store.clone());
     let (exchange, fetched) = Exchange::new(store.clone(), network.clone(), uplink(&home));
@@ -63,8 +63,9 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
     let (gathered, outputs_gathered) = mpsc::channel(REQUESTS_MAX);
     let (ends, ended) = watch::channel(0);
     let proof_store = ProofStore::new(Home::proofs_of(home.dir()));
+    let shared_home = Arc::new(Mutex::new(home.clone()));
     let server = ControlServer {
-        home: Mutex::new(home.clone()),
+        home: Arc::clone(&shared_home),
         requests,
         network: network.clone(),
         store: store.clone(),
@@ -75,7 +76,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         ends: ended,
     };
     let sources = EventSources {
-        network: network_events,
+        network: opened.network_events,
         journal: recovered.events,
         finished,
         fetched,
@@ -86,7 +87,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
     let driver = Driver {
         home,
         peer: recovered.peer,
-        key,
+        key: opened.key,
         clock: Clock::start(),
         network,
         input_reader: InputReader::new(store.clone()),
@@ -99,7 +100,10 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         high_water_mark: recovered.high_water_mark,
         forgotten: recovered.forgotten,
         payment_log: PaymentLog::default(),
-        space,
+        space: opened.space,
+        device: opened.device,
+        settings: Settings::new(shared_home),
+        rules_replies: Vec::new(),
         damage: recovered.damage,
         index: recovered.index,
         results: recovered.results,
@@ -114,7 +118,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         gossip_filter: GossipFilter::default(),
         pending_gossip: PendingGossip::default(),
         commands: 0,
-        dedicated,
+        dedicated: opened.dedicated,
         stopping: false,
     };
     (driver, sources, server)

@@ -3,7 +3,8 @@
 //! A question only reads the driver. Each change that a request can make is a variant of
 //! [`Request`] of its own.
 
-use super::Driver;
+use super::{Driver, rules::RulesReply};
+use pocketmesh_api::SetMode;
 use pocketmesh_protocol::{Command, Effect, Reply};
 use pocketmesh_wire::Key;
 use tokio::sync::oneshot;
@@ -19,6 +20,13 @@ pub enum Request {
     },
     /// Hands over the key that signs the list of this device's fleet.
     OwnFleet(Box<Key>),
+    /// Checks the owner's rules, perhaps with a new mode.
+    Rules {
+        change: Option<SetMode>,
+        reply: RulesReply,
+    },
+    /// Connects a device that its rules keep offline, for a few seconds.
+    GoOnline,
     /// Stops the daemon.
     Stop,
 }
@@ -35,6 +43,11 @@ impl Driver {
             Request::OwnFleet(key) => {
                 self.peer.own_fleet(*key);
                 Vec::new()
+            }
+            Request::Rules { change, reply } => self.on_rules_request(change, reply),
+            Request::GoOnline => {
+                self.device.stay_online();
+                self.enforce_rules()
             }
             Request::Stop => {
                 self.stopping = true;

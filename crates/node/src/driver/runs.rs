@@ -42,7 +42,9 @@ impl Driver {
     fn priority_of(&self, run: RunId) -> Priority {
         let jobs = self.peer.jobs();
         let is_ours = jobs.runs_here(&run) || (jobs.are_over() && self.peer.is_for_member(run));
-        if is_ours || self.dedicated {
+        // The sandbox limits the share of a core only at idle priority.
+        let is_limited = self.home.config().rules.cpu_usage_limit < 100;
+        if is_ours || (self.dedicated && !is_limited) {
             Priority::Normal
         } else {
             Priority::Idle

@@ -2,10 +2,11 @@
 //! is also the manual.
 
 use super::address::{self, AddressError};
-use super::size::Size;
-use super::span::Span;
+use super::{Size, Span};
+use pocketmesh_device::Rules;
 use pocketmesh_ledger::service::Unpaid;
 use pocketmesh_network::{RelayLimits, check_network_name};
+use pocketmesh_protocol::Terms;
 use pocketmesh_types::{PerGib, Price, limits};
 use serde::Deserialize;
 use std::num::NonZeroUsize;
@@ -54,10 +55,15 @@ pub struct Config {
     /// Whether to look for peers by multicast.
     #[serde(default = "yes")]
     pub mdns: bool,
+    /// Whether to save power and data with few connections and slow timers.
+    #[serde(default)]
+    pub frugal: bool,
     #[serde(default)]
     pub jobs: OwnJobs,
     #[serde(default)]
     pub provide: Provide,
+    #[serde(default)]
+    pub rules: Rules,
     #[serde(default)]
     pub storage: Storage,
     #[serde(default)]
@@ -187,6 +193,15 @@ pub enum ConfigError {
     Range(&'static str),
 }
 
+impl From<toml_edit::TomlError> for ConfigError {
+    fn from(error: toml_edit::TomlError) -> Self {
+        Self::Syntax {
+            line: 1,
+            message: error.message().to_owned(),
+        }
+    }
+}
+
 fn yes() -> bool {
     true
 }
@@ -234,6 +249,26 @@ impl Provide {
         })
     }
 
+    /// The number of tasks of others to run at once. Zero unless `enabled` is set.
+    pub(crate) fn slots(&self) -> u16 {
+        if self.enabled {
+            u16::try_from(self.cores()).unwrap_or(u16::MAX)
+        } else {
+            0
+        }
+    }
+
+    /// The terms on which the protocol works for others.
+    pub(crate) fn terms(&self) -> Terms {
+        Terms {
+            ask: self.price,
+            floor_per_gib: self.floor_per_gib,
+            memory_max: self.memory() / u64::from(self.cores().max(1)),
+            task_time_max: self.max_task_time.0,
+            unpaid: self.unpaid,
+        }
+    }
+
     /// The number of tasks to run at once: as set, or half the number of cores.
     pub fn cores(&self) -> u32 {
         let half = || {
@@ -268,6 +303,12 @@ fn total_memory() -> Option<u64> {
 }
 
 impl Config {
+    /// The number of tasks that the sandbox must be able to run at once.
+    pub(crate) fn executors(&self) -> u16 {
+        let for_others = u16::try_from(self.provide.cores()).unwrap_or(u16::MAX);
+        for_others.max(self.jobs.cores())
+    }
+
     /// The text of a new folder's configuration.
     pub(super) fn template(network: &str, port: u16) -> String {
         TEMPLATE
@@ -292,6 +333,7 @@ impl Config {
 
     fn check(&self) -> Result<(), ConfigError> {
         check_network(&self.network)?;
+        self.rules.check().map_err(ConfigError::Range)?;
         for (name, list) in [
             ("listen", &self.listen),
             ("announce", &self.announce),
@@ -336,11 +378,7 @@ pub(super) fn check_network(name: &str) -> Result<(), ConfigError> {
 
 /// Replaces the bootstrap list in `text`. Everything else stays as it was, including comments.
 pub(super) fn with_bootstrap(text: &str, addresses: &[String]) -> Result<String, ConfigError> {
-    let syntax = |error: toml_edit::TomlError| ConfigError::Syntax {
-        line: 1,
-        message: error.message().to_owned(),
-    };
-    let mut document: DocumentMut = text.parse().map_err(syntax)?;
+    let mut document: DocumentMut = text.parse()?;
     let list = document
         .entry("bootstrap")
         .or_insert_with(|| Item::Value(Value::Array(toml_edit::Array::new())));

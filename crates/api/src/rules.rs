@@ -1,0 +1,55 @@
+//! What the owner's rules allow. specs/device.md.
+
+use pocketmesh_types::{UnixTime, mode::Mode};
+use serde::{Deserialize, Serialize};
+
+/// What the owner's rules allow at one moment, and why.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rules {
+    pub mode: Mode,
+    /// When the mode ends, if it does.
+    pub until: Option<UnixTime>,
+    /// Why the device accepts no work from others. `None` if the rules allow work.
+    pub paused: Option<Pause>,
+    /// Whether the device connects to others only while its owner needs them.
+    pub offline: bool,
+    /// The rules that are switched on.
+    pub checks: Vec<RuleCheck>,
+    /// The bytes sent and received today.
+    pub traffic_today: u64,
+    /// Why the daemon ignores the current `config.toml`, and keeps its old settings.
+    pub config_error: Option<String>,
+    /// Changed settings that take effect only at the next start.
+    pub needs_restart: Vec<String>,
+}
+
+/// Why a device accepts no work from others.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pause {
+    /// For programs, such as `on_battery`.
+    pub code: String,
+    /// For people.
+    pub text: String,
+    /// What the owner can do about it.
+    pub remedy: String,
+}
+
+/// One rule, beside what the device measures.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RuleCheck {
+    /// Its key in the section `[rules]`.
+    pub setting: String,
+    /// The rule in words.
+    pub rule: String,
+    /// The current value in words. `None` if no sensor provides it.
+    pub now: Option<String>,
+}
+
+/// The request to change the mode.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SetMode {
+    pub mode: Mode,
+    /// After this time, the last mode without a duration holds again.
+    pub duration_ms: Option<u64>,
+}

@@ -1,0 +1,198 @@
+//! Keeps the owner's rules up to date: reads the sensors when they are due, counts traffic, and
+//! saves what a restart must not lose. `driver/rules.rs` acts on the verdict. specs/device.md.
+
+mod words;
+
+use crate::{
+    clock::{Clock, wall},
+    home::Home,
+};
+use pocketmesh_api::{self as api, SetMode};
+use pocketmesh_device::{Readings, Rules, Saved, State, Verdict, sensors};
+use pocketmesh_network::{self as network, Participation, Traffic};
+use pocketmesh_store::atomic_file::{self, Access};
+use pocketmesh_types::Instant;
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+use tokio::task::JoinHandle;
+
+/// How old readings may be while the device works for others, and while it does not. A reading may
+/// start several programs. *Guess*.
+const READ_WORKING: Duration = Duration::from_secs(5);
+const READ_IDLE: Duration = Duration::from_secs(60);
+/// How long a device stays connected after it last needed to, so that returned tasks and payments
+/// can leave. *Guess*.
+pub const LINGER: Duration = Duration::from_secs(6);
+/// Each direction needs at least this long for the rest of the daily limit: two checks. So both
+/// together cannot overshoot it between one check and the next.
+const REST_SECONDS: u64 = 2 * crate::space::CHECK_EVERY.as_secs();
+/// The rate for the very last bytes, which would otherwise take forever. *Guess*.
+const REST_BYTES_PER_SECOND_MIN: u64 = 128 << 10;
+
+/// The owner's rules, with their sensors and their file.
+pub struct Device {
+    state: State,
+    clock: Clock,
+    file: PathBuf,
+    /// The reading that is under way, with its rules. A stuck sensor must not block the loop.
+    reading: Option<JoinHandle<(Rules, Readings)>>,
+    /// The network's total when it was last counted.
+    counted: u64,
+    online_until: Instant,
+}
+
+/// What the rules of a data folder would allow now. It needs no daemon, and changes nothing.
+pub async fn inspect_rules(home: &Home) -> api::Rules {
+    Device::open(home).await.report()
+}
+
+impl Device {
+    /// Loads the saved state and reads the sensors, so that the rules hold for the first byte.
+    pub async fn open(home: &Home) -> Self {
+        let file = home.device_state();
+        let mut state = State::new(load(&file).unwrap_or_else(|error| {
+            tracing::warn!(%error, "failed to read the mode and today's traffic: both are reset");
+            Saved::default()
+        }));
+        let rules = &home.config().rules;
+        let readings = sensors::read(rules.clone(), Readings::default()).await;
+        state.on_readings(Instant::default(), rules, readings);
+        Self {
+            state,
+            clock: Clock::start(),
+            file,
+            reading: None,
+            counted: 0,
+            online_until: Instant::default(),
+        }
+    }
+
+    /// Begins to read the sensors, in place of a reading that is under way.
+    pub fn read(&mut self, rules: &Rules) {
+        let rules = rules.clone();
+        let reading = sensors::read(rules.clone(), self.state.readings().clone());
+        let task = tokio::spawn(async move { (rules, reading.await) });
+        if let Some(older) = self.reading.replace(task) {
+            older.abort();
+        }
+    }
+
+    /// Begins to read the sensors if the readings are old, or were taken for other rules.
+    pub fn read_if_due(&mut self, rules: &Rules, is_working: bool) {
+        let every = if is_working { READ_WORKING } else { READ_IDLE };
+        let is_old = self.clock.now().since(self.state.read_at()) >= every;
+        if self.reading.is_none() && (is_old || rules != self.state.rules()) {
+            self.read(rules);
+        }
+    }
+
+    /// Completes when a reading has ended. It is safe to cancel.
+    pub async fn has_read(&mut self) {
+        let Some(reading) = &mut self.reading else {
+            return std::future::pending().await;
+        };
+        if let Ok((rules, readings)) = reading.await {
+            self.state.on_readings(self.clock.now(), &rules, readings);
+        }
+        self.reading = None;
+    }
+
+    /// Counts the traffic since the last call. Saves the count at each percent of the daily limit:
+    /// a crash forgets little, and an idle device writes nothing.
+    pub fn count(&mut self, traffic: Traffic) {
+        let total = traffic.sent + traffic.received;
+        let before = self.percent_left();
+        self.state
+            .on_traffic(wall(), total.saturating_sub(self.counted));
+        self.counted = total;
+        if self.percent_left() != before {
+            self.save_count();
+        }
+    }
+
+    fn percent_left(&self) -> Option<u64> {
+        let percent = self.state.rules().daily_xfer_limit?.0.div_ceil(100);
+        Some(self.state.traffic_left(wall())?.div_ceil(percent))
+    }
+
+    /// Saves today's traffic. A failure is no reason to stop the daemon.
+    pub fn save_count(&self) {
+        if let Err(error) = self.save() {
+            tracing::warn!(%error, "failed to save today's traffic");
+        }
+    }
+
+    /// Sets the mode and saves it. If that fails, the mode holds until the daemon stops.
+    pub fn set_mode(&mut self, change: SetMode) -> io::Result<()> {
+        let until = change
+            .duration_ms
+            .map(|ms| wall() + Duration::from_millis(ms));
+        self.state.set_mode(change.mode, until);
+        self.save()
+    }
+
+    fn save(&self) -> io::Result<()> {
+        let bytes = serde_json::to_vec(&self.state.saved())?;
+        atomic_file::replace(&self.file, &bytes, Access::Owner)
+    }
+
+    /// Keeps the device connected for [`LINGER`], whatever the rules say.
+    pub fn stay_online(&mut self) {
+        self.online_until = self.clock.now() + LINGER;
+    }
+
+    /// Whether that time still runs.
+    pub fn lingers(&self) -> bool {
+        self.clock.now() < self.online_until
+    }
+
+    /// What the device may do now.
+    pub fn verdict(&self) -> Verdict {
+        self.state.verdict(wall())
+    }
+
+    /// What the network may do now. The daily limit does not slow the owner's own work down.
+    pub fn network_rules(&self, has_own_work: bool) -> network::Rules {
+        let verdict = self.verdict();
+        let participation = match verdict.pause {
+            None => Participation::Full,
+            Some(_) if verdict.is_offline && !self.lingers() => Participation::Offline,
+            Some(_) => Participation::OwnJobs,
+        };
+        let left = self.state.traffic_left(wall()).filter(|_| !has_own_work);
+        let pace = left.map(|left| (left / REST_SECONDS).max(REST_BYTES_PER_SECOND_MIN));
+        let rules = self.state.rules();
+        let [upload, download] = [rules.max_bytes_sec_up, rules.max_bytes_sec_down]
+            .map(|limit| limit.map(|limit| limit.0).into_iter().chain(pace).min());
+        network::Rules {
+            upload,
+            download,
+            participation,
+        }
+    }
+
+    /// The verdict and the readings, for the owner.
+    pub fn report(&self) -> api::Rules {
+        let wall = wall();
+        let verdict = self.state.verdict(wall);
+        api::Rules {
+            mode: self.state.mode(wall),
+            until: self.state.mode_ends(wall),
+            paused: words::pause(verdict),
+            offline: verdict.is_offline,
+            checks: words::checks(&self.state, wall),
+            traffic_today: self.state.traffic(wall),
+            ..api::Rules::default()
+        }
+    }
+}
+
+fn load(file: &Path) -> io::Result<Saved> {
+    match fs::read(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Saved::default()),
+        bytes => Ok(serde_json::from_slice(&bytes?)?),
+    }
+}

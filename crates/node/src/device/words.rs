@@ -1,0 +1,207 @@
+//! The rules and their verdict, in words that the owner of a phone knows.
+
+use pocketmesh_api::{Pause, RuleCheck};
+use pocketmesh_device::{Readings, Reason, Rules, State, Verdict};
+use pocketmesh_types::{UnixTime, size::Size, text::span};
+
+/// Explains why the device accepts no work, if that is so.
+pub fn pause(verdict: Verdict) -> Option<Pause> {
+    let reason = verdict.pause?;
+    let remedy = if verdict.is_ending {
+        "that has just changed: wait a minute"
+    } else {
+        remedy(reason)
+    };
+    Some(Pause {
+        code: reason.name().into(),
+        text: text(reason).into(),
+        remedy: remedy.into(),
+    })
+}
+
+fn text(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Never => "you have switched sharing off",
+        Reason::DailyLimit => "today's data is used up",
+        Reason::Metered => "this device is on mobile data, or another metered network",
+        Reason::NetworkUnknown => "it is unknown whether this device is on Wi-Fi",
+        Reason::BatteryHot => "the battery is too warm",
+        Reason::CpuHot => "the processor is too hot",
+        Reason::OnBattery => "this device runs on its battery",
+        Reason::PowerUnknown => "it is unknown whether this device is plugged in",
+        Reason::BatteryLow => "the battery is not charged enough",
+        Reason::Hours => "it is outside the hours that you have set",
+        Reason::ExclusiveApp => "a program that you have named is running",
+        Reason::UserActive => "somebody is using this device",
+        Reason::CpuBusy => "other programs need the processor",
+        Reason::MemoryPressure => "this device is short of memory",
+        Reason::Finish => "you have told this device to finish its tasks and accept no more",
+    }
+}
+
+fn remedy(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Never | Reason::Finish => "`pocketmesh provide auto` switches sharing on again",
+        Reason::DailyLimit => "wait until midnight, or raise `daily_xfer_limit` in [rules]",
+        Reason::Metered => "connect to Wi-Fi, or set `network_wifi_only = false` in [rules]",
+        Reason::NetworkUnknown => {
+            "on a phone, install the app Termux:API and run `pkg install termux-api`; a computer \
+             needs NetworkManager; or set `network_wifi_only = false` in [rules]"
+        }
+        Reason::BatteryHot | Reason::CpuHot => "let it cool down to 3 °C below your limit",
+        Reason::OnBattery => "plug it in, or set `run_on_batteries = true` in [rules]",
+        Reason::PowerUnknown => {
+            "on a phone, install the app Termux:API and run `pkg install termux-api`; or set \
+             `run_on_batteries = true` in [rules]"
+        }
+        Reason::BatteryLow => "let it charge, or lower `battery_charge_min_pct` in [rules]",
+        Reason::Hours => "wait, or change `start_hour`, `end_hour` or `day_prefs` in [rules]",
+        Reason::ExclusiveApp => "close it, or remove it from `exclusive_apps` in [rules]",
+        Reason::UserActive => "leave it alone, or set `run_if_user_active = true` in [rules]",
+        Reason::CpuBusy => "wait for them, or raise `suspend_cpu_usage` in [rules]",
+        Reason::MemoryPressure => "close some programs, or lower `memory` in [provide]",
+    }
+}
+
+/// Each rule that is switched on, beside its current value.
+pub fn checks(state: &State, wall: UnixTime) -> Vec<RuleCheck> {
+    let mut checks = Checks::default();
+    checks.add_power(state.rules(), state.readings());
+    checks.add_activity(state.rules(), state.readings(), wall);
+    checks.add_limits(state.rules(), state.readings(), Size(state.traffic(wall)));
+    checks.0
+}
+
+#[derive(Default)]
+struct Checks(Vec<RuleCheck>);
+
+impl Checks {
+    fn add(&mut self, setting: &str, rule: impl Into<String>, now: Option<impl Into<String>>) {
+        self.0.push(RuleCheck {
+            setting: setting.into(),
+            rule: rule.into(),
+            now: now.map(Into::into),
+        });
+    }
+
+    fn add_power(&mut self, rules: &Rules, readings: &Readings) {
+        let battery = readings.battery;
+        if !rules.run_on_batteries {
+            let now = either(battery.is_plugged, "plugged in", "on battery");
+            self.add("run_on_batteries", "only when plugged in", now);
+        }
+        if let Some(limit) = rules.battery_charge_min_pct {
+            let rule = format!("battery at least {limit} % full");
+            self.add("battery_charge_min_pct", rule, battery.charge.map(percent));
+        }
+        if let Some(limit) = rules.battery_max_temperature {
+            let rule = format!("battery at most {limit} °C");
+            self.add(
+                "battery_max_temperature",
+                rule,
+                battery.temperature.map(celsius),
+            );
+        }
+        if let Some(limit) = rules.cpu_max_temperature {
+            let rule = format!("processor at most {limit} °C");
+            self.add(
+                "cpu_max_temperature",
+                rule,
+                readings.cpu_temperature.map(celsius),
+            );
+        }
+    }
+
+    fn add_activity(&mut self, rules: &Rules, readings: &Readings, wall: UnixTime) {
+        if rules.has_hours() {
+            let minutes = readings.local_minutes(wall);
+            let zone = readings.utc_offset.map_or(" UTC", |_| "");
+            let now = format!("{:02}:{:02}{zone}", minutes / 60 % 24, minutes % 60);
+            self.add("start_hour", "only in your hours", Some(now));
+        }
+        if !rules.run_if_user_active {
+            let rule = format!("only when unused for {}", span(rules.idle_time_to_run.0));
+            let is_idle = readings
+                .idle_for
+                .map(|idle| idle > rules.idle_time_to_run.0);
+            self.add(
+                "run_if_user_active",
+                rule,
+                either(is_idle, "unused", "in use"),
+            );
+        }
+        if !rules.exclusive_apps.is_empty() {
+            let rule = format!("not beside {}", rules.exclusive_apps.join(", "));
+            let apps = readings.apps.as_ref();
+            let now = apps.map(|apps| format!("{} runs", apps.first().map_or("none", |app| app)));
+            self.add("exclusive_apps", rule, now);
+        }
+        if let Some(limit) = rules.suspend_cpu_usage {
+            let rule = format!("other programs use at most {limit} % of the processor");
+            let usage = readings.cpu_usage;
+            let pending = usage.has_begun().then(|| "not measured yet".to_owned());
+            self.add(
+                "suspend_cpu_usage",
+                rule,
+                usage.percent().map(percent).or(pending),
+            );
+        }
+        if let Some(limit) = rules.suspend_memory_pressure {
+            let rule = format!("programs wait for memory at most {limit} % of the time");
+            self.add(
+                "suspend_memory_pressure",
+                rule,
+                readings.memory_pressure.map(percent),
+            );
+        }
+    }
+
+    fn add_limits(&mut self, rules: &Rules, readings: &Readings, traffic: Size) {
+        const IN_FORCE: Option<&str> = Some("in force");
+        if rules.network_wifi_only {
+            let now = either(
+                readings.is_metered,
+                "mobile data or metered",
+                "Wi-Fi or cable",
+            );
+            self.add("network_wifi_only", "no mobile data", now);
+        }
+        if let Some(limit) = rules.daily_xfer_limit {
+            let rule = format!("at most {limit} of data a day");
+            self.add("daily_xfer_limit", rule, Some(format!("{traffic} so far")));
+        }
+        if let Some(limit) = rules.max_bytes_sec_up {
+            self.add(
+                "max_bytes_sec_up",
+                format!("upload at most {limit}/s"),
+                IN_FORCE,
+            );
+        }
+        if let Some(limit) = rules.max_bytes_sec_down {
+            self.add(
+                "max_bytes_sec_down",
+                format!("download at most {limit}/s"),
+                IN_FORCE,
+            );
+        }
+        if rules.cpu_usage_limit < 100 {
+            let rule = format!(
+                "at most {} % of a core for each task",
+                rules.cpu_usage_limit
+            );
+            self.add("cpu_usage_limit", rule, IN_FORCE);
+        }
+    }
+}
+
+fn either(value: Option<bool>, yes: &'static str, no: &'static str) -> Option<&'static str> {
+    value.map(|value| if value { yes } else { no })
+}
+
+fn percent(value: u8) -> String {
+    format!("{value} %")
+}
+
+fn celsius(value: u8) -> String {
+    format!("{value} °C")
+}

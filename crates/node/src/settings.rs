@@ -1,0 +1,83 @@
+//! Follows the changes to `config.toml` while the daemon runs. specs/device.md §6.
+
+use crate::{
+    home::{Config, Home},
+    lock::lock,
+};
+use std::sync::{Arc, Mutex};
+
+/// Notices changes to the configuration, and knows which of them are not in force.
+pub struct Settings {
+    /// Shared with the control server.
+    home: Arc<Mutex<Home>>,
+    at_start: Config,
+    /// The file at the last look. Its time would not show two changes in quick succession.
+    text: Option<String>,
+    error: Option<String>,
+    slots: u16,
+}
+
+impl Settings {
+    /// Follows the configuration with which a daemon has started.
+    pub fn new(home: Arc<Mutex<Home>>) -> Self {
+        let at_start = lock(&home).config().clone();
+        Self {
+            home,
+            slots: at_start.provide.slots(),
+            at_start,
+            text: None,
+            error: None,
+        }
+    }
+
+    /// Returns the folder with its new configuration, if the file has changed and is valid.
+    pub fn reload(&mut self) -> Option<Home> {
+        let mut home = lock(&self.home);
+        let text = home.config_text();
+        if text.as_ref().ok() == self.text.as_ref() {
+            return None;
+        }
+        self.text = text.as_ref().ok().cloned();
+        let loaded = text.and_then(|text| home.load_config(&text));
+        self.error = loaded.err().map(|error| error.to_string());
+        if let Some(error) = &self.error {
+            tracing::warn!("the old settings stay in force: {error}");
+            return None;
+        }
+        self.slots = home.config().provide.slots().min(self.at_start.executors());
+        Some(home.clone())
+    }
+
+    /// The number of tasks to run for others while the rules allow it.
+    pub fn slots(&self) -> u16 {
+        self.slots
+    }
+
+    /// Why the current file is ignored, if it is.
+    pub fn error(&self) -> Option<String> {
+        self.error.clone()
+    }
+
+    /// The settings that have changed, but take effect only at the next start.
+    pub fn needing_restart(&self) -> Vec<String> {
+        let home = lock(&self.home);
+        let new = home.config();
+        let old = &self.at_start;
+        let mut names = Vec::new();
+        macro_rules! compare {
+            ($($($field:ident).+),+) => {$(
+                if new.$($field).+ != old.$($field).+ {
+                    names.push([$(stringify!($field)),+].join("."));
+                }
+            )+};
+        }
+        compare!(listen, announce, port_mapping, mdns, frugal);
+        compare!(sandbox.executor, sandbox.backend);
+        compare!(storage.uplink, storage.uplink_per_peer);
+        compare!(storage.strangers, storage.strangers_per_day);
+        if new.executors() > old.executors() {
+            compare!(provide.cores, jobs.cores);
+        }
+        names
+    }
+}

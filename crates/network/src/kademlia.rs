@@ -78,6 +78,7 @@ pub(crate) struct Behaviour {
     /// Records for peers around a crowd.
     records: VecDeque<(PeerId, answer::Request)>,
     providers: Providers,
+    refreshes: u64,
 }
 
 impl Behaviour {
@@ -106,6 +107,7 @@ impl Behaviour {
             reports: VecDeque::new(),
             records: VecDeque::new(),
             providers: Providers::default(),
+            refreshes: 0,
         }
     }
 
@@ -218,12 +220,19 @@ impl Behaviour {
             .collect()
     }
 
-    /// Starts a query for peers near us and in every other region of the key space, unless too many
-    /// queries are running.
-    pub(crate) fn bootstrap(&mut self) {
+    /// Looks up our own name and a random one in turns, unless too many queries are running.
+    ///
+    /// While the table is small, libp2p queries every region of the key space by itself. That opens
+    /// well over a hundred connections, so we do not repeat it.
+    pub(crate) fn refresh(&mut self) {
         if self.inner.iter_queries().count() < QUERIES_MAX {
-            // An error means that the table is empty.
-            let _ = self.inner.bootstrap();
+            self.refreshes += 1;
+            let key = if self.refreshes % 2 == 1 {
+                self.me
+            } else {
+                PeerId::random()
+            };
+            self.inner.get_closest_peers(key);
         }
     }
 

@@ -415,7 +415,11 @@ impl Driver {
             Event::Double => self.tell(Input::Double).await,
             Event::Misbehaved { .. } => Ok(()),
             Event::Relayed => self.report_relayed().await,
-            Event::Reachability => self.report_mesh().await,
+            Event::Reachability => {
+                // The device may have left its Wi-Fi.
+                self.device.read(&self.home.config().rules);
+                self.report_mesh().await
+            }
         }
     }
 

@@ -118,7 +118,7 @@ fn invalid_networks_and_addresses_leave_no_folder_behind() {
         .fails(2, &["`localhost:1` is not the address of a peer"]);
     place
         .run(&["daemon", "--bootstrap", "/ip4/1.2.3.4/udp/1"])
-        .fails(2, &["only tcp can be dialled"]);
+        .fails(2, &["only tcp and udp/PORT/quic-v1 can be dialled"]);
     assert!(place.names().is_empty());
 }
 

@@ -59,7 +59,10 @@ fn an_idle_phone_with_eight_neighbours() {
         let config = fs::read_to_string(&path).expect("a configuration");
         assert!(config.contains(old), "{old}");
         fs::write(path, config.replace(old, new)).expect("a file");
-        (lab.start(&host, &join), host)
+        let phone = lab.start(&host, &join);
+        // This machine cannot say that it is on Wi-Fi.
+        phone.ok(&["provide", "always"]);
+        (phone, host)
     };
     let phones: Vec<_> = (11..).zip(VARIANTS).map(start).collect();
     let [before, after] = TIMES.map(|seconds| {

@@ -378,7 +378,7 @@ impl Driver {
             .discovery
             .take_due_query(now, self.connected_count(), self.config.frugal)
         {
-            self.swarm.behaviour_mut().kademlia.bootstrap();
+            self.swarm.behaviour_mut().kademlia.refresh();
         }
     }
 

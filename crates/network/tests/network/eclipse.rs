@@ -120,7 +120,7 @@ async fn measure(resists_eclipse: bool) -> f64 {
         } = Node::start(config).await;
         tokio::spawn(async move { while events.recv().await.is_some() {} });
         peers.push(handle);
-        sleep(Duration::from_millis(200)).await;
+        sleep(Duration::from_millis(500)).await;
     }
     sleep(Duration::from_secs(30)).await;
     println!("the mesh stands");

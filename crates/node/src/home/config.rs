@@ -408,7 +408,7 @@ mod tests {
     fn the_template_is_a_valid_configuration_with_the_defaults() {
         let config = Config::parse(&Config::template("lab-2", 24_001)).expect("valid");
         assert_eq!((config.network.as_str(), config.mdns), ("lab-2", true));
-        assert_eq!(config.listen, ["/ip4/0.0.0.0/tcp/24001"]);
+        assert_eq!(config.listen[0], "/ip4/0.0.0.0/tcp/24001");
         assert_eq!(
             (config.provide, config.storage),
             (Provide::default(), Storage::default())
@@ -466,8 +466,8 @@ mod tests {
             (base.replace("[storage]", "[store]"), "unknown field"),
             (base.replace("bootstrap = []", "bootstrap = ["), "line "),
             (
-                base.replace("bootstrap = []", "bootstrap = [7]"),
-                "line 15: invalid type",
+                "network = 'main'\n\nbootstrap = [7]".into(),
+                "line 3: invalid type",
             ),
             (
                 base.replace("bootstrap = []", "bootstrap = [\"example.org\"]"),

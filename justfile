@@ -70,7 +70,7 @@ idle:
 
 # Twenty Sybils next to a key among 200 peers, with and without the defence: some minutes.
 eclipse:
-    ulimit -n 20000 && cargo test --release --locked --workspace --test network -- --ignored --nocapture eclipse::
+    ulimit -n 20000 && cargo test --release --locked --workspace --lib -- --ignored --nocapture crowd::
 
 # Twenty of forty daemons killed in the middle of a job.
 outage:

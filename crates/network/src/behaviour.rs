@@ -83,7 +83,7 @@ impl Behaviour {
             ),
             identify: identify::Behaviour::new(identify),
             ping: ping::Behaviour::new(ping::Config::new().with_interval(PING_INTERVAL)),
-            kademlia: kademlia::Behaviour::new(me, names.kademlia(), config.limits.resists_eclipse),
+            kademlia: kademlia::Behaviour::new(me, names.kademlia(), true),
             gossip: gossip::build(names, me, config.frugal)?,
             mdns: config.mdns.then(|| multicast(me)).flatten().into(),
             streams: streams::Behaviour::new(accepted),

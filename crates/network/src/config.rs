@@ -130,8 +130,6 @@ pub struct Limits {
     pub unproven_for: Duration,
     /// An inbound peer that was of no use for this long can be evicted when inbound slots run out.
     pub evictable_after: Duration,
-    /// Whether lookups take disjoint paths, and records are published around crowds.
-    pub resists_eclipse: bool,
 }
 
 impl Limits {
@@ -158,7 +156,6 @@ impl Default for Limits {
             unproven: None,
             unproven_for: Duration::from_secs(60),
             evictable_after: Duration::from_secs(300),
-            resists_eclipse: true,
         }
     }
 }

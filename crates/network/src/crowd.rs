@@ -5,6 +5,9 @@
 //! of the mesh. If we see that, we give the record to the whole region, through which every search
 //! has to pass. After Sridhar et al., "Content Censorship in the InterPlanetary File System", 2024.
 
+#[cfg(test)]
+mod tests;
+
 use crate::{answer::Request, position::Position};
 use libp2p::{
     PeerId,

@@ -82,7 +82,7 @@ pub(crate) struct Behaviour {
 }
 
 impl Behaviour {
-    /// A routing table for `me` that speaks `protocol`.
+    /// A routing table for `me` that speaks `protocol`. Only a test switches `resists_eclipse` off.
     pub(crate) fn new(me: PeerId, protocol: StreamProtocol, resists_eclipse: bool) -> Self {
         let mut config = kad::Config::new(protocol);
         config

@@ -4,7 +4,6 @@
 use futures::StreamExt;
 use libp2p::{
     Multiaddr, PeerId, StreamProtocol, Swarm, SwarmBuilder, identify,
-    identity::Keypair,
     kad::{self, store::MemoryStore},
     noise,
     swarm::{NetworkBehaviour, SwarmEvent},
@@ -28,16 +27,11 @@ pub struct Behaviour {
 /// A peer that accepts messages without reading them. It can look up others but does not appear in
 /// their tables.
 pub fn swarm(network: &str) -> Swarm<Behaviour> {
-    swarm_of(Keypair::generate_ed25519(), network)
-}
-
-/// The same with a given identity.
-pub fn swarm_of(key: Keypair, network: &str) -> Swarm<Behaviour> {
     let protocol = |name: &str| {
         StreamProtocol::try_from_owned(format!("/pocketmesh/{network}/{name}/1"))
             .expect("the name starts with a slash")
     };
-    let mut swarm = SwarmBuilder::with_existing_identity(key)
+    let mut swarm = SwarmBuilder::with_new_identity()
         .with_tokio()
         .with_tcp(
             tcp::Config::default().nodelay(true),

@@ -1,10 +1,14 @@
 //! Peers find each other, given a single address.
 
-use crate::node::{Node, config};
+use crate::node::{HANG_TIMEOUT, Node, config};
 use futures::future::join_all;
 use pocketmesh_network::{DialError, Event, Multiaddr};
 use pocketmesh_types::{PeerId, Via};
-use std::{collections::BTreeMap, time::Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+use tokio::time::{sleep, timeout};
 
 /// Takes events until `peers` are connected, and returns how we heard of each.
 async fn learn(node: &mut Node, peers: usize) -> BTreeMap<PeerId, Via> {
@@ -181,4 +185,37 @@ async fn a_peer_of_another_network_is_rejected_and_both_sides_know_why() {
             "it was never connected"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn connections_for_queries_close_again_and_cause_no_further_queries() {
+    let mut nodes: Vec<Node> = Vec::new();
+    for seed in 1..=30 {
+        let mut config = config(seed);
+        config.limits.outbound_target = 8;
+        config.limits.transient_idle = Duration::from_secs(3);
+        config.bootstrap.extend(nodes.last().map(Node::address));
+        let mut node = Node::start(config).await;
+        node.until_connected_to(nodes.len().min(8)).await;
+        nodes.push(node);
+    }
+    let settled = async {
+        loop {
+            sleep(Duration::from_secs(1)).await;
+            let lists = join_all(nodes.iter().map(|node| node.handle.peers())).await;
+            let youngest = lists
+                .iter()
+                .flatten()
+                .flatten()
+                .map(|peer| peer.connected_for)
+                .min();
+            if youngest > Some(Duration::from_secs(5)) {
+                return lists.iter().flatten().flatten().count() / 2;
+            }
+        }
+    };
+    let connections = timeout(2 * HANG_TIMEOUT, settled)
+        .await
+        .expect("the mesh comes to rest");
+    assert!(connections < 30 * 29 / 2, "{connections}");
 }

@@ -5,7 +5,6 @@
 
 mod bare;
 mod discovery;
-mod eclipse;
 mod floods;
 mod gossip;
 mod hostile;

@@ -16,7 +16,8 @@ pub struct Wallet {
     /// The sum of what we owe to other peers.
     pub owed_by_us: Credits,
     /// Relayed bytes since the daemon started. What was paid for them is part of the accounts.
-    #[serde(default)]
+    /// Left out if there are none.
+    #[serde(default, skip_serializing_if = "is_none")]
     pub relayed: Relayed,
     /// Why this peer makes and accepts no payments, if it has stopped doing so.
     pub stopped: Option<String>,
@@ -68,4 +69,8 @@ pub struct Spending {
     /// and from the accepted results. Before there is one, it counts the fuel and the inputs of the
     /// tasks, but not their outputs. Absent if nobody is paid, and when the job has ended.
     pub expected: Option<Credits>,
+}
+
+fn is_none(relayed: &Relayed) -> bool {
+    *relayed == Relayed::default()
 }

@@ -1,0 +1,257 @@
+//! The arguments of `run`, as clap parses them.
+
+use crate::quantity;
+use clap::Args;
+use pocketmesh_api::Split;
+use pocketmesh_node::home::Size;
+use pocketmesh_types::limits::REPLICAS_MAX;
+use pocketmesh_types::{Auditors, Credits, Policy, Target};
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// `run`
+#[derive(Debug, Args)]
+pub struct Run {
+    /// The program: a WebAssembly command built for wasm32-wasip1
+    #[arg(value_name = "PROG.wasm")]
+    pub program: PathBuf,
+    /// Input for the tasks; can be repeated
+    ///
+    /// SRC goes to the tasks' standard input. It is a file, a folder (all files in it), a pattern
+    /// such as 'logs/**/*.txt', `-` for this command's standard input, or the id of a blob that the
+    /// daemon or one of its peers has.
+    ///
+    /// SRC:DST is a file or folder that every task finds as /in/DST. If DST is empty, the file (or
+    /// the folder's contents) goes directly into /in. Write `\:` for a colon that belongs to a
+    /// name.
+    #[arg(short, long, value_name = "SRC[:DST]")]
+    pub input: Vec<PathBuf>,
+    /// How to split the input into tasks: lines=N, bytes=SIZE, or file for one task per file
+    /// [default: file]
+    #[arg(long, value_name = "HOW", value_parser = split, requires = "input")]
+    pub split: Option<Split>,
+    /// Repeat the first line of each file in all of its parts, for tables; needs --split lines=N
+    #[arg(long, requires = "split")]
+    pub header: bool,
+    /// Run one task for each number from A up to, but not including, B, e.g. 0..100; `{index}` in
+    /// ARGS becomes the number
+    #[arg(long, value_name = "A..B", value_parser = quantity::range)]
+    pub range: Option<Range<u64>>,
+    /// Merge the standard output of all tasks with this program
+    ///
+    /// It reads the outputs joined in task order. Large outputs are merged in a tree on the mesh,
+    /// so the program must accept its own output as input.
+    #[arg(long, value_name = "PROG.wasm")]
+    pub reduce: Option<PathBuf>,
+    /// Arguments for the reduce program, quoted as for a shell, e.g. '--top 10'; can be repeated
+    #[arg(
+        long,
+        value_name = "ARGS",
+        requires = "reduce",
+        allow_hyphen_values = true
+    )]
+    pub reduce_args: Vec<String>,
+    /// How many outputs one run of the reduce program reads: 2 or more, or all to merge everything
+    /// in one run on this device [default: as many as their sizes allow]
+    #[arg(long, value_name = "N|all", value_parser = quantity::fan_in, requires = "reduce")]
+    pub fan_in: Option<u32>,
+    /// Merge the outputs even if some of the tasks failed
+    ///
+    /// Without this flag, a job with failed tasks returns its outputs unmerged, because merging
+    /// would hide the gaps.
+    #[arg(long, requires = "reduce")]
+    pub reduce_partial: bool,
+    /// The exit codes that count as success, e.g. 0,10,20 [default: 0]
+    ///
+    /// For programs that answer with their exit code, as solvers do. Tasks with other codes have
+    /// failed.
+    #[arg(
+        long,
+        value_name = "CODES",
+        value_delimiter = ',',
+        allow_negative_numbers = true
+    )]
+    pub ok_codes: Vec<i32>,
+    /// Write the result to this folder, which must be empty or new
+    ///
+    /// The folder gets the standard output, the report, and under tasks/INDEX/ each task's files
+    /// and what failed tasks wrote to standard error. Without this flag, standard output is printed
+    /// and the files stay with the daemon.
+    #[arg(short, long, value_name = "DIR", conflicts_with_all = ["detach", "id_only"])]
+    pub output: Option<PathBuf>,
+    /// Leave all tasks to other peers
+    ///
+    /// By default this device runs tasks too. With its fleet, it finishes alone what it can within
+    /// a minute, and asks others for help with everything larger.
+    #[arg(long)]
+    pub mesh: bool,
+    #[command(flatten)]
+    pub trust: Trust,
+    /// Return as soon as every task has a result, even if some are not final yet
+    ///
+    /// The job continues in the daemon. The exit code is 3 if any result is not final.
+    #[arg(long, conflicts_with_all = ["detach", "id_only", "reduce"])]
+    pub provisional: bool,
+    /// The highest price to pay, in nano-credits per gigafuel [default: 1000]
+    #[arg(long, value_name = "X")]
+    pub max_price: Option<u64>,
+    /// What to pay for each GiB that a task moves, in nano-credits [default: 25000]
+    ///
+    /// A task's input, its output and the list of its files count. The default is what a core
+    /// earns, at the default asking price of 100, while a 100 Mbit/s connection transfers one GiB.
+    #[arg(long, value_name = "X")]
+    pub per_gib: Option<u64>,
+    /// The most to spend on the job's tasks, in nano-credits, e.g. 250 or 0.5
+    ///
+    /// When the limit is reached, the job ends with the results it has. A reduce tree may spend
+    /// what the tasks have left.
+    #[arg(long, value_name = "X", value_parser = quantity::amount)]
+    pub budget: Option<Credits>,
+    /// How long the job may take, e.g. 2h
+    ///
+    /// After that it ends with the results it has, and says what kept it from finishing.
+    #[arg(long, value_name = "T", value_parser = quantity::duration)]
+    pub deadline: Option<Duration>,
+    #[command(flatten)]
+    pub task: Task,
+    /// Submit the job and return at once
+    #[arg(long)]
+    pub detach: bool,
+    /// Submit the job and print only its id
+    #[arg(long)]
+    pub id_only: bool,
+    /// Print the job as TOML without running it
+    #[arg(long, conflicts_with_all = ["detach", "id_only"])]
+    pub dry_run: bool,
+    /// Arguments for the program, after `--`
+    ///
+    /// `{index}` becomes the task's number. `{input}` becomes the path of a file under /in that
+    /// holds the task's standard input; it has the extension of its SRC. `{{index}}` becomes
+    /// `{index}`, and all other braces stay as they are.
+    #[arg(last = true, value_name = "ARGS")]
+    pub args: Vec<String>,
+}
+
+/// How results are verified: by audits after delivery, or by replicas.
+#[derive(Debug, Args)]
+pub struct Trust {
+    /// The share of accepted results that must be correct, e.g. 0.9999 or 99.99% [default: 0.999]
+    ///
+    /// If this device can run the whole job within a minute, it checks every result.
+    #[arg(long, value_name = "P", value_parser = quantity::confidence)]
+    pub confidence: Option<u32>,
+    /// The share of workers assumed to be saboteurs who all work together, e.g. 30% or 0.3
+    /// [default: 20%]
+    #[arg(long, value_name = "F", value_parser = quantity::saboteurs)]
+    pub assume_saboteurs: Option<u32>,
+    /// Who repeats the tasks drawn for audits: own for this device, mesh for other workers, auto
+    /// for other workers if there are enough [default: auto]
+    #[arg(long, value_name = "own|mesh|auto", value_parser = auditors)]
+    pub audit: Option<Auditors>,
+    /// Use replicas instead of audits: K unrelated peers run each task and must agree
+    #[arg(long, value_name = "K", conflicts_with_all = ["confidence", "assume_saboteurs", "audit"],
+        value_parser = clap::value_parser!(u8).range(1..=i64::from(REPLICAS_MAX)))]
+    pub replicas: Option<u8>,
+}
+
+impl Trust {
+    /// The policy that these flags select.
+    pub fn policy(&self) -> Policy {
+        let default = Target::default();
+        match self.replicas {
+            Some(count) => Policy::Replicas(count),
+            None => Policy::Audited(Target {
+                error_ppb: self.confidence.unwrap_or(default.error_ppb),
+                saboteurs_ppm: self.assume_saboteurs.unwrap_or(default.saboteurs_ppm),
+                by: self.audit.unwrap_or(default.by),
+            }),
+        }
+    }
+}
+
+/// What a task may use, on the mesh and in `exec`.
+#[derive(Debug, Args)]
+pub struct Task {
+    /// Memory for a task, including its files under /in and /out, e.g. 64MiB [default: 256MiB]
+    #[arg(long, value_name = "M")]
+    pub memory: Option<Size>,
+    /// Fuel for a task, e.g. 50G; about one unit per instruction [default: 1T]
+    #[arg(long, value_name = "F", value_parser = quantity::fuel)]
+    pub fuel: Option<u64>,
+    /// Processor time for a task, e.g. 90s; a run that exceeds it is stopped and has no result
+    /// [default: 10m]
+    #[arg(long, value_name = "T", value_parser = quantity::duration)]
+    pub timeout: Option<Duration>,
+    /// The most a task may write to standard output, standard error and /out together, e.g. 64MiB
+    /// [default: 16MiB]
+    #[arg(long, value_name = "SIZE")]
+    pub output_limit: Option<Size>,
+    /// Set an environment variable for the tasks, e.g. LEVEL=3; can be repeated
+    ///
+    /// The tasks' environment has no other variables. Of two with the same name, the last one
+    /// counts.
+    #[arg(long, value_name = "K=V", value_parser = variable)]
+    pub env: Vec<(String, String)>,
+}
+
+/// Parses `K=V`.
+fn variable(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((key, _)) if key.is_empty() || text.contains('\0') => {
+            Err("the variable has no name: write NAME=VALUE".into())
+        }
+        Some((key, value)) => Ok((key.into(), value.into())),
+        None => Err("there is no `=`: write NAME=VALUE".into()),
+    }
+}
+
+/// Parses who audits.
+fn auditors(text: &str) -> Result<Auditors, String> {
+    Auditors::of_name(text).ok_or_else(|| "write own, mesh or auto".into())
+}
+
+/// Parses `lines=N`, `bytes=SIZE` or `file`.
+fn split(text: &str) -> Result<Split, String> {
+    let how = match text.split_once('=') {
+        None if text == "file" => Some(Split::File),
+        Some(("lines", lines)) => lines.parse().ok().map(Split::Lines),
+        Some(("bytes", size)) => Some(Split::Bytes(
+            size.parse::<Size>().map_err(|error| error.to_string())?.0,
+        )),
+        _ => None,
+    };
+    match how {
+        Some(Split::Lines(0) | Split::Bytes(0)) => {
+            Err("a part cannot be empty: use 1 or more".into())
+        }
+        Some(how) => Ok(how),
+        None => Err("write lines=N, bytes=SIZE or file".into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn variables_have_a_name_and_a_value() {
+        assert_eq!(variable("A=b=c"), Ok(("A".into(), "b=c".into())));
+        assert_eq!(variable("A="), Ok(("A".into(), String::new())));
+        for bad in ["", "A", "=b"] {
+            assert!(variable(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn splits_are_read() {
+        assert_eq!(split("lines=100"), Ok(Split::Lines(100)));
+        assert_eq!(split("bytes=64KiB"), Ok(Split::Bytes(65_536)));
+        assert_eq!(split("file"), Ok(Split::File));
+        for bad in [
+            "", "lines", "lines=", "lines=0", "bytes=0", "bytes=x", "files", "file=3", "words=3",
+        ] {
+            assert!(split(bad).is_err(), "{bad}");
+        }
+    }
+}

@@ -81,6 +81,12 @@ pub enum Command {
         #[arg(long)]
         why: bool,
     },
+    /// Open the dashboard in a browser
+    Open {
+        /// Only print the login link; safer on a machine that you share with other users
+        #[arg(long)]
+        no_browser: bool,
+    },
     /// Choose when this device works for others
     #[command(subcommand)]
     Provide(Provide),

@@ -10,6 +10,7 @@ mod fleet;
 mod identity;
 mod job;
 mod ledger;
+mod open;
 pub mod peers;
 mod provide;
 pub mod receipts;
@@ -40,6 +41,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Status { why: false } => status::show(&context).await,
         Command::Status { why: true } => provide::why(&context).await,
         Command::Provide(command) => provide::set(&context, command).await,
+        Command::Open { no_browser } => open::run(&context, no_browser).await,
         Command::Doctor => doctor::run(&context).await,
         Command::Peers(command) => peers::dispatch(&context, command).await,
         Command::Bootstrap(command) => bootstrap::dispatch(&context, command).await,

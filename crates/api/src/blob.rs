@@ -2,6 +2,7 @@
 
 use futures::stream::BoxStream;
 use pocketmesh_types::BlobId;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::io;
 
@@ -12,7 +13,7 @@ pub type Chunk = axum::body::Bytes;
 pub type Chunks = BoxStream<'static, io::Result<Chunk>>;
 
 /// A blob that the daemon has stored.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Blob {
     /// BLAKE3 of the blob's bytes.
     pub id: BlobId,

@@ -8,8 +8,8 @@ mod transport;
 use crate::control::Answer;
 use crate::{
     Blob, Bootstrap, CheckedPrograms, Chunks, Connect, Connected, Failure, JobDetail, JobPrograms,
-    JobSummary, Peer, Report, Reputation, ResultScope, Rules, SetMode, Status, SubmitJob,
-    Submitted, TaskFiles, Update, Wallet,
+    JobSummary, LoginLink, Peer, Report, Reputation, ResultScope, Rules, SetMode, Status,
+    SubmitJob, Submitted, TaskFiles, Update, Wallet,
 };
 use axum::body::Body;
 use futures::stream::BoxStream;
@@ -93,6 +93,11 @@ impl Client {
     /// Asks the daemon to stop. The daemon answers before it does.
     pub async fn stop(&self) -> Reply<()> {
         self.post("/v1/stop", Body::empty(), QUICK).await
+    }
+
+    /// Creates a link with which one browser can log in to the dashboard.
+    pub async fn login_link(&self) -> Reply<LoginLink> {
+        self.post("/v1/login/link", Body::empty(), QUICK).await
     }
 
     /// Returns what the owner's rules allow, by fresh readings.

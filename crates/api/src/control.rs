@@ -7,6 +7,8 @@ use crate::{
 };
 use futures::stream::BoxStream;
 use pocketmesh_types::{BlobId, JobId};
+use schemars::JsonSchema;
+use serde::Deserialize;
 use std::future::Future;
 
 /// A job's progress and events. The stream ends after the final snapshot. If the reader is slow,
@@ -14,7 +16,8 @@ use std::future::Future;
 pub type Updates = BoxStream<'static, Update>;
 
 /// Selects the results that a request for a job's output returns.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
 pub enum ResultScope {
     /// The results of a finished job, all of them final.
     #[default]

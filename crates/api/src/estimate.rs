@@ -1,11 +1,12 @@
 //! How long a job takes, and on whose devices.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The time that a job takes, estimated from its own first tasks: specs/jobs.md §12.
 ///
 /// Every core counts as equally fast, and all times are for the whole job, not for what is left.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Estimate {
     /// The processor time of one task, in microseconds; at least 1.
     pub task_us: u64,

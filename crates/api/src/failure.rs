@@ -1,10 +1,11 @@
 //! Why a request failed: a code for programs, and a sentence for people.
 
 use pocketmesh_types::JobId;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The error of a failed request, sent as `{ "error": { "code": …, "message": … } }`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
     pub code: Code,
@@ -13,13 +14,13 @@ pub struct Failure {
 }
 
 /// The body of the response to a failed request.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Problem {
     pub(crate) error: Failure,
 }
 
 /// The kinds of failure. Scripts may rely on their names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Code {
     /// The request is malformed, or a value in it is out of range.
@@ -32,6 +33,12 @@ pub enum Code {
     EmptyInput,
     /// The range is empty, so there are no tasks.
     EmptyRange,
+    /// The request has no valid token, or a login has no valid code.
+    Unauthorized,
+    /// The request's host, origin or token is not allowed.
+    Forbidden,
+    /// The body has a wrong `Content-Type`.
+    MediaType,
     /// There is no such job, blob, address or request.
     NotFound,
     /// The id prefix matches more than one job.
@@ -66,11 +73,14 @@ impl Code {
             | Self::UnknownImport
             | Self::EmptyInput
             | Self::EmptyRange => 400,
+            Self::Unauthorized => 401,
+            Self::Forbidden => 403,
             Self::NotFound => 404,
             Self::Timeout => 408,
             Self::Ambiguous | Self::NotFinished | Self::NoResult => 409,
             Self::TooLarge => 413,
-            Self::Unreachable => 502,
+            Self::MediaType => 415,
+            Self::Unreachable => 424,
             Self::Busy => 503,
             Self::Quota => 507,
             Self::Internal | Self::Unknown => 500,
@@ -94,6 +104,16 @@ impl Failure {
     /// A fault of the daemon.
     pub fn internal(fault: impl std::fmt::Display) -> Self {
         Self::new(Code::Internal, format!("the daemon failed: {fault}"))
+    }
+
+    /// The failure for a part of a request that does not parse. The parser's error may quote the
+    /// request, so it is cut to one short line.
+    pub(crate) fn malformed(part: &str, error: impl std::fmt::Display) -> Self {
+        let why = error.to_string().replace(char::is_control, " ");
+        Self::new(
+            Code::Invalid,
+            format!("the {part} cannot be understood: {why:.400}"),
+        )
     }
 
     /// The failure for a job id that this peer does not know.

@@ -2,11 +2,12 @@
 
 use futures::stream::BoxStream;
 use pocketmesh_types::BlobId;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::io;
 
 /// A file that every task of a job finds under `/in`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InputFile {
     /// The path relative to `/in`: names joined by `/`.
@@ -16,7 +17,7 @@ pub struct InputFile {
 }
 
 /// A file that a task left under `/out`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct OutputFile {
     /// The path relative to `/out`: names joined by `/`.
     pub path: String,
@@ -25,7 +26,7 @@ pub struct OutputFile {
 }
 
 /// The files that one task left under `/out`: one line of a job's file list.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TaskFiles {
     /// The value of `{index}` in the task's arguments.
     pub index: u64,

@@ -2,11 +2,12 @@
 
 use crate::control::Answer;
 use pocketmesh_types::{PeerId, UnixTime};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::future::Future;
 
 /// The fleet of this device. Without members if the device belongs to none.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Fleet {
     /// The owner's device comes first.
     pub members: Vec<FleetMember>,
@@ -15,7 +16,7 @@ pub struct Fleet {
 }
 
 /// A device of the fleet.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FleetMember {
     pub name: String,
     pub peer: PeerId,
@@ -27,7 +28,7 @@ pub struct FleetMember {
 }
 
 /// A request to invite a device.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct InviteDevice {
     /// The name of this device, if it begins a fleet now. The default is the computer's name.
@@ -35,7 +36,7 @@ pub struct InviteDevice {
 }
 
 /// The code with which one device can join.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FleetCode {
     /// What the other device enters. Whichever device uses it first joins the fleet.
     pub code: String,
@@ -43,7 +44,7 @@ pub struct FleetCode {
 }
 
 /// A request to change the fleet.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum FleetChange {
     /// This device joins.

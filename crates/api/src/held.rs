@@ -3,11 +3,12 @@
 use crate::{Failure, control::Answer};
 use futures::stream::BoxStream;
 use pocketmesh_types::{BlobId, PeerId};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::future::Future;
 
 /// A blob that is stored, at least in part.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HeldBlob {
     /// BLAKE3 of the blob's bytes.
     pub id: BlobId,
@@ -22,7 +23,7 @@ pub struct HeldBlob {
 }
 
 /// All blobs of a peer, and how much space they take.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HeldBlobs {
     pub blobs: Vec<HeldBlob>,
     /// Bytes on disk, with each blob rounded up to 4 KiB.
@@ -35,14 +36,14 @@ pub struct HeldBlobs {
 }
 
 /// A number of bytes sent to a peer, or received from it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PeerBytes {
     pub peer: PeerId,
     pub bytes: u64,
 }
 
 /// A request to fetch a blob.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct FetchBlob {
     /// Peers to ask in addition to those that announce the blob.
@@ -50,7 +51,7 @@ pub struct FetchBlob {
 }
 
 /// One update on a fetch. `Progress` repeats; `Done` or `Failed` is the last.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FetchUpdate {
     Progress {
@@ -75,7 +76,7 @@ pub enum FetchUpdate {
 }
 
 /// A request to remove every blob that is not pinned.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct CollectBlobs {
     /// Whether to read the remaining blobs as well, and verify their hashes.
@@ -83,7 +84,7 @@ pub struct CollectBlobs {
 }
 
 /// The result of a collection.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CollectedBlobs {
     /// Complete blobs that were removed.
     pub blobs: u64,

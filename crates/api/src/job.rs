@@ -2,10 +2,11 @@
 
 use crate::{CheckedBy, Cost, Estimate, FailedTask, Promise, Spending};
 use pocketmesh_types::{Credits, JobId, PeerId, Price, UnixTime};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// One job in one row; also the progress snapshot of a running job.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JobSummary {
     pub id: JobId,
     /// A name for people.
@@ -46,7 +47,7 @@ pub struct JobSummary {
 }
 
 /// The state of a job. Scripts may rely on these names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum JobState {
     /// No worker has a lease yet.
@@ -99,7 +100,7 @@ impl std::fmt::Display for JobState {
 }
 
 /// Everything about one job.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct JobDetail {
     /// The job's row in the list of jobs.
     pub summary: JobSummary,
@@ -126,7 +127,7 @@ pub struct JobDetail {
 }
 
 /// One worker's part in a job.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WorkerRow {
     pub peer: PeerId,
     /// The price of its lease, in nano-credits per gigafuel.
@@ -148,7 +149,7 @@ pub struct WorkerRow {
 }
 
 /// The state of a worker within a job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WorkerState {
     /// It holds a lease.
@@ -180,7 +181,7 @@ impl std::fmt::Display for WorkerState {
 }
 
 /// The result of one task, and who delivered it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ResultRow {
     /// The value of `{index}` in the task.
     pub task: u64,
@@ -191,7 +192,7 @@ pub struct ResultRow {
 }
 
 /// One offer of a job, with the auction that followed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct OfferRow {
     /// Counts the job's offers, from 1.
     pub attempt: u32,
@@ -202,7 +203,7 @@ pub struct OfferRow {
 }
 
 /// Something that happened to a job.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JobEvent {
     pub time: UnixTime,
     pub text: String,
@@ -212,7 +213,7 @@ pub struct JobEvent {
 ///
 /// The stream begins with a progress snapshot and the events kept so far. It then brings both kinds
 /// of lines as they occur, and ends after the final snapshot.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[expect(
     clippy::large_enum_variant,

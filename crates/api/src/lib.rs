@@ -1,11 +1,11 @@
-//! The local control API, through which command-line tools talk to the daemon of the same user.
+//! The local control API, through which tools and the dashboard talk to their owner's daemon.
 //!
-//! It is JSON over HTTP/1.1, on a Unix socket that only its owner can open (`specs/api.md`). Both
-//! ends share the types. The daemon implements [`Control`] and hands itself to [`serve`]; a tool
-//! uses a [`Client`].
+//! It is JSON over HTTP/1.1 (`specs/api.md`), on a Unix socket that only its owner can open, and on
+//! a [`Loopback`] port that needs a token. Both ends share the types. The daemon implements
+//! [`Control`] and hands itself to [`serve`]; a tool uses a [`Client`].
 //!
-//! This crate knows nothing about how a mesh works. It touches no file but the socket, and never
-//! listens on a network.
+//! This crate knows nothing about how a mesh works. It touches no file but the socket, and no other
+//! machine can reach it.
 
 pub mod blob;
 pub mod client;
@@ -16,6 +16,7 @@ pub mod files;
 pub mod fleet;
 pub mod held;
 pub mod job;
+pub mod login;
 pub mod peer;
 pub mod report;
 pub mod reputation;
@@ -42,11 +43,12 @@ pub use held::{
 pub use job::{
     JobDetail, JobEvent, JobState, JobSummary, OfferRow, ResultRow, Update, WorkerRow, WorkerState,
 };
+pub use login::{LoginLink, Secret};
 pub use peer::{Bootstrap, Connect, Connected, Peer};
 pub use report::{FailedTask, InputPart, Report, TaskResult, TaskState};
 pub use reputation::Reputation;
 pub use rules::{Pause, RuleCheck, Rules, SetMode};
-pub use server::serve;
+pub use server::{Loopback, Tokens, serve};
 pub use socket::{BindError, Listener, SOCKET_PATH_BYTES_MAX};
 pub use status::{JobCounts, JobSpace, Offers, Provide, Reach, Status, Storage, Work};
 pub use submit::{

@@ -4,10 +4,11 @@ use crate::{Cost, JobState, Promise, Spending, WorkerRow};
 use pocketmesh_types::{
     BlobId, Credits, Fuel, JobId, PeerId, ProfileId, UnixTime, outcome::Output,
 };
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The report on a finished job, or on one with a provisional result.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Report {
     pub job: JobId,
     /// A name for people.
@@ -64,7 +65,7 @@ pub struct Report {
 }
 
 /// A task that did not succeed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailedTask {
     /// The value of `{index}` in the task.
     pub index: u64,
@@ -78,7 +79,7 @@ pub struct FailedTask {
 }
 
 /// What became of one task.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TaskResult {
     /// The value of `{index}` in the task.
     pub index: u64,
@@ -93,7 +94,7 @@ pub struct TaskResult {
 }
 
 /// The state of one task.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum TaskState {
     /// It succeeded, and its result is final.
@@ -107,7 +108,7 @@ pub enum TaskState {
 }
 
 /// The part of an input file that a task read.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct InputPart {
     /// The file, as its owner named it.
     pub file: String,

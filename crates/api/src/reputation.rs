@@ -3,13 +3,14 @@
 //! Reputation orders bids and shortens waits. It never lowers the number of audits.
 
 use pocketmesh_types::PeerId;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// What this peer has observed of another.
 ///
 /// The counts of accepted executions, refutations, convictions and windows survive a restart. The
 /// others start at zero with the daemon.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Reputation {
     pub peer: PeerId,
     /// Executions that it claimed, or committed to.

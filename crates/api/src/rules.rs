@@ -1,10 +1,11 @@
 //! What the owner's rules allow. specs/device.md.
 
 use pocketmesh_types::{UnixTime, mode::Mode};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// What the owner's rules allow at one moment, and why.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Rules {
     pub mode: Mode,
     /// When the mode ends, if it does.
@@ -24,7 +25,7 @@ pub struct Rules {
 }
 
 /// Why a device accepts no work from others.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Pause {
     /// For programs, such as `on_battery`.
     pub code: String,
@@ -35,7 +36,7 @@ pub struct Pause {
 }
 
 /// One rule, beside what the device measures.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RuleCheck {
     /// Its key in the section `[rules]`.
     pub setting: String,
@@ -46,7 +47,7 @@ pub struct RuleCheck {
 }
 
 /// The request to change the mode.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetMode {
     pub mode: Mode,

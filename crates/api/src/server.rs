@@ -1,26 +1,44 @@
-//! The daemon's end of the socket. It accepts connections, enforces the bounds, and answers.
+//! The daemon's end of the API. It accepts connections, enforces the bounds, and answers.
 
 mod answer;
+mod api;
 mod body;
 mod fleet;
+mod guard;
 mod held;
+mod input;
+mod jobs;
+mod login;
+mod loopback;
+mod metrics;
+mod openapi;
 mod routes;
 mod tasks;
 
+pub use guard::Tokens;
+pub use loopback::Loopback;
+
 use crate::{Control, socket::Listener};
-use axum::Router;
+use axum::http::{HeaderMap, HeaderName, Request};
+use axum::{Extension, Router};
+use futures::FutureExt;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::UnixStream;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 
-/// The number of connections served at once. Further ones wait in the kernel's queue. Each may hold
-/// an open file and a few buffers.
+const JSON: &str = "application/json";
+const BYTES: &str = "application/octet-stream";
+
+/// The number of connections served at once on the socket, and as many on the port. Further ones
+/// wait in the kernel's queue. Each may hold an open file and a few buffers.
 const CALLERS_MAX: usize = 128;
 /// The time a caller has to send its request head.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,11 +55,24 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Answers requests until `shutdown` completes, and then gives the running ones a second to finish.
 /// The socket's file is removed before this returns.
 pub async fn serve<C: Control>(
-    mut listener: Listener,
+    listener: Listener,
+    loopback: Option<Loopback>,
     control: Arc<C>,
     shutdown: impl Future<Output = ()>,
 ) {
-    let router = routes::router(control);
+    let router = routes::all().into_router(control);
+    let Some(loopback) = loopback else {
+        return serve_socket(listener, router, shutdown).await;
+    };
+    let router = router.layer(Extension(loopback.logins()));
+    let shutdown = shutdown.shared();
+    tokio::join!(
+        serve_socket(listener, router.clone(), shutdown.clone()),
+        loopback.serve(router, shutdown)
+    );
+}
+
+async fn serve_socket(mut listener: Listener, router: Router, shutdown: impl Future<Output = ()>) {
     let mut callers = JoinSet::new();
     let mut restore = tokio::time::interval(RESTORE_EVERY);
     let mut shutdown = pin!(shutdown);
@@ -54,16 +85,22 @@ pub async fn serve<C: Control>(
             },
             accepted = listener.accept(), if callers.len() < CALLERS_MAX => match accepted {
                 Ok(stream) => {
-                    callers.spawn(serve_connection(stream, router.clone()));
+                    callers.spawn(serve_connection(stream, router.clone(), ()));
                 }
-                Err(error) => {
-                    tracing::warn!(%error, "failed to accept a connection on the control socket");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
+                Err(error) => pause_after(&error).await,
             },
         }
     }
     drop(listener);
+    finish(callers).await;
+}
+
+async fn pause_after(error: &std::io::Error) {
+    tracing::warn!(%error, "failed to accept a connection to the control API");
+    tokio::time::sleep(ACCEPT_PAUSE).await;
+}
+
+async fn finish(mut callers: JoinSet<()>) {
     let finished = async { while callers.join_next().await.is_some() {} };
     if tokio::time::timeout(GRACE, finished).await.is_err() {
         tracing::debug!("stopped while requests were still running");
@@ -71,15 +108,32 @@ pub async fn serve<C: Control>(
 }
 
 /// Serves one request on one connection. Keeping a local connection open would gain nothing.
-async fn serve_connection(stream: UnixStream, router: Router) {
+/// The request gets `extension`, which tells the router about the connection.
+async fn serve_connection(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    router: Router,
+    extension: impl Clone + Send + Sync + 'static,
+) {
+    let router = TowerToHyperService::new(router);
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        request.extensions_mut().insert(extension.clone());
+        router.call(request)
+    });
     let served = http1::Builder::new()
         .keep_alive(false)
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIMEOUT)
         .max_buf_size(HEAD_BYTES_MAX)
-        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router))
+        .serve_connection(TokioIo::new(stream), service)
         .await;
     if let Err(error) = served {
         tracing::debug!(%error, "a control connection ended early");
     }
+}
+
+/// The value of a header. `None` if it is missing, is not text, or is there more than once.
+fn only_header(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
+    let mut values = headers.get_all(name).iter();
+    let first = values.next()?.to_str().ok()?;
+    values.next().is_none().then_some(first)
 }

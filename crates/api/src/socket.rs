@@ -80,9 +80,20 @@ impl Listener {
         Ok(())
     }
 
-    /// Waits for the next connection.
+    /// Waits for the next connection of the daemon's own user, or of root, who can read the data
+    /// folder anyway. All others are closed, even if somebody has changed the socket's mode.
     pub(crate) async fn accept(&self) -> io::Result<tokio::net::UnixStream> {
-        self.inner.accept().await.map(|(stream, _)| stream)
+        let allowed = [rustix::process::geteuid().as_raw(), 0];
+        loop {
+            let (stream, _) = self.inner.accept().await?;
+            if stream
+                .peer_cred()
+                .is_ok_and(|caller| allowed.contains(&caller.uid()))
+            {
+                return Ok(stream);
+            }
+            tracing::debug!("refused another user on the control socket");
+        }
     }
 }
 

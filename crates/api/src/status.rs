@@ -2,11 +2,12 @@
 
 use crate::Rules;
 use pocketmesh_types::{JobId, Nat, NoBidReason, PeerId, PerGib, Price, Relayed};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The state of a daemon, as `pocketmesh status` shows it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Status {
     pub peer: PeerId,
     pub network: String,
@@ -49,7 +50,7 @@ pub struct Status {
 }
 
 /// The resources that this device currently offers to the mesh.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Provide {
     /// Whether it bids for offers.
     pub active: bool,
@@ -69,7 +70,7 @@ pub struct Provide {
 }
 
 /// How other peers reach this one.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Reach {
     pub nat: Nat,
     /// The addresses that they are told, the most useful first, each with `/p2p/…`.
@@ -83,7 +84,7 @@ pub struct Reach {
 }
 
 /// Counts the offers of other peers.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Offers {
     pub heard: u64,
     /// Offers answered with a bid.
@@ -96,7 +97,7 @@ pub struct Offers {
 }
 
 /// Counts the tasks executed for other peers.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Work {
     pub executed: u64,
     /// Accepted by their requesters.
@@ -109,7 +110,7 @@ pub struct Work {
 }
 
 /// The space that programs, inputs and outputs take, in bytes.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Storage {
     pub used: u64,
     /// The part that cannot make room for anything else, because somebody needs it.
@@ -120,7 +121,7 @@ pub struct Storage {
 }
 
 /// The space that is kept because of one job.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JobSpace {
     pub job: JobId,
     /// The job's name.
@@ -129,7 +130,7 @@ pub struct JobSpace {
 }
 
 /// Counts the jobs of this peer.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JobCounts {
     pub active: u32,
     pub finished: u32,

@@ -2,10 +2,11 @@
 
 use crate::{InputFile, Promise, Spending, verification::PolicyJson};
 use pocketmesh_types::{BlobId, Credits, Fuel, JobId, PerGib, Policy, Price, job::TaskLimits};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A request to run a program over an input. The client uploads the program and the files first.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SubmitJob {
     /// A name for people.
@@ -64,7 +65,7 @@ pub struct SubmitJob {
 }
 
 /// The programs of a job that is about to be submitted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JobPrograms {
     pub program: BlobId,
@@ -76,14 +77,14 @@ pub struct JobPrograms {
 }
 
 /// The state of programs that can run, as far as their bytes show.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CheckedPrograms {
     /// Whether all of them are compiled. Otherwise a job starts only after seconds or minutes.
     pub compiled: bool,
 }
 
 /// The input, which the daemon divides into tasks.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Input {
     /// No input: one task with an empty standard input.
@@ -108,7 +109,7 @@ pub enum Input {
 }
 
 /// One input file.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Source {
     /// A name for people. Empty if the blob continues the file of the one before.
@@ -118,7 +119,7 @@ pub struct Source {
 }
 
 /// How the sources are cut. No part spans two sources.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Split {
     /// Parts of this many lines.
@@ -130,7 +131,7 @@ pub enum Split {
 }
 
 /// The program that merges many outputs into one.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Reduce {
     /// A WASI preview 1 command.
@@ -149,7 +150,7 @@ pub struct Reduce {
 
 /// The resources a task may use. Missing values have the defaults of
 /// `pocketmesh_types::job::TaskLimits`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Limits {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -183,7 +184,7 @@ impl Limits {
 }
 
 /// The answer to a submission: the job is on disk, and survives a restart.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Submitted {
     pub id: JobId,
     pub tasks: u32,

@@ -2,12 +2,13 @@
 
 use crate::{Chunks, Limits, Submitted, control::Answer};
 use pocketmesh_types::{BlobId, JobId, JobSpec, Outcome, TaskIndex};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::future::Future;
 
 /// One task of a job, with everything that its outcome depends on. Its input is a
 /// [`TaskStream`]; the program and the files under `/in` are blobs.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JobTask {
     pub job: JobId,
     /// The job as it was signed.
@@ -19,7 +20,8 @@ pub struct JobTask {
 }
 
 /// The bytes that a task read or wrote.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
 pub enum TaskStream {
     /// Standard input.
     Input,
@@ -37,17 +39,10 @@ impl TaskStream {
             Self::Stderr => "stderr",
         }
     }
-
-    /// The stream with this name.
-    pub fn of_name(name: &str) -> Option<Self> {
-        [Self::Input, Self::Stdout, Self::Stderr]
-            .into_iter()
-            .find(|stream| stream.name() == name)
-    }
 }
 
 /// A request to run a job again, with the same input.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RerunJob {
     /// Whether to run only the tasks that failed or have no result. The new job takes over the

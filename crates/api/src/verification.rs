@@ -1,11 +1,13 @@
 //! How a job's results are checked: the request, the promise to the owner, and the cost.
 
 use pocketmesh_types::{Auditors, PeerId, Policy, Regime, Target};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The JSON form of [`Policy`]. Messages between peers use other names.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(remote = "Policy", rename_all = "snake_case")]
+#[schemars(rename = "Verification", description = "How results are checked.")]
 pub(crate) enum PolicyJson {
     #[serde(rename = "audits")]
     Audited(Target),
@@ -14,7 +16,7 @@ pub(crate) enum PolicyJson {
 
 /// The method by which a job's results are checked: specs/verification.md §1. In JSON, it is
 /// `"replicas"` or the name of the regime.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum CheckedBy {
     /// A fixed number of peers run each task.
@@ -24,7 +26,7 @@ pub enum CheckedBy {
 }
 
 /// The error rate that a job's owner may rely on, against which saboteurs, and the expected effort.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Promise {
     pub regime: CheckedBy,
     /// The highest expected share of accepted results that are wrong, if saboteurs hold no more
@@ -48,7 +50,7 @@ pub struct Promise {
 }
 
 /// The effort that a job has taken so far.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Cost {
     /// Executions by workers, including voided ones.
     pub executions: u64,
@@ -79,7 +81,7 @@ pub struct Cost {
 }
 
 /// A claim that the requester's own execution refuted.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RefutedClaim {
     pub peer: PeerId,
     /// The value of `{index}` in the task.

@@ -2,10 +2,11 @@
 
 use crate::JobEvent;
 use pocketmesh_types::{Credits, PeerId, PerGib, Price, Relayed};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The balances with all peers.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Wallet {
     pub peer: PeerId,
     /// An account for every peer with which there was any business, largest debts first, in either
@@ -26,7 +27,7 @@ pub struct Wallet {
 }
 
 /// The balance with one peer. Amounts are in atto-credits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Account {
     pub peer: PeerId,
     /// What it owes us. Mutual debts are offset, so this or `owed_by_us` is zero.
@@ -46,7 +47,7 @@ pub struct Account {
 }
 
 /// The cost of a job for its owner. Amounts are in atto-credits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Spending {
     /// The highest price of a worker, in nano-credits per gigafuel.
     pub max_price: Price,

@@ -22,6 +22,7 @@ mod job_notes;
 mod journal;
 pub mod local;
 mod lock;
+mod loopback;
 mod owner_log;
 mod parts;
 mod peers;

@@ -9,7 +9,7 @@ use crate::{
     device::Device,
     driver::{Opened, assemble},
     home::Home,
-    peers,
+    loopback, peers,
     recover::recover,
     runner::{QUEUE_LEN, not_stored},
     sandbox,
@@ -101,6 +101,7 @@ pub async fn run(
     let (network, network_events) = pocketmesh_network::start(network_config).await?;
     let socket = home.place_socket()?;
     let listener = Listener::bind(&socket)?;
+    let port = loopback::open(&home);
 
     let ready = Ready {
         peer: key.peer(),
@@ -132,6 +133,7 @@ pub async fn run(
     let (end_serving, serving_ends) = tokio::sync::oneshot::channel::<()>();
     let served = tokio::spawn(pocketmesh_api::serve(
         listener,
+        port,
         Arc::new(server),
         serving_ends.map(drop),
     ));
@@ -140,6 +142,7 @@ pub async fn run(
     driver.high_water_mark.save();
     driver.device.count(network.traffic());
     driver.device.save_count();
+    loopback::withdraw(&options.home);
     drop(end_serving);
     peers::save(network.clone(), index).await;
     network.shutdown().await;

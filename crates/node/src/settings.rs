@@ -72,6 +72,7 @@ impl Settings {
             )+};
         }
         compare!(listen, announce, port_mapping, mdns, frugal);
+        compare!(api.http, api.port);
         compare!(sandbox.executor, sandbox.backend);
         compare!(storage.uplink, storage.uplink_per_peer);
         compare!(storage.strangers, storage.strangers_per_day);

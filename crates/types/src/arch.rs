@@ -1,5 +1,6 @@
 //! The processor architecture that a peer declares.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A processor architecture.
@@ -7,7 +8,9 @@ use serde::{Deserialize, Serialize};
 /// Outcomes do not depend on it. It matters for convictions: an engine may have a fault on one
 /// architecture only, so a peer is convicted only if a witness of the same architecture confirms
 /// the error.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 pub enum Arch {
     /// 64-bit x86.
     X86_64,

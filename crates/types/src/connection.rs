@@ -1,10 +1,11 @@
 //! Connections to other peers: which side opened one, how we learned of the peer, and where it is.
 
 use crate::PeerId;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Which side opened a connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {
     Inbound,
@@ -12,7 +13,7 @@ pub enum Direction {
 }
 
 /// How we first heard of a peer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", tag = "how")]
 pub enum Via {
     /// It answered at a bootstrap address, from the command line or the configuration.
@@ -44,7 +45,7 @@ pub enum Prefix {
 }
 
 /// What stands between a peer and the internet.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Nat {
     /// No neighbour is on the internet, so nobody can tell.
@@ -61,7 +62,9 @@ pub enum Nat {
 }
 
 /// Bytes of circuits that passed between this peer and others, in both directions together.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Relayed {
     /// This peer was the relay.
     pub by_us: u64,

@@ -2,15 +2,20 @@
 
 use crate::limits;
 use core::fmt;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The computation that an execution used, as the engine counts it. Equal on every device.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(transparent)]
 pub struct Fuel(pub u64);
 
 /// A price for fuel: nano-credits per gigafuel, which equals atto-credits per unit of fuel.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(transparent)]
 pub struct Price(pub u64);
 
@@ -29,7 +34,9 @@ impl Price {
 }
 
 /// A price for moved data: nano-credits per GiB.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(transparent)]
 pub struct PerGib(pub u64);
 
@@ -103,7 +110,8 @@ impl Tariff {
 }
 
 /// An amount in atto-credits.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
+#[schemars(with = "str", extend("pattern" = "^[0-9]{1,39}$"))]
 pub struct Credits(pub u128);
 
 impl Credits {

@@ -2,11 +2,13 @@
 
 use alloc::string::String;
 use core::{fmt, str::FromStr};
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// A 32-byte BLAKE3 hash. It is written as bytes in CBOR, and as lower-case hexadecimal in JSON and
 /// for people.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
+#[schemars(with = "str", extend("pattern" = "^[0-9a-fA-F]{64}$"))]
 pub struct Hash(pub [u8; 32]);
 
 /// The text was not 64 hexadecimal digits.
@@ -93,7 +95,7 @@ macro_rules! ids {
     ($($(#[$doc:meta])* $name:ident)*) => {$(
         $(#[$doc])*
         #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        #[derive(Serialize, Deserialize)]
+        #[derive(Serialize, Deserialize, JsonSchema)]
         #[serde(transparent)]
         pub struct $name(pub crate::Hash);
 

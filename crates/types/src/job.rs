@@ -6,6 +6,7 @@ use crate::{
 };
 use alloc::{format, string::String, string::ToString, vec::Vec};
 use core::time::Duration;
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// The position of a task in its job, from 0.
@@ -15,7 +16,7 @@ pub type TaskIndex = u32;
 ///
 /// The id of a job is the hash of the signed bytes, so it covers the program, every input and all
 /// terms. [`check`](Self::check) enforces the limits of every field.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JobSpec {
     /// A WASI preview 1 command.
     pub program: BlobId,
@@ -62,7 +63,7 @@ pub struct JobSpec {
 }
 
 /// The limits of one task.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TaskLimits {
     /// A task that runs out of fuel still has an outcome.
     pub fuel: Fuel,
@@ -86,7 +87,7 @@ impl Default for TaskLimits {
 }
 
 /// How results are checked. specs/verification.md §1.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Policy {
     /// This many unrelated peers run every task. With two or more, they commit to their results
     /// before any result is revealed.
@@ -98,7 +99,7 @@ pub enum Policy {
 /// What audits must achieve. specs/verification.md §4.
 ///
 /// A request may leave values out, which then have their defaults. A message has all of them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Target {
     /// The largest expected share of wrong results among the accepted ones, in parts per billion:
@@ -113,8 +114,9 @@ pub struct Target {
 ///
 /// Text formats such as JSON and TOML contain the [`name`](Self::name). Messages contain the name
 /// of the variant, as for all other enums.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(remote = "Self")]
+#[schemars(rename = "Auditors", rename_all = "snake_case")]
 pub enum Auditors {
     /// The requester.
     Own,
@@ -165,7 +167,7 @@ impl<'de> Deserialize<'de> for Auditors {
 }
 
 /// The size of an audited job, which decides how its results are audited. specs/verification.md §4.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Regime {
     /// Not known before the first auction has brought workers.

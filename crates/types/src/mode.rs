@@ -1,9 +1,10 @@
 //! The owner's choice of when a device works for others. specs/device.md §4.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// When a device works for others, as `pocketmesh provide` sets it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
     /// Unless it is too hot, or has used up its data for the day.

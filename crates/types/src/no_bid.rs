@@ -1,12 +1,15 @@
 //! Why a worker does not bid for an offer, as a code. specs/bidding.md §1.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Why a worker does not bid for an offer.
 ///
 /// The worker counts its reasons for its owner. It also tells the requester, which cannot know them
 /// otherwise.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum NoBidReason {
     /// Its owner does not let it work.

@@ -2,13 +2,16 @@
 
 use crate::{BlobId, Fuel, Hash, bytes, job::TaskLimits, limits};
 use core::fmt;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// How an execution ended.
 ///
 /// All variants are deterministic, so peers can claim and compare them. An execution that exhausted
 /// the stack, reached the time limit or failed with its host has no outcome.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 pub enum Exit {
     /// The program ended with this exit code. 0 means success.
     Code(i32),
@@ -47,7 +50,9 @@ impl fmt::Display for Exit {
 }
 
 /// The id and length of an output stream, a file or a list.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Output {
     pub id: BlobId,
     pub len: u64,
@@ -69,7 +74,9 @@ impl Output {
 }
 
 /// The outcome of one task. Replicas are compared by its [`digest`](Self::digest).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Outcome {
     pub exit: Exit,
     /// The fuel used. It is part of the outcome, so whoever checks the result also checks the bill.

@@ -2,13 +2,15 @@
 
 use alloc::{string::String, vec::Vec};
 use core::{fmt, str::FromStr};
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// The 32 bytes of an ed25519 public key. Text form: `12D3KooW…`.
 ///
 /// A libp2p `PeerId` of such a key contains the key itself, in an identity multihash. So a
 /// signature can be checked with nothing but the signer's id.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
+#[schemars(with = "str", extend("pattern" = "^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$"))]
 pub struct PeerId(pub [u8; 32]);
 
 /// The identity multihash (0x00, 36 bytes) of a protobuf public key of type ed25519. Source: libp2p

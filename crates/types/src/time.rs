@@ -2,6 +2,7 @@
 
 use core::ops::{Add, Sub};
 use core::time::Duration;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A time on this peer's monotonic clock, in microseconds since the daemon started. All deadlines
@@ -38,7 +39,9 @@ impl Sub<Duration> for Instant {
 
 /// Wall-clock time in milliseconds since 1970. Signed statements carry it, and stale ones are
 /// filtered by it. A job's deadline is read from it once. Nothing else is decided by it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(transparent)]
 pub struct UnixTime(pub u64);
 

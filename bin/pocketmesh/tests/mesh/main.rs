@@ -18,6 +18,7 @@ mod made;
 mod manners;
 mod memory;
 mod nat;
+mod open;
 mod outage;
 #[path = "../../../../crates/sandbox/tests/preview1/mod.rs"]
 mod preview1;

@@ -29,12 +29,7 @@ pub(super) async fn json<T: DeserializeOwned>(body: Body) -> Answer<T> {
     if bytes.is_err() {
         drain(body).await;
     }
-    serde_json::from_slice(&bytes?).map_err(|error| {
-        Failure::new(
-            Code::Invalid,
-            format!("the request cannot be understood: {error}"),
-        )
-    })
+    serde_json::from_slice(&bytes?).map_err(|error| Failure::malformed("request", error))
 }
 
 async fn collect(body: &mut BodyDataStream) -> Answer<Vec<u8>> {

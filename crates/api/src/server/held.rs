@@ -1,74 +1,64 @@
-//! Serves the requests of [`BlobControl`](crate::BlobControl).
+//! Declares the requests for blobs.
 
-use super::{answer, body};
-use crate::{Code, CollectBlobs, Control, Failure, FetchBlob};
-use axum::{
-    Router,
-    body::Body,
-    extract::{Path, State},
-    response::{IntoResponse, Response},
-    routing::{get, post},
+use super::{
+    answer::{Lines, Raw},
+    api::Api,
+    body,
+    input::{Json, Path, Upload},
 };
+use crate::Control;
 use pocketmesh_types::BlobId;
-use std::sync::Arc;
+use schemars::JsonSchema;
+use serde::Deserialize;
 
-type Daemon<C> = State<Arc<C>>;
-
-/// Adds the routes of these requests.
-pub(super) fn routes<C: Control>(router: Router<Arc<C>>) -> Router<Arc<C>> {
-    router
-        .route("/v1/blobs/{id}/about", get(blob::<C>))
-        .route("/v1/blobs/{id}/keep", post(keep::<C>))
-        .route("/v1/blobs/{id}/release", post(release::<C>))
-        .route("/v1/blobs/{id}/fetch", post(fetch::<C>))
-        .route("/v1/collect", post(collect::<C>))
+#[derive(Deserialize, JsonSchema)]
+struct BlobPath {
+    id: BlobId,
 }
 
-/// `GET /v1/blobs`.
-pub(super) async fn blobs<C: Control>(State(control): Daemon<C>) -> Response {
-    answer::json(control.blobs().await)
-}
-
-async fn blob<C: Control>(State(control): Daemon<C>, Path(id): Path<String>) -> Response {
-    match parse(&id) {
-        Ok(id) => answer::json(control.blob(id).await),
-        Err(failure) => failure.into_response(),
-    }
-}
-
-async fn keep<C: Control>(State(control): Daemon<C>, Path(id): Path<String>) -> Response {
-    match parse(&id) {
-        Ok(id) => answer::json(control.keep_blob(id, true).await),
-        Err(failure) => failure.into_response(),
-    }
-}
-
-async fn release<C: Control>(State(control): Daemon<C>, Path(id): Path<String>) -> Response {
-    match parse(&id) {
-        Ok(id) => answer::json(control.keep_blob(id, false).await),
-        Err(failure) => failure.into_response(),
-    }
-}
-
-async fn fetch<C: Control>(
-    State(control): Daemon<C>,
-    Path(id): Path<String>,
-    body: Body,
-) -> Response {
-    match (parse(&id), body::json::<FetchBlob>(body).await) {
-        (Ok(id), Ok(request)) => answer::lines(control.fetch_blob(id, request).await),
-        (Err(failure), _) | (_, Err(failure)) => failure.into_response(),
-    }
-}
-
-async fn collect<C: Control>(State(control): Daemon<C>, body: Body) -> Response {
-    match body::json::<CollectBlobs>(body).await {
-        Ok(request) => answer::json(control.collect_blobs(request).await),
-        Err(failure) => failure.into_response(),
-    }
-}
-
-fn parse(id: &str) -> Result<BlobId, Failure> {
-    id.parse()
-        .map_err(|error| Failure::new(Code::Invalid, format!("{id:.80} is {error}")))
+pub(super) fn declare<C: Control>(api: &mut Api<C>) {
+    api.get("/v1/blobs", "List all blobs", async |daemon, ()| {
+        daemon.blobs().await
+    });
+    api.post(
+        "/v1/blobs",
+        "Upload a blob",
+        async |daemon, Upload(bytes)| {
+            let (chunks, feed) = body::upload(bytes);
+            let (stored, ()) = futures::join!(daemon.put_blob(chunks), feed);
+            stored
+        },
+    );
+    api.get(
+        "/v1/blobs/{id}",
+        "Download a blob",
+        async |daemon, Path(BlobPath { id })| daemon.get_blob(id).await.map(Raw),
+    );
+    api.get(
+        "/v1/blobs/{id}/about",
+        "Describe a blob",
+        async |daemon, Path(BlobPath { id })| daemon.blob(id).await,
+    );
+    api.post(
+        "/v1/blobs/{id}/keep",
+        "Keep a blob, and announce it to the mesh",
+        async |daemon, Path(BlobPath { id })| daemon.keep_blob(id, true).await,
+    );
+    api.post(
+        "/v1/blobs/{id}/release",
+        "Stop keeping a blob",
+        async |daemon, Path(BlobPath { id })| daemon.keep_blob(id, false).await,
+    );
+    api.post(
+        "/v1/blobs/{id}/fetch",
+        "Fetch a blob from other peers",
+        async |daemon, (Path(BlobPath { id }), Json(request))| {
+            daemon.fetch_blob(id, request).await.map(Lines::new)
+        },
+    );
+    api.post(
+        "/v1/collect",
+        "Remove all blobs that are not pinned",
+        async |daemon, Json(request)| daemon.collect_blobs(request).await,
+    );
 }

@@ -598,10 +598,12 @@ impl TaskControl for Fake {
     }
 }
 
-/// A server on a socket of its own. Dropping the value stops it.
+/// A server on a socket and a port of its own. Dropping the value stops it.
 pub struct Running {
     pub control: Arc<Fake>,
     pub socket: PathBuf,
+    pub port: u16,
+    pub tokens: Tokens,
     pub client: Client,
     stop: Option<oneshot::Sender<()>>,
     server: JoinHandle<()>,
@@ -617,16 +619,25 @@ impl Running {
         let folder = tempfile::tempdir().expect("a folder");
         let socket = folder.path().join("api.sock");
         let listener = Listener::bind(&socket).expect("bound");
+        let tokens = Tokens {
+            api: Secret::generate().expect("random numbers"),
+            metrics: Secret::generate().expect("random numbers"),
+        };
+        let loopback = Loopback::bind(0, tokens).expect("bound");
+        let (_, port) = loopback.url().rsplit_once(':').expect("a port");
+        let port = port.parse().expect("a number");
         let control = Arc::new(fake);
         let (stop, stopped) = oneshot::channel();
         let shutdown = async {
             let _ = stopped.await;
         };
-        let server = tokio::spawn(serve(listener, control.clone(), shutdown));
+        let server = tokio::spawn(serve(listener, Some(loopback), control.clone(), shutdown));
         let client = Client::new(&socket, folder.path());
         Self {
             control,
             socket,
+            port,
+            tokens,
             client,
             stop: Some(stop),
             server,

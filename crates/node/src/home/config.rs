@@ -68,6 +68,27 @@ pub struct Config {
     pub storage: Storage,
     #[serde(default)]
     pub sandbox: Sandbox,
+    #[serde(default)]
+    pub api: Api,
+}
+
+/// The control API over HTTP, with the dashboard and the metrics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Api {
+    /// Whether the daemon listens on 127.0.0.1.
+    pub http: bool,
+    /// 0 is any free port.
+    pub port: u16,
+}
+
+impl Default for Api {
+    fn default() -> Self {
+        Self {
+            http: true,
+            port: 0,
+        }
+    }
 }
 
 /// How the device runs the jobs of its owner.

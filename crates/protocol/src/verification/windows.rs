@@ -356,9 +356,8 @@ mod tests {
             );
             drawn.extend(audits);
         }
-        assert_eq!(
-            windows.draw_fresh(id, 2, rng(9)),
-            [],
+        assert!(
+            windows.draw_fresh(id, 2, rng(9)).is_empty(),
             "nothing was delivered since"
         );
         drawn.iter().for_each(|&task| windows.agree(id, task));

@@ -1,0 +1,165 @@
+//! Logs browsers in: a link holds a code, which the page exchanges for a token once.
+//!
+//! The link is no token itself, because it stays in the browser's history and command line. The
+//! token is no cookie, because a browser sends cookies to every port of a host.
+
+use super::{
+    api::Api,
+    input::{Input, Json},
+    openapi::Operation,
+};
+use crate::{Answer, Code, Control, Failure, LoginLink, Secret};
+use axum::extract::Request;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+/// The request that exchanges a code. It alone needs no token.
+pub(super) const PATH: &str = "/v1/login";
+/// The request that creates a link.
+pub(super) const LINK_PATH: &str = "/v1/login/link";
+/// Time enough to copy a link to a browser. *Guess*.
+const CODE_VALID_MS: u64 = 5 * 60_000;
+/// The most logins, used or not. A further one ends the oldest.
+const LOGINS_MAX: usize = 256;
+
+/// The request to log in.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct LogIn {
+    /// The end of a login link.
+    code: Secret,
+}
+
+/// The answer to a login.
+#[derive(Serialize, JsonSchema)]
+struct LoggedIn {
+    /// A bearer token, valid until the daemon stops.
+    token: Secret,
+}
+
+pub(super) fn declare<C: Control>(api: &mut Api<C>) {
+    api.post(
+        LINK_PATH,
+        "Create a link to the dashboard",
+        async |_, logins: Arc<Logins>| {
+            let code = logins.issue(Instant::now())?;
+            Ok(LoginLink {
+                url: format!("{}/#login={}", logins.url, code.reveal()),
+                valid_ms: CODE_VALID_MS,
+            })
+        },
+    );
+    api.post(
+        PATH,
+        "Exchange the code of a link for a token",
+        async |_, (logins, Json(LogIn { code })): (Arc<Logins>, _)| {
+            let token = logins.redeem(code, Instant::now())?;
+            Ok(LoggedIn { token })
+        },
+    );
+}
+
+/// The logins since the daemon started.
+#[derive(Debug)]
+pub(super) struct Logins {
+    /// The address of the dashboard.
+    url: String,
+    /// The oldest comes first.
+    logins: Mutex<VecDeque<Login>>,
+}
+
+#[derive(Debug)]
+struct Login {
+    code: Secret,
+    code_expires: Instant,
+    /// `None` until the code is used.
+    token: Option<Secret>,
+}
+
+impl Logins {
+    pub(super) fn new(url: String) -> Self {
+        Self {
+            url,
+            logins: Mutex::default(),
+        }
+    }
+
+    /// Whether a browser got this token.
+    pub(super) fn accepts(&self, token: Secret) -> bool {
+        self.lock().iter().any(|login| login.token == Some(token))
+    }
+
+    fn issue(&self, now: Instant) -> Answer<Secret> {
+        let code = Secret::generate().map_err(Failure::internal)?;
+        let mut logins = self.lock();
+        if logins.len() == LOGINS_MAX {
+            logins.pop_front();
+        }
+        logins.push_back(Login {
+            code,
+            code_expires: now + Duration::from_millis(CODE_VALID_MS),
+            token: None,
+        });
+        Ok(code)
+    }
+
+    fn redeem(&self, code: Secret, now: Instant) -> Answer<Secret> {
+        let mut logins = self.lock();
+        let mut login = logins
+            .iter()
+            .position(|login| login.code == code && now < login.code_expires)
+            .and_then(|at| logins.remove(at))
+            .ok_or_else(|| refusal("is not valid any more"))?;
+        if login.token.is_some() {
+            // The first of the two users may be a thief, so the login stays removed (RFC 6749
+            // §4.1.2).
+            tracing::warn!("a login link was used twice: logged its first user out");
+            return Err(refusal("was used before"));
+        }
+        let token = Secret::generate().map_err(Failure::internal)?;
+        login.token = Some(token);
+        logins.push_back(login);
+        Ok(token)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, VecDeque<Login>> {
+        self.logins.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn refusal(why: &str) -> Failure {
+    let message = format!("this link {why}: get a new one with `pocketmesh open`");
+    Failure::new(Code::Unauthorized, message)
+}
+
+impl Input for Arc<Logins> {
+    fn describe(_: &mut Operation<'_>) {}
+
+    async fn read<C: Control>(request: &mut Request, _: &C) -> Answer<Self> {
+        request.extensions().get().cloned().ok_or_else(|| {
+            let message = "the daemon serves no dashboard: switch the setting api.http on, set \
+                           api.port to a free port or 0, and restart it";
+            Failure::new(Code::NotFound, message)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_code_expires() {
+        let logins = Logins::new(String::new());
+        let now = Instant::now();
+        let code = logins.issue(now).unwrap();
+        let end = now + Duration::from_millis(CODE_VALID_MS);
+        logins.redeem(code, end).unwrap_err();
+        logins.redeem(code, end - Duration::from_millis(1)).unwrap();
+    }
+}

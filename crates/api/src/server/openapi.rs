@@ -1,0 +1,152 @@
+//! Builds the OpenAPI 3.1 document from the declared requests and the schemas of their types.
+
+use super::{JSON, login};
+use crate::failure::Problem;
+use schemars::{JsonSchema, SchemaGenerator, generate::SchemaSettings};
+use serde_json::{Map, Value, json};
+
+/// One request, as the document needs it.
+pub(super) struct Declaration {
+    /// In lower case.
+    pub(super) method: &'static str,
+    pub(super) path: &'static str,
+    pub(super) summary: &'static str,
+    /// A function, so that a daemon builds no schema until somebody asks for the document.
+    pub(super) describe: fn(&mut Operation<'_>),
+}
+
+/// The description of one request, to which its input and its output add their parts.
+pub(super) struct Operation<'a> {
+    schemas: &'a mut Schemas,
+    parameters: Vec<Value>,
+    json: Value,
+}
+
+impl Operation<'_> {
+    /// Adds each field of `T` as a parameter. `place` is `path` or `query`.
+    pub(super) fn parameters<T: JsonSchema>(&mut self, place: &str) {
+        let schema = T::json_schema(&mut self.schemas.requests).to_value();
+        let required = schema["required"].as_array().cloned().unwrap_or_default();
+        for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+            self.parameters.push(json!({
+                "name": name,
+                "in": place,
+                "required": required.contains(&json!(name)),
+                "schema": field,
+            }));
+        }
+    }
+
+    /// Says that the request's body is a `T`.
+    pub(super) fn body<T: JsonSchema>(&mut self, media_type: &str) {
+        let schema = self.schemas.requests.subschema_for::<T>();
+        self.json["requestBody"] =
+            json!({ "required": true, "content": { media_type: { "schema": schema } } });
+    }
+
+    /// Says that the answer is a `T`.
+    pub(super) fn answer<T: JsonSchema>(&mut self, media_type: &str) {
+        self.content::<T>(media_type, "schema");
+    }
+
+    /// Says that the answer is a stream of `T`. OpenAPI 3.1 has no keyword of its own for that.
+    pub(super) fn stream<T: JsonSchema>(&mut self, media_type: &str) {
+        self.content::<T>(media_type, "x-item-schema");
+    }
+
+    fn content<T: JsonSchema>(&mut self, media_type: &str, keyword: &str) {
+        let schema = self.schemas.answers.subschema_for::<T>();
+        self.json["responses"]["200"]["content"][media_type][keyword] = schema.to_value();
+    }
+}
+
+/// Stands for raw bytes in the document.
+#[derive(JsonSchema)]
+#[schemars(inline, with = "String", description = "Raw bytes.", extend("format" = "binary"))]
+pub(super) struct Binary;
+
+/// The schemas of both directions. They differ: a field with a default is optional in a request,
+/// but an answer always has it.
+struct Schemas {
+    requests: SchemaGenerator,
+    answers: SchemaGenerator,
+}
+
+impl Schemas {
+    fn new() -> Self {
+        let mut settings = SchemaSettings::draft2020_12();
+        settings.definitions_path = "/components/schemas".into();
+        Self {
+            requests: settings.clone().for_deserialize().into_generator(),
+            answers: settings.for_serialize().into_generator(),
+        }
+    }
+
+    /// All named schemas. A type that travels both ways gets that of requests, which allows more.
+    fn into_definitions(mut self) -> Map<String, Value> {
+        let mut all = self.answers.take_definitions(true);
+        for (name, schema) in self.requests.take_definitions(true) {
+            let is_same_type = |other: &Value| other["description"] == schema["description"];
+            assert!(
+                all.get(&name).is_none_or(is_same_type),
+                "two types of the API are named {name}"
+            );
+            all.insert(name, schema);
+        }
+        all
+    }
+}
+
+/// The document that describes these requests.
+pub(super) fn document(declarations: &[Declaration]) -> Value {
+    let mut schemas = Schemas::new();
+    let mut paths = json!({});
+    for declaration in declarations {
+        paths[declaration.path][declaration.method] = operation(declaration, &mut schemas);
+    }
+    paths[login::PATH]["post"]["security"] = json!([]);
+    let failure = json!({
+        "description": "The request was refused, or it failed.",
+        "content": { JSON: { "schema": schemas.answers.subschema_for::<Problem>() } },
+    });
+    let token = json!({
+        "type": "http",
+        "scheme": "bearer",
+        "description": "The file `api.token` in the data folder. The Unix socket needs no token.",
+    });
+    json!({
+        "openapi": "3.1.0",
+        "info": {
+            "title": "pocketmesh",
+            "version": "1",
+            "description": "The local control API of a daemon. Its address is in the file \
+                            `api.url` in the data folder.",
+        },
+        "security": [{ "token": [] }],
+        "paths": paths,
+        "components": {
+            "responses": { "Failure": failure },
+            "schemas": schemas.into_definitions(),
+            "securitySchemes": { "token": token },
+        },
+    })
+}
+
+fn operation(declaration: &Declaration, schemas: &mut Schemas) -> Value {
+    let mut operation = Operation {
+        schemas,
+        parameters: Vec::new(),
+        json: json!({
+            "summary": declaration.summary,
+            "responses": {
+                "200": { "description": "The answer." },
+                "default": { "$ref": "#/components/responses/Failure" },
+            },
+        }),
+    };
+    (declaration.describe)(&mut operation);
+    if !operation.parameters.is_empty() {
+        operation.json["parameters"] = operation.parameters.into();
+    }
+    operation.json
+}

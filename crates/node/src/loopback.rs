@@ -1,0 +1,67 @@
+//! Opens the API's HTTP port, and writes its address and its tokens to the data folder.
+//! specs/api.md §7.
+
+use crate::home::Home;
+use pocketmesh_api::{Loopback, Secret, Tokens};
+use pocketmesh_store::atomic_file::{self, Access};
+use std::{fs, io};
+
+const URL: &str = "api.url";
+const API_TOKEN: &str = "api.token";
+const METRICS_TOKEN: &str = "metrics.token";
+
+/// Opens the port, unless the owner has switched it off. A failure does not stop the daemon, or
+/// else any user of the machine could do so by taking the port.
+pub fn open(home: &Home) -> Option<Loopback> {
+    withdraw(home);
+    let settings = home.config().api;
+    if !settings.http {
+        return None;
+    }
+    let bound = bind(home, settings.port);
+    if let Err(error) = &bound {
+        tracing::warn!(
+            "no dashboard and no metrics: {error}; if the port is taken, change api.port"
+        );
+    }
+    bound.ok()
+}
+
+/// Removes the address and its token, so that no client calls whoever has the port next.
+pub fn withdraw(home: &Home) {
+    for name in [URL, API_TOKEN] {
+        // The file may not exist.
+        let _ = fs::remove_file(home.dir().join(name));
+    }
+}
+
+fn bind(home: &Home, port: u16) -> io::Result<Loopback> {
+    let tokens = Tokens {
+        // While no daemon runs, another user can take its port and collect the tokens that clients
+        // send. So this one is new at each start.
+        api: create_token(home, API_TOKEN)?,
+        metrics: metrics_token(home)?,
+    };
+    let loopback = Loopback::bind(port, tokens)?;
+    write(home, URL, loopback.url())?;
+    Ok(loopback)
+}
+
+/// This token outlives the daemon, because Prometheus has a copy of it.
+fn metrics_token(home: &Home) -> io::Result<Secret> {
+    let text = fs::read_to_string(home.dir().join(METRICS_TOKEN)).unwrap_or_default();
+    text.trim()
+        .parse()
+        .or_else(|_| create_token(home, METRICS_TOKEN))
+}
+
+fn create_token(home: &Home, name: &str) -> io::Result<Secret> {
+    let token = Secret::generate()?;
+    write(home, name, &token.reveal())?;
+    Ok(token)
+}
+
+fn write(home: &Home, name: &str, line: &str) -> io::Result<()> {
+    let text = format!("{line}\n");
+    atomic_file::replace(&home.dir().join(name), text.as_bytes(), Access::Owner)
+}

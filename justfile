@@ -13,6 +13,11 @@ demo *args:
 test *args:
     cargo test --release --locked --workspace "$@"
 
+# The Python client, its notebook and Schemathesis, against real daemons. Needs Python 3.11.
+python *args:
+    cargo build --release --locked
+    crates/api/python/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh" "$@"
+
 # Architecture and style alone.
 tidy:
     cargo test --release --locked -p pocketmesh-tidy

@@ -1,0 +1,215 @@
+"""The client for asyncio. The blocking one is generated from this file."""
+
+import os
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from typing import Any, BinaryIO, Self, Unpack, cast
+
+import httpx
+
+from . import types
+from ._errors import JobFailed
+from ._job import Data, Options, Result, name_of, open_data
+from ._transport import TIMEOUT, Endpoint, JsonLines, refusal
+
+
+class AsyncClient:
+    """A client of one daemon.
+
+    It uses the Unix socket of `data_dir`, whose default is that of the command line. For HTTP, give
+    `url` and `token` instead: the contents of `api.url` and `api.token` in the data folder.
+
+    No connection stays open between requests, so closing a client is optional.
+    """
+
+    def __init__(
+        self,
+        data_dir: str | os.PathLike[str] | None = None,
+        *,
+        url: str | None = None,
+        token: str | None = None,
+    ) -> None:
+        self._endpoint = Endpoint.find(data_dir, url, token)
+        self._http = httpx.AsyncClient(
+            transport=httpx.AsyncHTTPTransport(uds=self._endpoint.socket),
+            base_url=self._endpoint.url,
+            headers=self._endpoint.headers,
+            timeout=TIMEOUT,
+            # A proxy from the environment must never see the token.
+            trust_env=False,
+        )
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self._http.aclose()
+
+    async def submit(
+        self,
+        program: Data,
+        args: Sequence[str] = (),
+        *,
+        indices: range | None = None,
+        inputs: Sequence[Data] | None = None,
+        split: types.Split = "file",
+        files: Mapping[str, Data] | None = None,
+        env: Mapping[str, str] | None = None,
+        reduce: Data | None = None,
+        **options: Unpack[Options],
+    ) -> "AsyncJob":
+        """Uploads a job and starts it. Workers see its program, arguments, environment and data.
+
+        Args:
+            program: A WASI preview 1 command.
+            args: Its arguments, in which `{index}` becomes the number of the task.
+            indices: Runs one task for each of these numbers.
+            inputs: Runs one task for each part of these, with the part on standard input.
+            split: Cuts the inputs into parts: `"file"`, `{"lines": N}` or `{"bytes": N}`.
+            files: What every task finds under /in, by path.
+            env: Environment variables.
+            reduce: A program that merges the outputs of the tasks.
+        """
+        if isinstance(args, str) or isinstance(inputs, str | bytes | os.PathLike):
+            raise TypeError("`args` and `inputs` are lists: put a single value in brackets")
+        if indices is not None and inputs is not None:
+            raise ValueError("give either `indices` or `inputs`")
+        if indices is not None and indices.step != 1:
+            raise ValueError("`indices` must have a step of 1: let the program multiply")
+
+        job: dict[str, Any] = {
+            "name": name_of(program, "job").removesuffix(".wasm"),
+            "program": (await self.upload(program))["id"],
+            "args": list(args),
+            "env": list((env or {}).items()),
+            "files": [await self._file(data, path=path) for path, data in (files or {}).items()],
+            **options,
+        }
+        if indices is not None:
+            job["input"] = {"range": {"start": indices.start, "end": indices.stop}}
+        if inputs is not None:
+            sources = [
+                await self._file(data, name=name_of(data, f"inputs[{position}]"))
+                for position, data in enumerate(inputs)
+            ]
+            job["input"] = {"split": {"sources": sources, "split": split}}
+        if reduce is not None:
+            job["reduce"] = {"program": (await self.upload(reduce))["id"]}
+        return self.job((await self.post("/v1/jobs", job))["id"])
+
+    def job(self, id: str) -> "AsyncJob":
+        """Returns an earlier job by its id, or by at least six of its first digits."""
+        return AsyncJob(self, id)
+
+    async def jobs(self) -> list[types.JobSummary]:
+        """Lists all jobs, newest first."""
+        return cast(list[types.JobSummary], await self.get("/v1/jobs"))
+
+    async def status(self) -> types.Status:
+        """Returns the state of the daemon."""
+        return cast(types.Status, await self.get("/v1/status"))
+
+    async def upload(self, data: Data) -> types.Blob:
+        """Stores a blob of at most 1 GiB."""
+        headers = {"Content-Type": "application/octet-stream"}
+        with open_data(data) as file:
+            response = await self._send("POST", "/v1/blobs", headers=headers, content=_chunks(file))
+        return cast(types.Blob, response.json())
+
+    async def download(self, blob: str) -> bytes:
+        """Returns the bytes of the blob with this id."""
+        return (await self._send("GET", f"/v1/blobs/{blob}")).content
+
+    async def get(self, path: str) -> Any:
+        """Returns the JSON answer to any GET request of the API, such as `/v1/wallet`."""
+        return (await self._send("GET", path)).json()
+
+    async def post(self, path: str, body: object = None) -> Any:
+        """Returns the JSON answer to any POST request of the API."""
+        return (await self._send("POST", path, json=body)).json()
+
+    async def _file(self, data: Data, **fields: str) -> dict[str, object]:
+        blob = await self.upload(data)
+        return {**fields, "blob": blob["id"], "len": blob["len"]}
+
+    async def _send(self, method: str, path: str, **request: Any) -> httpx.Response:
+        async with self._open(method, path, **request) as response:
+            await response.aread()
+            return response
+
+    async def _lines(self, path: str) -> AsyncIterator[Any]:
+        lines = JsonLines()
+        async with self._open("GET", path) as response:
+            async for chunk in response.aiter_bytes():
+                for value in lines.feed(chunk):
+                    yield value
+
+    @asynccontextmanager
+    async def _open(self, method: str, path: str, **request: Any) -> AsyncIterator[httpx.Response]:
+        try:
+            async with self._http.stream(method, path, **request) as response:
+                if not response.is_success:
+                    raise refusal(response.status_code, await response.aread())
+                yield response
+        except httpx.TransportError as error:
+            raise self._endpoint.unavailable(error) from None
+
+
+@dataclass(frozen=True)
+class AsyncJob:
+    """A job of the daemon. It goes on when Python is interrupted or exits."""
+
+    _client: AsyncClient = field(repr=False)
+    id: str
+
+    async def stream(self) -> AsyncIterator[types.JobSummary]:
+        """Yields the job's progress as it changes, and ends when the job has ended."""
+        has_ended = False
+        async for update in self._client._lines(f"/v1/jobs/{self.id}/events"):
+            if progress := update.get("progress"):
+                has_ended = progress["state"] in ("complete", "partial", "failed", "stopped")
+                yield progress
+        if not has_ended:
+            raise self._client._endpoint.unavailable("it stopped before the job ended")
+
+    async def result(self, *, partial: bool = False) -> Result:
+        """Waits until the job has ended, and returns its result.
+
+        Raises `JobFailed` unless every task succeeded. With `partial`, it does so only if the job
+        was stopped. If there are no output files, the daemon may drop its copy afterwards.
+        """
+        async for progress in self.stream():
+            state = progress["state"]
+        if state == "stopped" or (state != "complete" and not partial):
+            raise JobFailed(await self.describe())
+        report = await self._client.get(f"/v1/jobs/{self.id}/report")
+        stdout = await self._client._send("GET", f"/v1/jobs/{self.id}/stdout")
+        if report["files"] == 0:
+            await self._client.post(f"/v1/jobs/{self.id}/fetched")
+        return Result(stdout.content, report)
+
+    async def output(self, index: int) -> bytes:
+        """Returns the standard output of one task that has a result."""
+        return (await self._client._send("GET", f"/v1/jobs/{self.id}/tasks/{index}/stdout")).content
+
+    def files(self) -> AsyncIterator[types.TaskFiles]:
+        """Lists the files that the tasks of an ended job left under /out. Each is a blob."""
+        return self._client._lines(f"/v1/jobs/{self.id}/files")
+
+    async def describe(self) -> types.JobDetail:
+        """Returns the job's state, workers, cost and events."""
+        return cast(types.JobDetail, await self._client.get(f"/v1/jobs/{self.id}"))
+
+    async def stop(self) -> None:
+        """Stops the job, unless it has ended."""
+        await self._client.post(f"/v1/jobs/{self.id}/stop")
+
+    async def remove(self) -> None:
+        """Removes an ended job and its result."""
+        await self._client.post(f"/v1/jobs/{self.id}/rm")
+
+
+async def _chunks(file: BinaryIO) -> AsyncIterator[bytes]:
+    while chunk := file.read(64 << 10):
+        yield chunk

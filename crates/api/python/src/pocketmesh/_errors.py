@@ -1,0 +1,35 @@
+"""The exceptions of this package."""
+
+from .types import FailedTask, JobDetail
+
+
+class Error(Exception):
+    """The base of all exceptions of this package."""
+
+
+class DaemonUnavailable(Error):
+    """No daemon answers, or it went away in the middle. Its jobs go on when it starts again."""
+
+
+class ApiError(Error):
+    """The daemon refused a request, or failed."""
+
+    def __init__(self, code: str, message: str) -> None:
+        super().__init__(message)
+        self.code = code
+        """For programs: one of `types.Code`, such as `not_found`."""
+
+
+class JobFailed(Error):
+    """A job ended without a complete result."""
+
+    def __init__(self, job: JobDetail) -> None:
+        summary = job["summary"]
+        super().__init__(f"job {summary['id'][:8]} is {summary['state']}: {summary['message']}")
+        self.failed: list[FailedTask] = job["failed"]
+        """The first thousand tasks that did not succeed."""
+        for task in self.failed[:3]:
+            # A task's output is hostile, and `!r` escapes its control characters.
+            self.add_note(f"task {task['index']}: {task['exit']}: {task['stderr'][-300:]!r}")
+        if summary["state"] != "stopped":
+            self.add_note("`result(partial=True)` returns the results that there are")

@@ -1,0 +1,214 @@
+"""The blocking client. Generated from `_.py`."""
+
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Any, BinaryIO, Self, Unpack, cast
+
+import httpx
+
+from . import types
+from ._errors import JobFailed
+from ._job import Data, Options, Result, name_of, open_data
+from ._transport import TIMEOUT, Endpoint, JsonLines, refusal
+
+
+class Client:
+    """A client of one daemon.
+
+    It uses the Unix socket of `data_dir`, whose default is that of the command line. For HTTP, give
+    `url` and `token` instead: the contents of `api.url` and `api.token` in the data folder.
+
+    No connection stays open between requests, so closing a client is optional.
+    """
+
+    def __init__(
+        self,
+        data_dir: str | os.PathLike[str] | None = None,
+        *,
+        url: str | None = None,
+        token: str | None = None,
+    ) -> None:
+        self._endpoint = Endpoint.find(data_dir, url, token)
+        self._http = httpx.Client(
+            transport=httpx.HTTPTransport(uds=self._endpoint.socket),
+            base_url=self._endpoint.url,
+            headers=self._endpoint.headers,
+            timeout=TIMEOUT,
+            # A proxy from the environment must never see the token.
+            trust_env=False,
+        )
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._http.close()
+
+    def submit(
+        self,
+        program: Data,
+        args: Sequence[str] = (),
+        *,
+        indices: range | None = None,
+        inputs: Sequence[Data] | None = None,
+        split: types.Split = "file",
+        files: Mapping[str, Data] | None = None,
+        env: Mapping[str, str] | None = None,
+        reduce: Data | None = None,
+        **options: Unpack[Options],
+    ) -> "Job":
+        """Uploads a job and starts it. Workers see its program, arguments, environment and data.
+
+        Args:
+            program: A WASI preview 1 command.
+            args: Its arguments, in which `{index}` becomes the number of the task.
+            indices: Runs one task for each of these numbers.
+            inputs: Runs one task for each part of these, with the part on standard input.
+            split: Cuts the inputs into parts: `"file"`, `{"lines": N}` or `{"bytes": N}`.
+            files: What every task finds under /in, by path.
+            env: Environment variables.
+            reduce: A program that merges the outputs of the tasks.
+        """
+        if isinstance(args, str) or isinstance(inputs, str | bytes | os.PathLike):
+            raise TypeError("`args` and `inputs` are lists: put a single value in brackets")
+        if indices is not None and inputs is not None:
+            raise ValueError("give either `indices` or `inputs`")
+        if indices is not None and indices.step != 1:
+            raise ValueError("`indices` must have a step of 1: let the program multiply")
+
+        job: dict[str, Any] = {
+            "name": name_of(program, "job").removesuffix(".wasm"),
+            "program": (self.upload(program))["id"],
+            "args": list(args),
+            "env": list((env or {}).items()),
+            "files": [self._file(data, path=path) for path, data in (files or {}).items()],
+            **options,
+        }
+        if indices is not None:
+            job["input"] = {"range": {"start": indices.start, "end": indices.stop}}
+        if inputs is not None:
+            sources = [
+                self._file(data, name=name_of(data, f"inputs[{position}]"))
+                for position, data in enumerate(inputs)
+            ]
+            job["input"] = {"split": {"sources": sources, "split": split}}
+        if reduce is not None:
+            job["reduce"] = {"program": (self.upload(reduce))["id"]}
+        return self.job((self.post("/v1/jobs", job))["id"])
+
+    def job(self, id: str) -> "Job":
+        """Returns an earlier job by its id, or by at least six of its first digits."""
+        return Job(self, id)
+
+    def jobs(self) -> list[types.JobSummary]:
+        """Lists all jobs, newest first."""
+        return cast(list[types.JobSummary], self.get("/v1/jobs"))
+
+    def status(self) -> types.Status:
+        """Returns the state of the daemon."""
+        return cast(types.Status, self.get("/v1/status"))
+
+    def upload(self, data: Data) -> types.Blob:
+        """Stores a blob of at most 1 GiB."""
+        headers = {"Content-Type": "application/octet-stream"}
+        with open_data(data) as file:
+            response = self._send("POST", "/v1/blobs", headers=headers, content=_chunks(file))
+        return cast(types.Blob, response.json())
+
+    def download(self, blob: str) -> bytes:
+        """Returns the bytes of the blob with this id."""
+        return (self._send("GET", f"/v1/blobs/{blob}")).content
+
+    def get(self, path: str) -> Any:
+        """Returns the JSON answer to any GET request of the API, such as `/v1/wallet`."""
+        return (self._send("GET", path)).json()
+
+    def post(self, path: str, body: object = None) -> Any:
+        """Returns the JSON answer to any POST request of the API."""
+        return (self._send("POST", path, json=body)).json()
+
+    def _file(self, data: Data, **fields: str) -> dict[str, object]:
+        blob = self.upload(data)
+        return {**fields, "blob": blob["id"], "len": blob["len"]}
+
+    def _send(self, method: str, path: str, **request: Any) -> httpx.Response:
+        with self._open(method, path, **request) as response:
+            response.read()
+            return response
+
+    def _lines(self, path: str) -> Iterator[Any]:
+        lines = JsonLines()
+        with self._open("GET", path) as response:
+            for chunk in response.iter_bytes():
+                yield from lines.feed(chunk)
+
+    @contextmanager
+    def _open(self, method: str, path: str, **request: Any) -> Iterator[httpx.Response]:
+        try:
+            with self._http.stream(method, path, **request) as response:
+                if not response.is_success:
+                    raise refusal(response.status_code, response.read())
+                yield response
+        except httpx.TransportError as error:
+            raise self._endpoint.unavailable(error) from None
+
+
+@dataclass(frozen=True)
+class Job:
+    """A job of the daemon. It goes on when Python is interrupted or exits."""
+
+    _client: Client = field(repr=False)
+    id: str
+
+    def stream(self) -> Iterator[types.JobSummary]:
+        """Yields the job's progress as it changes, and ends when the job has ended."""
+        has_ended = False
+        for update in self._client._lines(f"/v1/jobs/{self.id}/events"):
+            if progress := update.get("progress"):
+                has_ended = progress["state"] in ("complete", "partial", "failed", "stopped")
+                yield progress
+        if not has_ended:
+            raise self._client._endpoint.unavailable("it stopped before the job ended")
+
+    def result(self, *, partial: bool = False) -> Result:
+        """Waits until the job has ended, and returns its result.
+
+        Raises `JobFailed` unless every task succeeded. With `partial`, it does so only if the job
+        was stopped. If there are no output files, the daemon may drop its copy afterwards.
+        """
+        for progress in self.stream():
+            state = progress["state"]
+        if state == "stopped" or (state != "complete" and not partial):
+            raise JobFailed(self.describe())
+        report = self._client.get(f"/v1/jobs/{self.id}/report")
+        stdout = self._client._send("GET", f"/v1/jobs/{self.id}/stdout")
+        if report["files"] == 0:
+            self._client.post(f"/v1/jobs/{self.id}/fetched")
+        return Result(stdout.content, report)
+
+    def output(self, index: int) -> bytes:
+        """Returns the standard output of one task that has a result."""
+        return (self._client._send("GET", f"/v1/jobs/{self.id}/tasks/{index}/stdout")).content
+
+    def files(self) -> Iterator[types.TaskFiles]:
+        """Lists the files that the tasks of an ended job left under /out. Each is a blob."""
+        return self._client._lines(f"/v1/jobs/{self.id}/files")
+
+    def describe(self) -> types.JobDetail:
+        """Returns the job's state, workers, cost and events."""
+        return cast(types.JobDetail, self._client.get(f"/v1/jobs/{self.id}"))
+
+    def stop(self) -> None:
+        """Stops the job, unless it has ended."""
+        self._client.post(f"/v1/jobs/{self.id}/stop")
+
+    def remove(self) -> None:
+        """Removes an ended job and its result."""
+        self._client.post(f"/v1/jobs/{self.id}/rm")
+
+
+def _chunks(file: BinaryIO) -> Iterator[bytes]:
+    while chunk := file.read(64 << 10):
+        yield chunk

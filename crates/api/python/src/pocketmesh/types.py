@@ -1,0 +1,803 @@
+"""The API types. Generated from `openapi.json`, which explains them."""
+
+from __future__ import annotations
+
+from typing import Literal, NotRequired, TypeAlias, TypedDict
+
+Auditors: TypeAlias = Literal["own", "mesh", "auto"]
+
+
+class Bootstrap(TypedDict):
+    addresses: list[str]
+
+
+class CheckedPrograms(TypedDict):
+    compiled: bool
+
+
+Code: TypeAlias = Literal[
+    "invalid",
+    "bad_program",
+    "unknown_import",
+    "empty_input",
+    "empty_range",
+    "unauthorized",
+    "forbidden",
+    "media_type",
+    "not_found",
+    "ambiguous",
+    "not_finished",
+    "no_result",
+    "too_large",
+    "quota",
+    "unreachable",
+    "timeout",
+    "busy",
+    "internal",
+    "unknown",
+]
+
+
+class CollectBlobs(TypedDict):
+    check: NotRequired[bool]
+
+
+class Connect(TypedDict):
+    address: str
+
+
+Credits: TypeAlias = str
+
+
+Direction: TypeAlias = Literal["inbound", "outbound"]
+
+
+class Estimate(TypedDict):
+    fleet_ms: int | None
+    here_ms: int
+    mesh_ms: int | None
+    runs: int
+    strangers_ms: int
+    task_us: int
+
+
+class Exit1(TypedDict):
+    Code: int
+
+
+Exit: TypeAlias = Exit1 | Literal["Trap"] | Literal["OutOfFuel"] | Literal["OutputLimit"]
+
+
+class Failure(TypedDict):
+    code: Code
+    message: str
+
+
+class Progress(TypedDict):
+    held: int
+    len: int
+    received: int
+
+
+class FetchUpdate1(TypedDict):
+    progress: Progress
+
+
+class FetchUpdate3(TypedDict):
+    failed: Failure
+
+
+class Join(TypedDict):
+    code: str
+    name: NotRequired[str | None]
+
+
+class FleetChange1(TypedDict):
+    join: Join
+
+
+class FleetChange2(TypedDict):
+    remove: str
+
+
+FleetChange: TypeAlias = FleetChange1 | FleetChange2 | Literal["leave"]
+
+
+Fuel: TypeAlias = int
+
+
+Hash: TypeAlias = str
+
+
+class Range(TypedDict):
+    end: int
+    start: int
+
+
+class Input1(TypedDict):
+    range: Range
+
+
+class InputPart(TypedDict):
+    end: int
+    file: str
+    line: NotRequired[int | None]
+    start: int
+
+
+class InviteDevice(TypedDict):
+    name: NotRequired[str | None]
+
+
+class JobCounts(TypedDict):
+    active: int
+    finished: int
+
+
+JobId: TypeAlias = Hash
+
+
+class JobSpace(TypedDict):
+    bytes: int
+    job: JobId
+    name: str
+
+
+NonceItem: TypeAlias = int
+
+
+JobState: TypeAlias = (
+    Literal["running"]
+    | Literal["waiting"]
+    | Literal["reducing"]
+    | Literal["complete"]
+    | Literal["partial"]
+    | Literal["failed"]
+    | Literal["stopped"]
+)
+
+
+class Limits(TypedDict):
+    fuel: NotRequired[int | None]
+    memory: NotRequired[int | None]
+    output: NotRequired[int | None]
+    wall_ms: NotRequired[int | None]
+
+
+class LoginLink(TypedDict):
+    url: str
+    valid_ms: int
+
+
+Mode: TypeAlias = Literal["always", "auto", "never", "finish"]
+
+
+Nat: TypeAlias = Literal["unknown", "open", "firewall", "cone", "symmetric"]
+
+
+class OfferRow(TypedDict):
+    attempt: int
+    bids: int
+    leases: int
+    waited_ms: int
+
+
+class Offers(TypedDict):
+    bid: int
+    heard: int
+    not_bid: dict[str, int]
+    won: int
+
+
+class Pause(TypedDict):
+    code: str
+    remedy: str
+    text: str
+
+
+PeerId: TypeAlias = str
+
+
+PerGib: TypeAlias = int
+
+
+class Policy1(TypedDict):
+    Replicas: int
+
+
+Price: TypeAlias = int
+
+
+class Problem(TypedDict):
+    error: Failure
+
+
+ProfileId: TypeAlias = Hash
+
+
+class Provide(TypedDict):
+    active: bool
+    cores: int
+    floor_per_gib: PerGib
+    memory: int
+    price: Price
+    reason: str
+    running: int
+    unpaid: str
+
+
+class RefutedClaim(TypedDict):
+    peer: PeerId
+    proof: str | None
+    task: int
+
+
+Regime: TypeAlias = Literal["unknown", "small", "middle", "big"]
+
+
+class Relayed(TypedDict):
+    by_us: int
+    for_us: int
+    streams: int
+
+
+class Reputation(TypedDict):
+    accepted: int
+    claimed: int
+    contested: int
+    convicted: int
+    delivers: float
+    failed: int
+    late: int
+    peer: PeerId
+    proofs: list[str]
+    refuted: int
+    seconds: float | None
+    sent_bytes: int
+    served: int
+    turned_away: bool
+    windows_final: int
+    windows_voided: int
+
+
+class ResultRow(TypedDict):
+    is_final: bool
+    task: int
+    workers: list[PeerId]
+
+
+ResultScope: TypeAlias = Literal["final", "provisional", "so-far"]
+
+
+class RuleCheck(TypedDict):
+    now: str | None
+    rule: str
+    setting: str
+
+
+Secret: TypeAlias = Hash
+
+
+class SetMode(TypedDict):
+    duration_ms: NotRequired[int | None]
+    mode: Mode
+
+
+class Spending(TypedDict):
+    budget: Credits | None
+    expected: Credits | None
+    levels: Credits
+    max_price: Price
+    owed: Credits
+    paid: Credits
+    per_gib: PerGib
+    per_result: Credits | None
+
+
+class Split1(TypedDict):
+    lines: int
+
+
+class Split2(TypedDict):
+    bytes: int
+
+
+Split: TypeAlias = Split1 | Split2 | Literal["file"]
+
+
+class Storage(TypedDict):
+    jobs: list[JobSpace]
+    needed: int
+    quota: int
+    used: int
+
+
+class Target(TypedDict):
+    by: NotRequired[Auditors]
+    error_ppb: NotRequired[int]
+    saboteurs_ppm: NotRequired[int]
+
+
+class TaskLimits(TypedDict):
+    fuel: Fuel
+    memory: int
+    output: int
+    wall_ms: int
+
+
+TaskState: TypeAlias = Literal["final", "held", "failed", "missing"]
+
+
+TaskStream: TypeAlias = Literal["stdout"] | Literal["input"] | Literal["stderr"]
+
+
+UnixTime: TypeAlias = int
+
+
+class Verification1(TypedDict):
+    audits: Target
+
+
+class Verification2(TypedDict):
+    replicas: int
+
+
+Verification: TypeAlias = Verification1 | Verification2
+
+
+class Via1(TypedDict):
+    how: Literal["bootstrap"]
+
+
+Via2 = TypedDict("Via2", {"from": PeerId | None, "how": Literal["kademlia"]})
+
+
+class Via3(TypedDict):
+    how: Literal["mdns"]
+
+
+class Via4(TypedDict):
+    how: Literal["inbound"]
+
+
+class Via5(TypedDict):
+    how: Literal["saved"]
+
+
+class Via6(TypedDict):
+    how: Literal["manual"]
+
+
+Via: TypeAlias = Via1 | Via2 | Via3 | Via4 | Via5 | Via6
+
+
+class Work(TypedDict):
+    accepted: int
+    executed: int
+    voided: int
+    waited: int
+
+
+WorkerState: TypeAlias = Literal["active", "finished", "gone", "caught"]
+
+
+class Account(TypedDict):
+    done_by_us: Credits
+    done_for_us: Credits
+    owed_by_us: Credits
+    owes_us: Credits
+    peer: PeerId
+    reserved_by_us: Credits
+    reserved_for_it: Credits
+    settled: Credits
+
+
+BlobId: TypeAlias = Hash
+
+
+CheckedBy: TypeAlias = Literal["replicas"] | Regime
+
+
+class CollectedBlobs(TypedDict):
+    blobs: int
+    bytes: int
+    damaged: list[BlobId]
+    good: int
+    partial: int
+
+
+class Connected(TypedDict):
+    peer: PeerId
+
+
+class Cost(TypedDict):
+    all_per_result: float
+    audits: int
+    claims: list[RefutedClaim]
+    executions: int
+    own_runs: int
+    paid: int
+    paid_per_result: float
+    refuted: int
+    saboteurs_seen: float
+    since_restart: bool
+    windows_final: int
+    windows_voided: int
+    workers: int
+
+
+class FailedTask(TypedDict):
+    exit: str
+    index: int
+    input: NotRequired[InputPart | None]
+    stderr: str
+
+
+FetchBlob = TypedDict("FetchBlob", {"from": NotRequired[list[PeerId]]})
+
+
+class FleetCode(TypedDict):
+    code: str
+    expires: UnixTime
+
+
+class FleetMember(TypedDict):
+    is_connected: bool
+    is_here: bool
+    is_owner: bool
+    name: str
+    peer: PeerId
+
+
+class HeldBlob(TypedDict):
+    held: int
+    id: BlobId
+    kept: bool
+    len: int
+    pinned: bool
+
+
+class InputFile(TypedDict):
+    blob: BlobId
+    len: int
+    path: str
+
+
+class JobEvent(TypedDict):
+    text: str
+    time: UnixTime
+
+
+class JobPrograms(TypedDict):
+    limits: NotRequired[Limits]
+    program: BlobId
+    reduce: NotRequired[BlobId | None]
+
+
+class JobSummary(TypedDict):
+    created: UnixTime
+    disk: int | None
+    done: int
+    estimate: Estimate | None
+    executions: int
+    failed_tasks: int
+    finished: UnixTime | None
+    held: int
+    id: JobId
+    message: str
+    name: str
+    own_runs: int
+    regime: CheckedBy
+    running: int
+    state: JobState
+    tasks: int
+    voided: int
+    waits_for: str | None
+
+
+class LogIn(TypedDict):
+    code: Secret
+
+
+class LoggedIn(TypedDict):
+    token: Secret
+
+
+class Output(TypedDict):
+    id: BlobId
+    len: int
+
+
+class OutputFile(TypedDict):
+    blob: BlobId
+    len: int
+    path: str
+
+
+class Peer(TypedDict):
+    address: str
+    agent: str | None
+    direction: Direction
+    peer: PeerId
+    rtt_ms: float | None
+    since: UnixTime
+    via: Via
+
+
+class PeerBytes(TypedDict):
+    bytes: int
+    peer: PeerId
+
+
+class Policy2(TypedDict):
+    Audited: Target
+
+
+Policy: TypeAlias = Policy1 | Policy2
+
+
+class Promise(TypedDict):
+    auditors: Auditors | None
+    audits: int
+    clique_error: float | None
+    error: float | None
+    executions: float
+    regime: CheckedBy
+    saboteurs: float
+    window: int
+
+
+class Reach(TypedDict):
+    advertised: list[str]
+    is_relay: bool
+    nat: Nat
+    relayed: Relayed
+    relays: list[PeerId]
+
+
+class Reduce(TypedDict):
+    args: NotRequired[list[str]]
+    fan_in: NotRequired[int | None]
+    partial: NotRequired[bool]
+    program: BlobId
+
+
+class RerunJob(TypedDict):
+    env: NotRequired[list[tuple[str, str]]]
+    failed: NotRequired[bool]
+    limits: NotRequired[Limits]
+    program: NotRequired[BlobId | None]
+
+
+class Rules(TypedDict):
+    checks: list[RuleCheck]
+    config_error: str | None
+    mode: Mode
+    needs_restart: list[str]
+    offline: bool
+    paused: Pause | None
+    traffic_today: int
+    until: UnixTime | None
+
+
+class Source(TypedDict):
+    blob: BlobId
+    len: int
+    name: str
+
+
+class Status(TypedDict):
+    addresses: list[str]
+    clock_ahead_ms: int | None
+    disk_full: str | None
+    identity_elsewhere: bool
+    jobs: JobCounts
+    network: str
+    offers: Offers
+    payments_stopped: str | None
+    peer: PeerId
+    peers: int
+    provide: Provide
+    reach: Reach
+    rules: Rules
+    storage: Storage
+    unreached: str | None
+    uptime_ms: int
+    version: str
+    work: Work
+
+
+class Submitted(TypedDict):
+    id: JobId
+    promise: Promise
+    spending: Spending
+    tasks: int
+
+
+class TaskFiles(TypedDict):
+    files: list[OutputFile]
+    index: int
+
+
+class TaskResult(TypedDict):
+    exit_code: NotRequired[int | None]
+    index: int
+    input: NotRequired[InputPart | None]
+    state: TaskState
+    stdout: int
+
+
+class Update1(TypedDict):
+    progress: JobSummary
+
+
+class Update2(TypedDict):
+    event: JobEvent
+
+
+Update: TypeAlias = Update1 | Update2
+
+
+class Wallet(TypedDict):
+    accounts: list[Account]
+    owed_by_us: Credits
+    owed_to_us: Credits
+    peer: PeerId
+    relayed: NotRequired[Relayed]
+    remarks: list[JobEvent]
+    stopped: str | None
+
+
+class WorkerRow(TypedDict):
+    accepted: int
+    done: int
+    late: int
+    note: str | None
+    owed: Credits
+    peer: PeerId
+    price: Price
+    running: int
+    state: WorkerState
+    voided: int
+
+
+class Blob(TypedDict):
+    id: BlobId
+    len: int
+
+
+Done = TypedDict("Done", {"blob": HeldBlob, "from": list[PeerBytes], "liars": list[PeerId]})
+
+
+class FetchUpdate2(TypedDict):
+    done: Done
+
+
+FetchUpdate: TypeAlias = FetchUpdate1 | FetchUpdate2 | FetchUpdate3
+
+
+class Fleet(TypedDict):
+    expires: UnixTime | None
+    members: list[FleetMember]
+
+
+class HeldBlobs(TypedDict):
+    blobs: list[HeldBlob]
+    pinned: int
+    quota: int
+    sent: list[PeerBytes]
+    used: int
+
+
+class SplitModel(TypedDict):
+    header: NotRequired[bool]
+    sources: list[Source]
+    split: Split
+
+
+class Input2(TypedDict):
+    split: SplitModel
+
+
+Input: TypeAlias = Literal["none"] | Input1 | Input2
+
+
+class JobDetail(TypedDict):
+    cost: Cost
+    events: list[JobEvent]
+    failed: list[FailedTask]
+    files: int | None
+    offers: list[OfferRow]
+    promise: Promise
+    results: list[ResultRow] | None
+    spending: Spending
+    summary: JobSummary
+    workers: list[WorkerRow]
+
+
+class JobSpec(TypedDict):
+    args: list[str]
+    budget: NotRequired[Credits | None]
+    env: list[tuple[str, str]]
+    epoch: UnixTime
+    files: Output
+    first_index: int
+    input_name: str
+    inputs: NotRequired[Output]
+    limits: TaskLimits
+    max_price: Price
+    name: str
+    nonce: list[NonceItem]
+    ok_codes: NotRequired[list[int]]
+    per_gib: NotRequired[PerGib]
+    policy: Policy
+    profile: ProfileId
+    program: BlobId
+    program_len: int
+    tasks: int
+
+
+class Outcome(TypedDict):
+    exit: Exit
+    files: Output
+    files_bytes: NotRequired[int]
+    fuel: Fuel
+    stderr: Output
+    stdout: Output
+
+
+class Report(TypedDict):
+    args: list[str]
+    cost: Cost
+    created: UnixTime
+    done: int
+    executions: int
+    failed: list[FailedTask]
+    files: int
+    finished: UnixTime
+    fuel: Fuel
+    held: int
+    job: JobId
+    message: str
+    name: str
+    outputs_apart: bool
+    owed: Credits
+    profile: ProfileId
+    program: BlobId
+    promise: Promise
+    provisional: bool
+    reduce: BlobId | None
+    requester: PeerId
+    results: list[TaskResult]
+    spending: Spending
+    state: JobState
+    stdout: Output
+    tasks: int
+    voided: int
+    workers: list[WorkerRow]
+
+
+class SubmitJob(TypedDict):
+    args: NotRequired[list[str]]
+    budget: NotRequired[Credits | None]
+    deadline_ms: NotRequired[int | None]
+    env: NotRequired[list[tuple[str, str]]]
+    files: NotRequired[list[InputFile]]
+    input: NotRequired[Input]
+    input_name: NotRequired[str]
+    limits: NotRequired[Limits]
+    max_price: NotRequired[Price | None]
+    mesh: NotRequired[bool]
+    name: str
+    ok_codes: NotRequired[list[int]]
+    per_gib: NotRequired[PerGib | None]
+    program: BlobId
+    reduce: NotRequired[Reduce | None]
+    verification: NotRequired[Verification]
+
+
+class JobTask(TypedDict):
+    job: JobId
+    outcome: Outcome | None
+    spec: JobSpec
+    task: int

@@ -1,0 +1,54 @@
+"""Real daemons for the tests. `POCKETMESH` names the binary."""
+
+import json
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from pocketmesh import Client
+
+BINARY = os.environ["POCKETMESH"]
+PROJECT = Path(__file__).parents[1]
+GUESTS = PROJECT / "../../guests/wasm"
+
+
+@contextmanager
+def running(*args: str | Path) -> Iterator[str]:
+    """Runs a command that serves until it is stopped. Yields the line that says it is ready."""
+    with subprocess.Popen([BINARY, "--json", *args], stdout=subprocess.PIPE, text=True) as process:
+        try:
+            assert process.stdout
+            yield process.stdout.readline()
+        finally:
+            process.terminate()
+
+
+@contextmanager
+def lone_daemon(folder: Path) -> Iterator[Client]:
+    """Runs a daemon that has no peers."""
+    if not folder.exists():
+        subprocess.run([BINARY, "--data-dir", folder, "init", "--network", "lone"], check=True)
+    with running("--data-dir", folder, "daemon", "--no-mdns", "--listen", "/ip4/127.0.0.1/tcp/0"):
+        yield Client(folder)
+
+
+@contextmanager
+def running_testnet(folder: Path) -> Iterator[Path]:
+    """Runs four peers. Yields the data folder of the first."""
+    with running("testnet", "--peers", "4", "--dir", folder) as line:
+        yield Path(json.loads(line)["peers"][0]["data_dir"])
+
+
+def read(folder: Path, name: str) -> str:
+    return (folder / name).read_text().strip()
+
+
+@pytest.fixture(scope="session")
+def data_dir(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    """The data folder of one peer in a testnet."""
+    with running_testnet(tmp_path_factory.mktemp("net")) as folder:
+        yield folder

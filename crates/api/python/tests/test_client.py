@@ -1,0 +1,97 @@
+"""Both clients, over the socket and over HTTP."""
+
+import asyncio
+from pathlib import Path
+from typing import Any
+
+import pytest
+from conftest import GUESTS, lone_daemon, read
+
+from pocketmesh import ApiError, AsyncClient, Client, DaemonUnavailable, JobFailed
+
+PRIMES = GUESTS / "primes.wasm"
+PER_HUNDRED = ["{index}", "0", "100", "--text"]
+
+
+@pytest.fixture(params=["socket", "http"])
+def address(request: pytest.FixtureRequest, data_dir: Path) -> dict[str, Any]:
+    if request.param == "socket":
+        return {"data_dir": data_dir}
+    return {"url": read(data_dir, "api.url"), "token": read(data_dir, "api.token")}
+
+
+def test_a_job_runs_on_the_mesh(address: dict[str, Any]) -> None:
+    with Client(**address) as client:
+        job = client.submit(PRIMES, PER_HUNDRED, indices=range(1, 4), mesh=True, name="a\u2028b")
+        *_, last = job.stream()
+        assert (last["state"], last["done"]) == ("complete", 3)
+        result = client.job(job.id[:8]).result()
+        assert result.stdout.split() == [b"21", b"16", b"16"]
+        assert result.report["workers"]
+        assert int(job.output(1)) == 21
+        job.remove()
+        assert job.id not in [summary["id"] for summary in client.jobs()]
+
+
+def test_one_waiting_job_does_not_block_the_event_loop(address: dict[str, Any]) -> None:
+    async def main() -> None:
+        async with AsyncClient(**address) as client:
+            too_cheap = await client.submit(PRIMES, PER_HUNDRED, mesh=True, max_price=1)
+            waiting = asyncio.create_task(too_cheap.result())
+            job = await client.submit(PRIMES, PER_HUNDRED)
+            assert int((await job.result()).stdout) == 25
+            await too_cheap.stop()
+            with pytest.raises(JobFailed, match="stopped"):
+                await waiting
+
+    asyncio.run(main())
+
+
+def test_inputs_are_split_and_outputs_reduced(data_dir: Path) -> None:
+    job = Client(data_dir).submit(
+        GUESTS / "wordcount.wasm",
+        inputs=[b"a b\nb\n", b"b\n"],
+        split={"lines": 1},
+        reduce=GUESTS / "wordmerge.wasm",
+    )
+    result = job.result()
+    assert result.report["tasks"] == 3
+    assert result.stdout.split() == [b"1", b"a", b"3", b"b"]
+
+
+def test_a_failed_task_raises_and_the_files_of_the_others_remain(data_dir: Path) -> None:
+    client = Client(data_dir)
+    text = b"line\n" * 100_000
+    job = client.submit(
+        GUESTS / "filecopy.wasm", ["/in/{index}"], indices=range(2), files={"0": text}
+    )
+    with pytest.raises(JobFailed) as raised:
+        job.result()
+    assert [task["index"] for task in raised.value.failed] == [1]
+    assert b"100000" in job.result(partial=True).stdout
+    (task,) = job.files()
+    assert client.download(task["files"][0]["blob"]) == text.upper()
+
+
+def test_wrong_jobs_are_refused(data_dir: Path) -> None:
+    client = Client(data_dir)
+    with pytest.raises(ApiError) as raised:
+        client.submit(b"no program")
+    assert raised.value.code == "bad_program"
+    with pytest.raises(TypeError, match="brackets"):
+        client.submit(PRIMES, "{index}")
+    with pytest.raises(ValueError, match="step"):
+        client.submit(PRIMES, indices=range(0, 10, 2))
+
+
+def test_a_stream_that_is_cut_raises_and_its_job_survives(tmp_path: Path) -> None:
+    # The path is too long for a socket.
+    folder = tmp_path / ("long" * 30)
+    with lone_daemon(folder) as client:
+        job = client.submit(PRIMES, PER_HUNDRED, mesh=True)
+        stream = job.stream()
+        next(stream)
+    with pytest.raises(DaemonUnavailable, match="pocketmesh daemon"):
+        list(stream)
+    with lone_daemon(folder):
+        assert job.describe()["summary"]["state"] == "waiting"

@@ -82,7 +82,8 @@ pub struct Rules {
 pub enum Participation {
     #[default]
     Full,
-    /// It stays connected and can publish. It gets no gossip, answers no queries and relays nothing.
+    /// It stays connected and can publish. It gets no gossip, answers no queries and relays
+    /// nothing.
     OwnJobs,
     /// It has no connections.
     Offline,

@@ -1,9 +1,10 @@
 //! Publishes a provider record around a crowd of peers that hides its key. specs/discovery.md §3.
 //!
-//! Names are free, so an attacker can generate twenty that are nearer to a key than any honest peer,
-//! take all its records, and deny them. But then the key's neighbourhood is far denser than the rest
-//! of the mesh. If we see that, we give the record to the whole region, through which every search
-//! has to pass. After Sridhar et al., "Content Censorship in the InterPlanetary File System", 2024.
+//! Names are free, so an attacker can generate twenty that are nearer to a key than any honest
+//! peer, take all its records, and deny them. But then the key's neighbourhood is far denser than
+//! the rest of the mesh. If we see that, we give the record to the whole region, through which
+//! every search has to pass. After Sridhar et al., "Content Censorship in the InterPlanetary File
+//! System", 2024.
 
 #[cfg(test)]
 mod tests;

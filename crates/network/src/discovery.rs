@@ -244,8 +244,8 @@ impl Discovery {
         .collect()
     }
 
-    /// The addresses of `peer`, if it may be dialled now. It is not due again until that dial has had
-    /// time to finish.
+    /// The addresses of `peer`, if it may be dialled now. It is not due again until that dial has
+    /// had time to finish.
     pub(crate) fn take_if_due(&mut self, peer: &PeerId, now: Instant) -> Option<Vec<Multiaddr>> {
         let candidate = self
             .candidates

@@ -19,7 +19,8 @@ use std::{
 const ENVELOPE_BYTES_MAX: usize = 1 << 10;
 /// Peers outside the mesh hear of a message at the next heartbeat, so the interval is short.
 const HEARTBEAT: Duration = Duration::from_millis(300);
-/// A frugal peer wakes up this many times less often. Its messages and scores last that much longer.
+/// A frugal peer wakes up this many times less often. Its messages and scores last that much
+/// longer.
 const FRUGAL_SLOWDOWN: u32 = 16;
 /// Heartbeats for which a message waits for its verdict: 6 s.
 const HISTORY: usize = 20;

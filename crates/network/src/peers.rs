@@ -45,6 +45,10 @@ pub(crate) enum Reservation {
 }
 
 impl Reservation {
+    pub(crate) fn is_refused(self, now: Instant) -> bool {
+        matches!(self, Self::Refused { until } if now < until)
+    }
+
     pub(crate) fn listener(self) -> Option<ListenerId> {
         match self {
             Self::Requested(listener) | Self::Accepted(listener) => Some(listener),
@@ -106,6 +110,8 @@ pub(crate) struct Peer {
     /// Whether it offers to relay.
     pub(crate) is_relay: bool,
     pub(crate) reservation: Reservation,
+    /// How many reservations it has refused or ended.
+    pub(crate) reservations_ended: u32,
     /// What it reports about itself through identify.
     pub(crate) self_reports: SelfReports,
     /// When it was last of use; initially the time of connection.
@@ -132,6 +138,7 @@ impl Peer {
             agent: String::new(),
             is_relay: false,
             reservation: Reservation::None,
+            reservations_ended: 0,
             self_reports: SelfReports::new(now),
             useful_at: now,
             round_trip: None,

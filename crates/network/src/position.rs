@@ -63,8 +63,8 @@ impl Position {
     /// of the farthest of them.
     ///
     /// n peers within a share s of the key space make a mesh of n/s. The relative error is about
-    /// 1/√n. An attacker can raise the estimate at will by generating ids near us; specs/discovery.md
-    /// §2 says why that is harmless.
+    /// 1/√n. An attacker can raise the estimate at will by generating ids near us;
+    /// specs/discovery.md §2 says why that is harmless.
     pub(crate) fn estimate_mesh_size(&self, nearest: &[Self]) -> usize {
         let distances = nearest.iter().map(|position| self.distance(position));
         let share = distances.reduce(f64::max).unwrap_or(1.0);

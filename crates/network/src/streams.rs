@@ -75,8 +75,8 @@ impl Behaviour {
         }
     }
 
-    /// Opens a stream. If the connection is gone, `reply` is dropped. The caller must poll the swarm
-    /// next.
+    /// Opens a stream. If the connection is gone, `reply` is dropped. The caller must poll the
+    /// swarm next.
     pub(crate) fn open(
         &mut self,
         peer_id: PeerId,

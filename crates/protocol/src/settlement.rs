@@ -274,8 +274,8 @@ impl<D: SettlementDriver + 'static> State<D> {
         }
     }
 
-    /// Takes new readings of the meters for relayed bytes. Bills our clients at `per_gib`, and checks
-    /// the bills of our relays.
+    /// Takes new readings of the meters for relayed bytes. Bills our clients at `per_gib`, and
+    /// checks the bills of our relays.
     pub fn on_relayed(
         &mut self,
         readings: BTreeMap<PeerId, Relayed>,

@@ -1148,8 +1148,8 @@ const MIB: u64 = 1 << 20;
 const RELAY_PRICE: PerGib = PerGib(1_024);
 
 impl World {
-    /// The worker is a relay, and has metered `billed` where the client has metered `carried`. Returns
-    /// what each of them decides.
+    /// The worker is a relay, and has metered `billed` where the client has metered `carried`.
+    /// Returns what each of them decides.
     fn relay(&mut self, billed: u64, carried: u64) -> [Vec<Effect>; 2] {
         self.now = self.now + Duration::from_secs(15);
         let now = self.now;

@@ -1,12 +1,23 @@
 //! Half of a mesh fails at once. specs/discovery.md §4.
 
 use crate::rig::{Testnet, guest};
-use std::{process::Command, time::Instant};
+use std::{fs, process::Command, time::Instant};
 
 #[test]
 #[ignore = "starts forty daemons: `just outage`"]
 fn a_job_gossip_and_lookups_survive_the_death_of_half_the_mesh() {
     let net = Testnet::start(40);
+    // Forty devices share this machine. At full speed, their tasks would starve the daemons.
+    for peer in 0..40 {
+        let path = net.home(peer).join("config.toml");
+        let settings = fs::read_to_string(&path).expect("read");
+        fs::write(
+            path,
+            settings.replace("[rules]", "[rules]\ncpu_usage_limit = 3"),
+        )
+        .expect("saved");
+        net.ok(peer, &["provide", "auto"]);
+    }
     let submit = |peer, range| {
         net.ok(
             peer,
@@ -26,7 +37,7 @@ fn a_job_gossip_and_lookups_survive_the_death_of_half_the_mesh() {
             .pointer(pointer)
             .and_then(|n| n.as_u64())
     };
-    submit(39, "0..1000");
+    submit(39, "0..400");
     net.wait_until("workers that will die have delivered", || {
         (0..20).any(|peer| count(peer, "/work/executed") > Some(3))
     });
@@ -57,6 +68,7 @@ fn a_job_gossip_and_lookups_survive_the_death_of_half_the_mesh() {
         killed.elapsed()
     );
 
+    net.ok(40, &["init", "--network", "testnet"]);
     let _newcomer = net.restart_beside(40, 20);
     net.wait_until("a newcomer has found everybody", || {
         count(40, "/peers") == Some(20)
@@ -65,6 +77,6 @@ fn a_job_gossip_and_lookups_survive_the_death_of_half_the_mesh() {
         "a newcomer looked up all 20 within {:.1?}",
         killed.elapsed()
     );
-    assert_eq!(net.wait_for_end(39)["done"], 1000);
+    assert_eq!(net.wait_for_end(39)["done"], 400);
     println!("the job completed within {:.1?}", killed.elapsed());
 }

@@ -93,7 +93,8 @@ impl Driver {
             }
             ConnectedPoint::Listener { send_back_addr, .. } => (Direction::Inbound, send_back_addr),
         };
-        // libp2p uses any connection with the relay, whatever host a stranger has put before its name.
+        // libp2p uses any connection with the relay, whatever host a stranger has put before its
+        // name.
         let relay =
             address::relay_of(address).and_then(|relay| self.peers.get(&relay)?.best_link());
         Link {
@@ -243,7 +244,8 @@ impl Driver {
                 tracing::debug!(%peer, "a direct connection replaces the relay");
                 self.swarm.close_connection(circuit);
             }
-            if let Phase::Waiting { until } = &mut entry.phase {
+            // This ends the wait for hole punching, but not the pause after a broken session.
+            if let (Phase::Waiting { until }, 0) = (&mut entry.phase, entry.broken) {
                 *until = Instant::now();
             }
             self.gather_evidence();

@@ -266,13 +266,13 @@ impl Driver {
     /// Checks one candidate from time to time, even if we have enough neighbours. So invented peers
     /// leave the candidates, and live ones enter the table and the anchors.
     pub(super) fn dial_feeler(&mut self, now: Instant) {
+        if now < self.next_feeler || self.chosen_count() == 0 {
+            return;
+        }
         // A frugal peer does this only to find a relay.
         let found = lock(&self.shared.reachability).clone();
         let lacks_relay = found.relays.is_empty() && !matches!(found.nat, Nat::Open | Nat::Unknown);
-        if now < self.next_feeler
-            || (self.config.frugal && !lacks_relay)
-            || self.chosen_count() == 0
-        {
+        if self.config.frugal && !lacks_relay {
             return;
         }
         self.next_feeler = now + FEELER_INTERVAL;

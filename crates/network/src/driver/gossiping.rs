@@ -121,9 +121,9 @@ impl Driver {
 
     /// One of several connections with a peer has closed.
     ///
-    /// GossipSub sends its subscriptions only when a peer first connects. But a peer that has moved or
-    /// restarted has forgotten them, while we still held its dead connection. So we tell GossipSub that
-    /// the peer is new. Without our subscriptions, it would never send us an offer.
+    /// GossipSub sends its subscriptions only when a peer first connects. But a peer that has moved
+    /// or restarted has forgotten them, while we still held its dead connection. So we tell
+    /// GossipSub that the peer is new. Without our subscriptions, it would never send us an offer.
     pub(super) fn repeat_subscriptions(
         &mut self,
         peer_id: libp2p::PeerId,

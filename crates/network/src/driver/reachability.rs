@@ -31,7 +31,8 @@ pub(super) struct Reach {
     pub(super) evidence: Evidence,
     /// When the last round of tests began.
     last_round: Option<Instant>,
-    /// Rounds since the network changed. Neighbours that keep naming new addresses cause ever fewer.
+    /// Rounds since the network changed. Neighbours that keep naming new addresses cause ever
+    /// fewer.
     rounds: u32,
     asked_router: Option<Instant>,
     announced: Option<Instant>,
@@ -71,7 +72,8 @@ impl Driver {
         });
     }
 
-    /// Tells our neighbours of a change. That is at least one tick later, when all connections know it.
+    /// Tells our neighbours of a change. That is at least one tick later, when all connections know
+    /// it.
     fn announce(&mut self, now: Instant) {
         let is_due = self
             .reach

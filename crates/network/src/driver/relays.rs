@@ -3,6 +3,7 @@
 use super::Driver;
 use crate::{
     address::{self, Socket},
+    discovery::backoff,
     identity,
     peers::{Peer, Reservation},
 };
@@ -17,7 +18,7 @@ use std::{
 const RELAYS_WANTED: usize = 2;
 /// A relay that has refused us is not asked again for this long.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(60);
-/// The same after a reservation has ended.
+/// The same after a reservation has ended. It doubles each time, up to the pause after a refusal.
 const RENEWAL_PAUSE: Duration = Duration::from_secs(2);
 
 impl Driver {
@@ -30,9 +31,12 @@ impl Driver {
             .peers
             .iter_mut()
             .filter(|(_, entry)| entry.is_relay)
-            .filter_map(|(peer, entry)| Some((circuit(*peer, entry, self.discovery.addresses_of(peer))?, entry)))
+            .filter_map(|(peer, entry)| {
+                let known = self.discovery.addresses_of(peer);
+                Some((circuit(*peer, entry, known)?, entry))
+            })
             .filter(|(circuit, _)| accepts_local || address::prefix(circuit).is_some())
-            .filter(|(_, entry)| !matches!(entry.reservation, Reservation::Refused { until } if now < until))
+            .filter(|(_, entry)| !entry.reservation.is_refused(now))
             .collect();
         relays.sort_by_key(|(_, entry)| {
             let is_new = entry.reservation.listener().is_none();
@@ -56,26 +60,29 @@ impl Driver {
 
     /// A relay has accepted our request.
     pub(super) fn on_reserved(&mut self, listener: ListenerId) {
-        if let Some(reservation) = self.reservation(listener) {
-            *reservation = Reservation::Accepted(listener);
+        if let Some(relay) = self.relay_behind(listener) {
+            relay.reservation = Reservation::Accepted(listener);
         }
     }
 
     /// A relay has refused our request, or its connection has closed.
     pub(super) fn on_reservation_ended(&mut self, listener: ListenerId) {
-        if let Some(reservation) = self.reservation(listener) {
-            let pause = match reservation {
-                Reservation::Accepted(_) => RENEWAL_PAUSE,
+        if let Some(relay) = self.relay_behind(listener) {
+            let pause = match relay.reservation {
+                Reservation::Accepted(_) => {
+                    backoff(RENEWAL_PAUSE, relay.reservations_ended, REFUSAL_PAUSE)
+                }
                 _ => REFUSAL_PAUSE,
             };
-            *reservation = Reservation::Refused {
+            relay.reservations_ended += 1;
+            relay.reservation = Reservation::Refused {
                 until: Instant::now() + pause,
             };
         }
     }
 
-    /// Bans a relay whose reservation does not last as long as its connection. Each renewal would cost
-    /// us traffic and memory.
+    /// Bans a relay whose reservation does not last as long as its connection. Each renewal would
+    /// cost us traffic and memory.
     pub(super) fn on_circuit_event(&mut self, event: Result<client::Event, libp2p::PeerId>) {
         let (Err(relay)
         | Ok(client::Event::ReservationReqAccepted {
@@ -95,9 +102,10 @@ impl Driver {
         }
     }
 
-    fn reservation(&mut self, listener: ListenerId) -> Option<&mut Reservation> {
-        let mut all = self.peers.values_mut().map(|entry| &mut entry.reservation);
-        all.find(|reservation| reservation.listener() == Some(listener))
+    fn relay_behind(&mut self, listener: ListenerId) -> Option<&mut Peer> {
+        self.peers
+            .values_mut()
+            .find(|entry| entry.reservation.listener() == Some(listener))
     }
 
     /// The relays that hold a reservation or carry a connection of ours.

@@ -79,6 +79,9 @@ impl Driver {
                 idle.push(*peer);
             }
         }
+        if idle.is_empty() {
+            return;
+        }
         let relays = self.relays_in_use();
         idle.retain(|peer| !relays.contains(peer) && !self.partners.contains(peer));
         for peer in idle {

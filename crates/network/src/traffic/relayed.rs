@@ -117,8 +117,8 @@ impl RelayMeter {
         lock(&self.state).relays = relays;
     }
 
-    /// Our role in a new stream of `protocol`. A client opens `hop` to its relay, and the relay opens
-    /// `stop` to the other client.
+    /// Our role in a new stream of `protocol`. A client opens `hop` to its relay, and the relay
+    /// opens `stop` to the other client.
     pub(super) fn on_stream(
         &self,
         peer: PeerId,

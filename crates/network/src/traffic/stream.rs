@@ -43,8 +43,8 @@ pub(crate) struct Metered {
     inner: StreamMuxerBox,
     meters: Arc<Meters>,
     remote: Remote,
-    /// Set when we can carry no more circuits to this peer. The connection then fails, which is the only
-    /// way to end its reservation, and the peer looks for another relay.
+    /// Set when we can carry no more circuits to this peer. The connection then fails, which is the
+    /// only way to end its reservation, and the peer looks for another relay.
     is_exhausted: Arc<AtomicBool>,
     /// Dropping it completes `closed`.
     open: Option<oneshot::Sender<()>>,

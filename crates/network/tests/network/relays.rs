@@ -198,7 +198,8 @@ async fn a_relay_whose_reservations_expire_absurdly_is_banned() {
         tokio::spawn(hostile.for_each(async |_| ()));
         tokio::spawn(async move {
             while let Some((_, mut stream)) = requests.next().await {
-                // HopMessage { type: STATUS, reservation: { expire, addrs: [/ip4/9.9.9.9] }, status: OK }
+                // HopMessage { type: STATUS, reservation: { expire, addrs: [/ip4/9.9.9.9] },
+                // status: OK }
                 let varint =
                     (0..10).map(|at| (expiry >> (7 * at)) as u8 & 0x7f | u8::from(at < 9) << 7);
                 let answer = [24, 8, 2, 26, 18, 8]

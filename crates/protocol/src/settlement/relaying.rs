@@ -137,7 +137,8 @@ impl Relaying {
         }
     }
 
-    /// Takes the bytes that are due to a relay, with their price. It `is_new` if we have never paid it.
+    /// Takes the bytes that are due to a relay, with their price. It `is_new` if we have never paid
+    /// it.
     pub(super) fn take_due(&mut self, payee: &PeerId, is_new: bool) -> Option<(u64, PerGib)> {
         let relay = self.relays.get_mut(payee)?;
         let due = Some(relay.due()).filter(|due| *due >= BILL_BYTES_MIN)?;

@@ -62,8 +62,8 @@ impl Service {
         (priority.unwrap_or(Priority::Idle), standing.debt())
     }
 
-    /// Whether a client's debt is covered, or within what we accept on trust. Beyond that its vouchers
-    /// buy no more relaying, since promises cost nothing.
+    /// Whether a client's debt is covered, or within what we accept on trust. Beyond that its
+    /// vouchers buy no more relaying, since promises cost nothing.
     pub(super) fn trusts(&self, bookkeeper: &Bookkeeper, client: &PeerId) -> bool {
         let (standing, credit) = bookkeeper.standing_and_credit(client);
         match service::priority(Unpaid::Idle, &standing, credit, LEAST, |_| false) {

@@ -219,6 +219,19 @@ fn a_small_job_is_confirmed_here_in_full() {
 }
 
 #[test]
+fn a_job_of_any_size_completes_with_a_single_worker() {
+    for tasks in [10, 100, 1_000] {
+        let (mut world, requester, _) = fast_mesh(6, 1, &[]);
+        world.node_mut(requester).speed = seconds(1);
+        run(
+            &mut world,
+            requester,
+            &audited(job("lone", tasks, 1), target(Auditors::Auto)),
+        );
+    }
+}
+
+#[test]
 fn a_job_too_large_to_confirm_here_gets_a_second_seat() {
     let (mut world, requester, _) = fast_mesh(6, 4, &[(2, Behaviour::Wrong)]);
     world.node_mut(requester).speed = seconds(2);

@@ -475,10 +475,11 @@ impl Job {
         can_others
     }
 
-    /// A job that looked small may take too long to be run here in full.
+    /// A job that looked small may take too long to be run here in full. With only one worker it
+    /// stays small, because its tasks would wait for a second one that may never come.
     pub(super) fn reconsider_size(&mut self, context: &mut Context) {
         let expected = self.own_runs.expected(context.now, self.tasks.left());
-        if self.audits.plan().is_too_long(expected) {
+        if self.roster.strangers() > 1 && self.audits.plan().is_too_long(expected) {
             self.outgrow_size(context);
         }
     }

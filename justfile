@@ -61,6 +61,10 @@ fuzz target *args:
 large:
     cargo test --release --locked --workspace --test processes -- --ignored --nocapture a_gibibyte
 
+# A million tasks, and the start of the daemon after them: some minutes.
+million:
+    cargo test --release --locked --workspace --test processes -- --ignored --nocapture after_a_million
+
 # An honest job beside each of nine attacks, and without it: times, processor time and memory. Five minutes.
 attacks:
     cargo test --release --locked --workspace --test mesh -- --ignored --nocapture no_stranger

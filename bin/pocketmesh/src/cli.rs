@@ -129,6 +129,9 @@ pub enum Command {
     /// Show or audit the journal
     #[command(subcommand)]
     Ledger(Ledger),
+    /// Check whether this release can take over the data folder
+    #[command(subcommand)]
+    Upgrade(Upgrade),
     /// Run a mesh of several peers on this machine until it is stopped
     Testnet(Testnet),
     /// Run a demonstration: real peers, a real job, a saboteur and a picture
@@ -138,6 +141,13 @@ pub enum Command {
         /// The shell to complete for
         shell: clap_complete::Shell,
     },
+}
+
+/// Moving to a new release.
+#[derive(Debug, Subcommand)]
+pub enum Upgrade {
+    /// Read the data folder, and say what the next start will change in it
+    Check,
 }
 
 /// `daemon`

@@ -18,9 +18,10 @@ mod reputation;
 mod run;
 mod status;
 mod testnet;
+mod upgrade;
 mod wallet;
 
-use crate::cli::{Cli, Command};
+use crate::cli::{Cli, Command, Upgrade};
 use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::output;
@@ -54,6 +55,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Receipts(command) => receipts::dispatch(&context, command).await,
         Command::Reputation(command) => reputation::dispatch(&context, command).await,
         Command::Ledger(command) => ledger::dispatch(&context, command).await,
+        Command::Upgrade(Upgrade::Check) => upgrade::check(&context),
         Command::Testnet(args) => testnet::run(&context, args).await,
         Command::Demo(args) => demo::run(&context, args).await,
         Command::Completions { shell } => completions(shell),

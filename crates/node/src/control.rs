@@ -20,7 +20,7 @@ use crate::{
     pins,
     report::TaskLister,
     reputation,
-    results::{FilteredResults, stdout_of},
+    results::FilteredResults,
     wallet,
 };
 use futures::{StreamExt, stream};
@@ -189,13 +189,13 @@ impl Control for ControlServer {
     }
 
     async fn job_stdout(&self, id: JobId, scope: ResultScope) -> Answer<Chunks> {
-        let (summary, results) = self.with_result(id, scope).await?;
+        let (_, results) = self.with_result(id, scope).await?;
         let reduced = self
             .with_driver(move |driver| reduced_output(driver, &id))
             .await?;
         match reduced {
             Some(output) => self.get_blob(output.id).await,
-            None => Ok(joined(results, self.store.clone(), id, summary.tasks)),
+            None => Ok(joined(results, self.store.clone(), id)),
         }
     }
 
@@ -430,20 +430,9 @@ fn blob_chunks(store: &Store, id: BlobId) -> Result<Chunks, GetError> {
     Ok(pieces(Box::new(move || Ok(Box::new(file)))))
 }
 
-/// Streams the standard output of all tasks in task order. Each output is opened only when the
-/// previous one was sent.
-fn joined(results: FilteredResults, store: Store, id: JobId, tasks: u32) -> Chunks {
-    let stdout = move |task| {
-        let results = results.clone();
-        let store = store.clone();
-        pieces(Box::new(move || {
-            match results.get(&id, task).map_err(io::Error::other)? {
-                Some(done) => stdout_of(&done, &store).map_err(io::Error::other),
-                None => Ok(Box::new(io::empty())),
-            }
-        }))
-    };
-    stream::iter(0..tasks).flat_map(stdout).boxed()
+/// Streams the standard output of all tasks in task order.
+fn joined(results: FilteredResults, store: Store, id: JobId) -> Chunks {
+    pieces(Box::new(move || Ok(Box::new(results.stdout(&id, store)))))
 }
 
 /// Opens something that is to be read to its end.

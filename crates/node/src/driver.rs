@@ -23,6 +23,7 @@ use crate::{
     device::Device,
     gossip::{self, GossipFilter, PendingGossip, RawGossip},
     home::Home,
+    housekeeping::Housekeeper,
     job_notes::{NotesTable, describe},
     journal::{Appender, HighWaterMark, Stored, condense::Forgotten},
     owner_log::OwnerLog,
@@ -110,6 +111,7 @@ pub struct Driver {
     pub payment_log: PaymentLog,
     /// The free space on the disk.
     pub space: DiskMonitor,
+    housekeeper: Housekeeper,
     pub device: Device,
     settings: Settings,
     /// Requests that wait for the sensors.
@@ -538,7 +540,8 @@ impl Driver {
         self.exchange.retain(&self.peer.awaited());
         self.owner_log.look(&self.peer);
         self.tell(Input::WallClock(wall())).await?;
-        self.remove_expired_jobs().await?;
+        self.housekeeper
+            .begin(&self.home, &self.peer, &self.results);
         self.report_mesh().await
     }
 

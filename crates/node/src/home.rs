@@ -37,8 +37,10 @@ const CONFIG: &str = "config.toml";
 const NETWORK: &str = "network";
 /// Holds the version of the folder's layout, on one line.
 const VERSION: &str = "version";
-/// The version that this release writes, and the only one that it opens.
-const LAYOUT: &str = "2";
+/// The version that this release writes.
+pub const LAYOUT: u32 = 3;
+/// The oldest version that it opens. The daemon [upgrades](crate::upgrade) older folders.
+pub const OLDEST_LAYOUT: u32 = 2;
 /// What every data folder has.
 const ESSENTIAL: [&str; 4] = [KEY, CONFIG, NETWORK, VERSION];
 /// What a daemon makes in it.
@@ -51,6 +53,7 @@ pub struct Home {
     config: Config,
     /// Compiled programs.
     cache: PathBuf,
+    layout: u32,
 }
 
 /// Why a folder cannot be opened.
@@ -86,8 +89,8 @@ pub enum OpenError {
         wanted: String,
     },
     #[error(
-        "the data folder {dir} has version {version}, and this release opens version {LAYOUT}: use \
-         the release that made it, or another --data-dir; nothing in it was changed",
+        "the data folder {dir} has version {version}, and this release opens {OLDEST_LAYOUT} to \
+         {LAYOUT}: use the release that made it, or another --data-dir; nothing in it was changed",
         dir = .dir.display()
     )]
     OtherVersion {
@@ -149,7 +152,12 @@ impl Home {
 
     fn new(dir: PathBuf, config: Config) -> Self {
         let cache = dir.join("cache");
-        Self { dir, config, cache }
+        Self {
+            dir,
+            config,
+            cache,
+            layout: LAYOUT,
+        }
     }
 
     /// Opens the data folder `dir`.
@@ -158,9 +166,11 @@ impl Home {
         let is_peer = Self::is_initialised(&dir);
         // The layout comes first, because a later release may also write its configuration
         // differently, or have none.
-        if is_peer && has(&dir, VERSION) {
-            require_layout(&dir)?;
-        }
+        let layout = if is_peer && has(&dir, VERSION) {
+            read_layout(&dir)?
+        } else {
+            LAYOUT
+        };
         let missing = missing_files(&dir);
         if !missing.is_empty() {
             return Err(OpenError::damaged(&dir, &missing));
@@ -169,7 +179,10 @@ impl Home {
             return Err(OpenError::NotInitialised(dir));
         }
         let config = parse(&dir, &read_text(&dir.join(CONFIG))?)?;
-        let home = Self::new(dir, config);
+        let home = Self {
+            layout,
+            ..Self::new(dir, config)
+        };
         home.require_network(&home.config.network)?;
         Ok(home)
     }
@@ -195,6 +208,20 @@ impl Home {
 
     pub fn dir(&self) -> &Path {
         &self.dir
+    }
+
+    /// The version of the folder's layout.
+    pub fn layout(&self) -> u32 {
+        self.layout
+    }
+
+    /// Notes on disk that the folder has the next version now.
+    pub(crate) fn raise_layout(&mut self) -> io::Result<()> {
+        self.layout += 1;
+        atomic_file::edit(
+            &self.dir.join(VERSION),
+            format!("{}\n", self.layout).as_bytes(),
+        )
     }
 
     /// The configuration as it was when the folder was opened, or last edited through this value.
@@ -264,6 +291,16 @@ impl Home {
     /// The index, which can be rebuilt.
     pub fn index(&self) -> PathBuf {
         self.dir.join("index")
+    }
+
+    /// The results of jobs.
+    pub fn results(&self) -> PathBuf {
+        self.dir.join("results")
+    }
+
+    /// What the daemon has logged lately.
+    pub fn log(&self) -> PathBuf {
+        self.dir.join("daemon.log")
     }
 
     /// The folder with long claims that may still be refuted. Short ones are in the index.
@@ -376,10 +413,10 @@ fn missing_files(dir: &Path) -> Vec<&'static str> {
     missing.filter(|_| is_peer).collect()
 }
 
-fn require_layout(dir: &Path) -> Result<(), OpenError> {
+fn read_layout(dir: &Path) -> Result<u32, OpenError> {
     let text = read_text(&dir.join(VERSION))?;
-    if text.trim_end() == LAYOUT {
-        return Ok(());
+    if let Ok(layout @ OLDEST_LAYOUT..=LAYOUT) = text.trim_end().parse() {
+        return Ok(layout);
     }
     let version = text
         .trim_end()
@@ -552,7 +589,7 @@ mod tests {
         let error = Home::open(home.dir()).expect_err("later").to_string();
         assert!(
             error.contains(
-                "has version 7, and this release opens version 2: use the release that made it"
+                "has version 7, and this release opens 2 to 3: use the release that made it"
             ),
             "{error}"
         );

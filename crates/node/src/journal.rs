@@ -25,6 +25,9 @@ const CREDIT: u64 = 1 << 63;
 /// The first bytes of a credit entry: a map with one pair, and its key.
 const CREDIT_PREFIX: &[u8] = b"\xa1\x66Credit";
 
+/// The same for [`Record::Compacted`].
+const COMPACTED_PREFIX: &[u8] = b"\xa1\x68Protocol\xa1\x69Compacted";
+
 /// One entry of the journal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Entry {
@@ -49,6 +52,17 @@ impl Entry {
     /// Whether these are the bytes of a credit entry. Only the first bytes are read.
     pub fn is_credit(bytes: &[u8]) -> bool {
         bytes.starts_with(CREDIT_PREFIX)
+    }
+
+    /// The size of the results that this entry sums up, if it does. Other entries are not decoded.
+    pub fn compacted_bytes(entry: &[u8]) -> Option<u64> {
+        if entry.starts_with(COMPACTED_PREFIX)
+            && let Ok(Self::Protocol(record)) = Self::decode(entry)
+            && let Record::Compacted { bytes, .. } = *record
+        {
+            return Some(bytes);
+        }
+        None
     }
 }
 

@@ -1,5 +1,5 @@
-//! Restores the state of the previous run: reads the journal into a peer, and brings the index and
-//! the pins up to date.
+//! Restores the state of the previous run: reads the journal into a peer, and brings the results
+//! and the pins up to date.
 
 use crate::{
     home::Home,
@@ -11,19 +11,19 @@ use crate::{
     },
     pins,
     proofs::{Claims, ProofStore, claims},
-    results::{Results, has_outputs, pin_outputs},
+    results::{ResultFilter, Results, has_outputs, pin_outputs},
     run::error::RunError,
 };
 use pocketmesh_blobs::Store;
 use pocketmesh_ledger::journal::ReadError;
 use pocketmesh_protocol::{Config, Peer, Record};
 use pocketmesh_store::{
-    FolderLock, Index, Journal, index,
+    FolderLock, Index, Journal,
     journal::{self, BoxError},
 };
-use pocketmesh_types::JobId;
+use pocketmesh_types::{JobId, RangeSet, TaskIndex};
 use pocketmesh_wire::Key;
-use std::sync::Arc;
+use std::{io, sync::Arc};
 
 /// The state that was restored from disk.
 pub struct Recovered {
@@ -45,6 +45,8 @@ pub struct Recovered {
     pub forgotten: Forgotten,
     /// Why payments are stopped, if they are.
     pub damage: Option<String>,
+    /// Why results of the journal could not be written to their files.
+    pub unwritten: Option<io::Error>,
 }
 
 /// The state into which the journal's records are replayed.
@@ -57,6 +59,8 @@ struct Replay<'a> {
     records: u64,
     /// The content of the checkpoint at the journal's beginning, while it is being read.
     checkpoint: Option<Content>,
+    /// Why results could not be restored.
+    unwritten: Option<io::Error>,
     damage: Option<String>,
 }
 
@@ -71,7 +75,7 @@ pub fn recover(
     config: Config,
     store: &Store,
 ) -> Result<Recovered, RunError> {
-    let results = Results::new(index.tree("results")?);
+    let results = Results::new(home.results());
     let mut claims = Claims::open(index.tree(claims::TREE)?, home.claims());
     let marks = index.tree(HighWaterMark::TREE)?;
     let context = crate::journal::context(&home.config().network, &config.me);
@@ -88,6 +92,7 @@ pub fn recover(
         mut peer,
         mut job_notes,
         mut damage,
+        unwritten,
         ..
     } = replay;
     let (journal, events, high_water_mark) = match opened {
@@ -98,7 +103,7 @@ pub fn recover(
                           continue from this one";
             damage = damage.or_else(|| Some(format!("{}; {advice}", behind?)));
             claims.sweep(peer.jobs());
-            release_pins(store, &peer);
+            release_unneeded(store, &results, &peer);
             (
                 Appender::new(opened.journal),
                 Some(opened.events),
@@ -136,6 +141,7 @@ pub fn recover(
         events,
         index,
         damage,
+        unwritten,
     })
 }
 
@@ -148,8 +154,15 @@ fn warn_of_truncation(bytes: u64) {
     }
 }
 
-/// Unpins the blobs that the restored jobs no longer need.
-fn release_pins(store: &Store, peer: &Peer) {
+/// Unpins the blobs that the restored jobs no longer need. Removes the results of jobs that a
+/// checkpoint has dropped just before the daemon stopped.
+fn release_unneeded(store: &Store, results: &Results, peer: &Peer) {
+    let is_left_over = |job: &JobId| peer.jobs().get(job).is_none() && results.is_released(job);
+    for job in results.jobs().filter(is_left_over) {
+        if let Err(error) = results.forget(&job) {
+            tracing::warn!(%error, "failed to remove the results of an old job");
+        }
+    }
     for job in peer.jobs().iter() {
         pins::release(store, peer.jobs(), &job.id());
     }
@@ -170,6 +183,7 @@ impl<'a> Replay<'a> {
             proof_store,
             records: 0,
             checkpoint: None,
+            unwritten: None,
             damage: None,
         }
     }
@@ -198,7 +212,7 @@ impl<'a> Replay<'a> {
 
     fn take_entry(&mut self, sequence: u64, entry: Entry) -> Result<(), BoxError> {
         match entry {
-            Entry::Protocol(record) => {
+            Entry::Protocol(mut record) => {
                 if let Record::Refuted {
                     job, task, worker, ..
                 } = &*record
@@ -210,7 +224,10 @@ impl<'a> Replay<'a> {
                     let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
                     self.job_notes.of_mut(id).inputs = *inputs;
                 }
-                self.peer.restore(keep(*record, self.results, self.store)?);
+                if let Err(error) = keep(&mut record, self.results, self.store) {
+                    self.unwritten = Some(error);
+                }
+                self.peer.restore(*record);
             }
             // After the first bad record, no other credit record is trusted.
             Entry::Credit { record, .. } if self.damage.is_none() => {
@@ -231,10 +248,10 @@ impl<'a> Replay<'a> {
     }
 }
 
-/// Restores the pins and the index entries of a record. Removes results whose outputs are lost, so
+/// Restores the pins and the results of a record. Removes results whose outputs are lost, so
 /// that their tasks run again.
-fn keep(mut record: Record, results: &Results, store: &Store) -> Result<Record, index::UseError> {
-    match &mut record {
+fn keep(record: &mut Record, results: &Results, store: &Store) -> io::Result<()> {
+    match record {
         Record::Submitted {
             job,
             inputs,
@@ -261,21 +278,14 @@ fn keep(mut record: Record, results: &Results, store: &Store) -> Result<Record, 
                 tasks.retain(|task| has_outputs(task, store));
                 pin_outputs(store, job, tasks);
             }
-            for task in tasks.iter() {
-                if results.get(job, task.task).ok().flatten().as_ref() != Some(task) {
-                    results.put(job, std::slice::from_ref(task))?;
-                }
-            }
+            results.restore(job, tasks)?;
         }
+        Record::Compacted { job, finals, .. } => *finals = surviving(job, finals, results, store),
         Record::Released { job, removed, .. } => {
             store.unpin_all(job.0);
             results.release(job)?;
             if *removed {
-                match results.clear(job) {
-                    // Without an index there is nothing to remove.
-                    Err(index::UseError::Absent) => {}
-                    cleared => cleared?,
-                }
+                results.clear(job)?;
             }
         }
         Record::Granted { .. }
@@ -290,5 +300,36 @@ fn keep(mut record: Record, results: &Results, store: &Store) -> Result<Record, 
         | Record::Reputation { .. }
         | Record::Closed { .. } => {}
     }
-    Ok(record)
+    Ok(())
+}
+
+/// Pins the outputs of a compacted job. Returns those of its final tasks that the disk still has.
+fn surviving(
+    job: &JobId,
+    ranges: &[(TaskIndex, TaskIndex)],
+    results: &Results,
+    store: &Store,
+) -> Vec<(TaskIndex, TaskIndex)> {
+    let mut finals = RangeSet::default();
+    for &(start, end) in ranges {
+        finals.insert_range(start..end);
+    }
+    // This start may have restored results from the journal, which will soon drop them.
+    let with_blobs = results.with_blobs(job).or_else(|| {
+        results.sync(job, &finals).ok()?;
+        results.with_blobs(job)
+    });
+    let doubtful = match with_blobs {
+        _ if results.is_released(job) => Vec::new(),
+        Some(tasks) => tasks,
+        None => finals.iter().collect(),
+    };
+    let all = results.filtered(ResultFilter::all());
+    for task in doubtful {
+        match all.get(job, task) {
+            Ok(Some(result)) if has_outputs(&result, store) => pin_outputs(store, job, &[result]),
+            _ => _ = finals.remove(task),
+        }
+    }
+    finals.ranges().collect()
 }

@@ -13,7 +13,6 @@ use crate::{
 use pocketmesh_api::{FailedTask, InputPart, JobDetail, Report, ResultRow, TaskResult, TaskState};
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::{FinalTask, jobs::reduction::Reduction};
-use pocketmesh_store::index::UseError;
 use pocketmesh_types::{
     BlobId, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, TaskIndex, limits,
 };
@@ -123,7 +122,7 @@ impl TaskLister {
         mut detail: JobDetail,
         results: &FilteredResults,
         store: &Store,
-    ) -> Result<JobDetail, UseError> {
+    ) -> io::Result<JobDetail> {
         if let Some(rows) = &mut detail.results {
             for result in results.of_job(&self.job) {
                 let FinalTask { task, workers, .. } = result?;
@@ -143,11 +142,7 @@ impl TaskLister {
     }
 
     /// The first tasks that did not succeed.
-    fn failed(
-        &self,
-        results: &FilteredResults,
-        store: &Store,
-    ) -> Result<Vec<FailedTask>, UseError> {
+    fn failed(&self, results: &FilteredResults, store: &Store) -> io::Result<Vec<FailedTask>> {
         let mut listing = self.listing(store);
         let mut failed = Vec::new();
         for result in results.of_job(&self.job) {
@@ -315,7 +310,6 @@ impl JoinedOutput {
 mod tests {
     use super::*;
     use crate::{pins::tests::job, results::Results};
-    use pocketmesh_store::{FolderLock, Index};
     use pocketmesh_types::{Bytes, RangeSet};
 
     /// Lists a job with the tasks 100 to 104, of which those with an outcome in `ended` have a
@@ -411,9 +405,7 @@ mod tests {
     #[test]
     fn a_report_names_failed_tasks_and_what_they_said() {
         let folder = tempfile::tempdir().expect("a folder");
-        let lock = FolderLock::acquire(folder.path()).expect("a lock");
-        let (index, _) = Index::open(&lock, 1 << 20).expect("an index");
-        let results = Results::new(index.tree("results").expect("a tree"));
+        let results = Results::new(folder.path().join("results"));
         let store = Store::open(folder.path().join("blobs"), 1 << 20).expect("a store");
         let lister = TaskLister {
             job: JobId::default(),

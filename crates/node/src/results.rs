@@ -1,21 +1,28 @@
-//! Results by job and task, in sled: an index that can be rebuilt from the journal.
+//! Results by job and task, with a folder for each job. specs/housekeeping.md §1.
 //!
-//! It contains final and held results. Each reader says which of them it accepts.
+//! There are final and held results. Each reader says which of them it accepts. Until a job is
+//! compacted, the journal has them too, and a start restores what a crash has lost here.
 
-use crate::{pins, trees};
+use crate::trees;
 use pocketmesh_blobs::{Store, store::GetError};
 use pocketmesh_protocol::FinalTask;
-use pocketmesh_store::index::{Tree, UseError};
-use pocketmesh_types::{JobId, Output, RangeSet, TaskIndex};
+use pocketmesh_store::{
+    atomic_file::{self, Access},
+    rows::Rows,
+};
+use pocketmesh_types::{BlobId, JobId, RangeSet, TaskIndex};
 use pocketmesh_wire::cbor;
+use serde::{Deserialize, Serialize};
 use std::{
+    fs,
     io::{self, Cursor, Read, Seek as _, SeekFrom},
+    path::{Path, PathBuf},
     sync::Arc,
 };
 
 /// The results of all jobs.
 #[derive(Debug, Clone)]
-pub struct Results(Tree);
+pub struct Results(Arc<Path>);
 
 /// Selects the results of a job that a reader accepts.
 #[derive(Debug, Clone)]
@@ -46,52 +53,127 @@ pub struct FilteredResults {
     filter: ResultFilter,
 }
 
-/// The keys of notes on whole jobs begin with this, and those of results with the job's hash.
-const RELEASED: &[u8] = b"released ";
-/// Larger than any result, which has at most two inline outputs and the ids of the workers.
-const RESULT_BYTES_MAX: usize = 64 << 10;
+/// The file whose presence says that a job's outputs need not be kept.
+const RELEASED: &str = "released";
+/// The file with the job's [`Manifest`].
+const MANIFEST: &str = "manifest";
+
+/// Written when all results of a job are on disk. It spares a start from reading them.
+#[derive(Debug, Serialize, Deserialize)]
+struct Manifest {
+    /// The size of the rows. If it has changed since, the manifest does not count.
+    bytes: u64,
+    /// The tasks that have outputs in the blob store.
+    with_blobs: Vec<TaskIndex>,
+}
 
 impl Results {
-    /// The results in this tree.
-    pub fn new(tree: Tree) -> Self {
-        Self(tree)
+    /// The results in this folder, which need not exist.
+    pub fn new(folder: PathBuf) -> Self {
+        Self(folder.into())
+    }
+
+    fn folder_of(&self, job: &JobId) -> PathBuf {
+        self.0.join(job.to_string())
     }
 
     /// Adds results, or replaces them.
-    pub fn put(&self, job: &JobId, tasks: &[FinalTask]) -> Result<(), UseError> {
-        tasks
-            .iter()
-            .try_for_each(|task| self.0.put(&key(job, task.task), &cbor::encode(task)))
+    pub fn put(&self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
+        Rows::create(&self.folder_of(job))?.put(tasks.iter().map(row_of))
     }
 
-    /// Notes that the outputs of a job need not be kept any more.
+    /// The same for results from the journal, most of which are here already.
+    pub fn restore(&self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
+        let rows = Rows::create(&self.folder_of(job))?;
+        let differs =
+            |(task, row): &(_, Vec<u8>)| rows.get(*task).ok().flatten().as_ref() != Some(row);
+        rows.put(tasks.iter().map(row_of).filter(differs))
+    }
+
+    /// Makes the results of an ended job durable, and returns their size in bytes. Reads each of
+    /// `finals` back, and fails if one is missing: the journal is about to drop its own copy.
+    pub fn sync(&self, job: &JobId, finals: &RangeSet) -> io::Result<u64> {
+        let folder = self.folder_of(job);
+        let rows = Rows::create(&folder)?;
+        let mut with_blobs = Vec::new();
+        for result in self.filtered(ResultFilter::finals(finals)).of_job(job) {
+            let result = result?;
+            let has_files = result.outcome.is_some_and(|outcome| outcome.files.len > 0);
+            if has_files || stream_blobs(&result).next().is_some() {
+                with_blobs.push(result.task);
+            }
+        }
+        rows.sync()?;
+        let bytes = rows.bytes()?;
+        self.write(
+            job,
+            MANIFEST,
+            &cbor::encode(&Manifest { bytes, with_blobs }),
+        )?;
+        Ok(bytes)
+    }
+
+    /// The tasks that have outputs in the blob store. `None` unless the job's results are as
+    /// [`sync`](Self::sync) has left them.
+    pub fn with_blobs(&self, job: &JobId) -> Option<Vec<TaskIndex>> {
+        let folder = self.folder_of(job);
+        let manifest = fs::read(folder.join(MANIFEST)).ok()?;
+        let manifest: Manifest = cbor::decode(&manifest, manifest.len()).ok()?;
+        let bytes = Rows::open(&folder).ok()??.bytes().ok()?;
+        (bytes == manifest.bytes).then_some(manifest.with_blobs)
+    }
+
+    /// Notes on disk that the outputs of a job need not be kept any more.
     ///
     /// The journal says the same, but only behind the results. A start has to know it before it
-    /// reads them: it would take missing outputs for lost ones. So the note must be on disk before
-    /// any output goes.
-    pub fn release(&self, job: &JobId) -> Result<(), UseError> {
-        self.0.put(&[RELEASED, job.as_bytes()].concat(), &[])
+    /// reads them: it would take missing outputs for lost ones. So call this before any output
+    /// goes.
+    pub fn release(&self, job: &JobId) -> io::Result<()> {
+        if self.is_released(job) {
+            return Ok(());
+        }
+        self.write(job, RELEASED, &[])
     }
 
     /// Whether the outputs of a job need not be kept any more.
     pub fn is_released(&self, job: &JobId) -> bool {
-        let note = self.0.get(&[RELEASED, job.as_bytes()].concat());
-        note.is_ok_and(|note| note.is_some())
+        self.folder_of(job).join(RELEASED).exists()
+    }
+
+    /// Writes a file of a job durably, with the folders that lead to it.
+    fn write(&self, job: &JobId, name: &str, bytes: &[u8]) -> io::Result<()> {
+        let folder = self.folder_of(job);
+        fs::create_dir_all(&folder)?;
+        atomic_file::replace(&folder.join(name), bytes, Access::Owner)?;
+        self.0
+            .ancestors()
+            .take(2)
+            .try_for_each(atomic_file::sync_folder)
+    }
+
+    /// The jobs that have a folder here.
+    pub fn jobs(&self) -> impl Iterator<Item = JobId> {
+        let folders = fs::read_dir(&self.0).into_iter().flatten().flatten();
+        folders.filter_map(|folder| Some(JobId(folder.file_name().to_str()?.parse().ok()?)))
     }
 
     /// Removes everything about a job.
-    pub fn forget(&self, job: &JobId) -> Result<(), UseError> {
-        self.clear(job)?;
-        self.0.remove(&[RELEASED, job.as_bytes()].concat())
+    pub fn forget(&self, job: &JobId) -> io::Result<()> {
+        match fs::remove_dir_all(self.folder_of(job)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
     }
 
     /// Removes the results of a job. A note on its release remains.
-    pub fn clear(&self, job: &JobId) -> Result<(), UseError> {
-        let keys = self
-            .0
-            .scan_prefix(job.as_bytes())
-            .map(|entry| entry.map(|(key, _)| key));
-        keys.into_iter().try_for_each(|key| self.0.remove(&key?))
+    pub fn clear(&self, job: &JobId) -> io::Result<()> {
+        let files = fs::read_dir(self.folder_of(job))
+            .into_iter()
+            .flatten()
+            .flatten();
+        files
+            .filter(|file| file.file_name() != RELEASED)
+            .try_for_each(|file| fs::remove_file(file.path()))
     }
 
     /// Hides the results that `filter` does not accept.
@@ -101,44 +183,95 @@ impl Results {
             filter,
         }
     }
-
-    /// Returns the latest result of one task, final or not.
-    pub fn get(&self, job: &JobId, task: TaskIndex) -> Result<Option<FinalTask>, UseError> {
-        let bytes = self.0.get(&key(job, task))?;
-        Ok(bytes.and_then(|bytes| cbor::decode(&bytes, RESULT_BYTES_MAX).ok()))
-    }
 }
 
 impl FilteredResults {
     /// Returns the result of one task, if it is accepted.
-    pub fn get(&self, job: &JobId, task: TaskIndex) -> Result<Option<FinalTask>, UseError> {
-        if self.filter.has(task) {
-            self.results.get(job, task)
-        } else {
-            Ok(None)
+    pub fn get(&self, job: &JobId, task: TaskIndex) -> io::Result<Option<FinalTask>> {
+        self.read(Rows::open(&self.results.folder_of(job))?.as_ref(), task)
+    }
+
+    /// Returns the accepted results of a job, in task order. The iterator blocks on the disk.
+    pub fn of_job(&self, job: &JobId) -> Box<dyn Iterator<Item = io::Result<FinalTask>> + Send> {
+        let opened = Rows::open(&self.results.folder_of(job)).and_then(|rows| {
+            let end = match &self.filter.0 {
+                Some(finals) => finals.ranges().last().map_or(0, |(_, end)| end),
+                None => rows.as_ref().map_or(Ok(0), Rows::end)?,
+            };
+            Ok((rows, end))
+        });
+        let results = self.clone();
+        match opened {
+            Ok((rows, end)) => Box::new(
+                (0..end).filter_map(move |task| results.read(rows.as_ref(), task).transpose()),
+            ),
+            Err(error) => Box::new(std::iter::once(Err(error))),
         }
     }
 
-    /// Returns the accepted results of a job, in task order.
-    pub fn of_job(&self, job: &JobId) -> impl Iterator<Item = Result<FinalTask, UseError>> + '_ {
-        self.results
-            .0
-            .scan_prefix(job.as_bytes())
-            .filter_map(|entry| match entry {
-                Ok((_, bytes)) => {
-                    let task: Option<FinalTask> = cbor::decode(&bytes, RESULT_BYTES_MAX).ok();
-                    task.filter(|task| self.filter.has(task.task)).map(Ok)
-                }
-                Err(error) => Some(Err(error)),
-            })
+    /// Reads the standard output of these results, one after the other.
+    pub fn stdout(&self, job: &JobId, store: Store) -> impl Read + Send + use<> {
+        Joined {
+            current: Box::new(io::empty()),
+            rest: self
+                .of_job(job)
+                .map(move |task| stdout_of(&task?, &store).map_err(io::Error::other)),
+        }
+    }
+
+    fn read(&self, rows: Option<&Rows>, task: TaskIndex) -> io::Result<Option<FinalTask>> {
+        if !self.filter.has(task) {
+            return Ok(None);
+        }
+        match rows.map(|rows| rows.get(task)).transpose()?.flatten() {
+            Some(row) => cbor::decode(&row, row.len())
+                .map(Some)
+                .map_err(io::Error::other),
+            // An output with a gap must not pass for a whole one.
+            None if self.filter.0.is_some() => Err(io::Error::other("the disk has lost a result")),
+            None => Ok(None),
+        }
     }
 }
 
-fn key(job: &JobId, task: TaskIndex) -> [u8; 36] {
-    let mut key = [0; 36];
-    key[..32].copy_from_slice(job.as_bytes());
-    key[32..].copy_from_slice(&task.to_be_bytes());
-    key
+/// Many readers as one. Each is opened when the one before has ended.
+struct Joined<I> {
+    current: Box<dyn Read + Send>,
+    rest: I,
+}
+
+impl<I: Iterator<Item = io::Result<Box<dyn Read + Send>>>> Read for Joined<I> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let len = self.current.read(bytes)?;
+            if len > 0 || bytes.is_empty() {
+                return Ok(len);
+            }
+            match self.rest.next() {
+                Some(next) => self.current = next?,
+                None => return Ok(0),
+            }
+        }
+    }
+}
+
+fn row_of(task: &FinalTask) -> (TaskIndex, Vec<u8>) {
+    (task.task, cbor::encode(task))
+}
+
+/// The standard streams of a task that are too long to be part of its result.
+fn stream_blobs(task: &FinalTask) -> impl Iterator<Item = BlobId> {
+    let streams = task.outcome.map(|outcome| {
+        [
+            (outcome.stdout, &task.stdout),
+            (outcome.stderr, &task.stderr),
+        ]
+    });
+    streams
+        .into_iter()
+        .flatten()
+        .filter(|(output, inline)| output.len > 0 && inline.is_none())
+        .map(|(output, _)| output.id)
 }
 
 /// Opens the standard output of a task. It is empty if the task has none.
@@ -172,36 +305,30 @@ pub fn stderr_end(task: &FinalTask, store: &Store, max: u64) -> Result<Vec<u8>, 
 
 /// Whether everything that a task wrote is here.
 pub fn has_outputs(task: &FinalTask, store: &Store) -> bool {
-    task.outcome.is_none_or(|outcome| {
-        let streams = [
-            (outcome.stdout, task.stdout.is_some()),
-            (outcome.stderr, task.stderr.is_some()),
-        ];
-        let is_here = |&(output, is_inline): &(Output, bool)| {
-            output.len == 0 || is_inline || store.contains(output.id)
-        };
-        streams.iter().all(is_here) && trees::is_whole(store, outcome.files)
-    })
+    stream_blobs(task).all(|blob| store.contains(blob))
+        && task
+            .outcome
+            .is_none_or(|outcome| trees::is_whole(store, outcome.files))
 }
 
 /// Pins the outputs of these tasks for as long as their job is known.
 pub fn pin_outputs(store: &Store, job: &JobId, tasks: &[FinalTask]) {
+    for blob in tasks.iter().flat_map(stream_blobs) {
+        store.pin(blob, job.0);
+    }
     for outcome in tasks.iter().filter_map(|task| task.outcome) {
-        pins::pin_outcome(store, &outcome, job);
+        trees::pin(store, outcome.files, job.0);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pocketmesh_store::{FolderLock, Index};
 
     #[test]
     fn held_results_are_hidden_from_readers_of_final_ones() {
         let folder = tempfile::tempdir().expect("a folder");
-        let lock = FolderLock::acquire(folder.path()).expect("a lock");
-        let (index, _) = Index::open(&lock, 1 << 20).expect("an index");
-        let results = Results::new(index.tree("results").expect("a tree"));
+        let results = Results::new(folder.path().join("results"));
         let job = JobId::default();
         let task = |task| FinalTask {
             task,
@@ -229,9 +356,22 @@ mod tests {
         assert_eq!(finals.get(&job, 0).expect("read"), None);
         assert_eq!(all.get(&job, 0).expect("read"), Some(task(0)));
 
+        let mut ended = RangeSet::default();
+        ended.insert_range(0..4);
+        assert!(
+            results.sync(&job, &ended).is_err(),
+            "the last result is missing"
+        );
+        results.put(&job, &[task(3)]).expect("put");
+        results.sync(&job, &ended).expect("synced");
+        results.restore(&job, &[task(3)]).expect("restored");
+        assert_eq!(results.with_blobs(&job), Some(vec![]));
+        results.put(&job, &[task(3)]).expect("put");
+        assert_eq!(results.with_blobs(&job), None, "a row is not synced");
+
         assert!(!all.results.is_released(&job));
         all.results.release(&job).expect("noted");
-        assert_eq!(tasks(&all), [0, 1, 2]);
+        assert_eq!(tasks(&all), [0, 1, 2, 3]);
         all.results.clear(&job).expect("removed");
         assert!(tasks(&all).is_empty() && all.results.is_released(&job));
         all.results.forget(&job).expect("forgotten");

@@ -24,6 +24,16 @@ pub fn expired(jobs: &Jobs, now: UnixTime, storage: &Storage) -> Vec<JobId> {
     jobs.iter().filter(is_up).map(JobView::id).collect()
 }
 
+/// The job whose result was fetched first. Results that nobody has fetched never go for lack of
+/// space.
+pub fn first_fetched(jobs: &Jobs) -> Option<JobId> {
+    let fetched = jobs.iter().filter_map(|job| {
+        let release = jobs.releases().get(&job.id())?;
+        (!release.is_removed).then_some((release.at, job.id()))
+    });
+    fetched.min().map(|(_, job)| job)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

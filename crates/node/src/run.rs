@@ -14,6 +14,7 @@ use crate::{
     runner::{QUEUE_LEN, not_stored},
     sandbox,
     space::DiskMonitor,
+    upgrade,
 };
 use futures::FutureExt;
 use pocketmesh_api::Listener;
@@ -21,7 +22,7 @@ use pocketmesh_blobs::{Durability, Store};
 use pocketmesh_network::Multiaddr;
 use pocketmesh_protocol::{Config, settlement::SettlementConfig};
 use pocketmesh_sandbox::{Blob, Executor, Loader, OutputStore};
-use pocketmesh_store::{FolderLock, Index, LockError, index};
+use pocketmesh_store::{FolderLock, Index, LockError, index, is_disk_full};
 use pocketmesh_types::{Arch, Hash, Output, PeerId, limits};
 use pocketmesh_wire::{Key, Signer};
 use std::{
@@ -79,19 +80,25 @@ pub async fn run(
     on_ready: impl FnOnce(&Ready),
     stop: impl Future<Output = ()> + Send,
 ) -> Result<(), RunError> {
-    let home = options.home.clone();
+    let mut home = options.home.clone();
     // Held until the end, so that no other daemon finds the index still open.
     let lock = options.lock.clone();
     let seed = home.seed()?;
     let key = Key::from_seed(seed.bytes());
     let mut space = DiskMonitor::open(&home);
     let index = open_index(&home, &lock, &mut space)?;
+    upgrade::migrate(&mut home, &index).map_err(RunError::Upgrade)?;
     let notes = blobs::notes::IndexNotes(index.tree(blobs::notes::TREE)?);
     let store =
         Store::open_with_notes(home.blobs(), home.config().storage.quota.0, Box::new(notes))?;
     let executor = start_executor(&home, &store)?;
     let config = protocol_config(&home, &key, seed.bytes(), executor.as_ref())?;
-    let recovered = recover(&home, &lock, index, config, &store)?;
+    let mut recovered = recover(&home, &lock, index, config, &store)?;
+    match recovered.unwritten.take() {
+        Some(error) if is_disk_full(&error) => space.require_restart(),
+        Some(error) => return Err(RunError::Results(home.results(), error)),
+        None => {}
+    }
 
     let device = Device::open(&home).await;
     let mut network_config = network_config(&options)?;
@@ -267,8 +274,7 @@ fn open_index(home: &Home, lock: &FolderLock, space: &mut DiskMonitor) -> Result
     };
     let (index, condition) = match Index::open_flushing(lock, INDEX_CACHE_BYTES, flush_every) {
         Err(error) if error.is_disk_full() || space.is_full() => {
-            tracing::warn!(%error, "the daemon starts without its index, so results cannot be \
-                                    shown");
+            tracing::warn!(%error, "the daemon starts without its index");
             space.require_restart();
             return Ok(Index::absent());
         }

@@ -27,6 +27,11 @@ const BLOBS_LEAVE_QUARTERS: u64 = 2;
 const RESERVE_BYTES: u64 = 4 << 20;
 const RESERVE_PARTS: u64 = 32;
 
+/// What a peer needs without any job: the journal's reserve, the index and the log.
+const BASE_BYTES: u64 = 16 << 20;
+/// Fetched results are removed while less than a tenth of the quota is left.
+const SPARE_PARTS: u64 = 10;
+
 /// The free space on a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskSpace {
@@ -81,6 +86,38 @@ impl DiskSpace {
     }
 }
 
+/// How a data folder uses its quota, in bytes. specs/housekeeping.md §3.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Budget {
+    pub quota: u64,
+    /// Everything but blobs: the journal, results, claims, proofs, the index and the log.
+    pub records: u64,
+    /// The blobs that cannot be evicted.
+    pub pinned: u64,
+}
+
+impl Budget {
+    /// The part of the records that counts against the quota.
+    fn charged(&self) -> u64 {
+        self.records.saturating_sub(BASE_BYTES)
+    }
+
+    /// Whether records bring the folder above this limit. The store itself keeps blobs below it.
+    fn exceeds(&self, limit: u64) -> bool {
+        self.charged() > 0 && self.charged() + self.pinned > limit
+    }
+
+    fn shortage(&self) -> Option<String> {
+        self.exceeds(self.quota).then(|| {
+            format!(
+                "the data folder has used up its quota of {}: no work is accepted or handed out; \
+                 remove jobs with `pocketmesh job rm`, or raise `storage.quota`",
+                Size(self.quota)
+            )
+        })
+    }
+}
+
 /// Watches the disk of a data folder. The values are those of the last check.
 #[derive(Debug)]
 pub struct DiskMonitor {
@@ -88,6 +125,7 @@ pub struct DiskMonitor {
     keep_free: Option<Size>,
     reserve: Reserve,
     room: Option<DiskSpace>,
+    budget: Budget,
     is_full: bool,
     /// The state that the protocol was told last.
     reported_full: bool,
@@ -105,6 +143,7 @@ impl DiskMonitor {
             keep_free: home.config().storage.keep_free,
             reserve,
             room: None,
+            budget: Budget::default(),
             is_full: false,
             reported_full: false,
             needs_restart: false,
@@ -124,12 +163,23 @@ impl DiskMonitor {
         self.keep_free = keep_free;
     }
 
+    /// Notes how the folder uses its quota, from the next check on.
+    pub fn set_budget(&mut self, budget: Budget) {
+        self.budget = budget;
+    }
+
+    /// Whether the folder is about to exceed its quota.
+    pub fn is_crowded(&self) -> bool {
+        self.budget
+            .exceeds(self.budget.quota - self.budget.quota / SPARE_PARTS)
+    }
+
     /// Checks the disk again.
     pub fn refresh(&mut self) {
         match DiskSpace::of(&self.folder, self.keep_free) {
             Ok(room) => {
                 let was_full = self.is_full;
-                self.is_full = room.shortage(was_full).is_some();
+                self.is_full = room.shortage(was_full).or(self.budget.shortage()).is_some();
                 self.room = Some(room);
                 match (was_full, self.is_full) {
                     (false, true) => tracing::warn!("{}", self.shortage().unwrap_or_default()),
@@ -155,11 +205,15 @@ impl DiskMonitor {
 
     /// Why there is too little space, in one sentence.
     pub fn shortage(&self) -> Option<String> {
-        self.room.filter(|_| self.is_full)?.shortage(true)
+        self.room
+            .filter(|_| self.is_full)?
+            .shortage(true)
+            .or(self.budget.shortage())
     }
 
-    /// The quota of blobs that take `used` bytes now, at most `wanted`.
+    /// The quota of blobs that take `used` bytes now, if the whole folder may take `wanted`.
     pub fn quota(&self, used: u64, wanted: u64) -> u64 {
+        let wanted = wanted.saturating_sub(self.budget.charged());
         self.room
             .map_or(wanted, |room| wanted.min(room.quota(used)))
     }

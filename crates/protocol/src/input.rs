@@ -164,6 +164,12 @@ pub enum Input {
     /// Whether the disk lacks room for new work. If so, the peer accepts and assigns no tasks, and
     /// makes no offers.
     DiskFull(bool),
+    /// The driver has a durable copy of all final results of a job, outside the journal.
+    ResultsSynced {
+        job: JobId,
+        /// The size of that copy.
+        bytes: u64,
+    },
     /// The wall clock, reported at the start and from time to time. It only filters stale
     /// statements and never decides anything else.
     WallClock(UnixTime),

@@ -15,7 +15,7 @@ use crate::{
     execution::Execution,
     fleet::Fleet,
     input::{Command, CommandId, Input},
-    jobs::{Jobs, keeping},
+    jobs::Jobs,
     offers::Gate,
     record::Record,
     settlement::Refusal,
@@ -148,7 +148,7 @@ impl Peer {
         if let Record::Fleet { list } = &record {
             return self.fleet.keeps(list.as_ref()).then_some(record);
         }
-        keeping::carried(record, jobs, &self.context.settlement)
+        self.jobs.carried(record, jobs, &self.context.settlement)
     }
 
     /// Forgets a finished job. Returns whether it did.
@@ -232,6 +232,7 @@ impl Peer {
                 self.on_device_changed();
             }
             Input::TermsChanged(terms) => self.context.set_terms(terms),
+            Input::ResultsSynced { job, bytes } => self.jobs.compact(&mut self.context, job, bytes),
             Input::DiskFull(is_full) => self.on_disk_full(is_full),
             Input::WallClock(wall) => {
                 self.context.set_wall_clock(wall);

@@ -4,6 +4,7 @@
 use crate::{
     options::{Inputs, ReduceSpec},
     reputation::{Remembered, Windows},
+    status::Counts,
     verification::windows::WindowId,
 };
 use alloc::{string::String, vec::Vec};
@@ -134,6 +135,16 @@ pub enum Record {
         at: UnixTime,
         /// Whether the owner has removed the job. Otherwise the owner has fetched its result.
         removed: bool,
+    },
+    /// The driver keeps the results of a job that has ended and is paid. This record sums them up,
+    /// and the next checkpoint drops the records that list them.
+    Compacted {
+        job: JobId,
+        /// The tasks whose results are final, as half-open ranges.
+        finals: Vec<(TaskIndex, TaskIndex)>,
+        counts: Counts,
+        /// The size of the results.
+        bytes: u64,
     },
     /// This device belongs to a fleet with this list of members, until the next such record.
     Fleet {

@@ -6,6 +6,7 @@
 use crate::{effect::LeaseEnded, record::End};
 use core::time::Duration;
 use pocketmesh_types::{Credits, NoBidReason, PeerId, Price, TaskIndex, UnixTime};
+use serde::{Deserialize, Serialize};
 
 /// A job's progress, at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +37,8 @@ pub enum Phase {
 }
 
 /// What a job has counted.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Counts {
     /// Seats with a claim or a commitment.
     pub executions: u64,

@@ -159,6 +159,11 @@ impl Index {
         })
     }
 
+    /// Removes the tree `name` with everything in it.
+    pub fn drop_tree(&self, name: &str) -> Result<(), UseError> {
+        self.sled.run(|db| db.drop_tree(name)).map(drop)
+    }
+
     /// Returns once all changes are on disk. Without this call they wait for the next flush.
     /// Blocks.
     pub fn flush(&self) -> Result<(), UseError> {

@@ -21,7 +21,7 @@ mod writer;
 pub use checkpoint::{Condense, REPLACED_MAX, Records, Visitor};
 pub use mark::{BehindMark, Mark};
 pub use scan::{Scanned, scan};
-pub use segments::{ARCHIVE_BYTES_MAX, Segment, segments};
+pub use segments::{Segment, segments, trim_archive};
 
 use crate::{
     FolderLock, atomic_file,
@@ -213,7 +213,7 @@ impl Journal {
         let mut tail = TailCounter::default();
         let (file, recovered, chain, growth) =
             open_in(&System, folder.path(), context, |sequence, payload| {
-                tail.count(sequence, condense.is_replaced(payload));
+                tail.count(sequence, condense.obsoletes(payload));
                 replay(sequence, payload)
             })?;
         let replaced = tail.replaced();

@@ -102,7 +102,7 @@ impl<D: Disk> Disk for WithReserve<D> {
 }
 
 /// Whether the error means a full disk or an exhausted quota.
-pub(crate) fn is_disk_full(error: &io::Error) -> bool {
+pub fn is_disk_full(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded

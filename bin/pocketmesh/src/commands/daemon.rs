@@ -9,7 +9,7 @@ use crate::{output, wait};
 use folder::Folder;
 use pocketmesh_node::home::address;
 use pocketmesh_node::sabotage::{Sabotage, Saboteur};
-use pocketmesh_node::{Home, LoopError, Options, Ready, RunError, WrapExecutor};
+use pocketmesh_node::{Home, LogFile, LoopError, Options, Ready, RunError, WrapExecutor};
 #[cfg(any(target_os = "linux", target_os = "android"))]
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use rustix::process::{Resource, Rlimit, setrlimit};
@@ -17,15 +17,19 @@ use serde_json::json;
 use std::io::{IsTerminal, Read};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
+use std::sync::Mutex;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::{EnvFilter, fmt, layer::SubscriberExt, util::SubscriberInitExt};
 
 /// Generous, because a stopping daemon closes its journal, perhaps on a slow disk.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often `stop` checks whether the daemon has stopped.
 const STOP_POLL: Duration = Duration::from_millis(50);
+
+/// The size at which the log begins a new file: some ten thousand lines.
+const LOG_BYTES: u64 = 1 << 20;
 
 /// Runs the daemon until it is stopped.
 pub async fn run(context: &Context, args: Daemon) -> Outcome {
@@ -33,9 +37,9 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
         .iter()
         .chain(&args.bootstrap)
         .try_for_each(|text| address::check(text))?;
-    log(context)?;
-    protect_memory();
     let folder = Folder::open(context, args.network.as_deref()).await?;
+    log(context, &folder.home)?;
+    protect_memory();
     let home = folder.home.clone().with_shared_cache();
     let wrap_executor = match args.sabotage {
         Some(kind) => Some(sabotage(&home, kind)?),
@@ -156,10 +160,10 @@ fn announce(context: &Context, ready: &Ready) {
     }
 }
 
-/// Logs to standard error, more with `-v`, or what `RUST_LOG` selects. By default these are our own
-/// warnings, and one line for each event that matters to the owner. Warnings of libraries are about
-/// their insides, and nobody could act on them.
-fn log(context: &Context) -> Result<(), Error> {
+/// Logs to standard error and to the data folder: more with `-v`, or what `RUST_LOG` selects. By
+/// default these are our own warnings, and one line for each event that matters to the owner.
+/// Warnings of libraries are about their insides, and nobody could act on them.
+fn log(context: &Context, home: &Home) -> Result<(), Error> {
     let level = match (context.quiet, context.verbose) {
         (true, _) => "error",
         (_, 0) => "error,pocketmesh=warn,pocketmesh_node::owner_log=info",
@@ -175,12 +179,15 @@ fn log(context: &Context) -> Result<(), Error> {
     // reporting that error would panic.
     let is_coloured = std::io::stderr().is_terminal()
         && std::env::var_os("NO_COLOR").is_none_or(|set| set.is_empty());
-    let lines = tracing_subscriber::fmt()
+    let file = Mutex::new(LogFile::new(&home.log(), LOG_BYTES));
+    let to_file = fmt::layer().with_ansi(false).with_writer(file);
+    let to_stderr = fmt::layer()
         .with_ansi(is_coloured)
-        .log_internal_errors(false);
-    let logging = lines
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr)
+        .with_writer(std::io::stderr);
+    let logging = tracing_subscriber::registry()
+        .with(filter)
+        .with(to_file.log_internal_errors(false))
+        .with(to_stderr.log_internal_errors(false))
         .try_init();
     logging.map_err(|error| Error::failed(format!("cannot set up the log: {error}")))
 }

@@ -8,6 +8,7 @@ mod disk;
 mod executors;
 mod fleet;
 mod hostile;
+mod housekeeping;
 mod idle;
 mod lab;
 mod large;

@@ -124,7 +124,7 @@ fn list(
 ) -> Option<io::Result<TaskFiles>> {
     let files = match results.get(id, task) {
         Ok(done) => done?.outcome?.files,
-        Err(error) => return Some(Err(io::Error::other(error))),
+        Err(error) => return Some(Err(error)),
     };
     let tree = trees::read(store, files).map_err(io::Error::other);
     let named = |file: &File| OutputFile {
@@ -152,7 +152,7 @@ pub async fn count(
     }
     let counted = tokio::task::spawn_blocking(move || {
         results.of_job(&id).try_fold(0, |sum, task| {
-            let outcome = task.map_err(io::Error::other)?.outcome;
+            let outcome = task?.outcome;
             let tree = outcome
                 .map(|outcome| trees::read(&store, outcome.files))
                 .transpose();

@@ -15,6 +15,7 @@ use pocketmesh_api::{Answer, Code, Failure, JobPrograms, Limits, RerunJob, Submi
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::{FinalTask, Inputs, JobOptions, ReduceSpec, jobs::reduction::Reduction};
 use pocketmesh_types::{JobId, JobSpec, TaskIndex, job::TaskLimits, limits};
+use std::io;
 
 /// The most tasks of a job whose results a new job can take over. They pass through the event loop
 /// together, with up to 8 KiB of output each.
@@ -180,7 +181,7 @@ fn read_successes(
     store: &Store,
     job: &JobId,
     spec: &JobSpec,
-) -> Result<Vec<FinalTask>, pocketmesh_store::index::UseError> {
+) -> io::Result<Vec<FinalTask>> {
     let mut successes = Vec::new();
     for result in results.of_job(job) {
         let result = result?;

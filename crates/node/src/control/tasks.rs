@@ -43,7 +43,7 @@ impl TaskControl for ControlServer {
     async fn job_task_stream(&self, id: JobId, index: u64, stream: TaskStream) -> Answer<Chunks> {
         let (spec, task) = self.task_of(id, index).await?;
         let store = self.store.clone();
-        let results = self.results.clone();
+        let results = self.results.filtered(ResultFilter::all());
         let open = move || -> io::Result<Box<dyn Read + Send>> {
             if stream == TaskStream::Input {
                 return if spec.has_inputs() {
@@ -53,7 +53,7 @@ impl TaskControl for ControlServer {
                     Ok(Box::new(io::empty()))
                 };
             }
-            let Some(result) = results.get(&id, task).map_err(io::Error::other)? else {
+            let Some(result) = results.get(&id, task)? else {
                 return Ok(Box::new(io::empty()));
             };
             if stream == TaskStream::Stdout {

@@ -203,8 +203,8 @@ fn a_checkpoint_follows_from_the_records_before_it_and_says_the_same() {
 struct Liar(Condenser);
 
 impl Condense for Liar {
-    fn is_replaced(&self, payload: &[u8]) -> bool {
-        self.0.is_replaced(payload)
+    fn obsoletes(&self, payload: &[u8]) -> u64 {
+        self.0.obsoletes(payload)
     }
 
     fn condense(

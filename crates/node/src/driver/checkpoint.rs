@@ -31,7 +31,7 @@ impl Driver {
                 if let Err(error) = results.forget(job) {
                     tracing::warn!(
                         %error,
-                        "failed to remove the results of an old job from the index"
+                        "failed to remove the results of an old job"
                     );
                 }
             }

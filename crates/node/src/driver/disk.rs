@@ -1,10 +1,31 @@
 //! Stops work when the disk is full, and resumes it when there is space again. specs/journal.md §7.
 
 use super::{Driver, LoopError};
+use crate::{housekeeping, space::Budget};
 use pocketmesh_protocol::Input;
 use std::sync::Arc;
 
 impl Driver {
+    /// Acts on the last round of chores, and begins the next one if it cannot wait.
+    pub(super) async fn check_folder(&mut self) -> Result<(), LoopError> {
+        if let Some(round) = self.housekeeper.take() {
+            self.space.set_budget(Budget {
+                quota: self.home.config().storage.quota.0,
+                records: round.records_bytes,
+                pinned: self.store.usage().pinned_bytes,
+            });
+            for (job, bytes) in [round.synced, housekeeping::removed(&self.peer)].concat() {
+                self.tell(Input::ResultsSynced { job, bytes }).await?;
+            }
+            self.remove_expired_jobs().await?;
+        }
+        if self.space.is_crowded() || self.housekeeper.is_needed(&self.peer) {
+            self.housekeeper
+                .begin(&self.home, &self.peer, &self.results);
+        }
+        Ok(())
+    }
+
     /// Checks the free space. Adjusts the quota of blobs to it, and tells the protocol whether
     /// there is space for work.
     pub(super) async fn check_disk(&mut self) -> Result<(), LoopError> {

@@ -10,19 +10,22 @@ use crate::{
 };
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::{Command, CommandId, Input, Record, RecordId};
+use pocketmesh_store::is_disk_full;
 use pocketmesh_types::JobId;
 use pocketmesh_wire::envelope;
-use std::sync::Arc;
 
 impl Driver {
     /// Writes a record to the journal, and pins the blobs that it names. Results also go to the
-    /// index, from which they are read; the index can be rebuilt from the journal.
+    /// files from which they are read.
     pub(super) fn store_record(&mut self, id: RecordId, record: Record) {
         match &record {
             Record::Final { job, tasks } | Record::Delivered { job, tasks, .. } => {
                 pin_outputs(&self.store, job, tasks);
                 if let Err(error) = self.results.put(job, tasks) {
-                    tracing::error!(%error, "failed to index results");
+                    tracing::error!(%error, "failed to write results; a restart restores them");
+                    if is_disk_full(&error) {
+                        self.space.require_restart();
+                    }
                 }
             }
             Record::Submitted {
@@ -58,12 +61,11 @@ impl Driver {
         }
         let store = self.store.clone();
         let results = self.results.clone();
-        let index = Arc::clone(&self.index);
         // A job may have a million outputs, and removing their files takes time.
         tokio::task::spawn_blocking(move || {
             // On disk first: a start that finds outputs missing would otherwise drop their results,
             // and their workers would not be paid.
-            if let Err(error) = results.release(&job).and_then(|()| index.flush()) {
+            if let Err(error) = results.release(&job) {
                 tracing::warn!(%error, "failed to note that a job's outputs can go");
             }
             if is_removed {
@@ -74,7 +76,7 @@ impl Driver {
         });
     }
 
-    /// Removes the jobs whose results were kept long enough.
+    /// Removes the jobs whose results were kept long enough, or whose space is needed.
     pub(super) async fn remove_expired_jobs(&mut self) -> Result<(), LoopError> {
         // A wrong clock must not cost anybody a result. If the journal has failed, no removal would
         // ever be stored, and each look would begin all of them again.
@@ -82,7 +84,12 @@ impl Driver {
             return Ok(());
         }
         let storage = &self.home.config().storage;
-        for job in retention::expired(self.peer.jobs(), wall(), storage) {
+        let mut expired = retention::expired(self.peer.jobs(), wall(), storage);
+        // One at a time, because only the next round of chores shows what that has freed.
+        if expired.is_empty() && self.space.is_crowded() {
+            expired.extend(retention::first_fetched(self.peer.jobs()));
+        }
+        for job in expired {
             tracing::info!(job = %job.short(), "removing a job: its results were kept long enough");
             self.commands += 1;
             let id = CommandId(self.commands);
@@ -106,6 +113,6 @@ fn discard(store: &Store, results: &Results, job: &JobId) {
         }
     }
     if let Err(error) = results.clear(job) {
-        tracing::warn!(%error, "failed to remove the results of a job from the index");
+        tracing::warn!(%error, "failed to remove the results of a job");
     }
 }

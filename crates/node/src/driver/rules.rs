@@ -39,6 +39,7 @@ impl Driver {
             .read_if_due(&self.home.config().rules, self.has_leases());
         effects.extend(self.enforce_rules());
         self.perform(effects).await?;
+        self.check_folder().await?;
         self.check_disk().await?;
         self.use_room();
         Ok(())

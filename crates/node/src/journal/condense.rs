@@ -27,6 +27,9 @@ use std::{
     time::Duration,
 };
 
+/// Results of this size delay a start about as much as one record of credit does.
+const RESULT_BYTES_PER_RECORD: u64 = 4 << 10;
+
 /// Jobs that a checkpoint has dropped, and that the daemon still has to forget.
 #[derive(Debug, Clone, Default)]
 pub struct Forgotten(Arc<Mutex<Vec<JobId>>>);
@@ -52,8 +55,11 @@ pub struct Condenser {
 }
 
 impl Condense for Condenser {
-    fn is_replaced(&self, payload: &[u8]) -> bool {
-        Entry::is_credit(payload)
+    fn obsoletes(&self, payload: &[u8]) -> u64 {
+        match Entry::compacted_bytes(payload) {
+            Some(bytes) => bytes / RESULT_BYTES_PER_RECORD,
+            None => Entry::is_credit(payload).into(),
+        }
     }
 
     fn condense(

@@ -10,7 +10,6 @@ use pocketmesh_blobs::{
     store::{GetError, PutError, Writer},
 };
 use pocketmesh_protocol::{FanIn, FinalTask};
-use pocketmesh_store::index::UseError;
 use pocketmesh_types::parts::{InvalidTable, Sources};
 use pocketmesh_types::{BlobId, Hash, JobId, Outcome, Output, TaskIndex, limits};
 use std::io::{self, Read};
@@ -55,8 +54,6 @@ pub enum GatherError {
         max = limits::BLOB_BYTES_MAX
     )]
     TooLarge,
-    #[error(transparent)]
-    Index(#[from] UseError),
     #[error(transparent)]
     Blob(#[from] GetError),
     #[error(transparent)]
@@ -104,7 +101,7 @@ impl Outputs<'_> {
         }
     }
 
-    fn tasks(&self) -> impl Iterator<Item = Result<FinalTask, UseError>> + '_ {
+    fn tasks(&self) -> impl Iterator<Item = io::Result<FinalTask>> + '_ {
         self.results.of_job(&self.job)
     }
 
@@ -259,28 +256,23 @@ mod tests {
     use super::*;
     use crate::parts::InputReader;
     use crate::results::{ResultFilter, Results};
-    use pocketmesh_store::{FolderLock, Index};
     use pocketmesh_types::{Bytes, Exit, Fuel, TaskInput};
 
     struct Rig {
         store: Store,
         results: Results,
         _folder: tempfile::TempDir,
-        _lock: FolderLock,
     }
 
     impl Rig {
         fn new() -> Self {
             let folder = tempfile::tempdir().expect("a folder");
-            let lock = FolderLock::acquire(folder.path()).expect("a lock");
-            let (index, _) = Index::open(&lock, 1 << 20).expect("an index");
-            let results = Results::new(index.tree("results").expect("a tree"));
+            let results = Results::new(folder.path().join("results"));
             let store = Store::open(folder.path().join("blobs"), 1 << 30).expect("a store");
             Self {
                 store,
                 results,
                 _folder: folder,
-                _lock: lock,
             }
         }
 

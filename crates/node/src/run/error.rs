@@ -8,6 +8,7 @@ use crate::{
 use pocketmesh_api::BindError;
 use pocketmesh_network::StartError;
 use pocketmesh_store::{index, journal};
+use std::{io, path::PathBuf};
 
 /// Why a daemon did not start, or stopped by itself.
 #[derive(Debug, thiserror::Error)]
@@ -23,6 +24,10 @@ pub enum RunError {
     Index(#[from] index::OpenError),
     #[error("failed to use the index: {0}")]
     Tree(#[from] index::UseError),
+    #[error("failed to upgrade the data folder ({0}): check its disk, and start again")]
+    Upgrade(journal::BoxError),
+    #[error("failed to write to {path} ({1}): check its permissions", path = .0.display())]
+    Results(PathBuf, io::Error),
     #[error(transparent)]
     Blobs(#[from] pocketmesh_blobs::store::OpenError),
     #[error(transparent)]

@@ -9,7 +9,7 @@ use pocketmesh_wire::envelope;
 
 /// The number of closed and paid jobs that are kept for display: the newest ones.
 pub const KEPT_JOBS_MAX: usize = 256;
-/// The number of their results, unless a single job has more: some 200 MiB in the journal.
+/// The number of their results in the journal, unless a single job has more: some 200 MiB.
 pub const KEPT_TASKS_MAX: u64 = 1 << 20;
 
 impl Jobs {
@@ -103,9 +103,11 @@ impl Jobs {
             .into_iter()
             .take(KEPT_JOBS_MAX)
             .enumerate()
-            .take_while(|(at, job)| {
-                tasks += u64::from(job.finals().len());
-                *at == 0 || tasks <= KEPT_TASKS_MAX
+            .filter(|(at, job)| {
+                if !job.is_compacted() {
+                    tasks += u64::from(job.finals().len());
+                }
+                *at == 0 || job.is_compacted() || tasks <= KEPT_TASKS_MAX
             });
         let mut kept: BTreeSet<JobId> = newest
             .map(|(_, job)| job)
@@ -120,6 +122,72 @@ impl Jobs {
             }
         }
         kept
+    }
+
+    /// What a checkpoint keeps of a record, if these jobs are kept. The checkpoint states
+    /// separately what the record says about other peers and payments: in their reputation, and in
+    /// the accounts.
+    pub fn carried(
+        &self,
+        record: Record,
+        jobs: &BTreeSet<JobId>,
+        credit: &settlement::State,
+    ) -> Option<Record> {
+        let id = job_of(&record).filter(|id| jobs.contains(id))?;
+        // What we still owe follows from the records of results.
+        let is_compacted =
+            self.get(&id).is_some_and(JobView::is_compacted) && credit.is_settled(&id);
+        Some(match record {
+            // A fee that is paid is not due again.
+            Record::Granted {
+                job,
+                lease,
+                worker,
+                price,
+                ..
+            } => Record::Granted {
+                job,
+                lease,
+                worker,
+                price,
+                fee: credit.fee_due(&lease),
+            },
+            Record::Final { .. }
+            | Record::Delivered { .. }
+            | Record::Drawn { .. }
+            | Record::Agreed { .. }
+            | Record::WindowFinal { .. }
+                if is_compacted =>
+            {
+                return None;
+            }
+            other => other,
+        })
+    }
+
+    /// The jobs whose results are in the journal, although they have ended and are paid.
+    pub fn compactable(&self, credit: &settlement::State) -> impl Iterator<Item = JobView<'_>> {
+        self.iter()
+            .filter(|job| job.is_over() && !job.is_compacted() && credit.is_settled(&job.id()))
+    }
+
+    /// The driver keeps the results of such a job. specs/housekeeping.md §2.
+    pub fn compact(&mut self, context: &mut Context, id: JobId, bytes: u64) {
+        let Some(job) = self
+            .compactable(&context.settlement)
+            .find(|job| job.id() == id)
+        else {
+            return;
+        };
+        let record = Record::Compacted {
+            job: id,
+            finals: job.finals().ranges().collect(),
+            counts: job.counts(),
+            bytes,
+        };
+        // Only checkpoints rely on this, and they read the disk. So we need not wait for it.
+        context.store(record.clone());
+        self.restore(context, record);
     }
 
     /// Forgets a job that has ended. Returns whether it did.
@@ -179,6 +247,7 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
         Record::WindowFinal { window, .. } => job.finals().restore_window(context, window),
         Record::Refuted { worker, .. } => job.restore_refuted(context, worker),
         Record::BrokeOff { worker, .. } => job.exclude(context, worker),
+        Record::Compacted { finals, counts, .. } => job.finals().restore_compacted(&finals, counts),
         Record::Closed { end, at, .. } => job.restore_end(end, at),
         Record::Submitted { .. }
         | Record::Reduced { .. }
@@ -205,36 +274,8 @@ fn job_of(record: &Record) -> Option<JobId> {
         | Record::BrokeOff { job, .. }
         | Record::Closed { job, .. }
         | Record::Reduced { job, .. }
+        | Record::Compacted { job, .. }
         | Record::Released { job, .. } => Some(*job),
         Record::Contested { .. } | Record::Fleet { .. } | Record::Reputation { .. } => None,
     }
-}
-
-/// What a checkpoint keeps of a record, if these jobs are kept. The checkpoint states separately
-/// what the record says about other peers and payments: in their reputation, and in the accounts.
-pub fn carried(
-    record: Record,
-    jobs: &BTreeSet<JobId>,
-    credit: &settlement::State,
-) -> Option<Record> {
-    if !jobs.contains(&job_of(&record)?) {
-        return None;
-    }
-    Some(match record {
-        // A fee that is paid is not due again.
-        Record::Granted {
-            job,
-            lease,
-            worker,
-            price,
-            ..
-        } => Record::Granted {
-            job,
-            lease,
-            worker,
-            price,
-            fee: credit.fee_due(&lease),
-        },
-        other => other,
-    })
 }

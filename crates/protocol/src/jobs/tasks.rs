@@ -28,6 +28,8 @@ pub struct Tasks {
     storing: BTreeMap<TaskIndex, u8>,
     /// The fuel of the final tasks. The count starts again whenever it has misled workers.
     fuel: FuelMean,
+    /// Whether the journal need not list the results any more.
+    is_compacted: bool,
 }
 
 impl Tasks {
@@ -43,6 +45,7 @@ impl Tasks {
             decided: Vec::new(),
             storing: BTreeMap::new(),
             fuel: FuelMean::default(),
+            is_compacted: false,
         }
     }
 
@@ -141,6 +144,20 @@ impl Tasks {
     /// The result of a task is final, because its window is, or because a replayed record says so.
     pub fn make_final(&mut self, task: TaskIndex) {
         self.finals.insert(task);
+    }
+
+    /// A record sums up the results: these half-open ranges of tasks are final.
+    pub fn compact(&mut self, finals: &[(TaskIndex, TaskIndex)]) {
+        self.finals = RangeSet::default();
+        for &(start, end) in finals {
+            self.finals.insert_range(start..end);
+        }
+        self.is_compacted = true;
+    }
+
+    /// Whether there is such a record.
+    pub fn is_compacted(&self) -> bool {
+        self.is_compacted
     }
 
     /// Notes whether the program of a final task failed. If the result was corrected, only the last

@@ -2,15 +2,15 @@
 //! a job that takes over results of an earlier one.
 
 use crate::world::{
-    World, id_of, job, merging, millis,
+    World, audited, id_of, job, merging, millis,
     model::{right, run_of},
     seconds,
 };
 use pocketmesh_protocol::{
-    Command, End, Event, FanIn, FinalTask, Inputs, Item, JobOptions, Record, ReduceError,
+    Command, End, Event, FanIn, FinalTask, Input, Inputs, Item, JobOptions, Record, ReduceError,
     ReduceSpec, Reply, Submission, status::Release,
 };
-use pocketmesh_types::{Exit, JobId, JobSpec, Outcome, PeerId, UnixTime};
+use pocketmesh_types::{Exit, JobId, JobSpec, Outcome, PeerId, Target, UnixTime};
 
 /// Gives a job to a peer, with a reduction or with results of an earlier job.
 fn submit(
@@ -103,6 +103,45 @@ fn a_job_that_is_removed_while_its_result_is_fetched_stays_removed() {
     }
     world.run_for(millis(100));
     assert!(release_of(&world, requester, id).unwrap().is_removed);
+}
+
+#[test]
+fn only_a_paid_job_is_compacted_and_a_restart_finds_it_unchanged() {
+    let (mut world, requester, _) = World::mesh(604, 3);
+    let spec = audited(job("count", 3_000, 1), Target::default());
+    let id = world.submit(requester, &spec, Inputs::None);
+    let state = |world: &World| {
+        let peer = world.peer(requester);
+        let job = peer.jobs().get(&id).unwrap();
+        (
+            job.is_compacted(),
+            job.finals().len(),
+            job.counts(),
+            peer.settlement().cost_of(&id),
+        )
+    };
+    for _ in 0..10_000 {
+        world.run_for(millis(100));
+        world.tell(requester, Input::ResultsSynced { job: id, bytes: 0 });
+        assert_eq!(
+            state(&world).0,
+            world.peer(requester).settlement().is_settled(&id)
+        );
+        if state(&world).0 {
+            break;
+        }
+    }
+    world.run_for(seconds(1));
+    let before = state(&world);
+    assert_eq!((before.0, before.1), (true, 3_000));
+    world.restart(requester, seconds(1));
+    world.run_for(seconds(60));
+    assert_eq!(state(&world), before);
+
+    let records = world.node(requester).disk.iter().cloned();
+    let carried = records.filter_map(|record| world.peer(requester).carried(record, &[id].into()));
+    // The submission, three leases, the end and the summary.
+    assert_eq!(carried.count(), 6);
 }
 
 #[test]

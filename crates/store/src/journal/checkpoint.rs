@@ -39,8 +39,9 @@ pub type Records<'a> =
 
 /// Writes the contents of checkpoints. Implemented by the caller, who knows what records mean.
 pub trait Condense: Send {
-    /// Whether a checkpoint replaces this record by a sum.
-    fn is_replaced(&self, payload: &[u8]) -> bool;
+    /// How much the next checkpoint can drop because of this record: 1 if it replaces the record by
+    /// a sum, and more if the record makes others obsolete.
+    fn obsoletes(&self, payload: &[u8]) -> u64;
 
     /// Passes to `put` the records of a checkpoint: everything in `records` that later records rely
     /// on. `chain` is the chain value after `records`. The journal is not written in the meantime.
@@ -81,12 +82,14 @@ pub(super) struct TailCounter {
 impl TailCounter {
     /// Counts a record. The seal at the end of a checkpoint uses up a sequence number, so the gap
     /// in the numbers marks that end.
-    pub(super) fn count(&mut self, sequence: u64, is_replaced: bool) {
+    pub(super) fn count(&mut self, sequence: u64, obsoletes: u64) {
         self.is_in_checkpoint = self.next.map_or(sequence > 0, |next| {
             self.is_in_checkpoint && sequence == next
         });
         self.next = Some(sequence + 1);
-        self.replaced += u64::from(is_replaced && !self.is_in_checkpoint);
+        if !self.is_in_checkpoint {
+            self.replaced += obsoletes;
+        }
     }
 
     /// How many of them the next checkpoint replaces.
@@ -104,7 +107,7 @@ pub(super) struct Rotated<D> {
 
 /// What the writer knows about checkpoints. This hides the file system.
 pub(super) trait Rotate<D>: Send {
-    fn is_replaced(&self, payload: &[u8]) -> bool;
+    fn obsoletes(&self, payload: &[u8]) -> u64;
     /// Takes a checkpoint of a journal that ends at `end`. Returns `None` if that failed and the
     /// old segment stays in use.
     fn rotate(&mut self, end: &Chain) -> Result<Option<Rotated<D>>, Failure>;
@@ -119,8 +122,8 @@ pub(super) struct Checkpoints<F, C> {
 }
 
 impl<F: Files + Send, C: Condense> Rotate<F::File> for Checkpoints<F, C> {
-    fn is_replaced(&self, payload: &[u8]) -> bool {
-        self.condense.is_replaced(payload)
+    fn obsoletes(&self, payload: &[u8]) -> u64 {
+        self.condense.obsoletes(payload)
     }
 
     fn rotate(&mut self, end: &Chain) -> Result<Option<Rotated<F::File>>, Failure> {
@@ -152,11 +155,7 @@ impl<F: Files + Send, C: Condense> Rotate<F::File> for Checkpoints<F, C> {
         self.files
             .sync_folder(&self.folder)
             .map_err(|error| Failure::new("synced", &error))?;
-        if let Err(error) =
-            segments::drop_oldest(&self.files, &self.folder, segments::ARCHIVE_BYTES_MAX)
-        {
-            tracing::warn!(%error, "failed to remove old segments of the journal");
-        }
+
         Ok(Some(rotated))
     }
 }
@@ -212,8 +211,8 @@ pub(super) struct RotateWithReserve<D> {
 }
 
 impl<D> Rotate<WithReserve<D>> for RotateWithReserve<D> {
-    fn is_replaced(&self, payload: &[u8]) -> bool {
-        self.rotator.is_replaced(payload)
+    fn obsoletes(&self, payload: &[u8]) -> u64 {
+        self.rotator.obsoletes(payload)
     }
 
     fn rotate(&mut self, end: &Chain) -> Result<Option<Rotated<WithReserve<D>>>, Failure> {

@@ -18,9 +18,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Size of the archive of older segments. At 830 bytes per payment it holds three hundred thousand
-/// of them.
-pub const ARCHIVE_BYTES_MAX: u64 = 256 << 20;
 /// The number of digits of the largest sequence number.
 const DIGITS: usize = 20;
 
@@ -35,8 +32,8 @@ fn first_sequence_of(name: &OsStr) -> Option<u64> {
 }
 
 /// The archived segments of a folder, oldest first: first record, name, length.
-fn archived(files: &impl Files, folder: &Path) -> io::Result<Vec<(u64, OsString, u64)>> {
-    let all = files.list(folder)?.into_iter();
+fn archived(folder: &Path) -> io::Result<Vec<(u64, OsString, u64)>> {
+    let all = System.list(folder)?.into_iter();
     let mut found: Vec<_> = all
         .filter_map(|(name, len)| Some((first_sequence_of(&name)?, name, len)))
         .collect();
@@ -44,15 +41,15 @@ fn archived(files: &impl Files, folder: &Path) -> io::Result<Vec<(u64, OsString,
     Ok(found)
 }
 
-/// Removes the oldest segments until the others have at most `bytes_max`.
-pub(super) fn drop_oldest(files: &impl Files, folder: &Path, bytes_max: u64) -> io::Result<()> {
-    let archived = archived(files, folder)?;
+/// Removes the oldest archived segments until the others have at most `bytes_max`.
+pub fn trim_archive(folder: &Path, bytes_max: u64) -> io::Result<()> {
+    let archived = archived(folder)?;
     let mut bytes: u64 = archived.iter().map(|(.., len)| len).sum();
     for (_, name, len) in archived {
         if bytes <= bytes_max {
             break;
         }
-        files.remove(&folder.join(name))?;
+        System.remove(&folder.join(name))?;
         bytes -= len;
     }
     Ok(())
@@ -90,7 +87,7 @@ pub fn segments(folder: &Path, context: Hash) -> Result<Vec<Segment>, OpenError>
     // Open the journal before listing the archive. If a checkpoint is taken in between, this file
     // is still the right one to end with.
     let journal = Segment::open(folder.join(FILE_NAME), context)?;
-    let archived = archived(&System, folder).map_err(|source| OpenError::Io {
+    let archived = archived(folder).map_err(|source| OpenError::Io {
         path: folder.to_owned(),
         source,
     })?;

@@ -95,7 +95,7 @@ impl<D: Disk> Writer<D> {
         self.log.add(&item.payload);
         if let Some(Rotation { growth, rotator }) = &mut self.rotation {
             growth.bytes += (item.payload.len() + FRAME_OVERHEAD_BYTES) as u64;
-            growth.replaced += u64::from(rotator.is_replaced(&item.payload));
+            growth.replaced += rotator.obsoletes(&item.payload);
         }
         item.token
     }

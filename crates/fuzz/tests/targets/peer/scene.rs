@@ -249,6 +249,10 @@ impl Scene {
                     command,
                 }
             }
+            2 if rng.ratio(1, 4)? => Input::ResultsSynced {
+                job: messages::job_id(job),
+                bytes: rng.arbitrary()?,
+            },
             2 => {
                 let job = messages::job_id(job);
                 let command = if rng.arbitrary()? {

@@ -321,6 +321,12 @@ impl Finals<'_> {
         self.count(task.task, task.outcome.as_ref());
     }
 
+    /// The results were summed up.
+    pub fn restore_compacted(&mut self, finals: &[(TaskIndex, TaskIndex)], counts: Counts) {
+        self.tasks.compact(finals);
+        *self.counts = counts;
+    }
+
     /// A result was delivered. The last record about a task counts.
     pub fn restore_delivered(
         &mut self,

@@ -64,6 +64,11 @@ impl<'a> JobView<'a> {
         self.0.life.is_over()
     }
 
+    /// Whether its results are kept outside the journal.
+    pub fn is_compacted(self) -> bool {
+        self.0.tasks.is_compacted()
+    }
+
     /// What the job waits for. `None` if somebody works on it, or if it has ended.
     pub fn wait(self, context: &Context) -> Option<Wait> {
         waiting::wait_of(self.0, context)

@@ -3,10 +3,9 @@
 use super::crashes::credit::{ME, RecordGenerator, Summary, TestCondenser, balances, fold};
 use crate::{
     FolderLock,
-    files::System,
     journal::{
         Event, Journal, Opened, REPLACED_MAX, Segment,
-        segments::{drop_oldest, segments},
+        segments::{segments, trim_archive},
     },
 };
 use pocketmesh_ledger::Accounts;
@@ -121,7 +120,7 @@ fn archived_segments_are_complete_and_the_oldest_are_removed_first() {
             .collect::<Vec<_>>()
     };
     let before = first_of(&kept);
-    drop_oldest(&System, home.path(), 0).unwrap();
+    trim_archive(home.path(), 0).unwrap();
     let left = segments(home.path(), context()).unwrap();
     assert_eq!(
         first_of(&left),

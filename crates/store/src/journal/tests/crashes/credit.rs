@@ -252,8 +252,8 @@ impl Summary {
 pub struct TestCondenser;
 
 impl Condense for TestCondenser {
-    fn is_replaced(&self, _: &[u8]) -> bool {
-        true
+    fn obsoletes(&self, _: &[u8]) -> u64 {
+        1
     }
 
     fn condense(

@@ -1,0 +1,42 @@
+//! `upgrade check`: whether this release can take over a data folder. It changes nothing, so the
+//! daemon of the old release may still be running.
+
+use crate::context::Context;
+use crate::exit::{Error, Exit, Outcome};
+use crate::{output, quantity};
+use pocketmesh_node::{credit::audit::audit, home::LAYOUT, upgrade};
+use serde_json::json;
+
+/// Reads the settings and the whole journal, and says what the next start will change.
+pub fn check(context: &Context) -> Outcome {
+    let home = context.home()?;
+    context.note("reading the journal…");
+    let report = audit(&home).map_err(|error| {
+        Error::failed(format!(
+            "{error}; keep the release that you have until this is mended"
+        ))
+    })?;
+    let changes: Vec<_> = upgrade::pending(&home)
+        .iter()
+        .map(|step| step.change)
+        .collect();
+    let version = home.layout();
+    if context.json {
+        output::json(&json!({ "version": version, "current": LAYOUT, "changes": changes }))?;
+        return Ok(Exit::Complete);
+    }
+    let records = quantity::count(report.records, "record");
+    output::text(format!(
+        "this release can read the settings, and the journal's {records}"
+    ))?;
+    output::text(if changes.is_empty() {
+        format!("the data folder is up to date (version {version})")
+    } else {
+        format!(
+            "the next start upgrades the data folder from version {version} to {LAYOUT}:\n  {}\n\
+             to be able to go back, stop the daemon and copy the folder first",
+            changes.join("\n  ")
+        )
+    })?;
+    Ok(Exit::Complete)
+}

@@ -1,5 +1,6 @@
 //! The client's end of the socket, with one method for each request.
 
+mod config;
 mod fleet;
 mod held;
 mod tasks;
@@ -8,7 +9,7 @@ mod transport;
 use crate::control::Answer;
 use crate::{
     Blob, Bootstrap, CheckedPrograms, Chunks, Connect, Connected, Failure, JobDetail, JobPrograms,
-    JobSummary, LoginLink, Peer, Report, Reputation, ResultScope, Rules, SetMode, Status,
+    JobSummary, LoginLink, Peer, Quote, Report, Reputation, ResultScope, Rules, SetMode, Status,
     SubmitJob, Submitted, TaskFiles, Update, Wallet,
 };
 use axum::body::Body;
@@ -184,6 +185,11 @@ impl Client {
     /// Submits a job.
     pub async fn submit(&self, job: &SubmitJob) -> Reply<Submitted> {
         self.post_json("/v1/jobs", job, SUBMIT).await
+    }
+
+    /// Returns the price and the promise of a job, without submitting it.
+    pub async fn quote(&self, job: &SubmitJob) -> Reply<Quote> {
+        self.post_json("/v1/quote", job, SUBMIT).await
     }
 
     /// Lists all jobs, newest first.

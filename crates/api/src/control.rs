@@ -1,9 +1,9 @@
 //! The requests that a daemon serves.
 
 use crate::{
-    Blob, BlobControl, Bootstrap, CheckedPrograms, Chunks, Connected, Failure, FileLists,
-    FleetControl, JobDetail, JobPrograms, JobSummary, Peer, Report, Reputation, Rules, SetMode,
-    Status, SubmitJob, Submitted, TaskControl, Update, Wallet,
+    Blob, BlobControl, Bootstrap, CheckedPrograms, Chunks, ConfigControl, Connected, Failure,
+    FileLists, FleetControl, JobDetail, JobPrograms, JobSummary, Peer, Quote, Report, Reputation,
+    Rules, SetMode, Status, SubmitJob, Submitted, TaskControl, Update, Wallet,
 };
 use futures::stream::BoxStream;
 use pocketmesh_types::{BlobId, JobId};
@@ -42,7 +42,7 @@ pub type Answer<T> = Result<T, Failure>;
 ///
 /// When the caller disconnects or the daemon stops, the server drops the future, which may be at
 /// any `.await`.
-pub trait Control: BlobControl + FleetControl + TaskControl {
+pub trait Control: BlobControl + ConfigControl + FleetControl + TaskControl {
     /// Returns the state of the whole daemon.
     fn status(&self) -> impl Future<Output = Answer<Status>> + Send;
 
@@ -75,6 +75,9 @@ pub trait Control: BlobControl + FleetControl + TaskControl {
 
     /// Compiles the programs of a job, unless they are compiled already.
     fn compile_programs(&self, programs: JobPrograms) -> impl Future<Output = Answer<()>> + Send;
+
+    /// Checks a job as [`submit`](Self::submit) does, but only returns its price and promise.
+    fn quote(&self, job: SubmitJob) -> impl Future<Output = Answer<Quote>> + Send;
 
     /// Accepts a job, which is on disk when this returns. A job that breaks a rule is refused with
     /// a [`Refusal`](crate::Refusal).

@@ -9,6 +9,7 @@
 
 pub mod blob;
 pub mod client;
+pub mod config;
 pub mod control;
 pub mod estimate;
 pub mod failure;
@@ -18,6 +19,7 @@ pub mod held;
 pub mod job;
 pub mod login;
 pub mod peer;
+pub mod quote;
 pub mod report;
 pub mod reputation;
 pub mod rules;
@@ -31,6 +33,7 @@ pub mod wallet;
 
 pub use blob::{Blob, Chunk, Chunks};
 pub use client::{Client, ClientError};
+pub use config::{ChangeSetting, ConfigControl, Configuration, Setting};
 pub use control::{Answer, Control, ResultScope, Updates};
 pub use estimate::Estimate;
 pub use failure::{Code, Failure, Refusal};
@@ -45,6 +48,7 @@ pub use job::{
 };
 pub use login::{LoginLink, Secret};
 pub use peer::{Bootstrap, Connect, Connected, Peer};
+pub use quote::Quote;
 pub use report::{FailedTask, InputPart, Report, TaskResult, TaskState};
 pub use reputation::Reputation;
 pub use rules::{Pause, RuleCheck, Rules, SetMode};

@@ -3,6 +3,7 @@
 mod answer;
 mod api;
 mod body;
+mod config;
 mod fleet;
 mod guard;
 mod held;

@@ -1,9 +1,11 @@
 //! Answers the control API: most requests become a call into the event loop.
 
 mod blobs;
+mod config;
 mod files;
 mod fleet;
 mod programs;
+mod quote;
 mod receipts;
 mod rerun;
 mod rules;
@@ -27,8 +29,8 @@ use futures::{StreamExt, stream};
 use pocketmesh_api::{
     Answer, Blob, Bootstrap, CheckedPrograms, Chunk, Chunks, Code, Connected, Control, Failure,
     FileLists, JobCounts, JobDetail, JobPrograms, JobState, JobSummary, Offers, Peer, Provide,
-    Report, Reputation, ResultScope, Rules, SetMode, Status, Storage, SubmitJob, Submitted, Update,
-    Updates, Wallet, Work,
+    Quote, Report, Reputation, ResultScope, Rules, SetMode, Status, Storage, SubmitJob, Submitted,
+    Update, Updates, Wallet, Work,
 };
 use pocketmesh_blobs::{Durability, Store, store::GetError};
 use pocketmesh_network::{Multiaddr, PeerInfo};
@@ -119,6 +121,10 @@ impl Control for ControlServer {
 
     async fn compile_programs(&self, programs: JobPrograms) -> Answer<()> {
         programs::compile(self, &programs).await
+    }
+
+    async fn quote(&self, job: SubmitJob) -> Answer<Quote> {
+        quote::quote(self, job).await
     }
 
     async fn submit(&self, job: SubmitJob) -> Answer<Submitted> {

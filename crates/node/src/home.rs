@@ -8,6 +8,7 @@ pub mod address;
 mod config;
 mod create;
 mod key;
+mod manual;
 mod profile;
 mod socket;
 
@@ -114,6 +115,11 @@ pub enum EditError {
     Address(#[from] address::AddressError),
     #[error("{0} is not in the bootstrap list: `pocketmesh bootstrap list` shows it")]
     NotThere(String),
+    #[error("there is no setting `{0}`: `pocketmesh config list` shows all")]
+    NoSetting(String),
+    /// A setting cannot have this value.
+    #[error("{0}")]
+    Value(String),
     /// The configuration is invalid, or would become so.
     #[error(transparent)]
     Open(#[from] OpenError),
@@ -249,12 +255,10 @@ impl Home {
 
     /// Writes the settings of a profile into the configuration.
     pub fn apply_profile(&mut self, profile: Profile) -> Result<(), EditError> {
-        let path = self.config_path();
-        let text = profile
-            .apply(self.config_text()?)
-            .map_err(|error| OpenError::Config(path.clone(), error.into()))?;
-        self.load_config(&text)?;
-        atomic_file::edit(&path, text.as_bytes()).map_err(|error| EditError::Io(path, error))
+        profile
+            .settings()
+            .iter()
+            .try_for_each(|setting| self.change_setting(setting.key, Some(&setting.value)))
     }
 
     /// The file with the mode of `pocketmesh provide`, and today's traffic.
@@ -387,6 +391,13 @@ fn base_folder(variable: &str, default: &str) -> Option<PathBuf> {
 /// A path as a word of a command that people can copy.
 fn word(path: &Path) -> String {
     quoted(&path.to_string_lossy())
+}
+
+impl EditError {
+    /// The error for a key that names no setting.
+    pub fn no_setting(key: &str) -> Self {
+        Self::NoSetting(key.chars().take(64).flat_map(char::escape_debug).collect())
+    }
 }
 
 impl OpenError {

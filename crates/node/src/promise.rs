@@ -6,7 +6,7 @@ use crate::{clock::wall, driver::Driver};
 use pocketmesh_api::{CheckedBy, Cost, Promise, RefutedClaim};
 use pocketmesh_protocol::{
     jobs::{
-        plan::{BIG_TASKS_PER_WORKER, aim},
+        plan::{AuditPlan, BIG_TASKS_PER_WORKER, aim},
         view::JobView,
     },
     reputation::Windows,
@@ -44,11 +44,33 @@ pub fn promise(driver: &Driver, view: JobView<'_>) -> Promise {
         }
         Policy::Audited(target) => match view.plan().regime() {
             Regime::Small => of_small(target),
-            Regime::Middle => of_middle(view, target, seen, workers),
-            Regime::Big => of_big(view, target, seen, workers),
+            Regime::Middle => {
+                let fastest = view.share_of_the_fastest(share(aim(seen, target).saboteurs));
+                of_middle(view.plan(), target, seen, workers, fastest)
+            }
+            Regime::Big => of_big(view.plan(), target, seen, workers),
             Regime::Unknown if is_own(view) => of_own(target),
             Regime::Unknown => of_unknown(view, target, seen, workers),
         },
+    }
+}
+
+/// The error rate of a job that is not submitted yet, if it is too long for this device, and all
+/// connected peers work for it at the same pace.
+pub fn beforehand(driver: &Driver, tasks: u32, policy: Policy) -> Promise {
+    let target = match policy {
+        Policy::Replicas(seats) => return of_replicas(seats, assumed(Target::default())),
+        Policy::Audited(target) => target,
+    };
+    let seen = driver.peer.reputation().windows();
+    let mut plan = AuditPlan::new(tasks, policy);
+    plan.share_out(seen);
+    let workers = driver.peer.peers().count().clamp(1, plan.leases_max());
+    plan.outgrow(seen, workers);
+    if plan.regime() == Regime::Big {
+        of_big(&plan, target, seen, workers)
+    } else {
+        of_middle(&plan, target, seen, workers, assumed(target))
     }
 }
 
@@ -99,11 +121,18 @@ fn of_small(target: Target) -> Promise {
 
 /// There are too few tasks for each worker for audits alone, and too many to run here. Faults that
 /// are independent of each other are practically always caught, and the bound is for a clique.
-fn of_middle(view: JobView<'_>, target: Target, seen: Windows, workers: usize) -> Promise {
+/// `fastest` is the share of the seats that a clique of the fastest workers would get.
+fn of_middle(
+    plan: &AuditPlan,
+    target: Target,
+    seen: Windows,
+    workers: usize,
+    fastest: f64,
+) -> Promise {
     // Every task has two seats, so the same number of claims covers half as many results.
-    let (window, audits, _) = expected(view, target, seen, workers);
+    let (window, audits, _) = expected(plan, target, seen, workers);
     let saboteurs = aim(seen, target).saboteurs;
-    let fastest = Ppm((view.share_of_the_fastest(share(saboteurs)) * 1e6) as u32).max(saboteurs);
+    let fastest = Ppm((fastest * 1e6) as u32).max(saboteurs);
     let clique = sizing::replicas_bound(2, window, audits, fastest, AuditedBy::Requester);
     Promise {
         regime: CheckedBy::Audits(Regime::Middle),
@@ -118,8 +147,8 @@ fn of_middle(view: JobView<'_>, target: Target, seen: Windows, workers: usize) -
 }
 
 /// One peer runs each task, and some results are drawn after their delivery and run again.
-fn of_big(view: JobView<'_>, target: Target, seen: Windows, workers: usize) -> Promise {
-    let (window, audits, own) = expected(view, target, seen, workers);
+fn of_big(plan: &AuditPlan, target: Target, seen: Windows, workers: usize) -> Promise {
+    let (window, audits, own) = expected(plan, target, seen, workers);
     Promise {
         regime: CheckedBy::Audits(Regime::Big),
         error: Some(error_of(target)),
@@ -140,7 +169,7 @@ fn of_unknown(view: JobView<'_>, target: Target, seen: Windows, workers: usize) 
         return Promise {
             regime,
             auditors,
-            ..of_big(view, target, seen, workers)
+            ..of_big(view.plan(), target, seen, workers)
         };
     }
     // This device may confirm all results, or two peers run each task.
@@ -158,8 +187,7 @@ fn of_unknown(view: JobView<'_>, target: Target, seen: Windows, workers: usize) 
 }
 
 /// The expected results and audits of a window, and whether this peer does the audits.
-fn expected(view: JobView<'_>, target: Target, seen: Windows, workers: usize) -> (u32, u32, bool) {
-    let plan = view.plan();
+fn expected(plan: &AuditPlan, target: Target, seen: Windows, workers: usize) -> (u32, u32, bool) {
     let window = plan
         .window(u32::try_from(workers).unwrap_or(u32::MAX))
         .usual;

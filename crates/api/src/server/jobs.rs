@@ -26,6 +26,11 @@ pub(super) fn declare<C: Control>(api: &mut Api<C>) {
         "Compile programs",
         async |daemon, Json(programs)| daemon.compile_programs(programs).await,
     );
+    api.post(
+        "/v1/quote",
+        "Get the price and the promise of a job without submitting it",
+        async |daemon, Json(job)| daemon.quote(job).await,
+    );
     api.post("/v1/jobs", "Submit a job", async |daemon, Json(job)| {
         daemon.submit(job).await
     });

@@ -267,6 +267,17 @@ impl Control for Fake {
         self.check_programs(programs).await.map(drop)
     }
 
+    async fn quote(&self, job: SubmitJob) -> Answer<Quote> {
+        Ok(Quote {
+            tasks: 10,
+            starts_here: !job.mesh,
+            promise: promise(),
+            max_price: spending().max_price,
+            ceiling: spending().owed,
+            ask_above: None,
+        })
+    }
+
     async fn submit(&self, job: SubmitJob) -> Answer<Submitted> {
         if let Input::Range { start, end } = job.input
             && start >= end

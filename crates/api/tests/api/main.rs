@@ -1,6 +1,7 @@
 //! Tests the client and the server over a real socket, with a fake daemon that records requests.
 
 mod bounds;
+mod config;
 mod fake;
 mod fleet;
 mod held;

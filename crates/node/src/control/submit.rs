@@ -19,8 +19,7 @@ use pocketmesh_protocol::{
     Command, FanIn, FinalTask, Inputs, JobOptions, ReduceSpec, Reply, Submission,
 };
 use pocketmesh_types::{
-    BlobId, JobId, JobSpec, Output, PerGib, Price, UnixTime, job::Invalid, limits,
-    placeholder::escape,
+    BlobId, JobId, JobSpec, Output, PerGib, Price, UnixTime, limits, placeholder::escape,
 };
 use pocketmesh_wire::envelope;
 
@@ -32,6 +31,11 @@ const DEFAULT_PER_GIB: PerGib = PerGib(25_000);
 
 /// Accepts a job. When this returns, the job survives a restart.
 pub async fn submit(server: &ControlServer, request: SubmitJob) -> Answer<Submitted> {
+    hand_over(server, assemble(server, request).await?).await
+}
+
+/// Compiles the programs of a job, splits its input, and fills in the defaults.
+pub async fn assemble(server: &ControlServer, request: SubmitJob) -> Answer<PreparedJob> {
     require_journal(server).await?;
     server.require_room("no job can be accepted").await?;
     let limits = request.limits.resolve();
@@ -81,14 +85,13 @@ pub async fn submit(server: &ControlServer, request: SubmitJob) -> Answer<Submit
         epoch: wall(),
         nonce: nonce()?,
     };
-    let prepared = PreparedJob {
+    Ok(PreparedJob {
         inputs: divided.inputs(),
         job,
         reduce,
         options: options_of(server, request.mesh, request.deadline_ms),
         results: Vec::new(),
-    };
-    hand_over(server, prepared).await
+    })
 }
 
 /// A job whose programs, files and inputs are checked, and in the store.
@@ -101,6 +104,22 @@ pub struct PreparedJob {
     pub results: Vec<FinalTask>,
 }
 
+impl PreparedJob {
+    /// Checks the job, and that each level of its reduction can be a job too.
+    pub fn check(&self) -> Result<(), Refusal> {
+        self.job.check().map_err(Refusal::Bounds)?;
+        let Some(reduce) = &self.reduce else {
+            return Ok(());
+        };
+        let level = JobSpec {
+            name: format!("{}-reduce-99", self.job.name),
+            args: reduce.args.clone(),
+            ..self.job.clone()
+        };
+        level.check().map_err(Refusal::Bounds)
+    }
+}
+
 /// Checks and compiles the programs of a job. Returns the length of its program.
 pub async fn prepare(server: &ControlServer, programs: &JobPrograms) -> Answer<u64> {
     programs::check(server, programs).await?;
@@ -110,6 +129,7 @@ pub async fn prepare(server: &ControlServer, programs: &JobPrograms) -> Answer<u
 
 /// Passes a job to the protocol. When this returns, the job survives a restart.
 pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<Submitted> {
+    prepared.check()?;
     let PreparedJob {
         job,
         inputs,
@@ -117,7 +137,6 @@ pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<
         options,
         results,
     } = prepared;
-    check(&job, reduce.as_ref()).map_err(Refusal::Bounds)?;
     let id = JobId(envelope::id(&job.clone().into()));
     pins::pin_inputs(&server.store, &job, &id);
     server.store.pin(inputs.names().id, id.0);
@@ -143,20 +162,6 @@ pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<
         }
         other => Err(Failure::internal(format!("an unexpected reply: {other:?}"))),
     }
-}
-
-/// Checks the job, and that each level of its reduction can be a job too.
-fn check(job: &JobSpec, reduce: Option<&ReduceSpec>) -> Result<(), Invalid> {
-    job.check()?;
-    let Some(reduce) = reduce else {
-        return Ok(());
-    };
-    let level = JobSpec {
-        name: format!("{}-reduce-99", job.name),
-        args: reduce.args.clone(),
-        ..job.clone()
-    };
-    level.check()
 }
 
 /// Fails if the journal is damaged or has failed: the job would not survive a restart.

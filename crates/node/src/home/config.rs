@@ -97,6 +97,8 @@ impl Default for Api {
 pub struct OwnJobs {
     /// The number of their tasks to run at once, if set. 0 leaves all of them to other peers.
     pub cores: Option<u16>,
+    /// Clients ask before they submit a job that may cost more than this, in nano-credits.
+    pub ask_above: Option<u64>,
 }
 
 impl OwnJobs {

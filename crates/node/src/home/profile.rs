@@ -6,7 +6,6 @@ use super::config::{OwnJobs, Provide};
 use pocketmesh_types::limits;
 use serde::Serialize;
 use std::str::FromStr;
-use toml_edit::{DocumentMut, Item, TomlError};
 
 /// A kind of device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,23 +107,6 @@ impl Profile {
                 set("storage.quota", "\"100 GiB\"", "the most storage"),
             ],
         }
-    }
-
-    /// Writes the settings into the text of a configuration, each below its explanation.
-    pub(super) fn apply(self, text: String) -> Result<String, TomlError> {
-        self.settings().iter().try_fold(text, |text, setting| {
-            let (section, name) = setting.key.split_once('.').unwrap_or(("", setting.key));
-            let start = text.find(&format!("\n[{section}]")).unwrap_or(0);
-            let (head, rest) = text.split_at(start);
-            let rest = rest.replacen(&format!("\n# {name} = "), &format!("\n{name} = "), 1);
-            // If the owner has prepared the file, it may have the key already.
-            let mut document: DocumentMut =
-                format!("{head}{rest}").parse().or_else(|_| text.parse())?;
-            let keys = setting.key.split('.');
-            let item = keys.fold(document.as_item_mut(), |item, key| &mut item[key]);
-            *item = Item::Value(setting.value.parse()?);
-            Ok(document.to_string())
-        })
     }
 }
 

@@ -1,0 +1,52 @@
+//! The settings of `config.toml`, one by one.
+
+use crate::control::Answer;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::future::Future;
+
+/// One setting. Values are written as a person types them: as in TOML, but a text has no quotes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Setting {
+    /// With its section, such as `rules.run_on_batteries`.
+    pub key: String,
+    /// The value in the file, if there is one.
+    pub value: Option<String>,
+    /// The value that holds otherwise. Absent if the setting is off by default, or if its default
+    /// depends on the device.
+    pub default: Option<String>,
+    /// A valid value.
+    pub example: String,
+    /// What it means. Settings that belong together share this text.
+    pub help: String,
+}
+
+/// A request to change one setting.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ChangeSetting {
+    pub key: String,
+    /// Written like the value of a `Setting`. Without it, the default holds again.
+    pub value: Option<String>,
+}
+
+/// All settings of a daemon.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Configuration {
+    /// In the order of the file.
+    pub settings: Vec<Setting>,
+    /// The keys whose new values take effect only at the next start.
+    pub needs_restart: Vec<String>,
+}
+
+/// The requests for a daemon's settings; a part of [`Control`](crate::Control).
+pub trait ConfigControl: Send + Sync + 'static {
+    /// Returns all settings.
+    fn config(&self) -> impl Future<Output = Answer<Configuration>> + Send;
+
+    /// Checks, saves and applies a change. An invalid one leaves the file as it was.
+    fn change_config(
+        &self,
+        change: ChangeSetting,
+    ) -> impl Future<Output = Answer<Configuration>> + Send;
+}

@@ -1,0 +1,24 @@
+//! The price and the promise of a job that is not submitted yet.
+
+use crate::Promise;
+use pocketmesh_types::{Credits, Price};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// What a job means for its owner if strangers run all of its tasks: specs/api.md §4.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Quote {
+    pub tasks: u32,
+    /// Whether this device runs tasks too. With its fleet, it then finishes a job of less than a
+    /// minute alone, at no cost and without wrong results.
+    pub starts_here: bool,
+    /// The error rate if the peers that are connected now share the job.
+    pub promise: Promise,
+    /// The highest price of a seat, in nano-credits per gigafuel.
+    pub max_price: Price,
+    /// The cost if every task reaches its limits at the highest price, or the budget if that is
+    /// less. Most jobs cost far less. Only a budget is enforced.
+    pub ceiling: Credits,
+    /// The setting `jobs.ask_above`: with a higher ceiling, a client asks before it submits.
+    pub ask_above: Option<Credits>,
+}

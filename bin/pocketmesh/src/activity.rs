@@ -77,9 +77,9 @@ impl Activity {
         }
         self.line.set_length(bytes);
         // A template that does not parse is a bug, but no reason to stop an upload.
-        if let Ok(style) =
-            ProgressStyle::with_template("  {bar:28.cyan/blue} {bytes} of {total_bytes} uploaded")
-        {
+        if let Ok(style) = ProgressStyle::with_template(
+            "  {wide_bar:.cyan/blue} {bytes} of {total_bytes} uploaded",
+        ) {
             self.line.set_style(style.progress_chars("━╸─"));
         }
     }

@@ -1,6 +1,7 @@
 //! The command line, as clap parses it. Scripts rely on the names of commands and flags.
 
 mod blob;
+mod config;
 mod credit;
 mod exec;
 mod fleet;
@@ -11,14 +12,15 @@ mod testnet;
 
 pub use blob::Blob;
 use clap::{ArgAction, Args, Parser, Subcommand};
+pub use config::{Config, Key};
 pub use credit::{Ledger, Receipts, Wallet};
 pub use exec::Exec;
 pub use fleet::Fleet;
-pub use job::{Job, Rerun};
+pub use job::{Job, Logs, Rerun, Submit};
 use pocketmesh_node::home::Profile;
 use pocketmesh_node::sabotage::Sabotage;
 pub use provide::Provide;
-pub use run::{Run, Task};
+pub use run::{Run, Submitting, Task};
 use std::path::PathBuf;
 pub use testnet::{Cheats, Demo, Testnet};
 
@@ -90,6 +92,12 @@ pub enum Command {
     /// Choose when this device works for others
     #[command(subcommand)]
     Provide(Provide),
+    /// Show or change the settings
+    #[command(subcommand)]
+    Config(Config),
+    /// Back up the peer's identity, or restore it
+    #[command(subcommand)]
+    Key(Key),
     /// Check this machine: what it can provide, what is missing, and how to fix it
     Doctor,
     /// List the connected peers, or connect to one
@@ -107,7 +115,7 @@ pub enum Command {
     ///
     /// Needs no daemon, no data folder and no network, except to repeat a task of a job.
     Exec(Box<Exec>),
-    /// List, inspect, fetch, stop, repeat and remove jobs
+    /// Submit job files; list, watch, fetch, stop, repeat and remove jobs
     #[command(subcommand)]
     Job(Job),
     /// Store and fetch blobs: data named by its hash
@@ -136,6 +144,11 @@ pub enum Command {
     Testnet(Testnet),
     /// Run a demonstration: real peers, a real job, a saboteur and a picture
     Demo(Demo),
+    /// Write the manual pages of all commands
+    Man {
+        /// The folder for them, e.g. ~/.local/share/man/man1
+        dir: PathBuf,
+    },
     /// Print a shell's completion script
     Completions {
         /// The shell to complete for

@@ -2,6 +2,7 @@
 
 mod blob;
 mod bootstrap;
+mod config;
 mod daemon;
 mod demo;
 mod doctor;
@@ -21,11 +22,12 @@ mod testnet;
 mod upgrade;
 mod wallet;
 
-use crate::cli::{Cli, Command, Upgrade};
+use crate::cli::{Cli, Command, Key, Upgrade};
 use crate::context::Context;
-use crate::exit::{Exit, Outcome};
+use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use clap::CommandFactory;
+use std::path::Path;
 
 /// Runs the command given on the command line.
 pub async fn dispatch(cli: Cli) -> Outcome {
@@ -43,6 +45,9 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Status { why: true } => provide::why(&context).await,
         Command::Provide(command) => provide::set(&context, command).await,
         Command::Open { no_browser } => open::run(&context, no_browser).await,
+        Command::Config(command) => config::dispatch(&context, command).await,
+        Command::Key(Key::Export { file }) => identity::export(&context, &file),
+        Command::Key(Key::Import { file }) => identity::import(&context, &file),
         Command::Doctor => doctor::run(&context).await,
         Command::Peers(command) => peers::dispatch(&context, command).await,
         Command::Bootstrap(command) => bootstrap::dispatch(&context, command).await,
@@ -58,8 +63,21 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Upgrade(Upgrade::Check) => upgrade::check(&context),
         Command::Testnet(args) => testnet::run(&context, args).await,
         Command::Demo(args) => demo::run(&context, args).await,
+        Command::Man { dir } => man(&dir),
         Command::Completions { shell } => completions(shell),
     }
+}
+
+fn man(dir: &Path) -> Outcome {
+    std::fs::create_dir_all(dir)
+        .and_then(|()| clap_mangen::generate_to(Cli::command(), dir))
+        .map_err(|error| {
+            let dir = dir.display();
+            Error::failed(format!(
+                "cannot write to {dir}: {error}; name another folder"
+            ))
+        })?;
+    Ok(Exit::Complete)
 }
 
 fn completions(shell: clap_complete::Shell) -> Outcome {

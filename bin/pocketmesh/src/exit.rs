@@ -1,9 +1,11 @@
-//! How a command ends: one of five exit codes, and at most one line on standard error.
+//! How a command ends: one of six exit codes, and at most one line on standard error.
 
+use console::style;
 use pocketmesh_api::{ClientError, Failure};
 use pocketmesh_node::home::{EditError, InitError, OpenError, address::AddressError};
 use std::fmt;
 use std::io;
+use std::path::Path;
 use std::process::ExitCode;
 
 /// The exit codes. Scripts rely on them.
@@ -19,6 +21,8 @@ pub enum Exit {
     Partial,
     /// 4: no daemon is running.
     NoDaemon,
+    /// 130: Ctrl-C or a signal ended the command.
+    Interrupted,
 }
 
 impl From<Exit> for ExitCode {
@@ -29,6 +33,7 @@ impl From<Exit> for ExitCode {
             Exit::Usage => 2,
             Exit::Partial => 3,
             Exit::NoDaemon => 4,
+            Exit::Interrupted => 130,
         }
         .into()
     }
@@ -62,6 +67,32 @@ impl Error {
         }
     }
 
+    /// Ctrl-C or a signal has ended the command. `message` says what became of its work.
+    pub fn interrupted(message: impl fmt::Display) -> Self {
+        Self {
+            exit: Exit::Interrupted,
+            message: Some(message.to_string()),
+        }
+    }
+
+    /// A file that the person has named cannot be read. `what` is its role, such as "the input".
+    pub fn unreadable(what: &str, path: &Path, error: &io::Error) -> Self {
+        let why = match error.kind() {
+            io::ErrorKind::NotFound => "there is no such file, so check the path".into(),
+            io::ErrorKind::IsADirectory => "it is a folder, so name a file in it".into(),
+            _ => format!("{error}; check the path and its permissions"),
+        };
+        Self::usage(format!("cannot read {what} {}: {why}", path.display()))
+    }
+
+    /// Adds the place of the mistake, such as `job.toml:7`.
+    pub fn at(self, place: &str) -> Self {
+        Self {
+            message: self.message.map(|message| format!("{place}: {message}")),
+            ..self
+        }
+    }
+
     /// Adds what the person can do now.
     pub fn advise(self, advice: impl fmt::Display) -> Self {
         Self {
@@ -85,7 +116,12 @@ impl Error {
     pub fn report(self) -> ExitCode {
         if let Some(message) = self.message {
             use io::Write;
-            let line = format!("error: {}", crate::terminal::one_line(&message));
+            let label = match self.exit {
+                Exit::Interrupted => style("interrupted:").yellow(),
+                _ => style("error:").red(),
+            };
+            let message = crate::terminal::one_line(&message);
+            let line = format!("{} {message}", label.bold().for_stderr());
             let folded = crate::fold::for_stream(io::stderr(), &line);
             // Standard error may be closed too.
             let _ = writeln!(io::stderr(), "{folded}");

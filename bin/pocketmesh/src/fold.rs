@@ -1,6 +1,7 @@
 //! Folds lines that are too long for a terminal, so that columns stay columns and commands can
 //! still be copied. Files and pipes get each line in one piece.
 
+use console::measure_text_width;
 use std::os::fd::AsFd;
 
 /// The narrowest column that text is folded into.
@@ -17,13 +18,16 @@ pub fn for_stream(stream: impl AsFd, text: &str) -> String {
 
 /// Folds one line. It continues under its last column, which begins after two spaces. If that
 /// column is too narrow, all of its text goes below.
-fn fold(line: &str, width: usize) -> String {
+pub fn fold(line: &str, width: usize) -> String {
+    if measure_text_width(line) <= width {
+        return line.to_owned();
+    }
     let (columns, text) = line.split_at(line.rfind("  ").map_or(0, |gap| gap + 2));
-    let mut used = columns.chars().count();
+    let mut used = measure_text_width(columns);
     let is_column = used > 0 && used + COLUMN_MIN <= width;
     let indent = if is_column { used } else { 2 };
     let mut folded = columns.to_owned();
-    if used > 0 && !is_column && line.chars().count() > width {
+    if used > 0 && !is_column {
         let below = fold(&format!("  {text}"), width.max(indent + COLUMN_MIN));
         return format!("{}\n{below}", columns.trim_end());
     }
@@ -33,12 +37,12 @@ fn fold(line: &str, width: usize) -> String {
         character == ' ' && !is_command
     });
     for word in words {
-        if used > indent && used + word.trim_end().chars().count() > width {
+        if used > indent && used + measure_text_width(word.trim_end()) > width {
             folded = format!("{}\n{:indent$}", folded.trim_end(), "");
             used = indent;
         }
         folded += word;
-        used += word.chars().count();
+        used += measure_text_width(word);
     }
     folded
 }

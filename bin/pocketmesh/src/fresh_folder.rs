@@ -47,8 +47,11 @@ impl FreshFolder {
     /// fails if the files could not be written there.
     pub fn begin(dir: &Path) -> Result<Self, Error> {
         let shown = dir.display();
-        let cannot =
-            |error: io::Error| Error::usage(format!("cannot put the result into {shown}: {error}"));
+        let cannot = |error: io::Error| {
+            Error::usage(format!(
+                "cannot put the result into {shown}: {error}; name another folder"
+            ))
+        };
         let is_new = match fs::create_dir(dir) {
             // Only this shows that a folder with this name can be made here.
             Ok(()) => fs::remove_dir(dir).map(|()| true).map_err(cannot)?,

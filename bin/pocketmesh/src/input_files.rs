@@ -58,7 +58,7 @@ impl Placement {
         let place = names.join("/");
         if !place.is_empty() && !tree::is_path(&place) {
             return Err(Error::usage(format!(
-                "cannot place {} under /in: {}",
+                "cannot place {} under /in: {}; change DST",
                 source.display(),
                 TreeError::Path(place)
             )));
@@ -150,17 +150,20 @@ fn check_places(files: &[InputFile]) -> Result<(), Error> {
         },
     };
     let tree = Tree::new(files.iter().map(file).collect());
-    tree.map(drop)
-        .map_err(|error| Error::usage(format!("cannot place these files under /in: {error}")))
+    tree.map(drop).map_err(|error| {
+        Error::usage(format!(
+            "cannot place these files under /in: {error}; change DST"
+        ))
+    })
 }
 
 fn cannot_read(path: &Path, error: &io::Error) -> Error {
-    Error::usage(format!("cannot read the input {}: {error}", path.display()))
+    Error::unreadable("the input", path, error)
 }
 
 fn too_large(path: &Path) -> Error {
     Error::usage(format!(
-        "the input {} is larger than {} MiB",
+        "the input {} is larger than {} MiB: cut it into several files",
         path.display(),
         BLOB_BYTES_MAX >> 20
     ))

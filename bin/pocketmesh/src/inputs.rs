@@ -5,7 +5,7 @@ use crate::exit::Error;
 use crate::input_files::{InputFiles, Placement};
 use crate::sources::{self, Source};
 use pocketmesh_types::{Placeholder, placeholder, tree};
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
@@ -54,6 +54,15 @@ impl InputArgs {
             }
         }
         Ok(args)
+    }
+
+    /// Whether a value of `-i` may name files in `folder`, which is absolute and need not exist.
+    pub fn may_read(value: &Path, folder: &Path) -> bool {
+        let (source, _) = split(value);
+        let is_plain = |part: &&OsStr| !sources::pattern::is_pattern(&part.to_string_lossy());
+        let start: PathBuf = source.iter().take_while(is_plain).collect();
+        std::path::absolute(Path::new(".").join(start))
+            .is_ok_and(|start| start.starts_with(folder) || folder.starts_with(start))
     }
 
     /// Whether anything goes to the tasks' standard input.

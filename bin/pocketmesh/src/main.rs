@@ -2,7 +2,7 @@
 //!
 //! This crate makes no decisions about the mesh. A command checks its arguments, asks the daemon
 //! through `pocketmesh-api`, and prints the answer. Every failure is one line on standard error and
-//! one of five exit codes.
+//! one of six exit codes.
 
 mod activity;
 mod cli;
@@ -14,6 +14,7 @@ mod fold;
 mod fresh_folder;
 mod input_files;
 mod inputs;
+mod job_files;
 mod mesh;
 mod output;
 mod quantity;

@@ -75,7 +75,7 @@ pub fn confidence(text: &str) -> Result<u32, String> {
         ),
         Ok(error) if error <= ERROR_PPB_MAX => Ok(error),
         _ => Err(format!(
-            "it must be at least {}",
+            "write at least {}",
             1.0 - f64::from(ERROR_PPB_MAX) / 1e9
         )),
     }
@@ -90,7 +90,7 @@ pub fn saboteurs(text: &str) -> Result<u32, String> {
         .ok()
         .filter(|&share| share <= SABOTEURS_PPM_MAX);
     share.ok_or_else(|| {
-        format!("it may be at most {most}%: no check withstands a majority of saboteurs")
+        format!("write at most {most}%, because no check withstands a majority of saboteurs")
     })
 }
 

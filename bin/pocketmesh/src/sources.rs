@@ -25,7 +25,6 @@ const NAME_BYTES_MAX: usize = 80;
 /// A program file that begins like a WebAssembly module.
 #[derive(Debug)]
 pub struct Program {
-    pub path: PathBuf,
     /// The file's name without its extension.
     pub name: String,
     pub bytes: Chunk,
@@ -37,8 +36,7 @@ impl Program {
     pub fn read(path: &Path, what: &str) -> Result<Self, Error> {
         require_local(path)?;
         let shown = path.display();
-        let cannot =
-            |error: io::Error| Error::usage(format!("cannot read {what} {shown}: {error}"));
+        let cannot = |error| Error::unreadable(what, path, &error);
         let file = std::fs::File::open(path).map_err(cannot)?;
         let mut bytes = Vec::new();
         file.take(PROGRAM_BYTES_MAX + 1)
@@ -46,7 +44,7 @@ impl Program {
             .map_err(cannot)?;
         if bytes.len() as u64 > PROGRAM_BYTES_MAX {
             return Err(Error::usage(format!(
-                "{what} {shown} is larger than {} MiB",
+                "{what} {shown} is larger than {} MiB: build it with optimisation, and strip it",
                 PROGRAM_BYTES_MAX >> 20
             )));
         }
@@ -58,7 +56,6 @@ impl Program {
             .map(|stem| stem.to_string_lossy().into_owned())
             .unwrap_or_default();
         Ok(Self {
-            path: path.into(),
             name,
             bytes: bytes.into(),
         })
@@ -67,7 +64,6 @@ impl Program {
     /// A program that is part of this binary.
     pub fn embedded(name: &str, bytes: &'static [u8]) -> Self {
         Self {
-            path: format!("{name}.wasm").into(),
             name: name.into(),
             bytes: Chunk::from_static(bytes),
         }
@@ -85,7 +81,7 @@ impl Program {
 fn why_not_a_module(bytes: &[u8]) -> Option<&'static str> {
     let starts_as_text = || bytes.iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b'(');
     match bytes {
-        [] => Some("is empty"),
+        [] => Some("is empty: build it again"),
         [0, b'a', b's', b'm', 1, 0, 0, 0, ..] => None,
         [0, b'a', b's', b'm', _, _, 1, 0, ..] => Some(
             "is a WebAssembly component, not a module: build it for wasm32-wasip1 (WASI preview 1)",
@@ -127,7 +123,9 @@ fn find(path: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
     let shown = path.display();
     if path.as_os_str() == "-" {
         if sources.contains(&Source::Stdin) {
-            return Err(Error::usage("standard input (`-`) can be read only once"));
+            return Err(Error::usage(
+                "standard input (`-`) can be read only once: remove the second `-`",
+            ));
         }
         sources.push(Source::Stdin);
         return Ok(());
@@ -138,7 +136,7 @@ fn find(path: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
             walk(path, sources)?;
             if sources.len() == before {
                 return Err(Error::usage(format!(
-                    "there is no file in the folder {shown}"
+                    "there is no file in the folder {shown}: name another input"
                 )));
             }
         }
@@ -151,7 +149,9 @@ fn find(path: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
                 file(&path, sources)?;
             }
             if sources.len() == before {
-                return Err(Error::usage(format!("no file matches the pattern {shown}")));
+                return Err(Error::usage(format!(
+                    "no file matches the pattern {shown}: check it with `ls`"
+                )));
             }
         }
         (Err(error), _) => return Err(cannot_read(path, &error)),
@@ -221,7 +221,7 @@ fn file(path: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
     } else if sources.contains(&source) {
         // Opening a pipe takes its content from the upload, so it is not tried here.
         return Err(Error::usage(format!(
-            "the pipe {} can be read only once",
+            "the pipe {} can be read only once: save it to a file first",
             path.display()
         )));
     }
@@ -230,7 +230,7 @@ fn file(path: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
 }
 
 fn cannot_read(path: &Path, error: &io::Error) -> Error {
-    Error::usage(format!("cannot read the input {}: {error}", path.display()))
+    Error::unreadable("the input", path, error)
 }
 
 /// The length of a file in bytes. `None` if only reading it tells: that holds for pipes, devices,

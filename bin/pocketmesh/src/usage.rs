@@ -1,8 +1,24 @@
 //! Reports errors in the command line itself: one line, like every other error.
 
+use crate::cli::Cli;
 use crate::exit::{Error, Exit};
-use clap::error::ErrorKind;
+use clap::CommandFactory;
+use clap::error::{ContextKind, ErrorKind};
+use std::error::Error as _;
+use std::num::ParseIntError;
 use std::process::ExitCode;
+
+/// Commands that people know from other programs, and ours for the same purpose.
+const SYNONYMS: [(&str, &str); 8] = [
+    ("start", "daemon"),
+    ("serve", "daemon"),
+    ("dashboard", "open"),
+    ("logs", "job logs"),
+    ("submit", "job submit"),
+    ("wait", "job watch"),
+    ("cancel", "job stop"),
+    ("pause", "provide pause"),
+];
 
 /// Prints help and versions as clap formats them, and everything else as one line.
 pub fn show(error: &clap::Error) -> ExitCode {
@@ -16,63 +32,87 @@ pub fn show(error: &clap::Error) -> ExitCode {
             let _ = error.print();
             Exit::Usage.into()
         }
-        _ => Error::usage(line(&error.render().to_string())).report(),
+        _ => Error::usage(line(error, &command())).report(),
     }
 }
 
-/// clap's message as one line, followed by the command whose help explains more.
-fn line(rendered: &str) -> String {
-    let (message, usage) = rendered.split_once("Usage: ").unwrap_or((rendered, ""));
-    let message = message
-        .split("For more information")
-        .next()
-        .unwrap_or_default();
-    let words: Vec<_> = message
-        .strip_prefix("error: ")
-        .unwrap_or(message)
-        .split_whitespace()
-        .collect();
-    let command: Vec<_> = usage
-        .split_whitespace()
-        .take_while(|word| !word.starts_with(['[', '<', '-']))
-        .collect();
-    let command = if command.is_empty() {
-        "pocketmesh".into()
-    } else {
-        command.join(" ")
+/// The command that the arguments of this process name, such as `pocketmesh job get`.
+fn command() -> String {
+    let root = Cli::command();
+    let mut command = &root;
+    let mut names = vec![root.get_name()];
+    for word in std::env::args_os().skip(1) {
+        if let Some(inner) = command.find_subcommand(word) {
+            names.push(inner.get_name());
+            command = inner;
+        }
+    }
+    names.join(" ")
+}
+
+/// Says what is wrong, and what to do.
+fn line(error: &clap::Error, command: &str) -> String {
+    let part = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let help = format!("see `{command} --help`");
+    let suggest = |kind| match part(kind).rsplit(", ").next() {
+        None | Some("") => help.clone(),
+        Some(best) => format!("try `{best}`, or {help}"),
     };
-    format!(
-        "{}; see `{command} --help`",
-        words.join(" ").trim_end_matches(['.', ';'])
-    )
+    let arg = part(ContextKind::InvalidArg);
+    let other = part(ContextKind::PriorArg);
+    match error.kind() {
+        ErrorKind::InvalidSubcommand => {
+            let name = part(ContextKind::InvalidSubcommand);
+            let advice = match SYNONYMS.iter().find(|(theirs, _)| *theirs == name) {
+                Some((_, ours)) => format!("use `pocketmesh {ours}`"),
+                None => suggest(ContextKind::SuggestedSubcommand),
+            };
+            format!("there is no command `{name}`: {advice}")
+        }
+        ErrorKind::MissingSubcommand => {
+            format!(
+                "`{command}` needs a command: add one of {}",
+                part(ContextKind::ValidSubcommand)
+            )
+        }
+        ErrorKind::UnknownArgument => {
+            let mut advice = suggest(ContextKind::SuggestedArg);
+            if advice == help && matches!(command, "pocketmesh run" | "pocketmesh exec") {
+                advice = format!("put the program's arguments after `--`, or {help}");
+            }
+            format!("unexpected argument `{arg}`: {advice}")
+        }
+        ErrorKind::MissingRequiredArgument => {
+            format!("an argument is missing: add {arg}, or {help}")
+        }
+        ErrorKind::ArgumentConflict if arg == other => format!("`{arg}` is repeated: give it once"),
+        ErrorKind::ArgumentConflict => {
+            format!("`{arg}` cannot be used with `{other}`: remove one of them")
+        }
+        ErrorKind::InvalidValue | ErrorKind::ValueValidation => {
+            match &*part(ContextKind::InvalidValue) {
+                "" => format!("`{arg}` has no value: add one, or {help}"),
+                value => format!(
+                    "invalid value `{value}` for `{arg}`: {}",
+                    why_invalid(error)
+                ),
+            }
+        }
+        _ => {
+            let rendered = error.render().to_string();
+            let message = rendered.lines().next().unwrap_or_default();
+            format!("{}: {help}", message.trim_start_matches("error: "))
+        }
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::cli::Cli;
-    use clap::Parser;
-
-    fn message(args: &[&str]) -> String {
-        let args = std::iter::once(&"pocketmesh").chain(args);
-        line(
-            &Cli::try_parse_from(args)
-                .map(drop)
-                .expect_err("bad usage")
-                .render()
-                .to_string(),
-        )
-    }
-
-    #[test]
-    fn an_error_is_one_line_that_names_the_mistake() {
-        assert_eq!(
-            message(&["job", "describe"]),
-            "the following required arguments were not provided: <JOB>; see `pocketmesh job \
-             describe --help`"
-        );
-        assert!(message(&["run", "a.wasm", "--replikas", "3"]).contains("--replikas"));
-        assert!(message(&["nonsense"]).contains("nonsense"));
-        assert!(!message(&["run", "a.wasm", "--range", "x"]).contains('\n'));
+/// Says what to write in the place of a value that the parser has refused.
+pub fn why_invalid(error: &clap::Error) -> String {
+    let choices = error.get(ContextKind::ValidValue).map(ToString::to_string);
+    match (error.source(), choices) {
+        (Some(why), _) if why.is::<ParseIntError>() => "write a whole number".into(),
+        (Some(why), _) => why.to_string(),
+        (None, Some(choices)) if !choices.is_empty() => format!("write one of {choices}"),
+        (None, _) => "write a value that is not empty".into(),
     }
 }

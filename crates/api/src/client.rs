@@ -59,14 +59,14 @@ pub struct Client {
 pub enum ClientError {
     #[error("no daemon is running for {0}: start it with `pocketmesh daemon --data-dir {0}`")]
     NoDaemon(String),
-    #[error("the daemon of {0} belongs to another user")]
+    #[error("the daemon of {0} belongs to another user: run this command as that user")]
     NotOurs(String),
     /// The daemon refused the request or failed, and says why.
     #[error(transparent)]
     Failed(#[from] Failure),
     #[error("the daemon did not answer within {} s: see its log", .0.as_secs())]
     Slow(Duration),
-    #[error("the daemon closed the connection: {0}")]
+    #[error("the daemon closed the connection: {0}; see its log")]
     BrokeOff(String),
     /// This version does not understand the answer.
     #[error("the daemon's answer cannot be understood: {0}; is it of the same version?")]

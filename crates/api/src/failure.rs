@@ -129,7 +129,10 @@ impl Failure {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The bytes do not start as a WebAssembly core module does, or they do not validate.
-    #[error("{what} is not a program the mesh can run: {why}")]
+    #[error(
+        "{what} is not a program the mesh can run: {why}; build it as a command for \
+         wasm32-wasip1"
+    )]
     BadProgram {
         /// "the program" or "the reduce program".
         what: &'static str,
@@ -147,7 +150,7 @@ pub enum Refusal {
         module: String,
         name: String,
     },
-    #[error("the input is empty: there is nothing to split into tasks")]
+    #[error("the input is empty: name one with content, so that there is a task to run")]
     EmptyInput,
     /// `start >= end`.
     #[error(
@@ -160,7 +163,7 @@ pub enum Refusal {
         end: u64,
     },
     /// The job would have more tasks, or more parts, than a job may have.
-    #[error("the job would have {tasks} tasks; at most {max} are allowed: use larger parts")]
+    #[error("the job would have {tasks} tasks; at most {max} are allowed: give each more work")]
     TooManyTasks { tasks: u64, max: u64 },
     /// A part is larger than a blob may be.
     #[error("a part of the input has {len} bytes; at most {max} are allowed: split it more finely")]
@@ -201,7 +204,7 @@ pub enum Refusal {
          the file"
     )]
     InputTaken(String),
-    #[error("{0}")]
+    #[error("{0}; change that and submit the job again")]
     Bounds(#[from] pocketmesh_types::job::Invalid),
 }
 

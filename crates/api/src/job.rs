@@ -14,6 +14,8 @@ pub struct JobSummary {
     pub state: JobState,
     /// The number of tasks, without those of the reduction.
     pub tasks: u32,
+    /// The value of `{index}` in the first task.
+    pub first_index: u64,
     /// Tasks whose result is final.
     pub done: u32,
     /// Tasks whose result was delivered, but is held until the audits of its window agree.
@@ -28,6 +30,8 @@ pub struct JobSummary {
     pub executions: u64,
     /// Executions by this peer itself.
     pub own_runs: u64,
+    /// What the tasks have cost so far.
+    pub owed: Credits,
     pub regime: CheckedBy,
     pub created: UnixTime,
     /// When the job became final.

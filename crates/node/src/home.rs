@@ -7,6 +7,7 @@
 pub mod address;
 mod config;
 mod create;
+mod export;
 mod key;
 mod manual;
 mod profile;
@@ -99,7 +100,11 @@ pub enum OpenError {
         /// The version in the folder's file.
         version: String,
     },
-    #[error("{path}: {error}", path = .0.display(), error = .1)]
+    #[error(
+        "{path}: {error}; correct it with `pocketmesh config edit`",
+        path = .0.display(),
+        error = .1
+    )]
     Config(PathBuf, #[source] ConfigError),
     #[error(transparent)]
     Key(#[from] KeyError),
@@ -237,7 +242,12 @@ impl Home {
 
     /// The path of the configuration.
     pub fn config_path(&self) -> PathBuf {
-        self.dir.join(CONFIG)
+        Self::config_of(&self.dir)
+    }
+
+    /// The same for the data folder `dir`, even if it cannot be opened.
+    pub fn config_of(dir: &Path) -> PathBuf {
+        dir.join(CONFIG)
     }
 
     /// Reads the text of the configuration.

@@ -125,7 +125,7 @@ fn per_execution(view: JobView<'_>) -> Option<Credits> {
 
 /// The accepted work, plus the fees of the leases: those that are paid while the job runs, and all
 /// that will be paid once it has ended.
-fn owed(driver: &Driver, view: JobView<'_>) -> Credits {
+pub fn owed(driver: &Driver, view: JobView<'_>) -> Credits {
     let settlement = driver.peer.settlement();
     let work = sum(view.workers().into_iter().map(|worker| worker.owed));
     let so_far = work.max(settlement.paid_for(&view.id()));

@@ -34,8 +34,8 @@ pub enum Receipts {
     },
     /// Write a job's receipts to a file
     Export {
-        /// The job's full id
-        job: pocketmesh_types::JobId,
+        /// The job's id, or its first digits
+        job: String,
         /// The file to write; it must not exist
         #[arg(short, long, value_name = "FILE", default_value = "receipts.cbor")]
         output: PathBuf,

@@ -1,12 +1,36 @@
 //! The commands for submitted jobs, as clap parses them.
 
-use super::Task;
+use super::{Submitting, Task};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
 /// `job`
 #[derive(Debug, Subcommand)]
 pub enum Job {
+    /// Run the job in a file, or several steps one after the other
+    ///
+    /// The file is TOML, and its keys are the flags of `run`. `run --dry-run` prints one. Paths in
+    /// it are relative to its folder.
+    Submit(Submit),
+    /// Print the JSON schema of job files, for editors
+    Schema,
+    /// Follow a job to its end and fetch its result, as `run` does
+    Watch {
+        /// The job's id, or at least its first six digits
+        job: String,
+        /// Write the result to this folder, which must be empty or new
+        #[arg(short, long, value_name = "DIR")]
+        output: Option<PathBuf>,
+    },
+    /// Print what the tasks wrote, as far as their results are final
+    Logs(Logs),
+    /// Show what happened to a job, and when
+    ///
+    /// The daemon keeps the latest events of each job until it stops.
+    History {
+        /// The job's id, or at least its first six digits
+        job: String,
+    },
     /// List all jobs, newest first
     List {
         /// Show also how much of the disk is kept because of each job
@@ -46,6 +70,35 @@ pub enum Job {
         #[arg(required = true, value_name = "JOB")]
         jobs: Vec<String>,
     },
+}
+
+/// `job submit`
+#[derive(Debug, Args)]
+pub struct Submit {
+    /// The job file
+    #[arg(value_name = "FILE.toml")]
+    pub file: PathBuf,
+    /// Write the result of the last step to this folder, which must be empty or new
+    #[arg(short, long, value_name = "DIR", conflicts_with_all = ["detach", "id_only"])]
+    pub output: Option<PathBuf>,
+    /// Begin with this step, because the results of those before it are there already
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    pub from: usize,
+    #[command(flatten)]
+    pub submitting: Submitting,
+}
+
+/// `job logs`
+#[derive(Debug, Args)]
+pub struct Logs {
+    /// The job's id, or at least its first six digits
+    pub job: String,
+    /// Wait for further tasks until the job ends
+    #[arg(short, long)]
+    pub follow: bool,
+    /// Print only this task, without its number before each line
+    #[arg(long, value_name = "N")]
+    pub task: Option<u64>,
 }
 
 /// `job rerun`

@@ -1,4 +1,5 @@
-//! The arguments of `run`, as clap parses them.
+//! The arguments of `run`, as clap parses them. They are also the keys of a job file, which have
+//! the names of these fields.
 
 use crate::quantity;
 use clap::Args;
@@ -115,15 +116,8 @@ pub struct Run {
     pub deadline: Option<Duration>,
     #[command(flatten)]
     pub task: Task,
-    /// Submit the job and return at once
-    #[arg(long)]
-    pub detach: bool,
-    /// Submit the job and print only its id
-    #[arg(long)]
-    pub id_only: bool,
-    /// Print the job as TOML without running it
-    #[arg(long, conflicts_with_all = ["detach", "id_only"])]
-    pub dry_run: bool,
+    #[command(flatten)]
+    pub submitting: Submitting,
     /// Arguments for the program, after `--`
     ///
     /// `{index}` becomes the task's number. `{input}` becomes the path of a file under /in that
@@ -131,6 +125,23 @@ pub struct Run {
     /// `{index}`, and all other braces stay as they are.
     #[arg(last = true, value_name = "ARGS")]
     pub args: Vec<String>,
+}
+
+/// The flags that `run` and `job submit` share, and that no job file can set.
+#[derive(Debug, Clone, Copy, Args)]
+pub struct Submitting {
+    /// Do not ask, even if the job may cost more than the setting jobs.ask_above
+    #[arg(short, long)]
+    pub yes: bool,
+    /// Submit the job and return at once
+    #[arg(long)]
+    pub detach: bool,
+    /// Submit the job and print only its id
+    #[arg(long)]
+    pub id_only: bool,
+    /// Check the job without running it; `run` also prints it as a job file
+    #[arg(long, conflicts_with_all = ["detach", "id_only"])]
+    pub dry_run: bool,
 }
 
 /// How results are verified: by audits after delivery, or by replicas.
@@ -151,7 +162,7 @@ pub struct Trust {
     pub audit: Option<Auditors>,
     /// Use replicas instead of audits: K unrelated peers run each task and must agree
     #[arg(long, value_name = "K", conflicts_with_all = ["confidence", "assume_saboteurs", "audit"],
-        value_parser = clap::value_parser!(u8).range(1..=i64::from(REPLICAS_MAX)))]
+        value_parser = replicas)]
     pub replicas: Option<u8>,
 }
 
@@ -206,6 +217,15 @@ fn variable(text: &str) -> Result<(String, String), String> {
     }
 }
 
+/// Parses the number of replicas.
+fn replicas(text: &str) -> Result<u8, String> {
+    let count = text
+        .parse()
+        .ok()
+        .filter(|count| (1..=REPLICAS_MAX).contains(count));
+    count.ok_or_else(|| format!("write a number from 1 to {REPLICAS_MAX}"))
+}
+
 /// Parses who audits.
 fn auditors(text: &str) -> Result<Auditors, String> {
     Auditors::of_name(text).ok_or_else(|| "write own, mesh or auto".into())
@@ -241,6 +261,22 @@ mod tests {
         for bad in ["", "A", "=b"] {
             assert!(variable(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn the_flags_for_trust_select_a_policy() {
+        let trust = Trust {
+            confidence: Some(100),
+            assume_saboteurs: Some(3),
+            audit: None,
+            replicas: None,
+        };
+        let target = Target {
+            error_ppb: 100,
+            saboteurs_ppm: 3,
+            by: Auditors::Auto,
+        };
+        assert_eq!(trust.policy(), Policy::Audited(target));
     }
 
     #[test]

@@ -108,7 +108,7 @@ fn list(context: &Context, held: &HeldBlobs) -> Result<(), Error> {
         ]);
     }
     let sent: u64 = held.sent.iter().map(|one| one.bytes).sum();
-    output::text(format!(
+    output::page(format!(
         "{table}{} of {} used, {} of it pinned; {} sent to {} since the daemon started",
         Size(held.used),
         Size(held.quota),

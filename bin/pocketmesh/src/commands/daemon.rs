@@ -81,7 +81,22 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
     // Some threads may still use the folder. The system releases the lock when this process has
     // ended, and `stop` and the next daemon wait for that.
     std::mem::forget(folder.lock);
-    ended.map(|()| Exit::Complete).map_err(Error::failed)
+    ended
+        .map(|()| Exit::Complete)
+        .map_err(|error| explain(context, &error))
+}
+
+/// Adds a next step to the errors that name none.
+fn explain(context: &Context, error: &RunError) -> Error {
+    let failed = Error::failed(error);
+    match error {
+        RunError::Key(_) | RunError::Address(_) => failed,
+        RunError::Network(_) => failed.advise("check --listen and `listen` in config.toml"),
+        _ => failed.advise(format!(
+            "check this machine with `{} doctor`",
+            context.program
+        )),
+    }
 }
 
 /// Makes the daemon return wrong results, and says so.

@@ -4,7 +4,7 @@ use crate::cli::Fleet;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
-use crate::table::Table;
+use crate::table::{self, Table};
 use pocketmesh_api::{self as api, FleetChange, InviteDevice};
 use pocketmesh_types::limits::FLEET_INVITATION_LIFE;
 use qrcode::{EcLevel, QrCode, render::unicode::Dense1x2};
@@ -76,7 +76,7 @@ fn table(fleet: &api::Fleet) -> Table {
             .collect();
         table.row([
             member.name.clone(),
-            member.peer.to_string(),
+            table::peer(&member.peer),
             notes.join(", "),
         ]);
     }

@@ -1,11 +1,12 @@
-//! `init`, `id` and `version`, which need no daemon.
+//! `init`, `key`, `id` and `version`, which need no daemon.
 
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use pocketmesh_node::Home;
-use pocketmesh_node::home::{InitOptions, Profile, Setting, Size};
+use pocketmesh_node::home::{InitOptions, KeyError, Profile, Setting, Size};
 use serde_json::json;
+use std::path::Path;
 
 /// Creates a new peer.
 pub fn init(context: &Context, network: Option<String>, profile: Option<Profile>) -> Outcome {
@@ -46,7 +47,7 @@ fn show(context: &Context, home: &Home, created: bool, settings: &[Setting]) -> 
         "this folder already holds a peer; nothing was changed\n"
     };
     let welcome = welcome(context, home, &peer.to_string(), settings);
-    output::text(format!("{already}{welcome}"))?;
+    output::page(format!("{already}{welcome}"))?;
     Ok(Exit::Complete)
 }
 
@@ -95,6 +96,37 @@ fn profile_lines(settings: &[Setting]) -> String {
         )
         .collect();
     format!("\n  the profile has set:\n{lines}\n")
+}
+
+/// Writes the peer's key to a new file.
+pub fn export(context: &Context, file: &Path) -> Outcome {
+    let shown = file.display();
+    context
+        .home()?
+        .export_key(file)
+        .map_err(|error| match error {
+            KeyError::Exists(_) => Error::usage(format!("{shown} exists already: name a new file")),
+            error => Error::failed(error),
+        })?;
+    context.note(format!(
+        "keep {shown} secret: with it, anybody can act as this peer\n\
+         to keep your accounts, jobs and fleet too, stop the daemon and copy {}",
+        context.dir.display()
+    ));
+    id(context)
+}
+
+/// Creates a peer with an exported key.
+pub fn import(context: &Context, file: &Path) -> Outcome {
+    if Home::is_initialised(&context.dir) {
+        return Err(Error::usage(format!(
+            "{} holds a peer already, which would be lost: name a new folder with --data-dir",
+            context.dir.display()
+        )));
+    }
+    let home = Home::import_key(&context.dir, file)?;
+    context.note("only one device may use this key: stop the daemon on the old one");
+    show(context, &home, true, &[])
 }
 
 /// Prints the peer's id.

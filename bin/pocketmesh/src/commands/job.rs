@@ -1,4 +1,7 @@
-//! `job`: lists, inspects, fetches, stops, repeats and removes submitted jobs.
+//! `job`: the commands for job files and for submitted jobs.
+
+mod logs;
+mod submit;
 
 use super::run::{self, forecast};
 use crate::cli::{Job, Rerun};
@@ -8,8 +11,10 @@ use crate::fresh_folder::FreshFolder;
 use crate::sources::Program;
 use crate::table::Table;
 use crate::terminal::one_line;
-use crate::{failed, output, quantity, spending, trust, wait};
-use pocketmesh_api::{JobDetail, JobState, JobSummary, OfferRow, RerunJob, ResultScope, WorkerRow};
+use crate::{failed, job_files, output, quantity, spending, trust, wait};
+use pocketmesh_api::{
+    JobDetail, JobEvent, JobState, JobSummary, OfferRow, RerunJob, ResultScope, WorkerRow,
+};
 use pocketmesh_node::home::Size;
 use std::path::Path;
 use std::time::Duration;
@@ -20,6 +25,11 @@ const FAILED_SHOWN: usize = 20;
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Job) -> Outcome {
     match command {
+        Job::Submit(args) => submit::submit(context, &args).await,
+        Job::Schema => output::json(&job_files::schema()).map(|()| Exit::Complete),
+        Job::Watch { job, output } => watch(context, &job, output.as_deref()).await,
+        Job::Logs(args) => logs::logs(context, &args).await,
+        Job::History { job } => history(context, &job).await,
         Job::List { wide } => list(context, wide).await,
         Job::Describe { job } => describe(context, &job).await,
         Job::Get { job, output } => get(context, &job, output.as_deref()).await,
@@ -52,13 +62,67 @@ async fn describe(context: &Context, job: &str) -> Outcome {
     Ok(Exit::Complete)
 }
 
+async fn watch(context: &Context, job: &str, folder: Option<&Path>) -> Outcome {
+    let client = context.client();
+    let job = run::follow::snapshot(&client, job).await?;
+    let interrupted = wait::interrupted().map_err(Error::failed)?;
+    let folder = folder.map(FreshFolder::begin).transpose()?;
+    run::attend(
+        context,
+        job.id,
+        job.tasks,
+        ResultScope::Final,
+        folder,
+        interrupted,
+    )
+    .await
+}
+
+async fn history(context: &Context, job: &str) -> Outcome {
+    let JobDetail {
+        summary,
+        mut events,
+        ..
+    } = context.client().job(job).await?;
+    // Only the beginning and the end survive a restart of the daemon.
+    let tasks = quantity::count(summary.tasks.into(), "task");
+    events.insert(
+        0,
+        JobEvent {
+            time: summary.created,
+            text: format!("submitted with {tasks}"),
+        },
+    );
+    let latest = events
+        .iter()
+        .map(|event| event.time)
+        .max()
+        .max(summary.finished);
+    if let Some(time) = latest.filter(|_| summary.state.is_final()) {
+        events.push(JobEvent {
+            time,
+            text: state_text(&summary),
+        });
+    }
+    if context.json {
+        output::json(&events)?;
+    } else {
+        let mut table = Table::new(&["time (UTC)", ""]);
+        for event in events {
+            table.row([quantity::utc(event.time), one_line(&event.text)]);
+        }
+        output::page(table.to_string())?;
+    }
+    Ok(Exit::Complete)
+}
+
 async fn get(context: &Context, job: &str, folder: Option<&Path>) -> Outcome {
     // Listens before the folder is begun, which an interruption has to remove.
     let interrupted = wait::interrupted().map_err(Error::failed)?;
     let folder = folder.map(FreshFolder::begin).transpose()?;
     tokio::select! {
         ended = fetch(context, job, folder) => ended,
-        () = interrupted => Err(Error::failed("interrupted; nothing was written")),
+        () = interrupted => Err(Error::interrupted("nothing was written")),
     }
 }
 
@@ -74,14 +138,16 @@ async fn fetch(context: &Context, job: &str, folder: Option<FreshFolder>) -> Out
     };
     if summary.state.is_final() && !summary.state.has_result() {
         return Err(Error::failed(format!(
-            "the job is {} and has no result",
-            state_text(&summary)
+            "the job is {} and has no result: run it again with `{}`",
+            state_text(&summary),
+            run::command(context, "job rerun", &id)
         )));
     }
     if !summary.state.is_final() && summary.done == 0 {
         let state_text = state_text(&summary);
         return Err(Error::failed(format!(
-            "the job is {state_text}; no result is final yet: try again later"
+            "the job is {state_text}; no result is final yet: wait for it with `{}`",
+            run::command(context, "job watch", &id)
         )));
     }
     run::fetch(context, &client, &id, which, folder).await
@@ -125,14 +191,22 @@ async fn rerun(context: &Context, args: &Rerun) -> Outcome {
     };
     let submitted = tokio::select! {
         submitted = submit => submitted?,
-        () = &mut interrupted => return Err(Error::failed("interrupted: no job was submitted")),
+        () = &mut interrupted => return Err(Error::interrupted("no job was submitted")),
     };
     if args.detach {
         run::show_submitted(context, false, &submitted)?;
         return Ok(Exit::Complete);
     }
     let which = ResultScope::Final;
-    run::attend(context, &client, &submitted, which, folder, interrupted).await
+    run::attend(
+        context,
+        submitted.id,
+        submitted.tasks,
+        which,
+        folder,
+        interrupted,
+    )
+    .await
 }
 
 async fn remove(context: &Context, jobs: &[String]) -> Outcome {

@@ -48,7 +48,7 @@ fn audit(context: &Context, home: &Home) -> Outcome {
         })?;
         return Ok(if good { Exit::Complete } else { Exit::Failed });
     }
-    output::text(text(&report.map_err(Error::failed)?))?;
+    output::page(text(&report.map_err(Error::failed)?))?;
     Ok(Exit::Complete)
 }
 

@@ -4,7 +4,7 @@ use crate::cli::Peers;
 use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::quantity;
-use crate::table::Table;
+use crate::table::{self, Table};
 use crate::terminal::one_line;
 use crate::{output, wait};
 use pocketmesh_api::Peer;
@@ -59,7 +59,7 @@ fn table(peers: &[Peer]) -> Table {
             Direction::Outbound => "out",
         };
         table.row([
-            peer.peer.to_string(),
+            table::peer(&peer.peer),
             peer.rtt_ms
                 .map(|rtt| format!("{rtt:.1} ms"))
                 .unwrap_or_default(),

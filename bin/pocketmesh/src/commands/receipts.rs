@@ -6,7 +6,7 @@ use crate::cli::Receipts;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
-use crate::table::Table;
+use crate::table::{self, Table};
 use pocketmesh_node::Home;
 use pocketmesh_node::home::Sandbox;
 use pocketmesh_node::proofs::{self, Evidence, PROOF_BYTES_MAX, ProofStore, Verdict};
@@ -21,7 +21,7 @@ pub async fn dispatch(context: &Context, command: Receipts) -> Outcome {
     let run = move || match command {
         Receipts::List => paid::list(&context),
         Receipts::Verify { file } => paid::verify(&context, &file),
-        Receipts::Export { job, output } => paid::export(&context, job, &output),
+        Receipts::Export { job, output } => paid::export(&context, &job, &output),
         Receipts::VerifyFraud { file } => verify_fraud(&context, &file),
         Receipts::ListFraud => list_fraud(&context),
     };
@@ -151,7 +151,7 @@ fn list_fraud(context: &Context) -> Outcome {
             let file = path.display().to_string();
             table.row(match read {
                 Ok(proof) => [
-                    proof.worker.to_string(),
+                    table::peer(&proof.worker),
                     proof.job.to_string()[..12].to_owned(),
                     proof.task.to_string(),
                     file,
@@ -170,7 +170,7 @@ fn list_fraud(context: &Context) -> Outcome {
                 ],
             });
         }
-        output::text(format!(
+        output::page(format!(
             "{table}replay a proof with `pocketmesh receipts verify-fraud FILE`, on any machine"
         ))?;
     }

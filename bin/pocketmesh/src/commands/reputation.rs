@@ -5,7 +5,7 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use crate::quantity;
-use crate::table::Table;
+use crate::table::{self, Table};
 use pocketmesh_api::Reputation;
 use pocketmesh_node::home::Size;
 
@@ -24,13 +24,13 @@ pub async fn dispatch(context: &Context, command: cli::Reputation) -> Outcome {
                  jobs",
             );
         }
-        cli::Reputation::List => output::text(format!("{}{PURPOSE}", table(&known)))?,
+        cli::Reputation::List => output::page(format!("{}{PURPOSE}", table(&known)))?,
         cli::Reputation::Show { peer } => {
             let reputation = find(&known, &peer)?;
             if context.json {
                 output::json(reputation)?
             } else {
-                output::text(format!("{}{PURPOSE}", description(reputation)))?
+                output::page(format!("{}{PURPOSE}", description(reputation)))?
             }
         }
     }
@@ -72,7 +72,7 @@ fn table(known: &[Reputation]) -> Table {
     ]);
     for reputation in known {
         table.row([
-            reputation.peer.to_string(),
+            table::peer(&reputation.peer),
             reputation.accepted.to_string(),
             reputation.refuted.to_string(),
             reputation.late.to_string(),

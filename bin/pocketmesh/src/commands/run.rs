@@ -1,5 +1,6 @@
 //! `run`: submits a program and its inputs as a job, follows it, and fetches the verified result.
 
+mod consent;
 mod ending;
 pub mod follow;
 pub mod forecast;
@@ -10,15 +11,19 @@ mod tests;
 
 use super::job;
 use crate::activity::Activity;
-use crate::cli::Run;
+use crate::cli::{Cli, Run, Submitting};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::fresh_folder::FreshFolder;
 use crate::terminal::one_line;
-use crate::{failed, output, quantity, result_folder, wait};
-use plan::Plan;
+use crate::{failed, job_files, output, quantity, result_folder, wait};
+use clap::CommandFactory;
+pub use plan::Plan;
 use pocketmesh_api::{Client, ClientError, JobState, Report, ResultScope, Submitted};
+use pocketmesh_types::{JobId, text::quoted};
 use std::fmt::Display;
+use std::path::Path;
+use std::time::Duration;
 
 /// How many digits of a job id are shown in messages. Unique in practice, and accepted wherever an
 /// id is.
@@ -32,20 +37,23 @@ pub async fn run(context: &Context, args: Run) -> Outcome {
     activity.show("reading the program and its input");
     let plan = Plan::check(&args)?;
     let folder = args.output.as_deref().map(FreshFolder::begin).transpose()?;
-    if args.dry_run {
+    let Submitting {
+        yes,
+        detach,
+        id_only,
+        dry_run,
+    } = args.submitting;
+    if dry_run {
         drop(activity);
-        output::text(plan.to_toml()?)?;
-        return Ok(Exit::Complete);
+        return print_job_file(&plan);
     }
-    let client = context.client();
     let mut interrupted = Box::pin(wait::interrupted().map_err(Error::failed)?);
     let submitted = tokio::select! {
-        submitted = plan.submit(&activity, &client) => submitted?,
-        () = &mut interrupted => return Err(Error::failed("interrupted: no job was submitted")),
+        submitted = submit(context, &plan, activity, yes) => submitted?,
+        () = &mut interrupted => return Err(Error::interrupted("no job was submitted")),
     };
-    drop(activity);
-    if args.detach || args.id_only {
-        show_submitted(context, args.id_only, &submitted)?;
+    if detach || id_only {
+        show_submitted(context, id_only, &submitted)?;
         return Ok(Exit::Complete);
     }
     let which = if args.provisional {
@@ -53,24 +61,61 @@ pub async fn run(context: &Context, args: Run) -> Outcome {
     } else {
         ResultScope::Final
     };
-    attend(context, &client, &submitted, which, folder, interrupted).await
+    attend(
+        context,
+        submitted.id,
+        submitted.tasks,
+        which,
+        folder,
+        interrupted,
+    )
+    .await
 }
 
-/// Waits for a job that was just submitted, and fetches its result. If a person interrupts this,
-/// the job continues.
+/// Prints the arguments of this process as a job file. They are parsed again, so that each value
+/// appears as the person wrote it.
+fn print_job_file(plan: &Plan) -> Outcome {
+    let matches = Cli::command().get_matches();
+    let run = matches
+        .subcommand_matches("run")
+        .expect("`job submit` ends a dry run by itself");
+    output::text(job_files::to_toml(run)? + &plan.found_files())?;
+    Ok(Exit::Complete)
+}
+
+async fn submit(
+    context: &Context,
+    plan: &Plan,
+    activity: Activity,
+    yes: bool,
+) -> Result<Submitted, Error> {
+    let client = context.client();
+    let job = plan.upload(&activity, &client).await?;
+    activity.show("splitting the input into tasks");
+    let quote = client.quote(&job).await?;
+    drop(activity);
+    consent::obtain(context, &quote, yes).await?;
+    let activity = Activity::new(context, &[]);
+    activity.show("submitting the job");
+    Ok(client.submit(&job).await?)
+}
+
+/// Waits for a job, and fetches its result. If a person interrupts this, the job continues.
 pub async fn attend(
     context: &Context,
-    client: &Client,
-    submitted: &Submitted,
+    job: JobId,
+    tasks: u32,
     which: ResultScope,
     folder: Option<FreshFolder>,
     interrupted: impl Future<Output = ()>,
 ) -> Outcome {
-    let id = submitted.id.to_string();
-    context.note(forecast::opening(&id, submitted.tasks));
+    let client = context.client();
+    let id = job.to_string();
+    let way_back = interrupted_error(context, &id, folder.as_ref().map(FreshFolder::dir));
+    context.note(forecast::opening(&id, tasks));
     tokio::select! {
-        ended = finish(context, client, &id, which, folder) => ended,
-        () = interrupted => Err(interrupted_error(context, &id)),
+        ended = finish(context, &client, &id, which, folder) => ended,
+        () = interrupted => Err(way_back),
     }
 }
 
@@ -87,10 +132,8 @@ pub fn show_submitted(
     output::text(&id)?;
     if !id_only {
         let tasks = quantity::count(submitted.tasks.into(), "task");
-        let describe = command(context, "job describe", &id);
-        let get = command(context, "job get", &id);
-        context.note(format!("{tasks}; `{get}` fetches the result"));
-        context.note(format!("`{describe}` says how long it takes"));
+        let watch = command(context, "job watch", &id);
+        context.note(format!("{tasks}; {}: `{watch}`", consent::COME_BACK));
     }
     Ok(())
 }
@@ -117,7 +160,12 @@ async fn finish(
             job::state_text(&last)
         )));
     }
-    context.note(ending::done(&last, context.started.elapsed()));
+    // The job may be older than this command.
+    let lasted = last
+        .finished
+        .map_or(0, |end| end.0.saturating_sub(last.created.0));
+    let took = context.started.elapsed().max(Duration::from_millis(lasted));
+    context.note(ending::done(&last, took));
     fetch(context, client, id, which, folder).await
 }
 
@@ -233,17 +281,20 @@ fn so_far(report: &Report) -> String {
 }
 
 /// The error for a person who interrupts the command. The job itself continues.
-fn interrupted_error(context: &Context, id: &str) -> Error {
-    let get = command(context, "job get", id);
+fn interrupted_error(context: &Context, id: &str, folder: Option<&Path>) -> Error {
+    let mut watch = command(context, "job watch", id);
+    if let Some(folder) = folder {
+        watch += &format!(" -o {}", quoted(&folder.to_string_lossy()));
+    }
     let stop = command(context, "job stop", id);
-    Error::failed(format!(
-        "interrupted, but the job continues: fetch its result with `{get} -o DIR`, or stop it \
-         with `{stop}`"
+    Error::interrupted(format!(
+        "the job continues while your daemon runs: come back to it with `{watch}`, or end it with \
+         `{stop}`"
     ))
 }
 
 /// A line that begins with its subject. All subjects take the same width.
-fn row(subject: &str, text: impl Display) -> String {
+pub fn row(subject: &str, text: impl Display) -> String {
     format!("{subject:<8}{text}")
 }
 

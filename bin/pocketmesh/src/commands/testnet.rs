@@ -4,7 +4,7 @@ use crate::cli::Testnet;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::mesh::{Mesh, Plan};
-use crate::table::Table;
+use crate::table::{self, Table};
 use crate::{output, quantity, wait};
 use pocketmesh_types::text::quoted;
 use serde_json::json;
@@ -34,7 +34,7 @@ pub async fn run(context: &Context, args: Testnet) -> Outcome {
     if context.json {
         output::json_line(&books.json())?;
     } else {
-        output::text(books.text())?;
+        output::page(books.text())?;
     }
     ended
 }
@@ -75,7 +75,7 @@ async fn show(context: &Context, mesh: &Mesh) -> Result<(), Error> {
     for (peer, others) in mesh.peers().iter().zip(&counts) {
         table.row([
             peer.dir.display().to_string(),
-            peer.peer.to_string(),
+            table::peer(&peer.peer),
             peer.address.clone(),
             others.len().to_string(),
             peer.pid().map(|pid| pid.to_string()).unwrap_or_default(),

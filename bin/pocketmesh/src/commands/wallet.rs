@@ -4,7 +4,7 @@
 use crate::cli::Wallet;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
-use crate::table::Table;
+use crate::table::{self, Table};
 use crate::terminal::one_line;
 use crate::{output, quantity, wait};
 use pocketmesh_api::{ClientError, Wallet as Accounts};
@@ -53,7 +53,7 @@ async fn balance(context: &Context) -> Outcome {
     if context.json {
         output::json(&accounts)?;
     } else {
-        output::text(balance_text(&accounts))?;
+        output::page(balance_text(&accounts))?;
     }
     Ok(Exit::Complete)
 }
@@ -76,7 +76,7 @@ pub fn balance_text(accounts: &Accounts) -> String {
         for account in &accounts.accounts {
             let under_way = quantity::signed(account.reserved_by_us, account.reserved_for_it);
             table.row([
-                account.peer.to_string(),
+                table::peer(&account.peer),
                 quantity::nano(account.owes_us),
                 quantity::nano(account.owed_by_us),
                 quantity::nano(account.done_by_us),
@@ -160,7 +160,7 @@ fn show_history(context: &Context, last: usize) -> Outcome {
         table.row([
             quantity::utc(row.at),
             name(row.what).into(),
-            row.peer.to_string(),
+            table::peer(&row.peer),
             row.job
                 .map(|job| job.to_string()[..12].to_owned())
                 .or(row.bytes.map(|bytes| format!("bandwidth, {}", Size(bytes))))
@@ -170,7 +170,7 @@ fn show_history(context: &Context, last: usize) -> Outcome {
             quantity::signed(row.owes_us, row.owed_by_us),
         ]);
     }
-    output::text(format!("{table}{ABOUT_CREDIT}"))?;
+    output::page(format!("{table}{ABOUT_CREDIT}"))?;
     Ok(Exit::Complete)
 }
 

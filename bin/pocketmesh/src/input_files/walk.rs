@@ -52,7 +52,7 @@ pub(super) fn walk(placement: &Placement, files: &mut Vec<InputFile>) -> Result<
     .folder(source, &placement.place)?;
     if files.len() == before {
         return Err(Error::usage(format!(
-            "there is no file in the folder {}",
+            "there is no file in the folder {}: name another input",
             source.display()
         )));
     }
@@ -63,7 +63,9 @@ pub(super) fn walk(placement: &Placement, files: &mut Vec<InputFile>) -> Result<
 fn walk_matches(text: &str, place: &str, files: &mut Vec<InputFile>) -> Result<(), Error> {
     let matches = pattern::files(text)?;
     if matches.is_empty() {
-        return Err(Error::usage(format!("no file matches the pattern {text}")));
+        return Err(Error::usage(format!(
+            "no file matches the pattern {text}: check it with `ls`"
+        )));
     }
     for source in matches {
         let placement = Placement {
@@ -80,10 +82,12 @@ fn place_of_file(placement: &Placement) -> Result<String, Error> {
     if !placement.is_folder {
         return Ok(placement.place.clone());
     }
-    let name = placement
-        .source
-        .file_name()
-        .ok_or_else(|| Error::usage(format!("{} has no name", placement.source.display())))?;
+    let name = placement.source.file_name().ok_or_else(|| {
+        Error::usage(format!(
+            "{} has no name: write one after the colon",
+            placement.source.display()
+        ))
+    })?;
     place(&placement.place, name, &placement.source)
 }
 
@@ -92,7 +96,7 @@ fn place(folder: &str, name: &std::ffi::OsStr, path: &Path) -> Result<String, Er
     let shown = path.display();
     let name = name.to_str().ok_or_else(|| {
         Error::usage(format!(
-            "cannot place {shown} under /in: its name is not UTF-8"
+            "cannot place {shown} under /in: its name is not UTF-8, so rename it"
         ))
     })?;
     let place = if folder.is_empty() {
@@ -271,7 +275,7 @@ mod tests {
         for (target, expected) in [
             ("..", "leads out"),
             ("../secret", "leads out"),
-            ("none", "No such file"),
+            ("none", "no such file"),
             (".", "contains it"),
         ] {
             let tree = Tree::new(&["data/a", "secret"]);
@@ -302,7 +306,7 @@ mod tests {
         assert!(
             tree.places("none", "x")
                 .expect_err("nothing")
-                .contains("No such file")
+                .contains("no such file")
         );
         fs::create_dir(tree.at("empty")).expect("made");
         assert!(

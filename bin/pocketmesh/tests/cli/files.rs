@@ -13,40 +13,27 @@ fn place() -> (Place, String) {
     (place, program)
 }
 
-fn dry(place: &Place, args: &[&str]) -> toml::Table {
-    place
-        .run(&[&args[..1], &["--dry-run"], &args[1..]].concat())
+/// The comments of a dry run, which name the files that it found.
+fn dry(place: &Place, args: &[&str]) -> Vec<String> {
+    let ended = place.run(&[&args[..1], &["--dry-run"], &args[1..]].concat());
+    let comments = ended
         .succeeds()
-        .parse()
-        .expect("TOML")
+        .lines()
+        .filter_map(|line| line.strip_prefix("# "));
+    comments.map(String::from).collect()
 }
 
 #[test]
 fn a_dry_run_shows_the_place_of_each_file() {
     let (place, program) = place();
-    let job = dry(
-        &place,
-        &[
-            "run",
-            &program,
-            "-i",
-            "data:x",
-            "-i",
-            "p.wasm:",
-            "--env",
-            "A=1",
-            "--output-limit",
-            "1MiB",
-        ],
-    );
-    let files = job["files"].as_table().expect("files");
-    assert_eq!(files.keys().collect::<Vec<_>>(), ["p.wasm", "x/a", "x/b/c"]);
-    assert_eq!(files["x/b/c"].as_str(), Some("data/b/c"));
-    assert_eq!(job["env"][0].as_str(), Some("A=1"));
-    assert_eq!(job["limits"]["output"].as_integer(), Some(1 << 20));
-    assert!(
-        !job.contains_key("inputs") && !job.contains_key("input_name"),
-        "{job}"
+    let job = dry(&place, &["run", &program, "-i", "data:x", "-i", "p.wasm:"]);
+    assert_eq!(
+        job,
+        [
+            "/in/p.wasm: p.wasm",
+            "/in/x/a: data/a",
+            "/in/x/b/c: data/b/c"
+        ]
     );
 }
 
@@ -54,21 +41,11 @@ fn a_dry_run_shows_the_place_of_each_file() {
 fn files_can_be_combined_with_a_range_or_standard_input() {
     let (place, program) = place();
     let job = dry(&place, &["run", &program, "--range", "0..9", "-i", "data:"]);
-    assert_eq!(
-        (
-            job["range"].as_str(),
-            job["files"].as_table().map(toml::Table::len)
-        ),
-        (Some("0..9"), Some(2))
-    );
+    assert_eq!(job.len(), 2);
     let args = [
         "run", &program, "-i", "data:", "-i", "data/a", "--split", "lines=1",
     ];
-    let job = dry(&place, &args);
-    assert_eq!(
-        (job["inputs"][0].as_str(), job["split"].as_str()),
-        (Some("data/a"), Some("lines=1"))
-    );
+    assert_eq!(dry(&place, &args)[0], "standard input: data/a");
     place
         .run(&["run", &program, "--range", "0..9", "-i", "data/a"])
         .fails(2, &["cannot be used with --range"]);
@@ -95,13 +72,16 @@ fn a_tasks_input_gets_a_name_only_if_the_arguments_use_it() {
             "--from={input}",
         ],
     );
-    assert_eq!(job["input_name"].as_str(), Some("input.png"));
+    assert_eq!(job[2], "/in/input.png: standard input");
     let job = dry(
         &place,
         &["run", &program, "-i", &png, "-i", "data/a", "--", "{input}"],
     );
-    assert_eq!(job["input_name"].as_str(), Some("input"));
-    assert!(!dry(&place, &["run", &program, "-i", &png, "--", "x"]).contains_key("input_name"));
+    assert_eq!(job[2], "/in/input: standard input");
+    assert_eq!(
+        dry(&place, &["run", &program, "-i", &png, "--", "x"]).len(),
+        1
+    );
     place
         .run(&["run", &program, "--range", "0..2", "--", "{input}"])
         .fails(2, &["`{input}`", "name one with -i SRC"]);
@@ -133,7 +113,7 @@ fn files_without_a_valid_place_are_refused() {
             .chain(inputs.iter().map(String::as_str));
         place.run(&args.collect::<Vec<_>>()).fails(2, parts);
     };
-    fails(&["none:x"], &["cannot read the input none", "No such file"]);
+    fails(&["none:x"], &["cannot read the input none", "no such file"]);
     fails(&["data:/in/x"], &["relative to /in"]);
     fails(
         &["data:../x"],
@@ -177,9 +157,9 @@ fn an_existing_file_may_have_a_colon_in_its_name() {
     let (place, program) = place();
     place.file("10:30", "x");
     let job = dry(&place, &["run", &program, "-i", "10:30"]);
-    assert_eq!(job["inputs"][0].as_str(), Some("10:30"));
+    assert_eq!(job, ["standard input: 10:30"]);
     let job = dry(&place, &["run", &program, "-i", "10:30:at"]);
-    assert_eq!(job["files"]["at"].as_str(), Some("10:30"));
+    assert_eq!(job, ["/in/at: 10:30"]);
 }
 
 #[test]
@@ -187,9 +167,9 @@ fn a_colon_can_be_written_in_any_name() {
     let (place, program) = place();
     place.file("10:30.log", "x");
     let job = dry(&place, &["run", &program, "-i", r"10\:*.log"]);
-    assert_eq!(job["inputs"][0].as_str(), Some("10:30.log"));
+    assert_eq!(job, ["standard input: 10:30.log"]);
     let job = dry(&place, &["run", &program, "-i", r"data/a:at 10\:30"]);
-    assert_eq!(job["files"]["at 10:30"].as_str(), Some("data/a"));
+    assert_eq!(job, ["/in/at 10:30: data/a"]);
     place
         .run(&["run", &program, "-i", "10:*.log"])
         .fails(2, &["cannot read the input 10", r"write `\:` for a colon"]);
@@ -216,9 +196,8 @@ fn a_folder_leaves_no_linked_file_out() {
     let (place, program) = place();
     std::os::unix::fs::symlink("../p.wasm", place.path("data/linked")).unwrap();
     let job = dry(&place, &["run", &program, "-i", "data"]);
-    let inputs = job["inputs"].as_array().expect("inputs");
-    let inputs: Vec<_> = inputs.iter().filter_map(toml::Value::as_str).collect();
-    assert_eq!(inputs, ["data/a", "data/b/c", "data/linked"]);
+    let files = ["data/a", "data/b/c", "data/linked"];
+    assert_eq!(job, files.map(|file| format!("standard input: {file}")));
     std::os::unix::fs::symlink("..", place.path("data/up")).unwrap();
     place.run(&["run", &program, "-i", "data"]).fails(
         2,

@@ -26,7 +26,7 @@ fn files_that_are_no_program_are_identified() {
     }
     place
         .run(&["run", "none.wasm"])
-        .fails(2, &["cannot read the program none.wasm", "No such file"]);
+        .fails(2, &["cannot read the program none.wasm", "no such file"]);
     place
         .run(&["run", "."])
         .fails(2, &["cannot read the program ."]);
@@ -55,7 +55,7 @@ fn inputs_that_cannot_be_read_or_are_empty_are_refused() {
     fs::create_dir(place.path("folder")).unwrap();
     place
         .run(&["run", &program, "-i", "none"])
-        .fails(2, &["cannot read the input none", "No such file"]);
+        .fails(2, &["cannot read the input none", "no such file"]);
     place
         .run(&["run", &program, "-i", "folder"])
         .fails(2, &["there is no file in the folder folder"]);
@@ -117,100 +117,6 @@ fn a_result_needs_a_new_or_empty_folder() {
 }
 
 #[test]
-fn a_dry_run_prints_the_job_and_needs_no_daemon() {
-    let place = Place::new();
-    let program = place.file("primes.wasm", MODULE);
-    let text = place.file("text", "a\nb\n");
-    let args = [
-        "run",
-        &program,
-        "--range",
-        "0..200",
-        "--memory",
-        "64MiB",
-        "--fuel",
-        "5G",
-        "--timeout",
-        "2m",
-    ];
-    let ended = place.run(
-        &[
-            &args[..],
-            &[
-                "--dry-run",
-                "--max-price",
-                "7",
-                "--per-gib",
-                "8",
-                "--",
-                "{index}",
-                "140000",
-            ],
-        ]
-        .concat(),
-    );
-    let job: toml::Table = ended.succeeds().parse().expect("TOML");
-    assert_eq!(job["name"].as_str(), Some("primes"));
-    assert_eq!(job["range"].as_str(), Some("0..200"));
-    assert_eq!(
-        (job.get("replicas"), job["max_price"].as_integer()),
-        (None, Some(7))
-    );
-    assert_eq!(job["per_gib"].as_integer(), Some(8));
-    let trust = ["confidence", "assume_saboteurs", "audit"]
-        .map(|name| job[name].as_str().expect(name).to_owned());
-    assert_eq!(trust, ["0.999", "0.2", "auto"]);
-    assert_eq!(job["args"].as_array().map(Vec::len), Some(2));
-    assert_eq!(job["limits"]["memory"].as_integer(), Some(64 << 20));
-    assert_eq!(job["limits"]["fuel"].as_integer(), Some(5_000_000_000));
-    assert_eq!(job["limits"]["wall_ms"].as_integer(), Some(120_000));
-
-    let trusting = [
-        "--confidence",
-        "99.99%",
-        "--assume-saboteurs",
-        "30%",
-        "--audit",
-        "own",
-    ];
-    let job: toml::Table = place
-        .run(&[&args[..], &trusting, &["--dry-run"]].concat())
-        .succeeds()
-        .parse()
-        .expect("TOML");
-    let trust = ["confidence", "assume_saboteurs", "audit"]
-        .map(|name| job[name].as_str().expect(name).to_owned());
-    assert_eq!(trust, ["0.9999", "0.3", "own"]);
-    let replicas = [&args[..], &["--replicas", "3", "--dry-run"]].concat();
-    let job: toml::Table = place.run(&replicas).succeeds().parse().expect("TOML");
-    assert_eq!(
-        (job["replicas"].as_integer(), job.get("confidence")),
-        (Some(3), None)
-    );
-
-    let split = [
-        "run",
-        &program,
-        "-i",
-        &text,
-        "--split",
-        "lines=1",
-        "--reduce",
-        &program,
-        "--reduce-partial",
-        "--ok-codes",
-        "10,-1",
-        "--dry-run",
-    ];
-    let job: toml::Table = place.run(&split).succeeds().parse().expect("TOML");
-    assert_eq!(job["reduce_partial"].as_bool(), Some(true));
-    assert_eq!(job["ok_codes"].as_array().map(Vec::len), Some(2));
-    assert_eq!(job["split"].as_str(), Some("lines=1"));
-    assert_eq!(job["inputs"][0].as_str(), Some(text.as_str()));
-    assert_eq!(job["reduce"].as_str(), Some(program.as_str()));
-}
-
-#[test]
 fn control_characters_in_errors_are_escaped() {
     let place = Place::new();
     let ended = place.run(&["run", "evil\u{1b}[2J\nname.wasm"]);
@@ -218,19 +124,10 @@ fn control_characters_in_errors_are_escaped() {
 }
 
 #[test]
-fn the_reduce_program_gets_arguments_of_its_own() {
+fn arguments_for_the_reduce_program_are_checked() {
     let place = Place::new();
     let program = place.file("a.wasm", MODULE);
     let run = ["run", &program, "--dry-run", "--reduce", &program];
-    let args = ["--reduce-args", "--top 10", "--reduce-args", "'two words'"];
-    let job: toml::Table = place
-        .run(&[&run[..], &args].concat())
-        .succeeds()
-        .parse()
-        .expect("TOML");
-    let args = job["reduce_args"].as_array().expect("a list");
-    let args: Vec<_> = args.iter().filter_map(toml::Value::as_str).collect();
-    assert_eq!(args, ["--top", "10", "two words"]);
     place
         .run(&[&run[..], &["--reduce-args", "it's"]].concat())
         .fails(2, &["a quote without its counterpart: it's"]);

@@ -30,7 +30,7 @@ fn an_interrupted_fetch_removes_its_partial_result() {
         };
         assert_eq!(place.names().len(), 2, "the place of the result was tried");
         kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
-        assert_eq!(child.wait().unwrap().code(), Some(1), "{kind} get");
+        assert_eq!(child.wait().unwrap().code(), Some(130), "{kind} get");
         assert_eq!(place.names(), ["home"]);
     }
 }

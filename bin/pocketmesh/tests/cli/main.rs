@@ -1,7 +1,8 @@
 //! Tests of the command line without a mesh: help, wrong usage, bad input, and commands that need
-//! no daemon.
+//! no other peer.
 
 mod bootstrap;
+mod config;
 mod credit;
 mod doctor;
 mod exec;
@@ -9,6 +10,9 @@ mod files;
 mod identity;
 mod input;
 mod interrupted;
+mod jobs;
+mod lone;
 mod no_daemon;
 mod program;
 mod usage;
+mod wrong_uses;

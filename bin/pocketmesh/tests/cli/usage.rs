@@ -130,7 +130,7 @@ fn without_a_command_the_help_is_shown_and_the_exit_code_is_2() {
         .unwrap();
     assert_eq!(output.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&output.stderr).contains("Usage: pocketmesh"));
-    place.run(&["job"]).fails(2, &["list, describe, get, stop"]);
+    place.run(&["job"]).fails(2, &["add one of", "describe"]);
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn usage_errors_are_one_line_and_exit_with_2() {
         .fails(2, &["--replikas"]);
     place
         .run(&["run", "a.wasm", "--replicas", "0"])
-        .fails(2, &["--replicas", "1..=16"]);
+        .fails(2, &["--replicas", "1 to 16"]);
     place
         .run(&["run", "a.wasm", "--replicas", "17"])
         .fails(2, &["--replicas"]);
@@ -256,6 +256,14 @@ fn every_shell_has_completions() {
             "{shell}"
         );
     }
+}
+
+#[test]
+fn inner_commands_have_manual_pages_too() {
+    let place = Place::new();
+    place.run(&["man", "man1"]).succeeds();
+    let page = std::fs::read_to_string(place.path("man1/pocketmesh-job-logs.1")).unwrap();
+    assert!(page.contains(r"\-\-follow"), "{page}");
 }
 
 #[test]

@@ -51,6 +51,8 @@ pub fn summary(n: u8) -> JobSummary {
         running: 2,
         voided: 1,
         failed_tasks: 0,
+        first_index: 0,
+        owed: Credits(0),
         executions: 11,
         own_runs: 2,
         regime: CheckedBy::Audits(Regime::Big),

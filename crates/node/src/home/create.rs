@@ -6,7 +6,7 @@
 
 use super::config::{self, Config, ConfigError, DEFAULT_NETWORK};
 use super::{CONFIG, Home, KEY, KeyError, LAYOUT, NETWORK, OpenError, Seed, VERSION};
-use super::{has, missing_files, parse, read_text};
+use super::{has, key, missing_files, parse, read_text};
 use pocketmesh_store::atomic_file::{self, Access};
 use pocketmesh_store::{FolderLock, LockError};
 use std::ffi::{OsStr, OsString};
@@ -92,6 +92,14 @@ impl Home {
     /// The same as [`init`](Self::init) in a folder that the caller has locked, and keeps for its
     /// daemon.
     pub fn init_locked(lock: &FolderLock, options: InitOptions) -> Result<Self, InitError> {
+        Self::create(lock, options, &Seed::draw()?)
+    }
+
+    pub(super) fn create(
+        lock: &FolderLock,
+        options: InitOptions,
+        seed: &Seed,
+    ) -> Result<Self, InitError> {
         let dir = lock.path();
         // Another process may have created a peer just before the folder was locked.
         Self::check_new(dir, &options)?;
@@ -112,7 +120,7 @@ impl Home {
         };
         write(NETWORK, &config.network)?;
         write(VERSION, &format!("{LAYOUT}\n"))?;
-        Seed::create(&dir.join(KEY))?;
+        key::write_secret(&dir.join(KEY), seed.bytes())?;
         Ok(Self::new(dir.into(), config))
     }
 }

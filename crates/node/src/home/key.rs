@@ -35,6 +35,8 @@ pub enum KeyError {
     Damaged(PathBuf),
     #[error("the key {} exists already", .0.display())]
     Exists(PathBuf),
+    #[error("{} is not an intact key: name a file from `pocketmesh key export`", .0.display())]
+    NotExported(PathBuf),
     #[error("the operating system gives no randomness: {0}")]
     NoRandomness(getrandom::Error),
     #[error("failed to use the key {path}: {error}", path = .0.display(), error = .1)]
@@ -54,15 +56,21 @@ impl Seed {
 
     /// Draws a new seed and writes it to `path`, where no file may exist.
     pub(super) fn create(path: &Path) -> Result<Self, KeyError> {
+        let seed = Self::draw()?;
+        write_secret(path, seed.bytes())?;
+        Ok(seed)
+    }
+
+    pub(super) fn draw() -> Result<Self, KeyError> {
         let mut seed = Zeroizing::new([0; SEED_BYTES]);
         getrandom::fill(&mut *seed).map_err(KeyError::NoRandomness)?;
-        match atomic_file::create(path, &*seed, Access::Owner) {
-            Ok(()) => Ok(Self(seed)),
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                Err(KeyError::Exists(path.into()))
-            }
-            Err(error) => Err(KeyError::Io(path.into(), error)),
-        }
+        Ok(Self(seed))
+    }
+
+    pub(super) fn from_hex(digits: &str) -> Option<Self> {
+        let mut seed = Zeroizing::new([0; SEED_BYTES]);
+        hex::decode_to_slice(digits, &mut *seed).ok()?;
+        Some(Self(seed))
     }
 
     /// Reads the seed at `path`.
@@ -87,6 +95,14 @@ impl std::fmt::Debug for Seed {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Seed({:?})", self.peer())
     }
+}
+
+/// Writes a new file that only its owner can read.
+pub(super) fn write_secret(path: &Path, secret: &[u8]) -> Result<(), KeyError> {
+    atomic_file::create(path, secret, Access::Owner).map_err(|error| match error.kind() {
+        io::ErrorKind::AlreadyExists => KeyError::Exists(path.into()),
+        _ => KeyError::Io(path.into(), error),
+    })
 }
 
 fn read_up_to(mut file: File, buffer: &mut [u8]) -> io::Result<usize> {

@@ -34,7 +34,7 @@ pub async fn run(
     let target = target.as_deref().map(Target::open).transpose()?;
     tokio::select! {
         got = get(context, id, target, from) => got,
-        () = interrupted => Err(Error::failed("interrupted: run `blob get` again to continue")),
+        () = interrupted => Err(Error::interrupted("run `blob get` again to continue")),
     }
 }
 

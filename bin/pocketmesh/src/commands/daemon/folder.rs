@@ -103,7 +103,7 @@ fn remove_all_but(dir: &Path, kept: &[OsString]) -> io::Result<()> {
 
 fn cannot_read(dir: &Path, error: &io::Error) -> Error {
     Error::failed(format!(
-        "cannot read the data folder {}: {error}",
+        "cannot read the data folder {}: {error}; name another with --data-dir",
         dir.display()
     ))
 }

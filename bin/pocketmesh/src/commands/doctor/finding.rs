@@ -1,6 +1,7 @@
 //! One thing that `doctor` checked.
 
 use crate::terminal::one_line;
+use console::style;
 use serde::Serialize;
 use std::fmt;
 
@@ -65,9 +66,9 @@ impl Finding {
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verdict = match self.verdict {
-            Verdict::Ok => "ok",
-            Verdict::Lacks => "lacks",
-            Verdict::Fails => "FAILS",
+            Verdict::Ok => style("ok").green(),
+            Verdict::Lacks => style("lacks").yellow(),
+            Verdict::Fails => style("FAILS").red().bold(),
         };
         writeln!(
             f,
@@ -88,6 +89,7 @@ mod tests {
 
     #[test]
     fn a_finding_and_its_remedy_are_one_line_each() {
+        console::set_colors_enabled(false);
         assert_eq!(
             Finding::ok("disk", "1 GiB\nfree").to_string(),
             "ok     disk                1 GiB free\n"

@@ -2,14 +2,14 @@
 
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
-use crate::table::Table;
+use crate::table::{self, Table};
 use crate::{output, quantity};
 use pocketmesh_node::credit;
 use pocketmesh_node::credit::history::{self, RowKind};
 use pocketmesh_node::credit::receipts::{self, FILE_BYTES_MAX, PaymentSummary};
 use pocketmesh_types::{Credits, JobId, PeerId};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::Path;
@@ -37,7 +37,7 @@ pub fn verify(context: &Context, path: &Path) -> Outcome {
         })?;
         return Ok(exit);
     }
-    output::text(text(
+    output::page(text(
         &checked.map_err(|refused| Error::failed(format!("{shown}: {refused}")))?,
     ))?;
     Ok(Exit::Complete)
@@ -78,7 +78,7 @@ fn text(account: &PaymentSummary) -> String {
     ]);
     for paid in &account.paid {
         table.row([
-            paid.payee.to_string(),
+            table::peer(&paid.payee),
             paid.receipts.to_string(),
             paid.tasks.to_string(),
             quantity::gigafuel(paid.fuel),
@@ -97,7 +97,8 @@ fn text(account: &PaymentSummary) -> String {
 }
 
 /// Writes a job's receipts to a new file.
-pub fn export(context: &Context, job: JobId, path: &Path) -> Outcome {
+pub fn export(context: &Context, job: &str, path: &Path) -> Outcome {
+    let job = job.parse().or_else(|_| find_job(context, job))?;
     let bytes = receipts::gather(&context.home()?, job).map_err(Error::failed)?;
     let cannot = |error| Error::failed(format!("cannot write {}: {error}", path.display()));
     let mut file = File::options()
@@ -117,6 +118,18 @@ pub fn export(context: &Context, job: JobId, path: &Path) -> Outcome {
         ));
     }
     Ok(Exit::Complete)
+}
+
+/// Finds the one job with payments whose id begins with `prefix`.
+fn find_job(context: &Context, prefix: &str) -> Result<JobId, Error> {
+    let mut jobs = BTreeSet::new();
+    history::visit(&context.home()?, |row| jobs.extend(row.job)).map_err(Error::failed)?;
+    jobs.retain(|job| job.to_string().starts_with(prefix));
+    jobs.pop_first().filter(|_| jobs.is_empty()).ok_or_else(|| {
+        Error::usage(format!(
+            "`{prefix}` names no single job: copy an id from `pocketmesh receipts list`"
+        ))
+    })
 }
 
 /// The sum of the payments for one job between this peer and another, in one direction.
@@ -171,9 +184,9 @@ pub fn list(context: &Context) -> Outcome {
         ]);
         for ((job, is_ours, peer), sum) in &sums {
             table.row([
-                job.to_string(),
+                job.to_string()[..12].to_owned(),
                 if *is_ours { "paid to" } else { "received from" }.into(),
-                peer.to_string(),
+                table::peer(peer),
                 sum.receipts.to_string(),
                 sum.tasks.to_string(),
                 quantity::mebibytes(sum.bytes),

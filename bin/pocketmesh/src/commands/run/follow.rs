@@ -56,6 +56,17 @@ pub async fn follow(
     }
 }
 
+/// Returns the current progress of a job. Its details would take far longer for a large one.
+pub async fn snapshot(client: &Client, id: &str) -> Result<JobSummary, ClientError> {
+    let mut updates = client.job_events(id).await?;
+    while let Some(update) = updates.next().await {
+        if let Update::Progress(job) = update? {
+            return Ok(job);
+        }
+    }
+    Err(ClientError::BrokeOff("it sent no progress".into()))
+}
+
 struct View {
     progress: Progress,
     verbose: bool,

@@ -5,16 +5,12 @@ use crate::cli::{Run, Task};
 use crate::exit::Error;
 use crate::input_files::InputFiles;
 use crate::inputs::{InputArgs, Inputs};
-use crate::quantity;
 use crate::sources::{self, Program, Source, header};
-use pocketmesh_api::{
-    self as api, Client, Input, JobPrograms, Limits, Reduce, Split, SubmitJob, Submitted,
-};
+use crate::terminal::one_line;
+use pocketmesh_api::{self as api, Client, Input, JobPrograms, Limits, Reduce, Split, SubmitJob};
 use pocketmesh_node::home::Size;
 use pocketmesh_types::limits::TASKS_PER_JOB_MAX;
 use pocketmesh_types::{Credits, PerGib, Policy, Price};
-use serde::Serialize;
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -102,9 +98,9 @@ impl Plan {
         })
     }
 
-    /// Uploads the program and the inputs, and submits the job. The program comes first, so that it
+    /// Uploads the program and the inputs, and returns the job. The program comes first, so that it
     /// is refused at once if it cannot run.
-    pub async fn submit(&self, activity: &Activity, client: &Client) -> Result<Submitted, Error> {
+    pub async fn upload(&self, activity: &Activity, client: &Client) -> Result<SubmitJob, Error> {
         activity.show("checking the program");
         let program = self.program.upload(client).await?.id;
         let reduce = match &self.reduce {
@@ -149,8 +145,7 @@ impl Plan {
             }
         };
         let files = self.files.upload(client, activity).await?;
-        activity.show("splitting the input into tasks");
-        let job = SubmitJob {
+        Ok(SubmitJob {
             name: self.program.name.clone(),
             program,
             args: self.args.clone(),
@@ -167,8 +162,7 @@ impl Plan {
             limits: self.limits,
             mesh: self.mesh,
             deadline_ms: self.deadline.map(millis),
-        };
-        Ok(client.submit(&job).await?)
+        })
     }
 
     /// How many bytes will be uploaded, not counting standard input, whose length is unknown.
@@ -180,59 +174,26 @@ impl Plan {
         self.files.bytes() + streams
     }
 
-    /// The job as TOML, for `--dry-run`.
-    pub fn to_toml(&self) -> Result<String, Error> {
-        let (range, inputs, split) = match &self.tasks {
-            Tasks::Once => (None, Vec::new(), None),
-            Tasks::Range(range) => (
-                Some(format!("{}..{}", range.start, range.end)),
-                Vec::new(),
-                None,
-            ),
-            Tasks::Split(sources, split) => (
-                None,
-                sources.iter().map(Source::shown).collect(),
-                Some(split_text(*split)),
-            ),
-        };
-        let job = JobToml {
-            name: &self.program.name,
-            program: self.program.path.display().to_string(),
-            args: &self.args,
-            env: self
-                .env
-                .iter()
-                .map(|(key, value)| format!("{key}={value}"))
-                .collect(),
-            reduce: self
-                .reduce
-                .as_ref()
-                .map(|reduce| reduce.path.display().to_string()),
-            reduce_args: &self.reduce_args,
-            fan_in: self.fan_in,
-            reduce_partial: self.reduce_partial,
-            ok_codes: &self.ok_codes,
-            range,
-            inputs,
-            split,
-            header: self.header,
-            input_name: &self.input_name,
-            trust: trust(self.policy),
-            max_price: self.max_price,
-            per_gib: self.per_gib,
-            budget: self.budget.map(quantity::nano_exact),
-            mesh: self.mesh,
-            deadline_ms: self.deadline.map(millis),
-            limits: self.limits,
-            files: self
-                .files
-                .files()
-                .iter()
-                .map(|file| (&*file.place, file.path.display().to_string()))
-                .collect(),
-        };
-        toml::to_string(&job)
-            .map_err(|error| Error::failed(format!("cannot write this as TOML: {error}")))
+    /// The files that the inputs stand for, as comments for a job file.
+    pub fn found_files(&self) -> String {
+        let mut lines = Vec::new();
+        if let Tasks::Split(sources, _) = &self.tasks {
+            lines.extend(
+                sources
+                    .iter()
+                    .map(|source| format!("standard input: {}", source.shown())),
+            );
+        }
+        if !self.input_name.is_empty() {
+            lines.push(format!("/in/{}: standard input", self.input_name));
+        }
+        for file in self.files.files() {
+            lines.push(format!("/in/{}: {}", file.place, file.path.display()));
+        }
+        lines
+            .iter()
+            .map(|line| format!("\n# {}", one_line(line)))
+            .collect()
     }
 }
 
@@ -277,7 +238,7 @@ fn words(texts: &[String]) -> Result<Vec<String>, Error> {
         let split = shlex::split(text);
         words.extend(split.ok_or_else(|| {
             Error::usage(format!(
-                "--reduce-args has a quote without its counterpart: {text}"
+                "--reduce-args has a quote without its counterpart: {text}; add the closing one"
             ))
         })?);
     }
@@ -343,93 +304,13 @@ async fn upload(
     }
 }
 
-fn split_text(split: Split) -> String {
-    match split {
-        Split::Lines(lines) => format!("lines={lines}"),
-        Split::Bytes(bytes) => format!("bytes={bytes}"),
-        Split::File => "file".into(),
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arguments_for_the_reduce_program_are_split_as_by_a_shell() {
+        let split = words(&["--top 10".into(), "'two words'".into()]);
+        assert_eq!(split.expect("words"), ["--top", "10", "two words"]);
     }
-}
-
-/// How results are checked, in the words of the flags.
-#[derive(Serialize)]
-struct Trust {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    confidence: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    assume_saboteurs: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    audit: Option<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    replicas: Option<u8>,
-}
-
-fn trust(policy: Policy) -> Trust {
-    // Formatted as decimal text, because a binary fraction would not be exact.
-    let decimal = |scaled: u32, places: usize| {
-        let text = format!("0.{scaled:0places$}");
-        text.trim_end_matches('0').trim_end_matches('.').to_owned()
-    };
-    match policy {
-        Policy::Replicas(count) => Trust {
-            confidence: None,
-            assume_saboteurs: None,
-            audit: None,
-            replicas: Some(count),
-        },
-        Policy::Audited(target) => Trust {
-            confidence: Some(decimal(1_000_000_000 - target.error_ppb, 9)),
-            assume_saboteurs: Some(decimal(target.saboteurs_ppm, 6)),
-            audit: Some(target.by.name()),
-            replicas: None,
-        },
-    }
-}
-
-/// The job as TOML, in the words of the flags.
-#[derive(Serialize)]
-struct JobToml<'a> {
-    name: &'a str,
-    program: String,
-    args: &'a [String],
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    env: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    reduce: Option<String>,
-    #[serde(skip_serializing_if = "<[String]>::is_empty")]
-    reduce_args: &'a [String],
-    #[serde(skip_serializing_if = "Option::is_none")]
-    fan_in: Option<u32>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    reduce_partial: bool,
-    #[serde(skip_serializing_if = "<[i32]>::is_empty")]
-    ok_codes: &'a [i32],
-    #[serde(skip_serializing_if = "Option::is_none")]
-    range: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    inputs: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    split: Option<String>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    header: bool,
-    /// The name of the task's input under `/in`.
-    #[serde(skip_serializing_if = "str::is_empty")]
-    input_name: &'a str,
-    #[serde(flatten)]
-    trust: Trust,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    max_price: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    per_gib: Option<u64>,
-    /// In nano-credits.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    budget: Option<String>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    mesh: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    deadline_ms: Option<u64>,
-    limits: Limits,
-    /// The source of each file by its place under `/in`.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    files: BTreeMap<&'a str, String>,
 }

@@ -6,6 +6,8 @@ use crate::quantity;
 use crate::terminal::one_line;
 use indicatif::{ProgressBar, ProgressStyle};
 use pocketmesh_api::{JobState, JobSummary};
+use pocketmesh_types::Credits;
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
@@ -13,11 +15,20 @@ use std::time::{Duration, Instant};
 const LINE_EVERY: Duration = Duration::from_secs(5);
 /// How often the bar redraws itself.
 const TICK: Duration = Duration::from_millis(120);
+/// The columns that the count, the rate, the time and the cost may need.
+const TEXT_COLUMNS: u16 = 52;
+const BAR_COLUMNS_MAX: u16 = 28;
+/// If a job waits this long, the reason gets lines of its own, because the bar may cut it off.
+const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
 
 /// The progress display of one job.
 pub struct Progress {
     display: Display,
     pace: Pace,
+    /// When the job last waited for nothing.
+    worked: Instant,
+    /// The codes of the reasons that were printed.
+    explained: BTreeSet<String>,
 }
 
 enum Display {
@@ -39,6 +50,8 @@ impl Progress {
         Self {
             display,
             pace: Pace::default(),
+            worked: Instant::now(),
+            explained: BTreeSet::new(),
         }
     }
 
@@ -49,9 +62,12 @@ impl Progress {
         self.pace.record(now, with_result);
         match &mut self.display {
             Display::Bar(bar) => {
+                // The terminal may have changed its width.
+                bar.set_style(style());
                 bar.set_length(u64::from(job.tasks));
                 bar.set_position(u64::from(with_result));
                 bar.set_message(describe(job, &self.pace, now));
+                self.explain_wait(job, now);
             }
             Display::Lines { last }
                 if now.duration_since(*last) >= LINE_EVERY && !job.state.is_final() =>
@@ -64,6 +80,16 @@ impl Progress {
                 ));
             }
             Display::Lines { .. } | Display::Nothing => {}
+        }
+    }
+
+    fn explain_wait(&mut self, job: &JobSummary, now: Instant) {
+        let Some(code) = &job.waits_for else {
+            self.worked = now;
+            return;
+        };
+        if now - self.worked >= EXPLAIN_AFTER && self.explained.insert(code.clone()) {
+            self.line(&super::row("waits", &job.message));
         }
     }
 
@@ -86,20 +112,44 @@ impl Drop for Progress {
 }
 
 fn bar() -> ProgressBar {
-    let bar = ProgressBar::new(0);
-    // A template that does not parse is a bug, but no reason to stop a job.
-    if let Ok(style) =
-        ProgressStyle::with_template("{spinner} {bar:28.cyan/blue} {pos}/{len} tasks  {wide_msg}")
-    {
-        bar.set_style(style.progress_chars("━╸─"));
-    }
+    let bar = ProgressBar::new(0).with_style(style());
     bar.enable_steady_tick(TICK);
     bar
 }
 
+/// One line, which is cut at the terminal's edge. On a narrow one, the bar gives way to the text.
+fn style() -> ProgressStyle {
+    let (_, columns) = console::Term::stderr().size();
+    let bar = match (columns.saturating_sub(TEXT_COLUMNS) / 2).min(BAR_COLUMNS_MAX) {
+        0 => String::new(),
+        width => format!("{{bar:{width}.cyan/blue}} "),
+    };
+    // A template that does not parse is a bug, but no reason to stop a job.
+    ProgressStyle::with_template(&format!("{{spinner}} {bar}{{pos}}/{{len}} {{wide_msg}}"))
+        .unwrap_or_else(|_| ProgressStyle::default_bar())
+        .progress_chars("━╸─")
+}
+
+/// The most important parts come first, because the end may be cut off.
 fn describe(job: &JobSummary, pace: &Pace, now: Instant) -> String {
     let mut parts = Vec::new();
     let with_result = job.done + job.held;
+    if job.state != JobState::Running || job.waits_for.is_some() {
+        parts.push(one_line(&job.message));
+    } else if let Some(rate) = pace.rate(now, with_result) {
+        let places = usize::from(rate < 100.0);
+        parts.push(format!("{rate:.places$}/s"));
+        if with_result < job.tasks {
+            let left = (f64::from(job.tasks - with_result) / rate).ceil() as u64;
+            parts.push(format!(
+                "{} left",
+                quantity::about(Duration::from_secs(left))
+            ));
+        }
+    }
+    if job.owed > Credits(0) {
+        parts.push(format!("cost {}", quantity::nano_roughly(job.owed)));
+    }
     if job.held > 0 {
         parts.push(format!(
             "{} final and {} held for audits",
@@ -112,17 +162,7 @@ fn describe(job: &JobSummary, pace: &Pace, now: Instant) -> String {
     if job.voided > 0 {
         parts.push(format!("{} voided", job.voided));
     }
-    if let Some(rate) = pace.rate(now, with_result) {
-        parts.push(format!("{rate:.1}/s"));
-        let left = f64::from(job.tasks.saturating_sub(with_result)) / rate;
-        if job.state == JobState::Running && job.waits_for.is_none() {
-            parts.push(format!(
-                "{} left",
-                quantity::span(Duration::from_secs(left.ceil() as u64))
-            ));
-        }
-    }
-    if job.state != JobState::Running || job.waits_for.is_some() || parts.is_empty() {
+    if parts.is_empty() {
         parts.push(one_line(&job.message));
     }
     parts.join(", ")
@@ -172,6 +212,8 @@ mod tests {
             running: 7,
             voided: 1,
             failed_tasks: 0,
+            first_index: 0,
+            owed: Credits(0),
             executions: 0,
             own_runs: 0,
             regime: CheckedBy::Audits(Regime::Unknown),
@@ -202,9 +244,13 @@ mod tests {
         pace.record(start, 0);
         let later = start + Duration::from_secs(4);
         pace.record(later, 20);
+        let job = JobSummary {
+            owed: Credits(340_000_000_000),
+            ..job(JobState::Running, 20)
+        };
         assert_eq!(
-            describe(&job(JobState::Running, 20), &pace, later),
-            "7 running, 1 voided, 5.0/s, 16 s left"
+            describe(&job, &pace, later),
+            "5.0/s, 16 s left, cost 340, 7 running, 1 voided"
         );
     }
 
@@ -234,7 +280,7 @@ mod tests {
         };
         assert_eq!(
             describe(&job, &pace, later),
-            "5.0/s, no peer bids: their disks are full"
+            "no peer bids: their disks are full"
         );
     }
 
@@ -243,7 +289,7 @@ mod tests {
         let text = describe(&job(JobState::Waiting, 0), &Pace::default(), Instant::now());
         assert_eq!(
             text,
-            "7 running, 1 voided, waiting for bids: 3 peers heard the offer"
+            "waiting for bids: 3 peers heard the offer, 7 running, 1 voided"
         );
     }
 }

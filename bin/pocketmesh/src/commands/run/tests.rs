@@ -37,6 +37,8 @@ fn job(tasks: u32, regime: Regime, estimate: Estimate) -> JobSummary {
         running: 2,
         voided: 0,
         failed_tasks: 0,
+        first_index: 0,
+        owed: Credits(0),
         executions: 0,
         own_runs: 0,
         regime: CheckedBy::Audits(regime),

@@ -1,0 +1,95 @@
+//! `job logs`: what the tasks of a job wrote, in task order.
+//!
+//! A worker sends its output when a task has ended, and it may be wrong until the result is final.
+//! So a task appears here only then.
+
+use crate::cli::Logs;
+use crate::commands::run::follow::snapshot;
+use crate::context::Context;
+use crate::exit::{Error, Exit, Outcome};
+use crate::{output, quantity};
+use futures::TryStreamExt;
+use pocketmesh_api::{Chunk, Client, TaskStream};
+use serde_json::json;
+use std::time::Duration;
+
+/// How often to ask for the result that comes next.
+const POLL: Duration = Duration::from_millis(200);
+
+/// Prints the standard output and standard error of the tasks.
+pub async fn logs(context: &Context, args: &Logs) -> Outcome {
+    let client = context.client();
+    let mut job = snapshot(&client, &args.job).await?;
+    let id = job.id.to_string();
+    let first = args.task.unwrap_or(job.first_index);
+    let wanted = if args.task.is_some() { 1 } else { job.tasks };
+    let mut shown = 0;
+    for index in (first..=u64::MAX).take(wanted as usize) {
+        let mut outcome = client.job_task(&id, index).await?.outcome;
+        while outcome.is_none() && args.follow && !job.state.is_final() {
+            tokio::time::sleep(POLL).await;
+            // The state comes first, so that no result arrives unseen just before the end.
+            job = snapshot(&client, &id).await?;
+            outcome = client.job_task(&id, index).await?.outcome;
+        }
+        if outcome.is_some() {
+            show(context, &id, index, args.task.is_none()).await?;
+            shown += 1;
+        } else if shown >= job.done {
+            // Millions of tasks may follow, none of which has a result.
+            break;
+        }
+    }
+    if shown < wanted {
+        let missing = quantity::count((wanted - shown).into(), "task");
+        let advice = if job.state.is_final() {
+            ""
+        } else {
+            " yet: -f waits for more"
+        };
+        context.note(format!("no final result of {missing}{advice}"));
+    }
+    Ok(Exit::Complete)
+}
+
+async fn show(context: &Context, id: &str, index: u64, is_numbered: bool) -> Result<(), Error> {
+    let client = context.client();
+    let mut stdout = read(&client, id, index, TaskStream::Stdout).await?;
+    let mut stderr = read(&client, id, index, TaskStream::Stderr).await?;
+    if context.json {
+        return output::json_line(&json!({
+            "index": index,
+            "stdout": String::from_utf8_lossy(&stdout),
+            "stderr": String::from_utf8_lossy(&stderr),
+        }));
+    }
+    if is_numbered {
+        stdout = numbered(index, &stdout);
+        stderr = numbered(index, &stderr);
+    }
+    output::in_memory(&stdout).await?;
+    output::foreign_note(&stderr);
+    Ok(())
+}
+
+/// Reads one stream. The job's output limit bounds its length.
+async fn read(client: &Client, id: &str, index: u64, stream: TaskStream) -> Result<Vec<u8>, Error> {
+    let chunks = client.job_task_stream(id, index, stream).await?;
+    let chunks: Vec<Chunk> = chunks
+        .try_collect()
+        .await
+        .map_err(|error| Error::failed(format!("the output ended early ({error}): try again")))?;
+    Ok(chunks.concat())
+}
+
+/// Puts the number of a task before each line, and ends the last one.
+fn numbered(index: u64, output: &[u8]) -> Vec<u8> {
+    let prefix = format!("{index}| ");
+    let mut lines = Vec::new();
+    for line in output.split_inclusive(|&byte| byte == b'\n') {
+        lines.extend(prefix.as_bytes());
+        lines.extend(line.strip_suffix(b"\n").unwrap_or(line));
+        lines.push(b'\n');
+    }
+    lines
+}

@@ -1,0 +1,142 @@
+//! `job submit`: runs the steps of a job file, one after the other. specs/job-files.md.
+
+use crate::cli::Submit;
+use crate::commands::run::{self, Plan};
+use crate::context::Context;
+use crate::exit::{Error, Exit, Outcome};
+use crate::fresh_folder::FreshFolder;
+use crate::inputs::InputArgs;
+use crate::job_files::{self, Step};
+use crate::quantity;
+use crate::sources::Program;
+use std::path::{Path, PathBuf, absolute};
+use std::time::Instant;
+
+/// Checks all steps, and runs them until one has no complete result.
+pub async fn submit(context: &Context, args: &Submit) -> Outcome {
+    let mut steps = job_files::read(&args.file)?;
+    let count = steps.len();
+    let first = args.from;
+    if !(1..=count).contains(&first) {
+        return Err(Error::usage(format!(
+            "there is no step {first}: use --from with 1 to {count}"
+        )));
+    }
+    steps.drain(..first - 1);
+    apply_flags(args, &mut steps)?;
+    enter_folder_of(&args.file, &mut steps)?;
+    check(&steps)?;
+    if args.submitting.dry_run {
+        let steps = quantity::count(steps.len() as u64, "step");
+        context.note(format!("{steps} checked; nothing was submitted"));
+        return Ok(Exit::Complete);
+    }
+    for (number, Step { run, places }) in (first..).zip(steps) {
+        if count > 1 {
+            context.note(run::row("step", format!("{number} of {count}")));
+        }
+        let context = Context {
+            started: Instant::now(),
+            ..context.clone()
+        };
+        let ended = run::run(&context, run).await;
+        let exit = ended.as_ref().map_or_else(|error| error.exit, |exit| *exit);
+        if exit == Exit::Complete {
+            continue;
+        }
+        if number < count && matches!(exit, Exit::Partial | Exit::Interrupted) {
+            context.note(format!(
+                "later steps have not started: when this step's `output` folder has its result, \
+                 continue with `--from {}`",
+                number + 1
+            ));
+        } else if number > 1 && exit != Exit::Interrupted {
+            context.note(format!("`--from {number}` skips the steps that are done"));
+        }
+        return match ended {
+            Err(error) if exit == Exit::Usage => Err(error.at(places.step())),
+            ended => ended,
+        };
+    }
+    Ok(Exit::Complete)
+}
+
+fn apply_flags(args: &Submit, steps: &mut [Step]) -> Result<(), Error> {
+    let detaches = args.submitting.detach || args.submitting.id_only;
+    if detaches && (steps.len() > 1 || steps.iter().any(|step| step.run.output.is_some())) {
+        return Err(Error::usage(
+            "this command has to stay for `output` and for later steps: leave out --detach and \
+             --id-only",
+        ));
+    }
+    for step in &mut *steps {
+        step.run.submitting = args.submitting;
+    }
+    if let (Some(output), Some(last)) = (&args.output, steps.last_mut()) {
+        last.run.output = Some(absolute(output).map_err(Error::usage)?);
+    }
+    Ok(())
+}
+
+/// Makes paths relative to the job file. Joining them would not do: a `*` or `:` in the name of its
+/// folder would change what an input means.
+fn enter_folder_of(file: &Path, steps: &mut [Step]) -> Result<(), Error> {
+    // A pipe is in no folder.
+    let file = file.canonicalize().unwrap_or_default();
+    let here = std::env::current_dir().unwrap_or_default();
+    let Some(folder) = file.parent().filter(|&folder| folder != here) else {
+        return Ok(());
+    };
+    // Messages name these folders to a person who is somewhere else.
+    for output in steps.iter_mut().flat_map(|step| &mut step.run.output) {
+        *output = folder.join(&*output);
+    }
+    std::env::set_current_dir(folder)
+        .map_err(|error| Error::unreadable("the folder", folder, &error))
+}
+
+/// Finds the mistakes in later steps before earlier ones have cost anything.
+fn check(steps: &[Step]) -> Result<(), Error> {
+    let mut outputs = Vec::new();
+    for (number, step) in (1..).zip(steps) {
+        check_inputs(step, &outputs)?;
+        let place = step.places.of("output");
+        let Some(output) = &step.run.output else {
+            if number < steps.len() {
+                let message = "this step's result would be lost: name a folder with `output`";
+                return Err(Error::usage(message).at(place));
+            }
+            continue;
+        };
+        FreshFolder::begin(output).map_err(|error| error.at(place))?;
+        let output = absolute(output).map_err(Error::usage)?;
+        if outputs.contains(&output) {
+            let message = "an earlier step has the same `output`: name another folder";
+            return Err(Error::usage(message).at(place));
+        }
+        outputs.push(output);
+    }
+    Ok(())
+}
+
+/// Checks what a step reads, except for the `outputs` of earlier steps, which do not exist yet.
+fn check_inputs(Step { run, places }: &Step, outputs: &[PathBuf]) -> Result<(), Error> {
+    Program::read(&run.program, "the program").map_err(|error| error.at(places.of("program")))?;
+    if let Some(reduce) = &run.reduce {
+        Program::read(reduce, "the reduce program")
+            .map_err(|error| error.at(places.of("reduce")))?;
+    }
+    let mut present = run.input.clone();
+    present.retain(|input| {
+        !outputs
+            .iter()
+            .any(|output| InputArgs::may_read(input, output))
+    });
+    InputArgs::new(&present)
+        .and_then(|inputs| inputs.find(&[], u64::MAX))
+        .map_err(|error| error.at(places.of("input")))?;
+    if present.len() == run.input.len() {
+        Plan::check(run).map_err(|error| error.at(places.step()))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,54 @@
+//! A daemon without other peers, and snapshots of what commands say.
+
+use crate::program::Place;
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Stdio};
+
+/// A daemon that is killed when this is dropped.
+pub struct LoneDaemon(Child);
+
+impl LoneDaemon {
+    /// Returns when the daemon listens.
+    pub fn start(place: &Place) -> Self {
+        let args = [
+            "--json",
+            "daemon",
+            "--no-mdns",
+            "--listen",
+            "/ip4/127.0.0.1/tcp/0",
+        ];
+        let child = place
+            .command(&args)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn();
+        let mut daemon = Self(child.expect("a daemon"));
+        let output = daemon.0.stdout.take().expect("its output");
+        assert!(
+            BufReader::new(output).lines().next().is_some(),
+            "it has started"
+        );
+        daemon
+    }
+}
+
+impl Drop for LoneDaemon {
+    fn drop(&mut self) {
+        // It may have ended by itself.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Compares a text with a file, whose path starts at this crate.
+pub fn assert_snapshot(path: &str, actual: &str) {
+    let path = format!("{}/{path}", env!("CARGO_MANIFEST_DIR"));
+    if std::env::var_os("UPDATE_SNAPSHOTS").is_some() {
+        std::fs::write(&path, actual).expect("written");
+    }
+    let expected = std::fs::read_to_string(&path).expect("a snapshot");
+    for (actual, expected) in actual.lines().zip(expected.lines()) {
+        assert_eq!(actual, expected, "UPDATE_SNAPSHOTS=1 rewrites {path}");
+    }
+    assert_eq!(actual.len(), expected.len(), "{path}");
+}

@@ -65,7 +65,7 @@ impl FreshFolder {
         };
         if !is_new && let Some(name) = first_name_in(dir).map_err(cannot)? {
             return Err(Error::usage(format!(
-                "the folder {shown} is not empty, it contains {}: name a new one with -o",
+                "the folder {shown} is not empty, it contains {}: empty it or name a new one",
                 name.display()
             )));
         }

@@ -10,7 +10,7 @@ use crate::control::Answer;
 use crate::{
     Blob, Bootstrap, CheckedPrograms, Chunks, Connect, Connected, Failure, JobDetail, JobPrograms,
     JobSummary, LoginLink, Peer, Quote, Report, Reputation, ResultScope, Rules, SetMode, Status,
-    SubmitJob, Submitted, TaskFiles, Update, Wallet,
+    SubmitJob, Submitted, TaskFiles, Trial, Update, Wallet,
 };
 use axum::body::Body;
 use futures::stream::BoxStream;
@@ -190,6 +190,11 @@ impl Client {
     /// Returns the price and the promise of a job, without submitting it.
     pub async fn quote(&self, job: &SubmitJob) -> Reply<Quote> {
         self.post_json("/v1/quote", job, SUBMIT).await
+    }
+
+    /// Estimates the cost of a job from one task, if that succeeds within a few seconds.
+    pub async fn trial(&self, job: &SubmitJob) -> Reply<Option<Trial>> {
+        self.post_json("/v1/quote/trial", job, SUBMIT).await
     }
 
     /// Lists all jobs, newest first.

@@ -3,7 +3,7 @@
 use crate::{
     Blob, BlobControl, Bootstrap, CheckedPrograms, Chunks, ConfigControl, Connected, Failure,
     FileLists, FleetControl, JobDetail, JobPrograms, JobSummary, Peer, Quote, Report, Reputation,
-    Rules, SetMode, Status, SubmitJob, Submitted, TaskControl, Update, Wallet,
+    Rules, SetMode, Status, SubmitJob, Submitted, TaskControl, Trial, Update, Wallet,
 };
 use futures::stream::BoxStream;
 use pocketmesh_types::{BlobId, JobId};
@@ -78,6 +78,10 @@ pub trait Control: BlobControl + ConfigControl + FleetControl + TaskControl {
 
     /// Checks a job as [`submit`](Self::submit) does, but only returns its price and promise.
     fn quote(&self, job: SubmitJob) -> impl Future<Output = Answer<Quote>> + Send;
+
+    /// Runs one task of a job here, without submitting the job. `None` unless the task succeeds
+    /// within a few seconds.
+    fn trial(&self, job: SubmitJob) -> impl Future<Output = Answer<Option<Trial>>> + Send;
 
     /// Accepts a job, which is on disk when this returns. A job that breaks a rule is refused with
     /// a [`Refusal`](crate::Refusal).

@@ -129,10 +129,7 @@ impl Failure {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The bytes do not start as a WebAssembly core module does, or they do not validate.
-    #[error(
-        "{what} is not a program the mesh can run: {why}; build it as a command for \
-         wasm32-wasip1"
-    )]
+    #[error("{what} is not a program the mesh can run: {why}")]
     BadProgram {
         /// "the program" or "the reduce program".
         what: &'static str,

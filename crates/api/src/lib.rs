@@ -48,7 +48,7 @@ pub use job::{
 };
 pub use login::{LoginLink, Secret};
 pub use peer::{Bootstrap, Connect, Connected, Peer};
-pub use quote::Quote;
+pub use quote::{Quote, Trial};
 pub use report::{FailedTask, InputPart, Report, TaskResult, TaskState};
 pub use reputation::Reputation;
 pub use rules::{Pause, RuleCheck, Rules, SetMode};

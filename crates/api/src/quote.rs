@@ -22,3 +22,12 @@ pub struct Quote {
     /// The setting `jobs.ask_above`: with a higher ceiling, a client asks before it submits.
     pub ask_above: Option<Credits>,
 }
+
+/// What a job would cost, judged by one of its tasks that has run on this device.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Trial {
+    /// The processor time of that task, in milliseconds.
+    pub task_ms: u64,
+    /// Like the ceiling of a quote, but for tasks that use as much as that one.
+    pub cost: Credits,
+}

@@ -30,7 +30,7 @@ use pocketmesh_api::{
     Answer, Blob, Bootstrap, CheckedPrograms, Chunk, Chunks, Code, Connected, Control, Failure,
     FileLists, JobCounts, JobDetail, JobPrograms, JobState, JobSummary, Offers, Peer, Provide,
     Quote, Report, Reputation, ResultScope, Rules, SetMode, Status, Storage, SubmitJob, Submitted,
-    Update, Updates, Wallet, Work,
+    Trial, Update, Updates, Wallet, Work,
 };
 use pocketmesh_blobs::{Durability, Store, store::GetError};
 use pocketmesh_network::{Multiaddr, PeerInfo};
@@ -125,6 +125,10 @@ impl Control for ControlServer {
 
     async fn quote(&self, job: SubmitJob) -> Answer<Quote> {
         quote::quote(self, job).await
+    }
+
+    async fn trial(&self, job: SubmitJob) -> Answer<Option<Trial>> {
+        quote::trial(self, job).await
     }
 
     async fn submit(&self, job: SubmitJob) -> Answer<Submitted> {

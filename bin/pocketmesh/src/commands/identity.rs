@@ -12,7 +12,7 @@ use std::path::Path;
 pub fn init(context: &Context, network: Option<String>, profile: Option<Profile>) -> Outcome {
     if Home::is_initialised(&context.dir) {
         if profile.is_some() {
-            context.note("--profile applies only to a new peer: edit config.toml instead");
+            context.note("--profile applies only to a new peer: use `config set` instead");
         }
         return init_again(context, network);
     }
@@ -70,7 +70,7 @@ fn welcome(context: &Context, home: &Home, peer: &str, settings: &[Setting]) -> 
     format!(
         "peer     {peer}\n\
          network  {}\n\
-         folder   {}\n\n  {gives}.\n{}  to change this, edit {}\n\n\
+         folder   {}\n\n  {gives}.\n{}  to change this, use `config set` or edit {}\n\n\
          next: `{} daemon`",
         config.network,
         home.dir().display(),

@@ -144,9 +144,8 @@ async fn fetch(context: &Context, job: &str, folder: Option<FreshFolder>) -> Out
         )));
     }
     if !summary.state.is_final() && summary.done == 0 {
-        let state_text = state_text(&summary);
         return Err(Error::failed(format!(
-            "the job is {state_text}; no result is final yet: wait for it with `{}`",
+            "no result is final yet: wait for it with `{}`",
             run::command(context, "job watch", &id)
         )));
     }

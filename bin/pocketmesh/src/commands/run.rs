@@ -94,7 +94,7 @@ async fn submit(
     activity.show("splitting the input into tasks");
     let quote = client.quote(&job).await?;
     drop(activity);
-    consent::obtain(context, &quote, yes).await?;
+    consent::obtain(context, &job, &quote, yes).await?;
     let activity = Activity::new(context, &[]);
     activity.show("submitting the job");
     Ok(client.submit(&job).await?)
@@ -156,7 +156,7 @@ async fn finish(
     if last.state.is_final() && !last.state.has_result() {
         let describe = command(context, "job describe", id);
         return Err(Error::failed(format!(
-            "the job ended as {}; see `{describe}`",
+            "the job was {}: see `{describe}`",
             job::state_text(&last)
         )));
     }

@@ -57,7 +57,7 @@ impl Key {
                 key.name()
             )),
             _ => Err(format!(
-                "there is no key `{name:.64}`: use the names in `pocketmesh run --help`"
+                "there is no key `{name:.64}`: `pocketmesh job schema` lists all keys"
             )),
         }
     }

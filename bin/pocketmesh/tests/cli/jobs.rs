@@ -2,6 +2,8 @@
 
 use crate::lone::{LoneDaemon, assert_snapshot};
 use crate::program::{Ended, MODULE, Place, guest};
+use pocketmesh_api::Client;
+use pocketmesh_types::BlobId;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -147,6 +149,30 @@ fn an_interrupted_run_leaves_its_job_and_says_how_to_come_back() {
         place.run(&["job", "list", "--json"]).json()[0]["state"],
         "waiting"
     );
+}
+
+#[tokio::test]
+async fn a_trial_costs_what_the_middle_task_uses_and_makes_no_job() {
+    let place = Place::new();
+    let _daemon = LoneDaemon::start(&place);
+    let program = guest("textgen");
+    place.run(&["blob", "add", &program]).succeeds();
+    let text = place.run(&["exec", &program, "--", "1"]).stdout;
+    // Fuel is free, and each byte costs a nano-credit.
+    let job = serde_json::json!({
+        "name": "textgen",
+        "program": BlobId::of(&fs::read(program).unwrap()),
+        "args": ["{index}"],
+        "input": { "range": { "start": 0, "end": 3 } },
+        "verification": { "replicas": 2 },
+        "max_price": 0,
+        "per_gib": 1 << 30,
+    });
+    let job = serde_json::from_value(job).unwrap();
+    let client = Client::new(place.home().join("api.sock"), place.home());
+    let trial = client.trial(&job).await.unwrap().expect("a short task");
+    assert_eq!(trial.cost.0, 6 * text.len() as u128 * 1_000_000_000);
+    assert_eq!(jobs(&place), 0);
 }
 
 fn jobs(place: &Place) -> usize {

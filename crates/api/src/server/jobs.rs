@@ -31,6 +31,11 @@ pub(super) fn declare<C: Control>(api: &mut Api<C>) {
         "Get the price and the promise of a job without submitting it",
         async |daemon, Json(job)| daemon.quote(job).await,
     );
+    api.post(
+        "/v1/quote/trial",
+        "Estimate the cost of a job by running one task here",
+        async |daemon, Json(job)| daemon.trial(job).await,
+    );
     api.post("/v1/jobs", "Submit a job", async |daemon, Json(job)| {
         daemon.submit(job).await
     });

@@ -280,6 +280,10 @@ impl Control for Fake {
         })
     }
 
+    async fn trial(&self, _: SubmitJob) -> Answer<Option<Trial>> {
+        Ok(None)
+    }
+
     async fn submit(&self, job: SubmitJob) -> Answer<Submitted> {
         if let Input::Range { start, end } = job.input
             && start >= end

@@ -1,45 +1,121 @@
-//! Says what a job may cost before it is submitted. Nothing is run, offered or written to the
-//! journal.
+//! Says what a job may cost before it is submitted. Nothing is offered, or written to the journal.
 
-use super::{ControlServer, submit};
-use crate::promise;
-use pocketmesh_api::{Answer, Quote, SubmitJob};
-use pocketmesh_protocol::Inputs;
-use pocketmesh_types::{Credits, JobSpec, Work, limits::LEASES_PER_JOB_MAX};
+use super::ControlServer;
+use super::submit::{self, PreparedJob};
+use crate::{parts::InputReader, promise, runner::task_of, trees};
+use pocketmesh_api::{Answer, Promise, Quote, SubmitJob, Trial};
+use pocketmesh_blobs::Store;
+use pocketmesh_protocol::{Inputs, Run, RunId};
+use pocketmesh_sandbox::{Priority, Submission};
+use pocketmesh_types::{Credits, JobId, JobSpec, TaskIndex, TaskInput, Work, limits};
+use std::{io::Read, sync::Arc, time::Duration};
+use tokio::{sync::oneshot, task::spawn_blocking, time::timeout};
 
 const ATTO_PER_NANO: u128 = 1_000_000_000;
+/// How long a person waits for a trial. *Guess*.
+const TRIAL_MS_MAX: u64 = 5_000;
+/// The longest input of a trial, which is held in memory.
+const TRIAL_INPUT_BYTES_MAX: u64 = 16 << 20;
 
 /// Checks a job as a submission does, and returns its price and promise.
 pub async fn quote(server: &ControlServer, request: SubmitJob) -> Answer<Quote> {
-    let prepared = submit::assemble(server, request).await?;
-    prepared.check()?;
-    let JobSpec { tasks, policy, .. } = prepared.job;
-    let promise = server
-        .with_driver(move |driver| promise::beforehand(driver, tasks, policy))
-        .await?;
+    let (
+        PreparedJob {
+            job,
+            inputs,
+            options,
+            ..
+        },
+        promise,
+    ) = assess(server, request).await?;
+    let most = Work {
+        fuel: job.limits.fuel,
+        bytes: job.limits.output.saturating_add(longest(inputs)),
+    };
     let ask_above = server.home().config().jobs.ask_above;
     Ok(Quote {
-        tasks,
-        starts_here: prepared.options.own_slots > 0,
+        tasks: job.tasks,
+        starts_here: options.own_slots > 0,
         promise,
-        max_price: prepared.job.max_price,
-        ceiling: ceiling(&prepared.job, &prepared.inputs, promise.executions),
+        max_price: job.max_price,
+        ceiling: cost(&job, &promise, most),
         ask_above: ask_above.map(|nano| Credits(u128::from(nano) * ATTO_PER_NANO)),
     })
 }
 
-/// The cost if each task runs `executions` times on average, and reaches its limits each time.
-fn ceiling(job: &JobSpec, inputs: &Inputs, executions: f64) -> Credits {
-    let input = match inputs {
-        Inputs::Cut { longest, .. } => *longest,
-        Inputs::None => 0,
+/// Runs one task of a job, and returns the cost if all others are like it.
+pub async fn trial(server: &ControlServer, request: SubmitJob) -> Answer<Option<Trial>> {
+    let (PreparedJob { job, inputs, .. }, promise) = assess(server, request).await?;
+    if longest(inputs) > TRIAL_INPUT_BYTES_MAX {
+        return Ok(None);
+    }
+    Ok(measure(server, job.clone())
+        .await
+        .map(|(work, took)| Trial {
+            task_ms: u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
+            cost: cost(&job, &promise, work),
+        }))
+}
+
+async fn assess(server: &ControlServer, request: SubmitJob) -> Answer<(PreparedJob, Promise)> {
+    let prepared = submit::assemble(server, request).await?;
+    prepared.check()?;
+    let JobSpec { tasks, policy, .. } = prepared.job;
+    let promise = server.with_driver(move |driver| promise::beforehand(driver, tasks, policy));
+    Ok((prepared, promise.await?))
+}
+
+/// Runs the task in the middle, because tasks often grow with their index. `None` if that fails in
+/// any way: the job itself will say why.
+async fn measure(server: &ControlServer, mut job: JobSpec) -> Option<(Work, Duration)> {
+    // This ends the task even if the client disconnects, and nobody is left to stop it.
+    job.limits.wall_ms = job.limits.wall_ms.min(TRIAL_MS_MAX);
+    let index = (job.tasks - 1) / 2;
+    let store = server.store.clone();
+    let spec = job.clone();
+    let read = move || input_of(&store, &spec, index).zip(trees::read(&store, spec.files).ok());
+    let (input, files) = spawn_blocking(read).await.ok()??;
+    let input_len = input.len() as u64;
+    let run = Run::of_task(RunId(0), &job, &JobId::default(), index, TaskInput::None);
+    let (done, ended) = oneshot::channel();
+    let submission = Submission {
+        task: task_of(run, input.into(), Arc::new(files)),
+        priority: Priority::Normal,
+        on_done: Box::new(move |result| drop(done.send(result))),
     };
-    let each = job.tariff(job.max_price).cost(Work {
-        fuel: job.limits.fuel,
-        bytes: job.limits.output.saturating_add(input),
-    });
-    let runs = (f64::from(job.tasks) * executions).ceil() as u128;
-    let leases = runs.min(LEASES_PER_JOB_MAX as u128);
+    let ticket = server.executor.submit(submission).ok()?;
+    let Ok(Ok(Ok(ran))) = timeout(Duration::from_millis(TRIAL_MS_MAX), ended).await else {
+        ticket.stop();
+        return None;
+    };
+    let work = Work {
+        fuel: ran.outcome.fuel,
+        bytes: ran.outcome.bytes().saturating_add(input_len),
+    };
+    job.is_success(ran.outcome.exit).then_some((work, ran.took))
+}
+
+fn input_of(store: &Store, job: &JobSpec, task: TaskIndex) -> Option<Vec<u8>> {
+    let mut input = Vec::new();
+    if job.has_inputs() {
+        let part = InputReader::new(store.clone()).open_input(job.inputs, task);
+        part.ok()?.read_to_end(&mut input).ok()?;
+    }
+    Some(input)
+}
+
+fn longest(inputs: Inputs) -> u64 {
+    match inputs {
+        Inputs::Cut { longest, .. } => longest,
+        Inputs::None => 0,
+    }
+}
+
+/// The cost at the highest price, if each execution that the promise expects does this work.
+fn cost(job: &JobSpec, promise: &Promise, work: Work) -> Credits {
+    let each = job.tariff(job.max_price).cost(work);
+    let runs = (f64::from(job.tasks) * promise.executions).ceil() as u128;
+    let leases = runs.min(limits::LEASES_PER_JOB_MAX as u128);
     let fees = job.max_price.fee(job.program_len).0.saturating_mul(leases);
     let all = Credits(each.0.saturating_mul(runs).saturating_add(fees));
     job.budget.map_or(all, |budget| budget.min(all))

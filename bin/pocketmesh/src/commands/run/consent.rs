@@ -2,11 +2,13 @@
 //! than its owner's limit.
 
 use super::row;
+use crate::activity::Activity;
 use crate::context::Context;
 use crate::exit::Error;
-use crate::quantity::{count, nano_roughly};
+use crate::quantity::{count, millis, nano_roughly};
 use crate::{output, trust};
-use pocketmesh_api::Quote;
+use pocketmesh_api::{Quote, SubmitJob};
+use pocketmesh_types::Auditors;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 
@@ -15,7 +17,12 @@ pub const COME_BACK: &str =
     "the job advances only while your daemon runs, and you have to come back for its result";
 
 /// Returns if the job may be submitted. With `yes`, the person has agreed beforehand.
-pub async fn obtain(context: &Context, quote: &Quote, yes: bool) -> Result<(), Error> {
+pub async fn obtain(
+    context: &Context,
+    job: &SubmitJob,
+    quote: &Quote,
+    yes: bool,
+) -> Result<(), Error> {
     let Some(limit) = quote
         .ask_above
         .filter(|&limit| !yes && quote.ceiling > limit)
@@ -37,6 +44,7 @@ pub async fn obtain(context: &Context, quote: &Quote, yes: bool) -> Result<(), E
         )));
     };
     output::note(terms(quote));
+    try_one_task(context, job).await?;
     output::note(row("note", COME_BACK));
     output::note(row("limit", excess));
     match tokio::task::spawn_blocking(move || ask(&terminal)).await {
@@ -47,23 +55,49 @@ pub async fn obtain(context: &Context, quote: &Quote, yes: bool) -> Result<(), E
     }
 }
 
+/// The ceiling is often thousands of times the real cost, so nobody could decide by it alone.
+async fn try_one_task(context: &Context, job: &SubmitJob) -> Result<(), Error> {
+    let activity = Activity::new(context, &[]);
+    activity.show("trying one task here");
+    let trial = context.client().trial(job).await?;
+    drop(activity);
+    let text = match trial {
+        Some(trial) => format!(
+            "a task took {}; if all are like it, at most {} nano-credits",
+            millis(trial.task_ms as f64),
+            nano_roughly(trial.cost)
+        ),
+        None => "no estimate: the task failed, or is too large to try here".into(),
+    };
+    output::note(row("trial", text));
+    Ok(())
+}
+
 fn terms(quote: &Quote) -> String {
     let free = if quote.starts_here {
-        "nothing on your devices; elsewhere "
+        "free here; elsewhere "
     } else {
         ""
     };
+    let errors = if quote.promise.window > 0
+        && quote.promise.audits == quote.promise.window
+        && quote.promise.auditors == Some(Auditors::Own)
+    {
+        "this device repeats every task of a stranger".into()
+    } else {
+        format!("errors of strangers: {}", trust::errors(&quote.promise))
+    };
     let ceiling = nano_roughly(quote.ceiling);
     [
-        row("price", format!("{free}at worst {ceiling} nano-credits")),
         row(
-            "privacy",
+            "price",
+            format!("{free}at worst {ceiling} nano-credits, usually far less"),
+        ),
+        row(
+            "data",
             "workers can read the program, its input and its results",
         ),
-        row(
-            "promise",
-            format!("errors by workers: {}", trust::errors(&quote.promise)),
-        ),
+        row("checks", errors),
     ]
     .join("\n")
 }

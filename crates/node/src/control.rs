@@ -15,6 +15,7 @@ mod submit;
 mod tasks;
 
 pub use server::ControlServer;
+pub use submit::DEFAULT_CEILING;
 
 use crate::{
     detail,

@@ -47,6 +47,7 @@ mod trees;
 pub mod upgrade;
 pub mod wallet;
 
+pub use control::DEFAULT_CEILING;
 pub use device::inspect_rules;
 pub use driver::LoopError;
 pub use home::Home;

@@ -93,6 +93,8 @@ pub struct LocalRun {
     pub files: Vec<LocalFile>,
     /// The time the task took, after its program was compiled and loaded.
     pub ran_in: Duration,
+    /// The part of that in which it had a core.
+    pub processor_time: Duration,
 }
 
 /// What is being done for a task.
@@ -240,6 +242,7 @@ pub(crate) fn execute(
         stderr: written.stderr,
         files: files.collect(),
         ran_in,
+        processor_time: executed.took,
     })
 }
 

@@ -102,3 +102,17 @@ fn a_phone_without_its_sensors_is_told_what_to_install() {
         assert!(text.contains(part), "{text}");
     }
 }
+
+#[test]
+fn too_many_cores_and_a_price_that_nobody_pays_get_a_remedy() {
+    let place = Place::new();
+    place.run(&["init"]).succeeds();
+    let keys = ["provide.cores", "provide.price"];
+    for key in keys {
+        place.run(&["config", "set", key, "1024"]).succeeds();
+    }
+    let said = place.run(&["doctor"]).stdout;
+    for key in keys {
+        assert!(said.contains(&format!("config set {key}")), "{said}");
+    }
+}

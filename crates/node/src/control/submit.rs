@@ -24,7 +24,7 @@ use pocketmesh_types::{
 use pocketmesh_wire::envelope;
 
 /// The highest price for a job that names none: ten times what a peer asks by default.
-const DEFAULT_CEILING: Price = Price(1_000);
+pub const DEFAULT_CEILING: Price = Price(1_000);
 /// The pay per GiB for a job that names none. *Guess*: a line of 100 Mbit/s needs 86 s for a GiB;
 /// the pay is what a core earns in that time by default, at a third of a second per gigafuel.
 const DEFAULT_PER_GIB: PerGib = PerGib(25_000);

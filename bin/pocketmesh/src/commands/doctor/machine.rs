@@ -74,13 +74,15 @@ pub fn sharing(provide: &Provide) -> Vec<Finding> {
     let cores = provide.cores();
     let memory = provide.memory();
     let available = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
-    let cores_finding = Finding::ok(
-        "cores",
-        format!(
-            "{cores} of {available} shared: {} at once",
-            quantity::count(cores.into(), "task")
-        ),
-    );
+    let tasks = quantity::count(cores.into(), "task");
+    let text = format!("{cores} of {available} shared: {tasks} at once");
+    let cores_finding = if u64::from(cores) <= available {
+        Finding::ok("cores", text)
+    } else {
+        Finding::lacks("cores", text).remedy(format!(
+            "tasks would be late: run `pocketmesh config set provide.cores {available}`"
+        ))
+    };
     let per_task = memory / u64::from(cores.max(1));
     let text = format!("{} shared: {} per task", Size(memory), Size(per_task));
     let is_enough = per_task >= DEFAULT_TASK_MEMORY_BYTES;

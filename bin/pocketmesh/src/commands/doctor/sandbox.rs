@@ -2,6 +2,7 @@
 
 use super::finding::Finding;
 use super::{platform, seals};
+use pocketmesh_node::DEFAULT_CEILING;
 use pocketmesh_node::home::{Provide, Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_node::local::{self, LocalTask};
 use pocketmesh_node::sandbox::Platform;
@@ -60,8 +61,17 @@ fn speed(sandbox: Sandbox, price: Price) -> Finding {
     };
     match local::run(task, sandbox) {
         Ok(ran) if ran.outcome.is_success() && ran.outcome.fuel.0 > 0 => {
-            let seconds = ran.ran_in.as_secs_f64() * 1e9 / ran.outcome.fuel.0 as f64;
+            let seconds = ran.processor_time.as_secs_f64() * 1e9 / ran.outcome.fuel.0 as f64;
             let suggested = suggest(seconds);
+            if price > DEFAULT_CEILING {
+                let text = format!(
+                    "{} nano-credits per gigafuel, but most jobs pay at most {}",
+                    price.0, DEFAULT_CEILING.0
+                );
+                let lower = suggested.min(DEFAULT_CEILING.0);
+                return Finding::lacks("price", text)
+                    .remedy(format!("run `pocketmesh config set provide.price {lower}`"));
+            }
             Finding::ok(
                 "price",
                 format!(

@@ -27,7 +27,7 @@ pub async fn obtain(
         .ask_above
         .filter(|&limit| !yes && quote.ceiling > limit)
     else {
-        context.note(terms(quote));
+        context.note(terms(job, quote));
         return Ok(());
     };
     let excess = format!(
@@ -43,7 +43,7 @@ pub async fn obtain(
             "{excess}: agree with --yes, or limit the cost with --budget"
         )));
     };
-    output::note(terms(quote));
+    output::note(terms(job, quote));
     try_one_task(context, job).await?;
     output::note(row("note", COME_BACK));
     output::note(row("limit", excess));
@@ -73,7 +73,7 @@ async fn try_one_task(context: &Context, job: &SubmitJob) -> Result<(), Error> {
     Ok(())
 }
 
-fn terms(quote: &Quote) -> String {
+fn terms(job: &SubmitJob, quote: &Quote) -> String {
     let free = if quote.starts_here {
         "free here; elsewhere "
     } else {
@@ -83,15 +83,20 @@ fn terms(quote: &Quote) -> String {
         && quote.promise.audits == quote.promise.window
         && quote.promise.auditors == Some(Auditors::Own)
     {
-        "this device repeats every task of a stranger".into()
+        "this device expects to repeat every task of a stranger".into()
     } else {
         format!("errors of strangers: {}", trust::errors(&quote.promise))
+    };
+    let remark = if job.budget == Some(quote.ceiling) {
+        "your budget"
+    } else {
+        "usually far less"
     };
     let ceiling = nano_roughly(quote.ceiling);
     [
         row(
             "price",
-            format!("{free}at worst {ceiling} nano-credits, usually far less"),
+            format!("{free}at worst {ceiling} nano-credits, {remark}"),
         ),
         row(
             "data",

@@ -1,16 +1,13 @@
-//! Every block of the README, pasted as one piece into a fresh shell.
+//! Every block of the README and of the tutorial, pasted as one piece into a fresh shell.
 
-use crate::rig::Testnet;
-use std::{
-    net::TcpListener,
-    path::Path,
-    process::{Command, Stdio},
-};
+use crate::rig::{Testnet, Killed};
+use std::{net::TcpListener, path::Path, process::{Command, Stdio}, io::{BufRead, BufReader}};
 
 const README: &str = include_str!("../../../../README.md");
+const TUTORIAL: &str = include_str!("../../../../specs/guides/tutorial.md");
 
-fn blocks() -> Vec<&'static str> {
-    README
+fn blocks(page: &str) -> Vec<&str> {
+    page
         .split("```sh\n")
         .skip(1)
         .filter_map(|rest| rest.split("```").next())
@@ -60,7 +57,7 @@ fn every_block_of_the_readme_runs_in_a_fresh_shell() {
     // Two peers on one machine, and nothing of the user's is touched.
     let mesh = work.join("mesh").display().to_string();
     let ports = [free_port(), free_port()];
-    let blocks: Vec<String> = blocks()
+    let blocks: Vec<String> = blocks(README)
         .into_iter()
         .map(|block| {
             block
@@ -94,4 +91,32 @@ fn every_block_of_the_readme_runs_in_a_fresh_shell() {
         assert!(output.status.success(), "{block}\n{errors}");
         assert!(!output.stdout.is_empty(), "{block}\nprinted nothing");
     }
+}
+
+#[test]
+fn the_tutorial_ends_as_it_says() {
+    let _turn = Testnet::turn();
+    let folder = tempfile::tempdir().expect("a folder");
+    let work = folder.path();
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates");
+    std::os::unix::fs::symlink(crates, work.join("crates")).expect("a link");
+    let page = TUTORIAL.replace("/tmp/tutorial", &work.join("mesh").display().to_string());
+    let [testnet, steps @ .., program, job] = &blocks(&page)[..] else {
+        panic!("the tutorial has too few blocks");
+    };
+    let mut mesh = Killed(shell(testnet, work).stdout(Stdio::piped()).spawn().expect("bash"));
+    let mut lines = BufReader::new(mesh.0.stdout.take().expect("its output")).lines();
+    assert!(lines.any(|line| line.expect("text").contains("aim any command")));
+
+    let toolchain = Path::new(env!("CARGO")).parent().expect("a folder");
+    let mut script = format!("PATH=$PATH:'{}'\n{}", toolchain.display(), steps.concat());
+    let can_compile = toolchain.join("../lib/rustlib/wasm32-wasip1").exists();
+    if can_compile {
+        script.extend([*program, *job]);
+    } else {
+        eprintln!("SKIPPED the last part: it needs `rustup target add wasm32-wasip1`");
+    }
+    let output = shell(&script, work).output().expect("bash");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(!can_compile || output.stdout.ends_with(b"524 steps from 837799\n"));
 }

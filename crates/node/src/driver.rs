@@ -540,8 +540,7 @@ impl Driver {
         self.exchange.retain(&self.peer.awaited());
         self.owner_log.look(&self.peer);
         self.tell(Input::WallClock(wall())).await?;
-        self.housekeeper
-            .begin(&self.home, &self.peer, &self.results);
+        self.begin_chores();
         self.report_mesh().await
     }
 

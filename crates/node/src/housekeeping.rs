@@ -11,6 +11,8 @@ use tokio::task::JoinHandle;
 /// Old segments of the journal get a tenth of the quota. At 830 bytes per payment, a tenth of the
 /// default holds more than a million payments.
 const ARCHIVE_PARTS: u64 = 10;
+/// They get at least this much while the folder has room.
+const ARCHIVE_BYTES_MIN: u64 = 256 << 20;
 
 /// Runs one round of chores at a time, on another thread.
 #[derive(Debug, Default)]
@@ -40,7 +42,7 @@ impl Housekeeper {
     }
 
     /// Begins a round, unless the last one has not been taken yet.
-    pub fn begin(&mut self, home: &Home, peer: &Peer, results: &Results) {
+    pub fn begin(&mut self, home: &Home, peer: &Peer, results: &Results, is_crowded: bool) {
         if self.running.is_some() {
             return;
         }
@@ -51,10 +53,12 @@ impl Housekeeper {
             .filter(|job| self.tried.insert(job.id()))
             .map(|job| (job.id(), job.finals().clone()))
             .collect();
+        let floor = if is_crowded { 0 } else { ARCHIVE_BYTES_MIN };
+        let archive_max = floor.max(home.config().storage.quota.0 / ARCHIVE_PARTS);
         let home = home.clone();
         let results = results.clone();
         self.running = Some(tokio::task::spawn_blocking(move || {
-            round(&home, &results, ended)
+            round(&home, &results, ended, archive_max)
         }));
     }
 
@@ -81,7 +85,7 @@ pub fn removed(peer: &Peer) -> Vec<(JobId, u64)> {
         .collect()
 }
 
-fn round(home: &Home, results: &Results, ended: Vec<(JobId, RangeSet)>) -> Round {
+fn round(home: &Home, results: &Results, ended: Vec<(JobId, RangeSet)>, archive_max: u64) -> Round {
     let mut synced = Vec::new();
     for (job, finals) in ended {
         match results.sync(&job, &finals) {
@@ -89,7 +93,6 @@ fn round(home: &Home, results: &Results, ended: Vec<(JobId, RangeSet)>) -> Round
             Err(error) => tracing::info!(job = %job.short(), %error, "results stay in the journal"),
         }
     }
-    let archive_max = home.config().storage.quota.0 / ARCHIVE_PARTS;
     if let Err(error) = journal::trim_archive(home.dir(), archive_max) {
         tracing::warn!(%error, "failed to remove old segments of the journal");
     }

@@ -314,19 +314,24 @@ fn surviving(
     for &(start, end) in ranges {
         finals.insert_range(start..end);
     }
+    if !results.has_rows(job) {
+        return Vec::new();
+    }
     // This start may have restored results from the journal, which will soon drop them.
     let with_blobs = results.with_blobs(job).or_else(|| {
         results.sync(job, &finals).ok()?;
         results.with_blobs(job)
     });
+    let is_released = results.is_released(job);
     let doubtful = match with_blobs {
-        _ if results.is_released(job) => Vec::new(),
+        Some(_) if is_released => Vec::new(),
         Some(tasks) => tasks,
         None => finals.iter().collect(),
     };
     let all = results.filtered(ResultFilter::all());
     for task in doubtful {
         match all.get(job, task) {
+            Ok(Some(_)) if is_released => {}
             Ok(Some(result)) if has_outputs(&result, store) => pin_outputs(store, job, &[result]),
             _ => _ = finals.remove(task),
         }

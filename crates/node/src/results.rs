@@ -113,6 +113,11 @@ impl Results {
         Ok(bytes)
     }
 
+    /// Whether the job has files of results. A removed job has none.
+    pub fn has_rows(&self, job: &JobId) -> bool {
+        !matches!(Rows::open(&self.folder_of(job)), Ok(None))
+    }
+
     /// The tasks that have outputs in the blob store. `None` unless the job's results are as
     /// [`sync`](Self::sync) has left them.
     pub fn with_blobs(&self, job: &JobId) -> Option<Vec<TaskIndex>> {

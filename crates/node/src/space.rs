@@ -107,11 +107,16 @@ impl Budget {
         self.charged() > 0 && self.charged() + self.pinned > limit
     }
 
-    fn shortage(&self) -> Option<String> {
-        self.exceeds(self.quota).then(|| {
+    fn shortage(&self, was_full: bool) -> Option<String> {
+        let margin = if was_full {
+            self.quota / SPARE_PARTS / 2
+        } else {
+            0
+        };
+        self.exceeds(self.quota - margin).then(|| {
             format!(
                 "the data folder has used up its quota of {}: no work is accepted or handed out; \
-                 remove jobs with `pocketmesh job rm`, or raise `storage.quota`",
+                 raise `storage.quota`, or remove jobs (`pocketmesh job rm`) or files in `proofs`",
                 Size(self.quota)
             )
         })
@@ -179,7 +184,10 @@ impl DiskMonitor {
         match DiskSpace::of(&self.folder, self.keep_free) {
             Ok(room) => {
                 let was_full = self.is_full;
-                self.is_full = room.shortage(was_full).or(self.budget.shortage()).is_some();
+                self.is_full = room
+                    .shortage(was_full)
+                    .or(self.budget.shortage(was_full))
+                    .is_some();
                 self.room = Some(room);
                 match (was_full, self.is_full) {
                     (false, true) => tracing::warn!("{}", self.shortage().unwrap_or_default()),
@@ -208,7 +216,7 @@ impl DiskMonitor {
         self.room
             .filter(|_| self.is_full)?
             .shortage(true)
-            .or(self.budget.shortage())
+            .or(self.budget.shortage(true))
     }
 
     /// The quota of blobs that take `used` bytes now, if the whole folder may take `wanted`.

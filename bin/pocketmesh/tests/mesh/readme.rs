@@ -1,14 +1,18 @@
 //! Every block of the README and of the tutorial, pasted as one piece into a fresh shell.
 
-use crate::rig::{Testnet, Killed};
-use std::{net::TcpListener, path::Path, process::{Command, Stdio}, io::{BufRead, BufReader}};
+use crate::rig::{Killed, Testnet};
+use std::{
+    io::{BufRead, BufReader},
+    net::TcpListener,
+    path::Path,
+    process::{Command, Stdio},
+};
 
 const README: &str = include_str!("../../../../README.md");
 const TUTORIAL: &str = include_str!("../../../../specs/guides/tutorial.md");
 
 fn blocks(page: &str) -> Vec<&str> {
-    page
-        .split("```sh\n")
+    page.split("```sh\n")
         .skip(1)
         .filter_map(|rest| rest.split("```").next())
         .collect()
@@ -104,7 +108,12 @@ fn the_tutorial_ends_as_it_says() {
     let [testnet, steps @ .., program, job] = &blocks(&page)[..] else {
         panic!("the tutorial has too few blocks");
     };
-    let mut mesh = Killed(shell(testnet, work).stdout(Stdio::piped()).spawn().expect("bash"));
+    let mut mesh = Killed(
+        shell(testnet, work)
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("bash"),
+    );
     let mut lines = BufReader::new(mesh.0.stdout.take().expect("its output")).lines();
     assert!(lines.any(|line| line.expect("text").contains("aim any command")));
 
@@ -117,6 +126,10 @@ fn the_tutorial_ends_as_it_says() {
         eprintln!("SKIPPED the last part: it needs `rustup target add wasm32-wasip1`");
     }
     let output = shell(&script, work).output().expect("bash");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     assert!(!can_compile || output.stdout.ends_with(b"524 steps from 837799\n"));
 }

@@ -9,6 +9,8 @@ impl Driver {
     /// Acts on the last round of chores, and begins the next one if it cannot wait.
     pub(super) async fn check_folder(&mut self) -> Result<(), LoopError> {
         if let Some(round) = self.housekeeper.take() {
+            // Old segments go first, and results that were just synced still exist twice.
+            let lacked_room = self.space.is_crowded() && round.synced.is_empty();
             self.space.set_budget(Budget {
                 quota: self.home.config().storage.quota.0,
                 records: round.records_bytes,
@@ -17,13 +19,22 @@ impl Driver {
             for (job, bytes) in [round.synced, housekeeping::removed(&self.peer)].concat() {
                 self.tell(Input::ResultsSynced { job, bytes }).await?;
             }
-            self.remove_expired_jobs().await?;
+            self.remove_expired_jobs(lacked_room && self.space.is_crowded())
+                .await?;
         }
         if self.space.is_crowded() || self.housekeeper.is_needed(&self.peer) {
-            self.housekeeper
-                .begin(&self.home, &self.peer, &self.results);
+            self.begin_chores();
         }
         Ok(())
+    }
+
+    pub(super) fn begin_chores(&mut self) {
+        self.housekeeper.begin(
+            &self.home,
+            &self.peer,
+            &self.results,
+            self.space.is_crowded(),
+        );
     }
 
     /// Checks the free space. Adjusts the quota of blobs to it, and tells the protocol whether

@@ -10,7 +10,6 @@ use crate::{
 };
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::{Command, CommandId, Input, Record, RecordId};
-use pocketmesh_store::is_disk_full;
 use pocketmesh_types::JobId;
 use pocketmesh_wire::envelope;
 
@@ -23,9 +22,7 @@ impl Driver {
                 pin_outputs(&self.store, job, tasks);
                 if let Err(error) = self.results.put(job, tasks) {
                     tracing::error!(%error, "failed to write results; a restart restores them");
-                    if is_disk_full(&error) {
-                        self.space.require_restart();
-                    }
+                    self.space.require_restart();
                 }
             }
             Record::Submitted {
@@ -77,7 +74,7 @@ impl Driver {
     }
 
     /// Removes the jobs whose results were kept long enough, or whose space is needed.
-    pub(super) async fn remove_expired_jobs(&mut self) -> Result<(), LoopError> {
+    pub(super) async fn remove_expired_jobs(&mut self, lacks_room: bool) -> Result<(), LoopError> {
         // A wrong clock must not cost anybody a result. If the journal has failed, no removal would
         // ever be stored, and each look would begin all of them again.
         if self.peer.clock_ahead_ms().is_some() || self.journal.is_broken() {
@@ -86,11 +83,11 @@ impl Driver {
         let storage = &self.home.config().storage;
         let mut expired = retention::expired(self.peer.jobs(), wall(), storage);
         // One at a time, because only the next round of chores shows what that has freed.
-        if expired.is_empty() && self.space.is_crowded() {
+        if expired.is_empty() && lacks_room {
             expired.extend(retention::first_fetched(self.peer.jobs()));
         }
         for job in expired {
-            tracing::info!(job = %job.short(), "removing a job: its results were kept long enough");
+            tracing::info!(job = %job.short(), lacks_room, "removing an old job");
             self.commands += 1;
             let id = CommandId(self.commands);
             let command = Command::Release { job, remove: true };

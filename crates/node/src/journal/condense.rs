@@ -27,8 +27,9 @@ use std::{
     time::Duration,
 };
 
-/// Results of this size delay a start about as much as one record of credit does.
-const RESULT_BYTES_PER_RECORD: u64 = 4 << 10;
+/// Results of this size count as one record of credit. So a short journal keeps at most 8 MiB of
+/// compacted results, which the smallest quota has room for.
+const RESULT_BYTES_PER_RECORD: u64 = 2 << 10;
 
 /// Jobs that a checkpoint has dropped, and that the daemon still has to forget.
 #[derive(Debug, Clone, Default)]

@@ -24,7 +24,7 @@ pub enum RunError {
     Index(#[from] index::OpenError),
     #[error("failed to use the index: {0}")]
     Tree(#[from] index::UseError),
-    #[error("failed to upgrade the data folder ({0}): check its disk, and start again")]
+    #[error("failed to upgrade the data folder ({0}): check that its disk has free space")]
     Upgrade(journal::BoxError),
     #[error("failed to write to {path} ({1}): check its permissions", path = .0.display())]
     Results(PathBuf, io::Error),

@@ -1,5 +1,6 @@
 //! The command line, as clap parses it. Scripts rely on the names of commands and flags.
 
+mod admission;
 mod blob;
 mod config;
 mod credit;
@@ -10,6 +11,7 @@ mod provide;
 mod run;
 mod testnet;
 
+pub use admission::Admission;
 pub use blob::Blob;
 use clap::{ArgAction, Args, Parser, Subcommand};
 pub use config::{Config, Key};
@@ -79,7 +81,7 @@ pub enum Command {
     Version,
     /// Show what the daemon is doing
     Status {
-        /// Show why this device works for others or does not, and check each of your rules
+        /// Show why this device earns something or nothing, and check each of your rules
         #[arg(long)]
         why: bool,
     },
@@ -98,9 +100,15 @@ pub enum Command {
     /// Back up the peer's identity, or restore it
     #[command(subcommand)]
     Key(Key),
+    /// Work only for certain requesters, or run only certain programs
+    #[command(subcommand)]
+    Allow(Admission),
+    /// Never work for certain requesters, or never run certain programs
+    #[command(subcommand)]
+    Deny(Admission),
     /// Check this machine: what it can provide, what is missing, and how to fix it
     Doctor,
-    /// List the connected peers, or connect to one
+    /// List the connected peers, ping one, or connect to one
     #[command(subcommand)]
     Peers(Peers),
     /// Show or edit the addresses through which this peer joins the network
@@ -196,6 +204,14 @@ pub struct Daemon {
 pub enum Peers {
     /// List the connected peers, and how this peer learned of each
     List,
+    /// Measure the round trip to a connected peer
+    Ping {
+        /// The peer's id or short name
+        peer: String,
+        /// The number of round trips, at most 10
+        #[arg(short = 'n', long, default_value_t = 3, value_parser = 1..=10)]
+        count: i64,
+    },
     /// Connect to a peer
     Connect {
         /// The peer's address, e.g. /ip4/192.0.2.1/tcp/4001; a trailing /p2p/… is optional

@@ -1,5 +1,6 @@
 //! The commands: one file for each group.
 
+mod admission;
 mod blob;
 mod bootstrap;
 mod config;
@@ -7,6 +8,7 @@ mod daemon;
 mod demo;
 mod doctor;
 mod exec;
+mod explain;
 mod fleet;
 mod identity;
 mod job;
@@ -26,6 +28,7 @@ use crate::cli::{Cli, Command, Key, Upgrade};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
+use admission::Section;
 use clap::CommandFactory;
 use std::path::Path;
 
@@ -48,6 +51,8 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Config(command) => config::dispatch(&context, command).await,
         Command::Key(Key::Export { file }) => identity::export(&context, &file),
         Command::Key(Key::Import { file }) => identity::import(&context, &file),
+        Command::Allow(command) => admission::dispatch(&context, Section::Allow, command).await,
+        Command::Deny(command) => admission::dispatch(&context, Section::Deny, command).await,
         Command::Doctor => doctor::run(&context).await,
         Command::Peers(command) => peers::dispatch(&context, command).await,
         Command::Bootstrap(command) => bootstrap::dispatch(&context, command).await,

@@ -5,6 +5,7 @@ mod fleet;
 mod held;
 mod tasks;
 mod transport;
+mod why;
 
 use crate::control::Answer;
 use crate::{

@@ -3,7 +3,7 @@
 use crate::{
     Blob, BlobControl, Bootstrap, CheckedPrograms, Chunks, ConfigControl, Connected, Failure,
     FileLists, FleetControl, JobDetail, JobPrograms, JobSummary, Peer, Quote, Report, Reputation,
-    Rules, SetMode, Status, SubmitJob, Submitted, TaskControl, Trial, Update, Wallet,
+    Rules, SetMode, Status, SubmitJob, Submitted, TaskControl, Trial, Update, Wallet, WhyControl,
 };
 use futures::stream::BoxStream;
 use pocketmesh_types::{BlobId, JobId};
@@ -42,7 +42,7 @@ pub type Answer<T> = Result<T, Failure>;
 ///
 /// When the caller disconnects or the daemon stops, the server drops the future, which may be at
 /// any `.await`.
-pub trait Control: BlobControl + ConfigControl + FleetControl + TaskControl {
+pub trait Control: BlobControl + ConfigControl + FleetControl + TaskControl + WhyControl {
     /// Returns the state of the whole daemon.
     fn status(&self) -> impl Future<Output = Answer<Status>> + Send;
 

@@ -15,9 +15,11 @@ pub mod estimate;
 pub mod failure;
 pub mod files;
 pub mod fleet;
+pub mod grid;
 pub mod held;
 pub mod job;
 pub mod login;
+pub mod market;
 pub mod peer;
 pub mod quote;
 pub mod report;
@@ -30,6 +32,7 @@ pub mod submit;
 pub mod task;
 pub mod verification;
 pub mod wallet;
+pub mod why;
 
 pub use blob::{Blob, Chunk, Chunks};
 pub use client::{Client, ClientError};
@@ -39,6 +42,7 @@ pub use estimate::Estimate;
 pub use failure::{Code, Failure, Refusal};
 pub use files::{FileLists, InputFile, OutputFile, TaskFiles};
 pub use fleet::{Fleet, FleetChange, FleetCode, FleetControl, FleetMember, InviteDevice};
+pub use grid::{Grid, GridRange, SeatRow, SeatVerdict, TaskSeats, TaskStage};
 pub use held::{
     BlobControl, CollectBlobs, CollectedBlobs, FetchBlob, FetchUpdate, FetchUpdates, HeldBlob,
     HeldBlobs, PeerBytes,
@@ -47,11 +51,12 @@ pub use job::{
     JobDetail, JobEvent, JobState, JobSummary, OfferRow, ResultRow, Update, WorkerRow, WorkerState,
 };
 pub use login::{LoginLink, Secret};
+pub use market::{BidRow, HeardAuction, HeldAuction, Market};
 pub use peer::{Bootstrap, Connect, Connected, Peer};
 pub use quote::{Quote, Trial};
 pub use report::{FailedTask, InputPart, Report, TaskResult, TaskState};
 pub use reputation::Reputation;
-pub use rules::{Pause, RuleCheck, Rules, SetMode};
+pub use rules::{RuleCheck, Rules, SetMode};
 pub use server::{Loopback, Tokens, serve};
 pub use socket::{BindError, Listener, SOCKET_PATH_BYTES_MAX};
 pub use status::{JobCounts, JobSpace, Offers, Provide, Reach, Status, Storage, Work};
@@ -61,3 +66,4 @@ pub use submit::{
 pub use task::{JobTask, RerunJob, TaskControl, TaskStream};
 pub use verification::{CheckedBy, Cost, Promise, RefutedClaim};
 pub use wallet::{Account, Spending, Wallet};
+pub use why::{Cause, Explanation, Finding, Neighbours, Ping, Pong, WhyControl};

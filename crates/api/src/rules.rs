@@ -1,5 +1,6 @@
 //! What the owner's rules allow. specs/device.md.
 
+use crate::Finding;
 use pocketmesh_types::{UnixTime, mode::Mode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,7 +12,7 @@ pub struct Rules {
     /// When the mode ends, if it does.
     pub until: Option<UnixTime>,
     /// Why the device accepts no work from others. `None` if the rules allow work.
-    pub paused: Option<Pause>,
+    pub paused: Option<Finding>,
     /// Whether the device connects to others only while its owner needs them.
     pub offline: bool,
     /// The rules that are switched on.
@@ -22,17 +23,6 @@ pub struct Rules {
     pub config_error: Option<String>,
     /// Changed settings that take effect only at the next start.
     pub needs_restart: Vec<String>,
-}
-
-/// Why a device accepts no work from others.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Pause {
-    /// For programs, such as `on_battery`.
-    pub code: String,
-    /// For people.
-    pub text: String,
-    /// What the owner can do about it.
-    pub remedy: String,
 }
 
 /// One rule, beside what the device measures.

@@ -15,6 +15,7 @@ mod metrics;
 mod openapi;
 mod routes;
 mod tasks;
+mod why;
 
 pub use guard::Tokens;
 pub use loopback::Loopback;

@@ -1,6 +1,6 @@
 //! The state of the whole daemon at one moment.
 
-use crate::Rules;
+use crate::{Cause, Rules};
 use pocketmesh_types::{JobId, Nat, NoBidReason, PeerId, PerGib, Price, Relayed};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,10 @@ pub struct Status {
     /// What the owner's rules allow, by the last readings.
     #[serde(default)]
     pub rules: Rules,
+    /// Why this device earns what it does: its state if that matters, and then the recent offers,
+    /// the most frequent reason first.
+    #[serde(default)]
+    pub why: Vec<Cause>,
     /// Offers of other peers since the start.
     pub offers: Offers,
     /// Tasks executed for other peers since the start.

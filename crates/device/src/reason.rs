@@ -1,5 +1,7 @@
 //! Why a device does not work for others.
 
+use pocketmesh_types::NoBidReason;
+
 /// Why a device does not work for others. If several reasons hold, the owner is shown the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
@@ -25,6 +27,35 @@ pub enum Reason {
 }
 
 impl Reason {
+    /// All reasons.
+    pub const ALL: [Self; 15] = [
+        Self::Never,
+        Self::DailyLimit,
+        Self::Metered,
+        Self::NetworkUnknown,
+        Self::BatteryHot,
+        Self::CpuHot,
+        Self::OnBattery,
+        Self::PowerUnknown,
+        Self::BatteryLow,
+        Self::Hours,
+        Self::ExclusiveApp,
+        Self::UserActive,
+        Self::CpuBusy,
+        Self::MemoryPressure,
+        Self::Finish,
+    ];
+
+    /// What other peers are told. They must not learn whether the owner is present, or what the
+    /// owner does.
+    pub fn disclosed(self) -> NoBidReason {
+        match self {
+            Self::OnBattery => NoBidReason::OnBattery,
+            Self::Hours => NoBidReason::Hours,
+            _ => NoBidReason::Paused,
+        }
+    }
+
     /// The name that scripts rely on.
     pub fn name(self) -> &'static str {
         match self {

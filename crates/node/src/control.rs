@@ -13,6 +13,7 @@ mod server;
 mod sources;
 mod submit;
 mod tasks;
+mod why;
 
 pub use server::ControlServer;
 pub use submit::DEFAULT_CEILING;
@@ -25,6 +26,7 @@ use crate::{
     reputation,
     results::FilteredResults,
     wallet,
+    why::earning,
 };
 use futures::{StreamExt, stream};
 use pocketmesh_api::{
@@ -373,6 +375,7 @@ fn status_of(driver: &Driver, network: String) -> Status {
             reason: provide_reason(driver, &rules),
         },
         rules,
+        why: earning::causes(driver),
         offers: Offers {
             heard: offers.heard,
             bid: offers.bid,

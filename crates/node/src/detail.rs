@@ -2,7 +2,7 @@
 
 use crate::{clock::wall, driver::Driver, estimate::estimate, promise, reasons, wallet};
 use pocketmesh_api::{
-    JobDetail, JobState, JobSummary, OfferRow, Report, ResultRow, WorkerRow, WorkerState,
+    Finding, JobDetail, JobState, JobSummary, OfferRow, Report, ResultRow, WorkerRow, WorkerState,
 };
 use pocketmesh_protocol::{
     End, ReduceError,
@@ -37,8 +37,7 @@ pub fn summary(driver: &Driver, id: &JobId) -> Option<JobSummary> {
     let reduction = driver.peer.jobs().reduction(id);
     let progress = view.progress();
     let state = state_of(view, reduction);
-    let current = current_level(driver, reduction).unwrap_or(view);
-    let wait = wait_of(driver, current);
+    let wait = wait_of(driver, current(driver, view));
     Some(JobSummary {
         id: *id,
         name: view.spec().name.clone(),
@@ -58,7 +57,7 @@ pub fn summary(driver: &Driver, id: &JobId) -> Option<JobSummary> {
         finished: view.closed_at().filter(|_| state.is_final()),
         message: message_of(driver, view, reduction, state, wait.as_ref()),
         disk: None,
-        waits_for: wait.map(|wait| wait.code.into()),
+        waits_for: wait.map(|wait| wait.code),
         estimate: estimate(driver, view),
     })
 }
@@ -87,28 +86,19 @@ fn state_of(view: JobView<'_>, reduction: Option<&Reduction>) -> JobState {
     }
 }
 
-/// What a job waits for.
-struct Wait {
-    /// For scripts.
-    code: &'static str,
-    /// For the job's owner.
-    text: String,
+/// The job, or the level of its reduction that runs now.
+pub fn current<'a>(driver: &'a Driver, view: JobView<'a>) -> JobView<'a> {
+    current_level(driver, driver.peer.jobs().reduction(&view.id())).unwrap_or(view)
 }
 
 /// What a job waits for. `None` if somebody works on it, or did a moment ago.
-fn wait_of(driver: &Driver, view: JobView<'_>) -> Option<Wait> {
+pub fn wait_of(driver: &Driver, view: JobView<'_>) -> Option<Finding> {
     if view.is_running() && driver.lacks_room(&view.id()) {
-        return Some(Wait {
-            code: reasons::QUOTA_FULL,
-            text: reasons::of_quota(&driver.store.usage()),
-        });
+        return Some(reasons::of_quota(&driver.store.usage()));
     }
     let wait = driver.peer.wait_of(&view.id())?;
     let has_nobody = view.progress().workers == 0 && !view.takes_part();
-    (has_nobody || wait.lasts >= PAUSE).then(|| Wait {
-        code: reasons::code(&wait.reason),
-        text: explain(driver, view, &wait.reason),
-    })
+    (has_nobody || wait.lasts >= PAUSE).then(|| explain(driver, view, &wait.reason))
 }
 
 fn message_of(
@@ -116,11 +106,11 @@ fn message_of(
     view: JobView<'_>,
     reduction: Option<&Reduction>,
     state: JobState,
-    wait: Option<&Wait>,
+    wait: Option<&Finding>,
 ) -> String {
     match state {
         JobState::Waiting | JobState::Running => match wait {
-            Some(wait) => wait.text.clone(),
+            Some(wait) => reasons::line(wait),
             None => standing(view),
         },
         JobState::Reducing => reducing(driver, reduction, wait),
@@ -140,12 +130,12 @@ pub fn unreached(driver: &Driver) -> Option<String> {
 }
 
 /// Explains a reason to the job's owner.
-fn explain(driver: &Driver, view: JobView<'_>, reason: &WaitReason) -> String {
-    let text = reasons::of_job(reason, view.spec());
-    match unreached(driver).filter(|_| *reason == WaitReason::NoPeers) {
-        Some(error) => format!("{text}; the last attempt failed: {error}"),
-        None => text,
+fn explain(driver: &Driver, view: JobView<'_>, reason: &WaitReason) -> Finding {
+    let mut finding = reasons::of_job(reason, &view.needs(wall()));
+    if let Some(error) = unreached(driver).filter(|_| *reason == WaitReason::NoPeers) {
+        finding.remedy += &format!("; the last attempt failed: {error}");
     }
+    finding
 }
 
 /// Who works on a job.
@@ -169,7 +159,7 @@ fn standing(view: JobView<'_>) -> String {
             seats,
             refused: None,
         };
-        reasons::of_job(&few, view.spec())
+        reasons::of_job(&few, &view.needs(wall())).text
     } else if view.held() > 0 {
         format!(
             "{workers} workers; {} results have arrived and are held until their audits agree",
@@ -188,7 +178,7 @@ fn partial(driver: &Driver, view: JobView<'_>, reduction: Option<&Reduction>) ->
             Some("; the storage quota of this device was full".into())
         } else {
             let reason = view.waited_for();
-            reason.map(|reason| format!("; {}", explain(driver, view, &reason)))
+            reason.map(|reason| format!("; {}", reasons::line(&explain(driver, view, &reason))))
         };
         return format!(
             "{} without a final result when the deadline passed{}",
@@ -217,7 +207,7 @@ fn partial(driver: &Driver, view: JobView<'_>, reduction: Option<&Reduction>) ->
     message
 }
 
-fn reducing(driver: &Driver, reduction: Option<&Reduction>, wait: Option<&Wait>) -> String {
+fn reducing(driver: &Driver, reduction: Option<&Reduction>, wait: Option<&Finding>) -> String {
     match current_level(driver, reduction) {
         None if reduction.is_some_and(|reduction| reduction.ready().is_some()) => {
             "all tasks are done; the reduce program runs when the last worker has stopped, because \
@@ -227,7 +217,7 @@ fn reducing(driver: &Driver, reduction: Option<&Reduction>, wait: Option<&Wait>)
         None => "all tasks are done; the reduce program runs".into(),
         Some(level) => {
             let number = reduction.map_or(0, |reduction| reduction.levels().len());
-            let why = wait.map(|wait| format!("; {}", wait.text));
+            let why = wait.map(|wait| format!("; {}", reasons::line(wait)));
             format!(
                 "all tasks are done; level {number} of the reduce tree is job {}: {} of {} runs \
                  are done{}",

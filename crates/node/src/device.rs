@@ -1,7 +1,7 @@
 //! Keeps the owner's rules up to date: reads the sensors when they are due, counts traffic, and
 //! saves what a restart must not lose. `driver/rules.rs` acts on the verdict. specs/device.md.
 
-mod words;
+pub mod words;
 
 use crate::{
     clock::{Clock, wall},

@@ -34,6 +34,7 @@ use crate::{
     runner::{Finished, TaskRunner},
     settings::Settings,
     space::DiskMonitor,
+    why::Observer,
 };
 use futures::future::BoxFuture;
 use payment_log::PaymentLog;
@@ -127,6 +128,7 @@ pub struct Driver {
     /// Notes on our jobs.
     pub job_notes: NotesTable,
     owner_log: OwnerLog,
+    pub observer: Observer,
     /// Commands whose reply somebody waits for.
     replies: BTreeMap<CommandId, oneshot::Sender<Reply>>,
     /// Reports outputs that were gathered for reductions.
@@ -295,6 +297,7 @@ impl Driver {
     }
 
     fn send(&mut self, to: PeerId, message: &Message, attached: Vec<Bytes>) {
+        self.observer.on_sent(&self.peer, to, message);
         self.exchange.promise(to, bytes_announced(message));
         let bytes = Envelope::seal(message, attached, &self.key).encode();
         if let Message::Void(void) = message {
@@ -339,7 +342,11 @@ impl Driver {
         self.tell(Input::PartsRead { job, parts }).await
     }
 
-    async fn publish(&self, message: &Message, near: OfferId, depth: u8) {
+    async fn publish(&mut self, message: &Message, near: OfferId, depth: u8) {
+        let me = self.peer.me();
+        self.observer
+            .auctions
+            .on_published(wall(), me, near, message);
         let bytes = Envelope::seal(message, Vec::new(), &self.key).encode();
         if let Err(error) = self.network.publish(near.0.0, depth, bytes).await {
             tracing::warn!(%error, "failed to gossip an offer");
@@ -361,6 +368,8 @@ impl Driver {
             Event::Message { from, bytes } => match gossip::open_direct(from, &bytes) {
                 Ok(message) => {
                     let signatures = gossip::further_signatures(&message.content);
+                    self.observer
+                        .on_received(&self.peer, from, &message.content);
                     self.claims.begin(&message, bytes);
                     let result = self.tell(Input::MessageReceived { from, message }).await;
                     self.claims.end();
@@ -463,6 +472,9 @@ impl Driver {
         if let Some((job, text)) = describe(&event, self.peer.jobs()) {
             self.job_notes.note(job, text);
         }
+        self.observer
+            .auctions
+            .on_event(wall(), self.peer.me(), &event);
         self.owner_log.on_event(&event, &self.peer);
         match event {
             PeerEvent::JobClosed { job, .. } => {
@@ -481,6 +493,7 @@ impl Driver {
                 offer,
                 standing,
                 honest,
+                ..
             } => {
                 tracing::info!(offer = %offer.short(), ?standing, "bid answered");
                 if !honest {

@@ -19,6 +19,7 @@ pub use config::{
 };
 pub use create::{InitError, InitOptions};
 pub use key::{KeyError, Seed};
+pub use pocketmesh_protocol::admission::List;
 pub use pocketmesh_types::size::{ParseError as SizeError, Size};
 pub use pocketmesh_types::span::{ParseError as SpanError, Span};
 pub use profile::{Profile, Setting};

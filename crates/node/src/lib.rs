@@ -46,6 +46,7 @@ mod split;
 mod trees;
 pub mod upgrade;
 pub mod wallet;
+mod why;
 
 pub use control::DEFAULT_CEILING;
 pub use device::inspect_rules;

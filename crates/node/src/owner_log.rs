@@ -4,7 +4,7 @@
 //! more.
 
 use crate::job_notes::describe;
-use pocketmesh_api::Pause;
+use pocketmesh_api::Finding;
 use pocketmesh_protocol::{Event, Peer};
 use pocketmesh_types::{PeerId, text::count};
 use std::collections::BTreeSet;
@@ -48,7 +48,7 @@ impl OwnerLog {
     }
 
     /// Logs that sharing is paused or goes on, if that is new.
-    pub fn on_pause(&mut self, pause: Option<Pause>) {
+    pub fn on_pause(&mut self, pause: Option<Finding>) {
         if self.pause.as_ref() == pause.as_ref().map(|pause| &pause.code) {
             return;
         }

@@ -1,26 +1,80 @@
-//! Why a job waits, and why a worker does not bid, in sentences for their owners.
+//! Every reason as a [`Finding`]: a code for scripts, a sentence, and the next step.
 //!
-//! Each cause has a code for scripts and a sentence of its own, which says what can be done about
-//! it. specs/jobs.md §11 lists them all.
+//! This file says why a job waits. The two sides of an auction have a file each. A test writes all
+//! of them into specs/reasons.md.
 
-use crate::{clock::wall, home::Size};
+pub(crate) mod requester;
+pub mod worker;
+
+use crate::home::Size;
+use pocketmesh_api::Finding;
 use pocketmesh_blobs::store::Usage;
 use pocketmesh_protocol::{
     effect::LeaseEnded,
     status::{Refused, WaitReason},
 };
-use pocketmesh_types::{
-    JobSpec, NoBidReason,
-    text::{count, span},
-};
-use pocketmesh_wire::message::{DeclineReason, EndReason};
-use std::time::Duration;
+use pocketmesh_types::text::{count, span};
+use pocketmesh_wire::message::{DeclineReason, EndReason, Needs, Refusal, Standing};
 
-/// The code of the one reason that the protocol does not know: there is no room for the job's data.
-pub const QUOTA_FULL: &str = "quota_full";
+/// The next step if all is well, or if the reason passes by itself.
+pub const NOTHING: &str = "nothing to do";
+const CONNECT: &str = "`pocketmesh peers connect ADDRESS` or `bootstrap add ADDRESS`";
+/// The next step if only the neighbours know more.
+pub const EXPLAIN: &str = "`pocketmesh job explain` asks each neighbour";
+
+/// What became of one offer at one worker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fate {
+    Open,
+    /// The worker did not bid.
+    Refused(Refusal),
+    /// The requester has answered the bid.
+    Ranked(Standing),
+    Unanswered,
+    /// The answer does not follow from the disclosed bids.
+    Rigged,
+    /// The worker won, and gave up because its quota is full.
+    NoRoom,
+    /// The worker won, and could not fetch or compile the program.
+    NoProgram,
+    /// The worker won, and gave up because it was not paid.
+    Unpaid,
+}
+
+impl Fate {
+    /// The name that scripts rely on, the same on both sides.
+    fn code(self) -> &'static str {
+        match self {
+            Self::Open => "open",
+            Self::Refused(refusal) => refusal.reason.name(),
+            Self::Ranked(Standing::Won) => "won",
+            Self::Ranked(Standing::TooDear) => "outbid",
+            Self::Ranked(Standing::NotDrawn) => "lost_draw",
+            Self::Ranked(Standing::AboveCeiling) => "above_ceiling",
+            Self::Ranked(Standing::Late) => "late",
+            Self::Ranked(Standing::SamePrefix) => "same_prefix",
+            Self::Ranked(Standing::SecondBid) => "second_bid",
+            Self::Ranked(Standing::Distrusted) => "distrusted",
+            Self::Unanswered => "unanswered",
+            Self::Rigged => "rigged",
+            Self::NoRoom => "no_room",
+            Self::NoProgram => "no_program",
+            Self::Unpaid => "unpaid",
+        }
+    }
+}
+
+/// A finding on one line: its sentence, and the next step if there is anything to do.
+pub fn line(Finding { text, remedy, .. }: &Finding) -> String {
+    if remedy == NOTHING {
+        text.clone()
+    } else {
+        format!("{text}: {remedy}")
+    }
+}
 
 /// The code of a reason why a job waits. Scripts may rely on these names.
-pub fn code(reason: &WaitReason) -> &'static str {
+fn code(reason: &WaitReason) -> &'static str {
     match reason {
         WaitReason::DiskFull => "disk_full_here",
         WaitReason::IdentityElsewhere => "identity_elsewhere",
@@ -43,159 +97,127 @@ pub fn code(reason: &WaitReason) -> &'static str {
 }
 
 /// What a job waits for.
-pub fn of_job(reason: &WaitReason, job: &JobSpec) -> String {
-    match reason {
-        WaitReason::DiskFull => {
-            "this device's disk is full: free some space, and the job continues by itself".into()
+pub fn of_job(reason: &WaitReason, job: &Needs) -> Finding {
+    let finding = Finding::new(code(reason), text_of(reason), remedy_of(reason));
+    match *reason {
+        WaitReason::Refused { refused, .. }
+        | WaitReason::FewWorkers {
+            refused: Some(refused),
+            ..
+        } => {
+            let Refused { reason, limit, .. } = refused;
+            let why = requester::of_refusal(Refusal { reason, limit }, job);
+            Finding {
+                code: finding.code,
+                text: format!("{}: {}", finding.text, why.text),
+                remedy: why.remedy,
+            }
         }
+        _ => finding,
+    }
+}
+
+fn text_of(reason: &WaitReason) -> String {
+    match *reason {
+        WaitReason::DiskFull => "this device's disk is full".into(),
         WaitReason::IdentityElsewhere => {
-            "another device uses the identity of this one, and gets its messages: stop that \
-             device, and create a peer of its own there with `pocketmesh init`"
-                .into()
+            "another device uses the identity of this one, and gets its messages".into()
         }
-        WaitReason::NoPeers => {
-            "no peer is connected: `pocketmesh peers connect ADDRESS` or `bootstrap add ADDRESS`"
-                .into()
-        }
+        WaitReason::NoPeers => "no peer is connected".into(),
         WaitReason::Turn { left } => format!(
-            "other jobs of this device were offered first, and peers accept a limited number of \
-             offers a minute: this one is offered in {}",
-            span(*left)
+            "other jobs of this device were offered first, and peers accept a limited number \
+             of offers a minute: this one is offered in {}",
+            span(left)
         ),
         WaitReason::NextOffer => "about to be offered".into(),
         WaitReason::Bids { peers } => format!(
             "waiting for bids: {} heard the offer",
-            count(*peers as u64, "neighbour")
+            count(peers as u64, "neighbour")
         ),
-        WaitReason::Refused { refused, peers } if refused.peers >= *peers => {
-            format!("no peer bids: {}", why(refused, job))
+        WaitReason::Refused { refused, peers } if refused.peers >= peers => "no peer bids".into(),
+        WaitReason::Refused { refused, peers } => {
+            format!("{} of {peers} peers do not bid", refused.peers)
         }
-        WaitReason::Refused { refused, peers } => format!(
-            "{} of {peers} peers do not bid: {}",
-            refused.peers,
-            why(refused, job)
-        ),
         WaitReason::NoAnswer { offers } => format!(
-            "no peer has answered any of {}: `pocketmesh status` on the other devices says what \
-             keeps them from bidding",
-            count(*offers as u64, "offer")
+            "no peer has answered any of {}",
+            count(offers as u64, "offer")
         ),
         WaitReason::Distrusted { peers } => format!(
-            "{} connected, and none may work for this job: each has returned a wrong result, or \
-             withheld one",
-            count(*peers as u64, "peer")
+            "{} connected, and none may work for this job: each has returned a wrong result, \
+             or withheld one",
+            count(peers as u64, "peer")
         ),
         WaitReason::FewWorkers {
             workers,
             seats,
             refused,
-        } => few(*workers, *seats, *refused, job),
+        } => format!(
+            "{workers} of the {seats} workers that each task needs; {}",
+            refused.map_or("waiting for more", |_| "others do not bid")
+        ),
         WaitReason::Silent { workers } => format!(
             "{} stopped answering: if that lasts, the tasks go to others",
-            count(*workers as u64, "worker")
+            count(workers as u64, "worker")
         ),
         WaitReason::Left(reason) => format!(
             "all workers have left, and the job will be offered again; the last one {}",
-            of_end(*reason)
+            of_end(reason)
         ),
         WaitReason::Resting { workers } => format!(
-            "{} could not finish most tasks, and may try again after a minute: `pocketmesh job \
-             describe` shows more",
-            count(*workers as u64, "worker")
+            "{} could not finish most tasks, and may try again after a minute",
+            count(workers as u64, "worker")
         ),
         WaitReason::Payments { workers } => format!(
             "{} will continue when earlier results are paid",
-            count(*workers as u64, "worker")
+            count(workers as u64, "worker")
         ),
         WaitReason::PaymentsStopped => {
-            "the workers wait to be paid, but this device makes no payments: `pocketmesh status` \
-             says why"
-                .into()
+            "the workers wait to be paid, but this device makes no payments".into()
         }
         WaitReason::Audits { results } => format!(
             "{} here, and held until their audits agree",
-            count(*results as u64, "result")
+            count(results as u64, "result")
         ),
         WaitReason::Results { workers } => format!(
             "{} finished all tasks that can be given out: the last results are on their way",
-            count(*workers as u64, "worker")
+            count(workers as u64, "worker")
         ),
     }
 }
 
-/// Why a job waits for room in the blob store.
-pub fn of_quota(usage: &Usage) -> String {
-    format!(
+fn remedy_of(reason: &WaitReason) -> &'static str {
+    match reason {
+        WaitReason::DiskFull => "free some space, and the job continues by itself",
+        WaitReason::IdentityElsewhere => {
+            "stop that device, and create a peer of its own there with `pocketmesh init`"
+        }
+        WaitReason::NoPeers | WaitReason::Distrusted { .. } => CONNECT,
+        WaitReason::Refused { .. }
+        | WaitReason::NoAnswer { .. }
+        | WaitReason::FewWorkers { .. }
+        | WaitReason::Left(_) => EXPLAIN,
+        WaitReason::Resting { .. } => "`pocketmesh job describe` shows more",
+        WaitReason::PaymentsStopped => "`pocketmesh status` says why",
+        WaitReason::Turn { .. }
+        | WaitReason::NextOffer
+        | WaitReason::Bids { .. }
+        | WaitReason::Silent { .. }
+        | WaitReason::Payments { .. }
+        | WaitReason::Audits { .. }
+        | WaitReason::Results { .. } => NOTHING,
+    }
+}
+
+/// Why a job waits for room in the blob store, which the protocol does not know.
+pub fn of_quota(usage: &Usage) -> Finding {
+    let text = format!(
         "the storage quota of this device is full: {} of {} are still needed, and an output does \
-         not fit; fetch or remove results (`pocketmesh job list --wide`), or raise `quota`",
+         not fit",
         Size(usage.pinned_bytes),
         Size(usage.quota_bytes),
-    )
-}
-
-fn few(workers: usize, seats: usize, refused: Option<Refused>, job: &JobSpec) -> String {
-    let others = match refused {
-        Some(refused) => format!("others do not bid: {}", why(&refused, job)),
-        None => "waiting for more".into(),
-    };
-    format!("{workers} of the {seats} workers that each task needs; {others}")
-}
-
-/// Why peers do not bid for a job.
-fn why(refused: &Refused, job: &JobSpec) -> String {
-    let limit = refused.limit.unwrap_or_default();
-    match refused.reason {
-        NoBidReason::Paused => "their owners do not let them work now".into(),
-        NoBidReason::DiskFull => "their disks are full".into(),
-        NoBidReason::JournalFailed => {
-            "their journals have failed, so that nobody could pay them".into()
-        }
-        NoBidReason::OtherProfile => {
-            "they run programs in another way: use the same version of pocketmesh on all devices"
-                .into()
-        }
-        NoBidReason::PriceTooLow => format!(
-            "they ask at least {limit} nano-credits per gigafuel, and the job pays up to {}: raise \
-             `--max-price`",
-            job.max_price.0
-        ),
-        NoBidReason::BytesPriceTooLow => format!(
-            "they ask at least {limit} nano-credits per GiB, and the job pays {}: raise \
-             `--per-gib`",
-            job.per_gib.0
-        ),
-        NoBidReason::MemoryTooLarge => format!(
-            "a task may use {} of memory, and they allow at most {}: lower `--memory`",
-            Size(job.limits.memory),
-            Size(limit)
-        ),
-        NoBidReason::TimeTooLong => format!(
-            "a task may take {}, and they allow strangers at most {}: lower `--timeout`",
-            span(Duration::from_millis(job.limits.wall_ms)),
-            span(Duration::from_millis(limit))
-        ),
-        NoBidReason::Expired => format!(
-            "the offer is out of date by their clocks, which differ from this device's by {}: \
-             correct the clock that is wrong",
-            span(Duration::from_millis(limit.abs_diff(wall().0)))
-        ),
-        NoBidReason::NoCredit => {
-            "they have no trust left for this device: it has to work for them first".into()
-        }
-        NoBidReason::Unjust => {
-            "they say that this device has rejected a correct result of theirs".into()
-        }
-        NoBidReason::ProgramsRefused => {
-            "they could not compile the last programs of this device, and try none for ten minutes"
-                .into()
-        }
-        NoBidReason::Silent => {
-            "they got no answer to earlier bids, and try again within ten minutes".into()
-        }
-        NoBidReason::Unreachable => "they cannot connect to this device".into(),
-        NoBidReason::Busy => "they are busy with other jobs".into(),
-        NoBidReason::NotDrawn => "others were drawn to bid".into(),
-    }
+    );
+    let remedy = "fetch or remove results (`pocketmesh job list --wide`), or raise `quota`";
+    Finding::new("quota_full", text, remedy)
 }
 
 /// How a worker's lease ended, after the worker's name.
@@ -217,6 +239,7 @@ pub fn of_end(reason: LeaseEnded) -> &'static str {
             DeclineReason::NoRoom => "has no room for the program or its files in its quota",
             DeclineReason::ProgramRefused => "cannot run the program",
             DeclineReason::NoCredit => "has no trust left for this device, or was not paid in time",
+            DeclineReason::Denied => "stopped: its owner does not admit this device or the program",
             DeclineReason::Unjust => "says that this device has rejected a correct result",
             DeclineReason::DearerThanOffered => {
                 "gave up its lease: the tasks need far more fuel than the offer said, or it runs \
@@ -227,176 +250,5 @@ pub fn of_end(reason: LeaseEnded) -> &'static str {
     }
 }
 
-/// Why this device did not bid for offers of others.
-pub fn of_worker(reason: NoBidReason) -> &'static str {
-    match reason {
-        NoBidReason::Paused => "this device was paused or switched off: see `status --why`",
-        NoBidReason::DiskFull => "this device's disk was full",
-        NoBidReason::JournalFailed => "this device's journal has failed, so nobody could pay it",
-        NoBidReason::OtherProfile => {
-            "the jobs need another way to run programs: use the newest version of pocketmesh"
-        }
-        NoBidReason::PriceTooLow => "they paid less for fuel than `price` in [provide]",
-        NoBidReason::BytesPriceTooLow => {
-            "they paid less for data than `floor_per_gib` in [provide]"
-        }
-        NoBidReason::MemoryTooLarge => {
-            "a task could use more memory than it gets here: `memory` divided by `cores` in \
-             [provide]"
-        }
-        NoBidReason::TimeTooLong => {
-            "a stranger's task could take longer than `max_task_time` in [provide]"
-        }
-        NoBidReason::Expired => "they were out of date by this device's clock",
-        NoBidReason::NoCredit => "the requesters owe this device too much: `unpaid` in [provide]",
-        NoBidReason::Unjust => "the requesters have rejected correct results of this device",
-        NoBidReason::ProgramsRefused => {
-            "the requesters had sent several programs that could not be compiled"
-        }
-        NoBidReason::Silent => "the requesters had not answered earlier bids",
-        NoBidReason::Unreachable => "this device could not connect to the requesters",
-        NoBidReason::Busy => "all cores were promised to others",
-        NoBidReason::NotDrawn => "others were drawn to bid",
-    }
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::pins::tests::job;
-    use pocketmesh_types::{PerGib, Price, job::TaskLimits, limits};
-    use std::collections::BTreeSet;
-
-    /// The page that lists all reasons.
-    const PAGE: &str = include_str!("../../../specs/jobs.md");
-
-    fn spec() -> JobSpec {
-        JobSpec {
-            limits: TaskLimits {
-                memory: 1 << 30,
-                ..TaskLimits::default()
-            },
-            max_price: Price(1_000),
-            per_gib: PerGib(25_000),
-            ..job(1)
-        }
-    }
-
-    fn refused(reason: NoBidReason) -> Refused {
-        let limit = match reason {
-            NoBidReason::PriceTooLow => Some(1_200),
-            NoBidReason::BytesPriceTooLow => Some(30_000),
-            NoBidReason::MemoryTooLarge => Some(64 << 20),
-            NoBidReason::TimeTooLong => Some(limits::DEFAULT_TASK_WALL_MS / 10),
-            NoBidReason::Expired => Some(wall().0 + 7_230_000),
-            _ => None,
-        };
-        Refused {
-            reason,
-            peers: 2,
-            limit,
-        }
-    }
-
-    fn reasons() -> Vec<WaitReason> {
-        let refusals = NoBidReason::ALL.map(|reason| WaitReason::Refused {
-            refused: refused(reason),
-            peers: 2,
-        });
-        let others = [
-            WaitReason::DiskFull,
-            WaitReason::IdentityElsewhere,
-            WaitReason::NoPeers,
-            WaitReason::Turn {
-                left: Duration::from_secs(42),
-            },
-            WaitReason::NextOffer,
-            WaitReason::Bids { peers: 3 },
-            WaitReason::NoAnswer { offers: 3 },
-            WaitReason::Distrusted { peers: 2 },
-            WaitReason::FewWorkers {
-                workers: 1,
-                seats: 2,
-                refused: None,
-            },
-            WaitReason::Silent { workers: 2 },
-            WaitReason::Left(LeaseEnded::Disconnected),
-            WaitReason::Resting { workers: 2 },
-            WaitReason::Payments { workers: 2 },
-            WaitReason::PaymentsStopped,
-            WaitReason::Audits { results: 50 },
-            WaitReason::Results { workers: 2 },
-        ];
-        refusals.into_iter().chain(others).collect()
-    }
-
-    #[test]
-    fn no_sentence_and_no_code_stands_for_two_causes() {
-        let reasons = reasons();
-        let codes: BTreeSet<&str> = reasons.iter().map(code).collect();
-        let sentences: BTreeSet<String> = reasons
-            .iter()
-            .map(|reason| of_job(reason, &spec()))
-            .collect();
-        let to_workers: BTreeSet<&str> = NoBidReason::ALL.map(of_worker).into();
-        assert_eq!(codes.len(), reasons.len());
-        assert_eq!(sentences.len(), reasons.len());
-        assert_eq!(to_workers.len(), NoBidReason::ALL.len());
-    }
-
-    #[test]
-    fn the_specification_lists_every_reason_as_people_read_it() {
-        for reason in reasons() {
-            let row = format!("| `{}` | {} |", code(&reason), of_job(&reason, &spec()));
-            assert!(
-                PAGE.contains(&row),
-                "specs/jobs.md §11 lacks this row: {row}"
-            );
-        }
-        for reason in NoBidReason::ALL {
-            let row = format!("| `{}` | {} |", reason.name(), of_worker(reason));
-            assert!(
-                PAGE.contains(&row),
-                "specs/jobs.md §11 lacks this row: {row}"
-            );
-        }
-    }
-
-    #[test]
-    fn the_specification_lists_what_the_protocol_does_not_know() {
-        let usage = Usage {
-            blobs: 9,
-            used_bytes: 1 << 30,
-            pinned_bytes: 900 << 20,
-            quota_bytes: 1 << 30,
-        };
-        let row = format!("| `{QUOTA_FULL}` | {} |", of_quota(&usage));
-        assert!(
-            PAGE.contains(&row),
-            "specs/jobs.md §11 lacks this row: {row}"
-        );
-        assert!(reasons().iter().all(|reason| code(reason) != QUOTA_FULL));
-    }
-
-    #[test]
-    fn a_job_with_some_of_its_workers_says_why_the_others_are_missing() {
-        let wait = WaitReason::FewWorkers {
-            workers: 1,
-            seats: 2,
-            refused: Some(refused(NoBidReason::Busy)),
-        };
-        assert_eq!(
-            of_job(&wait, &spec()),
-            "1 of the 2 workers that each task needs; others do not bid: they are busy with other \
-             jobs"
-        );
-        let some = WaitReason::Refused {
-            refused: refused(NoBidReason::DiskFull),
-            peers: 3,
-        };
-        assert_eq!(
-            of_job(&some, &spec()),
-            "2 of 3 peers do not bid: their disks are full"
-        );
-    }
-}
+pub(crate) mod tests;

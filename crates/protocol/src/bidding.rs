@@ -25,7 +25,7 @@ use pocketmesh_ledger::service::Priority;
 use pocketmesh_types::{JobId, NoBidReason, OfferId, PeerId, Tariff, fairness::FairQueue, limits};
 use pocketmesh_wire::{
     Message, Verified, envelope,
-    message::{Bid, Closing, Ext, NoBid, Offer, OfferClosed, Standing},
+    message::{Bid, Closing, Ext, Needs, Offer, OfferClosed, Probe, ProbeReply, Refusal, Standing},
 };
 
 /// Busy leases and open bids for each slot. There are enough of them that a lost bid causes no idle
@@ -53,6 +53,18 @@ enum Queue {
     Here,
     /// Strangers that are not connected.
     Away,
+}
+
+impl Queue {
+    fn of(context: &Context, author: &PeerId) -> Self {
+        if !context.settlement.is_stranger(author) {
+            Self::Known
+        } else if context.mesh.is_connected(author) {
+            Self::Here
+        } else {
+            Self::Away
+        }
+    }
 }
 
 const QUEUES: [Queue; 3] = [Queue::Known, Queue::Here, Queue::Away];
@@ -190,23 +202,40 @@ impl Bidding {
     }
 
     /// A connected peer has made an offer that is out of date by our clock. Tells it so.
-    pub fn on_expired(&mut self, context: &mut Context, author: PeerId, offer: OfferId) {
-        let no_bid = NoBid {
-            offer,
+    pub fn on_expired(&mut self, context: &mut Context, id: OfferKey, offer: &Offer) {
+        context.notify(heard(id, offer));
+        let refusal = Refusal {
             reason: NoBidReason::Expired,
             limit: Some(context.wall().0),
         };
-        self.no_bids.answer(context, author, no_bid);
+        self.no_bids.answer(context, id, refusal);
+    }
+
+    /// Tells a neighbour whether we would bid for such an offer of it now.
+    pub fn on_probe(&mut self, context: &mut Context, from: PeerId, probe: &Probe, busy: &Busy) {
+        if !self.no_bids.take_reply(from, context.now) {
+            return;
+        }
+        let refusal = probe.needs.and_then(|needs| {
+            let room = Room::new(&self.board, busy, context.capacity.slots());
+            let is_busy = !room.is_for(context, &from, Queue::of(context, &from));
+            let refusal = self.refusal(context, &from, &needs);
+            refusal.or(is_busy.then_some(NoBidReason::Busy.into()))
+        });
+        context.send(
+            from,
+            ProbeReply {
+                id: probe.id,
+                refusal,
+            },
+        );
     }
 
     /// Handles a new offer. If we may bid for it, holds it until our round in the lottery.
     pub fn on_offer(&mut self, context: &mut Context, offer: Verified<Offer>) {
         let id = (OfferId(offer.id), offer.signer);
         self.counters.heard += 1;
-        context.notify(Event::OfferHeard {
-            offer: id.0,
-            requester: id.1,
-        });
+        context.notify(heard(id, &offer.content));
         let wait = lottery::wait(
             lottery::ticket(id.0, context.config.me),
             offer.content.fraction,
@@ -216,10 +245,12 @@ impl Bidding {
         let open =
             Duration::from_millis(u64::from(offer.content.closes_ms)).min(lottery::WINDOW_MAX);
         if wait > open {
-            return self.no_bids.count(NoBidReason::NotDrawn);
+            return self
+                .no_bids
+                .count(context, id, NoBidReason::NotDrawn.into());
         }
-        if let Some(no_bid) = self.refusal(context, &id, &offer.content) {
-            return self.no_bids.answer(context, id.1, no_bid);
+        if let Some(refusal) = self.refusal(context, &id.1, &Needs::from(&offer.content)) {
+            return self.no_bids.answer(context, id, refusal);
         }
         // A job has one auction at a time, so the previous one is closed. If we have bid in it, its
         // answer is on its way.
@@ -236,13 +267,12 @@ impl Bidding {
                 .timers
                 .set(Timer::Offer(id.0, id.1), context.now + wait);
         } else {
-            self.no_bids.count(NoBidReason::Busy);
+            self.no_bids.count(context, id, NoBidReason::Busy.into());
         }
     }
 
     /// Why this peer does not bid for this offer, however much room it has. `None` if it does.
-    fn refusal(&self, context: &Context, id: &OfferKey, offer: &Offer) -> Option<NoBid> {
-        let author = &id.1;
+    fn refusal(&self, context: &Context, author: &PeerId, offer: &Needs) -> Option<Refusal> {
         let config = &context.config;
         let applicant = context.applicant(*author);
         let is_stranger = || context.settlement.is_stranger(author);
@@ -257,7 +287,10 @@ impl Bidding {
             served.is_some()
         };
         let task_time_max = u64::try_from(config.task_time_max.as_millis()).unwrap_or(u64::MAX);
-        let (reason, limit) = if !context.reputation.is_served(author) {
+        // A denied requester learns nothing else about this device.
+        let (reason, limit) = if !context.admission.admits(author, &offer.program) {
+            (NoBidReason::Denied, None)
+        } else if !context.reputation.is_served(author) {
             (NoBidReason::Unjust, None)
         } else if !context.programs.are_accepted_from(author, context.now) {
             (NoBidReason::ProgramsRefused, None)
@@ -282,11 +315,7 @@ impl Bidding {
         } else {
             return None;
         };
-        Some(NoBid {
-            offer: id.0,
-            reason,
-            limit,
-        })
+        Some(Refusal { reason, limit })
     }
 
     /// The timer of an offer has fired. Either our round in the lottery has come, or we have waited
@@ -297,9 +326,10 @@ impl Bidding {
         };
         match held.stage {
             Stage::Early => return self.wait_for_room(context, id),
-            Stage::Waiting => self.answer_busy(context, &id),
+            Stage::Waiting => self.no_bids.answer(context, id, NoBidReason::Busy.into()),
             Stage::Reaching => {
-                self.no_bids.count(NoBidReason::Unreachable);
+                self.no_bids
+                    .count(context, id, NoBidReason::Unreachable.into());
                 self.backoffs.on_unreached(id.1, context.now);
             }
             Stage::Bid { prefix, .. } => self.backoffs.on_unanswered(id.1, prefix, context.now),
@@ -307,28 +337,12 @@ impl Bidding {
         self.drop_offer(context, &id);
     }
 
-    /// Tells the author of an offer that we had no room for a bid.
-    fn answer_busy(&mut self, context: &mut Context, id: &OfferKey) {
-        let no_bid = NoBid {
-            offer: id.0,
-            reason: NoBidReason::Busy,
-            limit: None,
-        };
-        self.no_bids.answer(context, id.1, no_bid);
-    }
-
     /// Queues an offer until there is room for another bid.
     fn wait_for_room(&mut self, context: &mut Context, id: OfferKey) {
         let Some(closes) = self.board.get(&id).map(|held| held.closes) else {
             return;
         };
-        let queue = if !context.settlement.is_stranger(&id.1) {
-            Queue::Known
-        } else if context.mesh.is_connected(&id.1) {
-            Queue::Here
-        } else {
-            Queue::Away
-        };
+        let queue = Queue::of(context, &id.1);
         if self.waiting[queue as usize].push(id.1, id).is_ok() {
             self.board.set_stage(&id, Stage::Waiting);
             // specs/lottery.md §3: even a bid that arrives too late tells the requester how many
@@ -338,7 +352,7 @@ impl Bidding {
                 closes.max(context.now + lottery::ROUND),
             );
         } else {
-            self.answer_busy(context, &id);
+            self.no_bids.answer(context, id, NoBidReason::Busy.into());
             self.drop_offer(context, &id);
         }
     }
@@ -373,8 +387,8 @@ impl Bidding {
         let Some(HeldOffer { offer, .. }) = self.board.get(&id) else {
             return;
         };
-        if let Some(no_bid) = self.refusal(context, &id, offer) {
-            self.no_bids.answer(context, id.1, no_bid);
+        if let Some(refusal) = self.refusal(context, &id.1, &Needs::from(offer)) {
+            self.no_bids.answer(context, id, refusal);
             self.drop_offer(context, &id);
         } else if context.mesh.is_connected(&id.1) {
             self.bid(context, id);
@@ -460,6 +474,7 @@ impl Bidding {
         let checked = auction::check(&held.offer, closing, context.config.me, bid, price);
         context.notify(Event::BidAnswered {
             offer: closing.offer,
+            requester: from,
             standing: closing.standing,
             honest: checked.is_ok(),
         });
@@ -512,7 +527,7 @@ impl Bidding {
             Some(Stage::Reaching) => NoBidReason::Unreachable,
             Some(Stage::Bid { .. }) | None => return,
         };
-        self.no_bids.count(reason);
+        self.no_bids.count(context, *id, reason.into());
     }
 
     /// Stops holding an offer, and returns it.
@@ -525,5 +540,14 @@ impl Bidding {
             }
         }
         Some(held)
+    }
+}
+
+fn heard(id: OfferKey, offer: &Offer) -> Event {
+    Event::OfferHeard {
+        offer: id.0,
+        requester: id.1,
+        needs: offer.into(),
+        tasks: offer.tasks,
     }
 }

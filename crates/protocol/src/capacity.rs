@@ -7,6 +7,7 @@ use pocketmesh_types::NoBidReason;
 pub struct Capacity {
     /// How many tasks the device runs at once, as the driver has reported it.
     slots: u16,
+    pause_reason: NoBidReason,
     is_finishing: bool,
     is_disk_full: bool,
     has_credit_failed: bool,
@@ -18,6 +19,7 @@ impl Capacity {
     pub fn new(slots: u16) -> Self {
         Self {
             slots,
+            pause_reason: NoBidReason::Paused,
             is_finishing: false,
             is_disk_full: false,
             has_credit_failed: false,
@@ -51,8 +53,18 @@ impl Capacity {
         } else if self.is_disk_full {
             Some(NoBidReason::DiskFull)
         } else {
-            (self.slots == 0 || self.is_finishing).then_some(NoBidReason::Paused)
+            (self.slots == 0 || self.is_finishing).then_some(self.pause_reason)
         }
+    }
+
+    /// The reason that requesters are told while the device may not work.
+    pub fn pause_reason(&self) -> NoBidReason {
+        self.pause_reason
+    }
+
+    /// Sets that reason.
+    pub fn set_pause_reason(&mut self, reason: NoBidReason) {
+        self.pause_reason = reason;
     }
 
     /// The slots that the driver has reported last.

@@ -2,6 +2,7 @@
 //! random numbers, timers, and the list of effects.
 
 use crate::{
+    admission::Admission,
     capacity::Capacity,
     effect::{Effect, Event},
     input::{Item, RecordId, RunId},
@@ -86,6 +87,7 @@ pub struct Context {
     pub now: Instant,
     pub mesh: Mesh,
     pub capacity: Capacity,
+    pub admission: Admission,
     pub timers: Timers,
     /// When this peer may offer its jobs.
     pub turns: Turns,
@@ -113,6 +115,7 @@ impl Context {
             config,
             now: Instant::default(),
             mesh: Mesh::default(),
+            admission: Admission::default(),
             timers: Timers::default(),
             turns: Turns::default(),
             reputation: Reputation::default(),

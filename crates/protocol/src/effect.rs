@@ -20,7 +20,7 @@ use pocketmesh_types::{
 use pocketmesh_wire::{
     Message, Payment,
     fleet::Invitation,
-    message::{EndReason, Standing},
+    message::{EndReason, Needs, Refusal, Standing},
 };
 
 /// Something for the driver to do.
@@ -349,6 +349,14 @@ pub enum Event {
     OfferHeard {
         offer: OfferId,
         requester: PeerId,
+        needs: Needs,
+        tasks: TaskIndex,
+    },
+    /// We do not bid for an offer.
+    NotBid {
+        offer: OfferId,
+        requester: PeerId,
+        refusal: Refusal,
     },
     /// We sent a bid.
     BidSent {
@@ -357,6 +365,7 @@ pub enum Event {
     /// A requester answered our bid.
     BidAnswered {
         offer: OfferId,
+        requester: PeerId,
         standing: Standing,
         /// Whether the answer follows from the disclosed bids and nonce.
         honest: bool,

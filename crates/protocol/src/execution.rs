@@ -196,6 +196,10 @@ impl Execution {
         if !held.is_some_and(|held| held.is_kept_by(lease, context.config.me)) {
             return Some(DeclineReason::NotAsOffered);
         }
+        // The owner may have changed the lists since our bid.
+        if !context.admission.admits(&from, &lease.job.program) {
+            return Some(DeclineReason::Denied);
+        }
         self.refusal_of(context, &from)
             .or_else(|| earning::refusal(context, from, lease))
     }

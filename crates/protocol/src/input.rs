@@ -4,6 +4,7 @@
 //! counterpart.
 
 use crate::{
+    admission::Admission,
     context::Terms,
     options::{Inputs, JobOptions, ReduceSpec},
     record::FinalTask,
@@ -13,8 +14,8 @@ use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::record::Payment;
 use pocketmesh_types::{
-    BlobId, Bytes, JobId, JobSpec, Outcome, Output, PeerId, PerGib, Prefix, Relayed, TaskIndex,
-    TaskInput, UnixTime,
+    BlobId, Bytes, JobId, JobSpec, NoBidReason, Outcome, Output, PeerId, PerGib, Prefix, Relayed,
+    TaskIndex, TaskInput, UnixTime,
 };
 use pocketmesh_wire::{Message, Verified, fleet::Invitation};
 
@@ -161,6 +162,10 @@ pub enum Input {
     Finishing(bool),
     /// The owner has changed the terms. Leases keep the price at which they were granted.
     TermsChanged(Terms),
+    /// The owner has changed who and what is admitted. Leases that are no longer admitted end.
+    AdmissionChanged(Admission),
+    /// The reason that requesters are told while the device may not work. It decides nothing.
+    PauseReason(NoBidReason),
     /// Whether the disk lacks room for new work. If so, the peer accepts and assigns no tasks, and
     /// makes no offers.
     DiskFull(bool),

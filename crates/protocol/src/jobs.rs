@@ -107,6 +107,13 @@ impl Jobs {
         self.table.get(id)
     }
 
+    /// The unfinished job to which a lease belongs.
+    pub fn of_lease(&self, lease: &LeaseId) -> Option<JobView<'_>> {
+        self.table
+            .open()
+            .find(|job| job.leases().contains_key(lease))
+    }
+
     /// The workers that hold a lease of a job.
     pub fn workers(&self) -> impl Iterator<Item = &PeerId> {
         self.table

@@ -9,6 +9,7 @@
 #![no_std]
 extern crate alloc;
 
+pub mod admission;
 pub mod auction;
 pub mod bidding;
 pub mod capacity;

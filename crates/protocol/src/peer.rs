@@ -7,6 +7,7 @@
 mod views;
 
 use crate::{
+    admission::Admission,
     bidding::Bidding,
     clocks::Clocks,
     context::{Config, Context},
@@ -23,6 +24,7 @@ use crate::{
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},
+    string::String,
     vec::Vec,
 };
 use core::time::Duration;
@@ -218,11 +220,7 @@ impl Peer {
                 // A client has paid: executions that waited for the payment may start.
                 self.execution.start_runs(&mut self.context);
             }
-            Input::CreditFailed { reason } => {
-                self.context.settlement.on_journal_failed(reason);
-                self.context.capacity.on_credit_failed();
-                self.on_device_changed();
-            }
+            Input::CreditFailed { reason } => self.on_credit_failed(reason),
             Input::DeviceChanged { slots } => {
                 self.context.capacity.set_slots(slots);
                 self.on_device_changed();
@@ -233,6 +231,8 @@ impl Peer {
             }
             Input::TermsChanged(terms) => self.context.set_terms(terms),
             Input::ResultsSynced { job, bytes } => self.jobs.compact(&mut self.context, job, bytes),
+            Input::AdmissionChanged(admission) => self.on_admission_changed(admission),
+            Input::PauseReason(reason) => self.context.capacity.set_pause_reason(reason),
             Input::DiskFull(is_full) => self.on_disk_full(is_full),
             Input::WallClock(wall) => {
                 self.context.set_wall_clock(wall);
@@ -318,6 +318,17 @@ impl Peer {
         self.jobs.hire_members(&mut self.context);
     }
 
+    fn on_credit_failed(&mut self, reason: String) {
+        self.context.settlement.on_journal_failed(reason);
+        self.context.capacity.on_credit_failed();
+        self.on_device_changed();
+    }
+
+    fn on_admission_changed(&mut self, admission: Admission) {
+        self.context.admission = admission;
+        self.execution.on_admission_changed(&mut self.context);
+    }
+
     /// The disk has become full, or has room again.
     fn on_disk_full(&mut self, is_full: bool) {
         self.context.capacity.set_disk_full(is_full);
@@ -376,9 +387,11 @@ impl Peer {
         if author == self.context.config.me {
             return self.double.hear(&self.context, &message);
         }
-        if self.contradicts_clock(&author, &message.content) {
-            let offer = OfferId(message.id);
-            self.bidding.on_expired(&mut self.context, author, offer);
+        if self.contradicts_clock(&author, &message.content)
+            && let Message::Offer(offer) = &message.content
+        {
+            let id = (OfferId(message.id), author);
+            self.bidding.on_expired(&mut self.context, id, offer);
         }
         if acceptance != Acceptance::Accept {
             return;
@@ -407,6 +420,12 @@ impl Peer {
         match message.content {
             Message::Bid(bid) => self.jobs.on_bid(context, from, message.id, &bid),
             Message::NoBid(no_bid) => self.jobs.on_no_bid(from, &no_bid),
+            Message::Probe(probe) => {
+                let busy = self.execution.leases().busy();
+                self.bidding.on_probe(context, from, &probe, &busy);
+            }
+            // The driver asks for its owner, and reads the reply itself.
+            Message::ProbeReply(_) => {}
             Message::Closing(closing) => self.bidding.on_closing(context, from, &closing),
             Message::Lease(lease) => {
                 // The lease answers our bid, even if we decline it.

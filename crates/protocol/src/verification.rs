@@ -59,6 +59,8 @@ pub struct Ballot {
     pub is_revealed: bool,
     /// Whether late seats count all the same, because we cannot run the task ourselves.
     pub counts_late_seats: bool,
+    /// Whether an earlier result of the task became void. For display only.
+    pub was_voided: bool,
     /// What to compare this execution with, if it is an audit.
     pub audit: Option<Audit>,
 }
@@ -302,6 +304,12 @@ pub struct ClaimTerms {
 }
 
 impl Ballot {
+    /// A result of the task no longer counts, so the task is undecided again.
+    pub fn void_decision(&mut self) {
+        self.decided = None;
+        self.was_voided = true;
+    }
+
     /// Whether this worker has a seat here.
     pub fn has(&self, worker: &PeerId) -> bool {
         self.seats.values().any(|seat| seat.worker == *worker)

@@ -12,8 +12,14 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "snake_case")]
 pub enum NoBidReason {
-    /// Its owner does not let it work.
+    /// Its owner does not let it work, for a reason that is none of the requester's business.
     Paused,
+    /// It works only while it is plugged in.
+    OnBattery,
+    /// It works only at other hours.
+    Hours,
+    /// Its owner does not admit the requester or the program.
+    Denied,
     DiskFull,
     /// Its journal has failed, so nobody could pay it.
     JournalFailed,
@@ -47,8 +53,11 @@ pub enum NoBidReason {
 
 impl NoBidReason {
     /// All reasons.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 19] = [
         Self::Paused,
+        Self::OnBattery,
+        Self::Hours,
+        Self::Denied,
         Self::DiskFull,
         Self::JournalFailed,
         Self::OtherProfile,
@@ -70,6 +79,9 @@ impl NoBidReason {
     pub fn name(self) -> &'static str {
         match self {
             Self::Paused => "paused",
+            Self::OnBattery => "on_battery",
+            Self::Hours => "hours",
+            Self::Denied => "denied",
             Self::DiskFull => "disk_full",
             Self::JournalFailed => "journal_failed",
             Self::OtherProfile => "other_profile",
@@ -99,6 +111,7 @@ impl NoBidReason {
                 | Self::MemoryTooLarge
                 | Self::TimeTooLong
                 | Self::Unjust
+                | Self::Denied
         )
     }
 }

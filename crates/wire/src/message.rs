@@ -3,6 +3,7 @@
 pub mod auction;
 pub mod fleet;
 pub mod lease;
+pub mod probe;
 pub mod relay;
 pub mod verdict;
 
@@ -12,6 +13,7 @@ pub use lease::{
     Assign, Assigned, Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport,
     ReturnReason, ReturnTasks,
 };
+pub use probe::{Needs, Probe, ProbeReply, Refusal};
 pub use relay::RelayBill;
 pub use verdict::{Claim, ClaimAck, Claimed, Commit, Committed, Reveal, Verdicts, Void};
 
@@ -150,6 +152,10 @@ messages! {
     FleetList, "fleet-list", sealed: false, max: 2 * limits::BID_BYTES_MAX;
     /// A relay asks its client to pay.
     RelayBill, "relay-bill", sealed: false, max: limits::BID_BYTES_MAX;
+    /// Asks a neighbour whether it is there, and whether it would bid for a job.
+    Probe, "probe", sealed: false, max: limits::BID_BYTES_MAX;
+    /// The answer to a probe.
+    ProbeReply, "probe-reply", sealed: false, max: limits::BID_BYTES_MAX;
 }
 
 /// Checks the bounds of one kind of message. Every opened envelope has passed this check.

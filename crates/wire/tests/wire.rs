@@ -11,8 +11,8 @@ use pocketmesh_wire::{
     message::{
         Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
         Decline, DeclineReason, EndReason, Ext, FleetJoin, FleetList, Heartbeat, Lease, LeaseEnd,
-        LeaseReport, NoBid, Offer, OfferClosed, RelayBill, ReturnReason, ReturnTasks, Reveal,
-        Standing, Verdicts, Void, verdict::commitment,
+        LeaseReport, NoBid, Offer, OfferClosed, Probe, ProbeReply, RelayBill, ReturnReason,
+        ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -248,6 +248,16 @@ fn samples(worker: PeerId) -> Vec<Message> {
         RelayBill {
             bytes: 1 << 20,
             per_gib: PerGib(5_000),
+        }
+        .into(),
+        Probe {
+            id: 7,
+            needs: Some((&offered()).into()),
+        }
+        .into(),
+        ProbeReply {
+            id: 7,
+            refusal: Some(NoBidReason::OnBattery.into()),
         }
         .into(),
     ]

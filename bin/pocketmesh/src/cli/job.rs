@@ -42,6 +42,14 @@ pub enum Job {
         /// The job's id, or at least its first six digits
         job: String,
     },
+    /// Ask the connected peers why they work for a job, or do not
+    ///
+    /// They learn what an offer would tell them: the job's id, limits and prices, and the hash of
+    /// its program.
+    Explain {
+        /// The job's id, or at least its first six digits
+        job: String,
+    },
     /// Fetch a job's result; while the job runs, what is final so far
     Get {
         /// The job's id, or at least its first six digits

@@ -9,16 +9,15 @@ mod rules;
 mod sandbox;
 mod seals;
 
+use super::provide::sentence;
 use super::status::{DOUBLE, wrong_clock};
 use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::output;
-use crate::quantity::count;
 use finding::{Finding, Verdict};
-use pocketmesh_api::{ClientError, Offers};
+use pocketmesh_api::{ClientError, Status};
 use pocketmesh_node::home::OpenError;
 use pocketmesh_node::{Home, reasons};
-use pocketmesh_types::NoBidReason;
 use serde::Serialize;
 
 /// The findings, as JSON.
@@ -101,19 +100,15 @@ async fn daemon(context: &Context) -> Vec<Finding> {
     let alone = alone.map(|why| Finding::lacks("peers", format!("none is connected: {why}")));
     let findings = [running].into_iter().chain(alone).chain(clock);
     let findings = findings.chain(double).chain(reach::check(&status));
-    findings.chain(not_bid(&status.offers)).collect()
+    findings.chain(earning(&status)).collect()
 }
 
-/// The offers for which this device did not bid, unless that is usual.
-fn not_bid(offers: &Offers) -> impl Iterator<Item = Finding> {
-    let counts = offers.not_bid.iter();
-    let unusual = counts.filter(|(reason, _)| {
-        let is_usual = matches!(reason, NoBidReason::Busy | NoBidReason::NotDrawn);
-        !is_usual
-    });
-    unusual.map(|(&reason, &number)| {
-        let offers = count(number, "offer");
-        let why = reasons::of_worker(reason);
-        Finding::lacks("offers", format!("no bid for {offers}: {why}"))
+/// Why this device earns what it does. The check of the rules has reported a pause already.
+fn earning(status: &Status) -> impl Iterator<Item = Finding> {
+    let causes = status.why.iter();
+    let new = causes.filter(|cause| Some(&cause.finding) != status.rules.paused.as_ref());
+    new.map(|cause| match cause.finding.remedy.as_str() {
+        reasons::NOTHING => Finding::ok("earning", sentence(cause)),
+        remedy => Finding::lacks("earning", sentence(cause)).remedy(remedy),
     })
 }

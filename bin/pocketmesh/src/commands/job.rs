@@ -33,6 +33,7 @@ pub async fn dispatch(context: &Context, command: Job) -> Outcome {
         Job::List { wide } => list(context, wide).await,
         Job::Describe { job } => describe(context, &job).await,
         Job::Get { job, output } => get(context, &job, output.as_deref()).await,
+        Job::Explain { job } => super::explain::run(context, &job).await,
         Job::Stop { job } => stop(context, &job).await,
         Job::Rerun(args) => rerun(context, &args).await,
         Job::Rm { jobs } => remove(context, &jobs).await,

@@ -1,20 +1,21 @@
-//! `peers`: lists the connected peers, or connects to one.
+//! `peers`: lists the connected peers, pings one, or connects to one.
 
 use crate::cli::Peers;
 use crate::context::Context;
-use crate::exit::{Exit, Outcome};
+use crate::exit::{Error, Exit, Outcome};
 use crate::quantity;
 use crate::table::{self, Table};
 use crate::terminal::one_line;
 use crate::{output, wait};
 use pocketmesh_api::Peer;
 use pocketmesh_node::home::address;
-use pocketmesh_types::{Direction, Via};
+use pocketmesh_types::{Direction, PeerId, Via};
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Peers) -> Outcome {
     match command {
         Peers::List => list(context).await,
+        Peers::Ping { peer, count } => ping(context, &peer, count).await,
         Peers::Connect { address } => connect(context, &address).await,
     }
 }
@@ -30,6 +31,37 @@ async fn list(context: &Context) -> Outcome {
         output::text(table(&peers).to_string())?;
     }
     Ok(Exit::Complete)
+}
+
+async fn ping(context: &Context, name: &str, count: i64) -> Outcome {
+    let client = context.client();
+    let peer = named(name, client.peers().await?.iter().map(|peer| peer.peer))?;
+    for _ in 0..count {
+        let pong = client.ping(peer).await?;
+        if context.json {
+            output::json_line(&pong)?;
+        } else {
+            output::text(format!(
+                "{} answered in {:.1} ms",
+                peer.short(),
+                pong.rtt_ms
+            ))?;
+        }
+    }
+    Ok(Exit::Complete)
+}
+
+/// The peer with this id, or the only known one with this short name.
+pub fn named(name: &str, known: impl IntoIterator<Item = PeerId>) -> Result<PeerId, Error> {
+    let short = name.trim_start_matches('…');
+    let mut matching = known.into_iter().filter(|peer| peer.short() == short);
+    match (name.parse(), matching.next(), matching.next()) {
+        (Ok(peer), ..) | (_, Some(peer), None) => Ok(peer),
+        _ => Err(Error::usage(format!(
+            "cannot tell which peer `{}` is: give its whole id, as `pocketmesh id` prints it there",
+            one_line(name)
+        ))),
+    }
 }
 
 async fn connect(context: &Context, address: &str) -> Outcome {

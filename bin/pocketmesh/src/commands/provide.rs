@@ -5,7 +5,7 @@ use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::terminal::one_line;
 use crate::{output, quantity};
-use pocketmesh_api::{RuleCheck, Rules, SetMode, Status};
+use pocketmesh_api::{Cause, RuleCheck, Rules, SetMode, Status};
 use pocketmesh_types::mode::Mode;
 
 /// Explains a device that its rules keep offline.
@@ -44,9 +44,22 @@ async fn show(context: &Context) -> Outcome {
     Ok(Exit::Complete)
 }
 
-fn text(Status { provide, rules, .. }: &Status) -> String {
+fn text(
+    Status {
+        provide,
+        rules,
+        why,
+        ..
+    }: &Status,
+) -> String {
     let mut rows = vec![("sharing", provide.reason.clone())];
-    rows.extend(rules.paused.iter().map(|pause| ("", pause.remedy.clone())));
+    for cause in why {
+        // The first row has named a pause already.
+        if !provide.reason.ends_with(&cause.finding.text) {
+            rows.push(("why", sentence(cause)));
+        }
+        rows.push(("", cause.finding.remedy.clone()));
+    }
     let until = rules
         .until
         .map(|until| format!(", until {} UTC", quantity::utc(until)));
@@ -60,6 +73,15 @@ fn text(Status { provide, rules, .. }: &Status) -> String {
     rows.iter()
         .map(|(name, text)| format!("{name:<10} {}\n", one_line(text)))
         .collect()
+}
+
+/// One reason why the device earns what it does, with its count and its code.
+pub fn sentence(Cause { finding, offers }: &Cause) -> String {
+    let text = format!("{} ({})", finding.text, finding.code);
+    match *offers {
+        0 => text,
+        offers => format!("{}: {text}", quantity::count(offers.into(), "recent offer")),
+    }
 }
 
 /// A rule and its current value.

@@ -85,7 +85,7 @@ fn not_bid(offers: &Offers) -> String {
     let counts = offers.not_bid.iter();
     counts
         .map(|(&reason, count)| {
-            let why = reasons::of_worker(reason);
+            let why = reasons::line(&reasons::worker::of_refusal(reason));
             format!("\n           {count} not bid on: {why}")
         })
         .collect()

@@ -34,6 +34,7 @@ mod sharing;
 )]
 #[path = "../../../../crates/sandbox/tests/zoo/text.rs"]
 mod text;
+mod why;
 mod words;
 
 use rig::{Testnet, count_executions, guest, hex_sha256};

@@ -1,10 +1,10 @@
-//! Why nobody works on a job, as the owners on both sides read it. specs/jobs.md §11.
+//! Why nobody works on a job, as the owners on both sides read it. specs/reasons.md.
 
 use crate::rig::{Killed, Testnet, command, guest};
 use std::{cell::Cell, fs, process::Command};
 
 /// The page that lists all reasons with their texts.
-const PAGE: &str = include_str!("../../../../specs/jobs.md");
+const PAGE: &str = include_str!("../../../../specs/reasons.md");
 const WORKERS: [usize; 2] = [0, 2];
 const REQUESTER: usize = 1;
 
@@ -23,11 +23,12 @@ const SETTINGS: [(&str, &str, &str); 7] = [
     ("no_credit", "[provide]", "unpaid = \"none\""),
 ];
 
-/// The texts of a reason: that for the requester's owner, and then that for the worker's.
-fn texts(code: &str) -> Vec<&'static str> {
+/// The sentences of a reason with their next steps, in the order of the page's tables.
+fn texts(code: &str) -> Vec<String> {
     let start = format!("| `{code}` | ");
     PAGE.lines()
         .filter_map(|line| line.strip_prefix(&start)?.strip_suffix(" |"))
+        .map(|cells| cells.replace(" | ", ": "))
         .collect()
 }
 
@@ -88,15 +89,19 @@ fn both_owners_read_why_nobody_bids() {
             "64MiB"
         };
         let job = submit(&mesh, &[&guest("noop"), "--memory", memory]);
-        let [to_requester, to_worker] = texts(code)[..] else {
-            panic!("specs/jobs.md §11 has no two texts for {code}");
+        let [to_requester, to_worker] = &texts(code)[..] else {
+            panic!("specs/reasons.md has no two texts for {code}");
         };
-        mesh.wait_until(code, || mesh.only_job(REQUESTER)["message"] == to_requester);
-        assert_eq!(standing(&mesh, code), to_requester);
+        let message = format!("no peer bids: {to_requester}");
+        mesh.wait_until(code, || mesh.only_job(REQUESTER)["message"] == message);
+        assert_eq!(standing(&mesh, code), message);
         for worker in WORKERS {
             for command in ["status", "doctor"] {
                 let text = shown(&mesh, worker, command);
-                assert!(text.contains(to_worker), "{code}: {text}");
+                assert!(
+                    to_worker.split(": ").all(|part| text.contains(part)),
+                    "{code}: {text}"
+                );
             }
         }
         mesh.ok(REQUESTER, &["job", "stop", &job]);
@@ -115,7 +120,8 @@ fn peers_that_hang_are_told_apart_from_peers_that_refuse() {
     submit(&mesh, &[&guest("primes"), "--", "0", "100", "10"]);
     let said = standing(&mesh, "no_answer");
     signal("-CONT");
-    let advice = texts("no_answer")[0].split_once(':').expect("advice").1;
+    let listed = texts("no_answer");
+    let advice = listed[0].split_once(':').expect("advice").1;
     assert!(
         said.starts_with("no peer has answered") && said.ends_with(advice),
         "{said}"
@@ -149,7 +155,8 @@ fn a_job_says_that_the_quota_is_full_and_continues_when_there_is_room() {
     for (seed, flags) in [("2", &[][..]), ("3", &["--mesh", "--replicas", "1"])] {
         let waiting = write(seed, flags);
         let said = standing(&mesh, "quota_full");
-        let advice = texts("quota_full")[0].split_once(';').expect("advice").1;
+        let listed = texts("quota_full");
+        let advice = listed[0].rsplit_once(':').expect("advice").1;
         assert!(
             said.contains("of 3 MiB") && said.ends_with(advice),
             "{said}"
@@ -205,7 +212,7 @@ fn a_requester_reads_what_its_job_lacks() {
     let job = submit(&mesh, &[&guest("noop"), "--replicas", "3"]);
     assert_eq!(
         standing(&mesh, "few_workers"),
-        "2 of the 3 workers that each task needs; waiting for more"
+        texts("few_workers")[0].replace("1 of the 2", "2 of the 3")
     );
     mesh.ok(REQUESTER, &["job", "stop", &job]);
 
@@ -238,7 +245,7 @@ fn a_requester_reads_what_its_job_lacks() {
         "{said}"
     );
     submit(&mesh, &[&guest("noop")]);
-    assert!(standing(&mesh, "no_peers").starts_with(texts("no_peers")[0]));
+    assert!(standing(&mesh, "no_peers").starts_with(&texts("no_peers")[0]));
     let tried = format!("{}; the last attempt failed: no peer", texts("no_peers")[0]);
     mesh.wait_until("it has tried to reach the others", || {
         let job = mesh.only_job(REQUESTER);

@@ -173,6 +173,7 @@ impl Control for Fake {
                 reason: "idle".into(),
             },
             rules: Rules::default(),
+            why: Vec::new(),
             offers: Offers {
                 heard: 3,
                 bid: 2,
@@ -581,6 +582,29 @@ pub fn task(id: JobId, index: u64) -> JobTask {
             files: empty,
             files_bytes: 0,
         }),
+    }
+}
+
+/// The tests of the daemon cover these requests, because they need a mesh.
+impl WhyControl for Fake {
+    async fn market(&self) -> Answer<Market> {
+        Ok(Market::default())
+    }
+
+    async fn job_grid(&self, id: JobId, _: GridRange) -> Answer<Grid> {
+        Err(Failure::no_job(&id))
+    }
+
+    async fn job_seats(&self, id: JobId, _: u64) -> Answer<TaskSeats> {
+        Err(Failure::no_job(&id))
+    }
+
+    async fn job_explain(&self, id: JobId) -> Answer<Explanation> {
+        Err(Failure::no_job(&id))
+    }
+
+    async fn ping(&self, Ping { peer }: Ping) -> Answer<Pong> {
+        Ok(Pong { peer, rtt_ms: 1.0 })
     }
 }
 

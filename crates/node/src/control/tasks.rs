@@ -89,7 +89,7 @@ impl TaskControl for ControlServer {
 
 impl ControlServer {
     /// Returns a job, and the position of the task that its program knows by this number.
-    async fn task_of(&self, id: JobId, index: u64) -> Answer<(JobSpec, TaskIndex)> {
+    pub(super) async fn task_of(&self, id: JobId, index: u64) -> Answer<(JobSpec, TaskIndex)> {
         let look = move |driver: &Driver| {
             let jobs = driver.peer.jobs();
             let job = jobs.shown(&id)?;

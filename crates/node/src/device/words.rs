@@ -1,22 +1,21 @@
 //! The rules and their verdict, in words that the owner of a phone knows.
 
-use pocketmesh_api::{Pause, RuleCheck};
+use pocketmesh_api::{Finding, RuleCheck};
 use pocketmesh_device::{Readings, Reason, Rules, State, Verdict};
 use pocketmesh_types::{UnixTime, size::Size, text::span};
 
 /// Explains why the device accepts no work, if that is so.
-pub fn pause(verdict: Verdict) -> Option<Pause> {
-    let reason = verdict.pause?;
-    let remedy = if verdict.is_ending {
-        "that has just changed: wait a minute"
-    } else {
-        remedy(reason)
-    };
-    Some(Pause {
-        code: reason.name().into(),
-        text: text(reason).into(),
-        remedy: remedy.into(),
-    })
+pub fn pause(verdict: Verdict) -> Option<Finding> {
+    let mut finding = of_rule(verdict.pause?);
+    if verdict.is_ending {
+        finding.remedy = "that has just changed: wait a minute".into();
+    }
+    Some(finding)
+}
+
+/// Explains a rule that stops the device.
+pub fn of_rule(reason: Reason) -> Finding {
+    Finding::new(reason.name(), text(reason), remedy(reason))
 }
 
 fn text(reason: Reason) -> &'static str {

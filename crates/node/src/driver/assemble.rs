@@ -16,6 +16,7 @@ use crate::{
     runner::TaskRunner,
     settings::Settings,
     space::DiskMonitor,
+    why::Observer,
 };
 use pocketmesh_blobs::{Rates, Store, Strangers, Uplink};
 use pocketmesh_network::{Events, Handle};
@@ -113,6 +114,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         proof_store,
         job_notes: recovered.job_notes,
         owner_log: OwnerLog::default(),
+        observer: Observer::default(),
         own_runs: BTreeMap::new(),
         replies: BTreeMap::new(),
         gathered,

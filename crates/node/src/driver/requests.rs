@@ -6,7 +6,11 @@
 use super::{Driver, rules::RulesReply};
 use pocketmesh_api::SetMode;
 use pocketmesh_protocol::{Command, Effect, Reply};
-use pocketmesh_wire::Key;
+use pocketmesh_types::PeerId;
+use pocketmesh_wire::{
+    Key,
+    message::{Needs, ProbeReply},
+};
 use tokio::sync::oneshot;
 
 /// A request of the control API, which the loop handles between two inputs.
@@ -24,6 +28,12 @@ pub enum Request {
     Rules {
         change: Option<SetMode>,
         reply: RulesReply,
+    },
+    /// Asks a neighbour whether it is there, and whether it would bid for a job.
+    Probe {
+        peer: PeerId,
+        needs: Option<Needs>,
+        reply: oneshot::Sender<ProbeReply>,
     },
     /// Connects a device that its rules keep offline, for a few seconds.
     GoOnline,
@@ -45,6 +55,11 @@ impl Driver {
                 Vec::new()
             }
             Request::Rules { change, reply } => self.on_rules_request(change, reply),
+            Request::Probe { peer, needs, reply } => {
+                let probe = self.observer.probes.open(peer, needs, reply);
+                self.send(peer, &probe.into(), Vec::new());
+                Vec::new()
+            }
             Request::GoOnline => {
                 self.device.stay_online();
                 self.enforce_rules()

@@ -6,6 +6,7 @@ use crate::space;
 use pocketmesh_api::{self as api, Answer, Failure, SetMode};
 use pocketmesh_device::Reason;
 use pocketmesh_protocol::{Effect, Input};
+use pocketmesh_types::NoBidReason;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -94,7 +95,10 @@ impl Driver {
         self.space.set_keep_free(config.storage.keep_free);
         self.executor.set_cpu_share(config.rules.cpu_usage_limit);
         let terms = Input::TermsChanged(config.provide.terms());
-        self.peer.handle(self.clock.now(), terms)
+        let admission = Input::AdmissionChanged(config.admission());
+        let mut effects = self.peer.handle(self.clock.now(), admission);
+        effects.extend(self.peer.handle(self.clock.now(), terms));
+        effects
     }
 
     /// Passes the current verdict on. The caller has to carry out the returned effects.
@@ -115,7 +119,11 @@ impl Driver {
         let is_finishing = verdict.pause == Some(Reason::Finish);
         let may_run = verdict.pause.is_none() || is_finishing;
         let slots = if may_run { self.settings.slots() } else { 0 };
+        // A device that offers nothing has no reason to speak of its battery.
+        let pause = verdict.pause.filter(|_| self.settings.slots() > 0);
+        let reason = pause.map_or(NoBidReason::Paused, Reason::disclosed);
         let changes = [
+            (reason != capacity.pause_reason()).then_some(Input::PauseReason(reason)),
             (slots != capacity.reported_slots()).then_some(Input::DeviceChanged { slots }),
             (is_finishing != capacity.is_finishing()).then_some(Input::Finishing(is_finishing)),
         ];

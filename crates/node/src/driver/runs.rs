@@ -19,7 +19,10 @@ pub struct OwnRun {
 
 impl Driver {
     pub(super) fn execute(&mut self, run: Run) {
-        if self.peer.jobs().task_of(&run.run).is_some() {
+        if let Some((job, task)) = self.peer.jobs().task_of(&run.run) {
+            if let Some(job) = self.peer.jobs().get(&job) {
+                self.observer.seats.on_assigned(job, task, self.peer.me());
+            }
             let own = OwnRun {
                 run: run.clone(),
                 needs_more_than: None,
@@ -66,8 +69,10 @@ impl Driver {
                 self.wait_for_room(run);
                 return Ok(());
             }
-            if let Err(failure) = &result {
-                self.job_notes.of_mut(job).fail(task, explain(failure));
+            let seats = &mut self.observer.seats;
+            match &result {
+                Ok(executed) => seats.on_claimed((job, task), self.peer.me(), &executed.outcome),
+                Err(failure) => self.job_notes.of_mut(job).fail(task, explain(failure)),
             }
         }
         self.own_runs.remove(&run);

@@ -6,7 +6,10 @@ use super::{Size, Span};
 use pocketmesh_device::Rules;
 use pocketmesh_ledger::service::Unpaid;
 use pocketmesh_network::{RelayLimits, check_network_name};
-use pocketmesh_protocol::Terms;
+use pocketmesh_protocol::{
+    Terms,
+    admission::{Admission, List},
+};
 use pocketmesh_types::{PerGib, Price, limits};
 use serde::Deserialize;
 use std::num::NonZeroUsize;
@@ -64,6 +67,10 @@ pub struct Config {
     pub provide: Provide,
     #[serde(default)]
     pub rules: Rules,
+    #[serde(default)]
+    pub allow: List,
+    #[serde(default)]
+    pub deny: List,
     #[serde(default)]
     pub storage: Storage,
     #[serde(default)]
@@ -326,6 +333,14 @@ fn total_memory() -> Option<u64> {
 }
 
 impl Config {
+    /// The requesters and programs that the device works for.
+    pub(crate) fn admission(&self) -> Admission {
+        Admission {
+            allow: self.allow.clone(),
+            deny: self.deny.clone(),
+        }
+    }
+
     /// The number of tasks that the sandbox must be able to run at once.
     pub(crate) fn executors(&self) -> u16 {
         let for_others = u16::try_from(self.provide.cores()).unwrap_or(u16::MAX);

@@ -1,5 +1,5 @@
 //! Which requesters are there: heartbeats, and what becomes of a lease while its requester is
-//! disconnected, or when it has left our fleet. specs/leases.md §3.
+//! disconnected, has left our fleet, or is denied. specs/leases.md §3.
 
 use super::{Execution, earning, lease::WorkerLease};
 use crate::{context::Context, effect::Effect, timers::Timer};
@@ -71,6 +71,19 @@ impl Execution {
         };
         for id in self.leases.ids_where(is_its) {
             self.give_up(context, id, DeclineReason::Unknown);
+        }
+        self.start_runs(context);
+    }
+
+    /// Gives up the leases that the owner no longer admits. The lists do not apply to the fleet.
+    pub fn on_admission_changed(&mut self, context: &mut Context) {
+        let is_denied = |lease: &WorkerLease| {
+            let terms = lease.terms();
+            let program = &terms.job().program;
+            !terms.is_for_member() && !context.admission.admits(&terms.requester(), program)
+        };
+        for id in self.leases.ids_where(is_denied) {
+            self.give_up(context, id, DeclineReason::Denied);
         }
         self.start_runs(context);
     }

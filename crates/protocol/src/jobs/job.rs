@@ -522,7 +522,7 @@ impl Job {
         }
         if has_claimed {
             // The decision may rely on this claim, so the rule must decide again without it.
-            ballot.decided = None;
+            ballot.void_decision();
             self.counts.dropped += 1;
             // Nobody has refuted the claims of a member that was removed.
             let granted = self.roster.get_mut(lease);

@@ -73,6 +73,8 @@ pub enum DeclineReason {
     NoCredit,
     /// The requester has rejected a claim that the worker has confirmed.
     Unjust,
+    /// The worker's owner no longer admits the requester or the program.
+    Denied,
     /// The tasks burn far more fuel than the offer said.
     DearerThanOffered,
     /// The worker does not hold this lease: it was restarted, or it gave the lease up before.

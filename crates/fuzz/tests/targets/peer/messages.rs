@@ -15,8 +15,8 @@ use pocketmesh_wire::{
     message::{
         Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
         Decline, DeclineReason, EndReason, FleetJoin, FleetList, Heartbeat, Lease, LeaseEnd,
-        LeaseReport, NoBid, Offer, OfferClosed, RelayBill, ReturnReason, ReturnTasks, Reveal,
-        Standing, Verdicts, Void, verdict::commitment,
+        LeaseReport, Needs, NoBid, Offer, OfferClosed, Probe, ProbeReply, RelayBill, ReturnReason,
+        ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
     },
     statement,
 };
@@ -237,7 +237,7 @@ pub fn any_message(
     accounts: &Accounts,
     wall: UnixTime,
 ) -> Result<Incoming> {
-    let kind = rng.int_in_range(0..=22)?;
+    let kind = rng.int_in_range(0..=23)?;
     let (from, message) = match kind {
         0..=3 => (
             *rng.choose(&STRANGERS)?,
@@ -250,6 +250,7 @@ pub fn any_message(
             };
             (*rng.choose(&STRANGERS)?, bill.into())
         }
+        23 => (*rng.choose(&STRANGERS)?, probe_message(rng, wall)?),
         20 | 21 => (*rng.choose(&STRANGERS)?, fleet_message(rng, known, wall)?),
         _ => {
             let lease = *rng.choose(&known.leases)?;
@@ -325,6 +326,28 @@ fn auction_message(
             .into()
         }
     })
+}
+
+fn probe_message(rng: &mut Unstructured<'_>, wall: UnixTime) -> Result<Message> {
+    let id = rng.arbitrary()?;
+    if rng.ratio(1, 4)? {
+        let refusal = Some((*rng.choose(&NoBidReason::ALL)?).into());
+        return Ok(ProbeReply { id, refusal }.into());
+    }
+    let needs = Needs {
+        job: JobId(Hash([1; 32])),
+        program: BlobId(Hash([2; 32])),
+        profile: profile(),
+        limits: TaskLimits {
+            fuel: Fuel(rng.arbitrary()?),
+            ..TaskLimits::default()
+        },
+        ceiling: Price(rng.arbitrary()?),
+        per_gib: PerGib(rng.int_in_range(0..=limits::PER_GIB_MAX)?),
+        expires: *rng.choose(&[wall, UnixTime(0), UnixTime(u64::MAX)])?,
+    };
+    let needs = rng.ratio(3, 4)?.then_some(needs);
+    Ok(Probe { id, needs }.into())
 }
 
 /// A message from a device that may have been invited, or may have the owner's key.

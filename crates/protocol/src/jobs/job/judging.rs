@@ -272,7 +272,7 @@ impl Job {
     pub(super) fn reopen(&mut self, context: &mut Context, task: TaskIndex) {
         let ballot = self.tally.open(task);
         ballot.audit = None;
-        ballot.decided = None;
+        ballot.void_decision();
         ballot.settled = None;
         let seats = ballot.seats.iter();
         let gone: Vec<LeaseId> = seats

@@ -13,9 +13,12 @@ use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
+use core::ops::Range;
 use pocketmesh_types::{
-    ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, OfferId, PeerId, RangeSet, TaskIndex, UnixTime,
+    ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, OfferId, PeerId, RangeSet, TaskIndex,
+    UnixTime, limits,
 };
+use pocketmesh_wire::message::Needs;
 
 /// A read-only view of a job.
 ///
@@ -92,6 +95,25 @@ impl<'a> JobView<'a> {
     /// The number of results that are held until their audits agree.
     pub fn held(self) -> usize {
         self.0.audits.held().len()
+    }
+
+    /// The tasks in this range whose results are held, in ascending order.
+    pub fn held_in(self, range: Range<TaskIndex>) -> impl Iterator<Item = TaskIndex> + 'a {
+        self.0.audits.held().range(range).map(|(&task, _)| task)
+    }
+
+    /// What an offer of the job at this time would ask of a worker.
+    pub fn needs(self, wall: UnixTime) -> Needs {
+        let spec = self.spec();
+        Needs {
+            job: self.id(),
+            program: spec.program,
+            profile: spec.profile,
+            limits: spec.limits,
+            ceiling: spec.max_price,
+            per_gib: spec.per_gib,
+            expires: wall + limits::OFFER_LIFE,
+        }
     }
 
     /// How the job is audited.

@@ -1,0 +1,127 @@
+//! `allow` and `deny`: edit the lists of requesters and programs in the configuration.
+
+use super::peers;
+use crate::cli::Admission;
+use crate::context::Context;
+use crate::exit::{Error, Exit, Outcome};
+use crate::output;
+use crate::sources::Program;
+use pocketmesh_api::ClientError;
+use pocketmesh_node::home::{Home, List};
+use pocketmesh_types::{BlobId, PeerId};
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::path::Path;
+
+/// One of the two lists.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Section {
+    Allow,
+    Deny,
+}
+
+impl Section {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Allow => "allow",
+            Self::Deny => "deny",
+        }
+    }
+
+    fn list(self, home: &Home) -> &List {
+        match self {
+            Self::Allow => &home.config().allow,
+            Self::Deny => &home.config().deny,
+        }
+    }
+}
+
+/// Runs one of the commands, and prints the list.
+pub async fn dispatch(context: &Context, section: Section, command: Admission) -> Outcome {
+    let mut home = context.home()?;
+    if let Admission::Add { name } | Admission::Rm { name } = &command {
+        let mut list = section.list(&home).clone();
+        let (key, value) = if let Some(program) = program(name)? {
+            edit(&mut list.programs, program, section, &command)?;
+            ("programs", json!(list.programs))
+        } else {
+            let peer = requester(context, &list, name).await?;
+            edit(&mut list.requesters, peer, section, &command)?;
+            ("requesters", json!(list.requesters))
+        };
+        // A list of ids looks the same in JSON and in TOML.
+        home.change_setting(
+            &format!("{}.{key}", section.name()),
+            Some(&value.to_string()),
+        )?;
+        // A daemon would notice the change by itself, but only after seconds.
+        match context.client().rules().await {
+            Ok(_) | Err(ClientError::NoDaemon(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let list = section.list(&home);
+    if context.json {
+        output::json(list)?;
+    } else {
+        let requesters = list
+            .requesters
+            .iter()
+            .map(|id| format!("requester  {id}\n"));
+        let programs = list.programs.iter().map(|id| format!("program    {id}\n"));
+        output::text(requesters.chain(programs).collect::<String>())?;
+        context.note(meaning(section, list));
+    }
+    Ok(Exit::Complete)
+}
+
+fn edit<T: Ord>(
+    ids: &mut BTreeSet<T>,
+    id: T,
+    section: Section,
+    command: &Admission,
+) -> Result<(), Error> {
+    if matches!(command, Admission::Add { .. }) {
+        ids.insert(id);
+    } else if !ids.remove(&id) {
+        let list = section.name();
+        return Err(Error::usage(format!(
+            "that is not in the list: `pocketmesh {list} list` shows it"
+        )));
+    }
+    Ok(())
+}
+
+/// The program with this hash or path. `None` if the name can only mean a peer.
+fn program(name: &str) -> Result<Option<BlobId>, Error> {
+    if name.contains(['.', '/']) {
+        let program = Program::read(Path::new(name), "the program")?;
+        return Ok(Some(BlobId::of(&program.bytes)));
+    }
+    Ok(name.parse().ok())
+}
+
+/// A short name may mean a listed peer, a connected one, or the author of a recent offer.
+async fn requester(context: &Context, list: &List, name: &str) -> Result<PeerId, Error> {
+    // Without a daemon, a whole id still works.
+    let connected = context.client().peers().await.unwrap_or_default();
+    let market = context.client().market().await.unwrap_or_default();
+    let mut known = list.requesters.clone();
+    known.extend(connected.iter().map(|peer| peer.peer));
+    known.extend(market.heard.iter().map(|auction| auction.requester));
+    peers::named(name, known)
+}
+
+/// The first allowed name shuts out all others, and removing the last lets them in. So say it.
+fn meaning(section: Section, list: &List) -> String {
+    let [programs, requesters] = [list.programs.is_empty(), list.requesters.is_empty()]
+        .map(|is_empty| if is_empty { "all" } else { "only these" });
+    match section {
+        Section::Allow => format!(
+            "outside your fleet, this device runs {programs} programs for {requesters} requesters, \
+             unless they are denied"
+        ),
+        Section::Deny if *list == List::default() => "nothing is denied".into(),
+        Section::Deny => "outside your fleet, this device works for none of these".into(),
+    }
+}

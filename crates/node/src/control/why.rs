@@ -1,0 +1,156 @@
+//! The requests that show what happens in the mesh, and why. specs/reasons.md.
+
+use super::server::{ControlServer, stopping};
+use crate::{
+    clock::wall,
+    detail,
+    driver::{Driver, Request},
+    reasons::{
+        Fate,
+        requester::{self, Neighbour},
+    },
+    results::ResultFilter,
+    why::grid,
+};
+use futures::future::try_join_all;
+use pocketmesh_api::{
+    Answer, Code, Explanation, Failure, Finding, Grid, GridRange, Market, Neighbours, Ping, Pong,
+    TaskSeats, WhyControl,
+};
+use pocketmesh_protocol::jobs::view::JobView;
+use pocketmesh_types::{JobId, PeerId};
+use pocketmesh_wire::message::{Needs, ProbeReply, Standing};
+use std::{cmp::Reverse, time::Duration};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, timeout},
+};
+
+/// How long a person waits for the reply to a probe. *Guess*.
+const REPLY_WITHIN: Duration = Duration::from_secs(5);
+
+impl WhyControl for ControlServer {
+    async fn market(&self) -> Answer<Market> {
+        self.with_driver(|driver| driver.observer.auctions.market(wall()))
+            .await
+    }
+
+    async fn job_grid(&self, id: JobId, range: GridRange) -> Answer<Grid> {
+        self.with_job(id, move |_, job| grid::grid(job, range))
+            .await
+    }
+
+    async fn job_seats(&self, id: JobId, index: u64) -> Answer<TaskSeats> {
+        let (_, task) = self.task_of(id, index).await?;
+        // The stage comes first. Otherwise a result that was just replaced could pass for final.
+        let stage = self
+            .with_job(id, move |_, job| grid::stage(job, task))
+            .await?;
+        let results = self.results.filtered(ResultFilter::all());
+        let read = tokio::task::spawn_blocking(move || results.get(&id, task)).await;
+        let stored = read
+            .map_err(Failure::internal)?
+            .map_err(Failure::internal)?;
+        self.with_job(id, move |driver, job| {
+            let seats = &driver.observer.seats;
+            seats.of(driver.peer.me(), job, task, stage, stored)
+        })
+        .await
+    }
+
+    async fn job_explain(&self, id: JobId) -> Answer<Explanation> {
+        let needs = self
+            .with_job(id, |driver, job| detail::current(driver, job).needs(wall()))
+            .await?;
+        let peers = self.connected().await?;
+        let replies = try_join_all(peers.iter().map(|&peer| self.probe(peer, Some(needs)))).await?;
+        let message = self.summary(id).await?.message;
+        self.with_job(needs.job, move |driver, job| {
+            let mut neighbours: Vec<Neighbours> = Vec::new();
+            for (peer, reply) in peers.into_iter().zip(replies) {
+                let finding = finding_of(driver, job, &needs, &peer, reply);
+                match neighbours.iter_mut().find(|group| group.finding == finding) {
+                    Some(group) => group.peers.push(peer),
+                    None => neighbours.push(Neighbours {
+                        finding,
+                        peers: vec![peer],
+                    }),
+                }
+            }
+            neighbours.sort_by_key(|group| Reverse(group.peers.len()));
+            Explanation {
+                message,
+                waits_for: detail::wait_of(driver, job),
+                neighbours,
+            }
+        })
+        .await
+    }
+
+    async fn ping(&self, Ping { peer }: Ping) -> Answer<Pong> {
+        let name = peer.short();
+        if !self.connected().await?.contains(&peer) {
+            let message = format!("{name} is not connected: `pocketmesh peers connect ADDRESS`");
+            return Err(Failure::new(Code::NotFound, message));
+        }
+        let sent = Instant::now();
+        self.probe(peer, None).await?.ok_or_else(|| {
+            let message = format!("{name} does not answer: run `pocketmesh doctor` on that device");
+            Failure::new(Code::Unreachable, message)
+        })?;
+        let rtt_ms = sent.elapsed().as_secs_f64() * 1e3;
+        Ok(Pong { peer, rtt_ms })
+    }
+}
+
+impl ControlServer {
+    async fn with_job<T: Send + 'static>(
+        &self,
+        id: JobId,
+        question: impl FnOnce(&Driver, JobView<'_>) -> T + Send + 'static,
+    ) -> Answer<T> {
+        self.with_driver(move |driver| Some(question(driver, driver.peer.jobs().shown(&id)?)))
+            .await?
+            .ok_or_else(|| Failure::no_job(&id))
+    }
+
+    async fn connected(&self) -> Answer<Vec<PeerId>> {
+        self.with_driver(|driver| driver.peer.peers().copied().collect())
+            .await
+    }
+
+    /// Asks one neighbour. `None` if it does not reply in time.
+    async fn probe(&self, peer: PeerId, needs: Option<Needs>) -> Answer<Option<ProbeReply>> {
+        let (reply, replied) = oneshot::channel();
+        let request = Request::Probe { peer, needs, reply };
+        self.requests.send(request).await.map_err(|_| stopping())?;
+        Ok(timeout(REPLY_WITHIN, replied)
+            .await
+            .ok()
+            .and_then(Result::ok))
+    }
+}
+
+/// Why a neighbour works for a job or does not. Our own knowledge goes before its word.
+fn finding_of(
+    driver: &Driver,
+    job: JobView<'_>,
+    needs: &Needs,
+    peer: &PeerId,
+    reply: Option<ProbeReply>,
+) -> Finding {
+    if job.is_excluded(peer) || driver.peer.reputation().is_distrusted(peer) {
+        return requester::of_fate(Fate::Ranked(Standing::Distrusted), needs);
+    }
+    let Some(reply) = reply else {
+        return Neighbour::NoReply.finding();
+    };
+    if job.is_running() && job.roster().lease_of(peer).is_some() {
+        return Neighbour::Working.finding();
+    }
+    let last_bid = driver.observer.auctions.last_bid(&job.id(), peer);
+    match reply.refusal.map(Fate::Refused).or(last_bid) {
+        Some(fate) => requester::of_fate(fate, needs),
+        None => Neighbour::Willing.finding(),
+    }
+}

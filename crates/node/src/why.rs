@@ -1,0 +1,55 @@
+//! Shows the owner what the protocol has done, and why. specs/reasons.md.
+//!
+//! The protocol forgets an auction or a seat as soon as it can. So the daemon watches the messages
+//! that pass, and keeps the recent ones in memory. Nothing here decides anything.
+
+pub mod auctions;
+pub mod earning;
+pub mod grid;
+pub mod probes;
+pub mod seats;
+
+use pocketmesh_protocol::Peer;
+use pocketmesh_types::PeerId;
+use pocketmesh_wire::Message;
+
+/// Watches the direct messages of a peer.
+#[derive(Debug, Default)]
+pub struct Observer {
+    pub auctions: auctions::Auctions,
+    pub seats: seats::Seats,
+    pub probes: probes::Probes,
+}
+
+impl Observer {
+    /// `peer` sends a message.
+    pub fn on_sent(&mut self, peer: &Peer, to: PeerId, message: &Message) {
+        self.auctions.on_message(peer.me(), to, message);
+        if let Message::Assign(assign) = message
+            && let Some(job) = peer.jobs().of_lease(&assign.lease)
+        {
+            for assigned in &assign.tasks {
+                self.seats.on_assigned(job, assigned.task, to);
+            }
+        }
+    }
+
+    /// `peer` is about to handle a message, and has not checked it yet.
+    pub fn on_received(&mut self, peer: &Peer, from: PeerId, message: &Message) {
+        match message {
+            Message::Commit(commit) => {
+                for row in &commit.commits {
+                    self.seats.on_committed((commit.job, row.task), from);
+                }
+            }
+            Message::Claim(claim) => {
+                for row in &claim.results {
+                    self.seats
+                        .on_claimed((claim.job, row.task), from, &row.outcome);
+                }
+            }
+            Message::ProbeReply(reply) => self.probes.on_reply(from, reply),
+            _ => self.auctions.on_message(from, peer.me(), message),
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! The requesters and programs that the owner lets this device work for. specs/bidding.md §1.
+
+use alloc::collections::BTreeSet;
+use pocketmesh_types::{BlobId, PeerId};
+use serde::{Deserialize, Serialize};
+
+/// The owner's two lists. By default they are empty, and admit everything.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Admission {
+    /// If it names any requester, no other is admitted. The same holds for programs.
+    pub allow: List,
+    /// These are never admitted, even if they are allowed.
+    pub deny: List,
+}
+
+/// Requesters and programs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct List {
+    pub requesters: BTreeSet<PeerId>,
+    pub programs: BTreeSet<BlobId>,
+}
+
+impl Admission {
+    /// Whether this device may run this program for this requester.
+    pub fn admits(&self, requester: &PeerId, program: &BlobId) -> bool {
+        passes(requester, &self.allow.requesters, &self.deny.requesters)
+            && passes(program, &self.allow.programs, &self.deny.programs)
+    }
+}
+
+fn passes<T: Ord>(name: &T, allowed: &BTreeSet<T>, denied: &BTreeSet<T>) -> bool {
+    !denied.contains(name) && (allowed.is_empty() || allowed.contains(name))
+}

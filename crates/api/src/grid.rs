@@ -19,7 +19,7 @@ pub enum TaskStage {
     Claimed,
     /// Its result waits for the audits of its window.
     Held,
-    /// Its result is held, and was drawn for an audit that is under way.
+    /// Its result is held, and was drawn for an audit, which is under way or has agreed.
     Audited,
     Final,
     /// Its result no longer counts, and there is no new one yet.

@@ -345,7 +345,7 @@ pub enum Event {
         /// Whether the owner has removed the job.
         removed: bool,
     },
-    /// We heard an offer for the first time.
+    /// We heard an offer for the first time, or one of a neighbour that is out of date.
     OfferHeard {
         offer: OfferId,
         requester: PeerId,

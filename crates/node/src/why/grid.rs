@@ -59,7 +59,7 @@ fn under_way(
         .filter(move |&(task, _)| !job.finals().contains(task))
 }
 
-/// Whether an audit of this task is under way.
+/// Whether the held result of this task was drawn for an audit.
 pub fn is_audited(job: JobView<'_>, task: TaskIndex) -> bool {
     job.ballots()
         .get(&task)

@@ -219,7 +219,7 @@ fn forge(kind: u8, rng: &mut TestRng, names: &Names) -> Message {
         .into(),
         _ if rng.below(2) == 0 => NoBid {
             offer: rng.one_of(&names.offers),
-            reason: NoBidReason::ALL[rng.below(16) as usize],
+            reason: NoBidReason::ALL[rng.below(NoBidReason::ALL.len() as u64) as usize],
             limit: Some(rng.below(u64::MAX)),
         }
         .into(),

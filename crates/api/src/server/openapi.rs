@@ -2,7 +2,11 @@
 
 use super::{JSON, login};
 use crate::failure::Problem;
-use schemars::{JsonSchema, SchemaGenerator, generate::SchemaSettings};
+use schemars::{
+    JsonSchema, Schema, SchemaGenerator,
+    generate::SchemaSettings,
+    transform::{RecursiveTransform, Transform},
+};
 use serde_json::{Map, Value, json};
 
 /// One request, as the document needs it.
@@ -25,7 +29,9 @@ pub(super) struct Operation<'a> {
 impl Operation<'_> {
     /// Adds each field of `T` as a parameter. `place` is `path` or `query`.
     pub(super) fn parameters<T: JsonSchema>(&mut self, place: &str) {
-        let schema = T::json_schema(&mut self.schemas.requests).to_value();
+        let mut schema = T::json_schema(&mut self.schemas.requests);
+        RecursiveTransform(add_maximum).transform(&mut schema);
+        let schema = schema.to_value();
         let required = schema["required"].as_array().cloned().unwrap_or_default();
         for (name, field) in schema["properties"].as_object().into_iter().flatten() {
             self.parameters.push(json!({
@@ -77,7 +83,11 @@ impl Schemas {
         let mut settings = SchemaSettings::draft2020_12();
         settings.definitions_path = "/components/schemas".into();
         Self {
-            requests: settings.clone().for_deserialize().into_generator(),
+            requests: settings
+                .clone()
+                .for_deserialize()
+                .with_transform(RecursiveTransform(add_maximum))
+                .into_generator(),
             answers: settings.for_serialize().into_generator(),
         }
     }
@@ -95,6 +105,20 @@ impl Schemas {
         }
         all
     }
+}
+
+/// States the largest value of an unsigned integer. Tools do not know Rust's formats, and a fuzzer
+/// would never try the values that overflow.
+fn add_maximum(schema: &mut Schema) {
+    let maximum = match schema.get("format").and_then(Value::as_str) {
+        Some("uint32") => u32::MAX.into(),
+        Some("uint64") => u64::MAX,
+        _ => return,
+    };
+    schema
+        .ensure_object()
+        .entry("maximum")
+        .or_insert(maximum.into());
 }
 
 /// The document that describes these requests.

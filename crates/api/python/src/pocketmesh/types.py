@@ -11,6 +11,18 @@ class Bootstrap(TypedDict):
     addresses: list[str]
 
 
+class Cause(TypedDict):
+    code: str
+    offers: int
+    remedy: str
+    text: str
+
+
+class ChangeSetting(TypedDict):
+    key: str
+    value: NotRequired[str | None]
+
+
 class CheckedPrograms(TypedDict):
     compiled: bool
 
@@ -87,6 +99,12 @@ class FetchUpdate3(TypedDict):
     failed: Failure
 
 
+class Finding(TypedDict):
+    code: str
+    remedy: str
+    text: str
+
+
 class Join(TypedDict):
     code: str
     name: NotRequired[str | None]
@@ -104,6 +122,19 @@ FleetChange: TypeAlias = FleetChange1 | FleetChange2 | Literal["leave"]
 
 
 Fuel: TypeAlias = int
+
+
+Grid = TypedDict(
+    "Grid",
+    {
+        "cells": str,
+        "count": int,
+        "counts": dict[str, int],
+        "first_index": int,
+        "from": int,
+        "tasks_per_cell": int,
+    },
+)
 
 
 Hash: TypeAlias = str
@@ -175,6 +206,9 @@ Mode: TypeAlias = Literal["always", "auto", "never", "finish"]
 Nat: TypeAlias = Literal["unknown", "open", "firewall", "cone", "symmetric"]
 
 
+OfferId: TypeAlias = Hash
+
+
 class OfferRow(TypedDict):
     attempt: int
     bids: int
@@ -189,20 +223,23 @@ class Offers(TypedDict):
     won: int
 
 
-class Pause(TypedDict):
-    code: str
-    remedy: str
-    text: str
-
-
 PeerId: TypeAlias = str
 
 
 PerGib: TypeAlias = int
 
 
+class Ping(TypedDict):
+    peer: PeerId
+
+
 class Policy1(TypedDict):
     Replicas: int
+
+
+class Pong(TypedDict):
+    peer: PeerId
+    rtt_ms: float
 
 
 Price: TypeAlias = int
@@ -275,12 +312,23 @@ class RuleCheck(TypedDict):
     setting: str
 
 
+SeatVerdict: TypeAlias = Literal["running", "left", "pending", "agreed", "refuted", "void"]
+
+
 Secret: TypeAlias = Hash
 
 
 class SetMode(TypedDict):
     duration_ms: NotRequired[int | None]
     mode: Mode
+
+
+class Setting(TypedDict):
+    default: str | None
+    example: str
+    help: str
+    key: str
+    value: str | None
 
 
 class Spending(TypedDict):
@@ -325,10 +373,26 @@ class TaskLimits(TypedDict):
     wall_ms: int
 
 
+TaskStage: TypeAlias = (
+    Literal["final"]
+    | Literal["waiting"]
+    | Literal["running"]
+    | Literal["claimed"]
+    | Literal["held"]
+    | Literal["audited"]
+    | Literal["void"]
+)
+
+
 TaskState: TypeAlias = Literal["final", "held", "failed", "missing"]
 
 
 TaskStream: TypeAlias = Literal["stdout"] | Literal["input"] | Literal["stderr"]
+
+
+class Trial(TypedDict):
+    cost: Credits
+    task_ms: int
 
 
 UnixTime: TypeAlias = int
@@ -392,6 +456,13 @@ class Account(TypedDict):
     settled: Credits
 
 
+class BidRow(TypedDict):
+    lease_price: Price | None
+    outcome: Finding
+    peer: PeerId
+    price: Price | None
+
+
 BlobId: TypeAlias = Hash
 
 
@@ -404,6 +475,11 @@ class CollectedBlobs(TypedDict):
     damaged: list[BlobId]
     good: int
     partial: int
+
+
+class Configuration(TypedDict):
+    needs_restart: list[str]
+    settings: list[Setting]
 
 
 class Connected(TypedDict):
@@ -449,6 +525,30 @@ class FleetMember(TypedDict):
     peer: PeerId
 
 
+class HeardAuction(TypedDict):
+    job: JobId
+    lease_price: Price | None
+    max_price: Price
+    offer: OfferId
+    outcome: Finding
+    price: Price | None
+    program: BlobId
+    requester: PeerId
+    tasks: int
+    time: UnixTime
+
+
+class HeldAuction(TypedDict):
+    bids: list[BidRow]
+    job: JobId
+    max_price: Price
+    offer: OfferId
+    open: bool
+    seats: int
+    tasks: int
+    time: UnixTime
+
+
 class HeldBlob(TypedDict):
     held: int
     id: BlobId
@@ -482,10 +582,12 @@ class JobSummary(TypedDict):
     executions: int
     failed_tasks: int
     finished: UnixTime | None
+    first_index: int
     held: int
     id: JobId
     message: str
     name: str
+    owed: Credits
     own_runs: int
     regime: CheckedBy
     running: int
@@ -501,6 +603,18 @@ class LogIn(TypedDict):
 
 class LoggedIn(TypedDict):
     token: Secret
+
+
+class Market(TypedDict):
+    heard: list[HeardAuction]
+    held: list[HeldAuction]
+
+
+class Neighbours(TypedDict):
+    code: str
+    peers: list[PeerId]
+    remedy: str
+    text: str
 
 
 class Output(TypedDict):
@@ -547,6 +661,15 @@ class Promise(TypedDict):
     window: int
 
 
+class Quote(TypedDict):
+    ask_above: Credits | None
+    ceiling: Credits
+    max_price: Price
+    promise: Promise
+    starts_here: bool
+    tasks: int
+
+
 class Reach(TypedDict):
     advertised: list[str]
     is_relay: bool
@@ -575,9 +698,19 @@ class Rules(TypedDict):
     mode: Mode
     needs_restart: list[str]
     offline: bool
-    paused: Pause | None
+    paused: Finding | None
     traffic_today: int
     until: UnixTime | None
+
+
+class SeatRow(TypedDict):
+    assigned: UnixTime | None
+    audit: bool
+    claimed: UnixTime | None
+    committed: UnixTime | None
+    digest: Hash | None
+    verdict: SeatVerdict
+    worker: PeerId
 
 
 class Source(TypedDict):
@@ -604,6 +737,7 @@ class Status(TypedDict):
     unreached: str | None
     uptime_ms: int
     version: str
+    why: list[Cause]
     work: Work
 
 
@@ -625,6 +759,12 @@ class TaskResult(TypedDict):
     input: NotRequired[InputPart | None]
     state: TaskState
     stdout: int
+
+
+class TaskSeats(TypedDict):
+    digest: Hash | None
+    seats: list[SeatRow]
+    stage: TaskStage
 
 
 class Update1(TypedDict):
@@ -664,6 +804,12 @@ class WorkerRow(TypedDict):
 class Blob(TypedDict):
     id: BlobId
     len: int
+
+
+class Explanation(TypedDict):
+    message: str
+    neighbours: list[Neighbours]
+    waits_for: Finding | None
 
 
 Done = TypedDict("Done", {"blob": HeldBlob, "from": list[PeerBytes], "liars": list[PeerId]})

@@ -73,6 +73,16 @@ pub struct Ready {
     pub socket: PathBuf,
 }
 
+impl Ready {
+    fn new(peer: PeerId, addresses: &[Multiaddr], socket: PathBuf) -> Self {
+        Self {
+            peer,
+            addresses: addresses.iter().map(Multiaddr::to_string).collect(),
+            socket,
+        }
+    }
+}
+
 /// Runs a daemon until `stop` completes, or until a request over its socket stops it. Calls
 /// `on_ready` once clients can connect.
 pub async fn run(
@@ -110,15 +120,7 @@ pub async fn run(
     let listener = Listener::bind(&socket)?;
     let port = loopback::open(&home);
 
-    let ready = Ready {
-        peer: key.peer(),
-        addresses: network
-            .listen_addrs()
-            .iter()
-            .map(Multiaddr::to_string)
-            .collect(),
-        socket,
-    };
+    let ready = Ready::new(key.peer(), &network.listen_addrs(), socket);
     let task_executor = match options.wrap_executor {
         Some(wrap) => wrap(Arc::clone(&executor), loader(&store)),
         None => Arc::clone(&executor),

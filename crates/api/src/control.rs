@@ -2,8 +2,9 @@
 
 use crate::{
     Blob, BlobControl, Bootstrap, CheckedPrograms, Chunks, ConfigControl, Connected, Failure,
-    FileLists, FleetControl, JobDetail, JobPrograms, JobSummary, Peer, Quote, Report, Reputation,
-    Rules, SetMode, Status, SubmitJob, Submitted, TaskControl, Trial, Update, Wallet, WhyControl,
+    FileLists, FleetControl, JobDetail, JobPrograms, JobSummary, Peer, Quote, RecordControl,
+    Report, Reputation, Rules, SetMode, Status, SubmitJob, Submitted, TaskControl, Trial, Update,
+    Wallet, WhyControl,
 };
 use futures::stream::BoxStream;
 use pocketmesh_types::{BlobId, JobId};
@@ -42,7 +43,9 @@ pub type Answer<T> = Result<T, Failure>;
 ///
 /// When the caller disconnects or the daemon stops, the server drops the future, which may be at
 /// any `.await`.
-pub trait Control: BlobControl + ConfigControl + FleetControl + TaskControl + WhyControl {
+pub trait Control:
+    BlobControl + ConfigControl + FleetControl + RecordControl + TaskControl + WhyControl
+{
     /// Returns the state of the whole daemon.
     fn status(&self) -> impl Future<Output = Answer<Status>> + Send;
 

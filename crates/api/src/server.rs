@@ -13,6 +13,7 @@ mod login;
 mod loopback;
 mod metrics;
 mod openapi;
+mod records;
 mod routes;
 mod tasks;
 mod why;

@@ -7,6 +7,7 @@ mod fleet;
 mod programs;
 mod quote;
 mod receipts;
+mod records;
 mod rerun;
 mod rules;
 mod server;

@@ -7,6 +7,7 @@
 pub mod audit;
 pub mod history;
 pub mod receipts;
+pub mod recent;
 #[cfg(test)]
 mod rig;
 #[cfg(test)]
@@ -71,6 +72,15 @@ struct CreditRecord<'a> {
 /// yet, there are no records.
 fn scan(
     home: &Home,
+    look: impl FnMut(CreditRecord<'_>) -> Result<(), BoxError>,
+) -> Result<u64, ReadError> {
+    scan_last(home, usize::MAX, look)
+}
+
+/// The same for the newest `count` segments.
+fn scan_last(
+    home: &Home,
+    count: usize,
     mut look: impl FnMut(CreditRecord<'_>) -> Result<(), BoxError>,
 ) -> Result<u64, ReadError> {
     if matches!(fs::exists(home.journal()), Ok(false)) {
@@ -78,6 +88,7 @@ fn scan(
     }
     let context = crate::journal::context(&home.config().network, &owner(home)?);
     let mut segments = journal::segments(home.dir(), context)?;
+    segments.drain(..segments.len().saturating_sub(count));
     for found in &mut segments {
         let segment = found.first_sequence;
         found.scan(context, |sequence, payload| {

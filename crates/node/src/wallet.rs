@@ -71,7 +71,7 @@ fn row(peer: &PeerId, standing: &Standing) -> Account {
 }
 
 /// The accounts guarantee that no sum over all of them overflows.
-fn sum(amounts: impl Iterator<Item = Credits>) -> Credits {
+pub(crate) fn sum(amounts: impl Iterator<Item = Credits>) -> Credits {
     amounts.fold(Credits::default(), |sum, amount| {
         Credits(sum.0.saturating_add(amount.0))
     })

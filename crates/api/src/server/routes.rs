@@ -10,6 +10,7 @@ pub(super) fn all<C: Control>() -> Api<C> {
     declare_peers(&mut api);
     super::config::declare(&mut api);
     super::fleet::declare(&mut api);
+    super::records::declare(&mut api);
     super::held::declare(&mut api);
     super::jobs::declare(&mut api);
     super::login::declare(&mut api);

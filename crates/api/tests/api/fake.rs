@@ -151,6 +151,20 @@ fn known(id: JobId) -> Result<JobSummary, Failure> {
         .ok_or_else(|| Failure::no_job(&id))
 }
 
+impl RecordControl for Fake {
+    async fn recent_payments(&self) -> Answer<RecentPayments> {
+        Ok(RecentPayments::default())
+    }
+
+    async fn proofs(&self) -> Answer<Vec<ProofFile>> {
+        Ok(Vec::new())
+    }
+
+    async fn proof(&self, _: String) -> Answer<Chunks> {
+        Err(Failure::new(Code::NotFound, "no such proof"))
+    }
+}
+
 impl Control for Fake {
     async fn status(&self) -> Answer<Status> {
         Ok(Status {

@@ -1,9 +1,8 @@
 //! Returns the receipts of a job, gathered from the journal.
 
-use super::server::{ControlServer, PIECE_BYTES};
+use super::server::{ControlServer, in_pieces};
 use crate::credit::receipts::{self, GatherError};
-use futures::{StreamExt, stream};
-use pocketmesh_api::{Answer, Chunk, Chunks, Code, Failure};
+use pocketmesh_api::{Answer, Chunks, Code, Failure};
 use pocketmesh_types::{JobId, PeerId};
 use std::time::Duration;
 
@@ -26,12 +25,7 @@ pub(super) async fn receipts(server: &ControlServer, id: JobId) -> Answer<Chunks
         GatherError::TooLong(_) => Failure::new(Code::TooLarge, error.to_string()),
         GatherError::Read(_) => Failure::internal(error),
     })?;
-    let bytes = Chunk::from(bytes);
-    let pieces = (0..bytes.len()).step_by(PIECE_BYTES);
-    let pieces: Vec<_> = pieces
-        .map(|at| Ok(bytes.slice(at..bytes.len().min(at + PIECE_BYTES))))
-        .collect();
-    Ok(stream::iter(pieces).boxed())
+    Ok(in_pieces(bytes))
 }
 
 async fn settled(server: &ControlServer, id: JobId) -> Answer<()> {

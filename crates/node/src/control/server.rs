@@ -9,8 +9,10 @@ use crate::{
     proofs::ProofStore,
     results::{FilteredResults, ResultFilter, Results},
 };
+use futures::{StreamExt, stream};
 use pocketmesh_api::{
-    Answer, Bootstrap, Code, Control as _, Failure, JobSpace, JobSummary, ResultScope, Storage,
+    Answer, Bootstrap, Chunk, Chunks, Code, Control as _, Failure, JobSpace, JobSummary,
+    ResultScope, Storage,
 };
 use pocketmesh_blobs::{Store, store::PutError};
 use pocketmesh_network::Handle;
@@ -185,4 +187,14 @@ pub fn put_failure(error: &PutError) -> Failure {
         _ => Code::Internal,
     };
     Failure::new(code, error.to_string())
+}
+
+/// Streams bytes that are in memory.
+pub fn in_pieces(bytes: Vec<u8>) -> Chunks {
+    let bytes = Chunk::from(bytes);
+    let pieces = (0..bytes.len()).step_by(PIECE_BYTES);
+    let pieces: Vec<_> = pieces
+        .map(|at| Ok(bytes.slice(at..bytes.len().min(at + PIECE_BYTES))))
+        .collect();
+    stream::iter(pieces).boxed()
 }

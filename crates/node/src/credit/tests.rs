@@ -3,7 +3,7 @@
 use super::{
     audit::{AuditError, audit},
     history::{Row, RowKind, visit},
-    retention_notice,
+    recent, retention_notice,
     rig::{Books, job, other, spoil},
 };
 use crate::journal::condense::{Condenser, condense};
@@ -138,6 +138,38 @@ fn long_history() -> Books {
         books.earn(&client, &[(job("b"), (task, task + 1))]);
     }
     books
+}
+
+#[test]
+fn recent_payments_are_bounded_and_lose_nothing_at_a_checkpoint() {
+    let mut books = long_history();
+    books.earn(&other(2), &[(job("b"), (100_000, 100_007))]);
+    books.write_with(books.condenser());
+    let recent = recent::read(&books.home).expect("read");
+
+    let paid = u64::from(REPLACED_MAX as u32 / 2 + 50);
+    let earned = paid + 7;
+    let worth = |tasks: u64| Credits(u128::from(tasks) * GIGAFUEL);
+    let items = recent.items.iter();
+    let items: Vec<_> = items
+        .map(|item| (item.peer, item.earned, item.tasks, item.amount))
+        .collect();
+    assert_eq!(
+        items,
+        [
+            (other(2).peer(), true, earned, worth(earned)),
+            (other(1).peer(), false, paid, worth(paid))
+        ]
+    );
+
+    let balances = recent.balances.iter();
+    let sums: Vec<_> = balances
+        .map(|balance| (balance.owed_to_us, balance.owed_by_us))
+        .collect();
+    assert!((recent::ROWS_MAX / 2..=recent::ROWS_MAX).contains(&sums.len()));
+    assert!(sums.is_sorted());
+    assert_eq!(sums.first(), Some(&(worth(0), worth(0))));
+    assert_eq!(sums.last(), Some(&(worth(earned), worth(paid))));
 }
 
 #[test]

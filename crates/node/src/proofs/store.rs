@@ -1,12 +1,15 @@
 //! The folder of fraud proofs. It has one proof per worker and job, up to a limit.
 
 use super::evidence::{Parts, Proof};
+use pocketmesh_api::ProofFile;
 use pocketmesh_blobs::Store;
 use pocketmesh_store::atomic_file::{self, Access};
-use pocketmesh_types::{JobId, PeerId, TaskIndex};
+use pocketmesh_types::{JobId, PeerId, TaskIndex, UnixTime};
 use std::{
+    cmp::Reverse,
     fs, io,
     path::{Path, PathBuf},
+    time::UNIX_EPOCH,
 };
 
 /// The most proofs, and their total size. Beyond either limit no proof is written, until somebody
@@ -72,6 +75,36 @@ impl ProofStore {
         proofs.sort();
         Ok(proofs)
     }
+
+    /// Describes all proofs without reading them, newest first.
+    pub fn describe(&self) -> io::Result<Vec<ProofFile>> {
+        let paths = self.list()?;
+        let mut proofs: Vec<_> = paths.iter().filter_map(|path| describe(path)).collect();
+        proofs.sort_by_key(|proof| Reverse(proof.time));
+        Ok(proofs)
+    }
+
+    /// The bytes of the proof with this name, if there is one. The name is only compared, and never
+    /// joined to a path, so it cannot lead out of the folder.
+    pub fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
+        let mut paths = self.list()?.into_iter();
+        let path = paths.find(|path| path.file_name().is_some_and(|own| own == name));
+        path.map(fs::read).transpose()
+    }
+}
+
+/// `None` if the file is gone, or if its name is not from [`name_of`].
+fn describe(path: &Path) -> Option<ProofFile> {
+    let mut parts = path.file_stem()?.to_str()?.split('-');
+    let metadata = fs::metadata(path).ok()?;
+    let written = metadata.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
+    Some(ProofFile {
+        name: path.file_name()?.to_str()?.into(),
+        job: parts.next()?.into(),
+        worker: parts.next_back()?.parse().ok()?,
+        time: UnixTime(written.as_millis().try_into().ok()?),
+        len: metadata.len(),
+    })
 }
 
 /// The name of a proof's file.

@@ -1,0 +1,64 @@
+//! What a daemon has on record about other peers: payments, and proofs of fraud.
+
+use crate::{Chunks, control::Answer};
+use pocketmesh_types::{Credits, JobId, PeerId, UnixTime};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::future::Future;
+
+/// A summary of the recent payments, made and received.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RecentPayments {
+    /// At most 500, oldest first. The first is the balance before these payments.
+    pub balances: Vec<Balance>,
+    /// At most 500, newest first.
+    pub items: Vec<PaymentSum>,
+}
+
+/// The sums over all accounts at one time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Balance {
+    pub time: UnixTime,
+    pub owed_to_us: Credits,
+    pub owed_by_us: Credits,
+}
+
+/// The payments to or from one peer for one job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PaymentSum {
+    /// The time of the last of them.
+    pub time: UnixTime,
+    pub peer: PeerId,
+    /// Absent for relayed bytes.
+    pub job: Option<JobId>,
+    /// Whether the peer paid us. Otherwise we paid it.
+    pub earned: bool,
+    pub tasks: u64,
+    pub amount: Credits,
+}
+
+/// A file with which anybody can replay a refuted claim: specs/proofs.md.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ProofFile {
+    /// The name of the file, by which it is downloaded.
+    pub name: String,
+    pub worker: PeerId,
+    /// The first digits of the job's id.
+    pub job: String,
+    /// When the file was written.
+    pub time: UnixTime,
+    /// Its size in bytes.
+    pub len: u64,
+}
+
+/// The requests for past payments and frauds; a part of [`Control`](crate::Control).
+pub trait RecordControl: Send + Sync + 'static {
+    /// Sums up the recent payments in the journal.
+    fn recent_payments(&self) -> impl Future<Output = Answer<RecentPayments>> + Send;
+
+    /// Lists the fraud proofs, newest first.
+    fn proofs(&self) -> impl Future<Output = Answer<Vec<ProofFile>>> + Send;
+
+    /// Streams the fraud proof with this name.
+    fn proof(&self, name: String) -> impl Future<Output = Answer<Chunks>> + Send;
+}

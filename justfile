@@ -31,6 +31,19 @@ lint:
 ci:
     bash .ci/run
 
+# Build the dashboard into the binary, and use it in a browser. Needs Node.js and Chromium.
+dashboard:
+    cd crates/api/dashboard && npm ci && npm run format && npm run build
+    cargo build --release --locked
+    crates/api/dashboard/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh"
+
+# The same, with pictures of every page in target/screenshots. Renews those of the README.
+screenshots:
+    SCREENSHOTS="$PWD/target/screenshots" just dashboard
+    cp target/screenshots/large-1280-light.png crates/api/dashboard/screenshots/job.png
+    cp target/screenshots/mesh-1280-dark.png crates/api/dashboard/screenshots/mesh.png
+    cp target/screenshots/device-390-light.png crates/api/dashboard/screenshots/phone.png
+
 # Licences and advisories; fetches the advisory database. Needs `cargo install --locked cargo-deny`.
 deny:
     cargo deny check

@@ -4,7 +4,7 @@
 //! through it. It sets no timer while it is idle.
 
 use super::{
-    CALLERS_MAX, finish,
+    CALLERS_MAX, dashboard, finish,
     guard::{self, Guard, Tokens},
     login::Logins,
     pause_after, serve_connection,
@@ -69,7 +69,7 @@ impl Loopback {
     pub(super) async fn serve(self, api: Router, shutdown: impl Future<Output = ()>) {
         let router = api
             .layer(map_request_with_state(Arc::clone(&self.guard), authorize))
-            .merge(public())
+            .merge(dashboard::router())
             .layer(map_request_with_state(self.guard, check_origin))
             .layer(map_response(guard::restrict))
             // Builds the layers now, and not again for each request.
@@ -94,11 +94,6 @@ impl Loopback {
         while callers.evict() {}
         finish(callers.tasks).await;
     }
-}
-
-/// What is served without a token.
-fn public() -> Router {
-    Router::new()
 }
 
 async fn check_origin(State(guard): State<Arc<Guard>>, request: Request) -> Answer<Request> {

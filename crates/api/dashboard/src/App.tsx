@@ -1,0 +1,94 @@
+// The frame around all pages: navigation, the state of the daemon, and its warnings.
+
+import { answer, api, LoggedOut } from "./api";
+import { count, shortPeer, span } from "./format";
+import { Daemon, OFTEN_MS, SELDOM_MS, usePoll, useRoute } from "./hooks";
+import { Credit } from "./pages/Credit";
+import { Device } from "./pages/Device";
+import { Job } from "./pages/Job";
+import { Jobs } from "./pages/Jobs";
+import { Market } from "./pages/Market";
+import { Mesh } from "./pages/Mesh";
+import { Submit } from "./pages/Submit";
+import { Trust } from "./pages/Trust";
+import type { Status } from "./schema";
+import { Icon } from "./ui/Icon";
+import { Problem } from "./ui/text";
+
+const PAGES = [
+  { path: "mesh", title: "Mesh", View: Mesh },
+  { path: "device", title: "My device", View: Device },
+  { path: "jobs", title: "Jobs", View: Jobs },
+  { path: "market", title: "Market", View: Market },
+  { path: "credit", title: "Credit", View: Credit },
+  { path: "trust", title: "Trust", View: Trust },
+  { path: "submit", title: "Submit", View: Submit },
+] as const;
+
+export function App() {
+  const [path, id] = useRoute();
+  const { data: status, error } = usePoll(() => answer(api.GET("/v1/status")), OFTEN_MS);
+  const { data: fleet } = usePoll(() => answer(api.GET("/v1/fleet")), SELDOM_MS);
+  if (error instanceof LoggedOut) return <Login />;
+  if (!status) return <Problem text={error?.message} />;
+
+  const current = PAGES.find((page) => page.path === path) ?? PAGES[0];
+  return (
+    <Daemon.Provider value={{ status, fleet }}>
+      <header class="sidebar">
+        <p class="brand">
+          <img src="/icon.svg" alt="" /> pocketmesh
+        </p>
+        <nav aria-label="Pages">
+          {PAGES.map((page) => (
+            <a href={`#/${page.path}`} aria-current={page === current ? "page" : undefined}>
+              <Icon name={page.path} />
+              {page.title}
+            </a>
+          ))}
+        </nav>
+        <p class="presence">
+          <span class={`dot ${error ? "bad" : status.peers > 0 ? "good" : "warn"}`} />
+          {error ? "No answer" : count(status.peers, "peer")}
+          <small>
+            {shortPeer(status.peer)} · version {status.version}
+          </small>
+        </p>
+      </header>
+      <main>
+        <Problem text={error?.message} />
+        {warnings(status).map((text) => (
+          <Problem text={text} />
+        ))}
+        {path === "jobs" && id ? <Job key={id} id={id} /> : <current.View />}
+      </main>
+    </Daemon.Provider>
+  );
+}
+
+function Login() {
+  return (
+    <main class="login">
+      <img src="/icon.svg" alt="" />
+      <h1>Log in from your terminal</h1>
+      <p>
+        Run <code>pocketmesh open</code> on this device.
+      </p>
+      <small>Each link works once, and a login lasts until the daemon stops.</small>
+    </main>
+  );
+}
+
+/** Problems that the owner has to solve. */
+function warnings(status: Status): string[] {
+  const { config_error, needs_restart } = status.rules;
+  return [
+    status.payments_stopped && `payments are stopped: ${status.payments_stopped}`,
+    status.disk_full && `the disk is full: ${status.disk_full}`,
+    status.clock_ahead_ms &&
+      `the clock is off by ${span(Math.abs(status.clock_ahead_ms))}: correct it to take part`,
+    status.identity_elsewhere && "another device uses the identity of this one: stop that device",
+    config_error && `your settings are not in force: ${config_error}`,
+    needs_restart.length > 0 && `restart the daemon to apply ${needs_restart.join(", ")}`,
+  ].filter((text) => typeof text === "string");
+}

@@ -1,0 +1,81 @@
+// Numbers, times and names as people read them.
+
+import type { components } from "./schema";
+
+export const ATTO_PER_NANO = 1e9;
+
+const grouped = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const threeDigits = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+
+/** A number with at least three significant digits: `0.125`, `12,345`. */
+export const number = (value: number) =>
+  (Math.abs(value) < 100 ? threeDigits : grouped).format(value);
+
+/** The same, or a dash if there is no value. */
+export const optional = (value?: number | null) => (value == null ? "–" : number(value));
+
+export const signed = (value: number) =>
+  (value < 0 ? "−" : value > 0 ? "+" : "") + number(Math.abs(value));
+
+export const count = (value: number, noun: string) =>
+  `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
+
+export const percent = (share: number) => `${number(share * 100)}\u00a0%`;
+
+/** Converts an amount of the API to nano-credits, the unit of every page. */
+export const nano = (atto: string) => Number(atto) / ATTO_PER_NANO;
+
+export const credits = (atto: string) => number(nano(atto));
+
+export function bytes(value: number): string {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, value)) / 10));
+  return `${number(value / 1024 ** power)}\u00a0${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+export function span(ms: number): string {
+  if (ms < 1) return "under 1\u00a0ms";
+  const units = [
+    ["days", 86_400_000],
+    ["h", 3_600_000],
+    ["min", 60_000],
+    ["s", 1000],
+  ] as const;
+  const [unit, size] = units.find(([, size]) => ms >= 2 * size) ?? ["ms", 1];
+  return `${number(Math.round(ms / size))}\u00a0${unit}`;
+}
+
+export function ago(time: number): string {
+  const ms = Date.now() - time;
+  return ms < 5000 ? "just now" : `${span(ms)} ago`;
+}
+
+/** The local time of day, with this many digits after the seconds. */
+export function clock(time: number, fractionalSecondDigits?: 3): string {
+  return new Date(time).toLocaleTimeString("en-GB", {
+    hour: "2-digit",
+    minute: "2-digit",
+    second: "2-digit",
+    fractionalSecondDigits,
+  });
+}
+
+export const shortPeer = (peer: string) => peer.slice(-8);
+export const shortId = (id: string) => id.slice(0, 12);
+
+/** Replaces the characters with which foreign text could hide, or reorder its surroundings. */
+export const printable = (text: string) =>
+  text.replace(/(?![\t\r\n])[\p{Cc}\p{Bidi_Control}]/gu, "\ufffd");
+
+/** How many of a job's results may be wrong. specs/verification.md §9. */
+export function promised(promise: components["schemas"]["Promise"]) {
+  if (promise.regime === "replicas" && promise.executions < 2)
+    return { value: "Not known", note: "nobody checks the results" };
+  if (promise.regime === "small") return { value: "None", note: "this device checks every task" };
+  if (promise.error === 0) return { value: "None", note: "only your own devices run tasks" };
+  const bound = promise.error ?? promise.clique_error;
+  if (bound == null) return { value: "Not known", note: "until workers have started" };
+  return {
+    value: `≤\u00a0${percent(bound)}`,
+    note: `on average, if ${percent(promise.saboteurs)} of workers cheat`,
+  };
+}

@@ -1,0 +1,164 @@
+// One job: its tasks, its workers, its cost and its result.
+
+import { useState } from "preact/hooks";
+import { answer, api, ofJob } from "../api";
+import { clock, count, credits, nano, number, promised, span } from "../format";
+import { OFTEN_MS, useDaemon, usePoll } from "../hooks";
+import type { Explanation, JobDetail, WorkerRow, WorkerState } from "../schema";
+import { Action } from "../ui/buttons";
+import { Card, Figure, Loaded, Page } from "../ui/layout";
+import { Table } from "../ui/Table";
+import { Badge, PeerName, Reason, Sentence, type Tone } from "../ui/text";
+import { Failures, Result } from "./job/Result";
+import { Tasks } from "./job/Tasks";
+import { JOB_TONES } from "./Jobs";
+
+const WORKER_TONES: Record<WorkerState, Tone> = {
+  active: "busy",
+  finished: "good",
+  gone: "plain",
+  caught: "bad",
+};
+
+export function Job({ id }: { id: string }) {
+  // Describing a job that has ended can take long, and its description no longer changes.
+  const [hasEnded, setEnded] = useState(false);
+  const job = usePoll(
+    async () => {
+      const job = await answer(api.GET("/v1/jobs/{id}", ofJob(id)));
+      setEnded(job.summary.finished != null);
+      return job;
+    },
+    hasEnded ? Infinity : OFTEN_MS,
+  );
+  return <Loaded from={job}>{(job) => <Details job={job} />}</Loaded>;
+}
+
+function Details({ job }: { job: JobDetail }) {
+  const { id, name, state, message, finished, waits_for } = job.summary;
+  async function stop() {
+    if (confirm("Stop this job? It cannot be continued."))
+      await api.POST("/v1/jobs/{id}/stop", ofJob(id));
+  }
+  return (
+    <Page
+      title={name}
+      about={
+        <>
+          <span role="status">
+            <Badge tone={JOB_TONES[state]}>{state}</Badge>
+          </span>{" "}
+          <Sentence text={message} />
+        </>
+      }
+      aside={!finished && <Action action={stop}>Stop job</Action>}
+    >
+      <Figures job={job} />
+      {waits_for && <Explain id={id} />}
+      {finished && state !== "stopped" && <Result job={job} />}
+      <Tasks job={job.summary} />
+      {job.failed.length > 0 && <Failures job={job} />}
+      {job.workers.length > 0 && <Workers workers={job.workers} />}
+      {job.events.length > 0 && (
+        <Card title="Events">
+          <Table
+            rows={[...job.events].reverse()}
+            columns={[
+              { title: "Time", cell: ({ time }) => <time>{clock(time)}</time> },
+              {
+                title: "What happened",
+                kind: "wide",
+                cell: ({ text }) => <Sentence text={text} />,
+              },
+            ]}
+          />
+        </Card>
+      )}
+    </Page>
+  );
+}
+
+function Figures({ job: { summary, spending, promise } }: { job: JobDetail }) {
+  const { estimate, finished, created } = summary;
+  const expectedMs = estimate?.mesh_ms ?? estimate?.fleet_ms ?? estimate?.here_ms;
+  return (
+    <dl class="figures">
+      <Figure
+        label="Final"
+        value={number(summary.done)}
+        note={`of ${count(summary.tasks, "task")}`}
+      />
+      <Figure
+        label="Time"
+        value={span((finished ?? Date.now()) - created)}
+        note={expectedMs ? `about ${span(expectedMs)} of work` : `from ${clock(created)}`}
+      />
+      <Figure
+        label="Cost"
+        value={number(nano(spending.owed) + nano(spending.levels))}
+        note={`${spending.expected ? `of about ${credits(spending.expected)} ` : ""}nano-credits`}
+      />
+      <Figure label="Wrong results" {...promised(promise)} />
+    </dl>
+  );
+}
+
+/** Asks only on a click, because the question goes to every connected peer. */
+function Explain({ id }: { id: string }) {
+  const { peers } = useDaemon().status;
+  const [explanation, setExplanation] = useState<Explanation>();
+  const ask = () => answer(api.POST("/v1/jobs/{id}/explain", ofJob(id))).then(setExplanation);
+  return (
+    <Card
+      title="Why does it wait?"
+      about={`${count(peers, "connected peer")} can say why they do not bid.`}
+      aside={<Action action={ask}>Ask them</Action>}
+    >
+      {explanation && (
+        <ul class="list">
+          {explanation.waits_for && (
+            <li>
+              <Reason finding={explanation.waits_for} />
+            </li>
+          )}
+          {explanation.neighbours.map((group) => (
+            <li>
+              <Reason finding={group} />
+              <Badge tone="plain">{count(group.peers.length, "peer")}</Badge>
+            </li>
+          ))}
+        </ul>
+      )}
+    </Card>
+  );
+}
+
+function Workers({ workers }: { workers: WorkerRow[] }) {
+  return (
+    <Card title="Workers" aside={<a href="#/market">How they were chosen</a>}>
+      <Table
+        rows={workers}
+        columns={[
+          { title: "Worker", cell: ({ peer }) => <PeerName peer={peer} /> },
+          {
+            title: "State",
+            kind: "wide",
+            cell: ({ state, note }) => (
+              <>
+                <Badge tone={WORKER_TONES[state]}>{state}</Badge>
+                {note && (
+                  <small>
+                    <Sentence text={note} />
+                  </small>
+                )}
+              </>
+            ),
+          },
+          { title: "Delivered", kind: "number", cell: ({ done }) => number(done) },
+          { title: "Void", kind: "number", cell: ({ voided }) => number(voided) },
+          { title: "Earned", kind: "number", cell: ({ owed }) => credits(owed) },
+        ]}
+      />
+    </Card>
+  );
+}

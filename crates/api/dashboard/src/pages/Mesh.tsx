@@ -1,0 +1,146 @@
+// The connected peers, and how each of them is reached.
+
+import { useState } from "preact/hooks";
+import { answer, api } from "../api";
+import { count, number, shortPeer, span } from "../format";
+import { OFTEN_MS, useAction, useDaemon, usePoll } from "../hooks";
+import type { Nat, Peer, Via } from "../schema";
+import { Card, Empty, Loaded, Page } from "../ui/layout";
+import { Table } from "../ui/Table";
+import { Foreign, PeerName, Problem, Sentence } from "../ui/text";
+import { isRelayed, PeerMap } from "./mesh/PeerMap";
+
+const REACH: Record<Nat, string> = {
+  unknown: "On the local network only: no peer on the internet is connected.",
+  open: "Others can connect directly.",
+  firewall: "Behind a firewall. Others connect directly once a relay has introduced them.",
+  cone: "Behind an ordinary router. Others connect directly once a relay has introduced them.",
+  symmetric: "Behind a strict router, as is usual on mobile data. Most peers need a relay.",
+};
+
+const FOUND: Record<Via["how"], string> = {
+  bootstrap: "Bootstrap list",
+  kademlia: "Another peer",
+  mdns: "Local network",
+  inbound: "It found us",
+  saved: "Saved address",
+  manual: "You added it",
+};
+
+export function Mesh() {
+  const { status } = useDaemon();
+  const peers = usePoll(() => answer(api.GET("/v1/peers")), OFTEN_MS);
+  const addresses = status.reach.advertised.length > 0 ? status.reach.advertised : status.addresses;
+  return (
+    <Page
+      title="Mesh"
+      about={`This device is connected to ${count(status.peers, "peer")} of “${status.network}”.`}
+    >
+      <Loaded from={peers}>
+        {(peers) =>
+          peers.length > 0 ? (
+            <>
+              <PeerMap peers={peers} />
+              <Peers peers={peers} />
+            </>
+          ) : (
+            <div class="card">
+              <Empty title="Nobody here yet">
+                <Sentence
+                  text={
+                    status.unreached ??
+                    "start pocketmesh on a second device in this network, or add a peer below"
+                  }
+                />
+              </Empty>
+            </div>
+          )
+        }
+      </Loaded>
+      <div class="columns">
+        <Card title="How others reach this device" about={REACH[status.reach.nat]}>
+          {addresses.slice(0, 3).map((address) => (
+            <code class="address">{address}</code>
+          ))}
+        </Card>
+        <AddPeer />
+      </div>
+    </Page>
+  );
+}
+
+function Peers({ peers }: { peers: Peer[] }) {
+  return (
+    <Card title="Peers">
+      <Table
+        rows={peers}
+        columns={[
+          {
+            title: "Peer",
+            cell: ({ peer, agent }) => (
+              <>
+                <PeerName peer={peer} />
+                <small>
+                  <Foreign text={agent?.slice(0, 40) ?? ""} />
+                </small>
+              </>
+            ),
+          },
+          {
+            title: "Reached",
+            kind: "wide",
+            cell: (peer) => (
+              <>
+                {route(peer)}
+                <small>
+                  <Foreign text={peer.address.replace(/\/p2p\/.*/, "")} />
+                </small>
+              </>
+            ),
+          },
+          { title: "Found by", cell: ({ via }) => FOUND[via.how] },
+          {
+            title: "Round trip",
+            kind: "number",
+            cell: ({ rtt_ms }) => (rtt_ms == null ? "–" : `${number(rtt_ms)} ms`),
+          },
+          { title: "Connected", kind: "number", cell: ({ since }) => span(Date.now() - since) },
+        ]}
+      />
+    </Card>
+  );
+}
+
+function route(peer: Peer): string {
+  if (!isRelayed(peer)) return `Directly, over ${peer.address.includes("/quic") ? "QUIC" : "TCP"}`;
+  const relay = /\/p2p\/(\w+)\/p2p-circuit/.exec(peer.address)?.[1];
+  return relay ? `Through the relay ${shortPeer(relay)}` : "Through a relay";
+}
+
+function AddPeer() {
+  const [address, setAddress] = useState("");
+  const { run, isBusy, error } = useAction();
+  function connect(event: Event) {
+    event.preventDefault();
+    run(async () => {
+      await api.POST("/v1/peers/connect", { body: { address: address.trim() } });
+      setAddress("");
+    });
+  }
+  return (
+    <Card title="Add a peer" about="Paste an address from the Mesh page of another device.">
+      <form class="row" onSubmit={connect}>
+        <input
+          class="grow"
+          aria-label="Address"
+          placeholder="/ip4/203.0.113.7/tcp/24001"
+          required
+          value={address}
+          onInput={(event) => setAddress(event.currentTarget.value)}
+        />
+        <button aria-disabled={isBusy}>Connect</button>
+      </form>
+      <Problem text={error?.message} />
+    </Card>
+  );
+}

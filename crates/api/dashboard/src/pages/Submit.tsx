@@ -1,0 +1,162 @@
+// From dropped files to a job. The owner sees the price and the promise before anything is offered.
+
+import { useState } from "preact/hooks";
+import { answer, api } from "../api";
+import { count, credits, number, promised, span } from "../format";
+import { useAction } from "../hooks";
+import { Action } from "../ui/buttons";
+import { Card, Figure, Page } from "../ui/layout";
+import { Problem } from "../ui/text";
+import { Files } from "./submit/Files";
+import { EMPTY, filesFor, prepare, type Draft, type Quoted } from "./submit/request";
+
+export function Submit() {
+  const [draft, setDraft] = useState(EMPTY);
+  const [quoted, setQuoted] = useState<Quoted>();
+  const { run, isBusy, error } = useAction();
+  const edit = (change: Partial<Draft>) => setDraft((draft) => ({ ...draft, ...change }));
+  // Any edit withdraws the quote, so nobody agrees to the price of another job.
+  const isQuoted = quoted?.draft === draft;
+
+  function onSubmit(event: Event) {
+    event.preventDefault();
+    run(() => prepare(draft).then(setQuoted));
+  }
+
+  return (
+    <Page
+      title="Submit"
+      about="Nothing leaves this device until you have seen the price and said yes."
+    >
+      <form class="columns" onSubmit={onSubmit}>
+        <Card title="The job">
+          <Files files={draft.files} onChange={(files) => edit({ files })} />
+          <Options draft={draft} edit={edit} />
+        </Card>
+        <Card title="Before you say yes">
+          <p>
+            <strong>Workers see your job.</strong>
+            <small>
+              Strangers get the program, its name and arguments, the shared files, and the input and
+              output of their tasks. They can keep all of it. Submit nothing secret.
+            </small>
+          </p>
+          <p>
+            <strong>This device must stay online, or come back.</strong>
+            <small>
+              It hands out the tasks and checks the results. While it is away, the job waits. You
+              may close this page.
+            </small>
+          </p>
+          <button class={isQuoted ? "" : "primary"} aria-disabled={isBusy}>
+            {isBusy ? "Trying one task here…" : "Show price and promise"}
+          </button>
+          <Problem text={error?.message} />
+          <div class="stack" aria-live="polite">
+            {isQuoted && <Terms {...quoted} />}
+          </div>
+        </Card>
+      </form>
+    </Page>
+  );
+}
+
+function Options({ draft, edit }: { draft: Draft; edit: (change: Partial<Draft>) => void }) {
+  const hasInput = filesFor(draft.files, "input").length > 0;
+  const bind = (name: Exclude<keyof Draft, "files" | "mesh">) => ({
+    id: name,
+    value: draft[name],
+    onInput: (event: { currentTarget: HTMLInputElement }) =>
+      edit({ [name]: event.currentTarget.value }),
+  });
+  return (
+    <ul class="list">
+      {hasInput ? (
+        <li>
+          <label for="lines">
+            Lines per task<small>Read from standard input</small>
+          </label>
+          <input {...bind("lines")} class="short" type="number" min={1} placeholder="all" />
+        </li>
+      ) : (
+        <li>
+          <label for="tasks">
+            Number of tasks<small>Each runs the program once</small>
+          </label>
+          <input {...bind("tasks")} class="short" type="number" min={1} required />
+        </li>
+      )}
+      <li>
+        <label for="args">
+          Arguments
+          <small>
+            <code>{"{index}"}</code> becomes the task’s number
+            {hasInput && (
+              <>
+                , <code>{"{input}"}</code> its input file
+              </>
+            )}
+          </small>
+        </label>
+        <input {...bind("args")} class="full id" autocapitalize="off" spellcheck={false} />
+      </li>
+      <li>
+        <label for="maxPrice">
+          Highest price<small>Nano-credits per gigafuel</small>
+        </label>
+        <input {...bind("maxPrice")} class="short" type="number" min={1} placeholder="default" />
+      </li>
+      <li>
+        <label for="budget">
+          Budget<small>Nano-credits for the whole job</small>
+        </label>
+        <input {...bind("budget")} class="short" type="number" min={1} placeholder="none" />
+      </li>
+      <li>
+        <label for="mesh">
+          Only on other peers<small>This device just checks their results</small>
+        </label>
+        <button
+          id="mesh"
+          type="button"
+          role="switch"
+          aria-checked={draft.mesh}
+          onClick={() => edit({ mesh: !draft.mesh })}
+        />
+      </li>
+    </ul>
+  );
+}
+
+function Terms({ job, quote, trial }: Quoted) {
+  async function submit() {
+    const { id } = await answer(api.POST("/v1/jobs", { body: job }));
+    location.hash = `/jobs/${id}`;
+  }
+  return (
+    <>
+      <dl class="figures">
+        <Figure
+          label={trial ? "Cost, a high estimate" : "Cost, at worst"}
+          value={credits(trial?.cost ?? quote.ceiling)}
+          note={`nano-credits, at your highest price of ${number(quote.max_price)}`}
+        />
+        <Figure label="Wrong results" {...promised(quote.promise)} />
+      </dl>
+      <small>
+        {trial
+          ? `One task took ${span(trial.task_ms)} here. `
+          : "A trial here failed, or took too long. "}
+        {job.budget
+          ? `The job ends when it has used your budget of ${credits(job.budget)}.`
+          : `If every task ran to its limits, it would cost ${credits(quote.ceiling)}. ` +
+            "Only a budget is a firm limit."}
+        {quote.starts_here &&
+          " If your own devices can finish within a minute, they do so alone and for free."}
+      </small>
+      <Action isPrimary action={submit}>
+        Run {count(quote.tasks, "task")}
+      </Action>
+    </>
+  );
+}

@@ -1,0 +1,136 @@
+// The grid itself: one canvas, with a cursor for pointer and keyboard.
+
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { number } from "../../format";
+import { usePalette } from "../../hooks";
+import type { Grid } from "../../schema";
+import { MEANINGS, stageOf, STAGES } from "./stages";
+
+/** In pixels: the height that a grid aims for, and the distance from one cell to the next. */
+const HEIGHT = 280;
+const PITCH_MIN = 12;
+const PITCH_MAX = 30;
+const WIDTH_MIN = 200;
+
+/** Consecutive tasks, by their position in the job. */
+export interface Range {
+  from: number;
+  count: number;
+}
+
+export const cellsThatFit = (width: number) =>
+  Math.floor((Math.max(width, WIDTH_MIN) * HEIGHT) / PITCH_MIN ** 2);
+
+/** Makes the cells as large as the space allows. */
+function arrange(cells: number, width: number) {
+  const columns = Math.ceil(width / Math.min(PITCH_MAX, Math.sqrt((width * HEIGHT) / cells)));
+  const pitch = width / columns;
+  const corner = (cell: number) => ({
+    x: (cell % columns) * pitch,
+    y: Math.floor(cell / columns) * pitch,
+  });
+  return {
+    columns,
+    pitch,
+    corner,
+    side: pitch * 0.84,
+    width,
+    height: Math.ceil(cells / columns) * pitch,
+  };
+}
+
+function paint(
+  canvas: HTMLCanvasElement,
+  cells: string,
+  layout: ReturnType<typeof arrange>,
+  palette: (name: string) => string,
+) {
+  canvas.width = layout.width * devicePixelRatio;
+  canvas.height = layout.height * devicePixelRatio;
+  const context = canvas.getContext("2d")!;
+  context.scale(devicePixelRatio, devicePixelRatio);
+  for (const stage of STAGES) {
+    context.fillStyle = palette(stage);
+    // Void cells are round, for people who cannot tell red from green.
+    const radius = layout.side / (stage === "void" ? 2 : 5);
+    for (let cell = 0; cell < cells.length; cell++) {
+      if (cells[cell] !== stage[0]) continue;
+      const { x, y } = layout.corner(cell);
+      context.beginPath();
+      context.roundRect(x, y, layout.side, layout.side, radius);
+      context.fill();
+    }
+  }
+}
+
+function rangeOf(grid: Grid, cell: number): Range {
+  const before = cell * grid.tasks_per_cell;
+  return { from: grid.from + before, count: Math.min(grid.tasks_per_cell, grid.count - before) };
+}
+
+function describe(grid: Grid, cell: number): string {
+  const { from, count } = rangeOf(grid, cell);
+  const first = grid.first_index + from;
+  const stage = stageOf(grid.cells[cell]);
+  const share = stage === "final" ? "all" : "some";
+  return count > 1
+    ? `Tasks ${number(first)} to ${number(first + count - 1)}: ${share} ${stage}.`
+    : `Task ${number(first)}: ${stage}. ${MEANINGS[stage]}`;
+}
+
+export function Cells({
+  grid,
+  width,
+  onOpen,
+}: {
+  grid: Grid;
+  width: number;
+  onOpen: (range: Range) => void;
+}) {
+  const canvas = useRef<HTMLCanvasElement>(null);
+  const palette = usePalette();
+  const [wanted, setCursor] = useState(0);
+  const clamp = (cell: number) => Math.max(0, Math.min(grid.cells.length - 1, cell));
+  const cursor = clamp(wanted);
+  const layout = arrange(grid.cells.length, Math.max(width, WIDTH_MIN));
+  const { columns, pitch, side } = layout;
+  useLayoutEffect(
+    () => paint(canvas.current!, grid.cells, layout, palette),
+    [grid.cells, width, palette],
+  );
+
+  const cellAt = ({ offsetX, offsetY }: MouseEvent) =>
+    clamp(Math.floor(offsetY / pitch) * columns + Math.floor(offsetX / pitch));
+
+  function onKeyDown(event: KeyboardEvent) {
+    const step = {
+      ArrowLeft: -1,
+      ArrowRight: 1,
+      ArrowUp: -columns,
+      ArrowDown: columns,
+      Home: -Infinity,
+      End: Infinity,
+    }[event.key];
+    if (step) setCursor(clamp(cursor + step));
+    else if (event.key === "Enter" || event.key === " ") onOpen(rangeOf(grid, cursor));
+    else return;
+    event.preventDefault();
+  }
+
+  const { x, y } = layout.corner(cursor);
+  return (
+    <div class="cells">
+      <canvas
+        ref={canvas}
+        role="application"
+        aria-label="Grid of tasks. Move with the arrow keys, and open with Enter."
+        tabIndex={0}
+        onKeyDown={onKeyDown}
+        onMouseMove={(event) => setCursor(cellAt(event))}
+        onClick={(event) => onOpen(rangeOf(grid, cellAt(event)))}
+      />
+      <i style={{ translate: `${x}px ${y}px`, width: `${side}px` }} />
+      <small aria-live="polite">{describe(grid, cursor)}</small>
+    </div>
+  );
+}

@@ -1,0 +1,23 @@
+// Line icons on a grid of 24 by 24. Each stands beside a word, so screen readers skip them.
+
+const ring = (x: number, y: number, r: number) =>
+  `M${x - r} ${y}a${r} ${r} 0 1 0 ${2 * r} 0a${r} ${r} 0 1 0 ${-2 * r} 0`;
+
+const PATHS = {
+  mesh: `${ring(5, 6, 2.5)}${ring(19, 6, 2.5)}${ring(12, 18, 2.5)}M8 6h8M6.5 8.5l4 7m7-7l-4 7`,
+  device: "M8 3h8q2 0 2 2v14q0 2-2 2H8q-2 0-2-2V5q0-2 2-2zM11 17.5h2",
+  jobs: "M4 4h6v6H4zM14 4h6v6h-6zM4 14h6v6H4zM14 17.5l2.5 2.5 4-5.5",
+  market: "M4 8h15l-4-4M20 16H5l4 4",
+  credit: "M4 4v16h16M8 15l4-5 3 3 5-6",
+  trust: "M12 3l7 3v6q0 6-7 9-7-3-7-9V6zM9 12l2 2 4-4",
+  submit: "M12 15V4M8 8l4-4 4 4M5 15v5h14v-5",
+  download: "M12 4v11M8 11l4 4 4-4M5 20h14",
+};
+
+export function Icon({ name }: { name: keyof typeof PATHS }) {
+  return (
+    <svg class="icon" viewBox="0 0 24 24" aria-hidden="true">
+      <path d={PATHS[name]} />
+    </svg>
+  );
+}

@@ -1,0 +1,77 @@
+// Words and names. Text from the daemon may quote peers and programs, so it is never markup.
+
+import type { ComponentChildren } from "preact";
+import { printable, shortId, shortPeer } from "../format";
+import { useDaemon } from "../hooks";
+import type { Finding, JobSummary } from "../schema";
+
+/** What a colour means: well, under way, worth a look, wrong, or nothing special. */
+export type Tone = "good" | "busy" | "warn" | "bad" | "plain";
+
+/** Text that somebody else chose. It can neither reorder nor cover its surroundings. */
+export function Foreign({ text }: { text: string }) {
+  return <bdi>{printable(text)}</bdi>;
+}
+
+/** A message of the daemon, with a capital letter, a full stop, and its `commands` set as code. */
+export function Sentence({ text }: { text: string }) {
+  const sentence = printable(text)
+    .replace(/^[a-z](?=[a-z]*[ :,])/, (first) => first.toUpperCase())
+    .replace(/[^.?…]$/, "$&.");
+  return <>{sentence.split("`").map((part, at) => (at % 2 ? <code>{part}</code> : part))}</>;
+}
+
+/** Shows a failure, if there is one. */
+export function Problem({ text }: { text?: string | null }) {
+  return text ? (
+    <p class="problem" role="alert">
+      <Sentence text={text} />
+    </p>
+  ) : null;
+}
+
+/** A reason, and the next step. */
+export function Reason({ finding }: { finding: Finding }) {
+  return (
+    <p>
+      <Sentence text={finding.text} />
+      <small>
+        <Sentence text={finding.remedy} />
+      </small>
+    </p>
+  );
+}
+
+export function Badge({ tone, children }: { tone: Tone; children: ComponentChildren }) {
+  return <span class={`badge ${tone}`}>{children}</span>;
+}
+
+/** Helps to recognise a peer. It is never red or green, which would look like a verdict. */
+export function peerColour(peer: string): string {
+  const hash = [...peer].reduce((sum, letter) => (sum * 31 + letter.charCodeAt(0)) % 149, 0);
+  return `oklch(0.7 0.12 ${195 + hash})`;
+}
+
+/** A peer by its name in the fleet, or by the short name that the command line shows. */
+export function PeerName({ peer }: { peer: string }) {
+  const { status, fleet } = useDaemon();
+  const member = fleet?.members.find((member) => member.peer === peer);
+  const name = peer === status.peer ? "This device" : member?.name;
+  return (
+    <span class="peer" title={peer}>
+      <span class="dot" style={{ background: peerColour(peer) }} />
+      {name ? <Foreign text={name} /> : <span class="id">{shortPeer(peer)}</span>}
+    </span>
+  );
+}
+
+/** A link to a job if it is among `jobs`, and otherwise its short id. `id` may be a prefix. */
+export function JobName({ id, jobs }: { id: string; jobs?: JobSummary[] }) {
+  const job = jobs?.find((job) => job.id.startsWith(id));
+  if (!job) return <span class="id">{shortId(id)}</span>;
+  return (
+    <a href={`#/jobs/${job.id}`}>
+      <Foreign text={job.name || shortId(id)} />
+    </a>
+  );
+}

@@ -1,0 +1,97 @@
+// A real Chromium, and what the tests do with any page.
+
+import axe from "axe-core";
+import assert from "node:assert/strict";
+import { execSync } from "node:child_process";
+import { join } from "node:path";
+import { chromium } from "playwright-core";
+
+/** Only ends a test that would hang. Every wait is for an event. */
+const PATIENCE_MS = 120_000;
+
+/** The last one stays for the next test. */
+const LOOKS = [
+  { width: 390, colorScheme: "light" },
+  { width: 390, colorScheme: "dark" },
+  { width: 1280, colorScheme: "dark" },
+  { width: 1280, colorScheme: "light" },
+];
+
+/** Opens a tab. Uncaught errors, breaches of its policy and foreign requests are faults. */
+export async function openTab() {
+  const executablePath = process.env.CHROMIUM ?? execSync("command -v chromium").toString().trim();
+  const browser = await chromium.launch({ executablePath, args: ["--disable-gpu"] });
+  const page = await browser.newPage();
+  page.setDefaultTimeout(PATIENCE_MS);
+  await page.addInitScript(axe.source);
+  const faults = [];
+  page.on("pageerror", (error) => faults.push(error.stack));
+  page.on("console", (message) => {
+    if (/Content Security Policy|Trusted/.test(message.text())) faults.push(message.text());
+  });
+  page.on("request", (request) => {
+    if (!/^(blob:)?http:\/\/127\.0\.0\.1:/.test(request.url())) faults.push(request.url());
+  });
+  return { browser, page, faults };
+}
+
+/** Checks that the page fits the screen and passes axe-core, in every look. */
+export async function inspect(page, name) {
+  await page.locator("[aria-busy]").first().waitFor({ state: "detached" });
+  for (const { width, colorScheme } of LOOKS) {
+    const look = `${name}-${width}-${colorScheme}`;
+    await page.setViewportSize({ width, height: 800 });
+    await page.emulateMedia({ colorScheme });
+    await frames(page, 2);
+    if (process.env.SCREENSHOTS) await photograph(page, join(process.env.SCREENSHOTS, look));
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width, look);
+    // The themes differ only in their colours.
+    const runOnly = colorScheme === "dark" ? ["color-contrast"] : undefined;
+    assert.deepEqual(await page.evaluate(violations, runOnly), [], look);
+  }
+}
+
+/** The serious faults that axe-core finds. Runs in the browser. */
+async function violations(runOnly) {
+  const found = await window.axe.run({ runOnly, preload: false, resultTypes: ["violations"] });
+  return found.violations
+    .filter(({ impact }) => impact === "serious" || impact === "critical")
+    .flatMap(({ id, nodes }) => nodes.map(({ html }) => `${id}: ${html}`));
+}
+
+async function photograph(page, stem) {
+  await page.mouse.move(0, 0);
+  await page.evaluate(() => scrollTo(0, 0));
+  await page.screenshot({ path: `${stem}.png` });
+  await page.screenshot({ path: `${stem}-whole.png`, fullPage: true });
+}
+
+/** Waits for `count` frames, and returns the milliseconds that each took. */
+export function frames(page, count) {
+  return page.evaluate(async (count) => {
+    const times = [];
+    while (times.length <= count) times.push(await new Promise(requestAnimationFrame));
+    return times.slice(1).map((time, at) => time - times[at]);
+  }, count);
+}
+
+/** Drops a file on an element, as a file manager would. */
+export async function drop(target, name, content) {
+  const dataTransfer = await target.page().evaluateHandle(
+    ([name, base64]) => {
+      const transfer = new DataTransfer();
+      transfer.items.add(
+        new File([Uint8Array.from(atob(base64), (byte) => byte.charCodeAt(0))], name),
+      );
+      return transfer;
+    },
+    [name, Buffer.from(content).toString("base64")],
+  );
+  await target.dispatchEvent("drop", { dataTransfer });
+}
+
+/** Clicks a button, and returns the path of the file that it saves. */
+export async function download(button) {
+  const [file] = await Promise.all([button.page().waitForEvent("download"), button.click()]);
+  return file.path();
+}

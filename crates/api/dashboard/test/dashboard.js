@@ -1,0 +1,254 @@
+// One person's visit, on a real mesh with a saboteur. Each step builds on those before it.
+
+import assert from "node:assert/strict";
+import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { download, drop, frames, inspect, openTab } from "./browser.js";
+import { guest, startTestnet } from "./testnet.js";
+
+const { browser, page, faults } = await openTab();
+const testnet = await startTestnet(6);
+const [me, ...others] = testnet.peers;
+const neighbour = others[0];
+const saboteur = others.at(-1);
+after(() => Promise.all([browser.close(), testnet.stop()]));
+
+const button = (name) => page.getByRole("button", { name }).first();
+const card = (name) => page.getByRole("region", { name });
+const see = (text, within = page) => within.getByText(text).first().waitFor();
+const seeState = (state) => see(state, page.getByRole("status"));
+const dropFile = (name, content) => drop(page.getByText("Drop a .wasm"), name, content);
+const setPrice = (peer, price) => peer.cli("config", "set", "provide.price", price);
+const openJob = (id) => page.goto(new URL(`#/jobs/${id}`, page.url()).href);
+
+async function visit(name) {
+  await page.getByRole("navigation").getByRole("link", { name }).press("Enter");
+  await page.getByRole("heading", { name, level: 1 }).waitFor();
+}
+
+let hasFailed = false;
+
+/** After a failure, prints the page and skips the other steps, which would only time out. */
+function step(name, body) {
+  test(name, async (context) => {
+    if (hasFailed) return context.skip();
+    try {
+      await body(context);
+      assert.deepEqual(faults, []);
+    } catch (error) {
+      hasFailed = true;
+      console.error(faults, await page.locator("body").innerText());
+      throw error;
+    }
+  });
+}
+
+step("only a login link opens the dashboard", async () => {
+  const link = await me.cli("open", "--no-browser");
+  await page.goto(new URL(link).origin);
+  await see("Log in from your terminal");
+  await page.goto(link);
+  for (const peer of others) await see(peer.name, card("Peers"));
+  assert.doesNotMatch(page.url(), /login/);
+});
+
+step("empty pages say how to fill them", async () => {
+  const hints = {
+    Jobs: "Submit a program",
+    Market: "Offers appear here",
+    Credit: "You earn credit",
+    Trust: "the proof appears here",
+  };
+  for (const [name, hint] of Object.entries(hints)) {
+    await visit(name);
+    await see(hint);
+  }
+});
+
+step("a dropped program shows its price and promise before anything is offered", async () => {
+  await visit("Submit");
+  await dropFile("broken.wasm", "not a module");
+  await button("Show price").click();
+  await see("WebAssembly", page.getByRole("alert"));
+  await button("Remove broken.wasm").click();
+
+  await dropFile("primes.wasm", await readFile(guest("primes")));
+  await button("Show price").click();
+  await button("Run 1 task").waitFor();
+  await page.getByLabel("Number of tasks").fill("200");
+  await button("Run 1 task").waitFor({ state: "detached" });
+  await page.getByLabel("Arguments").fill("{index} 0 5000 --text");
+  await page.getByLabel("Only on other peers").click();
+  await button("Show price").click();
+  await see("Wrong results");
+  await inspect(page, "submit");
+  assert.deepEqual((await me.status()).jobs, { active: 0, finished: 0 });
+});
+
+step("the job goes from offer to final, and its result is right", async () => {
+  // Nobody takes the job at first, so that we see it wait however fast this machine is.
+  await Promise.all(others.map((peer) => setPrice(peer, 1_000_000)));
+  await button("Run 200 tasks").click();
+  await seeState("waiting");
+  await button("Ask them").click();
+  await see(/--max-price/, card("Why does it wait?"));
+  // The saboteur comes first, or the others might leave it nothing to lie about.
+  await setPrice(saboteur, 60);
+  await see(saboteur.name, card("Workers"));
+  await Promise.all(others.slice(0, -1).map((peer, at) => setPrice(peer, 80 + 15 * at)));
+  await seeState("complete");
+  await see("final 200", card("Tasks"));
+  const counts = (await readFile(await download(button("Output")), "utf8")).trim().split("\n");
+  const primesBelowAMillion = 78_498;
+  assert.equal(
+    counts.reduce((sum, count) => sum + Number(count), 0),
+    primesBelowAMillion,
+  );
+});
+
+step("a task shows its seats, by pointer and by keyboard", async () => {
+  await page.getByRole("application").click({ position: { x: 5, y: 5 } });
+  await see("agreed", card("Task 0"));
+  await page.keyboard.press("ArrowRight");
+  await page.keyboard.press("Enter");
+  await see("agreed", card("Task 1"));
+  await inspect(page, "job");
+});
+
+step("the saboteur's fraud has a proof that another peer confirms", async () => {
+  await visit("Trust");
+  await see(saboteur.name, card("Frauds found"));
+  const proof = await download(button("Proof"));
+  assert.match(await neighbour.cli("receipts", "verify-fraud", proof), /fraud proven/);
+  await inspect(page, "trust");
+  const status = await page.evaluate(async () => {
+    const headers = { Authorization: `Bearer ${localStorage.token}` };
+    return (await fetch("/v1/proofs/..%2Fidentity.key", { headers })).status;
+  });
+  assert.equal(status, 404);
+});
+
+step("an auction shows each bid and its outcome", async () => {
+  // On a busy machine, an auction may close before this device has bid.
+  while ((await me.status()).offers.bid === 0) {
+    await neighbour.cli("job", "watch", await neighbour.offer(200, 10_000));
+  }
+  await visit("Market");
+  const auction = card("Auctions you held")
+    .getByRole("group")
+    .filter({ hasText: /bids? won/ })
+    .last();
+  await auction.getByText("primes").click();
+  await see(/won/i, auction.getByRole("table"));
+  await see(neighbour.name, card("Auctions you heard"));
+  await inspect(page, "market");
+});
+
+step("credit shows what was paid for what", async () => {
+  await visit("Credit");
+  await see(/tasks? of primes/, card("Recent payments"));
+  await page.getByRole("img", { name: "The balance went from 0 to" }).waitFor();
+  await inspect(page, "credit");
+});
+
+step("with 'only while charging', an unplugged device stops bidding", async () => {
+  const battery = join(testnet.dir, "sys/class/power_supply/BAT0");
+  await mkdir(battery, { recursive: true });
+  await writeFile(join(battery, "type"), "Battery");
+  await writeFile(join(battery, "status"), "Discharging");
+  await me.cli("config", "set", "rules.sysroot", testnet.dir);
+  await visit("My device");
+  await page.getByLabel("Only while charging").press("Space");
+  await see("Not bidding");
+  await see(/battery/, card("Why not more?"));
+  await inspect(page, "device");
+
+  const { bid } = (await me.status()).offers;
+  await neighbour.cli("job", "watch", await neighbour.offer(4, 10));
+  assert.equal((await me.status()).offers.bid, bid);
+
+  await page.getByLabel("Only while charging").click();
+  await see(/Ready for work|Working for others/);
+});
+
+step("a setting is saved, or refused with a reason", async () => {
+  await page.getByLabel("Memory").fill("plenty");
+  await page.keyboard.press("Enter");
+  await see("plenty", page.getByRole("alert"));
+  await page.getByLabel("Memory").fill("1 GiB");
+  await page.keyboard.press("Enter");
+  await see(/up to 1\sGiB of memory/);
+});
+
+step("names and errors of a program stay text, and its files can be saved", async () => {
+  const markup = "<img src=x onerror=alert(1)>";
+  await visit("Submit");
+  await dropFile(`${markup}${"W".repeat(30)}.wasm`, await readFile(guest("filecopy")));
+  await dropFile(`${markup}0`, "some words");
+  await page.getByLabel(`Role of ${markup}0`).selectOption("shared");
+  // Task 0 copies that file. Task 1 finds none, and prints the path that it was given.
+  await page.getByLabel("Number of tasks").fill("2");
+  await page.getByLabel("Arguments").fill(`'/in/${markup}{index}'`);
+  await button("Show price").click();
+  await button("Run 2 tasks").click();
+  await seeState("partial");
+  await see(markup, page.getByRole("heading"));
+  await see(markup, card("Failed tasks"));
+  assert.match(await readFile(await download(button("Files")), "latin1"), /^PK.*SOME WORDS/s);
+  await inspect(page, "hostile");
+});
+
+step("a dropped text is split into tasks, whose outputs are merged", async () => {
+  await visit("Submit");
+  await dropFile("wordcount.wasm", await readFile(guest("wordcount")));
+  await dropFile("wordmerge.wasm", await readFile(guest("wordmerge")));
+  await dropFile("words.txt", "pocket mesh\n".repeat(30));
+  await page.getByLabel("Lines per task").fill("10");
+  await button("Show price").click();
+  await button("Run 3 tasks").click();
+  await see(/30\spocket|pocket\s30/, card("Result"));
+});
+
+step("a job that pays too little can be stopped", async () => {
+  await visit("Submit");
+  await page.getByLabel("Drop a .wasm").setInputFiles(guest("primes"));
+  await page.getByLabel("Highest price").fill("1");
+  await page.getByLabel("Budget").fill("5000");
+  await page.getByLabel("Only on other peers").click();
+  await button("Show price").click();
+  await see("your budget of 5,000");
+  await button("Run 1 task").click();
+  page.once("dialog", (dialog) => dialog.accept());
+  await button("Stop job").click();
+  await seeState("stopped");
+});
+
+step("a job of 100,000 tasks keeps the page small, and can be zoomed into", async (context) => {
+  const id = await me.offer(100_000, 100);
+  await openJob(id);
+  await see(/(held|final) [1-9]/, card("Tasks"));
+  const times = (await frames(page, 240)).sort((a, b) => a - b);
+  const [median, high, longest] = [120, 228, 239].map((rank) => times[rank].toFixed(1));
+  context.diagnostic(`frame time: median ${median} ms, 95 % ${high} ms, longest ${longest} ms`);
+  assert.ok((await page.locator("*").count()) < 500);
+  await inspect(page, "large");
+  await page.getByRole("application").press("End");
+  await page.keyboard.press("Enter");
+  await see("Each square is a task");
+  await page.keyboard.press("Enter");
+  await card(/^Task \d+,\d{3}$/).waitFor();
+});
+
+step("the map and the list of jobs fit every screen", async () => {
+  await visit("Mesh");
+  await see(saboteur.name, page.locator(".map .caught text"));
+  await inspect(page, "mesh");
+  await visit("Jobs");
+  await inspect(page, "jobs");
+});
+
+step("the page says so when the daemon has stopped", async () => {
+  await me.cli("stop");
+  await see("The daemon does not answer");
+});

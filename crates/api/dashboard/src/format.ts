@@ -4,7 +4,8 @@ import type { components } from "./schema";
 
 export const ATTO_PER_NANO = 1e9;
 
-const grouped = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+// The command line rounds down too.
+const grouped = new Intl.NumberFormat("en", { maximumFractionDigits: 0, roundingMode: "trunc" });
 const threeDigits = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 
 /** A number with at least three significant digits: `0.125`, `12,345`. */

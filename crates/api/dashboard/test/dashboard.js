@@ -69,18 +69,18 @@ step("empty pages say how to fill them", async () => {
 step("a dropped program shows its price and promise before anything is offered", async () => {
   await visit("Submit");
   await dropFile("broken.wasm", "not a module");
-  await button("Show price").click();
+  await button("Show the price").click();
   await see("WebAssembly", page.getByRole("alert"));
   await button("Remove broken.wasm").click();
 
   await dropFile("primes.wasm", await readFile(guest("primes")));
-  await button("Show price").click();
+  await button("Show the price").click();
   await button("Run 1 task").waitFor();
   await page.getByLabel("Number of tasks").fill("200");
   await button("Run 1 task").waitFor({ state: "detached" });
   await page.getByLabel("Arguments").fill("{index} 0 5000 --text");
   await page.getByLabel("Only on other peers").click();
-  await button("Show price").click();
+  await button("Show the price").click();
   await see("Wrong results");
   await inspect(page, "submit");
   assert.deepEqual((await me.status()).jobs, { active: 0, finished: 0 });
@@ -113,6 +113,8 @@ step("a task shows its seats, by pointer and by keyboard", async () => {
   await page.keyboard.press("ArrowRight");
   await page.keyboard.press("Enter");
   await see("agreed", card("Task 1"));
+  await button(/^Task \d/).click();
+  await see("refuted", card(/^Task \d/));
   await inspect(page, "job");
 });
 
@@ -190,7 +192,7 @@ step("names and errors of a program stay text, and its files can be saved", asyn
   // Task 0 copies that file. Task 1 finds none, and prints the path that it was given.
   await page.getByLabel("Number of tasks").fill("2");
   await page.getByLabel("Arguments").fill(`'/in/${markup}{index}'`);
-  await button("Show price").click();
+  await button("Show the price").click();
   await button("Run 2 tasks").click();
   await seeState("partial");
   await see(markup, page.getByRole("heading"));
@@ -205,7 +207,7 @@ step("a dropped text is split into tasks, whose outputs are merged", async () =>
   await dropFile("wordmerge.wasm", await readFile(guest("wordmerge")));
   await dropFile("words.txt", "pocket mesh\n".repeat(30));
   await page.getByLabel("Lines per task").fill("10");
-  await button("Show price").click();
+  await button("Show the price").click();
   await button("Run 3 tasks").click();
   await see(/30\spocket|pocket\s30/, card("Result"));
 });
@@ -216,7 +218,7 @@ step("a job that pays too little can be stopped", async () => {
   await page.getByLabel("Highest price").fill("1");
   await page.getByLabel("Budget").fill("5000");
   await page.getByLabel("Only on other peers").click();
-  await button("Show price").click();
+  await button("Show the price").click();
   await see("your budget of 5,000");
   await button("Run 1 task").click();
   page.once("dialog", (dialog) => dialog.accept());

@@ -56,7 +56,7 @@ function Details({ job }: { job: JobDetail }) {
       <Figures job={job} />
       {waits_for && <Explain id={id} />}
       {finished && state !== "stopped" && <Result job={job} />}
-      <Tasks job={job.summary} />
+      <Tasks job={job.summary} claims={job.cost.claims} />
       {job.failed.length > 0 && <Failures job={job} />}
       {job.workers.length > 0 && <Workers workers={job.workers} />}
       {job.events.length > 0 && (
@@ -135,7 +135,11 @@ function Explain({ id }: { id: string }) {
 
 function Workers({ workers }: { workers: WorkerRow[] }) {
   return (
-    <Card title="Workers" aside={<a href="#/market">How they were chosen</a>}>
+    <Card
+      title="Workers"
+      about="Besides these earnings, the job pays each a small fee for loading the program."
+      aside={<a href="#/market">How they were chosen</a>}
+    >
       <Table
         rows={workers}
         columns={[
@@ -155,7 +159,7 @@ function Workers({ workers }: { workers: WorkerRow[] }) {
             ),
           },
           { title: "Delivered", kind: "number", cell: ({ done }) => number(done) },
-          { title: "Void", kind: "number", cell: ({ voided }) => number(voided) },
+          { title: "Discarded", kind: "number", cell: ({ voided }) => number(voided) },
           { title: "Earned", kind: "number", cell: ({ owed }) => credits(owed) },
         ]}
       />

@@ -6,7 +6,7 @@ import { OFTEN_MS, usePoll } from "../hooks";
 import type { JobState, JobSummary } from "../schema";
 import { Empty, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
-import { Badge, JobName, type Tone } from "../ui/text";
+import { Badge, Foreign, type Tone } from "../ui/text";
 import { Progress } from "./job/Progress";
 
 export const JOB_TONES: Record<JobState, Tone> = {
@@ -44,11 +44,11 @@ export function Jobs() {
               columns={[
                 {
                   title: "Job",
-                  cell: ({ id }) => (
-                    <>
-                      <JobName id={id} jobs={jobs} />
+                  cell: ({ id, name }) => (
+                    <a href={`#/jobs/${id}`}>
+                      <Foreign text={name} />
                       <small class="id">{shortId(id)}</small>
-                    </>
+                    </a>
                   ),
                 },
                 { title: "Tasks", kind: "wide", cell: (job) => <TaskCounts job={job} /> },

@@ -49,7 +49,7 @@ export function Submit() {
             </small>
           </p>
           <button class={isQuoted ? "" : "primary"} aria-disabled={isBusy}>
-            {isBusy ? "Trying one task here…" : "Show price and promise"}
+            {isBusy ? "Trying one task here…" : "Show the price"}
           </button>
           <Problem text={error?.message} />
           <div class="stack" aria-live="polite">
@@ -146,11 +146,10 @@ function Terms({ job, quote, trial }: Quoted) {
       <small>
         {trial
           ? `One task took ${span(trial.task_ms)} here. `
-          : "A trial here failed, or took too long. "}
+          : "A trial here failed or took too long, so this assumes the limits of every task. "}
         {job.budget
           ? `The job ends when it has used your budget of ${credits(job.budget)}.`
-          : `If every task ran to its limits, it would cost ${credits(quote.ceiling)}. ` +
-            "Only a budget is a firm limit."}
+          : "Set a budget if you want a firm limit."}
         {quote.starts_here &&
           " If your own devices can finish within a minute, they do so alone and for free."}
       </small>

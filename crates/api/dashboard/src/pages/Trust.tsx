@@ -1,7 +1,7 @@
 // Audits, disagreements and frauds: only what this device has seen for itself.
 
 import { answer, api, ofJob } from "../api";
-import { ago, bytes, count, number, percent, promised } from "../format";
+import { ago, bytes, count, number, optional, promised } from "../format";
 import { SELDOM_MS, usePoll } from "../hooks";
 import type { JobSummary, Reputation } from "../schema";
 import { Download } from "../ui/buttons";
@@ -123,7 +123,11 @@ function Checks({ jobs }: { jobs: JobSummary[] }) {
                   </>
                 ),
               },
-              { title: "Audits", kind: "number", cell: ({ cost }) => number(cost.audits) },
+              {
+                title: "Random audits",
+                kind: "number",
+                cell: ({ cost }) => optional(cost.audits || null),
+              },
               { title: "Run here", kind: "number", cell: ({ cost }) => number(cost.own_runs) },
               { title: "Refuted", kind: "number", cell: ({ cost }) => number(cost.refuted) },
             ]}
@@ -157,9 +161,9 @@ function Peers({ peers }: { peers: Reputation[] }) {
           { title: "Accepted", kind: "number", cell: ({ accepted }) => number(accepted) },
           { title: "Refuted", kind: "number", cell: ({ refuted }) => number(refuted) },
           {
-            title: "Reliability",
+            title: "Dropped out",
             kind: "number",
-            cell: (peer) => (peer.turned_away ? "–" : percent(peer.delivers)),
+            cell: ({ failed }) => number(failed),
           },
         ]}
       />

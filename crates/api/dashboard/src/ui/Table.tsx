@@ -25,7 +25,7 @@ export function useFirst<Row>(rows: Row[]) {
   const [limit, setLimit] = useState(ROWS_AT_FIRST);
   const more = rows.length > limit && (
     <button type="button" class="quiet" onClick={() => setLimit(limit * 4)}>
-      Show more of {number(rows.length)}
+      Show more ({number(rows.length - limit)} hidden)
     </button>
   );
   return { shown: rows.slice(0, limit), more };

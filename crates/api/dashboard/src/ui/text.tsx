@@ -46,12 +46,6 @@ export function Badge({ tone, children }: { tone: Tone; children: ComponentChild
   return <span class={`badge ${tone}`}>{children}</span>;
 }
 
-/** Helps to recognise a peer. It is never red or green, which would look like a verdict. */
-export function peerColour(peer: string): string {
-  const hash = [...peer].reduce((sum, letter) => (sum * 31 + letter.charCodeAt(0)) % 149, 0);
-  return `oklch(0.7 0.12 ${195 + hash})`;
-}
-
 /** A peer by its name in the fleet, or by the short name that the command line shows. */
 export function PeerName({ peer }: { peer: string }) {
   const { status, fleet } = useDaemon();
@@ -59,7 +53,6 @@ export function PeerName({ peer }: { peer: string }) {
   const name = peer === status.peer ? "This device" : member?.name;
   return (
     <span class="peer" title={peer}>
-      <span class="dot" style={{ background: peerColour(peer) }} />
       {name ? <Foreign text={name} /> : <span class="id">{shortPeer(peer)}</span>}
     </span>
   );
@@ -68,7 +61,12 @@ export function PeerName({ peer }: { peer: string }) {
 /** A link to a job if it is among `jobs`, and otherwise its short id. `id` may be a prefix. */
 export function JobName({ id, jobs }: { id: string; jobs?: JobSummary[] }) {
   const job = jobs?.find((job) => job.id.startsWith(id));
-  if (!job) return <span class="id">{shortId(id)}</span>;
+  if (!job)
+    return (
+      <span>
+        job <span class="id">{shortId(id)}</span>
+      </span>
+    );
   return (
     <a href={`#/jobs/${job.id}`}>
       <Foreign text={job.name || shortId(id)} />

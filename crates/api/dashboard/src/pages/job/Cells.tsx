@@ -78,15 +78,15 @@ function describe(grid: Grid, cell: number): string {
     : `Task ${number(first)}: ${stage}. ${MEANINGS[stage]}`;
 }
 
-export function Cells({
-  grid,
-  width,
-  onOpen,
-}: {
+interface Props {
   grid: Grid;
+  /** The tasks for which somebody claimed a wrong result, by their `{index}`. */
+  refuted: number[];
   width: number;
   onOpen: (range: Range) => void;
-}) {
+}
+
+export function Cells({ grid, refuted, width, onOpen }: Props) {
   const canvas = useRef<HTMLCanvasElement>(null);
   const palette = usePalette();
   const [wanted, setCursor] = useState(0);
@@ -117,7 +117,15 @@ export function Cells({
     event.preventDefault();
   }
 
-  const { x, y } = layout.corner(cursor);
+  function over(cell: number) {
+    const { x, y } = layout.corner(cell);
+    return { translate: `${x}px ${y}px`, width: `${side}px` };
+  }
+
+  const marked = refuted
+    .map((index) => index - grid.first_index - grid.from)
+    .filter((offset) => offset >= 0 && offset < grid.count)
+    .map((offset) => Math.floor(offset / grid.tasks_per_cell));
   return (
     <div class="cells">
       <canvas
@@ -129,7 +137,10 @@ export function Cells({
         onMouseMove={(event) => setCursor(cellAt(event))}
         onClick={(event) => onOpen(rangeOf(grid, cellAt(event)))}
       />
-      <i style={{ translate: `${x}px ${y}px`, width: `${side}px` }} />
+      {marked.map((cell) => (
+        <i class="refuted" style={over(cell)} />
+      ))}
+      <i style={over(cursor)} />
       <small aria-live="polite">{describe(grid, cursor)}</small>
     </div>
   );

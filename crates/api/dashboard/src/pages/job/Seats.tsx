@@ -41,7 +41,7 @@ export function Seats({ id, index }: { id: string; index: number }) {
               rows={seats}
               columns={[
                 {
-                  title: "Seat",
+                  title: "Run by",
                   cell: ({ worker, audit }) => (
                     <>
                       <PeerName peer={worker} /> {audit && <Badge tone="plain">audit</Badge>}

@@ -5,18 +5,21 @@ import { useRef, useState } from "preact/hooks";
 import { answer, api } from "../../api";
 import { number } from "../../format";
 import { OFTEN_MS, usePoll, useWidth } from "../../hooks";
-import type { Grid, JobSummary } from "../../schema";
+import type { Grid, JobSummary, RefutedClaim } from "../../schema";
 import { Card, Loaded } from "../../ui/layout";
+import { useFirst } from "../../ui/Table";
 import { Cells, cellsThatFit, type Range } from "./Cells";
 import { Progress } from "./Progress";
 import { Seats } from "./Seats";
 import { MEANINGS, STAGES } from "./stages";
 
-export function Tasks({ job }: { job: JobSummary }) {
+export function Tasks({ job, claims }: { job: JobSummary; claims: RefutedClaim[] }) {
   const box = useRef<HTMLDivElement>(null);
   const width = useWidth(box);
   const [zoom, setZoom] = useState<Range>();
   const [task, setTask] = useState<number>();
+  const refuted = [...new Set(claims.map((claim) => claim.task))];
+  const { shown, more } = useFirst(refuted);
   const pauseMs = job.finished ? Infinity : OFTEN_MS / 2;
   const params = { path: { id: job.id }, query: { ...zoom, cells: cellsThatFit(width) } };
   const grid = usePoll(() => answer(api.GET("/v1/jobs/{id}/grid", { params })), pauseMs, [
@@ -50,7 +53,14 @@ export function Tasks({ job }: { job: JobSummary }) {
         )}
         <div ref={box}>
           <Loaded from={grid}>
-            {(grid) => <Cells grid={grid} width={width} onOpen={(range) => open(grid, range)} />}
+            {(grid) => (
+              <Cells
+                refuted={refuted}
+                grid={grid}
+                width={width}
+                onOpen={(range) => open(grid, range)}
+              />
+            )}
           </Loaded>
         </div>
         <ul class="legend">
@@ -61,6 +71,17 @@ export function Tasks({ job }: { job: JobSummary }) {
             </li>
           ))}
         </ul>
+        {refuted.length > 0 && (
+          <p class="row">
+            <span>
+              <span class="dot bad" />A wrong result was caught and discarded:
+            </span>
+            {shown.map((index) => (
+              <button onClick={() => setTask(index)}>Task {number(index)}</button>
+            ))}
+            {more}
+          </p>
+        )}
       </Card>
       {task !== undefined && <Seats key={task} id={job.id} index={task} />}
     </>

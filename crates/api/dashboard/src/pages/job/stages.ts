@@ -7,7 +7,7 @@ export const MEANINGS: Record<TaskStage, string> = {
   running: "A device is working on it.",
   claimed: "A worker has stated a result, which is not confirmed yet.",
   held: "Its result counts once the audits of its worker agree.",
-  audited: "It was drawn for an audit, and runs a second time.",
+  audited: "Its result is held, and was drawn for a second run.",
   final: "Its result is accepted and on disk.",
   void: "Its worker was caught, so it has to run again.",
 };

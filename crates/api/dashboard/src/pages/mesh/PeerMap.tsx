@@ -5,7 +5,6 @@ import { answer, api, ofJob } from "../../api";
 import { count, shortPeer } from "../../format";
 import { SELDOM_MS, usePoll, useWidth } from "../../hooks";
 import type { Peer } from "../../schema";
-import { peerColour } from "../../ui/text";
 
 const HEIGHT = 380;
 const MARGIN = 36;
@@ -49,7 +48,7 @@ export function PeerMap({ peers }: { peers: Peer[] }) {
       <g key={peer.peer} class={roles?.get(peer.peer)}>
         <title>{peer.peer}</title>
         <line x2={x} y2={y} class={isRelayed(peer) ? "relayed" : ""} />
-        <circle cx={x} cy={y} r={hasNames ? 12 : 6} fill={peerColour(peer.peer)} />
+        <circle cx={x} cy={y} r={hasNames ? 12 : 6} />
         {hasNames && (
           <text class="id" x={x} y={y < 0 ? y - 20 : y + 29}>
             {shortPeer(peer.peer)}
@@ -68,10 +67,7 @@ export function PeerMap({ peers }: { peers: Peer[] }) {
         viewBox={`${-width / 2} ${-HEIGHT / 2} ${width} ${HEIGHT}`}
       >
         {RINGS_MS.map((ms) => (
-          <g class="ring">
-            <ellipse rx={radiusX * distance(ms)} ry={radiusY * distance(ms)} />
-            <text y={-radiusY * distance(ms) + 14}>{ms} ms</text>
-          </g>
+          <ellipse rx={radiusX * distance(ms)} ry={radiusY * distance(ms)} />
         ))}
         {[...peers].sort((a, b) => a.peer.localeCompare(b.peer)).map(spoke)}
         <g class="me">
@@ -96,6 +92,7 @@ export function PeerMap({ peers }: { peers: Peer[] }) {
           <i class="stroke caught" />
           Caught with a wrong result
         </span>
+        <span>Nearer peers answer faster</span>
       </figcaption>
     </figure>
   );

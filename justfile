@@ -44,6 +44,10 @@ screenshots:
     cp target/screenshots/mesh-1280-dark.png crates/api/dashboard/screenshots/mesh.png
     cp target/screenshots/device-390-light.png crates/api/dashboard/screenshots/phone.png
 
+# The documentation as a site. Needs `cargo install --locked mdbook`.
+site dir="target/site":
+    specs/guides/build "$1"
+
 # Licences and advisories; fetches the advisory database. Needs `cargo install --locked cargo-deny`.
 deny:
     cargo deny check

@@ -58,17 +58,12 @@ fn every_block_of_the_readme_runs_in_a_fresh_shell() {
         std::os::unix::fs::symlink(root.join(name), work.join(name)).expect("a link");
     }
 
-    // Two peers on one machine, and nothing of the user's is touched.
+    // Three peers on one machine, and nothing of the user's is touched.
     let mesh = work.join("mesh").display().to_string();
-    let ports = [free_port(), free_port()];
+    let port = free_port();
     let blocks: Vec<String> = blocks(README)
         .into_iter()
-        .map(|block| {
-            block
-                .replace("/tmp/mesh", &mesh)
-                .replace("21001", &ports[0])
-                .replace("21002", &ports[1])
-        })
+        .map(|block| block.replace("/tmp/mesh", &mesh).replace("21001", &port))
         .collect();
     let [commands_of_ci, daemons @ .., job, exec] = &blocks[..] else {
         panic!("the README has {} blocks", blocks.len());
@@ -87,7 +82,7 @@ fn every_block_of_the_readme_runs_in_a_fresh_shell() {
         .iter()
         .map(|block| Testnet::started(shell(block, work)))
         .collect();
-    assert_eq!(daemons.len(), 2);
+    assert_eq!(daemons.len(), 3);
 
     for block in [job, exec] {
         let output = shell(block, work).output().expect("bash");

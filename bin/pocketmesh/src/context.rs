@@ -5,6 +5,8 @@ use crate::exit::Error;
 use pocketmesh_api::Client;
 use pocketmesh_node::Home;
 use pocketmesh_types::text::quoted;
+use rustix::fs::{FlockOperation, flock};
+use std::fs::File;
 use std::path::PathBuf;
 use std::time::Instant;
 
@@ -61,6 +63,14 @@ impl Context {
     /// Opens the data folder, which must be initialised.
     pub fn home(&self) -> Result<Home, Error> {
         Ok(Home::open(&self.dir)?)
+    }
+
+    /// Makes other commands that edit the settings wait until the value is dropped, so that no
+    /// change is lost. `None` if there is no data folder, which the command will report.
+    pub fn lock_settings(&self) -> Option<File> {
+        let folder = File::open(&self.dir).ok()?;
+        flock(&folder, FlockOperation::LockExclusive).ok()?;
+        Some(folder)
     }
 
     /// Prints a note to standard error, unless `--quiet` is set.

@@ -38,6 +38,7 @@ impl Section {
 
 /// Runs one of the commands, and prints the list.
 pub async fn dispatch(context: &Context, section: Section, command: Admission) -> Outcome {
+    let _lock = context.lock_settings();
     let mut home = context.home()?;
     if let Admission::Add { name } | Admission::Rm { name } = &command {
         let mut list = section.list(&home).clone();

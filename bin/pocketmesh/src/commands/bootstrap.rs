@@ -12,6 +12,7 @@ use pocketmesh_node::home::address;
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Bootstrap) -> Outcome {
+    let _lock = context.lock_settings();
     let client = context.client();
     let answer = match &command {
         Bootstrap::List => client.bootstrap_list().await,

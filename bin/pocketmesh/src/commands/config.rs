@@ -54,6 +54,7 @@ fn get(context: &Context, key: &str) -> Result<(), Error> {
 }
 
 async fn change(context: &Context, key: String, value: Option<String>) -> Result<(), Error> {
+    let _lock = context.lock_settings();
     let change = ChangeSetting { key, value };
     let key = &change.key;
     match context.client().change_config(&change).await {

@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use pocketmesh_node::Home;
-use pocketmesh_node::home::{InitOptions, KeyError, Profile, Setting, Size};
+use pocketmesh_node::home::{OpenError, InitOptions, KeyError, Profile, Setting, Size};
 use serde_json::json;
 use std::path::Path;
 
@@ -121,6 +121,12 @@ pub fn import(context: &Context, file: &Path) -> Outcome {
     if Home::is_initialised(&context.dir) {
         return Err(Error::usage(format!(
             "{} holds a peer already, which would be lost: name a new folder with --data-dir",
+            context.dir.display()
+        )));
+    }
+    if let Err(OpenError::Damaged { .. }) = Home::open(&context.dir) {
+        return Err(Error::usage(format!(
+            "{} has lost its key: import it into a new --data-dir, and copy identity.key from there",
             context.dir.display()
         )));
     }

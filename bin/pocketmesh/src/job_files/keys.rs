@@ -82,6 +82,10 @@ impl Key {
                 let is_set = item.as_bool().ok_or_else(|| needs("true or false"))?;
                 return Ok(flag.filter(|_| is_set).into_iter().collect());
             }
+            // A program would get 3.10 as 3.1, and a long fraction rounded.
+            ArgAction::Append if item.as_array().into_iter().flatten().any(Value::is_float) => {
+                return Err(needs("fractions in quotes, such as [\"3.10\"]"));
+            }
             ArgAction::Append => item
                 .as_array()
                 .and_then(|list| list.iter().map(text_of).collect())
@@ -113,11 +117,10 @@ impl Key {
     }
 
     fn schema(&self) -> serde_json::Value {
-        let one = json!({ "type": ["string", "number"] });
-        let mut schema = match self.0.get_action() {
+                let mut schema = match self.0.get_action() {
             ArgAction::SetTrue => json!({ "type": "boolean" }),
-            ArgAction::Append => json!({ "type": "array", "items": one }),
-            _ => one,
+            ArgAction::Append => json!({ "type": "array", "items": { "type": ["string", "integer"] } }),
+            _ => json!({ "type": ["string", "number"] }),
         };
         let help = self.0.get_long_help().or(self.0.get_help());
         schema["title"] = self.0.to_string().into();

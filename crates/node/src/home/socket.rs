@@ -44,8 +44,10 @@ pub(super) fn find(home: &Path) -> PathBuf {
     let recorded = fs::read(home.join(RECORD))
         .ok()
         .filter(|path| path.len() <= SOCKET_PATH_BYTES_MAX);
+    // After a reboot, another user may have made a folder with the recorded name.
+    let is_safe = |folder: &Path| check_private(folder, home).is_ok();
     match recorded.map(|bytes| PathBuf::from(std::ffi::OsString::from_vec(bytes))) {
-        Some(path) if path.is_absolute() => path,
+        Some(path) if path.is_absolute() && path.parent().is_some_and(is_safe) => path,
         _ => home.join(SOCKET),
     }
 }
@@ -92,13 +94,17 @@ pub(super) fn runtime_folder() -> PathBuf {
         .unwrap_or_else(std::env::temp_dir)
 }
 
-/// Creates `folder`, or checks that it is a real folder, belongs to the owner of `home`, and is
-/// closed to others. The check is necessary because others can write to the folder above it.
+/// Creates `folder`, or checks the one that exists.
 fn require_private_folder(folder: &Path, home: &Path) -> io::Result<()> {
     match DirBuilder::new().mode(0o700).create(folder) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-        other => return other,
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => check_private(folder, home),
+        other => other,
     }
+}
+
+/// Checks that `folder` is a real folder, belongs to the owner of `home`, and is closed to others.
+/// That is necessary because others can write to the folder above it.
+fn check_private(folder: &Path, home: &Path) -> io::Result<()> {
     let metadata = fs::symlink_metadata(folder)?;
     let ours = metadata.is_dir() && metadata.uid() == fs::metadata(home)?.uid();
     if ours && metadata.permissions().mode() & 0o077 == 0 {
@@ -152,6 +158,8 @@ mod tests {
             fs::metadata(folder).expect("there").permissions().mode() & 0o777,
             0o700
         );
+        fs::set_permissions(folder, Permissions::from_mode(0o777)).expect("opened");
+        assert_ne!(find(&home), socket, "anybody could listen there now");
     }
 
     #[test]

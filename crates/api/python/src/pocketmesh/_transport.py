@@ -38,6 +38,9 @@ class Endpoint:
         try:
             # The daemon writes this file if the folder's path is too long for a socket.
             socket = os.fsdecode((folder / "api.path").read_bytes())
+            # After a reboot, another user may have made a folder with the recorded name.
+            if Path(socket).parent.lstat().st_uid != folder.stat().st_uid:
+                raise PermissionError(socket)
         except OSError:
             socket = str(folder / "api.sock")
         advice = f"start it with `pocketmesh daemon --data-dir {shlex.quote(str(folder))}`"

@@ -456,6 +456,12 @@ class Account(TypedDict):
     settled: Credits
 
 
+class Balance(TypedDict):
+    owed_by_us: Credits
+    owed_to_us: Credits
+    time: UnixTime
+
+
 class BidRow(TypedDict):
     lease_price: Price | None
     outcome: Finding
@@ -628,6 +634,15 @@ class OutputFile(TypedDict):
     path: str
 
 
+class PaymentSum(TypedDict):
+    amount: Credits
+    earned: bool
+    job: JobId | None
+    peer: PeerId
+    tasks: int
+    time: UnixTime
+
+
 class Peer(TypedDict):
     address: str
     agent: str | None
@@ -661,6 +676,14 @@ class Promise(TypedDict):
     window: int
 
 
+class ProofFile(TypedDict):
+    job: str
+    len: int
+    name: str
+    time: UnixTime
+    worker: PeerId
+
+
 class Quote(TypedDict):
     ask_above: Credits | None
     ceiling: Credits
@@ -676,6 +699,11 @@ class Reach(TypedDict):
     nat: Nat
     relayed: Relayed
     relays: list[PeerId]
+
+
+class RecentPayments(TypedDict):
+    balances: list[Balance]
+    items: list[PaymentSum]
 
 
 class Reduce(TypedDict):

@@ -74,6 +74,10 @@ generated:
 fuzz target *args:
     crates/fuzz/run "$@"
 
+# The speed of a mesh on this machine; `just bench compare` needs Ray: crates/bench/README.md.
+bench *args:
+    cargo run --release --locked -- bench "$@"
+
 # A gibibyte of text, counted on four peers: minutes, and some gigabytes of disk.
 large:
     cargo test --release --locked --workspace --test processes -- --ignored --nocapture a_gibibyte

@@ -1,6 +1,7 @@
 //! The command line, as clap parses it. Scripts rely on the names of commands and flags.
 
 mod admission;
+mod bench;
 mod blob;
 mod config;
 mod credit;
@@ -12,6 +13,7 @@ mod run;
 mod testnet;
 
 pub use admission::Admission;
+pub use bench::{Bench, BenchCommand, Compare, Load};
 pub use blob::Blob;
 use clap::{ArgAction, Args, Parser, Subcommand};
 pub use config::{Config, Key};
@@ -152,6 +154,8 @@ pub enum Command {
     Testnet(Testnet),
     /// Run a demonstration: real peers, a real job, a saboteur and a picture
     Demo(Demo),
+    /// Measure the speed of a mesh on this machine
+    Bench(Bench),
     /// Write the manual pages of all commands
     Man {
         /// The folder for them, e.g. ~/.local/share/man/man1

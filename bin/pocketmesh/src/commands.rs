@@ -1,6 +1,7 @@
 //! The commands: one file for each group.
 
 mod admission;
+mod bench;
 mod blob;
 mod bootstrap;
 mod config;
@@ -68,6 +69,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Upgrade(Upgrade::Check) => upgrade::check(&context),
         Command::Testnet(args) => testnet::run(&context, args).await,
         Command::Demo(args) => demo::run(&context, args).await,
+        Command::Bench(args) => bench::run(&context, args).await,
         Command::Man { dir } => man(&dir),
         Command::Completions { shell } => completions(shell),
     }

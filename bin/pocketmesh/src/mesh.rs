@@ -1,4 +1,4 @@
-//! A mesh of real processes on this machine, for `testnet` and `demo`.
+//! A mesh of real processes on this machine, for `testnet`, `demo` and `bench`.
 //!
 //! Each peer is this binary with a data folder of its own. All but the first know one address, that
 //! of the first, and find the others by themselves.
@@ -41,6 +41,7 @@ pub struct Plan {
     /// How each peer cheats; `None` for an honest one.
     roles: Vec<Option<Sabotage>>,
     dir: Option<PathBuf>,
+    settings: Vec<(&'static str, String)>,
 }
 
 impl Plan {
@@ -78,7 +79,14 @@ impl Plan {
                 .chain((0..saboteurs).map(|at| Some(kind(at))))
                 .collect(),
             dir,
+            settings: Vec::new(),
         })
+    }
+
+    /// Changes a setting of all peers, as `config set` does.
+    pub fn with_setting(mut self, key: &'static str, value: impl ToString) -> Self {
+        self.settings.push((key, value.to_string()));
+        self
     }
 }
 
@@ -127,7 +135,7 @@ impl Mesh {
     /// Starts the first peer, then all others at once. Returns when all of them listen.
     pub async fn start(plan: Plan) -> Result<Self, Error> {
         let folder = Folder::new(plan.dir)?;
-        let first = Child::start(folder.path(), 0, Role::default()).await?;
+        let first = Child::start(folder.path(), 0, Role::default(), &plan.settings).await?;
         let others = plan
             .roles
             .into_iter()
@@ -141,6 +149,7 @@ impl Mesh {
                         bootstrap: Some(first.address.clone()),
                         sabotage,
                     },
+                    &plan.settings,
                 )
             });
         let mut peers = try_join_all(others).await?;

@@ -52,6 +52,7 @@ const BLOBS: &str = "pocketmesh-blobs";
 const STORE: &str = "pocketmesh-store";
 const DEVICE: &str = "pocketmesh-device";
 const API: &str = "pocketmesh-api";
+const BENCH: &str = "pocketmesh-bench";
 const NODE: &str = "pocketmesh-node";
 
 const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
@@ -130,8 +131,13 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "pocketmesh",
-        may_import: &[TYPES, NODE, API],
-        why: "the command line uses `node` and `api` only",
+        may_import: &[TYPES, NODE, API, BENCH],
+        why: "the command line reaches the daemon through `node` and `api` only",
+    },
+    Rule {
+        package: BENCH,
+        may_import: &[],
+        why: "it measures the binary from outside, as a user would",
     },
     Rule {
         package: "pocketmesh-tidy",

@@ -19,7 +19,7 @@ pub struct Testnet {
 }
 
 /// How many peers of a mesh on this machine are saboteurs, and of which kind.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct Cheats {
     /// How many peers return wrong results [default: --sleepers plus --colluders; in `demo` at
     /// least 1]

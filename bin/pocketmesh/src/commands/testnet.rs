@@ -11,9 +11,9 @@ use serde_json::json;
 use std::time::Duration;
 
 /// A peer with more neighbours than this looks for no more.
-const NEIGHBOURS_ENOUGH: usize = 8;
+pub const NEIGHBOURS_ENOUGH: usize = 8;
 /// Peers on one machine connect within this time, or not at all.
-const MEET_WITHIN: Duration = Duration::from_secs(60);
+pub const MEET_WITHIN: Duration = Duration::from_secs(60);
 
 /// Runs the mesh until it is interrupted, then prints its accounts.
 pub async fn run(context: &Context, args: Testnet) -> Outcome {

@@ -61,7 +61,12 @@ struct Ready {
 
 impl Child {
     /// Starts peer number `index` with a data folder in `folder`, and waits until it listens.
-    pub async fn start(folder: &Path, index: usize, role: Role) -> Result<Self, Error> {
+    pub async fn start(
+        folder: &Path,
+        index: usize,
+        role: Role,
+        settings: &[(&str, String)],
+    ) -> Result<Self, Error> {
         let dir = folder.join(format!("peer-{index}"));
         if !Home::is_initialised(&dir) {
             Home::init(
@@ -70,6 +75,9 @@ impl Child {
                     network: Some(NETWORK.into()),
                 },
             )?;
+        }
+        for (key, value) in settings {
+            Home::open(&dir)?.change_setting(key, Some(value))?;
         }
         let log = folder.join(format!("peer-{index}.log"));
         let mut process = spawn(&dir, &log, &role).map_err(|error| failed(index, &error))?;

@@ -1,0 +1,21 @@
+//! The benchmarks behind `pocketmesh bench`. README.md describes the works and their figures.
+//!
+//! This crate sees a mesh from outside, as a user does: it starts `pocketmesh run`, and reads the
+//! result folder and `/proc`. It imports none of our crates, so it cannot turn off any check.
+
+pub mod compare;
+mod job;
+mod kernels;
+mod measure;
+mod meter;
+mod work;
+
+pub use job::References;
+pub use measure::Bench;
+pub use work::{Policy, Sizes, Work};
+
+/// The middle of sorted values, or `None` if there are none.
+fn median(sorted: &[f64]) -> Option<f64> {
+    let upper = sorted.get(sorted.len() / 2)?;
+    Some(upper.midpoint(sorted[(sorted.len() - 1) / 2]))
+}

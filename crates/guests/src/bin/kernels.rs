@@ -1,0 +1,31 @@
+//! `kernels noop | data | primes LOW HIGH | mandel INDEX`: the kernels of `crates/bench`, exactly
+//! as other systems run them. `noop` and `data` read standard input.
+
+#[path = "../../../bench/src/kernels.rs"]
+mod kernels;
+
+use std::error::Error;
+use std::io::{self, Read, Write};
+
+// Does not use our library, so that `rustc` alone can build it for GNU parallel.
+fn main() -> Result<(), Box<dyn Error>> {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let output = match args[..] {
+        ["noop"] => kernels::noop(&input()?),
+        ["data"] => kernels::data(input()?),
+        ["primes", low, high] => kernels::primes(low.parse()?, high.parse()?)
+            .to_le_bytes()
+            .into(),
+        ["mandel", index] => kernels::mandel(index.parse()?),
+        _ => return Err("usage: kernels noop | data | primes LOW HIGH | mandel INDEX".into()),
+    };
+    io::stdout().write_all(&output)?;
+    Ok(io::stdout().flush()?)
+}
+
+fn input() -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    io::stdin().read_to_end(&mut bytes)?;
+    Ok(bytes)
+}

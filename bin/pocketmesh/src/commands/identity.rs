@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use pocketmesh_node::Home;
-use pocketmesh_node::home::{OpenError, InitOptions, KeyError, Profile, Setting, Size};
+use pocketmesh_node::home::{InitOptions, KeyError, OpenError, Profile, Setting, Size};
 use serde_json::json;
 use std::path::Path;
 

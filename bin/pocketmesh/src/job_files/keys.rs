@@ -117,9 +117,11 @@ impl Key {
     }
 
     fn schema(&self) -> serde_json::Value {
-                let mut schema = match self.0.get_action() {
+        let mut schema = match self.0.get_action() {
             ArgAction::SetTrue => json!({ "type": "boolean" }),
-            ArgAction::Append => json!({ "type": "array", "items": { "type": ["string", "integer"] } }),
+            ArgAction::Append => {
+                json!({ "type": "array", "items": { "type": ["string", "integer"] } })
+            }
             _ => json!({ "type": ["string", "number"] }),
         };
         let help = self.0.get_long_help().or(self.0.get_help());

@@ -204,7 +204,17 @@ fn a_start_after_a_million_tasks() {
     let folder = Folder(net.home(2));
     net.ok(
         2,
-        &["run", &guest("noop"), "--detach", "--range", "0..1000000"],
+        &[
+            "run",
+            &guest("primes"),
+            "--detach",
+            "--range",
+            "0..1000000",
+            "--",
+            "{index}",
+            "2",
+            "1",
+        ],
     );
     poll(10 * LIMIT, "the job has ended", || {
         folder.newest()["state"] == "complete"

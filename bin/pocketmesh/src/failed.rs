@@ -11,7 +11,18 @@ const LINE_CHARS_MAX: usize = 1000;
 
 /// Describes the first `max` of these tasks, in lines for people.
 pub fn lines(failed: &[FailedTask], max: usize) -> Vec<String> {
-    let mut lines: Vec<_> = failed.iter().take(max).flat_map(described).collect();
+    let mut lines = Vec::new();
+    let mut before = Vec::new();
+    for task in failed.iter().take(max) {
+        let words = last_words(task);
+        if !words.is_empty() && words == before {
+            lines.push(heading(task) + "; the same message");
+        } else {
+            lines.push(heading(task));
+            lines.extend_from_slice(&words);
+        }
+        before = words;
+    }
     let more = failed.len().saturating_sub(max);
     if more > 0 {
         lines.push(format!("  and {more} more"));
@@ -19,13 +30,13 @@ pub fn lines(failed: &[FailedTask], max: usize) -> Vec<String> {
     lines
 }
 
-fn described(task: &FailedTask) -> Vec<String> {
+fn heading(task: &FailedTask) -> String {
     let input = task.input.as_ref().map(input_text).unwrap_or_default();
-    let mut lines = vec![format!(
-        "  task {}: {}{input}",
-        task.index,
-        one_line(&task.exit)
-    )];
+    format!("  task {}: {}{input}", task.index, one_line(&task.exit))
+}
+
+fn last_words(task: &FailedTask) -> Vec<String> {
+    let mut lines = Vec::new();
     let said: Vec<_> = task
         .stderr
         .lines()

@@ -127,7 +127,8 @@ pub fn nano_roughly(amount: Credits) -> String {
     match whole {
         0..10 => nano(amount),
         10..10_000 => grouped(whole),
-        10_000..10_000_000 => grouped(whole / 1_000) + "k",
+        10_000..1_000_000 => grouped(whole / 1_000) + "k",
+        1_000_000..10_000_000 => format!("{:.1}M", whole as f64 / 1e6),
         _ => grouped(whole / 1_000_000) + "M",
     }
 }
@@ -471,7 +472,7 @@ mod tests {
         let roughly = |amount: f64| nano_roughly(Credits((amount * 1e9) as u128));
         assert_eq!(
             [0.5, 340.7, 1_234_567.0, 1e9].map(roughly),
-            ["0.500", "340", "1,234k", "1,000M"]
+            ["0.500", "340", "1.2M", "1,000M"]
         );
     }
 }

@@ -5,6 +5,9 @@ use crate::quantity::{nano, nano_roughly};
 use pocketmesh_api::Spending;
 use pocketmesh_types::Credits;
 
+/// How long a typical core takes for a gigafuel. The default price assumes this.
+pub const TYPICAL_SECONDS: f64 = 1.0 / 3.0;
+
 /// The cost of everything that was accepted. `None` if nobody is owed anything.
 pub fn total(spending: &Spending) -> Option<String> {
     let Spending { owed, levels, .. } = spending;

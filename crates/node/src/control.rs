@@ -413,7 +413,7 @@ fn provide_reason(driver: &Driver, rules: &Rules) -> String {
     } else if let Some(pause) = &rules.paused {
         format!("paused: {}", pause.text)
     } else if leases == 0 {
-        "ready: no lease at present".into()
+        "ready: waiting for work".into()
     } else {
         format!("working under {}", count(leases as u64, "lease"))
     }

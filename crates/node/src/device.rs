@@ -181,7 +181,7 @@ impl Device {
         api::Rules {
             mode: self.state.mode(wall),
             until: self.state.mode_ends(wall),
-            paused: words::pause(verdict),
+            paused: words::pause(verdict, self.state.mode_ends(wall)),
             offline: verdict.is_offline,
             checks: words::checks(&self.state, wall),
             traffic_today: self.state.traffic(wall),

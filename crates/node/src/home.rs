@@ -123,6 +123,9 @@ pub enum EditError {
     NotThere(String),
     #[error("there is no setting `{0}`: `pocketmesh config list` shows all")]
     NoSetting(String),
+    /// A key lacks its section, or has the wrong one. These keys have the same name.
+    #[error("there is no such setting: write `{}`", .0.join("` or `"))]
+    Section(Vec<String>),
     /// A setting cannot have this value.
     #[error("{0}")]
     Value(String),
@@ -407,6 +410,10 @@ fn word(path: &Path) -> String {
 impl EditError {
     /// The error for a key that names no setting.
     pub fn no_setting(key: &str) -> Self {
+        let meant = manual::keys_named(key.rsplit('.').next().unwrap_or(key));
+        if !meant.is_empty() {
+            return Self::Section(meant);
+        }
         Self::NoSetting(key.chars().take(64).flat_map(char::escape_debug).collect())
     }
 }

@@ -216,7 +216,8 @@ pub fn of_quota(usage: &Usage) -> Finding {
         Size(usage.pinned_bytes),
         Size(usage.quota_bytes),
     );
-    let remedy = "fetch or remove results (`pocketmesh job list --wide`), or raise `quota`";
+    let remedy = "fetch or remove results (`pocketmesh job list --wide`), or allow more with \
+        `pocketmesh config set storage.quota SIZE`";
     Finding::new("quota_full", text, remedy)
 }
 

@@ -116,7 +116,8 @@ impl Budget {
         self.exceeds(self.quota - margin).then(|| {
             format!(
                 "the data folder has used up its quota of {}: no work is accepted or handed out; \
-                 raise `storage.quota`, or remove jobs (`pocketmesh job rm`) or files in `proofs`",
+                 allow more with `pocketmesh config set storage.quota SIZE`, or remove jobs \
+                 (`pocketmesh job rm`) or files in `proofs`",
                 Size(self.quota)
             )
         })

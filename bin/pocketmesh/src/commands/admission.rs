@@ -115,13 +115,14 @@ async fn requester(context: &Context, list: &List, name: &str) -> Result<PeerId,
 
 /// The first allowed name shuts out all others, and removing the last lets them in. So say it.
 fn meaning(section: Section, list: &List) -> String {
-    let [programs, requesters] = [list.programs.is_empty(), list.requesters.is_empty()]
-        .map(|is_empty| if is_empty { "all" } else { "only these" });
+    let allowed = match (list.requesters.is_empty(), list.programs.is_empty()) {
+        (true, true) => "works for everybody who is not denied",
+        (false, true) => "works only for these requesters",
+        (true, false) => "runs only these programs",
+        (false, false) => "runs only these programs, and only for these requesters",
+    };
     match section {
-        Section::Allow => format!(
-            "outside your fleet, this device runs {programs} programs for {requesters} requesters, \
-             unless they are denied"
-        ),
+        Section::Allow => format!("outside your fleet, this device {allowed}"),
         Section::Deny if *list == List::default() => "nothing is denied".into(),
         Section::Deny => "outside your fleet, this device works for none of these".into(),
     }

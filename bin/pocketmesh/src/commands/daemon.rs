@@ -2,6 +2,7 @@
 
 mod folder;
 
+use super::status::reach;
 use crate::cli::Daemon;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
@@ -155,12 +156,12 @@ fn announce(context: &Context, ready: &Ready) {
         let example = ready
             .addresses
             .iter()
-            .find(|address| !address.contains("/127.") && !address.contains("/::1/"))
+            .find(|address| !reach::is_loopback(address))
             .or(ready.addresses.first());
         let join = example.map(|address| {
             format!("\nothers can join with\n  pocketmesh daemon --bootstrap {address}")
         });
-        let listens = ready.addresses.join("\n  ");
+        let listens = reach::addresses(context, &ready.addresses).join("\n  ");
         output::text(format!(
             "peer {}\nlistens on\n  {listens}{}",
             ready.peer,
@@ -198,6 +199,7 @@ fn log(context: &Context, home: &Home) -> Result<(), Error> {
     let to_file = fmt::layer().with_ansi(false).with_writer(file);
     let to_stderr = fmt::layer()
         .with_ansi(is_coloured)
+        .with_target(context.verbose > 0 || std::env::var_os(EnvFilter::DEFAULT_ENV).is_some())
         .with_writer(std::io::stderr);
     let logging = tracing_subscriber::registry()
         .with(filter)

@@ -13,7 +13,7 @@ use super::provide::sentence;
 use super::status::{DOUBLE, wrong_clock};
 use crate::context::Context;
 use crate::exit::{Exit, Outcome};
-use crate::output;
+use crate::{output, quantity};
 use finding::{Finding, Verdict};
 use pocketmesh_api::{ClientError, Status};
 use pocketmesh_node::home::OpenError;
@@ -53,13 +53,39 @@ pub async fn run(context: &Context) -> Outcome {
             findings: &findings,
         })?;
     } else {
-        output::page(findings.iter().map(Finding::to_string).collect::<String>())?;
+        let shown = findings.iter().filter(|finding| {
+            context.verbose > 0 || finding.verdict != Verdict::Ok || !seals::is_feature(finding)
+        });
+        let lines: String = shown.map(Finding::to_string).collect();
+        output::page(format!("{lines}\n{}", conclusion(&findings)))?;
     }
     Ok(if healthy {
         Exit::Complete
     } else {
         Exit::Failed
     })
+}
+
+/// The last line, which points at the finding that matters most.
+fn conclusion(findings: &[Finding]) -> String {
+    let with = |verdict| {
+        findings
+            .iter()
+            .filter(move |finding| finding.verdict == verdict)
+    };
+    if let Some(failure) = with(Verdict::Fails).next() {
+        return format!("this device cannot work: see \"{}\"", failure.what);
+    }
+    if with(Verdict::Lacks).any(|finding| finding.what == rules::WHAT) {
+        return format!("sharing is paused: see \"{}\"", rules::WHAT);
+    }
+    match with(Verdict::Lacks).count() as u64 {
+        0 => "all is well".into(),
+        warnings => format!(
+            "nothing fails, but see {} above",
+            quantity::count(warnings, "warning")
+        ),
+    }
 }
 
 fn folder(context: &Context, home: &Result<Home, OpenError>) -> Finding {

@@ -80,7 +80,7 @@ fn welcome(context: &Context, home: &Home, peer: &str, settings: &[Setting]) -> 
     )
 }
 
-/// What a profile has set, one setting per line.
+/// What a profile has set. Each setting is below its meaning: a phone has no room for two columns.
 fn profile_lines(settings: &[Setting]) -> String {
     if settings.is_empty() {
         return String::new();
@@ -92,7 +92,7 @@ fn profile_lines(settings: &[Setting]) -> String {
                  key,
                  value,
                  meaning,
-             }| format!("    {meaning:<34} {key} = {value}\n"),
+             }| format!("    {meaning}:\n      {key} = {value}\n"),
         )
         .collect();
     format!("\n  the profile has set:\n{lines}\n")

@@ -150,7 +150,8 @@ async fn fetch(context: &Context, job: &str, folder: Option<FreshFolder>) -> Out
             run::command(context, "job watch", &id)
         )));
     }
-    run::fetch(context, &client, &id, which, folder).await
+    let told = run::forecast::Forecast::default();
+    run::fetch(context, &client, &id, which, folder, &told).await
 }
 
 async fn stop(context: &Context, job: &str) -> Outcome {

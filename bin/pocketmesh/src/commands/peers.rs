@@ -80,15 +80,15 @@ fn table(peers: &[Peer]) -> Table {
         "peer",
         ">rtt",
         ">since",
-        "",
+        "dialled by",
         "found through",
         "address",
         "software",
     ]);
     for peer in peers {
         let direction = match peer.direction {
-            Direction::Inbound => "in",
-            Direction::Outbound => "out",
+            Direction::Inbound => "it",
+            Direction::Outbound => "us",
         };
         table.row([
             table::peer(&peer.peer),

@@ -58,21 +58,48 @@ fn text(
         if !provide.reason.ends_with(&cause.finding.text) {
             rows.push(("why", sentence(cause)));
         }
-        rows.push(("", cause.finding.remedy.clone()));
+        rows.push(("next", cause.finding.remedy.clone()));
     }
-    let until = rules
-        .until
-        .map(|until| format!(", until {} UTC", quantity::utc(until)));
-    rows.push((
-        "mode",
-        format!("{}{}", rules.mode.name(), until.unwrap_or_default()),
-    ));
+    rows.push(("mode", mode(rules)));
     rows.extend(rules.offline.then(|| ("network", OFFLINE.into())));
-    rows.extend(rules.checks.iter().map(|check| ("rule", rule(check))));
+    let blocking = rules
+        .paused
+        .as_ref()
+        .and_then(|pause| setting_behind(&pause.code));
+    for check in &rules.checks {
+        let blocks = blocking == Some(check.setting.as_str());
+        rows.push((if blocks { "BLOCKS" } else { "rule" }, rule(check)));
+    }
     rows.extend(ignored_settings(rules).map(|text| ("settings", text)));
     rows.iter()
         .map(|(name, text)| format!("{name:<10} {}\n", one_line(text)))
         .collect()
+}
+
+fn mode(rules: &Rules) -> String {
+    match (rules.mode, rules.until.map(quantity::utc)) {
+        (Mode::Never, Some(end)) => format!("paused until {end} UTC"),
+        (mode, Some(end)) => format!("{}, until {end} UTC", mode.name()),
+        (mode, None) => mode.name().into(),
+    }
+}
+
+/// The rule that causes a pause with this code: specs/reasons.md §3.
+fn setting_behind(code: &str) -> Option<&'static str> {
+    Some(match code {
+        "daily_limit" => "daily_xfer_limit",
+        "metered" | "network_unknown" => "network_wifi_only",
+        "battery_hot" => "battery_max_temperature",
+        "cpu_hot" => "cpu_max_temperature",
+        "on_battery" | "power_unknown" => "run_on_batteries",
+        "battery_low" => "battery_charge_min_pct",
+        "hours" => "start_hour",
+        "exclusive_app" => "exclusive_apps",
+        "user_active" => "run_if_user_active",
+        "cpu_busy" => "suspend_cpu_usage",
+        "memory_pressure" => "suspend_memory_pressure",
+        _ => return None,
+    })
 }
 
 /// One reason why the device earns what it does, with its count and its code.
@@ -86,11 +113,14 @@ pub fn sentence(Cause { finding, offers }: &Cause) -> String {
 
 /// A rule and its current value.
 pub fn rule(check: &RuleCheck) -> String {
-    format!(
-        "{} (now: {})",
-        check.rule,
-        check.now.as_deref().unwrap_or("unknown")
-    )
+    let rule = &check.rule;
+    match (&check.now, check.setting.as_str()) {
+        (Some(now), _) => format!("{rule} (now: {now})"),
+        (None, "network_wifi_only" | "run_on_batteries") => {
+            format!("\"{rule}\" counts as broken: no sensor can check it")
+        }
+        (None, _) => format!("\"{rule}\" is not enforced: no sensor can check it"),
+    }
 }
 
 /// Why changes to the configuration are not in force, if any are not.

@@ -18,6 +18,7 @@ use crate::fresh_folder::FreshFolder;
 use crate::terminal::one_line;
 use crate::{failed, job_files, output, quantity, result_folder, wait};
 use clap::CommandFactory;
+use forecast::Forecast;
 pub use plan::Plan;
 use pocketmesh_api::{Client, ClientError, JobState, Report, ResultScope, Submitted};
 use pocketmesh_types::{JobId, text::quoted};
@@ -147,7 +148,7 @@ async fn finish(
     which: ResultScope,
     folder: Option<FreshFolder>,
 ) -> Outcome {
-    let last = follow::follow(context, client, id, which).await?;
+    let (last, told) = follow::follow(context, client, id, which).await?;
     if last.state == JobState::Failed {
         let get = command(context, "job get", id);
         let advice = format!("`{get} -o DIR` fetches the outputs of the tasks, unmerged");
@@ -166,19 +167,20 @@ async fn finish(
         .map_or(0, |end| end.0.saturating_sub(last.created.0));
     let took = context.started.elapsed().max(Duration::from_millis(lasted));
     context.note(ending::done(&last, took));
-    fetch(context, client, id, which, folder).await
+    fetch(context, client, id, which, folder, &told).await
 }
 
 /// Fetches a job's result and prints it or writes it to `folder`. The exit code says whether the
-/// result is complete and final.
+/// result is complete and final. What the person was `told` is not repeated.
 pub async fn fetch(
     context: &Context,
     client: &Client,
     id: &str,
     which: ResultScope,
     folder: Option<FreshFolder>,
+    told: &Forecast,
 ) -> Outcome {
-    let error = match show(context, client, id, which, folder).await {
+    let error = match show(context, client, id, which, folder, told).await {
         Ok(exit) => return Ok(exit),
         Err(error) => error,
     };
@@ -199,6 +201,7 @@ async fn show(
     id: &str,
     which: ResultScope,
     folder: Option<FreshFolder>,
+    told: &Forecast,
 ) -> Outcome {
     let activity = Activity::new(context, &[]);
     activity.show("fetching the result");
@@ -209,7 +212,9 @@ async fn show(
     };
     drop(activity);
     for line in ending::quality(&report.promise, report.cost.refuted, &report.spending) {
-        context.note(line);
+        if !told.has_said(&line) {
+            context.note(line);
+        }
     }
     match (&dir, context.json) {
         (_, true) => output::json(&report)?,

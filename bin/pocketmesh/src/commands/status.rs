@@ -17,12 +17,12 @@ pub async fn show(context: &Context) -> Outcome {
     if context.json {
         output::json(&status)?;
     } else {
-        output::page(text(&status))?;
+        output::page(text(context, &status))?;
     }
     Ok(Exit::Complete)
 }
 
-fn text(status: &Status) -> String {
+fn text(context: &Context, status: &Status) -> String {
     let Status {
         provide,
         offers,
@@ -31,11 +31,7 @@ fn text(status: &Status) -> String {
         storage,
         ..
     } = status;
-    let addresses: Vec<_> = status
-        .addresses
-        .iter()
-        .map(|address| one_line(address))
-        .collect();
+    let addresses = reach::addresses(context, &status.addresses);
     format!(
         "peer       {}\n\
          network    {}\n\

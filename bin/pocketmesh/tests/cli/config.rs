@@ -12,7 +12,8 @@ fn an_invalid_change_leaves_the_file_as_it_was() {
     let read = || fs::read_to_string(place.home().join("config.toml")).unwrap();
     let before = read();
     for [key, value, advice] in [
-        ["cores", "2", "config list"],
+        ["kernels", "2", "config list"],
+        ["cores", "2", "`jobs.cores` or `provide.cores`"],
         ["provide.cores", "0", "use 1 to 1024"],
         ["provide.cores", "1\nprice = 5", "such as `2`"],
         ["provide.memory", "lots", "is not a size"],

@@ -98,9 +98,15 @@ fn a_phone_without_its_sensors_is_told_what_to_install() {
         .output()
         .unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
-    for part in ["sharing is paused", "on Wi-Fi", "pkg install termux-api"] {
+    for part in [
+        "sharing is paused: see",
+        "on Wi-Fi",
+        "pkg install termux-api",
+        "config set rules.network_wifi_only false",
+    ] {
         assert!(text.contains(part), "{text}");
     }
+    assert!(!text.contains("ok     seal:"), "{text}");
 }
 
 #[test]
@@ -112,6 +118,7 @@ fn too_many_cores_and_a_price_that_nobody_pays_get_a_remedy() {
         place.run(&["config", "set", key, "1024"]).succeeds();
     }
     let said = place.run(&["doctor"]).stdout;
+    assert!(said.contains("most jobs pay at most"), "{said}");
     for key in keys {
         assert!(said.contains(&format!("config set {key}")), "{said}");
     }

@@ -87,7 +87,7 @@ fn sources_are_joined_into_standard_input() {
     let counts: Vec<_> = ended.succeeds().split_whitespace().collect();
     assert_eq!(counts, ["1", "a", "2", "b"]);
     for part in [
-        "exit     exit code 0\n",
+        "ended    exit code 0\n",
         "digest   ",
         "fuel     ",
         "profile  ",

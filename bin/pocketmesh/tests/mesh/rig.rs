@@ -310,16 +310,14 @@ impl Testnet {
 pub fn log_of_a_lone_daemon() -> String {
     let _turn = Testnet::turn();
     let folder = tempfile::tempdir().expect("a folder");
-    let log = folder.path().join("log");
+    let log = folder.path().join("peer/daemon.log");
     let at = |args: &[&str]| {
         let mut command = command();
         command.arg("--data-dir").arg(folder.path().join("peer"));
         command.args(args).env_remove("RUST_LOG");
         command
     };
-    let mut daemon = at(&DAEMON);
-    daemon.stderr(fs::File::create(&log).expect("a log"));
-    let _daemon = Testnet::started(daemon);
+    let _daemon = Testnet::started(at(&DAEMON));
     poll(LIMIT, "the daemon has run for two seconds", || {
         let output = at(&["--json", "status"]).output().expect("it runs");
         let status: Value = serde_json::from_slice(&output.stdout).expect("JSON");

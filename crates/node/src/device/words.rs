@@ -4,9 +4,14 @@ use pocketmesh_api::{Finding, RuleCheck};
 use pocketmesh_device::{Readings, Reason, Rules, State, Verdict};
 use pocketmesh_types::{UnixTime, size::Size, text::span};
 
-/// Explains why the device accepts no work, if that is so.
-pub fn pause(verdict: Verdict) -> Option<Finding> {
+/// Explains why the device accepts no work, if that is so. `mode_ends` is the end of a temporary
+/// mode.
+pub fn pause(verdict: Verdict, mode_ends: Option<UnixTime>) -> Option<Finding> {
     let mut finding = of_rule(verdict.pause?);
+    if verdict.pause == Some(Reason::Never) && mode_ends.is_some() {
+        finding.text = "you have asked for a break".into();
+        finding.remedy = "wait, or end it now with `pocketmesh provide auto`".into();
+    }
     if verdict.is_ending {
         finding.remedy = "that has just changed: wait a minute".into();
     }
@@ -41,24 +46,45 @@ fn text(reason: Reason) -> &'static str {
 fn remedy(reason: Reason) -> &'static str {
     match reason {
         Reason::Never | Reason::Finish => "`pocketmesh provide auto` switches sharing on again",
-        Reason::DailyLimit => "wait until midnight, or raise `daily_xfer_limit` in [rules]",
-        Reason::Metered => "connect to Wi-Fi, or set `network_wifi_only = false` in [rules]",
+        Reason::DailyLimit => {
+            "wait until midnight, or allow more with \
+             `pocketmesh config set rules.daily_xfer_limit SIZE`"
+        }
+        Reason::Metered => {
+            "connect to Wi-Fi, or run `pocketmesh config set rules.network_wifi_only false`"
+        }
         Reason::NetworkUnknown => {
             "on a phone, install the app Termux:API and run `pkg install termux-api`; a computer \
-             needs NetworkManager; or set `network_wifi_only = false` in [rules]"
+             needs NetworkManager; or run `pocketmesh config set rules.network_wifi_only false`"
         }
         Reason::BatteryHot | Reason::CpuHot => "let it cool down to 3 °C below your limit",
-        Reason::OnBattery => "plug it in, or set `run_on_batteries = true` in [rules]",
-        Reason::PowerUnknown => {
-            "on a phone, install the app Termux:API and run `pkg install termux-api`; or set \
-             `run_on_batteries = true` in [rules]"
+        Reason::OnBattery => {
+            "plug it in, or run `pocketmesh config set rules.run_on_batteries true`"
         }
-        Reason::BatteryLow => "let it charge, or lower `battery_charge_min_pct` in [rules]",
-        Reason::Hours => "wait, or change `start_hour`, `end_hour` or `day_prefs` in [rules]",
-        Reason::ExclusiveApp => "close it, or remove it from `exclusive_apps` in [rules]",
-        Reason::UserActive => "leave it alone, or set `run_if_user_active = true` in [rules]",
-        Reason::CpuBusy => "wait for them, or raise `suspend_cpu_usage` in [rules]",
-        Reason::MemoryPressure => "close some programs, or lower `memory` in [provide]",
+        Reason::PowerUnknown => {
+            "on a phone, install the app Termux:API and run `pkg install termux-api`; or run \
+             `pocketmesh config set rules.run_on_batteries true`"
+        }
+        Reason::BatteryLow => {
+            "let it charge, or require less with \
+             `pocketmesh config set rules.battery_charge_min_pct PERCENT`"
+        }
+        Reason::Hours => {
+            "wait, or change `start_hour`, `end_hour` or `day_prefs` with `pocketmesh config edit`"
+        }
+        Reason::ExclusiveApp => {
+            "close it, or remove it from `exclusive_apps` with `pocketmesh config edit`"
+        }
+        Reason::UserActive => {
+            "leave it alone, or run `pocketmesh config set rules.run_if_user_active true`"
+        }
+        Reason::CpuBusy => {
+            "wait for them, or allow more with \
+             `pocketmesh config set rules.suspend_cpu_usage PERCENT`"
+        }
+        Reason::MemoryPressure => {
+            "close some programs, or share less with `pocketmesh config set provide.memory SIZE`"
+        }
     }
 }
 
@@ -116,7 +142,15 @@ impl Checks {
             let minutes = readings.local_minutes(wall);
             let zone = readings.utc_offset.map_or(" UTC", |_| "");
             let now = format!("{:02}:{:02}{zone}", minutes / 60 % 24, minutes % 60);
-            self.add("start_hour", "only in your hours", Some(now));
+            let mut rule = match (rules.start_hour, rules.end_hour) {
+                (start, end) if start == end => "at any hour".into(),
+                (24, 0) => "at no hour".into(),
+                (start, end) => format!("only from {start:02}:00 to {end:02}:00"),
+            };
+            if !rules.day_prefs.is_empty() {
+                rule += ", except on the days in `day_prefs`";
+            }
+            self.add("start_hour", rule, Some(now));
         }
         if !rules.run_if_user_active {
             let rule = format!("only when unused for {}", span(rules.idle_time_to_run.0));
@@ -163,7 +197,7 @@ impl Checks {
                 "mobile data or metered",
                 "Wi-Fi or cable",
             );
-            self.add("network_wifi_only", "no mobile data", now);
+            self.add("network_wifi_only", "only on Wi-Fi or cable", now);
         }
         if let Some(limit) = rules.daily_xfer_limit {
             let rule = format!("at most {limit} of data a day");

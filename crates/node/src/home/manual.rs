@@ -49,6 +49,12 @@ impl Home {
     }
 }
 
+/// The whole keys of the settings with this name.
+pub(super) fn keys_named(name: &str) -> Vec<String> {
+    let named = MANUAL.iter().filter(|entry| entry.name == name);
+    named.map(Entry::key).collect()
+}
+
 /// The text of a configuration after a change, if it is still valid.
 fn changed(file: &Document<String>, key: &str, value: Option<&str>) -> Result<String, EditError> {
     let entry = MANUAL.iter().find(|entry| entry.key() == key);

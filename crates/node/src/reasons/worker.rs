@@ -22,7 +22,7 @@ impl State {
             Self::Disabled => (
                 "disabled",
                 "sharing is switched off in the configuration",
-                "set `enabled = true` in [provide]",
+                "run `pocketmesh config set provide.enabled true`",
             ),
             Self::NoPeers => ("no_peers", "no peer is connected", CONNECT),
             Self::Working => ("working", "this device has work from others", NOTHING),
@@ -49,7 +49,7 @@ pub(crate) fn of_fate(fate: Fate) -> Finding {
         Fate::Ranked(Standing::Won) => ("this device won a lease", NOTHING),
         Fate::Ranked(Standing::TooDear) => (
             "this device bid, but others deliver for less",
-            "lower `price` in [provide]",
+            "ask less with `pocketmesh config set provide.price PRICE`",
         ),
         Fate::Ranked(Standing::NotDrawn) => (
             "this device bid, but the seats were drawn for others",
@@ -57,7 +57,7 @@ pub(crate) fn of_fate(fate: Fate) -> Finding {
         ),
         Fate::Ranked(Standing::AboveCeiling) => (
             "this device bid more than the job pays",
-            "lower `price` in [provide]",
+            "ask less with `pocketmesh config set provide.price PRICE`",
         ),
         Fate::Ranked(Standing::Late) => ("the bid arrived after the auction had closed", NOTHING),
         Fate::Ranked(Standing::SamePrefix) => (
@@ -79,7 +79,7 @@ pub(crate) fn of_fate(fate: Fate) -> Finding {
         ),
         Fate::NoRoom => (
             "this device won, but had no room for the program or its files",
-            "raise `quota` in [storage]",
+            "allow more with `pocketmesh config set storage.quota SIZE`",
         ),
         Fate::NoProgram => (
             "this device won, but could not fetch or compile the program",
@@ -114,7 +114,7 @@ pub fn of_refusal(reason: NoBidReason) -> Finding {
         ),
         NoBidReason::DiskFull => (
             "this device ran out of disk space",
-            "free some space, or lower `keep_free` in [storage]",
+            "free some space, or reserve less with `pocketmesh config set storage.keep_free SIZE`",
         ),
         NoBidReason::JournalFailed => (
             "this device's journal has failed, so nobody could pay it",
@@ -126,19 +126,19 @@ pub fn of_refusal(reason: NoBidReason) -> Finding {
         ),
         NoBidReason::PriceTooLow => (
             "the job paid less for fuel than this device asks",
-            "lower `price` in [provide]",
+            "ask less with `pocketmesh config set provide.price PRICE`",
         ),
         NoBidReason::BytesPriceTooLow => (
             "the job paid less for data than this device asks",
-            "lower `floor_per_gib` in [provide]",
+            "ask less with `pocketmesh config set provide.floor_per_gib PRICE`",
         ),
         NoBidReason::MemoryTooLarge => (
             "a task could use more memory than it gets here",
-            "raise `memory` or lower `cores` in [provide]",
+            "share fewer cores, or more memory with `pocketmesh config set provide.memory SIZE`",
         ),
         NoBidReason::TimeTooLong => (
             "a stranger's task could take longer than you allow",
-            "raise `max_task_time` in [provide]",
+            "allow more with `pocketmesh config set provide.max_task_time TIME`",
         ),
         NoBidReason::Expired => (
             "the offer was out of date by this device's clock",
@@ -146,7 +146,7 @@ pub fn of_refusal(reason: NoBidReason) -> Finding {
         ),
         NoBidReason::NoCredit => (
             "the requester has no credit left here",
-            "set `unpaid` in [provide] to `idle`",
+            "run `pocketmesh config set provide.unpaid idle`",
         ),
         NoBidReason::Unjust => (
             "the requester has rejected a correct result of this device",

@@ -67,7 +67,7 @@ impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verdict = match self.verdict {
             Verdict::Ok => style("ok").green(),
-            Verdict::Lacks => style("lacks").yellow(),
+            Verdict::Lacks => style("warn").yellow(),
             Verdict::Fails => style("FAILS").red().bold(),
         };
         writeln!(
@@ -98,7 +98,7 @@ mod tests {
         assert_eq!(
             lacking.to_string(),
             format!(
-                "lacks  daemon              not running\n{:27}start it\n",
+                "warn   daemon              not running\n{:27}start it\n",
                 ""
             )
         );

@@ -47,8 +47,9 @@ pub fn disk(dir: &Path, storage: &Storage) -> Finding {
         }
     };
     if let Some(shortage) = room.shortage(false) {
-        return Finding::fails(what, shortage)
-            .remedy("free some space, or lower `keep_free` in [storage]");
+        return Finding::fails(what, shortage).remedy(
+            "free some space, or reserve less with `pocketmesh config set storage.keep_free SIZE`",
+        );
     }
     let free = Size(room.free);
     let quota = storage.quota;
@@ -57,8 +58,10 @@ pub fn disk(dir: &Path, storage: &Storage) -> Finding {
         Size(room.keep_free)
     );
     match room.free - room.keep_free {
-        usable if usable < quota.0 => Finding::lacks(what, shown)
-            .remedy("the quota does not fit: free some space, or lower `quota` in [storage]"),
+        usable if usable < quota.0 => Finding::lacks(what, shown).remedy(
+            "the quota does not fit: free some space, or lower it with \
+                `pocketmesh config set storage.quota SIZE`",
+        ),
         _ => Finding::ok(what, shown),
     }
 }
@@ -68,7 +71,7 @@ pub fn sharing(provide: &Provide) -> Vec<Finding> {
     if !provide.enabled {
         return vec![Finding::ok(
             "cores, memory",
-            "not shared: `enabled = false` in [provide]",
+            "not shared: `pocketmesh config set provide.enabled true` shares them",
         )];
     }
     let cores = provide.cores();

@@ -25,9 +25,9 @@ pub fn findings(sandbox: Sandbox, platform: Platform) -> Vec<Finding> {
 /// The duty cycle needs a process to stop, and the clock of that process.
 fn cpu_share(sandbox: Sandbox) -> Option<Finding> {
     let remedy = if cfg!(not(any(target_os = "linux", target_os = "android"))) {
-        "share fewer cores: `cores` in [provide]"
+        "share fewer cores with `pocketmesh config set provide.cores N`"
     } else if sandbox.executor == SandboxExecutor::InProcess {
-        "set `executor = \"sealed\"` in [sandbox]"
+        "run `pocketmesh config set sandbox.executor sealed`"
     } else {
         return None;
     };

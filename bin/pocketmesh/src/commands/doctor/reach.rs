@@ -7,6 +7,10 @@ use pocketmesh_types::Nat;
 
 /// Says what stands between this device and the internet, and which relays help.
 pub fn check(status: &Status) -> Vec<Finding> {
+    // The check of the rules has said that already.
+    if status.rules.offline {
+        return Vec::new();
+    }
     let nat = status.reach.nat;
     let mut findings = vec![Finding::ok("connection", reach::nat(nat))];
     let first = status.addresses.first();

@@ -6,6 +6,9 @@ use crate::context::Context;
 use pocketmesh_node::{Home, inspect_rules};
 use pocketmesh_types::mode::Mode;
 
+/// The name of the finding that says whether the rules allow sharing.
+pub const WHAT: &str = "your rules";
+
 /// Asks the daemon, or reads the sensors here if none runs.
 pub async fn check(context: &Context, home: Option<&Home>) -> Vec<Finding> {
     let rules = match (context.client().rules().await, home) {
@@ -14,12 +17,11 @@ pub async fn check(context: &Context, home: Option<&Home>) -> Vec<Finding> {
         (Err(_), None) => return Vec::new(),
     };
     let mut findings = vec![match &rules.paused {
-        Some(pause) => Finding::lacks("your rules", format!("sharing is paused: {}", pause.text))
-            .remedy(&pause.remedy),
-        None if rules.mode == Mode::Always => {
-            Finding::ok("your rules", "`provide always` overrides them")
+        Some(pause) => {
+            Finding::lacks(WHAT, format!("sharing is paused: {}", pause.text)).remedy(&pause.remedy)
         }
-        None => Finding::ok("your rules", "they allow sharing now"),
+        None if rules.mode == Mode::Always => Finding::ok(WHAT, "`provide always` overrides them"),
+        None => Finding::ok(WHAT, "they allow sharing now"),
     }];
     findings.extend(rules.offline.then(|| Finding::lacks("connection", OFFLINE)));
     let all_hold = rules.paused.is_none() && rules.mode == Mode::Auto;

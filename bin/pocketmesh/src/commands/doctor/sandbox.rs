@@ -2,6 +2,7 @@
 
 use super::finding::Finding;
 use super::{platform, seals};
+use crate::spending::TYPICAL_SECONDS;
 use pocketmesh_node::DEFAULT_CEILING;
 use pocketmesh_node::home::{Provide, Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_node::local::{self, LocalTask};
@@ -15,8 +16,6 @@ const SMALLEST: &[u8] = b"\0asm\x01\0\0\0\x01\x04\x01\x60\0\0\x03\x02\x01\0\
 /// A benchmark and its arguments: about 150 million units of fuel.
 const BENCHMARK: &[u8] = include_bytes!("../../../../../crates/guests/wasm/mandelbrot.wasm");
 const BENCHMARK_ARGS: [&str; 3] = ["2", "1024", "16"];
-/// The default price assumes a core that burns a gigafuel in a third of a second.
-const TYPICAL_SECONDS: f64 = 1.0 / 3.0;
 
 /// Runs two programs as the daemon would, and reports how they are sealed and what their work is
 /// worth.
@@ -40,7 +39,8 @@ fn seal(sandbox: Sandbox) -> Vec<Finding> {
         let text = "programs run inside the daemon: a flaw in the WebAssembly engine would expose \
                     its key and your files";
         return vec![
-            Finding::lacks("seal", text).remedy("set `executor = \"sealed\"` in [sandbox]"),
+            Finding::lacks("seal", text)
+                .remedy("run `pocketmesh config set sandbox.executor sealed`"),
         ];
     }
     match local::seal(sandbox) {
@@ -72,15 +72,14 @@ fn speed(sandbox: Sandbox, price: Price) -> Finding {
                 return Finding::lacks("price", text)
                     .remedy(format!("run `pocketmesh config set provide.price {lower}`"));
             }
-            Finding::ok(
-                "price",
-                format!(
-                    "{} nano-credits per gigafuel, which takes {seconds:.2} s here now; \
-                     {suggested} would earn as much per hour as the default does on a typical \
-                     core: set `price` in [provide]",
-                    price.0,
-                ),
-            )
+            let text = format!(
+                "you ask {} nano-credits for a gigafuel, which is {seconds:.2} s of work here",
+                price.0
+            );
+            Finding::ok("price", text).remedy(format!(
+                "to ask the usual price per hour, run \
+                 `pocketmesh config set provide.price {suggested}`"
+            ))
         }
         Ok(ran) => Finding::lacks(
             "price",

@@ -35,6 +35,11 @@ pub fn findings(seal: &Seal) -> Vec<Finding> {
     findings
 }
 
+/// Whether this is the finding for a single feature.
+pub fn is_feature(finding: &Finding) -> bool {
+    finding.what.starts_with("seal: ")
+}
+
 fn landlock(seal: &Seal) -> Feature {
     Feature {
         what: "seal: landlock",
@@ -111,7 +116,7 @@ fn features(seal: &Seal) -> Vec<Feature> {
             seal.idle_priority,
             "other people's tasks get only processor time that nothing else needs",
             "other people's tasks compete with your own programs",
-            "share fewer cores: `cores` in [provide]",
+            "share fewer cores with `pocketmesh config set provide.cores N`",
         ),
         feature(
             "seal: lifeline",

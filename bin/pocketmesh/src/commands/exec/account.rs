@@ -107,7 +107,7 @@ impl Account {
             .map(|pace| format!(", {pace:.2} ns per unit of fuel"))
             .unwrap_or_default();
         format!(
-            "exit     {}{}\n\
+            "ended    {}{}\n\
              digest   {}\n\
              fuel     {}\n\
              time     {}{pace}; {} to prepare the program\n\

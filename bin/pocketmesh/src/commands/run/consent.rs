@@ -5,9 +5,10 @@ use super::row;
 use crate::activity::Activity;
 use crate::context::Context;
 use crate::exit::Error;
-use crate::quantity::{count, millis, nano_roughly};
+use crate::quantity::{count, grouped, millis, nano_roughly};
+use crate::spending::TYPICAL_SECONDS;
 use crate::{output, trust};
-use pocketmesh_api::{Quote, SubmitJob};
+use pocketmesh_api::{CheckedBy, Quote, SubmitJob};
 use pocketmesh_types::Auditors;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
@@ -84,20 +85,25 @@ fn terms(job: &SubmitJob, quote: &Quote) -> String {
         && quote.promise.auditors == Some(Auditors::Own)
     {
         "this device expects to repeat every task of a stranger".into()
-    } else {
+    } else if quote.promise.regime == CheckedBy::Replicas {
         format!("errors of strangers: {}", trust::errors(&quote.promise))
-    };
-    let remark = if job.budget == Some(quote.ceiling) {
-        "your budget"
     } else {
-        "usually far less"
+        let errors = trust::errors(&quote.promise);
+        format!("if the job is too large for this device to check, errors are {errors}")
     };
     let ceiling = nano_roughly(quote.ceiling);
+    let total = if job.budget == Some(quote.ceiling) {
+        format!("at most {ceiling} in all, your budget")
+    } else {
+        format!("{ceiling} in all only if every task uses its whole fuel and output limits")
+    };
+    let rate = grouped((quote.max_price.0 as f64 / TYPICAL_SECONDS).round() as u64);
     [
         row(
             "price",
-            format!("{free}at worst {ceiling} nano-credits, {remark}"),
+            format!("{free}up to about {rate} nano-credits per processor second"),
         ),
+        row("", total),
         row(
             "data",
             "workers can read the program, its input and its results",

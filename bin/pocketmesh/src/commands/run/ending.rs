@@ -18,6 +18,10 @@ pub fn done(job: &JobSummary, took: Duration) -> String {
         tasks
     };
     text += &format!(" in {}", quantity::span(took));
+    let have_all_failed = job.failed_tasks == job.tasks;
+    if job.failed_tasks > 0 && !have_all_failed {
+        text += &format!(", {} failed", job.failed_tasks);
+    }
     let runs = [
         (job.own_runs, "here"),
         (job.executions, "elsewhere"),
@@ -30,7 +34,7 @@ pub fn done(job: &JobSummary, took: Duration) -> String {
     if !shown.is_empty() {
         text += &format!("; runs: {}", shown.join(", "));
     }
-    row("done", text)
+    row(if have_all_failed { "failed" } else { "done" }, text)
 }
 
 /// Says how many results may be wrong, and what they cost if anybody is owed something. `refuted`

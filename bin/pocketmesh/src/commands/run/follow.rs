@@ -16,13 +16,13 @@ const RETURN_WITHIN: Duration = Duration::from_secs(60);
 const RETRY: Duration = Duration::from_millis(300);
 
 /// Shows a job's progress until the job ends, or for `ResultScope::Provisional` until every task
-/// has a result. Returns the last snapshot.
+/// has a result. Returns the last snapshot, and what the person was told.
 pub async fn follow(
     context: &Context,
     client: &Client,
     id: &str,
     which: ResultScope,
-) -> Result<JobSummary, Error> {
+) -> Result<(JobSummary, Forecast), Error> {
     let progress = Progress::new(context);
     let verbose = context.verbose > 0;
     let mut view = View {
@@ -37,7 +37,7 @@ pub async fn follow(
         // The job survives a restart of its daemon. If the daemon is gone, wait for it to return;
         // any other error is final.
         let error = match view.watch(client, id, &mut stopped_since).await {
-            Ok(last) => return Ok(last),
+            Ok(last) => return Ok((last, view.forecast)),
             Err(
                 error
                 @ (ClientError::NoDaemon(_) | ClientError::BrokeOff(_) | ClientError::Slow(_)),

@@ -21,6 +21,8 @@ pub fn opening(id: &str, tasks: u32) -> String {
 pub struct Forecast {
     /// How results are checked.
     checked_by: Option<CheckedBy>,
+    /// The last line about errors, without the reason for a change.
+    errors: Option<String>,
     /// The processor time of one task, in microseconds.
     task_us: Option<u64>,
 }
@@ -56,9 +58,19 @@ impl Forecast {
         if has_other_checks {
             let before = self.checked_by.replace(promise.regime);
             let why = before.map_or("", |before| reason(before, promise.regime));
-            lines.push(row("errors", format!("{why}{}", trust::errors(promise))));
+            let errors = trust::errors(promise);
+            let line = row("errors", &errors);
+            if !self.has_said(&line) {
+                lines.push(row("errors", format!("{why}{errors}")));
+                self.errors = Some(line);
+            }
         }
         lines
+    }
+
+    /// Whether this line would repeat what was last said about errors.
+    pub fn has_said(&self, line: &str) -> bool {
+        self.errors.as_deref() == Some(line)
     }
 
     fn is_new(&self, estimate: Estimate) -> bool {

@@ -16,8 +16,8 @@ const LINE_EVERY: Duration = Duration::from_secs(5);
 /// How often the bar redraws itself.
 const TICK: Duration = Duration::from_millis(120);
 /// The columns that the count, the rate, the time and the cost may need.
-const TEXT_COLUMNS: u16 = 52;
-const BAR_COLUMNS_MAX: u16 = 28;
+const TEXT_COLUMNS: usize = 52;
+const BAR_COLUMNS_MAX: usize = 28;
 /// If a job waits this long, the reason gets lines of its own, because the bar may cut it off.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
 
@@ -66,7 +66,10 @@ impl Progress {
                 bar.set_style(style());
                 bar.set_length(u64::from(job.tasks));
                 bar.set_position(u64::from(with_result));
-                bar.set_message(describe(job, &self.pace, now));
+                // The spinner, the slash and three spaces take five columns.
+                let used = bar_columns() + 2 * job.tasks.to_string().len() + 5;
+                let text = describe(job, &self.pace, now);
+                bar.set_message(shorten(&text, columns().saturating_sub(used)).to_owned());
                 self.explain_wait(job, now);
             }
             Display::Lines { last }
@@ -119,8 +122,7 @@ fn bar() -> ProgressBar {
 
 /// One line, which is cut at the terminal's edge. On a narrow one, the bar gives way to the text.
 fn style() -> ProgressStyle {
-    let (_, columns) = console::Term::stderr().size();
-    let bar = match (columns.saturating_sub(TEXT_COLUMNS) / 2).min(BAR_COLUMNS_MAX) {
+    let bar = match bar_columns() {
         0 => String::new(),
         width => format!("{{bar:{width}.cyan/blue}} "),
     };
@@ -128,6 +130,23 @@ fn style() -> ProgressStyle {
     ProgressStyle::with_template(&format!("{{spinner}} {bar}{{pos}}/{{len}} {{wide_msg}}"))
         .unwrap_or_else(|_| ProgressStyle::default_bar())
         .progress_chars("━╸─")
+}
+
+fn columns() -> usize {
+    console::Term::stderr().size().1.into()
+}
+
+fn bar_columns() -> usize {
+    (columns().saturating_sub(TEXT_COLUMNS) / 2).min(BAR_COLUMNS_MAX)
+}
+
+/// Drops whole parts from the end until the text fits, or else whole words.
+fn shorten(mut text: &str, width: usize) -> &str {
+    while console::measure_text_width(text) > width {
+        let end = text.rfind(", ").or_else(|| text.rfind(' '));
+        text = &text[..end.unwrap_or(0)];
+    }
+    text
 }
 
 /// The most important parts come first, because the end may be cut off.

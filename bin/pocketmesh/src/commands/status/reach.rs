@@ -1,5 +1,7 @@
-//! The words for NATs and relays.
+//! The words for addresses, NATs and relays.
 
+use crate::context::Context;
+use crate::terminal::one_line;
 use pocketmesh_api::Reach;
 use pocketmesh_node::home::Size;
 use pocketmesh_types::Nat;
@@ -21,6 +23,30 @@ pub fn nat(nat: Nat) -> &'static str {
              homes and phones has to pass through a relay"
         }
     }
+}
+
+/// Whether only this device can reach the address.
+pub fn is_loopback(address: &str) -> bool {
+    address.contains("/127.") || address.contains("/::1/")
+}
+
+/// The addresses that other devices can use, if there are any, without this peer's id. With `-v`,
+/// all addresses in full.
+pub fn addresses(context: &Context, all: &[String]) -> Vec<String> {
+    if context.verbose > 0 {
+        return all.iter().map(|address| one_line(address)).collect();
+    }
+    let is_local = all.iter().all(|address| is_loopback(address));
+    let useful = all
+        .iter()
+        .filter(|address| is_local || !is_loopback(address));
+    useful
+        .map(|address| match address.rsplit_once("/p2p/") {
+            // A relay needs the id to find this peer.
+            Some((place, _)) if !address.contains("/p2p-circuit") => one_line(place),
+            _ => one_line(address),
+        })
+        .collect()
 }
 
 /// The relays of this device, if it has any.

@@ -29,7 +29,10 @@ pub fn fold(line: &str, width: usize) -> String {
     let mut folded = columns.to_owned();
     if used > 0 && !is_column {
         let below = fold(&format!("  {text}"), width.max(indent + COLUMN_MIN));
-        return format!("{}\n{below}", columns.trim_end());
+        return match columns.trim_end() {
+            "" => below,
+            head => format!("{head}\n{below}"),
+        };
     }
     let mut is_command = false;
     let words = text.split_inclusive(|character| {

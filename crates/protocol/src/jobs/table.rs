@@ -55,7 +55,14 @@ impl Table {
     /// Begins a job, or continues it after a restart.
     pub fn begin(&mut self, context: &mut Context, id: JobId) {
         self.open.insert(id);
-        self.change(context, id, Job::begin);
+        self.change(context, id, |job, context| {
+            if JobView::of(job).spec().profile == context.config.profile {
+                job.begin(context);
+            } else {
+                // The job is from before an upgrade. Our own runs would refute its honest workers.
+                job.stop();
+            }
+        });
     }
 
     /// Nothing more can happen to a job.

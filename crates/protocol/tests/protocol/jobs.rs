@@ -2,7 +2,7 @@
 
 use crate::world::{Crash, World, id_of, job, millis, model::Behaviour, seconds, with_files};
 use pocketmesh_protocol::{Command, End, Event, Inputs, Record, Reply};
-use pocketmesh_types::{BlobId, Bytes, TaskInput};
+use pocketmesh_types::{BlobId, Bytes, Hash, ProfileId, TaskInput};
 
 fn inline_inputs(tasks: u32) -> Vec<TaskInput> {
     (0..tasks)
@@ -387,6 +387,20 @@ fn a_requester_that_crashes_repeatedly_still_completes_its_job() {
     }
     assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
     world.assert_right(requester, &job, &Inputs::None);
+}
+
+#[test]
+fn an_upgrade_to_another_profile_stops_a_job_and_keeps_its_results() {
+    let (mut world, requester, _) = World::mesh(21, 4);
+    let id = world.submit(requester, &job("count", 4000, 2), Inputs::None);
+    world.run_for(seconds(5));
+    let done = world.finals(requester, id).len();
+    assert!(done > 0);
+    world.node_mut(requester).profile = ProfileId(Hash::of(b"newer"));
+    world.restart(requester, seconds(1));
+    assert_eq!(world.finish(requester, id, seconds(60)), End::Stopped);
+    let progress = world.peer(requester).jobs().get(&id).unwrap().progress();
+    assert_eq!(progress.done as usize, done);
 }
 
 #[test]

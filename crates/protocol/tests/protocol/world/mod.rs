@@ -121,6 +121,7 @@ pub struct Node {
     pub load: u32,
     pub slots: u16,
     pub arch: Arch,
+    pub profile: ProfileId,
     pub ask: Price,
     pub floor_per_gib: PerGib,
     pub memory_max: u64,
@@ -368,6 +369,7 @@ impl World {
             speed: millis(50),
             load: 1,
             slots,
+            profile: profile(),
             arch: Arch::X86_64,
             ask: Price(100),
             floor_per_gib: PerGib(0),
@@ -428,7 +430,7 @@ impl World {
         let life = [node.life as u8; 32];
         let config = Config {
             me: id,
-            profile: profile(),
+            profile: node.profile,
             ask: node.ask,
             floor_per_gib: node.floor_per_gib,
             slots: node.slots,

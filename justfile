@@ -70,6 +70,19 @@ real *args:
 generated:
     cargo test --release --locked -p pocketmesh-sandbox --test sandbox -- --ignored generated
 
+# Generated functions with floats, under lazy and eager canonicalisation: 2 ms for each.
+floats cases="1000000":
+    POCKETMESH_CASES="$1" cargo test --release --locked --workspace --test sandbox -- --ignored floats::further
+
+# What exact floats and fuel cost in processor time, with and without SIMD.
+floats-speed:
+    rustup target add wasm32-unknown-unknown
+    mkdir -p target/floats
+    for simd in -simd128 +simd128; do \
+        rustc --edition 2024 -O --crate-type cdylib --target wasm32-unknown-unknown -C target-feature=$simd \
+            crates/sandbox/examples/floats/guest.rs -o target/floats/guest$simd.wasm; done
+    cargo run --release --locked --example floats -- target/floats/*.wasm
+
 # One fuzz target for some seconds, or on the input in a file: crates/fuzz/README.md lists the targets.
 fuzz target *args:
     crates/fuzz/run "$@"

@@ -31,17 +31,19 @@ fn main() -> Result<(), Box<dyn Error>> {
         ("plain", false, false),
         ("fuel", true, false),
         ("canonical NaNs", false, true),
-        ("both: det-1", true, true),
+        ("both: det-2", true, true),
     ] {
         let mut config = Config::new();
-        config
-            .consume_fuel(fuel)
-            .cranelift_nan_canonicalization(nan);
+        config.consume_fuel(fuel);
         let engine = Engine::new(&config)?;
         let mut times = [Duration::ZERO; 2];
         for (time, name) in times.iter_mut().zip(["primes", "mandelbrot"]) {
             let path = format!("{}/../guests/wasm/{name}.wasm", env!("CARGO_MANIFEST_DIR"));
-            let module = Module::from_file(&engine, path)?;
+            let mut wasm = std::fs::read(path)?;
+            if nan {
+                wasm = pocketmesh_floats::canonicalise(&wasm)?.into_owned();
+            }
+            let module = Module::new(&engine, wasm)?;
             *time = best(|| {
                 Ok(TASKS
                     .iter()

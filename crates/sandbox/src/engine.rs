@@ -122,7 +122,7 @@ impl Engine {
             Deadline::Outside => None,
         };
         let profile = profile::id();
-        let fingerprint = Fingerprint::of(&wasm);
+        let fingerprint = Fingerprint::of(&wasm, profile);
         let programs = ProgramCache::new(config.programs, config.program_bytes);
         Ok(Self(Arc::new(Inner {
             wasm,
@@ -262,7 +262,7 @@ impl Engine {
     fn build(&self, id: BlobId, wasm: &[u8]) -> Result<(Module, Program), ProgramError> {
         // Compiling takes seconds, so a program that cannot run is refused before.
         self.inspect(wasm)?;
-        let module = Module::new(&self.0.wasm, wasm).map_err(invalid)?;
+        let module = profile::compile(&self.0.wasm, wasm).map_err(invalid)?;
         let program = Program::new(id, &module, &self.0.linker)?;
         Ok((module, program))
     }

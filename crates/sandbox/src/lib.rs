@@ -47,6 +47,7 @@ pub use pool::{Pool, PoolConfig};
 pub use profile::{Backend, ENGINE_VERSION};
 pub use program::{Program, ProgramError};
 pub use proposal::Proposal;
+pub use run::processor_time;
 pub use task::{
     CollectedFile, Content, Contents, Executed, Failure, OutputData, Stdin, Task, Written,
 };

@@ -1,4 +1,4 @@
-//! The profile `det-1`: everything besides the task that an outcome depends on.
+//! The profile `det-2`: everything besides the task that an outcome depends on.
 //!
 //! One list both configures the engine and names the profile. Two peers with equal profiles get
 //! equal outcomes from equal tasks.
@@ -12,7 +12,7 @@ use crate::{limiter, shape, trap, wasi};
 use pocketmesh_types::{Hash, Outcome, ProfileId, limits};
 use std::num::NonZeroUsize;
 use wasmtime::{
-    Collector, Enabled, InstanceAllocationStrategy, OperatorCost, PoolingAllocationConfig,
+    Collector, Enabled, InstanceAllocationStrategy, Module, OperatorCost, PoolingAllocationConfig,
 };
 
 /// The engine's version. A bug fixed between two versions can change an outcome, so outcomes of
@@ -166,13 +166,14 @@ pub(crate) fn id() -> ProfileId {
 /// Every setting that an outcome depends on, one per line. Changing one changes the profile's id.
 fn description() -> String {
     let mut text = format!(
-        "det-1\nengine wasmtime {ENGINE_VERSION}\noutcome {}\n",
+        "det-2\nengine wasmtime {ENGINE_VERSION}\noutcome {}\n",
         Outcome::LAYOUT
     );
     for (name, _, on) in FEATURES {
         text += &format!("{name} {}\n", if on { "on" } else { "off" });
     }
-    text += "nan-canonicalization on\ncollector none\n";
+    text += &format!("nan-canonicalization pass {}\n", pocketmesh_floats::VERSION);
+    text += "collector none\n";
     text += &format!(
         "fuel default division={DIVISION_FUEL} float={FLOAT_FUEL} \
          float-division={FLOAT_DIVISION_FUEL} "
@@ -192,13 +193,18 @@ fn description() -> String {
     text + &wasi::description()
 }
 
+/// Compiles a module under the profile. All code that runs must come from here, because the engine
+/// itself leaves the bits of a NaN to the processor.
+pub(crate) fn compile(engine: &wasmtime::Engine, wasm: &[u8]) -> wasmtime::Result<Module> {
+    Module::new(engine, pocketmesh_floats::canonicalise(wasm)?)
+}
+
 /// The engine's configuration: the profile, and the settings that `config` is free to choose.
 pub(crate) fn configure(config: &Config) -> wasmtime::Result<wasmtime::Config> {
     let mut engine = wasmtime::Config::new();
     for (_, switch, on) in FEATURES {
         switch(&mut engine, on);
     }
-    engine.cranelift_nan_canonicalization(true);
     // Exceptions keep their memory until the program ends. So it runs out at the same exception on
     // every machine, whatever an optimiser has left on the stack for a collector to find.
     engine.collector(Collector::Null);

@@ -114,7 +114,7 @@ pub(crate) fn run(
 /// use the processor.
 #[cfg(unix)]
 #[expect(unsafe_code, reason = "the standard library has no call for it")]
-fn processor_time() -> Duration {
+pub fn processor_time() -> Duration {
     let mut time = libc::timespec {
         tv_sec: 0,
         tv_nsec: 0,
@@ -129,7 +129,7 @@ fn processor_time() -> Duration {
 
 /// The wall clock has to serve where the system offers no thread clock.
 #[cfg(not(unix))]
-fn processor_time() -> Duration {
+pub fn processor_time() -> Duration {
     static FIRST: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
     FIRST.elapsed()
 }

@@ -47,6 +47,7 @@ const WIRE: &str = "pocketmesh-wire";
 const LEDGER: &str = "pocketmesh-ledger";
 const PROTOCOL: &str = "pocketmesh-protocol";
 const NETWORK: &str = "pocketmesh-network";
+const FLOATS: &str = "pocketmesh-floats";
 const SANDBOX: &str = "pocketmesh-sandbox";
 const BLOBS: &str = "pocketmesh-blobs";
 const STORE: &str = "pocketmesh-store";
@@ -90,8 +91,13 @@ const RULES: &[Rule] = &[
         why: WHY_IO,
     },
     Rule {
+        package: FLOATS,
+        may_import: &[],
+        why: "it knows only WebAssembly",
+    },
+    Rule {
         package: SANDBOX,
-        may_import: NOUNS,
+        may_import: &[TYPES, WIRE, LEDGER, FLOATS],
         why: WHY_IO,
     },
     Rule {

@@ -1,6 +1,7 @@
 //! A compiled program as bytes: the form in which a compiler process hands it to a runner, and in
 //! which the disk keeps it.
 
+use pocketmesh_types::ProfileId;
 use std::hash::{Hash as _, Hasher};
 use wasmtime::Engine;
 
@@ -26,17 +27,19 @@ impl std::fmt::Debug for Artifact {
     }
 }
 
-/// Identifies engines that can load each other's code. It covers the version, the configuration and
-/// the features of the processor.
+/// Identifies engines that can load each other's code. It covers the profile, the version, the
+/// configuration and the features of the processor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Fingerprint(pub(crate) [u8; 32]);
 
 impl Fingerprint {
-    pub(crate) fn of(engine: &Engine) -> Self {
+    pub(crate) fn of(engine: &Engine, profile: ProfileId) -> Self {
         let mut hasher = StableHasher(blake3::Hasher::new_derive_key(
             "pocketmesh compiled program engine 1",
         ));
         engine.precompile_compatibility_hash().hash(&mut hasher);
+        // The engine does not know how the profile has rewritten the program.
+        hasher.write(profile.as_bytes());
         Self(*hasher.0.finalize().as_bytes())
     }
 }

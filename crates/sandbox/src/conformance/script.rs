@@ -199,7 +199,7 @@ impl Script {
     }
 
     fn compile(&self, wasm: &[u8]) -> Result<Module, String> {
-        Module::new(self.store.engine(), wasm).map_err(|error| format!("{error:#}"))
+        crate::profile::compile(self.store.engine(), wasm).map_err(|error| format!("{error:#}"))
     }
 
     fn execute(&mut self, what: WastExecute<'_>) -> Result<Ended, String> {

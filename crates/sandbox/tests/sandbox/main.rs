@@ -7,6 +7,7 @@ mod files;
 mod files_limits;
 mod files_model;
 mod files_script;
+mod floats;
 mod generated;
 mod guests;
 mod limits;

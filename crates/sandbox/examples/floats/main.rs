@@ -1,0 +1,89 @@
+//! Measures what exact floats cost: `just floats-speed`. specs/floats.md §6.
+//!
+//! Runs each function that the given modules export on five engines in turn, and prints the medians
+//! of its processor time relative to the plain engine. It configures the engines itself, because
+//! the crate has no profile without fuel.
+
+use pocketmesh_sandbox::processor_time;
+use std::time::Duration;
+use wasmtime::{Config, Engine, Instance, Module, Result, Store};
+
+const ROUNDS: usize = 9;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Nans {
+    Raw,
+    Eager,
+    Lazy,
+}
+
+/// A label, whether the engine counts fuel, and its NaNs.
+const ENGINES: [(&str, bool, Nans); 5] = [
+    ("plain", false, Nans::Raw),
+    ("fuel", true, Nans::Raw),
+    ("pass", false, Nans::Lazy),
+    ("det-1", true, Nans::Eager),
+    ("det-2", true, Nans::Lazy),
+];
+
+fn main() -> Result<()> {
+    for path in std::env::args().skip(1) {
+        let wasm = std::fs::read(&path)?;
+        print!("{path}\n{:12}", "");
+        let mut modules = Vec::new();
+        for (label, fuel, nans) in ENGINES {
+            print!("{label:>8}");
+            modules.push(compile(&wasm, fuel, nans)?);
+        }
+        println!();
+        for export in modules[0].exports() {
+            if export.ty().func().is_some() {
+                measure(&modules, export.name())?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn compile(wasm: &[u8], fuel: bool, nans: Nans) -> Result<Module> {
+    let mut config = Config::new();
+    config
+        .consume_fuel(fuel)
+        .cranelift_nan_canonicalization(nans == Nans::Eager);
+    let engine = Engine::new(&config)?;
+    match nans {
+        Nans::Lazy => Module::new(&engine, pocketmesh_floats::canonicalise(wasm)?),
+        Nans::Raw | Nans::Eager => Module::new(&engine, wasm),
+    }
+}
+
+fn measure(modules: &[Module], name: &str) -> Result<()> {
+    let mut ratios = vec![Vec::new(); modules.len()];
+    for _ in 0..ROUNDS {
+        let (expected, plain) = run(&modules[0], name)?;
+        // The plain engine runs again, so its column shows the noise.
+        for (module, ratios) in modules.iter().zip(&mut ratios) {
+            let (result, time) = run(module, name)?;
+            assert_eq!(result, expected, "{name}");
+            ratios.push(time.div_duration_f64(plain));
+        }
+    }
+    print!("{name:12}");
+    for mut ratios in ratios {
+        ratios.sort_by(f64::total_cmp);
+        print!("{:8.2}", ratios[ROUNDS / 2]);
+    }
+    println!();
+    Ok(())
+}
+
+fn run(module: &Module, name: &str) -> Result<(f32, Duration)> {
+    let mut store = Store::new(module.engine(), ());
+    if module.engine().get_consume_fuel() {
+        store.set_fuel(u64::MAX)?;
+    }
+    let kernel = Instance::new(&mut store, module, &[])?.get_typed_func(&mut store, name)?;
+    let start = processor_time();
+    let result = kernel.call(&mut store, ())?;
+    Ok((result, processor_time() - start))
+}

@@ -38,7 +38,7 @@ pub async fn quote(server: &ControlServer, request: SubmitJob) -> Answer<Quote> 
         starts_here: options.own_slots > 0,
         promise,
         max_price: job.max_price,
-        ceiling: cost(&job, &promise, most),
+        ceiling: cost(&job, &promise, most, limits::LEASES_PER_JOB_MAX),
         ask_above: ask_above.map(|nano| Credits(u128::from(nano) * ATTO_PER_NANO)),
     })
 }
@@ -49,11 +49,14 @@ pub async fn trial(server: &ControlServer, request: SubmitJob) -> Answer<Option<
     if longest(inputs) > TRIAL_INPUT_BYTES_MAX {
         return Ok(None);
     }
+    let workers = server
+        .with_driver(|driver| driver.peer.peers().count())
+        .await?;
     Ok(measure(server, job.clone())
         .await
         .map(|(work, took)| Trial {
             task_ms: u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
-            cost: cost(&job, &promise, work),
+            cost: cost(&job, &promise, work, workers.max(1)),
         }))
 }
 
@@ -112,10 +115,10 @@ fn longest(inputs: Inputs) -> u64 {
 }
 
 /// The cost at the highest price, if each execution that the promise expects does this work.
-fn cost(job: &JobSpec, promise: &Promise, work: Work) -> Credits {
+fn cost(job: &JobSpec, promise: &Promise, work: Work, workers: usize) -> Credits {
     let each = job.tariff(job.max_price).cost(work);
     let runs = (f64::from(job.tasks) * promise.executions).ceil() as u128;
-    let leases = runs.min(limits::LEASES_PER_JOB_MAX as u128);
+    let leases = runs.min(workers as u128);
     let fees = job.max_price.fee(job.program_len).0.saturating_mul(leases);
     let all = Credits(each.0.saturating_mul(runs).saturating_add(fees));
     job.budget.map_or(all, |budget| budget.min(all))

@@ -15,6 +15,7 @@ use crate::{
     lottery,
     offers::{Board, HeldOffer, OfferKey, Stage},
     settlement,
+    standing::{FIRST_HEARTBEAT, Wins},
     timers::Timer,
 };
 use alloc::collections::BTreeMap;
@@ -25,7 +26,9 @@ use pocketmesh_ledger::service::Priority;
 use pocketmesh_types::{JobId, NoBidReason, OfferId, PeerId, Tariff, fairness::FairQueue, limits};
 use pocketmesh_wire::{
     Message, Verified, envelope,
-    message::{Bid, Closing, Ext, Needs, Offer, OfferClosed, Probe, ProbeReply, Refusal, Standing},
+    message::{
+        Bid, Closing, Ext, Lease, Needs, Offer, OfferClosed, Probe, ProbeReply, Refusal, Standing,
+    },
 };
 
 /// Busy leases and open bids for each slot. There are enough of them that a lost bid causes no idle
@@ -89,6 +92,7 @@ pub struct Bidding {
     waiting: [FairQueue<PeerId, OfferKey>; 3],
     backoffs: Backoffs,
     no_bids: NoBids,
+    wins: Wins,
     counters: Counters,
 }
 
@@ -104,6 +108,7 @@ impl Default for Bidding {
             }),
             backoffs: Backoffs::default(),
             no_bids: NoBids::default(),
+            wins: Wins::default(),
             counters: Counters::default(),
         }
     }
@@ -216,12 +221,9 @@ impl Bidding {
         if !self.no_bids.take_reply(from, context.now) {
             return;
         }
-        let refusal = probe.needs.and_then(|needs| {
-            let room = Room::new(&self.board, busy, context.capacity.slots());
-            let is_busy = !room.is_for(context, &from, Queue::of(context, &from));
-            let refusal = self.refusal(context, &from, &needs);
-            refusal.or(is_busy.then_some(NoBidReason::Busy.into()))
-        });
+        let refusal = probe
+            .needs
+            .and_then(|needs| self.refusal_now(context, &from, &needs, busy));
         context.send(
             from,
             ProbeReply {
@@ -269,6 +271,20 @@ impl Bidding {
         } else {
             self.no_bids.count(context, id, NoBidReason::Busy.into());
         }
+    }
+
+    /// Why this peer would not bid for such an offer at once. `None` if it would.
+    fn refusal_now(
+        &self,
+        context: &Context,
+        from: &PeerId,
+        needs: &Needs,
+        busy: &Busy,
+    ) -> Option<Refusal> {
+        let room = Room::new(&self.board, busy, context.capacity.slots());
+        let is_busy = !room.is_for(context, from, Queue::of(context, from));
+        let refusal = self.refusal(context, from, needs);
+        refusal.or(is_busy.then_some(NoBidReason::Busy.into()))
     }
 
     /// Why this peer does not bid for this offer, however much room it has. `None` if it does.
@@ -508,7 +524,29 @@ impl Bidding {
             return None;
         };
         self.backoffs.on_answered(from, prefix);
-        self.drop_offer(context, &id)
+        let held = self.drop_offer(context, &id)?;
+        self.wins.insert(context.now, id, held.clone());
+        Some(held)
+    }
+
+    /// Returns the offer that a standing lease has to keep, if we would bid for its job now at its
+    /// price. `serves` says whether we work for a job. specs/leases.md §5.
+    pub fn renew(
+        &mut self,
+        context: &mut Context,
+        from: PeerId,
+        lease: &Lease,
+        busy: &Busy,
+        serves: impl Fn(&JobId) -> bool,
+    ) -> Option<HeldOffer> {
+        let held = self.wins.renew(context, from, lease, serves)?;
+        let needs = Needs::from(&held.offer);
+        if self.refusal_now(context, &from, &needs, busy).is_some() {
+            return None;
+        }
+        let at = context.now + FIRST_HEARTBEAT;
+        context.timers.set_sooner(Timer::Heartbeat, at);
+        Some(held)
     }
 
     /// We now work for this job, so its other offers no longer matter.

@@ -11,6 +11,7 @@ use crate::{
     record::Record,
     reputation::Reputation,
     settlement::{self, SettlementConfig},
+    standing::Awards,
     timers::Timers,
     turns::Turns,
 };
@@ -75,8 +76,8 @@ pub struct Terms {
 ///   device. Only `Peer` changes these.
 /// - A machine sets timers, draws random numbers, and reports what is to be done with
 ///   [`emit`](Self::emit) and the methods built on it.
-/// - `turns`, `reputation`, `programs` and `settlement` are machines themselves. They are lent
-///   along because several others call them.
+/// - `turns`, `awards`, `reputation`, `programs` and `settlement` are machines themselves. They are
+///   lent along because several others call them.
 ///
 /// Machines leave no messages for each other here. They return what others have to know.
 #[derive(Debug)]
@@ -91,6 +92,8 @@ pub struct Context {
     pub timers: Timers,
     /// When this peer may offer its jobs.
     pub turns: Turns,
+    /// The winners of our auctions that may serve another job.
+    pub awards: Awards,
     /// What this peer has observed of others.
     pub reputation: Reputation,
     /// What this peer has measured about programs by running them.
@@ -118,6 +121,7 @@ impl Context {
             admission: Admission::default(),
             timers: Timers::default(),
             turns: Turns::default(),
+            awards: Awards::default(),
             reputation: Reputation::default(),
             programs: Programs::default(),
             effects: Vec::new(),

@@ -442,6 +442,7 @@ impl Jobs {
     /// A job may look for workers again.
     pub fn on_offer_again(&mut self, context: &mut Context, job: JobId) {
         self.table.change(context, job, Job::find_workers);
+        self.after(context);
     }
 
     /// Members of our fleet may be free. Those that are get leases of the jobs that have work.

@@ -31,6 +31,7 @@ pub mod programs;
 pub mod record;
 pub mod reputation;
 pub mod settlement;
+pub mod standing;
 pub mod status;
 pub mod timers;
 pub mod turns;

@@ -430,6 +430,12 @@ impl Peer {
             Message::Lease(lease) => {
                 // The lease answers our bid, even if we decline it.
                 let held = self.bidding.take_won(context, from, &lease.offer);
+                let held = held.or_else(|| {
+                    let leases = self.execution.leases();
+                    let serves = |job: &JobId| leases.serves(job);
+                    self.bidding
+                        .renew(context, from, &lease, &leases.busy(), serves)
+                });
                 let id = LeaseId(message.id);
                 let served = if held.is_none() && self.fleet.is_member(context, &from) {
                     self.execution.on_member_lease(context, from, id, lease)

@@ -61,7 +61,7 @@ use finals::Finals;
 use hearing::Hearing;
 use hiring::Hiring;
 use pocketmesh_types::{ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, TaskIndex, UnixTime};
-use pocketmesh_wire::message::{DeclineReason, EndReason, LeaseEnd};
+use pocketmesh_wire::message::{EndReason, LeaseEnd};
 use seating::Seating;
 
 /// The time between two checks of the leases.
@@ -259,6 +259,8 @@ impl Job {
         self.life.close(end, context.wall());
         self.market.forget_last();
         context.notify(Event::JobClosed { job: self.id, end });
+        // A worker that has stalled keeps its lease for a while. Its receipts do not wait for that.
+        self.pay_all(context);
         if matches!(end, End::Stopped | End::Expired) {
             context.settlement.on_stopped(self.id);
             self.tally.clear();
@@ -364,7 +366,10 @@ impl Job {
     /// Hires the members of our fleet, and strangers if that does not suffice.
     pub fn find_workers(&mut self, context: &mut Context) {
         self.hire_members(context);
-        self.hiring().offer(context);
+        if self.hiring().offer(context) {
+            self.seating().fill_all(context);
+            self.watch(context);
+        }
     }
 
     /// Hires the members of our fleet that are free, and gives them tasks. Returns whether there
@@ -428,12 +433,17 @@ impl Job {
         self.seating().fill_all(context);
         self.seating().hedge(context);
         if self.budget.is_pay_day(context.now) {
-            for (lease, _) in self.roster.live() {
-                context.settlement.on_pause(lease);
-            }
+            self.pay_all(context);
         }
         self.end_if_broke(context);
         self.watch(context);
+    }
+
+    /// Pays for all final results, also where they are less than a slice.
+    fn pay_all(&self, context: &mut Context) {
+        for (lease, _) in self.roster.live() {
+            context.settlement.on_pause(lease);
+        }
     }
 
     /// Starts the next run of our own, if one may be started.
@@ -466,30 +476,9 @@ impl Job {
     /// of the worker was refuted, its other claims are dropped too, unless something final relies
     /// on them.
     pub fn on_lease_ended(&mut self, context: &mut Context, lease: LeaseId, why: LeaseEnded) {
-        let Some(granted) = self.roster.end(&lease, why) else {
+        if !self.hiring().end(context, lease, why) {
             return;
-        };
-        let worker = granted.worker();
-        let is_member = granted.is_member();
-        match why {
-            LeaseEnded::Ended(EndReason::JobDone | EndReason::JobStopped) => {
-                context.reputation.served(worker);
-            }
-            LeaseEnded::Ended(EndReason::Silent) | LeaseEnded::Disconnected => {
-                context.reputation.failed(worker);
-            }
-            LeaseEnded::Declined(DeclineReason::ProgramRefused) => self.roster.exclude(worker),
-            // It says when it can work again, or has been restarted.
-            LeaseEnded::Declined(DeclineReason::DevicePaused | DeclineReason::Unknown) => {}
-            // A stranger bids again when it likes, but a member would be hired at once.
-            LeaseEnded::Declined(_) if is_member => self.roster.avoid(context.now, worker),
-            LeaseEnded::Ended(_) | LeaseEnded::Declined(_) => {}
         }
-        context.notify(Event::LeaseEnded {
-            job: self.id,
-            worker,
-            reason: why,
-        });
         context.settlement.on_pause(&lease);
         self.tally.auditors_mut().release(&lease);
         let is_refuted = why == LeaseEnded::Ended(EndReason::Refuted);

@@ -81,6 +81,8 @@ pub struct GrantedLease {
     holder: Holder,
     since: Instant,
     heard: Instant,
+    /// When the worker of a standing lease must have answered. `None` once it has.
+    answer_by: Option<Instant>,
     heartbeats: Heartbeats,
     /// Since when the worker is disconnected.
     gone: Option<Instant>,
@@ -120,6 +122,7 @@ impl GrantedLease {
             holder: Holder { slots, ..holder },
             since: now,
             heard: now,
+            answer_by: None,
             heartbeats: Heartbeats::new(now),
             gone: (!is_connected).then_some(now),
             over: None,
@@ -228,6 +231,12 @@ impl GrantedLease {
     /// We have heard from the worker.
     pub fn hear(&mut self, now: Instant) {
         self.heard = now;
+        self.answer_by = None;
+    }
+
+    /// The worker counts as silent unless we hear from it by this time.
+    pub fn expect_answer(&mut self, by: Instant) {
+        self.answer_by = Some(by);
     }
 
     /// A heartbeat of the worker says this about the lease.
@@ -264,6 +273,7 @@ impl GrantedLease {
     /// Whether too many heartbeats are missing.
     pub fn is_silent(&self, now: Instant) -> bool {
         now.since(self.heard) > HEARTBEAT * limits::HEARTBEATS_MISSED_MAX
+            || self.answer_by.is_some_and(|by| now > by)
     }
 
     /// The lease has ended.

@@ -7,6 +7,7 @@ use crate::{
     jobs::refusals::Refusals,
     lottery::{self, Reach, Turnout},
     record::Record,
+    standing::{self, Award},
     status::Auctioned,
     timers::Timer,
 };
@@ -14,7 +15,7 @@ use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::slices::Terms as PaymentTerms;
 use pocketmesh_types::{
-    Arch, Fuel, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price, TaskIndex,
+    Arch, BlobId, Fuel, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price, TaskIndex,
     UnixTime, limits,
 };
 use pocketmesh_wire::{
@@ -90,8 +91,7 @@ pub struct Winner {
 /// A closed auction.
 #[derive(Debug)]
 pub struct Closed {
-    pub(super) offer: OfferId,
-    pub(super) winners: Vec<Winner>,
+    pub(super) award: Award,
     /// The number of bids that took part.
     pub(super) bids: usize,
 }
@@ -115,12 +115,17 @@ pub struct Market {
     /// The turn of the next offer, if it waits for one.
     turn: Option<Instant>,
     refusals: Refusals,
+    /// The award by which the job got its first workers, until one of them fails.
+    award: Option<Award>,
+    /// Whether the job has had workers from an auction, its own or another.
+    has_hired: bool,
 }
 
 /// An offer and its auction.
 #[derive(Debug)]
 struct Auction {
     offer: OfferId,
+    seats: usize,
     book: Book,
     /// Who answered, which decides how far the next offer goes.
     turnout: Turnout,
@@ -157,6 +162,8 @@ impl Market {
             offers: 0,
             turn: None,
             refusals: Refusals::default(),
+            award: None,
+            has_hired: false,
         }
     }
 
@@ -323,6 +330,7 @@ impl Market {
         });
         self.open = Some(Auction {
             offer: id,
+            seats,
             book,
             turnout: Turnout::new(id, reach, bids_wanted),
             devices: BTreeMap::new(),
@@ -407,8 +415,12 @@ impl Market {
                 .unwrap_or_default(),
         };
         let closed = Closed {
-            offer: auction.offer,
-            winners: clearing.winners.iter().map(winner).collect(),
+            award: Award {
+                offer: auction.offer,
+                closed: context.now,
+                seats: auction.seats,
+                winners: clearing.winners.iter().map(winner).collect(),
+            },
             bids: auction.book.entries().len(),
         };
         if self.history.len() == AUCTIONS_KEPT_MAX {
@@ -416,11 +428,46 @@ impl Market {
         }
         self.history.push(Auctioned {
             bids: closed.bids,
-            leases: closed.winners.len(),
+            leases: clearing.winners.len(),
             open_for: context.now.since(auction.opened),
         });
         self.last = Some(auction);
         Some(closed)
+    }
+
+    /// Takes the award of an earlier job's auction, if this job may begin with one.
+    pub fn take_standing(
+        &self,
+        context: &mut Context,
+        job: &JobSpec,
+        seats: usize,
+    ) -> Option<Award> {
+        if self.has_hired || self.offers > 0 || !standing::suits(job) {
+            return None;
+        }
+        context.awards.take(context.now, job.program, seats)
+    }
+
+    /// The winners of an award have got their leases.
+    pub fn on_hired(&mut self, award: Award) {
+        if !self.has_hired && !award.winners.is_empty() {
+            self.has_hired = true;
+            self.award = Some(award);
+        }
+    }
+
+    /// A lease has ended before the job. If it was a standing one, the auction is held at once.
+    pub fn on_lease_failed(&mut self, context: &mut Context) {
+        if self.award.take().is_some() && self.offers == 0 {
+            context.timers.set(Timer::OfferAgain(self.job), context.now);
+        }
+    }
+
+    /// The job is finished. Leaves its award to the next one.
+    pub fn pass_on(&mut self, context: &mut Context, program: BlobId) {
+        if let Some(award) = self.award.take() {
+            context.awards.put(program, award);
+        }
     }
 
     /// Grants a lease to a winner, and sends it.

@@ -20,6 +20,7 @@ mod peer;
 mod reduction;
 mod releasing;
 mod sharing;
+mod standing;
 mod verification;
 mod waiting;
 mod world;

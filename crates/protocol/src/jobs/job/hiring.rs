@@ -2,7 +2,7 @@
 
 use crate::{
     context::Context,
-    effect::Event,
+    effect::{Event, LeaseEnded},
     jobs::{
         audits::Audits,
         budget,
@@ -15,6 +15,7 @@ use crate::{
         tally::Tally,
         tasks::Tasks,
     },
+    standing::{ANSWER_WITHIN, Award},
     status::Phase,
     timers::Timer,
 };
@@ -22,7 +23,7 @@ use alloc::vec::Vec;
 use pocketmesh_types::{Arch, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price};
 use pocketmesh_wire::{
     envelope,
-    message::{Bid, LeaseReport, NoBid},
+    message::{Bid, DeclineReason, EndReason, LeaseReport, NoBid},
 };
 
 /// The part of a job that finds workers, borrowed for one step.
@@ -62,18 +63,19 @@ impl Hiring<'_> {
         }
     }
 
-    /// Publishes an offer, if workers are wanted and there are peers that can hear it.
-    pub fn offer(&mut self, context: &mut Context) {
+    /// Publishes an offer, if workers are wanted and there are peers that can hear it. Returns
+    /// whether it has granted standing leases instead.
+    pub fn offer(&mut self, context: &mut Context) -> bool {
         if context.capacity.is_disk_full() {
             // `Jobs::go_on` asks again when there is room for results.
-            return;
+            return false;
         }
         self.audits
             .plan_mut()
             .share_out(context.reputation.windows());
         let seats = self.wanted();
         if self.market.is_open() || seats == 0 {
-            return;
+            return false;
         }
         // specs/verification.md §1: nobody is paid for what this device and its fleet finish within
         // a minute. If they turn out to be slower, strangers are asked then.
@@ -87,7 +89,10 @@ impl Hiring<'_> {
             });
         if self.own_runs.suffice(now, self.tasks.left(), efforts) {
             self.market.wait(context);
-            return;
+            return false;
+        }
+        if self.rehire(context, seats) {
+            return true;
         }
         let may_bid = |peer: &&PeerId| self.eligibility(context, peer) == Eligibility::Eligible;
         let free = context.mesh.connected().filter(may_bid).count() + context.mesh.strangers();
@@ -102,6 +107,66 @@ impl Hiring<'_> {
             };
             self.market.offer(context, self.spec, &demand);
         }
+        false
+    }
+
+    /// Grants standing leases, if the job can have them. specs/leases.md §5.
+    fn rehire(&mut self, context: &mut Context, seats: usize) -> bool {
+        let Some(award) = self.market.take_standing(context, self.spec, seats) else {
+            return false;
+        };
+        // All or none: otherwise the workers that stay would gain seats that no draw gave them.
+        let are_ready = award.winners.iter().take(seats).all(|winner| {
+            winner.price <= self.spec.max_price
+                && context.mesh.is_connected(&winner.worker)
+                && self.eligibility(context, &winner.worker) == Eligibility::Eligible
+        });
+        if !are_ready {
+            return false;
+        }
+        for lease in self.employ(context, award, seats) {
+            if let Some(granted) = self.roster.get_mut(&lease) {
+                granted.expect_answer(context.now + ANSWER_WITHIN);
+            }
+        }
+        // If the job turns out to be long, peers that have come since the auction may help.
+        self.market.hurry(context);
+        true
+    }
+
+    /// Notes the end of a lease, and what it says about the worker. Returns whether it was live.
+    pub fn end(&mut self, context: &mut Context, lease: LeaseId, why: LeaseEnded) -> bool {
+        let Some(granted) = self.roster.end(&lease, why) else {
+            return false;
+        };
+        let worker = granted.worker();
+        let is_member = granted.is_member();
+        match why {
+            LeaseEnded::Ended(EndReason::JobDone | EndReason::JobStopped) => {
+                context.reputation.served(worker);
+            }
+            LeaseEnded::Ended(EndReason::Silent) | LeaseEnded::Disconnected => {
+                context.reputation.failed(worker);
+            }
+            LeaseEnded::Declined(DeclineReason::ProgramRefused) => self.roster.exclude(worker),
+            // It says when it can work again, or has been restarted.
+            LeaseEnded::Declined(DeclineReason::DevicePaused | DeclineReason::Unknown) => {}
+            // A stranger bids again when it likes, but a member would be hired at once.
+            LeaseEnded::Declined(_) if is_member => self.roster.avoid(context.now, worker),
+            LeaseEnded::Ended(_) | LeaseEnded::Declined(_) => {}
+        }
+        context.notify(Event::LeaseEnded {
+            job: self.job,
+            worker,
+            reason: why,
+        });
+        // Only workers that have all stayed to the end serve the next job.
+        if why != LeaseEnded::Ended(EndReason::JobDone) {
+            self.market.on_lease_failed(context);
+        } else if self.roster.is_empty() {
+            self.market.pass_on(context, self.spec.program);
+        }
+        true
     }
 
     /// Grants a lease to each connected member of our fleet that has none, if there is work.
@@ -173,21 +238,8 @@ impl Hiring<'_> {
         let Some(closed) = self.market.close(context) else {
             return false;
         };
-        let leases = closed.winners.len();
-        self.audits.plan_mut().choose(leases);
-        if self.own_runs.takes_part() && leases > 0 {
-            // This device spends its time on tasks, and so does not confirm those of others.
-            self.audits
-                .plan_mut()
-                .leave_small(context.reputation.windows(), leases);
-        }
-        self.tally.set_rule(self.audits.plan().rule());
-        for winner in &closed.winners {
-            // A claim of the winner may have been refuted since its bid was counted, in any job.
-            if self.eligibility(context, &winner.worker) != Eligibility::Distrusted {
-                self.grant(context, closed.offer, winner);
-            }
-        }
+        let leases = closed.award.winners.len();
+        self.employ(context, closed.award, leases);
         context.notify(Event::AuctionClosed {
             job: self.job,
             bids: closed.bids,
@@ -197,7 +249,29 @@ impl Hiring<'_> {
         true
     }
 
-    fn grant(&mut self, context: &mut Context, offer: OfferId, winner: &Winner) {
+    /// Grants leases to the first `seats` winners of an award, and returns these leases.
+    fn employ(&mut self, context: &mut Context, award: Award, seats: usize) -> Vec<LeaseId> {
+        let leases = seats.min(award.winners.len());
+        self.audits.plan_mut().choose(leases);
+        if self.own_runs.takes_part() && leases > 0 {
+            // This device spends its time on tasks, and so does not confirm those of others.
+            self.audits
+                .plan_mut()
+                .leave_small(context.reputation.windows(), leases);
+        }
+        self.tally.set_rule(self.audits.plan().rule());
+        let mut granted = Vec::new();
+        for winner in &award.winners[..leases] {
+            // A claim of the winner may have been refuted since its bid was counted, in any job.
+            if self.eligibility(context, &winner.worker) != Eligibility::Distrusted {
+                granted.push(self.grant(context, award.offer, winner));
+            }
+        }
+        self.market.on_hired(award);
+        granted
+    }
+
+    fn grant(&mut self, context: &mut Context, offer: OfferId, winner: &Winner) -> LeaseId {
         let terms = LeaseTerms {
             heartbeat: HEARTBEAT,
             commits_first: self.tally.rule().commits_first,
@@ -215,6 +289,7 @@ impl Hiring<'_> {
         let is_connected = context.mesh.is_connected(&winner.worker);
         let granted = GrantedLease::new(context.now, holder, is_connected);
         self.roster.add(lease, granted);
+        lease
     }
 
     /// We have heard from the worker of a lease.

@@ -409,10 +409,11 @@ impl<D: SettlementDriver + 'static> State<D> {
     }
 
     /// Whether a payment for one of our own jobs that has ended is on its way into the journal, or
-    /// due to a worker for which `is_here` holds. Others are paid when they return, which may be
-    /// never.
+    /// due to a worker for which `is_here` holds and which acknowledges payments. Others are paid
+    /// when they return, which may be never.
     pub fn pays_soon(&self, job: &JobId, is_here: impl Fn(&PeerId) -> bool) -> bool {
-        self.bookkeeper.is_paying_for(job) || self.granted.unpaid_workers(job).any(is_here)
+        let answers = |worker| is_here(worker) && !self.outgoing.is_overdue(worker);
+        self.bookkeeper.is_paying_for(job) || self.granted.unpaid_workers(job).any(answers)
     }
 
     /// The unpaid fee of a lease.

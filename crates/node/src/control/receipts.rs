@@ -9,6 +9,7 @@ use std::time::Duration;
 /// How long a request waits until the last payments of a finished job are on disk. Nobody waits for
 /// a worker that is offline: it is paid when it returns.
 const SETTLED_WITHIN: Duration = Duration::from_secs(3);
+/// How often the request looks whether a worker has gone.
 const SETTLED_POLL: Duration = Duration::from_millis(20);
 
 /// Returns the bytes of a file with all receipts for a job.
@@ -29,12 +30,14 @@ pub(super) async fn receipts(server: &ControlServer, id: JobId) -> Answer<Chunks
 }
 
 async fn settled(server: &ControlServer, id: JobId) -> Answer<()> {
-    let is_settled = move |driver: &crate::driver::Driver| {
+    let next_payment = move |driver: &crate::driver::Driver| {
         let is_here = |worker: &PeerId| driver.peer.peers().any(|peer| peer == worker);
-        !driver.peer.settlement().pays_soon(&id, is_here) || driver.credit_stopped().is_some()
+        let comes =
+            driver.peer.settlement().pays_soon(&id, is_here) && driver.credit_stopped().is_none();
+        comes.then(|| driver.payment_log.stored.subscribe())
     };
-    while !server.with_driver(is_settled).await? {
-        tokio::time::sleep(SETTLED_POLL).await;
+    while let Some(mut stored) = server.with_driver(next_payment).await? {
+        let _ = tokio::time::timeout(SETTLED_POLL, stored.changed()).await;
     }
     Ok(())
 }

@@ -4,6 +4,7 @@ use pocketmesh_ledger::record::Payment;
 use pocketmesh_protocol::settlement::StoreId;
 use pocketmesh_types::{PeerId, UnixTime};
 use std::collections::{BTreeMap, VecDeque};
+use tokio::sync::watch;
 
 /// The most warnings that are kept.
 const WARNINGS_MAX: usize = 64;
@@ -16,6 +17,8 @@ const QUIET_MS: u64 = 60_000;
 pub struct PaymentLog {
     /// Sealed payments that are on their way to the disk. The protocol has at most one per payee.
     pub sealed: BTreeMap<StoreId, Payment>,
+    /// Changes whenever one of them is on disk.
+    pub stored: watch::Sender<()>,
     /// Warnings for the owner, oldest first.
     pub warnings: VecDeque<PaymentWarning>,
 }

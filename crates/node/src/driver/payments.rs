@@ -47,7 +47,10 @@ impl Driver {
     /// Returns the protocol's input for a credit record that is now on disk.
     pub(super) fn on_credit_stored(&mut self, id: StoreId) -> Input {
         match self.payment_log.sealed.remove(&id) {
-            Some(payment) => Input::Paid { id, payment },
+            Some(payment) => {
+                self.payment_log.stored.send_replace(());
+                Input::Paid { id, payment }
+            }
             None => Input::CreditStored { id },
         }
     }

@@ -62,6 +62,12 @@ impl Outgoing {
         self.sent.contains_key(payee)
     }
 
+    /// Whether a payment to this payee has gone unacknowledged for a whole interval.
+    pub(super) fn is_overdue(&self, payee: &PeerId) -> bool {
+        // All payments share one timer, so the first interval may be very short.
+        self.sent.get(payee).is_some_and(|sent| sent.intervals > 1)
+    }
+
     /// Adds unacknowledged payments to the records of a checkpoint.
     pub(super) fn add_unacknowledged(&self, records: &mut [Content]) {
         for record in records {

@@ -449,6 +449,20 @@ fn nobody_waits_for_a_payment_to_a_worker_that_is_gone() {
 }
 
 #[test]
+fn nobody_waits_for_a_connected_worker_that_acknowledges_no_payment() {
+    let (mut world, requester, _) = World::mesh(12, 1);
+    world.lose = |message| matches!(message, Message::Payment(_));
+    for name in ["paid", "behind the first payment"] {
+        let id = world.submit(requester, &job(name, 2, 1), Inputs::None);
+        world.finish(requester, id, seconds(60));
+        world.run_for(seconds(3));
+        let settlement = world.peer(requester).settlement();
+        assert_eq!(settlement.is_settled(&id), name == "paid");
+        assert!(!settlement.pays_soon(&id, |_| true));
+    }
+}
+
+#[test]
 fn what_a_program_cost_with_other_arguments_does_not_price_a_job() {
     let (mut world, requester, workers) = World::mesh(11, 2);
     let id = world.submit(requester, &job("count", 2, 2), Inputs::None);

@@ -15,7 +15,7 @@ mod testnet;
 pub use admission::Admission;
 pub use bench::{Bench, BenchCommand, Compare, Load};
 pub use blob::Blob;
-use clap::{ArgAction, Args, Parser, Subcommand};
+use clap::{ArgAction, Args, FromArgMatches, Parser, Subcommand};
 pub use config::{Config, Key};
 pub use credit::{Ledger, Receipts, Wallet};
 pub use exec::Exec;
@@ -42,6 +42,21 @@ pub struct Cli {
     pub global: Global,
     #[command(subcommand)]
     pub command: Command,
+}
+
+impl Cli {
+    /// Parses the arguments of this process.
+    ///
+    /// Building the parsers of all commands takes longer than a small task. So that of `run` is
+    /// tried alone first. Help and errors always come from the whole.
+    pub fn of_process() -> Result<Self, clap::Error> {
+        let run = Run::augment_args(clap::Command::new("run"));
+        let only_run = Global::augment_args(clap::Command::new("pocketmesh")).subcommand(run);
+        only_run
+            .try_get_matches()
+            .and_then(|mut matches| Self::from_arg_matches_mut(&mut matches))
+            .or_else(|_| Self::try_parse())
+    }
 }
 
 /// Flags that every command accepts.

@@ -27,10 +27,10 @@ mod trust;
 mod usage;
 mod wait;
 
-use clap::Parser;
-use cli::Cli;
+use cli::{Cli, Command};
 use pocketmesh_node::sandbox::{EXECUTOR_COMMAND, survive_forbidden_calls};
 use std::process::ExitCode;
+use tokio::runtime::Builder;
 
 fn main() -> ExitCode {
     // An executor seals itself off at once, so it must start without threads, open files or a
@@ -42,14 +42,16 @@ fn main() -> ExitCode {
         return pocketmesh_node::executor_main();
     }
     survive_forbidden_calls();
-    let cli = match Cli::try_parse() {
+    let cli = match Cli::of_process() {
         Ok(cli) => cli,
         Err(error) => return usage::show(&error),
     };
-    let runtime = match tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-    {
+    let mut builder = match cli.command {
+        // It only talks to the daemon, and starting threads would take longer than a small job.
+        Command::Run(_) => Builder::new_current_thread(),
+        _ => Builder::new_multi_thread(),
+    };
+    let runtime = match builder.enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return exit::Error::failed(format!("cannot start: {error}")).report(),
     };

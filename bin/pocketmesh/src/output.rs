@@ -41,7 +41,8 @@ pub fn json_line(value: &impl Serialize) -> Result<(), Error> {
 /// Prints a note for people to standard error. Lost if that is closed.
 pub fn note(text: impl AsRef<str>) {
     let folded = fold::for_stream(io::stderr(), text.as_ref());
-    let _ = writeln!(io::stderr(), "{folded}");
+    // Standard error has no buffer, and each write wakes its reader.
+    let _ = io::stderr().write_all(format!("{folded}\n").as_bytes());
 }
 
 /// Prints a job's output. A file or pipe gets the exact bytes; on a terminal, control characters

@@ -251,6 +251,7 @@ impl World {
                 deadline: None,
             },
             results: Vec::new(),
+            blobs: Vec::new(),
         }));
         self.handle_input(
             by,

@@ -48,6 +48,8 @@ pub struct Error {
     pub exit: Exit,
     /// One line. `None` if nobody can read it any more.
     message: Option<String>,
+    /// Whether it is the answer of the daemon to a request.
+    pub is_of_daemon: bool,
 }
 
 impl Error {
@@ -56,6 +58,7 @@ impl Error {
         Self {
             exit: Exit::Failed,
             message: Some(message.to_string()),
+            is_of_daemon: false,
         }
     }
 
@@ -64,6 +67,7 @@ impl Error {
         Self {
             exit: Exit::Usage,
             message: Some(message.to_string()),
+            is_of_daemon: false,
         }
     }
 
@@ -72,6 +76,7 @@ impl Error {
         Self {
             exit: Exit::Interrupted,
             message: Some(message.to_string()),
+            is_of_daemon: false,
         }
     }
 
@@ -107,6 +112,7 @@ impl Error {
             io::ErrorKind::BrokenPipe => Self {
                 exit: Exit::Complete,
                 message: None,
+                is_of_daemon: false,
             },
             _ => Self::failed(format!("cannot write to standard output: {error}")),
         }
@@ -145,6 +151,7 @@ impl From<ClientError> for Error {
         Self {
             exit,
             message: Some(error.to_string()),
+            is_of_daemon: matches!(error, ClientError::Failed(_)),
         }
     }
 }

@@ -6,7 +6,7 @@ mod segments;
 
 use crate::exit::Error;
 use futures::{StreamExt, stream};
-use pocketmesh_api::{Blob, Chunk, Chunks, Client, Failure, Refusal};
+use pocketmesh_api::{ATTACHED_BYTES_MAX, Attached, Blob, Chunk, Chunks, Client, Failure, Refusal};
 use pocketmesh_types::BlobId;
 use pocketmesh_types::limits::{BLOB_BYTES_MAX, PROGRAM_BYTES_MAX, SOURCES_PER_JOB_MAX};
 use std::fs::Metadata;
@@ -27,6 +27,7 @@ const NAME_BYTES_MAX: usize = 80;
 pub struct Program {
     /// The file's name without its extension.
     pub name: String,
+    pub id: BlobId,
     pub bytes: Chunk,
 }
 
@@ -57,6 +58,7 @@ impl Program {
             .unwrap_or_default();
         Ok(Self {
             name,
+            id: BlobId::of(&bytes),
             bytes: bytes.into(),
         })
     }
@@ -65,6 +67,7 @@ impl Program {
     pub fn embedded(name: &str, bytes: &'static [u8]) -> Self {
         Self {
             name: name.into(),
+            id: BlobId::of(bytes),
             bytes: Chunk::from_static(bytes),
         }
     }
@@ -314,6 +317,16 @@ impl Source {
                 .ok()
                 .and_then(|metadata| known_len(path, &metadata)),
         }
+    }
+
+    /// The content, if this is a file that is small enough to go with the job. `None` after an
+    /// error too, which the upload will report.
+    pub fn attached(&self) -> Option<Attached> {
+        let Self::File(path) = self else { return None };
+        self.len().filter(|&len| len <= ATTACHED_BYTES_MAX)?;
+        // The file may have grown since.
+        let bytes = std::fs::read(path).ok()?;
+        (bytes.len() as u64 <= ATTACHED_BYTES_MAX).then_some(Attached(bytes))
     }
 
     /// Opens the source for reading.

@@ -3,9 +3,12 @@
 mod config;
 mod fleet;
 mod held;
+mod run;
 mod tasks;
 mod transport;
 mod why;
+
+pub use run::Running;
 
 use crate::control::Answer;
 use crate::{

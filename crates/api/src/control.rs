@@ -3,8 +3,8 @@
 use crate::{
     Blob, BlobControl, Bootstrap, CheckedPrograms, Chunks, ConfigControl, Connected, Failure,
     FileLists, FleetControl, JobDetail, JobPrograms, JobSummary, Peer, Quote, RecordControl,
-    Report, Reputation, Rules, SetMode, Status, SubmitJob, Submitted, TaskControl, Trial, Update,
-    Wallet, WhyControl,
+    Report, Reputation, Rules, RunJob, SetMode, Start, Status, SubmitJob, Submitted, TaskControl,
+    Trial, Update, Wallet, WhyControl,
 };
 use futures::stream::BoxStream;
 use pocketmesh_types::{BlobId, JobId};
@@ -89,6 +89,9 @@ pub trait Control:
     /// Accepts a job, which is on disk when this returns. A job that breaks a rule is refused with
     /// a [`Refusal`](crate::Refusal).
     fn submit(&self, job: SubmitJob) -> impl Future<Output = Answer<Submitted>> + Send;
+
+    /// Quotes a job, and submits it if the conditions of the request hold.
+    fn start(&self, request: RunJob) -> impl Future<Output = Answer<Start>> + Send;
 
     /// Lists all jobs, newest first.
     fn jobs(&self) -> impl Future<Output = Answer<Vec<JobSummary>>> + Send;

@@ -26,6 +26,7 @@ pub mod records;
 pub mod report;
 pub mod reputation;
 pub mod rules;
+pub mod run;
 pub mod server;
 pub mod socket;
 pub mod status;
@@ -36,7 +37,7 @@ pub mod wallet;
 pub mod why;
 
 pub use blob::{Blob, Chunk, Chunks};
-pub use client::{Client, ClientError};
+pub use client::{Client, ClientError, Running};
 pub use config::{ChangeSetting, ConfigControl, Configuration, Setting};
 pub use control::{Answer, Control, ResultScope, Updates};
 pub use estimate::Estimate;
@@ -59,6 +60,7 @@ pub use records::{Balance, PaymentSum, ProofFile, RecentPayments, RecordControl}
 pub use report::{FailedTask, InputPart, Report, TaskResult, TaskState};
 pub use reputation::Reputation;
 pub use rules::{RuleCheck, Rules, SetMode};
+pub use run::{ATTACHED_BYTES_MAX, Attached, RunJob, RunResult, Start};
 pub use server::{Loopback, Tokens, serve};
 pub use socket::{BindError, Listener, SOCKET_PATH_BYTES_MAX};
 pub use status::{JobCounts, JobSpace, Offers, Provide, Reach, Status, Storage, Work};

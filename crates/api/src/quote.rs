@@ -23,6 +23,13 @@ pub struct Quote {
     pub ask_above: Option<Credits>,
 }
 
+impl Quote {
+    /// Whether the job may cost so much that its owner wants to be asked.
+    pub fn needs_consent(&self) -> bool {
+        self.ask_above.is_some_and(|limit| self.ceiling > limit)
+    }
+}
+
 /// What a job would cost, judged by one of its tasks that has run on this device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Trial {

@@ -16,6 +16,7 @@ mod metrics;
 mod openapi;
 mod records;
 mod routes;
+mod run;
 mod tasks;
 mod why;
 

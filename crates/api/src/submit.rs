@@ -64,6 +64,17 @@ pub struct SubmitJob {
     pub deadline_ms: Option<u64>,
 }
 
+impl SubmitJob {
+    /// The programs that it names.
+    pub fn programs(&self) -> JobPrograms {
+        JobPrograms {
+            program: self.program,
+            reduce: self.reduce.as_ref().map(|reduce| reduce.program),
+            limits: self.limits,
+        }
+    }
+}
+
 /// The programs of a job that is about to be submitted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -33,8 +33,8 @@ use futures::{StreamExt, stream};
 use pocketmesh_api::{
     Answer, Blob, Bootstrap, CheckedPrograms, Chunk, Chunks, Code, Connected, Control, Failure,
     FileLists, JobCounts, JobDetail, JobPrograms, JobState, JobSummary, Offers, Peer, Provide,
-    Quote, Report, Reputation, ResultScope, Rules, SetMode, Status, Storage, SubmitJob, Submitted,
-    Trial, Update, Updates, Wallet, Work,
+    Quote, Report, Reputation, ResultScope, Rules, RunJob, SetMode, Start, Status, Storage,
+    SubmitJob, Submitted, Trial, Update, Updates, Wallet, Work,
 };
 use pocketmesh_blobs::{Durability, Store, store::GetError};
 use pocketmesh_network::{Multiaddr, PeerInfo};
@@ -137,6 +137,10 @@ impl Control for ControlServer {
 
     async fn submit(&self, job: SubmitJob) -> Answer<Submitted> {
         submit::submit(self, job).await
+    }
+
+    async fn start(&self, request: RunJob) -> Answer<Start> {
+        submit::start(self, request).await
     }
 
     async fn jobs(&self) -> Answer<Vec<JobSummary>> {

@@ -19,6 +19,7 @@ mod gossip;
 pub mod home;
 mod housekeeping;
 mod input_names;
+mod job_blobs;
 mod job_notes;
 mod journal;
 pub mod local;

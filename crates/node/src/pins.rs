@@ -164,6 +164,7 @@ pub(crate) mod tests {
                     at,
                     reduce: (number == 0).then_some(reduce),
                     level_of: (number > 0).then_some(jobs[0]),
+                    blobs: Vec::new(),
                 });
                 if number < under_way {
                     peer.restore(Record::Closed {

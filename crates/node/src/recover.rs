@@ -3,6 +3,7 @@
 
 use crate::{
     home::Home,
+    job_blobs,
     job_notes::NotesTable,
     journal::{
         Appender, Entry, HighWaterMark,
@@ -21,7 +22,7 @@ use pocketmesh_store::{
     FolderLock, Index, Journal,
     journal::{self, BoxError},
 };
-use pocketmesh_types::{JobId, RangeSet, TaskIndex};
+use pocketmesh_types::{Bytes, JobId, RangeSet, TaskIndex};
 use pocketmesh_wire::Key;
 use std::{io, sync::Arc};
 
@@ -56,6 +57,8 @@ struct Replay<'a> {
     results: &'a Results,
     store: &'a Store,
     proof_store: ProofStore,
+    /// The blobs in the records of submissions.
+    blobs: Vec<(JobId, Vec<Bytes>)>,
     records: u64,
     /// The content of the checkpoint at the journal's beginning, while it is being read.
     checkpoint: Option<Content>,
@@ -88,6 +91,7 @@ pub fn recover(
     };
     let look = |sequence, payload: &[u8]| replay.take(sequence, payload);
     let opened = Journal::open_with_checkpoints(lock, context, look, condenser);
+    replay.restore_blobs();
     let Replay {
         mut peer,
         mut job_notes,
@@ -181,10 +185,24 @@ impl<'a> Replay<'a> {
             results,
             store,
             proof_store,
+            blobs: Vec::new(),
             records: 0,
             checkpoint: None,
             unwritten: None,
             damage: None,
+        }
+    }
+
+    /// Call this after the last record: only then is it known which jobs continue.
+    fn restore_blobs(&mut self) {
+        let jobs = self.peer.jobs();
+        for (id, blobs) in &self.blobs {
+            if let Some(job) = jobs.get(id)
+                && (!job.is_over() || jobs.is_reducing(id))
+                && let Err(error) = job_blobs::restore(self.store, job, blobs)
+            {
+                tracing::warn!(%error, "failed to restore the input of a job");
+            }
         }
     }
 
@@ -220,9 +238,13 @@ impl<'a> Replay<'a> {
                     let place = self.proof_store.place(job, *task, worker);
                     self.job_notes.of_mut(*job).refute(*worker, *task, place);
                 }
-                if let Record::Submitted { job, inputs, .. } = &*record {
+                if let Record::Submitted {
+                    job, inputs, blobs, ..
+                } = &*record
+                {
                     let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
                     self.job_notes.of_mut(id).inputs = *inputs;
+                    self.blobs.push((id, blobs.clone()));
                 }
                 if let Err(error) = keep(&mut record, self.results, self.store) {
                     self.unwritten = Some(error);

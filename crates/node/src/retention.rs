@@ -87,6 +87,7 @@ mod tests {
                 at,
                 reduce: None,
                 level_of: None,
+                blobs: Vec::new(),
             });
             let end = End::Complete;
             self.peer.restore(Record::Closed { job: id, end, at });

@@ -68,7 +68,8 @@ impl From<GetError> for SplitError {
     }
 }
 
-/// Splits all sources, in order. Memory use does not depend on their size.
+/// Splits all sources, in order. Memory use does not depend on their size. The table is not synced:
+/// see [`crate::job_blobs`].
 pub fn split(store: &Store, sources: &[Source], how: Split) -> Result<SplitInput, SplitError> {
     let blob = |source: &Source| {
         let len = store
@@ -103,7 +104,7 @@ pub fn split(store: &Store, sources: &[Source], how: Split) -> Result<SplitInput
             }
         }
     }
-    table.finish()
+    table.finish(Durability::Refetchable)
 }
 
 /// Writes a table of consecutive parts with these hashes and lengths. Each part begins where the
@@ -121,7 +122,7 @@ pub fn tabulate(
             len,
         })?;
     }
-    table.finish()
+    table.finish(Durability::Durable)
 }
 
 /// A table that is being written.
@@ -167,11 +168,11 @@ impl Table {
         Ok(())
     }
 
-    fn finish(mut self) -> Result<SplitInput, SplitError> {
+    fn finish(mut self, durability: Durability) -> Result<SplitInput, SplitError> {
         self.writer.write(&self.rows)?;
         let len = self.writer.len();
         let table = Output {
-            id: self.writer.finish(Durability::Durable)?,
+            id: self.writer.finish(durability)?,
             len,
         };
         Ok(SplitInput {

@@ -236,6 +236,8 @@ pub struct Submission {
     pub options: JobOptions,
     /// Results of an earlier job with the same inputs. Their tasks are not run again.
     pub results: Vec<FinalTask>,
+    /// Small blobs of the job, which the driver wants to find in its record after a power cut.
+    pub blobs: Vec<Bytes>,
 }
 
 /// What the owner can ask of a fleet.

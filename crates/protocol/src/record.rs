@@ -44,6 +44,9 @@ pub enum Record {
         /// The job to whose reduction it belongs, if it is a level.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         level_of: Option<JobId>,
+        /// Small blobs of the job that are synced nowhere else.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        blobs: Vec<Bytes>,
     },
     /// We granted a lease. The record fixes what work under it costs.
     Granted {

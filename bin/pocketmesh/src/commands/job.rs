@@ -3,7 +3,7 @@
 mod logs;
 mod submit;
 
-use super::run::{self, forecast};
+use super::run::{self, Then, forecast};
 use crate::cli::{Job, Rerun};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
@@ -74,6 +74,7 @@ async fn watch(context: &Context, job: &str, folder: Option<&Path>) -> Outcome {
         job.tasks,
         ResultScope::Final,
         folder,
+        None,
         interrupted,
     )
     .await
@@ -151,7 +152,7 @@ async fn fetch(context: &Context, job: &str, folder: Option<FreshFolder>) -> Out
         )));
     }
     let told = run::forecast::Forecast::default();
-    run::fetch(context, &client, &id, which, folder, &told).await
+    run::fetch(context, &client, &id, which, folder, &told, None).await
 }
 
 async fn stop(context: &Context, job: &str) -> Outcome {
@@ -176,7 +177,6 @@ async fn rerun(context: &Context, args: &Rerun) -> Outcome {
         .map(|path| Program::read(path, "the program"))
         .transpose()?;
     let client = context.client();
-    let mut interrupted = Box::pin(wait::interrupted().map_err(Error::failed)?);
     let submit = async {
         let program = match &program {
             Some(program) => Some(program.upload(&client).await?.id),
@@ -188,26 +188,14 @@ async fn rerun(context: &Context, args: &Rerun) -> Outcome {
             env: args.task.variables(),
             limits: args.task.limits(),
         };
-        Ok::<_, Error>(client.job_rerun(&args.job, &request).await?)
+        Ok((client.job_rerun(&args.job, &request).await?, None))
     };
-    let submitted = tokio::select! {
-        submitted = submit => submitted?,
-        () = &mut interrupted => return Err(Error::interrupted("no job was submitted")),
+    let then = if args.detach {
+        Then::Detach { id_only: false }
+    } else {
+        Then::Attend(ResultScope::Final, folder)
     };
-    if args.detach {
-        run::show_submitted(context, false, &submitted)?;
-        return Ok(Exit::Complete);
-    }
-    let which = ResultScope::Final;
-    run::attend(
-        context,
-        submitted.id,
-        submitted.tasks,
-        which,
-        folder,
-        interrupted,
-    )
-    .await
+    run::launch(context, submit, then).await
 }
 
 async fn remove(context: &Context, jobs: &[String]) -> Outcome {

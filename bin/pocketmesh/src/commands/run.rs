@@ -19,8 +19,11 @@ use crate::terminal::one_line;
 use crate::{failed, job_files, output, quantity, result_folder, wait};
 use clap::CommandFactory;
 use forecast::Forecast;
+use futures::future::OptionFuture;
 pub use plan::Plan;
-use pocketmesh_api::{Client, ClientError, JobState, Report, ResultScope, Submitted};
+use pocketmesh_api::{
+    Attached, Client, JobState, Report, ResultScope, RunJob, Running, Start, Submitted,
+};
 use pocketmesh_types::{JobId, text::quoted};
 use std::fmt::Display;
 use std::path::Path;
@@ -38,39 +41,74 @@ pub async fn run(context: &Context, args: Run) -> Outcome {
     activity.show("reading the program and its input");
     let plan = Plan::check(&args)?;
     let folder = args.output.as_deref().map(FreshFolder::begin).transpose()?;
-    let Submitting {
-        yes,
-        detach,
-        id_only,
-        dry_run,
-    } = args.submitting;
-    if dry_run {
+    if args.submitting.dry_run {
         drop(activity);
         return print_job_file(&plan);
-    }
-    let mut interrupted = Box::pin(wait::interrupted().map_err(Error::failed)?);
-    let submitted = tokio::select! {
-        submitted = submit(context, &plan, activity, yes) => submitted?,
-        () = &mut interrupted => return Err(Error::interrupted("no job was submitted")),
-    };
-    if detach || id_only {
-        show_submitted(context, id_only, &submitted)?;
-        return Ok(Exit::Complete);
     }
     let which = if args.provisional {
         ResultScope::Provisional
     } else {
         ResultScope::Final
     };
-    attend(
-        context,
-        submitted.id,
-        submitted.tasks,
-        which,
-        folder,
-        interrupted,
-    )
-    .await
+    let Submitting {
+        yes,
+        detach,
+        id_only,
+        ..
+    } = args.submitting;
+    let then = if detach || id_only {
+        Then::Detach { id_only }
+    } else {
+        Then::Attend(which, folder)
+    };
+    let with_result = matches!(then, Then::Attend(ResultScope::Final, None));
+    let submitting = async {
+        let request = RunJob {
+            agreed: yes,
+            with_result,
+            ..plan.upload(&activity, &context.client()).await?
+        };
+        drop(activity);
+        let (submitted, running) = submit(context, &plan, request).await?;
+        Ok((submitted, Some(running)))
+    };
+    launch(context, submitting, then).await
+}
+
+/// What a command does once its job is submitted.
+pub enum Then {
+    /// Print its id.
+    Detach { id_only: bool },
+    /// Wait for these results, and print them or write them to a folder.
+    Attend(ResultScope, Option<FreshFolder>),
+}
+
+/// Submits a job, unless a person interrupts that, and continues as `then` says.
+pub async fn launch(
+    context: &Context,
+    submitting: impl Future<Output = Result<(Submitted, Option<Running>), Error>>,
+    then: Then,
+) -> Outcome {
+    let mut interrupted = wait::interrupted().map_err(Error::failed)?;
+    let (job, running) = tokio::select! {
+        submitted = submitting => submitted?,
+        () = &mut interrupted => return Err(Error::interrupted("no job was submitted")),
+    };
+    match then {
+        Then::Detach { id_only } => show_submitted(context, id_only, &job).map(|()| Exit::Complete),
+        Then::Attend(which, folder) => {
+            attend(
+                context,
+                job.id,
+                job.tasks,
+                which,
+                folder,
+                running,
+                interrupted,
+            )
+            .await
+        }
+    }
 }
 
 /// Prints the arguments of this process as a job file. They are parsed again, so that each value
@@ -84,21 +122,38 @@ fn print_job_file(plan: &Plan) -> Outcome {
     Ok(Exit::Complete)
 }
 
+/// Sends the request. If the daemon names a condition that does not hold, sees to that and sends it
+/// again.
 async fn submit(
     context: &Context,
     plan: &Plan,
-    activity: Activity,
-    yes: bool,
-) -> Result<Submitted, Error> {
+    mut request: RunJob,
+) -> Result<(Submitted, Running), Error> {
     let client = context.client();
-    let job = plan.upload(&activity, &client).await?;
-    activity.show("splitting the input into tasks");
-    let quote = client.quote(&job).await?;
-    drop(activity);
-    consent::obtain(context, &job, &quote, yes).await?;
-    let activity = Activity::new(context, &[]);
-    activity.show("submitting the job");
-    Ok(client.submit(&job).await?)
+    let mut has_asked = false;
+    loop {
+        let activity = Activity::new(context, &[]);
+        activity.show("splitting the input into tasks");
+        let (start, running) = client.run(&request).await?;
+        drop(activity);
+        match start {
+            Start::NotCompiled => {
+                plan.prepare(&Activity::new(context, &[]), &client).await?;
+                request.only_if_compiled = false;
+            }
+            Start::NotAgreed(quote) => {
+                consent::obtain(context, &request.job, &quote).await?;
+                request.agreed = true;
+                has_asked = true;
+            }
+            Start::Submitted { quote, job } => {
+                if !has_asked {
+                    context.note(consent::terms(&request.job, &quote));
+                }
+                return Ok((*job, running));
+            }
+        }
+    }
 }
 
 /// Waits for a job, and fetches its result. If a person interrupts this, the job continues.
@@ -108,6 +163,7 @@ pub async fn attend(
     tasks: u32,
     which: ResultScope,
     folder: Option<FreshFolder>,
+    running: Option<Running>,
     interrupted: impl Future<Output = ()>,
 ) -> Outcome {
     let client = context.client();
@@ -115,17 +171,13 @@ pub async fn attend(
     let way_back = interrupted_error(context, &id, folder.as_ref().map(FreshFolder::dir));
     context.note(forecast::opening(&id, tasks));
     tokio::select! {
-        ended = finish(context, &client, &id, which, folder) => ended,
+        ended = finish(context, &client, &id, which, folder, running) => ended,
         () = interrupted => Err(way_back),
     }
 }
 
 /// Prints the id of a job for which nobody waits.
-pub fn show_submitted(
-    context: &Context,
-    id_only: bool,
-    submitted: &Submitted,
-) -> Result<(), Error> {
+fn show_submitted(context: &Context, id_only: bool, submitted: &Submitted) -> Result<(), Error> {
     let id = submitted.id.to_string();
     if context.json && !id_only {
         return output::json(submitted);
@@ -147,8 +199,9 @@ async fn finish(
     id: &str,
     which: ResultScope,
     folder: Option<FreshFolder>,
+    mut running: Option<Running>,
 ) -> Outcome {
-    let (last, told) = follow::follow(context, client, id, which).await?;
+    let (last, told) = follow::follow(context, client, id, which, running.as_mut()).await?;
     if last.state == JobState::Failed {
         let get = command(context, "job get", id);
         let advice = format!("`{get} -o DIR` fetches the outputs of the tasks, unmerged");
@@ -167,7 +220,8 @@ async fn finish(
         .map_or(0, |end| end.0.saturating_sub(last.created.0));
     let took = context.started.elapsed().max(Duration::from_millis(lasted));
     context.note(ending::done(&last, took));
-    fetch(context, client, id, which, folder, &told).await
+    let running = running.filter(|_| last.state.is_final());
+    fetch(context, client, id, which, folder, &told, running).await
 }
 
 /// Fetches a job's result and prints it or writes it to `folder`. The exit code says whether the
@@ -179,36 +233,28 @@ pub async fn fetch(
     which: ResultScope,
     folder: Option<FreshFolder>,
     told: &Forecast,
-) -> Outcome {
-    let error = match show(context, client, id, which, folder, told).await {
-        Ok(exit) => return Ok(exit),
-        Err(error) => error,
-    };
-    if let Err(ClientError::Failed(_)) = client.job_report(id, which).await {
-        // The daemon does not have the result either.
-        return Err(error);
-    }
-    let get = command(context, "job get", id);
-    Err(error.advise(format!(
-        "the result is still with the daemon: fetch it with `{get} -o DIR`"
-    )))
-}
-
-/// The same, with errors that do not say where the result is.
-async fn show(
-    context: &Context,
-    client: &Client,
-    id: &str,
-    which: ResultScope,
-    folder: Option<FreshFolder>,
-    told: &Forecast,
+    running: Option<Running>,
 ) -> Outcome {
     let activity = Activity::new(context, &[]);
     activity.show("fetching the result");
     let dir = folder.as_ref().map(|folder| folder.dir().to_owned());
-    let report = match folder {
-        Some(folder) => result_folder::write(client, id, which, folder).await?,
-        None => client.job_report(id, which).await?,
+    let way_back = |error| still_there(context, id, error);
+    let sent = OptionFuture::from(running.map(Running::result));
+    let (report, stdout) = match (folder, sent.await.flatten()) {
+        (Some(folder), _) => (
+            result_folder::write(client, id, which, folder)
+                .await
+                .map_err(way_back)?,
+            None,
+        ),
+        (None, Some(result)) => (result.report, result.stdout),
+        (None, None) => (
+            client
+                .job_report(id, which)
+                .await
+                .map_err(|error| way_back(error.into()))?,
+            None,
+        ),
     };
     drop(activity);
     for line in ending::quality(&report.promise, report.cost.refuted, &report.spending) {
@@ -217,9 +263,9 @@ async fn show(
         }
     }
     match (&dir, context.json) {
-        (_, true) => output::json(&report)?,
+        (_, true) => output::json(&report).map_err(way_back)?,
         (Some(dir), false) => context.note(ending::place(dir, report.files)),
-        (None, false) => output::bytes(client.job_stdout(id, which).await?).await?,
+        (None, false) => print(client, id, which, stdout).await.map_err(way_back)?,
     }
     if dir.is_none() && report.files > 0 {
         let files = quantity::count(report.files, "file");
@@ -234,6 +280,29 @@ async fn show(
         let _ = client.job_fetched(id).await;
     }
     Ok(verdict(context, &report, which))
+}
+
+async fn print(
+    client: &Client,
+    id: &str,
+    which: ResultScope,
+    stdout: Option<Attached>,
+) -> Result<(), Error> {
+    match stdout {
+        Some(Attached(bytes)) => output::in_memory(&bytes).await,
+        None => output::bytes(client.job_stdout(id, which).await?).await,
+    }
+}
+
+/// Adds to an error where the result is, unless the daemon does not have it either.
+fn still_there(context: &Context, id: &str, error: Error) -> Error {
+    if error.is_of_daemon {
+        return error;
+    }
+    let get = command(context, "job get", id);
+    error.advise(format!(
+        "the result is still with the daemon: fetch it with `{get} -o DIR`"
+    ))
 }
 
 fn verdict(context: &Context, report: &Report, which: ResultScope) -> Exit {

@@ -18,7 +18,7 @@ use tokio::net::UnixStream;
 use tokio::time::timeout;
 
 /// The largest JSON answer. It has room for a list of all jobs.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
+pub(super) const ANSWER_BYTES_MAX: usize = 64 << 20;
 
 impl Client {
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Reply<T> {
@@ -40,9 +40,7 @@ impl Client {
         request: &impl Serialize,
         within: Duration,
     ) -> Reply<T> {
-        let bytes =
-            serde_json::to_vec(request).map_err(|error| ClientError::Foreign(error.to_string()))?;
-        self.post(path, Body::from(bytes), within).await
+        self.post(path, json_body(request)?, within).await
     }
 
     pub(super) async fn download(&self, path: &str) -> Reply<Chunks> {
@@ -104,6 +102,12 @@ impl Client {
             _ => ClientError::BrokeOff(error.to_string()),
         }
     }
+}
+
+pub(super) fn json_body(request: &impl Serialize) -> Reply<Body> {
+    serde_json::to_vec(request)
+        .map(Body::from)
+        .map_err(|error| ClientError::Foreign(error.to_string()))
 }
 
 /// Reads a whole JSON answer.

@@ -15,6 +15,7 @@ pub(super) fn all<C: Control>() -> Api<C> {
     super::jobs::declare(&mut api);
     super::login::declare(&mut api);
     super::metrics::declare(&mut api);
+    super::run::declare(&mut api);
     super::tasks::declare(&mut api);
     super::why::declare(&mut api);
     api.get("/v1/openapi.json", "Get this document", async |_, ()| {

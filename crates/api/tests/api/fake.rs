@@ -314,6 +314,10 @@ impl Control for Fake {
         })
     }
 
+    async fn start(&self, request: RunJob) -> Answer<Start> {
+        self.quote(request.job).await.map(Start::NotAgreed)
+    }
+
     async fn jobs(&self) -> Answer<Vec<JobSummary>> {
         Ok((0..3).map(summary).collect())
     }

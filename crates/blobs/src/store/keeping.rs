@@ -1,6 +1,6 @@
 //! Operations for the user of the store: list, keep, collect, scrub.
 
-use super::{Store, catalogue::quota_cost};
+use super::{GetError, Store, catalogue::quota_cost};
 use pocketmesh_types::{BlobId, Hash};
 use std::io;
 
@@ -55,6 +55,18 @@ impl Store {
         self.0.files.set_kept(id, false)?;
         self.unpin(id, user());
         Ok(())
+    }
+
+    /// Whether a blob is here, and survives a power cut.
+    pub fn is_durable(&self, id: BlobId) -> bool {
+        self.catalogue().get(id).is_some_and(|entry| entry.durable)
+    }
+
+    /// Makes a blob that is here survive a power cut.
+    pub fn sync(&self, id: BlobId) -> Result<(), GetError> {
+        let (file, _) = self.open_file(id)?;
+        file.sync_all()?;
+        Ok(self.make_durable(id)?)
     }
 
     /// The space that all blobs together take which at least one of these owners has pinned. Blocks

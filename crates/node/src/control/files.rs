@@ -29,15 +29,19 @@ pub struct InputFiles {
 impl InputFiles {
     /// Checks the files of a submitted job, and stores their list.
     pub async fn new(store: &Store, files: Vec<InputFile>) -> Answer<Self> {
+        if files.is_empty() {
+            return Ok(Self {
+                tree: Tree::default(),
+                list: Output::of(b""),
+            });
+        }
         let store = store.clone();
         let files = tokio::task::spawn_blocking(move || {
             let tree = tree_of(&store, files)?;
             let text = tree.to_text();
-            if !tree.is_empty() {
-                store
-                    .put_durable(text.as_bytes())
-                    .map_err(|error| put_failure(&error))?;
-            }
+            store
+                .put_durable(text.as_bytes())
+                .map_err(|error| put_failure(&error))?;
             Ok(Self {
                 list: Output::of(text.as_bytes()),
                 tree,

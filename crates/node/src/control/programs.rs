@@ -43,9 +43,18 @@ async fn check_one(
     what: &'static str,
 ) -> Answer<bool> {
     let executor = Arc::clone(&server.executor);
-    let checked = tokio::task::spawn_blocking(move || executor.check(id, &limits)).await;
-    let checked = checked.map_err(Failure::internal)?;
-    checked.map_err(|error| failure_of(id, what, error.into()))
+    let store = server.store.clone();
+    let check = move || {
+        // The compiled code may outlive the blob, which workers need. Opening the blob also finds
+        // damage, and makes it the last to be evicted.
+        store.open_file(id).map_err(|_| Refusal::NoBlob(id))?;
+        executor
+            .check(id, &limits)
+            .map_err(|error| failure_of(id, what, error.into()))
+    };
+    tokio::task::spawn_blocking(check)
+        .await
+        .map_err(Failure::internal)?
 }
 
 async fn compile_one(server: &ControlServer, id: BlobId, what: &'static str) -> Answer<()> {

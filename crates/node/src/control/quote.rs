@@ -19,33 +19,33 @@ const TRIAL_INPUT_BYTES_MAX: u64 = 16 << 20;
 
 /// Checks a job as a submission does, and returns its price and promise.
 pub async fn quote(server: &ControlServer, request: SubmitJob) -> Answer<Quote> {
-    let (
-        PreparedJob {
-            job,
-            inputs,
-            options,
-            ..
-        },
-        promise,
-    ) = assess(server, request).await?;
+    of(server, &submit::assemble(server, request, None).await?).await
+}
+
+/// The same for a job that is assembled already.
+pub async fn of(server: &ControlServer, prepared: &PreparedJob) -> Answer<Quote> {
+    let promise = assess(server, prepared).await?;
+    let job = &prepared.job;
     let most = Work {
         fuel: job.limits.fuel,
-        bytes: job.limits.output.saturating_add(longest(inputs)),
+        bytes: job.limits.output.saturating_add(longest(prepared.inputs)),
     };
     let ask_above = server.home().config().jobs.ask_above;
     Ok(Quote {
         tasks: job.tasks,
-        starts_here: options.own_slots > 0,
+        starts_here: prepared.options.own_slots > 0,
         promise,
         max_price: job.max_price,
-        ceiling: cost(&job, &promise, most, limits::LEASES_PER_JOB_MAX),
+        ceiling: cost(job, &promise, most, limits::LEASES_PER_JOB_MAX),
         ask_above: ask_above.map(|nano| Credits(u128::from(nano) * ATTO_PER_NANO)),
     })
 }
 
 /// Runs one task of a job, and returns the cost if all others are like it.
 pub async fn trial(server: &ControlServer, request: SubmitJob) -> Answer<Option<Trial>> {
-    let (PreparedJob { job, inputs, .. }, promise) = assess(server, request).await?;
+    let prepared = submit::assemble(server, request, None).await?;
+    let promise = assess(server, &prepared).await?;
+    let PreparedJob { job, inputs, .. } = prepared;
     if longest(inputs) > TRIAL_INPUT_BYTES_MAX {
         return Ok(None);
     }
@@ -60,12 +60,11 @@ pub async fn trial(server: &ControlServer, request: SubmitJob) -> Answer<Option<
         }))
 }
 
-async fn assess(server: &ControlServer, request: SubmitJob) -> Answer<(PreparedJob, Promise)> {
-    let prepared = submit::assemble(server, request).await?;
+async fn assess(server: &ControlServer, prepared: &PreparedJob) -> Answer<Promise> {
     prepared.check()?;
     let JobSpec { tasks, policy, .. } = prepared.job;
     let promise = server.with_driver(move |driver| promise::beforehand(driver, tasks, policy));
-    Ok((prepared, promise.await?))
+    promise.await
 }
 
 /// Runs the task in the middle, because tasks often grow with their index. `None` if that fails in

@@ -6,11 +6,15 @@ use pocketmesh_blobs::{Durability, FetchError, Wanted};
 use pocketmesh_types::{BlobId, PeerId, limits};
 use std::sync::Arc;
 
-/// Fetches all sources that are missing. They are stored durably, because the job must still find
-/// its input after a power cut.
-pub async fn fetch_missing(server: &ControlServer, sources: &[Source]) -> Answer<()> {
+/// Fetches all sources that are neither here nor `attached`. They are stored durably, because the
+/// job must still find its input after a power cut.
+pub async fn fetch_missing(
+    server: &ControlServer,
+    sources: &[Source],
+    attached: Option<BlobId>,
+) -> Answer<()> {
     for source in sources {
-        if !server.store.contains(source.blob) {
+        if attached != Some(source.blob) && !server.store.contains(source.blob) {
             fetch(server, source.blob).await?;
         }
     }

@@ -3,17 +3,18 @@
 
 use super::{
     files::InputFiles,
-    programs,
+    programs, quote,
     server::{ControlServer, put_failure},
 };
 use crate::{
     clock::wall,
-    input_names, pins, promise,
+    input_names, job_blobs, pins, promise,
     results::pin_outputs,
     split::{self, SplitError, SplitInput},
 };
 use pocketmesh_api::{
-    Answer, Code, Failure, Input, JobPrograms, Limits, Refusal, SubmitJob, Submitted,
+    Answer, Attached, Code, Failure, Input, JobPrograms, Refusal, RunJob, Start, SubmitJob,
+    Submitted,
 };
 use pocketmesh_protocol::{
     Command, FanIn, FinalTask, Inputs, JobOptions, ReduceSpec, Reply, Submission,
@@ -31,33 +32,49 @@ const DEFAULT_PER_GIB: PerGib = PerGib(25_000);
 
 /// Accepts a job. When this returns, the job survives a restart.
 pub async fn submit(server: &ControlServer, request: SubmitJob) -> Answer<Submitted> {
-    hand_over(server, assemble(server, request).await?).await
+    hand_over(server, assemble(server, request, None).await?).await
+}
+
+/// Quotes a job, and accepts it if the conditions of the request hold. The input is split once.
+pub async fn start(server: &ControlServer, request: RunJob) -> Answer<Start> {
+    if request.only_if_compiled {
+        match programs::check(server, &request.job.programs()).await {
+            Ok(checked) if checked.compiled => {}
+            Err(failure) if failure.code != Code::NotFound => return Err(failure),
+            _ => return Ok(Start::NotCompiled),
+        }
+    }
+    let prepared = assemble(server, request.job, request.source).await?;
+    let quote = quote::of(server, &prepared).await?;
+    if quote.needs_consent() && !request.agreed {
+        return Ok(Start::NotAgreed(quote));
+    }
+    let job = Box::new(hand_over(server, prepared).await?);
+    Ok(Start::Submitted { quote, job })
 }
 
 /// Compiles the programs of a job, splits its input, and fills in the defaults.
-pub async fn assemble(server: &ControlServer, request: SubmitJob) -> Answer<PreparedJob> {
+pub async fn assemble(
+    server: &ControlServer,
+    request: SubmitJob,
+    source: Option<Attached>,
+) -> Answer<PreparedJob> {
     require_journal(server).await?;
     server.require_room("no job can be accepted").await?;
+    let mut programs = request.programs();
     let limits = request.limits.resolve();
     let files = InputFiles::new(&server.store, request.files).await?;
     check_input_name(&request.input_name, &request.input, &files)?;
-    let divided = divide(server, &request.input).await?;
+    let divided = divide(server, &request.input, source).await?;
     // The files come first: a program that needs more memory than they leave could never start.
     let left = files.memory_left(limits.memory, &request.input_name, divided.longest())?;
-    let programs = JobPrograms {
-        program: request.program,
-        reduce: request.reduce.as_ref().map(|reduce| reduce.program),
-        limits: Limits {
-            memory: Some(left),
-            ..request.limits
-        },
-    };
+    programs.limits.memory = Some(left);
     let program_len = prepare(server, &programs).await?;
     let reduce = match request.reduce {
         None => None,
         Some(reduce) => Some(ReduceSpec {
             program: reduce.program,
-            program_len: len_of(server, reduce.program).await?,
+            program_len: len_of(server, reduce.program)?,
             // Each run of this program is a task of its own, whose number means nothing to people.
             args: reduce.args.iter().map(|arg| escape(arg)).collect(),
             fan_in: fan_in_of(reduce.fan_in),
@@ -122,9 +139,10 @@ impl PreparedJob {
 
 /// Checks and compiles the programs of a job. Returns the length of its program.
 pub async fn prepare(server: &ControlServer, programs: &JobPrograms) -> Answer<u64> {
-    programs::check(server, programs).await?;
-    programs::compile(server, programs).await?;
-    len_of(server, programs.program).await
+    if !programs::check(server, programs).await?.compiled {
+        programs::compile(server, programs).await?;
+    }
+    len_of(server, programs.program)
 }
 
 /// Passes a job to the protocol. When this returns, the job survives a restart.
@@ -137,6 +155,14 @@ pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<
         options,
         results,
     } = prepared;
+    let store = server.store.clone();
+    let spec = job.clone();
+    let reducer = reduce.as_ref().map(|reduce| reduce.program);
+    let secured = tokio::task::spawn_blocking(move || job_blobs::secure(&store, &spec, reducer));
+    let blobs = secured
+        .await
+        .map_err(Failure::internal)?
+        .map_err(Failure::internal)?;
     let id = JobId(envelope::id(&job.clone().into()));
     pins::pin_inputs(&server.store, &job, &id);
     server.store.pin(inputs.names().id, id.0);
@@ -151,6 +177,7 @@ pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<
         reduce,
         options,
         results,
+        blobs,
     }));
     match server.command(command).await? {
         Reply::Submitted(id) => submitted(server, id, tasks).await,
@@ -239,11 +266,8 @@ fn check_input_name(name: &str, input: &Input, files: &InputFiles) -> Result<(),
     }
 }
 
-async fn len_of(server: &ControlServer, id: BlobId) -> Answer<u64> {
-    let store = server.store.clone();
-    let len = tokio::task::spawn_blocking(move || store.len(id)).await;
-    let len = len.map_err(Failure::internal)?;
-    Ok(len.ok_or(Refusal::NoBlob(id))?)
+fn len_of(server: &ControlServer, id: BlobId) -> Answer<u64> {
+    Ok(server.store.len(id).ok_or(Refusal::NoBlob(id))?)
 }
 
 /// A job's input, divided into tasks.
@@ -275,7 +299,11 @@ impl Divided {
     }
 }
 
-async fn divide(server: &ControlServer, input: &Input) -> Answer<Divided> {
+async fn divide(
+    server: &ControlServer,
+    input: &Input,
+    attached: Option<Attached>,
+) -> Answer<Divided> {
     match input {
         Input::None => Ok(Divided {
             tasks: 1,
@@ -308,12 +336,16 @@ async fn divide(server: &ControlServer, input: &Input) -> Answer<Divided> {
             split: how,
             header,
         } => {
-            super::sources::fetch_missing(server, sources).await?;
+            let here = attached.as_ref().map(|source| BlobId::of(&source.0));
+            super::sources::fetch_missing(server, sources, here).await?;
             let store = server.store.clone();
             let sources = sources.clone();
             let how = *how;
             let header = *header;
             let split = tokio::task::spawn_blocking(move || {
+                if let Some(source) = attached {
+                    store.put(&source.0)?;
+                }
                 let cut = split::split(&store, &sources, how)?;
                 let names = input_names::put(&store, &sources, how, header)?;
                 Ok::<_, SplitError>((cut, names))

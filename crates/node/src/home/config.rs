@@ -13,6 +13,7 @@ use pocketmesh_protocol::{
 use pocketmesh_types::{PerGib, Price, limits};
 use serde::Deserialize;
 use std::num::NonZeroUsize;
+use std::sync::LazyLock;
 use std::thread;
 use std::time::Duration;
 use toml_edit::{DocumentMut, Item, Value};
@@ -108,14 +109,16 @@ pub struct OwnJobs {
     pub ask_above: Option<u64>,
 }
 
+/// The cores that this process may use. Asking the system takes some twenty system calls.
+static CORES: LazyLock<u16> = LazyLock::new(|| {
+    let cores = thread::available_parallelism().map_or(1, NonZeroUsize::get);
+    u16::try_from(cores).unwrap_or(u16::MAX)
+});
+
 impl OwnJobs {
     /// The number of their tasks to run at once: as set, or the number of cores.
     pub fn cores(&self) -> u16 {
-        let all = || {
-            let cores = thread::available_parallelism().map_or(1, NonZeroUsize::get);
-            u16::try_from(cores).unwrap_or(u16::MAX)
-        };
-        self.cores.unwrap_or_else(all)
+        self.cores.unwrap_or_else(|| *CORES)
     }
 }
 
@@ -301,11 +304,7 @@ impl Provide {
 
     /// The number of tasks to run at once: as set, or half the number of cores.
     pub fn cores(&self) -> u32 {
-        let half = || {
-            thread::available_parallelism()
-                .map_or(1, |cores| cores.get() as u32 / 2)
-                .max(1)
-        };
+        let half = || u32::from(*CORES / 2).max(1);
         self.cores.unwrap_or_else(half)
     }
 

@@ -6,6 +6,7 @@ mod prefetch;
 mod relay;
 mod restart;
 mod rig;
+mod run;
 mod why;
 
 use pocketmesh_api::{Input, JobState, Reduce, ResultRow, Source, Split, SubmitJob, WorkerState};

@@ -24,6 +24,7 @@ impl Jobs {
                 at,
                 reduce,
                 level_of,
+                ..
             } => {
                 let id = JobId(envelope::id(&job.clone().into()));
                 let options = JobOptions {

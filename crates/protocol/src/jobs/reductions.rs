@@ -171,6 +171,7 @@ impl Reductions {
                 deadline: None,
             },
             results: Vec::new(),
+            blobs: Vec::new(),
         })
     }
 

@@ -50,6 +50,7 @@ impl Submissions {
             reduce,
             options,
             results,
+            blobs,
         } = submission;
         let id = JobId(envelope::id(&job.clone().into()));
         let is_same = |other: &Submitted| JobView::of(&other.job).id() == id;
@@ -71,6 +72,7 @@ impl Submissions {
                 Origin::Command(_) => None,
                 Origin::LevelOf(parent) => Some(parent),
             },
+            blobs,
         });
         let mut job = Job::new(id, job, inputs, options, at);
         job.finals().adopt(results);

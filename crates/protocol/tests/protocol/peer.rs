@@ -544,6 +544,7 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
                         deadline: (rng.below(8) == 0).then(|| UnixTime(rng.below(u64::MAX))),
                     },
                     results: Vec::new(),
+                    blobs: Vec::new(),
                 })),
             }
         }

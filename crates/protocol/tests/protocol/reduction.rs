@@ -247,6 +247,7 @@ fn a_job_that_lost_results_is_not_reduced() {
                 at: pocketmesh_types::UnixTime(0),
                 reduce,
                 level_of,
+                blobs: Vec::new(),
             };
             let (own, level) = (job("short", 2, 1), job("short-reduce-1", 2, 1));
             let id = id_of(&own);

@@ -29,6 +29,7 @@ fn submit(
         reduce,
         options: JobOptions::default(),
         results,
+        blobs: Vec::new(),
     }));
     world.command(to, command);
     id_of(job)
@@ -237,6 +238,7 @@ fn after_a_restart_only_the_corrected_result_counts() {
                 at,
                 reduce: None,
                 level_of: None,
+                blobs: Vec::new(),
             },
             result(first),
             result(last),

@@ -1,5 +1,5 @@
-//! Shows the price and the promise of a job before it is submitted, and asks if it may cost more
-//! than its owner's limit.
+//! Shows the price and the promise of a job, and asks first if it may cost more than its owner's
+//! limit.
 
 use super::row;
 use crate::activity::Activity;
@@ -17,20 +17,9 @@ use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 pub const COME_BACK: &str =
     "the job advances only while your daemon runs, and you have to come back for its result";
 
-/// Returns if the job may be submitted. With `yes`, the person has agreed beforehand.
-pub async fn obtain(
-    context: &Context,
-    job: &SubmitJob,
-    quote: &Quote,
-    yes: bool,
-) -> Result<(), Error> {
-    let Some(limit) = quote
-        .ask_above
-        .filter(|&limit| !yes && quote.ceiling > limit)
-    else {
-        context.note(terms(job, quote));
-        return Ok(());
-    };
+/// Returns if the person agrees to a quote that is above their limit.
+pub async fn obtain(context: &Context, job: &SubmitJob, quote: &Quote) -> Result<(), Error> {
+    let limit = quote.ask_above.unwrap_or_default();
     let excess = format!(
         "{} may cost {} nano-credits, and jobs.ask_above is {}",
         count(quote.tasks.into(), "task"),
@@ -74,7 +63,8 @@ async fn try_one_task(context: &Context, job: &SubmitJob) -> Result<(), Error> {
     Ok(())
 }
 
-fn terms(job: &SubmitJob, quote: &Quote) -> String {
+/// The price and the promise, for people.
+pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
     let free = if quote.starts_here {
         "free here; elsewhere "
     } else {

@@ -5,7 +5,7 @@ use super::progress::Progress;
 use crate::context::Context;
 use crate::exit::Error;
 use futures::StreamExt;
-use pocketmesh_api::{Client, ClientError, JobSummary, ResultScope, Update};
+use pocketmesh_api::{Client, ClientError, JobSummary, ResultScope, Running, Update};
 use pocketmesh_types::UnixTime;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -22,6 +22,7 @@ pub async fn follow(
     client: &Client,
     id: &str,
     which: ResultScope,
+    mut running: Option<&mut Running>,
 ) -> Result<(JobSummary, Forecast), Error> {
     let progress = Progress::new(context);
     let verbose = context.verbose > 0;
@@ -36,7 +37,10 @@ pub async fn follow(
     loop {
         // The job survives a restart of its daemon. If the daemon is gone, wait for it to return;
         // any other error is final.
-        let error = match view.watch(client, id, &mut stopped_since).await {
+        let error = match view
+            .watch(client, id, running.take(), &mut stopped_since)
+            .await
+        {
             Ok(last) => return Ok((last, view.forecast)),
             Err(
                 error
@@ -81,9 +85,13 @@ impl View {
         &mut self,
         client: &Client,
         id: &str,
+        running: Option<&mut Running>,
         stopped_since: &mut Option<Instant>,
     ) -> Result<JobSummary, ClientError> {
-        let mut updates = client.job_events(id).await?;
+        let mut updates = match running {
+            Some(running) => running.updates(),
+            None => client.job_events(id).await?,
+        };
         if stopped_since.take().is_some() {
             self.progress.line("the daemon is back");
         }

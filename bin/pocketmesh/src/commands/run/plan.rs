@@ -7,10 +7,13 @@ use crate::input_files::InputFiles;
 use crate::inputs::{InputArgs, Inputs};
 use crate::sources::{self, Program, Source, header};
 use crate::terminal::one_line;
-use pocketmesh_api::{self as api, Client, Input, JobPrograms, Limits, Reduce, Split, SubmitJob};
+use pocketmesh_api::{
+    self as api, Attached, Client, ClientError, Code, Input, JobPrograms, Limits, Reduce, RunJob,
+    Split, SubmitJob,
+};
 use pocketmesh_node::home::Size;
 use pocketmesh_types::limits::TASKS_PER_JOB_MAX;
-use pocketmesh_types::{Credits, PerGib, Policy, Price};
+use pocketmesh_types::{BlobId, Credits, PerGib, Policy, Price};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -98,32 +101,45 @@ impl Plan {
         })
     }
 
-    /// Uploads the program and the inputs, and returns the job. The program comes first, so that it
-    /// is refused at once if it cannot run.
-    pub async fn upload(&self, activity: &Activity, client: &Client) -> Result<SubmitJob, Error> {
+    /// Has the programs checked and compiled. Uploads them only if the daemon lacks one.
+    pub async fn prepare(&self, activity: &Activity, client: &Client) -> Result<(), Error> {
         activity.show("checking the program");
-        let program = self.program.upload(client).await?.id;
-        let reduce = match &self.reduce {
-            Some(reduce) => Some(Reduce {
-                program: reduce.upload(client).await?.id,
-                args: self.reduce_args.clone(),
-                fan_in: self.fan_in,
-                partial: self.reduce_partial,
-            }),
-            None => None,
-        };
         let programs = JobPrograms {
-            program,
-            reduce: reduce.as_ref().map(|reduce| reduce.program),
+            program: self.program.id,
+            reduce: self.reduce.as_ref().map(|reduce| reduce.id),
             limits: self.limits,
         };
-        if !client.check_programs(&programs).await?.compiled {
+        let checked = match client.check_programs(&programs).await {
+            Err(ClientError::Failed(failure)) if failure.code == Code::NotFound => {
+                for program in [&self.program].into_iter().chain(&self.reduce) {
+                    program.upload(client).await?;
+                }
+                client.check_programs(&programs).await?
+            }
+            checked => checked?,
+        };
+        if !checked.compiled {
             activity.show_compiling(self.program.bytes.len());
             activity
                 .wait_for(client.compile_programs(&programs))
                 .await?;
         }
-        activity.show_upload(self.bytes());
+        Ok(())
+    }
+
+    /// Uploads what does not fit into the request for the job, and returns that request.
+    pub async fn upload(&self, activity: &Activity, client: &Client) -> Result<RunJob, Error> {
+        let sources = self.sources();
+        let attached = match sources {
+            [only] if !self.header => only.attached(),
+            _ => None,
+        };
+        let fits = self.files.files().is_empty() && (sources.is_empty() || attached.is_some());
+        if !fits {
+            // A program that cannot run is refused before a long upload.
+            self.prepare(activity, client).await?;
+            activity.show_upload(self.bytes());
+        }
         let input = match &self.tasks {
             Tasks::Once => Input::None,
             Tasks::Range(range) => Input::Range {
@@ -136,7 +152,14 @@ impl Plan {
                 } else {
                     *split
                 };
-                let sources = upload(client, activity, sources, split, self.header).await?;
+                let sources = match &attached {
+                    Some(Attached(bytes)) => vec![api::Source {
+                        name: sources[0].name(),
+                        blob: BlobId::of(bytes),
+                        len: bytes.len() as u64,
+                    }],
+                    None => upload(client, activity, sources, split, self.header).await?,
+                };
                 Input::Split {
                     sources,
                     split,
@@ -145,9 +168,25 @@ impl Plan {
             }
         };
         let files = self.files.upload(client, activity).await?;
-        Ok(SubmitJob {
+        Ok(RunJob {
+            job: self.job(input, files),
+            source: attached,
+            only_if_compiled: fits,
+            agreed: false,
+            with_result: false,
+        })
+    }
+
+    fn job(&self, input: Input, files: Vec<api::InputFile>) -> SubmitJob {
+        let reduce = self.reduce.as_ref().map(|reduce| Reduce {
+            program: reduce.id,
+            args: self.reduce_args.clone(),
+            fan_in: self.fan_in,
+            partial: self.reduce_partial,
+        });
+        SubmitJob {
             name: self.program.name.clone(),
-            program,
+            program: self.program.id,
             args: self.args.clone(),
             env: self.env.clone(),
             input,
@@ -162,15 +201,20 @@ impl Plan {
             limits: self.limits,
             mesh: self.mesh,
             deadline_ms: self.deadline.map(millis),
-        })
+        }
+    }
+
+    /// The sources of the tasks' standard input.
+    fn sources(&self) -> &[Source] {
+        match &self.tasks {
+            Tasks::Once | Tasks::Range(_) => &[],
+            Tasks::Split(sources, _) => sources,
+        }
     }
 
     /// How many bytes will be uploaded, not counting standard input, whose length is unknown.
     fn bytes(&self) -> u64 {
-        let streams: u64 = match &self.tasks {
-            Tasks::Once | Tasks::Range(_) => 0,
-            Tasks::Split(sources, _) => sources.iter().filter_map(Source::len).sum(),
-        };
+        let streams: u64 = self.sources().iter().filter_map(Source::len).sum();
         self.files.bytes() + streams
     }
 

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import Literal, NotRequired, TypeAlias, TypedDict
 
+Attached: TypeAlias = str
+
+
 Auditors: TypeAlias = Literal["own", "mesh", "auto"]
 
 
@@ -747,6 +750,10 @@ class Source(TypedDict):
     name: str
 
 
+class Start1(TypedDict):
+    not_agreed: Quote
+
+
 class Status(TypedDict):
     addresses: list[str]
     clock_ahead_ms: int | None
@@ -951,6 +958,27 @@ class Report(TypedDict):
     workers: list[WorkerRow]
 
 
+class RunLine2(TypedDict):
+    update: Update
+
+
+class RunResult(TypedDict):
+    report: Report
+    stdout: Attached | None
+
+
+class SubmittedModel(TypedDict):
+    job: Submitted
+    quote: Quote
+
+
+class Start2(TypedDict):
+    submitted: SubmittedModel
+
+
+Start: TypeAlias = Literal["not_compiled"] | Start1 | Start2
+
+
 class SubmitJob(TypedDict):
     args: NotRequired[list[str]]
     budget: NotRequired[Credits | None]
@@ -975,3 +1003,22 @@ class JobTask(TypedDict):
     outcome: Outcome | None
     spec: JobSpec
     task: int
+
+
+class RunJob(TypedDict):
+    agreed: NotRequired[bool]
+    job: SubmitJob
+    only_if_compiled: NotRequired[bool]
+    source: NotRequired[Attached | None]
+    with_result: NotRequired[bool]
+
+
+class RunLine1(TypedDict):
+    start: Start
+
+
+class RunLine3(TypedDict):
+    result: RunResult
+
+
+RunLine: TypeAlias = RunLine1 | RunLine2 | RunLine3

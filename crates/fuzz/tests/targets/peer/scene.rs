@@ -114,6 +114,7 @@ impl Scene {
             reduce: None,
             options: JobOptions::default(),
             results: Vec::new(),
+            blobs: Vec::new(),
         }));
         self.feed(Input::Command {
             id: CommandId(0),
@@ -243,6 +244,7 @@ impl Scene {
                         deadline: *rng.choose(&[None, Some(UnixTime(WALL_AT_START))])?,
                     },
                     results: Vec::new(),
+                    blobs: Vec::new(),
                 }));
                 Input::Command {
                     id: CommandId(1),

@@ -574,6 +574,7 @@ impl World {
                 reduce,
                 options,
                 results: Vec::new(),
+                blobs: Vec::new(),
             })),
         );
         id_of(job)

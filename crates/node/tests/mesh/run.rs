@@ -1,0 +1,84 @@
+//! A job in one request.
+
+use crate::rig::{self, Mesh, guest};
+use futures::StreamExt;
+use pocketmesh_api::{
+    ATTACHED_BYTES_MAX, Attached, Input, JobState, RunJob, Source, Split, Start, Update,
+};
+use pocketmesh_types::{BlobId, Policy};
+
+const TEXT: &[u8] = b"word word\n";
+
+fn request() -> RunJob {
+    let source = Source {
+        name: "text".into(),
+        blob: BlobId::of(TEXT),
+        len: TEXT.len() as u64,
+    };
+    let input = Input::Split {
+        sources: vec![source],
+        split: Split::File,
+        header: false,
+    };
+    RunJob {
+        job: rig::job(BlobId::of(&guest("wordcount")), input, &[]),
+        source: Some(Attached(TEXT.into())),
+        only_if_compiled: false,
+        agreed: false,
+        with_result: true,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_request_brings_the_result_once_the_program_is_compiled() {
+    let mesh = Mesh::start(1).await;
+    let client = mesh.client(0);
+    let mut request = request();
+    request.only_if_compiled = true;
+    request.job.mesh = false;
+    let (start, _) = client.run(&request).await.expect("an answer");
+    assert_eq!(start, Start::NotCompiled);
+    assert!(client.jobs().await.expect("a list").is_empty());
+
+    mesh.upload(0, &guest("wordcount")).await;
+    client
+        .compile_programs(&request.job.programs())
+        .await
+        .expect("compiled");
+    let (_, mut running) = client.run(&request).await.expect("an answer");
+    let is_last =
+        async |update| matches!(update, Ok(Update::Progress(job)) if job.state.is_final());
+    assert!(running.updates().any(is_last).await);
+    let result = running.result().await.expect("a result");
+    let stdout = result.stdout.expect("a short output").0;
+    assert!(String::from_utf8_lossy(&stdout).contains("word"));
+    assert_eq!(BlobId::of(&stdout), result.report.stdout.id);
+
+    request.source = Some(Attached(vec![0; ATTACHED_BYTES_MAX as usize + 1]));
+    assert!(client.run(&request).await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_attached_input_survives_the_loss_of_its_unsynced_files() {
+    let mut mesh = Mesh::start(1).await;
+    let program = mesh.upload(0, &guest("wordcount")).await;
+    let mut request = request();
+    request.job.verification = Policy::Replicas(1);
+    let Ok((Start::Submitted { job, .. }, _)) = mesh.client(0).run(&request).await else {
+        panic!("the job is not submitted");
+    };
+    let held = mesh.client(0).blobs().await.expect("a list");
+    let folder = mesh.daemons.pop().expect("the requester").stop().await;
+    for blob in held.blobs.iter().filter(|blob| blob.id != program) {
+        let id = blob.id.to_string();
+        let path = folder.path().join(format!("peer/blobs/{}/{id}", &id[..2]));
+        assert!(path.exists());
+        std::fs::write(path, []).expect("emptied");
+    }
+    mesh.daemons.push(rig::start(folder, vec![], false).await);
+    let other = tempfile::tempdir().expect("a folder");
+    mesh.daemons
+        .push(rig::start(other, mesh.addresses(), false).await);
+    let summary = rig::finish(&mesh.client(0), &job.id.to_string()).await;
+    assert_eq!(summary.state, JobState::Complete, "{}", summary.message);
+}

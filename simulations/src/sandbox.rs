@@ -181,13 +181,7 @@ impl World {
             .running
             .retain(|running| running.task.run != run);
         node.delivered += 1;
-        self.handle_input(
-            at,
-            Input::ExecutionFinished {
-                run,
-                result: Ok(executed),
-            },
-        );
+        self.handle_input(at, Input::ExecutionsFinished(vec![(run, Ok(executed))]));
         self.start_waiting(at);
     }
 

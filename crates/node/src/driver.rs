@@ -189,7 +189,9 @@ impl Driver {
                 event = next_of(&mut sources.journal), if !self.journal.is_broken() => {
                     self.on_journal(event).await?;
                 }
-                Some(finished) = sources.finished.recv() => self.on_finished(finished).await?,
+                Some(runs) = runs::next_finished(&mut sources.finished) => {
+                    self.on_finished(runs).await?;
+                }
                 Some(read) = sources.parts.recv() => self.on_parts_read(read).await?,
                 Some(ended) = sources.fetched.recv() => self.on_fetched(ended).await?,
                 Some(request) = sources.requests.recv() => {

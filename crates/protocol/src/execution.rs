@@ -32,8 +32,8 @@ use pocketmesh_wire::message::{
 use sharing::{Lost, Sharing};
 use slots::SandboxRun;
 
-/// How long finished results wait for others, so that one signature covers many.
-const FLUSH_AFTER: Duration = Duration::from_millis(10);
+/// The longest that finished results wait for a full batch. The next task may be a long one.
+const FLUSH_AFTER: Duration = Duration::from_millis(50);
 
 /// The working side of a peer.
 ///
@@ -360,7 +360,7 @@ impl Execution {
                 let Some(lease) = self.leases.get_mut(&id) else {
                     return true;
                 };
-                if lease.backlog().is_empty() || lease.results().has_full_batch() {
+                if lease.has_batch() {
                     self.flush(context, id);
                 } else {
                     context
@@ -384,10 +384,10 @@ impl Execution {
         let Some(lease) = self.leases.get_mut(&id) else {
             return;
         };
-        while let Some((message, attached)) = lease.next_batch(id, context) {
-            earning::note_claimed(context, lease, &message);
-            context.send_with(lease.terms().requester(), message, attached);
+        while let Some(commit) = lease.next_commit(id, context) {
+            context.send(lease.terms().requester(), commit);
         }
+        send_claims(context, id, lease);
     }
 
     /// The requester asks for claims that we have committed to.
@@ -396,7 +396,8 @@ impl Execution {
             return;
         };
         lease.reveal(&reveal.tasks, reveal.digest_only);
-        self.flush(context, reveal.lease);
+        // Commitments wait for their batch. If they left too, each would cause the next request.
+        send_claims(context, reveal.lease, lease);
     }
 
     /// The requester has received a claim.
@@ -570,6 +571,13 @@ impl Execution {
                 None
             }
         }
+    }
+}
+
+fn send_claims(context: &mut Context, id: LeaseId, lease: &mut WorkerLease) {
+    while let Some((message, attached)) = lease.next_claim(id, context) {
+        earning::note_claimed(context, lease, &message);
+        context.send_with(lease.terms().requester(), message, attached);
     }
 }
 

@@ -46,7 +46,7 @@ pub enum Item {
 ///
 /// | effect | answer |
 /// | --- | --- |
-/// | [`Execute`](crate::Effect::Execute) | [`ExecutionFinished`](Self::ExecutionFinished) |
+/// | [`Execute`](crate::Effect::Execute) | [`ExecutionsFinished`](Self::ExecutionsFinished) |
 /// | [`Fetch`](crate::Effect::Fetch) | [`Fetched`](Self::Fetched) |
 /// | [`ReadParts`](crate::Effect::ReadParts) | [`PartsRead`](Self::PartsRead) |
 /// | [`Gather`](crate::Effect::Gather) | [`Gathered`](Self::Gathered) |
@@ -81,12 +81,9 @@ pub enum Input {
         depth: u8,
         message: Verified<Message>,
     },
-    /// An execution ended.
-    ExecutionFinished {
-        run: RunId,
-        /// An error if this host could not bring the task to an outcome.
-        result: Result<Executed, NoOutcome>,
-    },
+    /// Executions have ended. The driver hands in all that it knows of, so that their results share
+    /// records and messages. An error means that this host could not bring a task to an outcome.
+    ExecutionsFinished(Vec<(RunId, Result<Executed, NoOutcome>)>),
     /// How much processor time executions under way have received since they began. The driver
     /// reports it every few seconds. It leaves out executions that have not begun, and may leave
     /// out any other.

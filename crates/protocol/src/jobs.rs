@@ -353,21 +353,20 @@ impl Jobs {
         }
     }
 
-    /// One of our own runs has ended.
+    /// Runs of our own have ended. Others among them are ignored.
     pub fn on_finished(
         &mut self,
         context: &mut Context,
-        run: RunId,
-        result: Result<Executed, NoOutcome>,
+        runs: Vec<(RunId, Result<Executed, NoOutcome>)>,
     ) {
-        if !self.runs_here(&run) {
-            return;
-        }
-        match self.runs.remove(&run) {
-            Some((job, task)) => self.table.change(context, job, |job, context| {
-                job.on_own_run(context, task, result);
-            }),
-            None => self.reductions.on_finished(context, run, result),
+        for (run, result) in runs {
+            match self.runs.remove(&run) {
+                Some((job, task)) => self.table.change(context, job, |job, context| {
+                    job.on_own_run(context, task, result);
+                }),
+                None if self.runs_here(&run) => self.reductions.on_finished(context, run, result),
+                None => {}
+            }
         }
         self.after(context);
     }

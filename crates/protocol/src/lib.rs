@@ -28,6 +28,7 @@ pub mod offers;
 pub mod options;
 pub mod peer;
 pub mod programs;
+pub mod queue_depth;
 pub mod record;
 pub mod reputation;
 pub mod settlement;

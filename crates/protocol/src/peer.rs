@@ -185,11 +185,11 @@ impl Peer {
                 depth,
                 message,
             } => self.on_gossip(token, depth, message),
-            Input::ExecutionFinished { run, result } => {
+            Input::ExecutionsFinished(mut runs) => {
                 // A run belongs either to a lease that we hold or to a job of our own.
-                if !self.execution.on_finished(&mut self.context, run, &result) {
-                    self.jobs.on_finished(&mut self.context, run, result);
-                }
+                let context = &mut self.context;
+                runs.retain(|(run, result)| !self.execution.on_finished(context, *run, result));
+                self.jobs.on_finished(context, runs);
             }
             Input::ProcessorTime(times) => self.execution.on_processor_time(&times),
             Input::Fetched { item, found } => {

@@ -7,6 +7,7 @@ use crate::task::{Executed, Failure, OutputData, Task};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, Output, ProfileId};
 use std::io::{self, Read};
+use std::num::NonZeroUsize;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
@@ -82,6 +83,9 @@ pub trait Executor: Send + Sync {
     ///
     /// Executors that cannot [suspend](Self::suspends) tasks ignore this.
     fn set_cpu_share(&self, _percent: u8) {}
+
+    /// From now on, a task of this priority begins only while fewer than `cores` of them run.
+    fn set_cores(&self, priority: Priority, cores: NonZeroUsize);
 
     /// Queues a task. If the queue is full, the submission comes back and its callback is not
     /// called.

@@ -7,7 +7,7 @@
 use crate::deadline::{PauseFlag, StopFlag};
 use crate::engine::{Engine, LoadError};
 use crate::executor::{
-    Executor, Loader, OnPrepared, QueueFull, Submission, Ticket, call_back, catch_panic,
+    Executor, Loader, OnPrepared, Priority, QueueFull, Submission, Ticket, call_back, catch_panic,
 };
 use crate::profile::WASM_STACK_BYTES;
 use crate::program::Program;
@@ -54,8 +54,21 @@ struct Shared {
 struct Queue {
     waiting: VecDeque<Work>,
     /// The flags of the tasks that run now.
-    running: Vec<StopFlag>,
+    running: Vec<(Priority, StopFlag)>,
+    /// The limit on running tasks of each priority.
+    cores: [Option<NonZeroUsize>; 2],
     closed: bool,
+}
+
+impl Queue {
+    fn may_begin(&self, work: &Work) -> bool {
+        let Work::Run(submission, _) = work else {
+            return true;
+        };
+        let priority = submission.priority;
+        let running = self.running.iter().filter(|(other, _)| *other == priority);
+        self.cores[priority as usize].is_none_or(|cores| running.count() < cores.get())
+    }
 }
 
 enum Work {
@@ -112,6 +125,12 @@ impl Executor for Pool {
             .map_err(|_| QueueFull)
     }
 
+    fn set_cores(&self, priority: Priority, cores: NonZeroUsize) {
+        if self.shared.lock().cores[priority as usize].replace(cores) != Some(cores) {
+            self.shared.filled.notify_all();
+        }
+    }
+
     fn submit(&self, submission: Submission) -> Result<Ticket, Box<Submission>> {
         let stop = StopFlag::default();
         match self.push(Work::Run(Box::new(submission), stop.clone())) {
@@ -135,7 +154,7 @@ impl Drop for Pool {
         let waiting = {
             let mut queue = self.shared.lock();
             queue.closed = true;
-            queue.running.iter().for_each(StopFlag::raise);
+            queue.running.iter().for_each(|(_, stop)| stop.raise());
             std::mem::take(&mut queue.waiting)
         };
         self.shared.filled.notify_all();
@@ -177,7 +196,9 @@ impl Shared {
                         }
                         self.engine.run_until(&program, task, files, &stop)
                     });
-                    self.lock().running.retain(|running| !running.is(&stop));
+                    self.lock()
+                        .running
+                        .retain(|(_, running)| !running.is(&stop));
                     call_back(|| on_done(result.map(Executed::inline)));
                 }
                 Work::Prepare(program, on_prepared) => {
@@ -195,9 +216,10 @@ impl Shared {
             if queue.closed {
                 return None;
             }
-            if let Some(work) = queue.waiting.pop_front() {
-                if let Work::Run(_, stop) = &work {
-                    queue.running.push(stop.clone());
+            let at = queue.waiting.iter().position(|work| queue.may_begin(work));
+            if let Some(work) = at.and_then(|at| queue.waiting.remove(at)) {
+                if let Work::Run(submission, stop) = &work {
+                    queue.running.push((submission.priority, stop.clone()));
                 }
                 return Some(work);
             }

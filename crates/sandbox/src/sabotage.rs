@@ -1,15 +1,21 @@
 //! For tests and demonstrations: an executor that returns wrong results. Each kind of sabotage
 //! behaves like one of the attackers that the design assumes.
 
-use crate::engine::LoadError;
-use crate::executor::{Executor, Loader, OnPrepared, QueueFull, Submission, Ticket};
-use crate::task::{Executed, Failure, OutputData};
-use pocketmesh_types::job::TaskLimits;
-use pocketmesh_types::{BlobId, Hash, Output, PeerId, ProfileId};
-use std::io;
-use std::str::FromStr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use crate::{
+    engine::LoadError,
+    executor::{Executor, Loader, OnPrepared, Priority, QueueFull, Submission, Ticket},
+    task::{Executed, Failure, OutputData},
+};
+use pocketmesh_types::{BlobId, Hash, Output, PeerId, ProfileId, job::TaskLimits};
+use std::{
+    io,
+    num::NonZeroUsize,
+    str::FromStr,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
 
 /// How a saboteur cheats.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -161,6 +167,10 @@ impl Executor for Sabotaged {
 
     fn set_cpu_share(&self, percent: u8) {
         self.executor.set_cpu_share(percent);
+    }
+
+    fn set_cores(&self, priority: Priority, cores: NonZeroUsize) {
+        self.executor.set_cores(priority, cores);
     }
 
     fn submit(&self, submission: Submission) -> Result<Ticket, Box<Submission>> {

@@ -156,6 +156,13 @@ impl Sealed {
             .seal()
             .ok_or_else(|| SealedError::Executor("it did not report its restrictions".into()))
     }
+
+    fn group(&self, priority: Priority) -> &Group {
+        match priority {
+            Priority::Normal => &self.normal,
+            Priority::Idle => &self.idle,
+        }
+    }
 }
 
 fn launch(config: &SealedConfig, priority: Priority) -> Launch {
@@ -197,11 +204,12 @@ impl Executor for Sealed {
         self.idle.shared().set_cpu_share(percent);
     }
 
+    fn set_cores(&self, priority: Priority, cores: NonZeroUsize) {
+        self.group(priority).shared().set_cores(cores.get());
+    }
+
     fn submit(&self, submission: Submission) -> Result<Ticket, Box<Submission>> {
-        match submission.priority {
-            Priority::Normal => self.normal.submit(submission),
-            Priority::Idle => self.idle.submit(submission),
-        }
+        self.group(submission.priority).submit(submission)
     }
 }
 

@@ -6,7 +6,17 @@ use crate::{pins, runner::Finished, trees};
 use pocketmesh_protocol::{Executed, Input, NoOutcome, Run, RunId};
 use pocketmesh_sandbox::{Failure, LoadError, Priority};
 use pocketmesh_types::{JobId, Outcome, limits};
-use std::io;
+use std::{io, num::NonZeroUsize};
+use tokio::sync::mpsc;
+
+/// Waits until an execution has ended, and returns all that have.
+pub async fn next_finished(from: &mut mpsc::Receiver<Finished>) -> Option<Vec<Finished>> {
+    let mut runs = Vec::new();
+    let count = from
+        .recv_many(&mut runs, limits::TASKS_PER_MESSAGE_MAX)
+        .await;
+    (count > 0).then_some(runs)
+}
 
 /// The run of a task of our own, until the protocol knows its end.
 #[derive(Debug)]
@@ -31,6 +41,7 @@ impl Driver {
             self.own_runs.insert(run.run, own);
         }
         let priority = self.priority_of(run.run);
+        self.executor.set_cores(priority, self.cores_at(priority));
         self.runner.execute(run, priority);
     }
 
@@ -54,30 +65,49 @@ impl Driver {
         }
     }
 
-    pub(super) async fn on_finished(&mut self, finished: Finished) -> Result<(), LoopError> {
-        let (run, result) = finished;
-        if let (Some(requester), Ok(executed)) = (self.peer.client_of(run), &result) {
-            self.exchange.restrict(&executed.outcome, requester);
-        }
-        // On a full disk, a failed execution is not the task's fault: see `is_out_of_space`.
-        let is_lost = result.is_err() && self.peer.jobs().runs_here(&run);
-        if is_lost && self.is_out_of_space().await? {
-            return Ok(());
-        }
-        if let Some((job, task)) = self.peer.jobs().task_of(&run) {
-            if !self.keep_result(&job, &result) {
-                self.wait_for_room(run);
-                return Ok(());
+    /// The number of tasks of a priority that may run at once. The protocol queues more than that,
+    /// and the sandbox has executors for the larger of the owner's two limits.
+    fn cores_at(&self, priority: Priority) -> NonZeroUsize {
+        let for_others = self.peer.capacity().slots();
+        let for_us = self.home.config().jobs.cores();
+        let has_others = (self.dedicated && self.peer.load().0 > 0) || self.peer.serves_members();
+        let cores = match priority {
+            Priority::Idle => for_others,
+            Priority::Normal if self.peer.jobs().own_runs() == 0 => for_others,
+            Priority::Normal if has_others => for_us.max(for_others),
+            Priority::Normal => for_us,
+        };
+        NonZeroUsize::new(cores.into()).unwrap_or(NonZeroUsize::MIN)
+    }
+
+    pub(super) async fn on_finished(&mut self, finished: Vec<Finished>) -> Result<(), LoopError> {
+        let mut runs = Vec::with_capacity(finished.len());
+        for (run, result) in finished {
+            if let (Some(requester), Ok(executed)) = (self.peer.client_of(run), &result) {
+                self.exchange.restrict(&executed.outcome, requester);
             }
-            let seats = &mut self.observer.seats;
-            match &result {
-                Ok(executed) => seats.on_claimed((job, task), self.peer.me(), &executed.outcome),
-                Err(failure) => self.job_notes.of_mut(job).fail(task, explain(failure)),
+            // On a full disk, a failed execution is not the task's fault: see `is_out_of_space`.
+            let is_lost = result.is_err() && self.peer.jobs().runs_here(&run);
+            if is_lost && self.is_out_of_space().await? {
+                continue;
             }
+            if let Some((job, task)) = self.peer.jobs().task_of(&run) {
+                if !self.keep_result(&job, &result) {
+                    self.wait_for_room(run);
+                    continue;
+                }
+                let seats = &mut self.observer.seats;
+                match &result {
+                    Ok(executed) => {
+                        seats.on_claimed((job, task), self.peer.me(), &executed.outcome)
+                    }
+                    Err(failure) => self.job_notes.of_mut(job).fail(task, explain(failure)),
+                }
+            }
+            self.own_runs.remove(&run);
+            runs.push((run, result.map_err(|failure| no_outcome(&failure))));
         }
-        self.own_runs.remove(&run);
-        let result = result.map_err(|failure| no_outcome(&failure));
-        self.tell(Input::ExecutionFinished { run, result }).await
+        self.tell(Input::ExecutionsFinished(runs)).await
     }
 
     /// Pins what a task of our own has written. Returns whether the store had room for all of it.

@@ -22,6 +22,7 @@ use crate::{
     effect::Run,
     input::{Executed, Item, RunId},
     programs::Programs,
+    queue_depth::QueueDepth,
 };
 use alloc::{collections::BTreeSet, vec::Vec};
 use backlog::Backlog;
@@ -30,11 +31,14 @@ use cost::Cost;
 use pocketmesh_types::{BlobId, Bytes, ClaimId, Instant, LeaseId, TaskIndex, TaskInput, limits};
 use pocketmesh_wire::{
     Message,
-    message::{Assigned, DeclineReason, LeaseReport},
+    message::{Assigned, Commit, DeclineReason, LeaseReport},
 };
 use results::Results;
 use terms::LeaseTerms;
 
+/// A batch has one result for this many unfinished tasks. These keep the worker busy until the
+/// requester has answered with new ones.
+const BACKLOG_PER_RESULT: usize = 3;
 /// The most tasks kept under one lease, finished or not, however many the requester sends. This is
 /// twice what a fair requester leaves open.
 const TASKS_KEPT_MAX: usize = 4 * limits::TASKS_PER_MESSAGE_MAX;
@@ -50,6 +54,7 @@ pub struct WorkerLease {
     backlog: Backlog,
     results: Results,
     cost: Cost,
+    queue_depth: QueueDepth,
     leaving: Option<DeclineReason>,
     last_request: Instant,
 }
@@ -62,6 +67,7 @@ impl WorkerLease {
             terms,
             results: Results::default(),
             cost,
+            queue_depth: QueueDepth::default(),
             leaving: None,
             last_request: now,
         }
@@ -85,6 +91,11 @@ impl WorkerLease {
     /// Whether nothing is left: every task is finished, and its result delivered.
     pub fn is_empty(&self) -> bool {
         self.backlog.is_empty() && self.results.undelivered() == 0
+    }
+
+    /// How many of its tasks may wait in the sandbox.
+    pub fn queue_depth(&self) -> &QueueDepth {
+        &self.queue_depth
     }
 
     /// The number of tasks with an outcome.
@@ -185,6 +196,7 @@ impl WorkerLease {
     pub fn finish(&mut self, task: TaskIndex, executed: Executed) {
         if let Some(input) = self.backlog.finish(task) {
             self.cost.add(&executed);
+            self.queue_depth.add(executed.took);
             self.results.add(&self.terms, task, &input, executed);
         }
     }
@@ -194,9 +206,24 @@ impl WorkerLease {
         self.backlog.forget(tasks);
     }
 
-    /// The next message with results, if there are any, and the outputs attached to it.
-    pub fn next_batch(&mut self, id: LeaseId, context: &Context) -> Option<(Message, Vec<Bytes>)> {
-        self.results.next_batch(&self.terms, id, context)
+    /// Whether the results should leave now: if nothing is left to run, or if they are worth a
+    /// signature and the backlog needs new tasks.
+    pub fn has_batch(&self) -> bool {
+        let wanted = self.backlog.count().div_ceil(BACKLOG_PER_RESULT);
+        self.backlog.is_empty()
+            || self
+                .results
+                .has_unsent(wanted.max(self.queue_depth.behind(1)))
+    }
+
+    /// The next batch of commitments, if there are any.
+    pub fn next_commit(&mut self, id: LeaseId, context: &Context) -> Option<Commit> {
+        self.results.next_commit(&self.terms, id, context)
+    }
+
+    /// The next claim, if one is due, and the outputs attached to it.
+    pub fn next_claim(&mut self, id: LeaseId, context: &Context) -> Option<(Message, Vec<Bytes>)> {
+        self.results.next_claim(&self.terms, id, context)
     }
 
     /// The requester asks for these tasks, which we have committed to: with small outputs attached,

@@ -20,10 +20,6 @@ use core::time::Duration;
 use pocketmesh_ledger::service::Owner;
 use pocketmesh_types::{Instant, LeaseId, PeerId, TaskIndex};
 
-/// Executions queued in the sandbox behind the running ones, so that no slot waits for this event
-/// loop.
-const QUEUED_PER_SLOT: usize = 1;
-
 /// What this worker can no longer do.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Lost {
@@ -73,7 +69,7 @@ impl Sharing {
         }
     }
 
-    /// Gives the sandbox the tasks that should run now, and one more for each slot. Returns what
+    /// Gives the sandbox the tasks that should run now, and those that follow. Returns what
     /// this worker can no longer do.
     pub fn start_runs(&mut self, context: &mut Context, leases: &mut Leases) -> Lost {
         let slots = usize::from(context.capacity.slots());
@@ -123,7 +119,8 @@ impl Sharing {
     fn fill(&mut self, context: &mut Context, leases: &mut Leases, ranks: &Ranks, lost: &mut Lost) {
         let slots = usize::from(context.capacity.slots());
         let mut unpaid = BTreeSet::new();
-        while self.slots.in_line() < slots * (1 + QUEUED_PER_SLOT) {
+        let queued = queue_len(leases, slots);
+        while self.slots.in_line() < slots + queued {
             let may_begin = |id: &LeaseId| !unpaid.contains(id) && !lost.leases.contains(id);
             let next = self.next_to_begin(leases, ranks, may_begin);
             if let Some(suspended) = self.slots.first_suspended(ranks)
@@ -323,6 +320,14 @@ impl Sharing {
         give_back(context, given_back, lost);
         true
     }
+}
+
+/// The number of tasks to queue in the sandbox: one for each slot, so that none waits for this
+/// event loop, and more while the tasks of all leases are short.
+fn queue_len(leases: &Leases, slots: usize) -> usize {
+    let busy = leases.values().filter(|lease| !lease.backlog().is_empty());
+    let depth = busy.map(|lease| lease.queue_depth().behind(slots)).min();
+    depth.unwrap_or(0).max(slots)
 }
 
 /// Cancels a run. Its task is returned to the requester.

@@ -230,7 +230,13 @@ impl Slots {
 
     /// Removes a run that has ended.
     pub fn remove(&mut self, now: Instant, run: RunId) -> Option<SandboxRun> {
-        self.take_where(now, |given| given.run == run).pop()
+        self.count(now, self.slots);
+        [&mut self.line, &mut self.suspended]
+            .into_iter()
+            .find_map(|runs| {
+                let at = runs.iter().position(|given| given.run == run)?;
+                Some(runs.remove(at))
+            })
     }
 
     /// Removes runs that are no longer wanted.

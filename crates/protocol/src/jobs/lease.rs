@@ -43,6 +43,8 @@ const ROWS_KEPT_PER_TASK: usize = 2;
 /// The largest quota: half of the tasks that one message can assign. A larger one would gain
 /// nothing.
 const QUOTA_MAX: usize = limits::TASKS_PER_MESSAGE_MAX / 2;
+/// An assignment has at least one task for this many that the worker holds already.
+const RUNNING_PER_REFILL: usize = 4;
 /// A quota has as many tasks as its worker finishes in this time. That outlasts a round trip, and
 /// little is lost when the worker leaves.
 const AHEAD: Duration = Duration::from_millis(500);
@@ -216,6 +218,14 @@ impl GrantedLease {
         self.quota.tasks.min(share.max(self.holder.slots.into()))
     }
 
+    /// The fewest tasks that are worth a message, while the worker has enough to do.
+    ///
+    /// A short assignment leads to a short claim, which makes room for another short assignment:
+    /// the silly window syndrome of RFC 813.
+    pub fn refill_min(&self) -> usize {
+        self.running.len().saturating_sub(self.quota.least) / RUNNING_PER_REFILL
+    }
+
     /// The number of seats that may be open at once.
     pub fn open_max(&self) -> usize {
         (OPEN_PER_QUOTA * self.quota.tasks).max(OPEN_MIN)
@@ -354,19 +364,24 @@ impl GrantedLease {
 
     /// Counts finished tasks, and lets the quota follow the worker's pace.
     ///
-    /// A worker that waits for tasks looks slower than it is. Its quota then grows with each
-    /// measurement, until it no longer waits.
+    /// A worker that waits for tasks looks slower than it is. So between two measurements its quota
+    /// is at least what it has finished since the last one. That doubles it with each round trip.
     pub fn add_done(&mut self, now: Instant, tasks: usize) {
         self.service.done += tasks as u64;
         let quota = &mut self.quota;
         quota.done += tasks;
+        if quota.tasks == 0 {
+            return;
+        }
         let measured = now.since(quota.measured_since);
-        if measured >= PACE_MEASURED && quota.tasks > 0 {
+        if measured >= PACE_MEASURED {
             let ahead = quota.done as u128 * AHEAD.as_micros() / measured.as_micros();
             let ahead = usize::try_from(ahead).unwrap_or(QUOTA_MAX);
             quota.tasks = ahead.min(QUOTA_MAX).max(quota.least);
             quota.measured_since = now;
             quota.done = 0;
+        } else {
+            quota.tasks = quota.tasks.max(quota.done.min(QUOTA_MAX));
         }
     }
 

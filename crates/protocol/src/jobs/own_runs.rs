@@ -1,12 +1,13 @@
 //! The tasks that the requester runs itself: because its device takes part in the job, to settle a
 //! dispute, or to audit a result. specs/verification.md §1, §3-4.
 
+use crate::queue_depth::QueueDepth;
 use alloc::collections::VecDeque;
 use core::time::Duration;
 use pocketmesh_types::{Instant, TaskIndex};
 
-/// The number of waiting tasks that are considered for the next run, and whose inputs are read in
-/// advance.
+/// The least number of waiting tasks that are considered for the next run, and whose inputs are
+/// read in advance.
 const READ_AHEAD: usize = 16;
 /// The number of finished runs that suffices to estimate how long the rest will take.
 const RUNS_MEASURED: u32 = 8;
@@ -56,6 +57,7 @@ pub struct OwnRuns {
     /// The number of runs that had an outcome, and their processor time together.
     timed: u32,
     processor: Duration,
+    queue_depth: QueueDepth,
     /// The time during which at least one run was under way, without the current period.
     busy: Duration,
     /// When the current period began. `None` if nothing runs.
@@ -81,10 +83,17 @@ impl OwnRuns {
         self.slots
     }
 
-    /// How many more tasks this device should take. One for each slot is queued behind the running
-    /// ones, so that its input is read in time.
+    /// The number of tasks that the sandbox gets at once: one for each slot, and more if they are
+    /// short.
+    pub fn at_once(&self) -> usize {
+        let slots = usize::from(self.slots);
+        slots + self.queue_depth.behind(slots)
+    }
+
+    /// How many more tasks this device should take. As many wait as the sandbox has, so that their
+    /// inputs are read in time.
     pub fn room(&self) -> usize {
-        (2 * usize::from(self.slots)).saturating_sub(self.running + self.waiting.len())
+        (2 * self.at_once()).saturating_sub(self.running + self.waiting.len())
     }
 
     /// A task had no outcome here.
@@ -138,7 +147,10 @@ impl OwnRuns {
 
     /// The tasks whose turn comes soon.
     pub fn next(&self) -> impl Iterator<Item = TaskIndex> + '_ {
-        self.waiting.iter().take(READ_AHEAD).copied()
+        self.waiting
+            .iter()
+            .take(READ_AHEAD.max(2 * self.at_once()))
+            .copied()
     }
 
     /// Takes the first task that is ready out of the queue.
@@ -166,6 +178,7 @@ impl OwnRuns {
     /// Counts the processor time of a run that had an outcome.
     pub fn add_time(&mut self, took: Duration) {
         self.timed += 1;
+        self.queue_depth.add(took);
         self.processor = self.processor.saturating_add(took);
     }
 

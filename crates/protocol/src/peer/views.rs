@@ -98,6 +98,11 @@ impl Peer {
         self.execution.client_of(run)
     }
 
+    /// Whether this peer holds a lease of another member of its fleet.
+    pub fn serves_members(&self) -> bool {
+        self.execution.leases().members().next().is_some()
+    }
+
     /// Whether `run` executes a task for another member of our fleet.
     pub fn is_for_member(&self, run: RunId) -> bool {
         self.execution.is_for_member(run)

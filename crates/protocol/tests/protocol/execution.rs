@@ -693,21 +693,31 @@ fn more_inputs_are_requested_if_tasks_finish_faster_than_inputs_arrive() {
 }
 
 #[test]
-fn results_are_batched_while_more_are_expected() {
-    let mut worker = Worker::new(200);
-    let lease = worker.lease(REQUESTER, &job("count", 270, 1));
-    let runs = worker.assign(REQUESTER, lease, &plain(0..270)).started;
-    let batches: Vec<(usize, Vec<usize>)> = runs
-        .iter()
-        .map(|&run| worker.finish(run, "right").claimed)
-        .enumerate()
-        .filter(|(_, sent)| !sent.is_empty())
-        .collect();
-    assert_eq!(
-        batches,
-        [(255, vec![256]), (269, vec![14])],
-        "a full batch, and what is left at the end"
-    );
+fn batches_and_the_queue_grow_with_the_backlog_of_short_tasks() {
+    // The size of the last batch and the number of runs in the sandbox, at a steady quota.
+    let steady = |quota: u32, took: Duration| {
+        let mut worker = Worker::new(1);
+        let job = job("count", 10_000, 1);
+        let id = LeaseId::default();
+        worker
+            .execution
+            .on_member_lease(&mut worker.context, REQUESTER, id, lease_of(&job, false));
+        worker.fetched(job.program, true);
+        let mut runs = VecDeque::from(worker.assign(REQUESTER, id, &plain(0..quota)).started);
+        let mut last = 0..quota;
+        while last.end < 2_000 {
+            let done = worker.finish_in(runs.pop_front().expect("a run"), took);
+            runs.extend(done.started);
+            for claimed in done.claimed {
+                last = last.end..last.end + claimed as u32;
+                runs.extend(worker.assign(REQUESTER, id, &plain(last.clone())).started);
+            }
+        }
+        (last.len(), runs.len())
+    };
+    assert_eq!(steady(2, seconds(1)), (1, 2));
+    assert_eq!(steady(512, Duration::from_millis(1)), (128, 5));
+    assert_eq!(steady(512, Duration::from_micros(10)), (256, 257));
 }
 
 #[test]
@@ -974,9 +984,11 @@ fn a_batch_is_bounded_in_results_and_bytes() {
         let mut lease = granted(&job, commit_first);
         work(&mut lease, tasks, text);
         let mut rows = Vec::new();
-        while let Some((message, _)) = lease.next_batch(LeaseId::default(), &context) {
+        while let Some(commit) = lease.next_commit(LeaseId::default(), &context) {
+            rows.push(commit.commits.len());
+        }
+        while let Some((message, _)) = lease.next_claim(LeaseId::default(), &context) {
             rows.push(match message {
-                Message::Commit(commit) => commit.commits.len(),
                 Message::Claim(claim) => claim.results.len(),
                 other => panic!("{other:?}"),
             });
@@ -1058,9 +1070,9 @@ fn a_salt_depends_on_task_lease_and_peer_and_is_reproducible() {
             }),
             LeaseId(Hash([number; 32])),
         );
-        lease.next_batch(id, &context);
+        lease.next_commit(id, &context);
         lease.reveal(&[0, 1], false);
-        match lease.next_batch(id, &context) {
+        match lease.next_claim(id, &context) {
             Some((Message::Claim(claim), _)) => claim
                 .results
                 .into_iter()
@@ -1085,10 +1097,9 @@ fn outputs_are_attached_only_once_they_are_asked_for() {
         Context::new(config(1)),
     );
     work(&mut lease, 0..40, &"x".repeat(limits::INLINE_BYTES_MAX));
-    let next = |lease: &mut WorkerLease| match lease.next_batch(LeaseId::default(), &context) {
+    let next = |lease: &mut WorkerLease| match lease.next_claim(LeaseId::default(), &context) {
         Some((Message::Claim(claim), attached)) => (claim.results.len(), attached.len()),
-        Some(_) => (0, 0),
-        None => panic!("nothing is asked"),
+        _ => (0, 0),
     };
     assert_eq!(next(&mut lease), (0, 0), "commitments come first");
     let tasks: Vec<u32> = (0..40).collect();
@@ -1116,10 +1127,10 @@ fn a_bounded_number_of_claims_is_kept_for_a_reconnecting_requester() {
     );
     for task in 0..1_025 {
         work(&mut lease, task..task + 1, "right");
-        assert!(lease.next_batch(LeaseId::default(), &context).is_some());
+        assert!(lease.next_claim(LeaseId::default(), &context).is_some());
     }
     lease.claim_again();
-    let again = std::iter::from_fn(|| lease.next_batch(LeaseId::default(), &context));
+    let again = std::iter::from_fn(|| lease.next_claim(LeaseId::default(), &context));
     let rows = again.map(|(message, _)| {
         if let Message::Claim(claim) = message {
             claim.results.len()

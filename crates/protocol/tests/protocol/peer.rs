@@ -494,20 +494,14 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
             depth: rng.below(3) as u8,
             message: verified(forge(kind, rng, names)),
         },
-        3 => Input::ExecutionFinished {
-            run: RunId(rng.below(20)),
-            result: Err(NoOutcome::HostFailed),
-        },
+        3 => Input::ExecutionsFinished(vec![(RunId(rng.below(20)), Err(NoOutcome::HostFailed))]),
         4 => {
             let executed = Executed {
                 outcome: rng.outcome(),
                 inline: vec![Bytes(vec![1])],
                 took: Duration::from_micros(rng.below(1_000_000)),
             };
-            Input::ExecutionFinished {
-                run: RunId(rng.below(20)),
-                result: Ok(executed),
-            }
+            Input::ExecutionsFinished(vec![(RunId(rng.below(20)), Ok(executed))])
         }
         5 => {
             let blob = BlobId::of(&[rng.below(5) as u8]);

@@ -90,6 +90,30 @@ fn every_task_gets_exactly_one_result() {
 }
 
 #[test]
+fn each_priority_keeps_to_its_cores() {
+    let programs = [
+        ENDLESS,
+        "(call $exit (i32.const 1))",
+        "(call $exit (i32.const 2))",
+    ]
+    .map(command);
+    let (done, results) = sync_channel(ROOM);
+    let pool = pool(2, 64, serves(programs.to_vec()));
+    let exit = || next(&results).expect("an outcome").outcome.exit;
+    pool.set_cores(Priority::Idle, NonZeroUsize::MIN);
+    submit(&pool, &programs[0], &done);
+    submit(&pool, &programs[1], &done);
+    let own = Submission {
+        priority: Priority::Normal,
+        ..submission(&programs[2], &done)
+    };
+    pool.submit(own).expect("room in the queue");
+    assert_eq!(exit(), Exit::Code(2));
+    pool.set_cores(Priority::Idle, NonZeroUsize::MAX);
+    assert_eq!(exit(), Exit::Code(1));
+}
+
+#[test]
 fn a_panic_ends_only_its_own_task() {
     let good = command("(drop (call $yield))");
     let bad = command("(drop (i32.const 1))");

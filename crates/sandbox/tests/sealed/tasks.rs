@@ -12,6 +12,7 @@ use pocketmesh_sandbox::{
 use pocketmesh_types::tree::File;
 use pocketmesh_types::{BlobId, Exit, Fuel, Output, Tree};
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex};
 
@@ -79,6 +80,10 @@ pub const CLAIMS: &[Claim] = &[
     (
         "a_full_queue_gives_the_task_back",
         a_full_queue_gives_the_task_back,
+    ),
+    (
+        "tasks_behind_a_long_one_run_elsewhere_if_a_core_is_free",
+        tasks_behind_a_long_one_run_elsewhere_if_a_core_is_free,
     ),
     ("a_callback_may_panic", a_callback_may_panic),
     (
@@ -472,6 +477,32 @@ fn tasks_behind_a_suspended_one_run_elsewhere() {
         ends.recv_timeout(TIMEOUT).is_err(),
         "a task got a second result"
     );
+}
+
+fn tasks_behind_a_long_one_run_elsewhere_if_a_core_is_free() {
+    let wasm = command(crate::faults::ENDLESS_FOR_13);
+    let sealed = start(honest(2), &[&wasm]);
+    sealed.set_cores(Priority::Idle, NonZeroUsize::MIN);
+    let (done, ends) = sync_channel(ROOM);
+    // Short tasks first, so that the last two are in one batch.
+    for input in [1; 500].into_iter().chain([13, 2]) {
+        let stdin = vec![input].into();
+        submit(
+            &sealed,
+            Task {
+                stdin,
+                ..task_of(&wasm)
+            },
+            &done,
+        );
+    }
+    for _ in 0..500 {
+        assert_eq!(next(&ends).expect("an outcome").outcome.exit, Exit::Code(1));
+    }
+    crate::watch::computing(&ends);
+    assert!(ends.try_recv().is_err(), "two tasks ran on one core");
+    sealed.set_cores(Priority::Idle, NonZeroUsize::MAX);
+    assert_eq!(next(&ends).expect("an outcome").outcome.exit, Exit::Code(2));
 }
 
 fn the_processor_time_of_a_running_task_is_known() {

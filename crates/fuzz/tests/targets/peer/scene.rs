@@ -167,10 +167,7 @@ impl Scene {
                         took,
                     })
                 };
-                Input::ExecutionFinished {
-                    run: self.runs.swap_remove(at),
-                    result,
-                }
+                Input::ExecutionsFinished(vec![(self.runs.swap_remove(at), result)])
             }
             9 => {
                 let at = rng.choose_index(self.items.len())?;

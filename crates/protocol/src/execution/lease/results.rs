@@ -98,9 +98,9 @@ impl Results {
         }
     }
 
-    /// Whether there are enough results for a full batch.
-    pub fn has_full_batch(&self) -> bool {
-        self.to_commit.len() + self.to_claim.len() >= BATCH_TASKS_MAX
+    /// Whether this many results wait to be sent, or as many as a batch holds.
+    pub fn has_unsent(&self, wanted: usize) -> bool {
+        self.to_commit.len() + self.to_claim.len() >= wanted.min(BATCH_TASKS_MAX)
     }
 
     /// Adds the result of a task that ran on `input`, and marks it to be sent.
@@ -186,25 +186,13 @@ impl Results {
         }
     }
 
-    /// The next message with results, if there are any. It has at most one batch, and at most as
-    /// many bytes as a message may carry.
-    pub fn next_batch(
+    /// The next batch of commitments, if there are any.
+    pub fn next_commit(
         &mut self,
         terms: &LeaseTerms,
         id: LeaseId,
         context: &Context,
-    ) -> Option<(Message, Vec<Bytes>)> {
-        if !self.to_commit.is_empty() {
-            return Some((self.commit_batch(terms, id, context), Vec::new()));
-        }
-        if self.to_claim.is_empty() {
-            None
-        } else {
-            Some(self.claim_batch(terms, id, context))
-        }
-    }
-
-    fn commit_batch(&mut self, terms: &LeaseTerms, id: LeaseId, context: &Context) -> Message {
+    ) -> Option<Commit> {
         let mut commits = Vec::new();
         while commits.len() < BATCH_TASKS_MAX
             && let Some(task) = self.to_commit.pop_first()
@@ -221,20 +209,21 @@ impl Results {
                 commits.push(Committed { task, commitment });
             }
         }
-        Commit {
+        (!commits.is_empty()).then(|| Commit {
             job: terms.job_id(),
             lease: id,
             commits,
-        }
-        .into()
+        })
     }
 
-    fn claim_batch(
+    /// The next claim, if one is due. It has at most one batch, and at most as many bytes as a
+    /// message may carry.
+    pub fn next_claim(
         &mut self,
         terms: &LeaseTerms,
         id: LeaseId,
         context: &Context,
-    ) -> (Message, Vec<Bytes>) {
+    ) -> Option<(Message, Vec<Bytes>)> {
         let mut results = Vec::new();
         let mut attached = Vec::new();
         let mut bytes = 0;
@@ -262,6 +251,9 @@ impl Results {
                 attached.extend(inline.cloned());
             }
         }
+        if results.is_empty() {
+            return None;
+        }
         let tasks = results.iter().map(|row| row.task).collect();
         let claim = Claim {
             job: terms.job_id(),
@@ -273,7 +265,7 @@ impl Results {
         if self.claims.len() < CLAIMS_KEPT_MAX {
             self.claims.insert(ClaimId(envelope::id(&claim)), tasks);
         }
-        (claim, attached)
+        Some((claim, attached))
     }
 }
 

@@ -367,8 +367,8 @@ impl Job {
             match step {
                 Step::Wait | Step::AddSeat => {}
                 Step::Reveal(mut leases) => {
-                    // The first worker attaches the outputs. So each task begins with another one.
-                    let first = task as usize % leases.len().max(1);
+                    // The first worker attaches the outputs. They take turns, batch by batch.
+                    let first = tasks[0] as usize / tasks.len() % leases.len().max(1);
                     leases.rotate_left(first);
                     let terms = AskTerms {
                         wanted: self.tally.seats(),

@@ -83,7 +83,7 @@ impl Seating<'_> {
         let at_once = match self.own_runs.slots() {
             0 if self.tally.rule().confirms => CONFIRMATIONS_AT_ONCE,
             0 => DISPUTES_AT_ONCE,
-            slots => slots.into(),
+            _ => self.own_runs.at_once(),
         };
         while self.own_runs.running() < at_once {
             let task = self.own_runs.take(|task| self.parts.is_here(task))?;

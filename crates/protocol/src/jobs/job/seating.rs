@@ -66,8 +66,10 @@ impl Seating<'_> {
             // The worker can continue once it is paid what is due.
             context.settlement.on_pause(&lease);
         }
+        let mut may_draw = true;
         for _ in 0..self.room(context, &lease) {
-            let Some(task) = self.pick(context, &lease, tasks.len() < unreserved) else {
+            let Some(task) = self.pick(context, &lease, tasks.len() < unreserved, &mut may_draw)
+            else {
                 break;
             };
             self.sit(context.now, task, lease);
@@ -359,6 +361,9 @@ impl Seating<'_> {
         let room = granted
             .quota_of(share)
             .saturating_sub(granted.running().len());
+        if room < granted.refill_min() {
+            return 0;
+        }
         let open = granted.open_max().saturating_sub(granted.seats().len());
         room.min(open)
             .min(self.payable_room(context, lease))
@@ -418,6 +423,7 @@ impl Seating<'_> {
         context: &mut Context,
         lease: &LeaseId,
         may_take_others: bool,
+        may_draw: &mut bool,
     ) -> Option<TaskIndex> {
         while let Some(task) = self.tally.auditors().next_of(lease) {
             if self.may_seat(task, lease) {
@@ -434,8 +440,11 @@ impl Seating<'_> {
         {
             return Some(task);
         }
-        self.draw(context, lease)
-            .or_else(|| self.take_new(context, lease))
+        let drawn = may_draw.then(|| self.draw(context, lease)).flatten();
+        // Until this worker is full, only its own tasks join the pool. Further draws would fail
+        // too.
+        *may_draw = drawn.is_some();
+        drawn.or_else(|| self.take_new(context, lease))
     }
 
     fn take_new(&mut self, context: &mut Context, lease: &LeaseId) -> Option<TaskIndex> {

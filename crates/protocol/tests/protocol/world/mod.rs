@@ -1186,13 +1186,7 @@ impl World {
                     .extract_if(.., |&of, running| of == run && running.ends <= now);
                 // The run may have been suspended or cancelled since this event was planned.
                 if let Some((run, running)) = ended.collect::<Vec<_>>().pop() {
-                    self.tell(
-                        at,
-                        Input::ExecutionFinished {
-                            run,
-                            result: *running.result,
-                        },
-                    );
+                    self.tell(at, Input::ExecutionsFinished(vec![(run, *running.result)]));
                     self.run_sandbox(at);
                 }
             }

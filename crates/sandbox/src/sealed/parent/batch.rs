@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 /// How long after a task's time limit its answer may still arrive.
 const GRACE: Duration = Duration::from_millis(5);
+/// How long the tasks of a batch wait behind one that was expected to be short.
+const HELD_UP_MAX: Duration = Duration::from_millis(100);
 /// The wait for a task whose deadline no clock can show.
 const FAR_FUTURE: Duration = Duration::from_secs(1 << 30);
 
@@ -81,6 +83,14 @@ impl Batch {
     /// [more time](Self::extend_deadline).
     pub(super) fn deadline(&self) -> Instant {
         self.after((self.limit() + self.waited).min(longest(self.limit())))
+    }
+
+    /// When the tasks behind the running one should go to other runners. `None` if there are none.
+    pub(super) fn held_up_at(&self) -> Option<Instant> {
+        let mut waiting = self.tasks.iter().skip(self.done + 1);
+        waiting
+            .any(|(entry, _)| !entry.is_finished())
+            .then(|| self.running_since + HELD_UP_MAX)
     }
 
     /// When the answer is overdue in any case.

@@ -168,6 +168,8 @@ struct Queue {
     to_compile: VecDeque<BlobId>,
     /// The runner threads that have nothing to do.
     idle: Vec<usize>,
+    /// The number of runner threads that must stay idle.
+    reserved: usize,
 }
 
 impl Queue {
@@ -229,6 +231,15 @@ impl Shared {
             throttle.set_share(percent);
             waker.wake();
         }
+    }
+
+    /// Lets at most `cores` runner threads work.
+    pub(in crate::sealed) fn set_cores(&self, cores: usize) {
+        let mut queue = self.lock();
+        let reserved = self.runner_threads().saturating_sub(cores);
+        let freed = queue.reserved.saturating_sub(reserved);
+        queue.reserved = reserved;
+        self.wake_idle(&mut queue, freed);
     }
 
     /// Checks a program, without compiling it.
@@ -304,6 +315,10 @@ impl Shared {
     pub(super) fn next_task(&self, number: usize) -> Option<NextTask> {
         let mut queue = self.lock();
         queue.idle.retain(|&idle| idle != number);
+        if queue.idle.len() < queue.reserved {
+            queue.idle.push(number);
+            return None;
+        }
         if let Some(at) = queue
             .suspended
             .iter()
@@ -337,7 +352,10 @@ impl Shared {
         fits: &mut dyn FnMut(&Entry) -> Option<T>,
     ) -> Vec<(Box<Entry>, T)> {
         let mut queue = self.lock();
-        let share = queue.ready.len().div_ceil(self.runner_threads());
+        let share = queue
+            .ready
+            .len()
+            .div_ceil(self.runner_threads() - queue.reserved);
         let mut taken = Vec::with_capacity(max.min(share));
         while taken.len() < max.min(share) {
             let next = queue
@@ -468,7 +486,7 @@ impl Shared {
     }
 
     fn wake_idle(&self, queue: &mut Queue, count: usize) {
-        for _ in 0..count {
+        for _ in 0..count.min(queue.idle.len().saturating_sub(queue.reserved)) {
             match queue.idle.pop() {
                 Some(number) => self.wakers[number].wake(),
                 None => break,

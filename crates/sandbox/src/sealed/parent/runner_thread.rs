@@ -372,7 +372,9 @@ impl<'a> RunnerThread<'a> {
                 shared.finish_stopped();
                 shared.is_closed() || batch.has_stopped() || running.is_paused()
             };
-            let wait = shared.wait(self.number, batch.deadline(), &is_interrupted);
+            let deadline = batch.deadline();
+            let held_up = batch.held_up_at().filter(|&at| at < deadline);
+            let wait = shared.wait(self.number, held_up.unwrap_or(deadline), &is_interrupted);
             let stopped = || shared.is_closed() || running.stop.is_raised();
             // Once the answer has begun, it gets more time: the disk that stores the output may be
             // slow.
@@ -394,6 +396,9 @@ impl<'a> RunnerThread<'a> {
                 }
                 Err(LinkError::Interrupted) if batch.has_stopped() => batch.finish_stopped(),
                 Err(LinkError::Interrupted) => return Ok(BatchEnd::Paused),
+                Err(LinkError::TimedOut) if held_up.is_some() => {
+                    shared.put_back(batch.withdraw_waiting().into_iter());
+                }
                 Err(LinkError::TimedOut) if batch.extend_deadline() => {}
                 Err(error) => return Err(error),
             }

@@ -430,8 +430,11 @@ impl Exchange {
             ..
         } = *outcome;
         let access = Arc::clone(&self.access);
-        [stdout, stderr, files]
+        // Short streams travel in the claim and are not stored, so nobody can ask for them.
+        [stdout, stderr]
             .iter()
+            .filter(|stream| stream.len > limits::INLINE_BYTES_MAX as u64)
+            .chain([&files])
             .for_each(|output| lock(&access).restrict(output, requester));
         if files.len > 0 {
             let store = self.store.clone();

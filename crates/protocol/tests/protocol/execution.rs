@@ -315,6 +315,7 @@ fn tasks_that_burn_far_more_than_offered_are_returned_unless_begun() {
         let claimed: usize = runs
             .into_iter()
             .flat_map(|run| worker.finish(run, "right").claimed)
+            .chain(done.claimed)
             .sum();
         assert_eq!(claimed, 6, "all tasks that had begun are delivered");
         let verdicts = Verdicts {
@@ -351,8 +352,8 @@ fn a_slow_job_is_returned_and_costs_more_from_then_on() {
         [((2..10).collect(), ReturnReason::DearerThanOffered)]
     );
     assert_eq!(
-        worker.finish_in(runs[1], seconds(30)).claimed,
-        [2],
+        [done.claimed, worker.finish_in(runs[1], seconds(30)).claimed],
+        [[1], [1]],
         "all finished and begun tasks are delivered"
     );
     let ask = |worker: &Worker, job: &JobSpec| worker.context.programs.ask(Price(100), &id_of(job));
@@ -638,7 +639,7 @@ fn inputs_are_fetched_while_earlier_tasks_run_and_the_next_task_waits_for_none()
             2.min(20 - finished),
             "the slot is never without work"
         );
-        let done = worker.finish(running.remove(0), "right");
+        let done = worker.finish_in(running.remove(0), Duration::from_millis(10));
         running.extend(done.started);
         fetched.extend((0..20).filter(|&task| done.fetched.contains(&Item::Blob(input_of(task)))));
     }
@@ -904,8 +905,8 @@ fn a_paused_device_stops_what_runs_and_leaves_when_its_results_are_delivered() {
     let mut worker = Worker::new(2);
     let job = job("count", 10, 1);
     let lease = worker.lease(REQUESTER, &job);
-    let started = worker.assign(REQUESTER, lease, &plain(0..4)).started;
-    worker.finish(started[0], "right");
+    let started = worker.assign(REQUESTER, lease, &plain(0..10)).started;
+    let started = [started.clone(), worker.finish(started[0], "right").started].concat();
     worker.context.capacity.set_slots(0);
     worker.execution.on_device_changed(&mut worker.context);
     let effects = worker.context.take_effects();

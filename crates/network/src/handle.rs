@@ -5,7 +5,6 @@ use crate::{
     config::{Config, Rules},
     dial::DialError,
     event::GossipToken,
-    lock::lock,
     outbox::{Outboxes, SendError},
     providers::{FOUND_MAX, Provider},
     read_budget::ReadBudgets,
@@ -13,15 +12,12 @@ use crate::{
     traffic::{Meters, RelayLimits, Traffic},
 };
 use libp2p::{Multiaddr, Stream, multiaddr::Protocol};
+use parking_lot::Mutex;
 use pocketmesh_types::{
     Acceptance, Direction, Nat, PeerId, Relayed, Via,
     limits::{CONTACTS_MAX, OFFER_BYTES_MAX, OFFER_DEPTH_MAX},
 };
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// The network has been shut down.
@@ -115,7 +111,7 @@ impl Shared {
 
     /// Notes why a peer could not become a neighbour.
     pub(crate) fn fail(&self, error: DialError) {
-        *lock(&self.failure) = Some(error);
+        *self.failure.lock() = Some(error);
     }
 
     /// `address` with our own `/p2p/…` appended.
@@ -124,7 +120,7 @@ impl Shared {
     }
 
     pub(crate) fn listen(&self, address: &Multiaddr) {
-        let mut listening = lock(&self.listening);
+        let mut listening = self.listening.lock();
         // A link-local address cannot be dialled without the name of an interface.
         let is_link_local =
             matches!(address.iter().next(), Some(Protocol::Ip6(ip)) if ip.is_unicast_link_local());
@@ -134,11 +130,11 @@ impl Shared {
     }
 
     pub(crate) fn unlisten(&self, address: &Multiaddr) {
-        lock(&self.listening).retain(|known| known != address);
+        self.listening.lock().retain(|known| known != address);
     }
 
     pub(crate) fn listening(&self) -> Vec<Multiaddr> {
-        lock(&self.listening).clone()
+        self.listening.lock().clone()
     }
 }
 
@@ -222,7 +218,7 @@ impl Handle {
     /// Why the last peer that answered could not become a neighbour, or why nobody answered at the
     /// last bootstrap address. `None` if neither has happened.
     pub fn failure(&self) -> Option<DialError> {
-        lock(&self.shared.failure).clone()
+        self.shared.failure.lock().clone()
     }
 
     /// Queues a message for a connected peer; never waits.
@@ -305,7 +301,7 @@ impl Handle {
 
     /// How others can reach this peer at the moment.
     pub fn reachability(&self) -> Reachability {
-        lock(&self.shared.reachability).clone()
+        self.shared.reachability.lock().clone()
     }
 
     /// Applies the owner's rules. Never waits.

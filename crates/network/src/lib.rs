@@ -42,7 +42,6 @@ mod gossip;
 mod handle;
 mod identity;
 mod kademlia;
-mod lock;
 mod names;
 mod nat;
 mod outbox;

@@ -18,7 +18,7 @@ mod streams;
 pub use holders::Holders;
 pub use streams::PROTOCOL;
 
-use crate::{lock::lock, trees};
+use crate::trees;
 use access::AccessControl;
 use announcements::{ANNOUNCED_BYTES_MIN, Announcements};
 use fault::ItemFault;
@@ -26,6 +26,7 @@ use futures::{
     future::{self, OptionFuture},
     stream::{self, StreamExt, TryStreamExt},
 };
+use parking_lot::Mutex;
 use pocketmesh_blobs::{
     FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted, fetch,
     serve, store::PutError,
@@ -37,7 +38,7 @@ use queue::{Cause, FetchQueue, FetchRequest};
 use slots::Slots;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 use streams::Streams;
@@ -140,7 +141,7 @@ impl Exchange {
     pub fn fetch(&self, item: Item, len: u64, files_max: u64, mut from: Holders) {
         self.sort_silent_last(&mut from.from);
         let cause = self.cause_of(from.from.first().copied().unwrap_or(self.network.peer_id()));
-        let refused = lock(&self.queue).add(
+        let refused = self.queue.lock().add(
             cause,
             FetchRequest {
                 item,
@@ -167,24 +168,24 @@ impl Exchange {
 
     /// Stops all fetches of items that are no longer needed.
     pub fn retain(&self, needed: &BTreeSet<Item>) {
-        lock(&self.queue).retain(needed);
+        self.queue.lock().retain(needed);
         self.start_queued();
     }
 
     /// Continues the fetches for which the store has room by now.
     pub fn use_room(&self) {
         let room = self.store.room();
-        lock(&self.queue).use_room(room);
+        self.queue.lock().use_room(room);
         self.start_queued();
     }
 
     /// The most room that a single fetch lacks, in bytes. `None` if there is room for all.
     pub fn lacking_bytes(&self) -> Option<u64> {
-        lock(&self.queue).lacking_bytes()
+        self.queue.lock().lacking_bytes()
     }
 
     fn start_queued(&self) {
-        let mut queue = lock(&self.queue);
+        let mut queue = self.queue.lock();
         while let Some((cause, request)) = queue.next() {
             let item = request.item;
             // The task cannot end before `started` has noted it, because its end takes the same
@@ -215,14 +216,15 @@ impl Exchange {
                 files_max,
                 from,
             };
-            lock(&self.queue).put_aside(cause, request, bytes);
+            self.queue.lock().put_aside(cause, request, bytes);
             return self.start_queued();
         }
         let lacks_room = matches!(fetched, Err(ItemFault::NoRoom(_)));
         let found = fetched.inspect_err(|fault| fault.log(&from)).is_ok();
         let mut ended: Vec<FetchEnded> = Vec::new();
         ended.extend(
-            lock(&self.queue)
+            self.queue
+                .lock()
                 .end(cause, item, found)
                 .map(|found| FetchEnded {
                     item,
@@ -232,10 +234,11 @@ impl Exchange {
         );
         if let [only] = from.from.as_slice()
             && !found
-            && lock(&self.silent).contains(only)
+            && self.silent.lock().contains(only)
         {
             ended.extend(
-                lock(&self.queue)
+                self.queue
+                    .lock()
                     .give_up(cause, *only)
                     .into_iter()
                     .map(|item| FetchEnded {
@@ -253,19 +256,20 @@ impl Exchange {
     }
 
     fn cause_of(&self, peer: PeerId) -> Cause {
-        lock(&self.prefixes)
+        self.prefixes
+            .lock()
             .get(&peer)
             .map_or(Cause::Peer(peer), |&prefix| Cause::Prefix(prefix))
     }
 
     /// Moves peers that recently did not answer to the end.
     fn sort_silent_last(&self, peers: &mut [PeerId]) {
-        let silent = lock(&self.silent);
+        let silent = self.silent.lock();
         peers.sort_by_key(|peer| silent.contains(peer));
     }
 
     fn set_silent(&self, peer: PeerId, is_silent: bool) {
-        let mut silent = lock(&self.silent);
+        let mut silent = self.silent.lock();
         if !is_silent {
             silent.remove(&peer);
         } else if silent.insert(peer) && silent.len() > SILENT_MAX {
@@ -305,7 +309,9 @@ impl Exchange {
         };
         let co_fetchers: Arc<[PeerId]> = from.co_fetchers.as_slice().into();
         tree.files().iter().for_each(|file| {
-            lock(&self.access).share(file.content.id, file.content.len, &co_fetchers)
+            self.access
+                .lock()
+                .share(file.content.id, file.content.len, &co_fetchers)
         });
         // Each fetch is created only when its turn comes: it takes kilobytes, and a tree may have
         // thousands of files.
@@ -336,7 +342,7 @@ impl Exchange {
 
     /// Removes a refused list, unless another fetch needs the same bytes for something else.
     fn drop_list(&self, list: BlobId) {
-        if lock(&self.queue).wants(&Item::Blob(list)) {
+        if self.queue.lock().wants(&Item::Blob(list)) {
             return;
         }
         match self.store.remove_unpinned(list) {
@@ -390,7 +396,7 @@ impl Exchange {
 
     /// Sets whether strangers get blobs. Peers to which we have promised some always do.
     pub fn serve_strangers(&self, are_served: bool) {
-        lock(&self.access).serve_strangers(are_served);
+        self.access.lock().serve_strangers(are_served);
     }
 
     /// Whether a peer has a stream open on which it can ask for blobs.
@@ -409,7 +415,7 @@ impl Exchange {
                 .blob(blob)
                 .is_some_and(|blob| blob.pinned || blob.kept)
         };
-        lock(&self.access).admits(peer, blob, is_ours, &self.uplink)
+        self.access.lock().admits(peer, blob, is_ours, &self.uplink)
     }
 
     /// Reserves uplink for a peer that was told of blobs with this many bytes and will ask for
@@ -435,7 +441,7 @@ impl Exchange {
             .iter()
             .filter(|stream| stream.len > limits::INLINE_BYTES_MAX as u64)
             .chain([&files])
-            .for_each(|output| lock(&access).restrict(output, requester));
+            .for_each(|output| access.lock().restrict(output, requester));
         if files.len > 0 {
             let store = self.store.clone();
             tokio::task::spawn_blocking(move || {
@@ -443,7 +449,7 @@ impl Exchange {
                 let tree = trees::read(&store, files).unwrap_or_default();
                 tree.files()
                     .iter()
-                    .for_each(|file| lock(&access).restrict(&file.content, requester));
+                    .for_each(|file| access.lock().restrict(&file.content, requester));
             });
         }
     }
@@ -451,14 +457,14 @@ impl Exchange {
     /// A peer has connected.
     pub fn on_connected(&self, peer: PeerId, prefix: Option<Prefix>) {
         if let Some(prefix) = prefix {
-            lock(&self.prefixes).insert(peer, prefix);
+            self.prefixes.lock().insert(peer, prefix);
         }
     }
 
     /// A peer has disconnected, and its streams are closed.
     pub fn on_disconnected(&self, peer: &PeerId) {
         self.streams.forget(peer);
-        lock(&self.prefixes).remove(peer);
+        self.prefixes.lock().remove(peer);
     }
 
     /// Fetches a blob for the owner, from these peers and from others that announce it.
@@ -537,7 +543,9 @@ impl Exchange {
     }
 
     async fn fetch_from_holders(&self, blob: Output, from: &Holders) -> Result<(), ItemFault> {
-        lock(&self.access).share(blob.id, blob.len, &from.co_fetchers.as_slice().into());
+        self.access
+            .lock()
+            .share(blob.id, blob.len, &from.co_fetchers.as_slice().into());
         let wanted = Wanted::new(blob.id, Some(blob.len), limits::BLOB_BYTES_MAX);
         match self.fetch_from(wanted, from.clone(), Arc::default()).await {
             Ok(fetched) => {

@@ -23,7 +23,6 @@ mod job_blobs;
 mod job_notes;
 mod journal;
 pub mod local;
-mod lock;
 mod loopback;
 mod owner_log;
 mod parts;

@@ -4,7 +4,7 @@
 //! Only the inputs of tasks in progress are blobs of their own. All others are only ranges in the
 //! blobs that the owner uploaded.
 
-use crate::lock::lock;
+use parking_lot::Mutex;
 use pocketmesh_blobs::{
     Durability, Store,
     store::{GetError, PutError},
@@ -14,7 +14,7 @@ use pocketmesh_types::{BlobId, Bytes, Hash, JobId, JobSpec, Output, TaskIndex, T
 use std::{
     fs::File,
     io::{self, Read as _, Seek as _, SeekFrom},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
@@ -177,7 +177,7 @@ impl InputReader {
     /// Opens a table, and returns its file and its sources.
     pub(crate) fn open(&self, table: Output) -> Result<(File, Arc<Sources>), PartError> {
         let (mut file, _) = self.store.open_file(table.id)?;
-        let mut last = lock(&self.last);
+        let mut last = self.last.lock();
         if let Some((_, sources)) = last.as_ref().filter(|(id, _)| *id == table.id) {
             return Ok((file, Arc::clone(sources)));
         }
@@ -383,22 +383,22 @@ mod tests {
             ..InputReader::new(store.clone())
         };
         let told = Mutex::new(Vec::new());
-        let hear = async |read: InputsRead| told.lock().expect("no panic").push(read.parts);
+        let hear = async |read: InputsRead| told.lock().push(read.parts);
         input_reader
             .clone()
             .read_all(owner(&id), cut.table, vec![0, 1], hear)
             .await;
-        let heard = std::mem::take(&mut *told.lock().expect("no panic"));
+        let heard = std::mem::take(&mut *told.lock());
         assert_eq!(heard.len(), ROOM_TRIES as usize);
         assert_eq!(heard.concat(), [(0, None), (1, None)]);
         let hear = async |read: InputsRead| {
             store.unpin(filler, id.0);
-            told.lock().expect("no panic").push(read.parts);
+            told.lock().push(read.parts);
         };
         input_reader
             .read_all(owner(&id), cut.table, vec![0, 1], hear)
             .await;
-        let heard = told.lock().expect("no panic").concat();
+        let heard = told.lock().concat();
         assert!(
             heard.len() == 2 && heard.iter().all(|(_, input)| input.is_some()),
             "{heard:?}"

@@ -1,18 +1,14 @@
 //! Runs the protocol's tasks on the executor, and stores their outputs.
 
-use crate::{lock::lock, reduce, trees};
+use crate::{reduce, trees};
+use parking_lot::Mutex;
 use pocketmesh_blobs::{Store, store::PutError};
 use pocketmesh_protocol::{Executed, Run, RunId};
 use pocketmesh_sandbox::{
     self as sandbox, Executor, Failure, OutputData, Priority, Stdin, Submission, Task, Ticket,
 };
 use pocketmesh_types::{BlobId, Bytes, Output, TaskInput, Tree, limits};
-use std::{
-    collections::BTreeMap,
-    io,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::{runtime::Handle, sync::mpsc};
 
 /// Finished tasks that wait for the event loop: as many as may run or wait, so that an executor's
@@ -97,7 +93,7 @@ impl TaskRunner {
         if list.len == 0 {
             return Some(Arc::default());
         }
-        let last = lock(&self.last_tree);
+        let last = self.last_tree.lock();
         last.as_ref()
             .filter(|(id, _)| *id == list.id)
             .map(|(_, tree)| Arc::clone(tree))
@@ -110,13 +106,13 @@ impl TaskRunner {
         let read = trees::read(&self.store, list)
             .inspect_err(|error| tracing::warn!(%error, "failed to read a task's input files"));
         let tree = Arc::new(read.ok()?);
-        *lock(&self.last_tree) = Some((list.id, Arc::clone(&tree)));
+        *self.last_tree.lock() = Some((list.id, Arc::clone(&tree)));
         Some(tree)
     }
 
     /// Stops a task. Its end is still reported.
     pub fn cancel(&self, run: RunId) {
-        let ticket = lock(&self.tickets).remove(&run);
+        let ticket = self.tickets.lock().remove(&run);
         if let Some(ticket) = ticket {
             ticket.stop();
         }
@@ -134,7 +130,7 @@ impl TaskRunner {
 
     /// The processor time that each running task has received so far.
     pub fn processor_times(&self) -> Vec<(RunId, Duration)> {
-        let tickets = lock(&self.tickets);
+        let tickets = self.tickets.lock();
         let times = tickets.iter();
         times
             .filter_map(|(&run, ticket)| Some((run, ticket.processor_time()?)))
@@ -142,7 +138,7 @@ impl TaskRunner {
     }
 
     fn with_ticket(&self, run: RunId, act: impl FnOnce(&Ticket)) {
-        let ticket = lock(&self.tickets).get(&run).cloned();
+        let ticket = self.tickets.lock().get(&run).cloned();
         if let Some(ticket) = &ticket {
             act(ticket);
         }
@@ -162,7 +158,7 @@ impl TaskRunner {
         });
         // `on_done` takes the same lock. So the ticket of a task that ends at once cannot be
         // inserted after its removal.
-        let mut tickets = lock(&self.tickets);
+        let mut tickets = self.tickets.lock();
         let submission = Submission {
             task,
             priority,
@@ -183,7 +179,7 @@ impl TaskRunner {
         result: Result<sandbox::Executed<OutputData>, Failure>,
         keep: impl FnOnce(sandbox::Executed<OutputData>) -> Result<Executed, PutError>,
     ) {
-        lock(&self.tickets).remove(&run);
+        self.tickets.lock().remove(&run);
         let result = result.and_then(|executed| {
             keep(executed).map_err(|error| Failure::NotStored(not_stored(error)))
         });

@@ -1,10 +1,8 @@
 //! Follows the changes to `config.toml` while the daemon runs. specs/device.md §6.
 
-use crate::{
-    home::{Config, Home},
-    lock::lock,
-};
-use std::sync::{Arc, Mutex};
+use crate::home::{Config, Home};
+use parking_lot::Mutex;
+use std::sync::Arc;
 
 /// Notices changes to the configuration, and knows which of them are not in force.
 pub struct Settings {
@@ -20,7 +18,7 @@ pub struct Settings {
 impl Settings {
     /// Follows the configuration with which a daemon has started.
     pub fn new(home: Arc<Mutex<Home>>) -> Self {
-        let at_start = lock(&home).config().clone();
+        let at_start = home.lock().config().clone();
         Self {
             home,
             slots: at_start.provide.slots(),
@@ -32,7 +30,7 @@ impl Settings {
 
     /// Returns the folder with its new configuration, if the file has changed and is valid.
     pub fn reload(&mut self) -> Option<Home> {
-        let mut home = lock(&self.home);
+        let mut home = self.home.lock();
         let text = home.config_text();
         if text.as_ref().ok() == self.text.as_ref() {
             return None;
@@ -60,7 +58,7 @@ impl Settings {
 
     /// The settings that have changed, but take effect only at the next start.
     pub fn needing_restart(&self) -> Vec<String> {
-        let home = lock(&self.home);
+        let home = self.home.lock();
         let new = home.config();
         let old = &self.at_start;
         let mut names = Vec::new();

@@ -6,7 +6,6 @@ use crate::{
     dial::{self, DialError, Target},
     discovery::{ConnectionsByDepth, DIALLING_MAX},
     identity,
-    lock::lock,
     peers::DialReply,
 };
 use libp2p::{
@@ -270,7 +269,7 @@ impl Driver {
             return;
         }
         // A frugal peer does this only to find a relay.
-        let found = lock(&self.shared.reachability).clone();
+        let found = self.shared.reachability.lock().clone();
         let lacks_relay = found.relays.is_empty() && !matches!(found.nat, Nat::Open | Nat::Unknown);
         if self.config.frugal && !lacks_relay {
             return;

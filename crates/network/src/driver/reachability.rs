@@ -8,7 +8,6 @@ use crate::{
     discovery::backoff,
     event::Event,
     handle::Reachability,
-    lock::lock,
     nat::{assessment::Evidence, autonat, mapping},
 };
 use libp2p::Multiaddr;
@@ -175,14 +174,14 @@ impl Driver {
         for missing in new.addresses.iter().filter(|new| !known.contains(new)) {
             self.swarm.add_external_address(missing.clone());
         }
-        if *lock(&self.shared.reachability) == new {
+        if *self.shared.reachability.lock() == new {
             return;
         }
         tracing::debug!(?new, "reachability changed");
         let behaviour = self.swarm.behaviour_mut();
         behaviour.kademlia.set_server(new.serves_dht);
         behaviour.relay.switch(new.is_relay);
-        *lock(&self.shared.reachability) = new;
+        *self.shared.reachability.lock() = new;
         self.reach.is_unannounced = true;
         self.notify(Event::Reachability);
     }

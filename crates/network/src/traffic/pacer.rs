@@ -1,7 +1,7 @@
 //! Limits the rate of one direction, for all streams together.
 
-use crate::lock::lock;
-use std::{sync::Mutex, time::Duration};
+use parking_lot::Mutex;
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// Unused time that may be caught up. Timers fire late, which would otherwise lower the rate.
@@ -30,23 +30,23 @@ struct State {
 impl Pacer {
     /// Sets the limit, in bytes per second.
     pub(crate) fn set_rate(&self, rate: Option<u64>) {
-        lock(&self.0).rate = rate.map(|rate| rate.max(TURN_BYTES_MIN));
+        self.0.lock().rate = rate.map(|rate| rate.max(TURN_BYTES_MIN));
     }
 
     /// The bytes that have passed since the start.
     pub(crate) fn total(&self) -> u64 {
-        lock(&self.0).total
+        self.0.lock().total
     }
 
     /// How many of `wanted` bytes a stream may move in one turn.
     pub(super) fn turn(&self, wanted: u64) -> u64 {
         let turn = |rate: u64| wanted.min((rate / TURNS_PER_SECOND).max(TURN_BYTES_MIN));
-        lock(&self.0).rate.map_or(wanted, turn)
+        self.0.lock().rate.map_or(wanted, turn)
     }
 
     /// Counts bytes that a stream has moved. Returns the time of its next turn, if it has to wait.
     pub(super) fn charge(&self, bytes: u64, is_relayed: bool, now: Instant) -> Option<Instant> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.total += bytes;
         let takes = Duration::from_secs_f64(bytes as f64 / state.rate? as f64);
         let mut queues = state

@@ -1,11 +1,10 @@
 //! Meters relayed bytes, and enforces the limits of this peer as a relay. specs/nat.md §4.
 
-use crate::lock::lock;
 use libp2p::relay::{HOP_PROTOCOL_NAME, STOP_PROTOCOL_NAME};
+use parking_lot::Mutex;
 use pocketmesh_types::{Direction, PeerId, Prefix, Relayed};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Mutex,
     time::{Duration, Instant},
 };
 use tokio::sync::Notify;
@@ -85,7 +84,7 @@ struct Today {
 impl RelayMeter {
     /// Sets the limits. With `None`, all circuits through this peer break.
     pub(crate) fn set_limits(&self, limits: Option<RelayLimits>, now: Instant) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.limits = limits;
         if now >= *state.today.began.get_or_insert(now) + DAY {
             state.today = Today::default();
@@ -94,7 +93,7 @@ impl RelayMeter {
 
     /// Whether this peer is a relay, and has something left to give today.
     pub(crate) fn is_open(&self) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state
             .limits
             .is_some_and(|limits| state.today.total < limits.total)
@@ -103,7 +102,7 @@ impl RelayMeter {
     /// The bytes that we may still carry for a client before it pays. `None` if a payment would not
     /// help.
     pub(super) fn allowance(&self, client: Remote) -> Option<u64> {
-        let State { limits, today, .. } = &*lock(&self.state);
+        let State { limits, today, .. } = &*self.state.lock();
         let limits = limits.as_ref()?;
         let used = today.per_owner.get(&client.owner()).copied().unwrap_or(0);
         let unpaid = today.unpaid.get(&client.peer).copied().unwrap_or(0);
@@ -114,7 +113,7 @@ impl RelayMeter {
 
     /// Sets the relays that we have asked to carry circuits to us.
     pub(crate) fn set_relays(&self, relays: BTreeSet<PeerId>) {
-        lock(&self.state).relays = relays;
+        self.state.lock().relays = relays;
     }
 
     /// Our role in a new stream of `protocol`. A client opens `hop` to its relay, and the relay
@@ -127,7 +126,7 @@ impl RelayMeter {
     ) -> Option<Role> {
         let is_hop = protocol == HOP_PROTOCOL_NAME.as_ref().as_bytes();
         let is_stop = protocol == STOP_PROTOCOL_NAME.as_ref().as_bytes();
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let role = match direction {
             Direction::Inbound if is_hop => Role::Relay,
             Direction::Outbound if is_stop => Role::Relay,
@@ -140,7 +139,7 @@ impl RelayMeter {
     }
 
     pub(super) fn count(&self, remote: Remote, role: Role, bytes: u64) {
-        let state = &mut *lock(&self.state);
+        let state = &mut *self.state.lock();
         let unread = entry(&mut state.unread, remote.peer);
         match role {
             Role::Client => unread.for_us += bytes,
@@ -160,19 +159,19 @@ impl RelayMeter {
 
     /// A client has paid for these bytes.
     pub(crate) fn on_paid(&self, client: &PeerId, bytes: u64) {
-        if let Some(unpaid) = lock(&self.state).today.unpaid.get_mut(client) {
+        if let Some(unpaid) = self.state.lock().today.unpaid.get_mut(client) {
             *unpaid = unpaid.saturating_sub(bytes);
         }
     }
 
     /// The peers that the next reading will name.
     pub(crate) fn unread_peers(&self) -> Vec<PeerId> {
-        lock(&self.state).unread.keys().copied().collect()
+        self.state.lock().unread.keys().copied().collect()
     }
 
     /// The bytes since the last call, by peer.
     pub(crate) fn take(&self) -> BTreeMap<PeerId, Relayed> {
-        std::mem::take(&mut lock(&self.state).unread)
+        std::mem::take(&mut self.state.lock().unread)
     }
 }
 

@@ -1,12 +1,11 @@
 //! Announces to the mesh which blobs this peer can serve.
 
-use crate::lock::lock;
+use parking_lot::Mutex;
 use pocketmesh_blobs::Store;
 use pocketmesh_network::Handle;
 use pocketmesh_types::{BlobId, Output};
 use std::{
     collections::BTreeSet,
-    sync::Mutex,
     time::{Duration, Instant},
 };
 
@@ -44,7 +43,7 @@ impl Announcements {
 
     /// Announces a blob.
     pub fn add(&self, id: BlobId) {
-        lock(&self.announced).blobs.insert(id);
+        self.announced.lock().blobs.insert(id);
         let network = self.network.clone();
         // This fails only when the network has stopped.
         tokio::spawn(async move { network.provide(*id.as_bytes()).await });
@@ -70,7 +69,7 @@ impl Announcements {
 
     /// Withdraws the announcement of a blob.
     pub fn withdraw(&self, id: BlobId) {
-        lock(&self.announced).blobs.remove(&id);
+        self.announced.lock().blobs.remove(&id);
         let network = self.network.clone();
         tokio::spawn(async move { network.withdraw(*id.as_bytes()).await });
     }
@@ -79,7 +78,7 @@ impl Announcements {
     /// check was less than a minute ago.
     pub fn sweep(&self) {
         let gone: Vec<BlobId> = {
-            let mut announced = lock(&self.announced);
+            let mut announced = self.announced.lock();
             if announced.swept.elapsed() < SWEEP_EVERY {
                 return;
             }

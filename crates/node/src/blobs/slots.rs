@@ -1,11 +1,8 @@
 //! Limits the blob streams that are served at once.
 
-use crate::lock::lock;
+use parking_lot::Mutex;
 use pocketmesh_types::PeerId;
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 /// Streams served at once, in total and to one peer. Strangers are refused at a lower total, so
 /// that there is room for peers that we promised a blob. Each stream may hold two parts in memory.
@@ -26,12 +23,12 @@ pub struct Slot {
 impl Slots {
     /// Whether no stream is being served.
     pub fn are_all_free(&self) -> bool {
-        lock(&self.0).is_empty()
+        self.0.lock().is_empty()
     }
 
     /// Takes a slot for another stream to `peer`, if there is one.
     pub fn take(&self, peer: PeerId, is_stranger: bool) -> Option<Slot> {
-        let mut serving = lock(&self.0);
+        let mut serving = self.0.lock();
         let all = serving.values().sum::<usize>();
         let own = serving.get(&peer).copied().unwrap_or(0);
         let most = if is_stranger {
@@ -52,7 +49,7 @@ impl Slots {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let mut serving = lock(&self.slots.0);
+        let mut serving = self.slots.0.lock();
         if let Some(count) = serving.get_mut(&self.peer) {
             *count -= 1;
             if *count == 0 {

@@ -1,16 +1,11 @@
 //! Streams to providers, a few of which stay open between fetches.
 
-use crate::lock::lock;
 use futures::io::AsyncWriteExt;
+use parking_lot::Mutex;
 use pocketmesh_blobs::{Connect, Liveness};
 use pocketmesh_network::{Handle, Stream};
 use pocketmesh_types::PeerId;
-use std::{
-    collections::BTreeMap,
-    io,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
 /// The bulk protocol's name and version.
 pub const PROTOCOL: &str = "blobs/2";
@@ -39,8 +34,8 @@ impl Streams {
 
     /// Drops the streams of a peer that has disconnected.
     pub fn forget(&self, peer: &PeerId) {
-        lock(&self.idle).remove(peer);
-        lock(&self.liveness).remove(peer);
+        self.idle.lock().remove(peer);
+        self.liveness.lock().remove(peer);
     }
 }
 
@@ -48,7 +43,7 @@ impl Connect for Streams {
     type Stream = Stream;
 
     async fn open(&self, peer: PeerId, fresh: bool) -> io::Result<Stream> {
-        let idle = lock(&self.idle).get_mut(&peer).and_then(Vec::pop);
+        let idle = self.idle.lock().get_mut(&peer).and_then(Vec::pop);
         match idle {
             Some(stream) if !fresh => Ok(stream),
             _ => self
@@ -60,11 +55,11 @@ impl Connect for Streams {
     }
 
     fn liveness(&self, peer: PeerId) -> Liveness {
-        lock(&self.liveness).entry(peer).or_default().clone()
+        self.liveness.lock().entry(peer).or_default().clone()
     }
 
     fn keep(&self, peer: PeerId, mut stream: Stream) {
-        let mut idle = lock(&self.idle);
+        let mut idle = self.idle.lock();
         let streams = idle.entry(peer).or_default();
         if streams.len() < IDLE_STREAMS_MAX {
             streams.push(stream);

@@ -5,11 +5,11 @@ use crate::{
     detail,
     driver::{Driver, Request},
     home::Home,
-    lock::lock,
     proofs::ProofStore,
     results::{FilteredResults, ResultFilter, Results},
 };
 use futures::{StreamExt, stream};
+use parking_lot::Mutex;
 use pocketmesh_api::{
     Answer, Bootstrap, Chunk, Chunks, Code, Control as _, Failure, JobSpace, JobSummary,
     ResultScope, Storage,
@@ -19,7 +19,7 @@ use pocketmesh_network::Handle;
 use pocketmesh_protocol::{Command, Reply};
 use pocketmesh_sandbox::Executor;
 use pocketmesh_types::JobId;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// How many jobs the status names as the largest.
@@ -154,8 +154,8 @@ impl ControlServer {
         })
     }
 
-    pub(super) fn home(&self) -> std::sync::MutexGuard<'_, Home> {
-        lock(&self.home)
+    pub(super) fn home(&self) -> parking_lot::MutexGuard<'_, Home> {
+        self.home.lock()
     }
 
     pub(super) fn addresses(&self) -> Bootstrap {

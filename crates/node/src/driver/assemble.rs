@@ -18,14 +18,12 @@ use crate::{
     space::DiskMonitor,
     why::Observer,
 };
+use parking_lot::Mutex;
 use pocketmesh_blobs::{Rates, Store, Strangers, Uplink};
 use pocketmesh_network::{Events, Handle};
 use pocketmesh_sandbox::Executor;
 use pocketmesh_wire::Key;
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-};
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::{mpsc, watch};
 
 /// What a daemon opens before its loop starts.

@@ -15,17 +15,14 @@ use super::{
     Entry,
     checkpoint::{Checkpoint, Content},
 };
-use crate::{credit::open_unchecked, lock::lock};
+use crate::credit::open_unchecked;
+use parking_lot::Mutex;
 use pocketmesh_ledger as ledger;
 use pocketmesh_protocol::{Config, Peer, settlement::SettlementConfig};
 use pocketmesh_store::journal::{BoxError, Condense, Records};
 use pocketmesh_types::{Arch, Hash, JobId, PeerId, PerGib, Price, ProfileId, UnixTime};
 use pocketmesh_wire::{Key, Signer, cbor};
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// Results of this size count as one record of credit. So a short journal keeps at most 8 MiB of
 /// compacted results, which the smallest quota has room for.
@@ -37,12 +34,12 @@ pub struct Forgotten(Arc<Mutex<Vec<JobId>>>);
 
 impl Forgotten {
     fn add(&self, jobs: Vec<JobId>) {
-        lock(&self.0).extend(jobs);
+        self.0.lock().extend(jobs);
     }
 
     /// Returns the jobs added since the last call.
     pub fn take(&self) -> Vec<JobId> {
-        std::mem::take(&mut lock(&self.0))
+        std::mem::take(&mut self.0.lock())
     }
 }
 

@@ -115,7 +115,7 @@ fn share(text: &str, places: usize) -> Option<u64> {
 pub fn nano(amount: Credits) -> String {
     format!(
         "{}.{:03}",
-        amount.0 / 1_000_000_000,
+        amount.0 / Credits::NANO.0,
         amount.0 / 1_000_000 % 1_000
     )
 }
@@ -123,7 +123,7 @@ pub fn nano(amount: Credits) -> String {
 /// Formats an amount in nano-credits with two digits or more, in thousands (k) or millions (M) if
 /// it is large: `0.500`, `340`, `768k`.
 pub fn nano_roughly(amount: Credits) -> String {
-    let whole = u64::try_from(amount.0 / ATTO_PER_NANO).unwrap_or(u64::MAX);
+    let whole = u64::try_from(amount.0 / Credits::NANO.0).unwrap_or(u64::MAX);
     match whole {
         0..10 => nano(amount),
         10..10_000 => grouped(whole),
@@ -160,8 +160,6 @@ pub fn grouped(number: u64) -> String {
     grouped
 }
 
-const ATTO_PER_NANO: u128 = 1_000_000_000;
-
 /// Parses nano-credits with at most nine decimals, the smallest unit there is.
 pub fn amount(text: &str) -> Result<Credits, String> {
     let error = || "write nano-credits with at most nine decimals, such as 250 or 0.5".to_owned();
@@ -179,7 +177,7 @@ pub fn amount(text: &str) -> Result<Credits, String> {
     let whole = whole
         .parse::<u128>()
         .ok()
-        .and_then(|whole| whole.checked_mul(ATTO_PER_NANO));
+        .and_then(|whole| whole.checked_mul(Credits::NANO.0));
     whole
         .and_then(|whole| whole.checked_add(part))
         .map(Credits)
@@ -190,8 +188,8 @@ pub fn amount(text: &str) -> Result<Credits, String> {
 pub fn nano_exact(amount: Credits) -> String {
     format!(
         "{}.{:09}",
-        amount.0 / ATTO_PER_NANO,
-        amount.0 % ATTO_PER_NANO
+        amount.0 / Credits::NANO.0,
+        amount.0 % Credits::NANO.0
     )
 }
 

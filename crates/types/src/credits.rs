@@ -40,7 +40,6 @@ impl Price {
 #[serde(transparent)]
 pub struct PerGib(pub u64);
 
-const ATTO_PER_NANO: u128 = 1_000_000_000;
 const GIB_BITS: u32 = 30;
 
 impl PerGib {
@@ -48,7 +47,7 @@ impl PerGib {
     pub fn cost(self, bytes: u64) -> Credits {
         // Whole GiB and the remainder are multiplied separately, so that nothing overflows: 2⁶⁴ ×
         // 10⁹ × 2³⁴ leaves enough room below 2¹²⁸ for the remainder.
-        let rate = u128::from(self.0) * ATTO_PER_NANO;
+        let rate = u128::from(self.0) * Credits::NANO.0;
         let rest = u128::from(bytes & ((1 << GIB_BITS) - 1));
         Credits(rate * u128::from(bytes >> GIB_BITS) + ((rate * rest) >> GIB_BITS))
     }
@@ -115,6 +114,9 @@ impl Tariff {
 pub struct Credits(pub u128);
 
 impl Credits {
+    /// One nano-credit, the unit in which people read amounts.
+    pub const NANO: Self = Self(1_000_000_000);
+
     /// The sum, or `None` if it overflows.
     pub fn checked_add(self, other: Self) -> Option<Self> {
         self.0.checked_add(other.0).map(Self)
@@ -175,14 +177,14 @@ mod tests {
     #[test]
     fn the_cost_of_bytes_follows_the_rate_and_never_overflows() {
         let cost = |rate, bytes| PerGib(rate).cost(bytes).0;
-        assert_eq!(cost(25_000, 1 << 30), 25_000 * ATTO_PER_NANO);
-        assert_eq!(cost(25_000, 3 << 29), 37_500 * ATTO_PER_NANO);
+        assert_eq!(cost(25_000, 1 << 30), 25_000 * Credits::NANO.0);
+        assert_eq!(cost(25_000, 3 << 29), 37_500 * Credits::NANO.0);
         assert_eq!(
             (cost(1, 1), cost(1, 2), cost(0, u64::MAX)),
             (0, 1, 0),
             "10⁹ ÷ 2³⁰ is a little less than one"
         );
-        let most = u128::from(u64::MAX) * ATTO_PER_NANO;
+        let most = u128::from(u64::MAX) * Credits::NANO.0;
         let whole = u128::from(u64::MAX >> 30);
         let rest = u128::from((1u32 << 30) - 1);
         assert_eq!(

@@ -11,7 +11,6 @@ use pocketmesh_types::{Credits, JobId, JobSpec, TaskIndex, TaskInput, Work, limi
 use std::{io::Read, sync::Arc, time::Duration};
 use tokio::{sync::oneshot, task::spawn_blocking, time::timeout};
 
-const ATTO_PER_NANO: u128 = 1_000_000_000;
 /// How long a person waits for a trial. *Guess*.
 const TRIAL_MS_MAX: u64 = 5_000;
 /// The longest input of a trial, which is held in memory.
@@ -37,7 +36,7 @@ pub async fn of(server: &ControlServer, prepared: &PreparedJob) -> Answer<Quote>
         promise,
         max_price: job.max_price,
         ceiling: cost(job, &promise, most, limits::LEASES_PER_JOB_MAX),
-        ask_above: ask_above.map(|nano| Credits(u128::from(nano) * ATTO_PER_NANO)),
+        ask_above: ask_above.map(|nano| Credits(u128::from(nano) * Credits::NANO.0)),
     })
 }
 

@@ -7,6 +7,7 @@
 pub mod address;
 mod config;
 mod create;
+mod edit;
 mod export;
 mod key;
 mod manual;
@@ -18,6 +19,7 @@ pub use config::{
     Storage,
 };
 pub use create::{InitError, InitOptions};
+pub use edit::EditError;
 pub use key::{KeyError, Seed};
 pub use pocketmesh_protocol::admission::List;
 pub use pocketmesh_types::size::{ParseError as SizeError, Size};
@@ -110,29 +112,6 @@ pub enum OpenError {
     #[error(transparent)]
     Key(#[from] KeyError),
     #[error("failed to read {path}: {error}", path = .0.display(), error = .1)]
-    Io(PathBuf, #[source] io::Error),
-}
-
-/// Why the configuration was not changed.
-#[derive(Debug, thiserror::Error)]
-pub enum EditError {
-    /// The text is not an address.
-    #[error(transparent)]
-    Address(#[from] address::AddressError),
-    #[error("{0} is not in the bootstrap list: `pocketmesh bootstrap list` shows it")]
-    NotThere(String),
-    #[error("there is no setting `{0}`: `pocketmesh config list` shows all")]
-    NoSetting(String),
-    /// A key lacks its section, or has the wrong one. These keys have the same name.
-    #[error("there is no such setting: write `{}`", .0.join("` or `"))]
-    Section(Vec<String>),
-    /// A setting cannot have this value.
-    #[error("{0}")]
-    Value(String),
-    /// The configuration is invalid, or would become so.
-    #[error(transparent)]
-    Open(#[from] OpenError),
-    #[error("failed to write {path}: {error}", path = .0.display(), error = .1)]
     Io(PathBuf, #[source] io::Error),
 }
 
@@ -267,14 +246,6 @@ impl Home {
         Ok(())
     }
 
-    /// Writes the settings of a profile into the configuration.
-    pub fn apply_profile(&mut self, profile: Profile) -> Result<(), EditError> {
-        profile
-            .settings()
-            .iter()
-            .try_for_each(|setting| self.change_setting(setting.key, Some(&setting.value)))
-    }
-
     /// The file with the mode of `pocketmesh provide`, and today's traffic.
     pub(crate) fn device_state(&self) -> PathBuf {
         self.dir.join("device.json")
@@ -346,50 +317,6 @@ impl Home {
     pub fn place_socket(&self) -> Result<PathBuf, PlaceError> {
         socket::place(&self.dir, &socket::runtime_folder())
     }
-
-    /// Adds an address to the bootstrap list and saves the list. Returns whether the address was
-    /// new.
-    pub fn bootstrap_add(&mut self, address: &str) -> Result<bool, EditError> {
-        address::check(address)?;
-        let mut addresses = self.reread()?.bootstrap;
-        let new = !addresses.iter().any(|known| known == address);
-        if new {
-            addresses.push(address.into());
-            self.save_bootstrap(&addresses)?;
-        }
-        Ok(new)
-    }
-
-    /// Removes an address from the bootstrap list and saves the list.
-    pub fn bootstrap_rm(&mut self, address: &str) -> Result<(), EditError> {
-        let mut addresses = self.reread()?.bootstrap;
-        let before = addresses.len();
-        addresses.retain(|known| known != address);
-        if addresses.len() == before {
-            return Err(EditError::NotThere(
-                address
-                    .chars()
-                    .take(200)
-                    .flat_map(char::escape_debug)
-                    .collect(),
-            ));
-        }
-        self.save_bootstrap(&addresses)
-    }
-
-    /// Reads the configuration again, because a person may have edited it meanwhile.
-    fn reread(&self) -> Result<Config, OpenError> {
-        parse(&self.dir, &read_text(&self.config_path())?)
-    }
-
-    fn save_bootstrap(&mut self, addresses: &[String]) -> Result<(), EditError> {
-        let path = self.config_path();
-        let text = config::with_bootstrap(&read_text(&path)?, addresses)
-            .map_err(|error| OpenError::Config(path.clone(), error))?;
-        atomic_file::edit(&path, text.as_bytes()).map_err(|error| EditError::Io(path, error))?;
-        self.config.bootstrap = addresses.to_vec();
-        Ok(())
-    }
 }
 
 /// The folder that an environment variable names, or the one at `default` in the user's own.
@@ -405,17 +332,6 @@ fn base_folder(variable: &str, default: &str) -> Option<PathBuf> {
 /// A path as a word of a command that people can copy.
 fn word(path: &Path) -> String {
     quoted(&path.to_string_lossy())
-}
-
-impl EditError {
-    /// The error for a key that names no setting.
-    pub fn no_setting(key: &str) -> Self {
-        let meant = manual::keys_named(key.rsplit('.').next().unwrap_or(key));
-        if !meant.is_empty() {
-            return Self::Section(meant);
-        }
-        Self::NoSetting(key.chars().take(64).flat_map(char::escape_debug).collect())
-    }
 }
 
 impl OpenError {

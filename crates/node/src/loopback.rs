@@ -27,7 +27,8 @@ pub fn open(home: &Home) -> Option<Loopback> {
     bound.ok()
 }
 
-/// Removes the address and its token, so that no client calls whoever has the port next.
+/// Removes the files with the address and the token. Another program may get the port next, and
+/// clients must not send their requests to it.
 pub fn withdraw(home: &Home) {
     for name in [URL, API_TOKEN] {
         // The file may not exist.

@@ -1,10 +1,9 @@
 //! Lists and changes single settings. The commented default configuration is the manual: it says
 //! which settings exist and what they mean. A change keeps the comments of the owner's file.
 
+use super::EditError;
 use super::config::{Config, ConfigError, DEFAULT_NETWORK};
-use super::{EditError, Home, OpenError};
 use pocketmesh_api::Setting;
-use pocketmesh_store::atomic_file;
 use std::sync::LazyLock;
 use toml_edit::{Document, DocumentMut, Item, TableLike, Value};
 
@@ -15,38 +14,16 @@ const VALUE_BYTES_MAX: usize = 64 << 10;
 
 static MANUAL: LazyLock<Vec<Entry>> = LazyLock::new(read_manual);
 
-impl Home {
-    /// Reads all settings from the file.
-    pub fn settings(&self) -> Result<Vec<Setting>, EditError> {
-        let document = self.valid_config()?;
-        let setting = |entry: &Entry| Setting {
-            key: entry.key(),
-            value: entry.find(document.as_item()).map(as_typed),
-            default: entry.is_default.then(|| as_typed(&entry.example)),
-            example: as_typed(&entry.example),
-            help: entry.help.clone(),
-        };
-        Ok(MANUAL.iter().map(setting).collect())
-    }
-
-    /// Changes one setting and saves the file. `value` is written as in a [`Setting`], and `None`
-    /// restores the default.
-    pub fn change_setting(&mut self, key: &str, value: Option<&str>) -> Result<(), EditError> {
-        let text = changed(&self.valid_config()?, key, value)?;
-        let mut home = self.clone();
-        home.load_config(&text)?;
-        let path = self.config_path();
-        atomic_file::edit(&path, text.as_bytes()).map_err(|error| EditError::Io(path, error))?;
-        *self = home;
-        Ok(())
-    }
-
-    /// Reads the file. Checking it first keeps an older mistake from being blamed on a change.
-    fn valid_config(&self) -> Result<Document<String>, OpenError> {
-        let text = self.config_text()?;
-        super::parse(&self.dir, &text)?;
-        Document::parse(text).map_err(|error| OpenError::Config(self.config_path(), error.into()))
-    }
+/// All settings, with the values that `file` gives them.
+pub(super) fn settings(file: &Document<String>) -> Vec<Setting> {
+    let setting = |entry: &Entry| Setting {
+        key: entry.key(),
+        value: entry.find(file.as_item()).map(as_typed),
+        default: entry.is_default.then(|| as_typed(&entry.example)),
+        example: as_typed(&entry.example),
+        help: entry.help.clone(),
+    };
+    MANUAL.iter().map(setting).collect()
 }
 
 /// The whole keys of the settings with this name.
@@ -56,7 +33,11 @@ pub(super) fn keys_named(name: &str) -> Vec<String> {
 }
 
 /// The text of a configuration after a change, if it is still valid.
-fn changed(file: &Document<String>, key: &str, value: Option<&str>) -> Result<String, EditError> {
+pub(super) fn changed(
+    file: &Document<String>,
+    key: &str,
+    value: Option<&str>,
+) -> Result<String, EditError> {
     let entry = MANUAL.iter().find(|entry| entry.key() == key);
     let entry = entry.ok_or_else(|| EditError::no_setting(key))?;
     let text = match value {

@@ -1,0 +1,119 @@
+//! Changes the configuration file of a data folder: single settings, profiles and bootstrap peers.
+
+use super::{Config, Home, OpenError, Profile, address, config, manual, parse, read_text};
+use pocketmesh_api::Setting;
+use pocketmesh_store::atomic_file;
+use std::{io, path::PathBuf};
+use toml_edit::Document;
+
+/// Why the configuration was not changed.
+#[derive(Debug, thiserror::Error)]
+pub enum EditError {
+    /// The text is not an address.
+    #[error(transparent)]
+    Address(#[from] address::AddressError),
+    #[error("{0} is not in the bootstrap list: `pocketmesh bootstrap list` shows it")]
+    NotThere(String),
+    #[error("there is no setting `{0}`: `pocketmesh config list` shows all")]
+    NoSetting(String),
+    /// A key lacks its section, or has the wrong one. These keys have the same name.
+    #[error("there is no such setting: write `{}`", .0.join("` or `"))]
+    Section(Vec<String>),
+    /// A setting cannot have this value.
+    #[error("{0}")]
+    Value(String),
+    /// The configuration is invalid, or would become so.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    #[error("failed to write {path}: {error}", path = .0.display(), error = .1)]
+    Io(PathBuf, #[source] io::Error),
+}
+
+impl EditError {
+    /// The error for a key that names no setting.
+    pub fn no_setting(key: &str) -> Self {
+        let meant = manual::keys_named(key.rsplit('.').next().unwrap_or(key));
+        if !meant.is_empty() {
+            return Self::Section(meant);
+        }
+        Self::NoSetting(key.chars().take(64).flat_map(char::escape_debug).collect())
+    }
+}
+
+impl Home {
+    /// Reads all settings from the file.
+    pub fn settings(&self) -> Result<Vec<Setting>, EditError> {
+        Ok(manual::settings(&self.valid_config()?))
+    }
+
+    /// Changes one setting and saves the file. `value` is written as in a [`Setting`], and `None`
+    /// restores the default.
+    pub fn change_setting(&mut self, key: &str, value: Option<&str>) -> Result<(), EditError> {
+        let text = manual::changed(&self.valid_config()?, key, value)?;
+        let mut home = self.clone();
+        home.load_config(&text)?;
+        let path = self.config_path();
+        atomic_file::edit(&path, text.as_bytes()).map_err(|error| EditError::Io(path, error))?;
+        *self = home;
+        Ok(())
+    }
+
+    /// Writes the settings of a profile into the configuration.
+    pub fn apply_profile(&mut self, profile: Profile) -> Result<(), EditError> {
+        profile
+            .settings()
+            .iter()
+            .try_for_each(|setting| self.change_setting(setting.key, Some(&setting.value)))
+    }
+
+    /// Adds an address to the bootstrap list and saves the list. Returns whether the address was
+    /// new.
+    pub fn bootstrap_add(&mut self, address: &str) -> Result<bool, EditError> {
+        address::check(address)?;
+        let mut addresses = self.reread()?.bootstrap;
+        let new = !addresses.iter().any(|known| known == address);
+        if new {
+            addresses.push(address.into());
+            self.save_bootstrap(&addresses)?;
+        }
+        Ok(new)
+    }
+
+    /// Removes an address from the bootstrap list and saves the list.
+    pub fn bootstrap_rm(&mut self, address: &str) -> Result<(), EditError> {
+        let mut addresses = self.reread()?.bootstrap;
+        let before = addresses.len();
+        addresses.retain(|known| known != address);
+        if addresses.len() == before {
+            return Err(EditError::NotThere(
+                address
+                    .chars()
+                    .take(200)
+                    .flat_map(char::escape_debug)
+                    .collect(),
+            ));
+        }
+        self.save_bootstrap(&addresses)
+    }
+
+    /// Reads the configuration again, because a person may have edited it meanwhile.
+    fn reread(&self) -> Result<Config, OpenError> {
+        parse(&self.dir, &read_text(&self.config_path())?)
+    }
+
+    fn save_bootstrap(&mut self, addresses: &[String]) -> Result<(), EditError> {
+        let path = self.config_path();
+        let text = config::with_bootstrap(&read_text(&path)?, addresses)
+            .map_err(|error| OpenError::Config(path.clone(), error))?;
+        atomic_file::edit(&path, text.as_bytes()).map_err(|error| EditError::Io(path, error))?;
+        self.config.bootstrap = addresses.to_vec();
+        Ok(())
+    }
+
+    /// Reads the file. Checking it first keeps an older mistake from being blamed on a change.
+    fn valid_config(&self) -> Result<Document<String>, OpenError> {
+        let text = self.config_text()?;
+        parse(&self.dir, &text)?;
+        Document::parse(text).map_err(|error| OpenError::Config(self.config_path(), error.into()))
+    }
+}

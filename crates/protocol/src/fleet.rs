@@ -28,6 +28,9 @@ use pocketmesh_wire::{
 /// The time in which a device must reach the owner's device and get an answer: several attempts to
 /// connect. Guess.
 const JOIN_WITHIN: Duration = Duration::from_secs(20);
+/// The part of that time for the answer: one round trip and one write to disk. The owner's device
+/// does not answer a code that it has forgotten, so only silence can tell. Guess.
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// Why a command was refused, and what the owner can do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -113,6 +116,8 @@ struct Joining {
     command: CommandId,
     invitation: Invitation,
     name: String,
+    /// When the attempt ends at the latest.
+    until: Instant,
 }
 
 impl Held {
@@ -296,6 +301,8 @@ impl Fleet {
                 name: joining.name.clone(),
             };
             context.send(peer, join);
+            let until = joining.until.min(context.now + ANSWER_WITHIN);
+            context.timers.set(Timer::JoinFleet, until);
         }
         self.share(context, peer);
     }
@@ -407,14 +414,14 @@ impl Fleet {
         }
         let device = invitation.device;
         let contacts = invitation.contacts.clone();
+        let until = context.now + JOIN_WITHIN;
         self.joining = Some(Joining {
             command,
             invitation,
             name,
+            until,
         });
-        context
-            .timers
-            .set(Timer::JoinFleet, context.now + JOIN_WITHIN);
+        context.timers.set(Timer::JoinFleet, until);
         if context.mesh.is_connected(&device) {
             self.on_connected(context, device);
         } else {

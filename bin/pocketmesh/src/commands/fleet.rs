@@ -1,5 +1,6 @@
 //! `fleet`: the devices of one owner, which trust each other.
 
+use crate::activity::Activity;
 use crate::cli::Fleet;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
@@ -16,9 +17,10 @@ pub async fn dispatch(context: &Context, command: Fleet) -> Outcome {
         Fleet::Invite { name } => return invite(context, name).await,
         Fleet::List => client.fleet().await?,
         Fleet::Join { code, name } => {
-            client
-                .change_fleet(&FleetChange::Join { code, name })
-                .await?
+            let activity = Activity::new(context, &[]);
+            activity.show("waiting for the device that made the code");
+            let join = FleetChange::Join { code, name };
+            activity.wait_for(client.change_fleet(&join)).await?
         }
         Fleet::Remove { member } => client.change_fleet(&FleetChange::Remove(member)).await?,
         Fleet::Leave => client.change_fleet(&FleetChange::Leave).await?,

@@ -123,7 +123,9 @@ fn a_secret_is_good_for_one_device_and_for_a_quarter_of_an_hour() {
         secret: Hash([1; 32]),
         ..invite(&mut world, owner)
     };
+    let asked = world.now;
     assert_eq!(join(&mut world, devices[1], wrong), not_accepted);
+    assert!(world.now <= asked + seconds(6));
 
     let old = invite(&mut world, owner);
     world.run_for(limits::FLEET_INVITATION_LIFE + seconds(1));

@@ -4,7 +4,9 @@
 use crate::exit::Error;
 use crate::input_files::{InputFiles, Placement};
 use crate::sources::{self, Source};
+use pocketmesh_node::Home;
 use pocketmesh_types::{Placeholder, placeholder, tree};
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
@@ -87,6 +89,38 @@ impl InputArgs {
             files,
             name,
         })
+    }
+}
+
+impl Inputs {
+    /// Fails if a file is in the data folder of any peer. Workers can read a job's input, so a job
+    /// file from a stranger could otherwise steal the keys and tokens there.
+    pub fn refuse_data_folders(&self) -> Result<(), Error> {
+        let streams = self.streams.iter().filter_map(|source| match source {
+            Source::File(path) => Some(path),
+            Source::Stdin | Source::Blob(_) => None,
+        });
+        let mut seen = BTreeSet::new();
+        for path in streams.chain(self.files.files().iter().map(|file| &file.path)) {
+            // A symbolic link may lead into a data folder, or from there to a key elsewhere.
+            let places = path
+                .ancestors()
+                .take(2)
+                .map(|place| Path::new(".").join(place));
+            for place in places.filter_map(|place| place.canonicalize().ok()) {
+                let mut new = place
+                    .ancestors()
+                    .take_while(|folder| seen.insert(folder.to_path_buf()));
+                if new.any(Home::is_data_folder) {
+                    return Err(Error::usage(format!(
+                        "{} is in a peer's private data folder, and workers can read a job's \
+                         input: leave it out",
+                        path.display()
+                    )));
+                }
+            }
+        }
+        Ok(())
     }
 }
 

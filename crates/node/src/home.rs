@@ -139,6 +139,11 @@ impl Home {
         dir.join(KEY).exists()
     }
 
+    /// The same for an arbitrary folder, where another program's key may have the name of ours.
+    pub fn is_data_folder(dir: &Path) -> bool {
+        has(dir, KEY) && has(dir, NETWORK)
+    }
+
     /// Whether a process uses the data folder `dir`, such as a daemon that has not stopped yet.
     pub fn is_in_use(dir: &Path) -> bool {
         FolderLock::is_held(dir)

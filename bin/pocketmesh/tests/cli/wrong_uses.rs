@@ -62,6 +62,7 @@ fn place() -> Place {
     for folder in ["home", "idle", "typo"] {
         place.run(&["init", "--data-dir", folder]).succeeds();
     }
+    std::os::unix::fs::symlink("home/identity.key", place.path("link")).expect("a link");
     place.file("typo/config.toml", "network = main");
     place
         .run(&["config", "set", "jobs.ask_above", "100000000"])

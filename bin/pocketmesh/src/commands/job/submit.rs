@@ -133,7 +133,7 @@ fn check_inputs(Step { run, places }: &Step, outputs: &[PathBuf]) -> Result<(), 
             .any(|output| InputArgs::may_read(input, output))
     });
     InputArgs::new(&present)
-        .and_then(|inputs| inputs.find(&[], u64::MAX))
+        .and_then(|inputs| inputs.find(&[], u64::MAX)?.refuse_data_folders())
         .map_err(|error| error.at(places.of("input")))?;
     if present.len() == run.input.len() {
         Plan::check(run).map_err(|error| error.at(places.step()))?;

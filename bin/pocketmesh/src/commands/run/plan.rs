@@ -60,11 +60,13 @@ impl Plan {
             .map(|path| Program::read(path, "the reduce program"))
             .transpose()?;
         let limits = args.task.limits();
+        let inputs = input_args.find(&args.args, limits.resolve().memory)?;
+        inputs.refuse_data_folders()?;
         let Inputs {
             streams,
             files,
             name,
-        } = input_args.find(&args.args, limits.resolve().memory)?;
+        } = inputs;
         sources::check_not_empty(&streams)?;
         let split = args.split.unwrap_or(Split::File);
         if split == Split::File {

@@ -120,6 +120,11 @@ fn message_of(
             Some(Err(error)) => format!("the reduce program failed: {error}"),
             _ => "failed".into(),
         },
+        JobState::Stopped if view.spec().profile != pocketmesh_sandbox::profile_id() => format!(
+            "an upgrade has changed how programs run; `pocketmesh job rerun {} --failed` \
+             continues the job",
+            view.id().short()
+        ),
         JobState::Stopped => "stopped by its owner".into(),
     }
 }

@@ -3,6 +3,8 @@
 //! A step can be repeated, and the version changes after it. So a crash only makes the next start
 //! take the step again.
 
+pub mod jobs;
+
 use crate::{
     home::{Home, LAYOUT, OLDEST_LAYOUT},
     results::Results,

@@ -44,7 +44,7 @@ pub use executor::{
     Executor, Loader, OnDone, OnPrepared, OutputStore, Priority, QueueFull, Submission, Ticket,
 };
 pub use pool::{Pool, PoolConfig};
-pub use profile::{Backend, ENGINE_VERSION};
+pub use profile::{Backend, ENGINE_VERSION, id as profile_id};
 pub use program::{Program, ProgramError};
 pub use proposal::Proposal;
 pub use run::processor_time;

@@ -155,8 +155,8 @@ fn operator_cost() -> OperatorCost {
     }
 }
 
-/// The profile's id: the hash of [`description`].
-pub(crate) fn id() -> ProfileId {
+/// The profile's id: the hash of every setting that an outcome depends on.
+pub fn id() -> ProfileId {
     ProfileId(Hash::of_parts(
         "pocketmesh execution profile 1",
         &[description().as_bytes()],

@@ -1,6 +1,7 @@
 //! `upgrade check`: whether this release can take over a data folder. It changes nothing, so the
 //! daemon of the old release may still be running.
 
+use super::run::command;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::{output, quantity};
@@ -20,9 +21,12 @@ pub fn check(context: &Context) -> Outcome {
         .iter()
         .map(|step| step.change)
         .collect();
+    let stops = upgrade::jobs::outdated(&home).map_err(Error::failed)?;
     let version = home.layout();
     if context.json {
-        output::json(&json!({ "version": version, "current": LAYOUT, "changes": changes }))?;
+        output::json(&json!({
+            "version": version, "current": LAYOUT, "changes": changes, "stops": stops,
+        }))?;
         return Ok(Exit::Complete);
     }
     let records = quantity::count(report.records, "record");
@@ -38,5 +42,13 @@ pub fn check(context: &Context) -> Outcome {
             changes.join("\n  ")
         )
     })?;
+    for job in stops {
+        output::page(format!(
+            "the next start stops job {}, because this release runs programs in another way: let \
+             it end first, or continue it afterwards with `{} --failed`",
+            job.short(),
+            command(context, "job rerun", &job.to_string())
+        ))?;
+    }
     Ok(Exit::Complete)
 }

@@ -10,6 +10,8 @@ use std::{
     time::Instant,
 };
 
+const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/releases");
+
 /// A data folder, with or without a daemon.
 struct Folder(PathBuf);
 
@@ -146,21 +148,12 @@ fn the_quota_holds_for_the_whole_folder_and_costs_no_unfetched_result() {
 #[test]
 fn the_folder_of_every_release_comes_up_as_it_was() {
     for version in OLDEST_LAYOUT..=LAYOUT {
-        let release = format!(
-            "{}/tests/fixtures/releases/{version}",
-            env!("CARGO_MANIFEST_DIR")
-        );
+        let release = format!("{RELEASES}/{version}");
         let expected = |name: &str| -> Value {
             let text = fs::read(format!("{release}/{name}.json")).expect("run `make-release`");
             serde_json::from_slice(&text).expect("JSON")
         };
-        let scratch = tempfile::tempdir().expect("a folder");
-        let archive = format!("{release}/folders.tar.gz");
-        let tar = Command::new("tar")
-            .args(["-xzf", &archive])
-            .current_dir(&scratch)
-            .status();
-        assert!(tar.expect("tar runs").success());
+        let scratch = unpack(version);
         let [neighbour, folder] =
             ["peer-0", "peer-1"].map(|name| Folder(scratch.path().join(name)));
         let known = expected("neighbour");
@@ -195,6 +188,41 @@ fn the_folder_of_every_release_comes_up_as_it_was() {
                 > 30_000
         );
     }
+}
+
+/// The data folders that a release has left.
+fn unpack(version: u32) -> tempfile::TempDir {
+    let scratch = tempfile::tempdir().expect("a folder");
+    let archive = format!("{RELEASES}/{version}/folders.tar.gz");
+    let tar = Command::new("tar")
+        .args(["-xzf", &archive])
+        .current_dir(&scratch)
+        .status();
+    assert!(tar.expect("tar runs").success());
+    scratch
+}
+
+#[test]
+fn an_upgrade_says_why_it_stops_a_running_job() {
+    let scratch = unpack(OLDEST_LAYOUT);
+    let folder = Folder(scratch.path().join("peer-1"));
+    assert!(folder.json(&["upgrade", "check"])["stops"][0].is_null());
+
+    // As if the old daemon had died just before its first job ended.
+    let path = folder.0.join("journal");
+    let journal = fs::read(&path).expect("read");
+    let end = journal.windows(6).position(|bytes| bytes == b"Closed");
+    fs::write(path, &journal[..end.expect("a job has ended")]).expect("written");
+    fs::remove_dir_all(folder.0.join("index")).expect("removed");
+
+    let check = folder.json(&["upgrade", "check"]);
+    let _daemon = folder.start();
+    poll(LIMIT, "the job has stopped", || {
+        folder.newest()["state"] == "stopped"
+    });
+    let job = folder.newest();
+    assert_eq!(check["stops"][0], job["id"]);
+    assert!(job["message"].to_string().contains("an upgrade"), "{job}");
 }
 
 #[test]

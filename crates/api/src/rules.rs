@@ -34,6 +34,8 @@ pub struct RuleCheck {
     pub rule: String,
     /// The current value in words. `None` if no sensor provides it.
     pub now: Option<String>,
+    /// Whether this rule keeps the device from working for others now.
+    pub blocks: bool,
 }
 
 /// The request to change the mode.

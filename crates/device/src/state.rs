@@ -167,6 +167,18 @@ impl State {
 
     /// What the device may do at this time.
     pub fn verdict(&self, wall: UnixTime) -> Verdict {
+        let reasons = self.reasons(wall);
+        let pause = reasons.iter().copied().min();
+        let shown = pause.and_then(|reason| self.held.get(&reason));
+        Verdict {
+            pause,
+            is_ending: shown.is_some_and(|&shown| shown < self.read_at),
+            is_offline: reasons.into_iter().any(Reason::forbids_traffic),
+        }
+    }
+
+    /// All reasons for which the device does not work for others at this time.
+    pub fn reasons(&self, wall: UnixTime) -> Vec<Reason> {
         let mut reasons: Vec<Reason> = self.held.keys().copied().collect();
         if self.traffic_left(wall) == Some(0) {
             reasons.push(Reason::DailyLimit);
@@ -181,13 +193,7 @@ impl State {
             Mode::Never => reasons.push(Reason::Never),
             Mode::Finish => reasons.push(Reason::Finish),
         }
-        let pause = reasons.iter().copied().min();
-        let shown = pause.and_then(|reason| self.held.get(&reason));
-        Verdict {
-            pause,
-            is_ending: shown.is_some_and(|&shown| shown < self.read_at),
-            is_offline: reasons.into_iter().any(Reason::forbids_traffic),
-        }
+        reasons
     }
 
     /// The mode at this time.

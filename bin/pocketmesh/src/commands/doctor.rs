@@ -114,7 +114,10 @@ async fn daemon(context: &Context) -> Vec<Finding> {
     };
     let running = Finding::ok(
         "daemon",
-        format!("running, with {} peers connected", status.peers),
+        format!(
+            "running, with {} connected",
+            quantity::count(status.peers.into(), "peer")
+        ),
     );
     let clock = status
         .clock_ahead_ms

@@ -62,13 +62,8 @@ fn text(
     }
     rows.push(("mode", mode(rules)));
     rows.extend(rules.offline.then(|| ("network", OFFLINE.into())));
-    let blocking = rules
-        .paused
-        .as_ref()
-        .and_then(|pause| setting_behind(&pause.code));
     for check in &rules.checks {
-        let blocks = blocking == Some(check.setting.as_str());
-        rows.push((if blocks { "BLOCKS" } else { "rule" }, rule(check)));
+        rows.push((if check.blocks { "BLOCKS" } else { "rule" }, rule(check)));
     }
     rows.extend(ignored_settings(rules).map(|text| ("settings", text)));
     rows.iter()
@@ -84,24 +79,6 @@ fn mode(rules: &Rules) -> String {
     }
 }
 
-/// The rule that causes a pause with this code: specs/reasons.md §3.
-fn setting_behind(code: &str) -> Option<&'static str> {
-    Some(match code {
-        "daily_limit" => "daily_xfer_limit",
-        "metered" | "network_unknown" => "network_wifi_only",
-        "battery_hot" => "battery_max_temperature",
-        "cpu_hot" => "cpu_max_temperature",
-        "on_battery" | "power_unknown" => "run_on_batteries",
-        "battery_low" => "battery_charge_min_pct",
-        "hours" => "start_hour",
-        "exclusive_app" => "exclusive_apps",
-        "user_active" => "run_if_user_active",
-        "cpu_busy" => "suspend_cpu_usage",
-        "memory_pressure" => "suspend_memory_pressure",
-        _ => return None,
-    })
-}
-
 /// One reason why the device earns what it does, with its count and its code.
 pub fn sentence(Cause { finding, offers }: &Cause) -> String {
     let text = format!("{} ({})", finding.text, finding.code);
@@ -114,12 +91,10 @@ pub fn sentence(Cause { finding, offers }: &Cause) -> String {
 /// A rule and its current value.
 pub fn rule(check: &RuleCheck) -> String {
     let rule = &check.rule;
-    match (&check.now, check.setting.as_str()) {
-        (Some(now), _) => format!("{rule} (now: {now})"),
-        (None, "network_wifi_only" | "run_on_batteries") => {
-            format!("\"{rule}\" counts as broken: no sensor can check it")
-        }
-        (None, _) => format!("\"{rule}\" is not enforced: no sensor can check it"),
+    match &check.now {
+        Some(now) => format!("{rule} (now: {now})"),
+        None if check.blocks => format!("{rule} (no sensor: paused to be safe)"),
+        None => format!("{rule} (no sensor: not enforced)"),
     }
 }
 

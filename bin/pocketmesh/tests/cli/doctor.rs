@@ -46,7 +46,7 @@ fn it_reports_how_executors_are_sealed() {
         .filter(|finding| {
             finding["what"]
                 .as_str()
-                .is_some_and(|what| what.starts_with("seal"))
+                .is_some_and(|what| what.starts_with("sandbox"))
         });
     let seals: Vec<_> = seals.collect();
     assert_eq!(seals.len(), 10, "{answer}");
@@ -69,7 +69,7 @@ fn it_warns_about_programs_in_the_daemons_process() {
     fs::write(&config, text).unwrap();
     let answer = place.run(&["doctor", "--json"]).json();
     assert_eq!(
-        (verdict(&answer, "data folder"), verdict(&answer, "seal")),
+        (verdict(&answer, "data folder"), verdict(&answer, "sandbox")),
         ("ok".into(), "lacks".into())
     );
 }
@@ -106,7 +106,8 @@ fn a_phone_without_its_sensors_is_told_what_to_install() {
     ] {
         assert!(text.contains(part), "{text}");
     }
-    assert!(!text.contains("ok     seal:"), "{text}");
+    assert!(!text.contains("ok     sandbox:"), "{text}");
+    assert!(text.matches("warn   sensor").count() <= 1, "{text}");
 }
 
 #[test]

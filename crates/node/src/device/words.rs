@@ -51,19 +51,22 @@ fn remedy(reason: Reason) -> &'static str {
              `pocketmesh config set rules.daily_xfer_limit SIZE`"
         }
         Reason::Metered => {
-            "connect to Wi-Fi, or run `pocketmesh config set rules.network_wifi_only false`"
+            "connect to Wi-Fi, or allow mobile data with \
+             `pocketmesh config set rules.network_wifi_only false`"
         }
         Reason::NetworkUnknown => {
             "on a phone, install the app Termux:API and run `pkg install termux-api`; a computer \
-             needs NetworkManager; or run `pocketmesh config set rules.network_wifi_only false`"
+             needs NetworkManager; or allow mobile data with \
+             `pocketmesh config set rules.network_wifi_only false`"
         }
         Reason::BatteryHot | Reason::CpuHot => "let it cool down to 3 °C below your limit",
         Reason::OnBattery => {
-            "plug it in, or run `pocketmesh config set rules.run_on_batteries true`"
+            "plug it in, or allow work on battery with \
+             `pocketmesh config set rules.run_on_batteries true`"
         }
         Reason::PowerUnknown => {
-            "on a phone, install the app Termux:API and run `pkg install termux-api`; or run \
-             `pocketmesh config set rules.run_on_batteries true`"
+            "on a phone, install the app Termux:API and run `pkg install termux-api`; or allow \
+             work on battery with `pocketmesh config set rules.run_on_batteries true`"
         }
         Reason::BatteryLow => {
             "let it charge, or require less with \
@@ -76,7 +79,8 @@ fn remedy(reason: Reason) -> &'static str {
             "close it, or remove it from `exclusive_apps` with `pocketmesh config edit`"
         }
         Reason::UserActive => {
-            "leave it alone, or run `pocketmesh config set rules.run_if_user_active true`"
+            "leave it alone, or allow work while it is in use with \
+             `pocketmesh config set rules.run_if_user_active true`"
         }
         Reason::CpuBusy => {
             "wait for them, or allow more with \
@@ -94,7 +98,30 @@ pub fn checks(state: &State, wall: UnixTime) -> Vec<RuleCheck> {
     checks.add_power(state.rules(), state.readings());
     checks.add_activity(state.rules(), state.readings(), wall);
     checks.add_limits(state.rules(), state.readings(), Size(state.traffic(wall)));
+    let reasons = state.reasons(wall).into_iter();
+    let blocking: Vec<_> = reasons.filter_map(setting_behind).collect();
+    for check in &mut checks.0 {
+        check.blocks = blocking.contains(&check.setting.as_str());
+    }
     checks.0
+}
+
+/// The rule that causes a pause for this reason.
+fn setting_behind(reason: Reason) -> Option<&'static str> {
+    Some(match reason {
+        Reason::DailyLimit => "daily_xfer_limit",
+        Reason::Metered | Reason::NetworkUnknown => "network_wifi_only",
+        Reason::BatteryHot => "battery_max_temperature",
+        Reason::CpuHot => "cpu_max_temperature",
+        Reason::OnBattery | Reason::PowerUnknown => "run_on_batteries",
+        Reason::BatteryLow => "battery_charge_min_pct",
+        Reason::Hours => "start_hour",
+        Reason::ExclusiveApp => "exclusive_apps",
+        Reason::UserActive => "run_if_user_active",
+        Reason::CpuBusy => "suspend_cpu_usage",
+        Reason::MemoryPressure => "suspend_memory_pressure",
+        Reason::Never | Reason::Finish => return None,
+    })
 }
 
 #[derive(Default)]
@@ -106,6 +133,7 @@ impl Checks {
             setting: setting.into(),
             rule: rule.into(),
             now: now.map(Into::into),
+            blocks: false,
         });
     }
 
@@ -237,4 +265,26 @@ fn percent(value: u8) -> String {
 
 fn celsius(value: u8) -> String {
     format!("{value} °C")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pocketmesh_types::Instant;
+
+    #[test]
+    fn every_broken_rule_is_marked() {
+        let rules = Rules {
+            run_on_batteries: false,
+            network_wifi_only: true,
+            battery_charge_min_pct: Some(90),
+            ..Rules::default()
+        };
+        let mut state = State::default();
+        state.on_readings(Instant::default(), &rules, Readings::default());
+        let checks = checks(&state, UnixTime(0));
+        let blocking = checks.iter().filter(|check| check.blocks);
+        let settings: Vec<_> = blocking.map(|check| &check.setting).collect();
+        assert_eq!(settings, ["run_on_batteries", "network_wifi_only"]);
+    }
 }

@@ -84,6 +84,7 @@ impl Profile {
             // Android kills apps with many child processes.
             set("provide.cores", 1, "one task of others at a time"),
             set("jobs.cores", 1, "one task of yours at a time"),
+            set("provide.memory", phone_memory(), "the most memory"),
             // Jobs ask for this limit by default. With less, the phone would bid for hardly any.
             set(
                 "provide.max_task_time",
@@ -108,6 +109,12 @@ impl Profile {
             ],
         }
     }
+}
+
+/// The usual share, up to 1 GiB: Android kills the largest background apps first. *Guess*.
+fn phone_memory() -> String {
+    let mebibytes = Provide::default().memory().min(1 << 30) >> 20;
+    format!("\"{mebibytes} MiB\"")
 }
 
 /// All cores, unless a task would then get less memory than jobs ask for by default.

@@ -5,7 +5,7 @@ use crate::quantity;
 use pocketmesh_node::Home;
 use pocketmesh_node::home::{Provide, Size, Storage};
 use pocketmesh_node::space::DiskSpace;
-use pocketmesh_types::limits::DEFAULT_TASK_MEMORY_BYTES;
+use pocketmesh_types::limits::{DEFAULT_TASK_MEMORY_BYTES, TASK_MEMORY_BYTES_MAX};
 use pocketmesh_types::text::quoted;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -86,8 +86,12 @@ pub fn sharing(provide: &Provide) -> Vec<Finding> {
             "tasks would be late: run `pocketmesh config set provide.cores {available}`"
         ))
     };
-    let per_task = memory / u64::from(cores.max(1));
-    let text = format!("{} shared: {} per task", Size(memory), Size(per_task));
+    let per_task = (memory / u64::from(cores.max(1))).min(TASK_MEMORY_BYTES_MAX);
+    let text = format!(
+        "up to {} shared, at most {} per task",
+        Size(memory),
+        Size(per_task)
+    );
     let is_enough = per_task >= DEFAULT_TASK_MEMORY_BYTES;
     let memory = if is_enough {
         Finding::ok("memory", text)

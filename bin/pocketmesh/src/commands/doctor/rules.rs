@@ -3,6 +3,7 @@
 use super::finding::Finding;
 use crate::commands::provide::{OFFLINE, ignored_settings, rule};
 use crate::context::Context;
+use pocketmesh_api::RuleCheck;
 use pocketmesh_node::{Home, inspect_rules};
 use pocketmesh_types::mode::Mode;
 
@@ -23,12 +24,30 @@ pub async fn check(context: &Context, home: Option<&Home>) -> Vec<Finding> {
         None if rules.mode == Mode::Always => Finding::ok(WHAT, "`provide always` overrides them"),
         None => Finding::ok(WHAT, "they allow sharing now"),
     }];
-    findings.extend(rules.offline.then(|| Finding::lacks("connection", OFFLINE)));
+    findings.extend(rules.offline.then(|| Finding::ok("connection", OFFLINE)));
     let all_hold = rules.paused.is_none() && rules.mode == Mode::Auto;
-    findings.extend(rules.checks.iter().filter_map(|check| match check.now {
-        Some(_) => all_hold.then(|| Finding::ok("rule", rule(check))),
-        None => Some(Finding::lacks("sensor", rule(check))),
-    }));
+    let measured = rules.checks.iter().filter(|check| check.now.is_some());
+    findings.extend(
+        measured
+            .filter(|_| all_hold)
+            .map(|check| Finding::ok("rule", rule(check))),
+    );
+    findings.extend(missing_sensors(&rules.checks));
     findings.extend(ignored_settings(&rules).map(|text| Finding::lacks("settings", text)));
     findings
+}
+
+/// One finding for all rules that have no effect, because nothing measures their values.
+fn missing_sensors(checks: &[RuleCheck]) -> Option<Finding> {
+    let ignored = checks
+        .iter()
+        .filter(|check| check.now.is_none() && !check.blocks);
+    let rules: Vec<_> = ignored.map(|check| check.rule.as_str()).collect();
+    (!rules.is_empty()).then(|| {
+        let text = format!("not enforced without a sensor: {}", rules.join("; "));
+        Finding::lacks("sensors", text).remedy(
+            "a phone reads its battery through the app Termux:API and `pkg install termux-api`; \
+             `pocketmesh config edit` lets you remove a rule",
+        )
+    })
 }

@@ -2,6 +2,7 @@
 
 use super::finding::Finding;
 use super::{platform, seals};
+use crate::quantity::grouped;
 use crate::spending::TYPICAL_SECONDS;
 use pocketmesh_node::DEFAULT_CEILING;
 use pocketmesh_node::home::{Provide, Sandbox, SandboxBackend, SandboxExecutor};
@@ -39,18 +40,17 @@ fn seal(sandbox: Sandbox) -> Vec<Finding> {
         let text = "programs run inside the daemon: a flaw in the WebAssembly engine would expose \
                     its key and your files";
         return vec![
-            Finding::lacks("seal", text)
+            Finding::lacks("sandbox", text)
                 .remedy("run `pocketmesh config set sandbox.executor sealed`"),
         ];
     }
     match local::seal(sandbox) {
         Ok(seal) => seals::findings(&seal),
-        Err(error) => vec![Finding::fails("seal", error.to_string())],
+        Err(error) => vec![Finding::fails("sandbox", error.to_string())],
     }
 }
 
-/// Measures this device's speed, and suggests the price at which an hour of work earns as much as
-/// on a typical core.
+/// Measures this device's speed, and says what it earns at its price.
 fn speed(sandbox: Sandbox, price: Price) -> Finding {
     let args = BENCHMARK_ARGS.map(str::to_owned).to_vec();
     let task = LocalTask {
@@ -62,24 +62,7 @@ fn speed(sandbox: Sandbox, price: Price) -> Finding {
     match local::run(task, sandbox) {
         Ok(ran) if ran.outcome.is_success() && ran.outcome.fuel.0 > 0 => {
             let seconds = ran.processor_time.as_secs_f64() * 1e9 / ran.outcome.fuel.0 as f64;
-            let suggested = suggest(seconds);
-            if price > DEFAULT_CEILING {
-                let text = format!(
-                    "{} nano-credits per gigafuel, but most jobs pay at most {}",
-                    price.0, DEFAULT_CEILING.0
-                );
-                let lower = suggested.min(DEFAULT_CEILING.0);
-                return Finding::lacks("price", text)
-                    .remedy(format!("run `pocketmesh config set provide.price {lower}`"));
-            }
-            let text = format!(
-                "you ask {} nano-credits for a gigafuel, which is {seconds:.2} s of work here",
-                price.0
-            );
-            Finding::ok("price", text).remedy(format!(
-                "to ask the usual price per hour, run \
-                 `pocketmesh config set provide.price {suggested}`"
-            ))
+            judge(price, seconds)
         }
         Ok(ran) => Finding::lacks(
             "price",
@@ -92,6 +75,25 @@ fn speed(sandbox: Sandbox, price: Price) -> Finding {
     }
 }
 
+/// Only a price that loses most jobs gets a remedy.
+fn judge(price: Price, seconds_per_gigafuel: f64) -> Finding {
+    if price > DEFAULT_CEILING {
+        let text = format!(
+            "provide.price is {}, but most jobs pay at most {}",
+            price.0, DEFAULT_CEILING.0
+        );
+        let lower = suggest(seconds_per_gigafuel).min(DEFAULT_CEILING.0);
+        return Finding::lacks("price", text)
+            .remedy(format!("run `pocketmesh config set provide.price {lower}`"));
+    }
+    let rate = grouped((price.0 as f64 / seconds_per_gigafuel).round() as u64);
+    Finding::ok(
+        "price",
+        format!("you ask about {rate} nano-credits per processor second"),
+    )
+}
+
+/// The price at which an hour of work earns as much as on a typical core.
 fn suggest(seconds_per_gigafuel: f64) -> u64 {
     let default = Provide::default().price.0 as f64;
     (default * seconds_per_gigafuel / TYPICAL_SECONDS)
@@ -114,10 +116,7 @@ fn programs(sandbox: Sandbox, platform: Platform) -> Finding {
                 SandboxBackend::Compiled => "interpreted, because this system forbids machine code",
                 SandboxBackend::Interpreted => "interpreted",
             };
-            Finding::ok(
-                "programs",
-                format!("they run, {backend}; profile {}", ran.profile.short()),
-            )
+            Finding::ok("programs", format!("they run, {backend}"))
         }
         Ok(ran) => Finding::fails(
             "programs",

@@ -17,11 +17,11 @@ pub fn findings(seal: &Seal) -> Vec<Finding> {
     let features = features(seal);
     let mut findings = vec![match seal.is_tight() {
         true => Finding::ok(
-            "seal",
+            "sandbox",
             "a program that broke out of WebAssembly would reach no file, socket or process",
         ),
         false => Finding::lacks(
-            "seal",
+            "sandbox",
             "a program that broke out of WebAssembly would reach what this user may reach",
         )
         .remedy(
@@ -37,12 +37,12 @@ pub fn findings(seal: &Seal) -> Vec<Finding> {
 
 /// Whether this is the finding for a single feature.
 pub fn is_feature(finding: &Finding) -> bool {
-    finding.what.starts_with("seal: ")
+    finding.what.starts_with("sandbox: ")
 }
 
 fn landlock(seal: &Seal) -> Feature {
     Feature {
-        what: "seal: landlock",
+        what: "sandbox: landlock",
         is_active: seal.landlock.is_some(),
         does: match seal.landlock {
             Some(6..) => "no file can be opened, no TCP connection made, no signal sent",
@@ -69,7 +69,7 @@ fn features(seal: &Seal) -> Vec<Feature> {
     };
     vec![
         feature(
-            "seal: seccomp",
+            "sandbox: seccomp",
             seal.system_calls,
             "the kernel refuses all system calls but the few that an executor needs",
             "executors can make any system call",
@@ -77,49 +77,49 @@ fn features(seal: &Seal) -> Vec<Feature> {
         ),
         landlock(seal),
         feature(
-            "seal: descriptors",
+            "sandbox: pipes",
             seal.descriptors_closed,
             "executors have three pipes open and nothing else",
             "executors may inherit the daemon's open files",
             "use Linux 5.9 or later",
         ),
         feature(
-            "seal: privileges",
+            "sandbox: setuid",
             seal.no_new_privileges,
             "executors cannot gain privileges by starting another program",
             "executors could gain privileges by starting another program",
             "use Linux 3.5 or later",
         ),
         feature(
-            "seal: capabilities",
+            "sandbox: root",
             seal.no_capabilities,
-            "executors have none, even if the daemon has",
+            "executors have no capabilities, even if the daemon has",
             "executors keep the daemon's capabilities",
             "do not run the daemon as root",
         ),
         feature(
-            "seal: privacy",
+            "sandbox: privacy",
             seal.undumpable,
             "no other program can read an executor's memory, and it leaves no core dump",
             "other programs of this user can read an executor's memory",
             "run the daemon on Linux",
         ),
         feature(
-            "seal: limits",
+            "sandbox: limits",
             seal.resource_limits,
             "the kernel limits the executors' memory, time and files",
             "only the sandbox itself limits what executors use",
             "allow the daemon to lower its limits (setrlimit)",
         ),
         feature(
-            "seal: priority",
+            "sandbox: priority",
             seal.idle_priority,
             "other people's tasks get only processor time that nothing else needs",
             "other people's tasks compete with your own programs",
             "share fewer cores with `pocketmesh config set provide.cores N`",
         ),
         feature(
-            "seal: lifeline",
+            "sandbox: lifeline",
             seal.dies_with_parent,
             "the kernel ends them when the daemon dies",
             "an executor may outlive a daemon that was killed, until its task ends",

@@ -357,11 +357,7 @@ impl Driver {
 
     async fn on_network(&mut self, event: Event) -> Result<(), LoopError> {
         match event {
-            Event::Connected { peer, prefix, .. } => {
-                self.report_relayed().await?;
-                self.exchange.on_connected(peer, prefix);
-                self.tell(Input::PeerConnected { peer, prefix }).await
-            }
+            Event::Connected { peer, prefix, .. } => self.on_connected(peer, prefix).await,
             Event::Disconnected { peer } => {
                 self.report_relayed().await?;
                 self.exchange.on_disconnected(&peer);

@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 /// Remembers what the owner knows already, so that no line is repeated.
 #[derive(Debug, Default)]
 pub struct OwnerLog {
-    /// Whether this device was connected to the mesh. `None` before the first look.
-    is_connected: Option<bool>,
+    /// The number of connected peers that was logged last. `None` before the first look.
+    peers: Option<usize>,
     /// The requesters for which this device works.
     clients: BTreeSet<PeerId>,
     /// The code of the reason for which sharing is paused.
@@ -47,6 +47,14 @@ impl OwnerLog {
         }
     }
 
+    /// Logs a new connection at once. A lost one waits for the next look, so that a peer cannot
+    /// flood the log by connecting again and again.
+    pub fn on_connected(&mut self, peer: &Peer) {
+        if let Some(line) = self.on_peers(peer.peers().count()) {
+            tracing::info!("{line}");
+        }
+    }
+
     /// Logs that sharing is paused or goes on, if that is new.
     pub fn on_pause(&mut self, pause: Option<Finding>) {
         if self.pause.as_ref() == pause.as_ref().map(|pause| &pause.code) {
@@ -65,14 +73,16 @@ impl OwnerLog {
     }
 
     fn on_peers(&mut self, peers: usize) -> Option<String> {
-        let is_connected = peers > 0;
-        let before = self.is_connected.replace(is_connected);
-        if before == Some(is_connected) {
-            None
-        } else if is_connected {
+        // Peers come and go all the time, so only a number that has doubled is news.
+        let is_news = |told| peers != told && (peers == 0 || peers >= 2 * told);
+        if !self.peers.is_none_or(is_news) {
+            return None;
+        }
+        self.peers = Some(peers);
+        if peers > 0 {
             Some(format!("connected to {}", count(peers as u64, "peer")))
         } else {
-            Some("no peer is connected: waiting for others".into())
+            Some("no peer is connected".into())
         }
     }
 
@@ -93,8 +103,8 @@ mod tests {
     #[test]
     fn only_changes_of_the_connection_are_told() {
         let mut log = OwnerLog::default();
-        let told = [0, 0, 1, 7, 0, 2].map(|peers| log.on_peers(peers));
-        let waiting = Some("no peer is connected: waiting for others".to_owned());
+        let told = [0, 0, 1, 2, 3, 0, 2].map(|peers| log.on_peers(peers));
+        let waiting = Some("no peer is connected".to_owned());
         let connected = |text: &str| Some(text.to_owned());
         assert_eq!(
             told,
@@ -102,6 +112,7 @@ mod tests {
                 waiting.clone(),
                 None,
                 connected("connected to 1 peer"),
+                connected("connected to 2 peers"),
                 None,
                 waiting,
                 connected("connected to 2 peers"),

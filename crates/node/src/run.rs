@@ -71,14 +71,17 @@ pub struct Ready {
     /// The addresses on which it listens, each with `/p2p/…`.
     pub addresses: Vec<String>,
     pub socket: PathBuf,
+    /// Whether the owner's rules keep it from accepting connections.
+    pub is_offline: bool,
 }
 
 impl Ready {
-    fn new(peer: PeerId, addresses: &[Multiaddr], socket: PathBuf) -> Self {
+    fn new(peer: PeerId, addresses: &[Multiaddr], socket: PathBuf, device: &Device) -> Self {
         Self {
             peer,
             addresses: addresses.iter().map(Multiaddr::to_string).collect(),
             socket,
+            is_offline: device.verdict().is_offline,
         }
     }
 }
@@ -120,7 +123,7 @@ pub async fn run(
     let listener = Listener::bind(&socket)?;
     let port = loopback::open(&home);
 
-    let ready = Ready::new(key.peer(), &network.listen_addrs(), socket);
+    let ready = Ready::new(key.peer(), &network.listen_addrs(), socket, &device);
     let task_executor = match options.wrap_executor {
         Some(wrap) => wrap(Arc::clone(&executor), loader(&store)),
         None => Arc::clone(&executor),

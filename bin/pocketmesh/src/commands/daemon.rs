@@ -2,6 +2,7 @@
 
 mod folder;
 
+use super::provide::OFFLINE;
 use super::status::reach;
 use crate::cli::Daemon;
 use crate::context::Context;
@@ -150,8 +151,11 @@ fn announce(context: &Context, ready: &Ready) {
             peer,
             addresses,
             socket,
+            ..
         } = ready;
         output::json_line(&json!({ "peer": peer, "addresses": addresses, "socket": socket }))
+    } else if ready.is_offline {
+        output::page(format!("peer {}\n{OFFLINE}", ready.peer))
     } else {
         let example = ready
             .addresses
@@ -159,7 +163,12 @@ fn announce(context: &Context, ready: &Ready) {
             .find(|address| !reach::is_loopback(address))
             .or(ready.addresses.first());
         let join = example.map(|address| {
-            format!("\nothers can join with\n  pocketmesh daemon --bootstrap {address}")
+            let who = if reach::is_loopback(address) {
+                "peers on this machine"
+            } else {
+                "others"
+            };
+            format!("\n{who} can join with\n  pocketmesh daemon --bootstrap {address}")
         });
         let listens = reach::addresses(context, &ready.addresses).join("\n  ");
         output::text(format!(

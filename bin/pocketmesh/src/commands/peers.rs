@@ -9,7 +9,7 @@ use crate::terminal::one_line;
 use crate::{output, wait};
 use pocketmesh_api::Peer;
 use pocketmesh_node::home::address;
-use pocketmesh_types::{Direction, PeerId, Via};
+use pocketmesh_types::{PeerId, Via};
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Peers) -> Outcome {
@@ -78,25 +78,19 @@ async fn connect(context: &Context, address: &str) -> Outcome {
 fn table(peers: &[Peer]) -> Table {
     let mut table = Table::new(&[
         "peer",
-        ">rtt",
-        ">since",
-        "dialled by",
-        "found through",
+        ">ping",
+        ">connected",
+        "how found",
         "address",
         "software",
     ]);
     for peer in peers {
-        let direction = match peer.direction {
-            Direction::Inbound => "it",
-            Direction::Outbound => "us",
-        };
         table.row([
             table::peer(&peer.peer),
             peer.rtt_ms
                 .map(|rtt| format!("{rtt:.1} ms"))
                 .unwrap_or_default(),
             quantity::span(wait::since(peer.since)),
-            direction.into(),
             via(&peer.via),
             one_line(&peer.address),
             peer.agent.as_deref().map(one_line).unwrap_or_default(),
@@ -109,8 +103,8 @@ fn table(peers: &[Peer]) -> Table {
 pub fn via(via: &Via) -> String {
     match via {
         Via::Bootstrap => "bootstrap address".into(),
-        Via::Kademlia { from: Some(from) } => format!("Kademlia, from …{}", from.short()),
-        Via::Kademlia { from: None } => "Kademlia".into(),
+        Via::Kademlia { from: Some(from) } => format!("through peer …{}", from.short()),
+        Via::Kademlia { from: None } => "through another peer".into(),
         Via::Mdns => "local network".into(),
         Via::Inbound => "it connected to us".into(),
         Via::Saved => "saved address".into(),

@@ -50,7 +50,7 @@ fn text(context: &Context, status: &Status) -> String {
         quantity::span(Duration::from_millis(status.uptime_ms)),
         addresses.join("\n           "),
         status.peers,
-        reach::lines(&status.reach),
+        reach::lines(status),
         if provide.active { "yes" } else { "no" },
         // Further tasks wait for a core.
         provide.running.min(provide.cores),

@@ -298,7 +298,7 @@ impl Testnet {
             lines
                 .by_ref()
                 .map_while(Result::ok)
-                .any(|line| line.contains("listens on")),
+                .any(|line| line.starts_with("peer ")),
             "it is up"
         );
         thread::spawn(move || lines.for_each(drop));

@@ -3,9 +3,22 @@
 use super::{Driver, LoopError};
 use pocketmesh_api::Reach;
 use pocketmesh_protocol::Input;
-use pocketmesh_types::Bytes;
+use pocketmesh_types::{Bytes, PeerId, Prefix};
 
 impl Driver {
+    /// Tells the protocol, the blob exchange and the owner of a new connection.
+    pub(super) async fn on_connected(
+        &mut self,
+        peer: PeerId,
+        prefix: Option<Prefix>,
+    ) -> Result<(), LoopError> {
+        self.report_relayed().await?;
+        self.exchange.on_connected(peer, prefix);
+        self.tell(Input::PeerConnected { peer, prefix }).await?;
+        self.owner_log.on_connected(&self.peer);
+        Ok(())
+    }
+
     /// Tells the protocol the size of the mesh, the addresses of this peer, and the bytes that it
     /// has moved. Tells the network which peers matter, and what it may relay.
     pub(super) async fn report_mesh(&mut self) -> Result<(), LoopError> {

@@ -12,7 +12,7 @@ pub fn check(status: &Status) -> Vec<Finding> {
         return Vec::new();
     }
     let nat = status.reach.nat;
-    let mut findings = vec![Finding::ok("connection", reach::nat(nat))];
+    let mut findings = vec![Finding::ok("connection", reach::nat(status))];
     let first = status.addresses.first();
     let port = first
         .and_then(|address| address.split('/').nth(4))

@@ -1,14 +1,18 @@
 //! The words for addresses, NATs and relays.
 
+use crate::commands::provide::OFFLINE;
 use crate::context::Context;
 use crate::terminal::one_line;
-use pocketmesh_api::Reach;
+use pocketmesh_api::{Reach, Status};
 use pocketmesh_node::home::Size;
 use pocketmesh_types::Nat;
 
 /// What stands between this device and the internet.
-pub fn nat(nat: Nat) -> &'static str {
-    match nat {
+pub fn nat(status: &Status) -> &'static str {
+    let is_local = status.addresses.iter().all(|address| is_loopback(address));
+    match status.reach.nat {
+        _ if status.rules.offline => OFFLINE,
+        Nat::Unknown if is_local => "on this machine only: it listens on no network address",
         Nat::Unknown => "on the local network only: no peer on the internet is connected",
         Nat::Open => "others can connect to this device directly",
         Nat::Firewall => {
@@ -56,8 +60,9 @@ pub fn relays(reach: &Reach) -> Option<String> {
 }
 
 /// The lines of `status`.
-pub fn lines(reach: &Reach) -> String {
-    let mut text = format!("reach      {}\n", nat(reach.nat));
+pub fn lines(status: &Status) -> String {
+    let reach = &status.reach;
+    let mut text = format!("reach      {}\n", nat(status));
     if let Some(relays) = relays(reach) {
         text += &format!("           {relays}\n");
     }

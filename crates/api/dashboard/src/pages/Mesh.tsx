@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { answer, api } from "../api";
 import { count, number, shortPeer, span } from "../format";
 import { OFTEN_MS, useAction, useDaemon, usePoll } from "../hooks";
-import type { Nat, Peer, Via } from "../schema";
+import type { Nat, Peer, Status, Via } from "../schema";
 import { Card, Empty, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
 import { Foreign, PeerName, Problem, Sentence } from "../ui/text";
@@ -26,6 +26,14 @@ const FOUND: Record<Via["how"], string> = {
   saved: "Saved address",
   manual: "You added it",
 };
+
+function reachOf({ rules, reach, addresses }: Status) {
+  if (rules.offline) return "Offline to save data. It connects only for your own jobs.";
+  const isLocal = addresses.every((address) => /^\/ip(4\/127\.|6\/::1\/)/.test(address));
+  return reach.nat === "unknown" && isLocal
+    ? "On this machine only: it listens on no network address."
+    : REACH[reach.nat];
+}
 
 export function Mesh() {
   const { status } = useDaemon();
@@ -58,7 +66,7 @@ export function Mesh() {
         }
       </Loaded>
       <div class="columns">
-        <Card title="How others reach this device" about={REACH[status.reach.nat]}>
+        <Card title="How others reach this device" about={reachOf(status)}>
           {addresses.slice(0, 3).map((address) => (
             <code class="address">{address}</code>
           ))}

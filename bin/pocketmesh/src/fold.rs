@@ -35,9 +35,13 @@ pub fn fold(line: &str, width: usize) -> String {
         };
     }
     let mut is_command = false;
+    let mut is_number = true;
     let words = text.split_inclusive(|character| {
         is_command ^= character == '`';
-        character == ' ' && !is_command
+        // A number stays with its unit.
+        let is_break = character == ' ' && !is_command && !is_number;
+        is_number = character == ' ' || is_number && matches!(character, '0'..='9' | '.' | ',');
+        is_break
     });
     for word in words {
         if used > indent && used + measure_text_width(word.trim_end()) > width {
@@ -61,6 +65,11 @@ mod tests {
         assert_eq!(fold(line, 40), folded);
         assert_eq!(fold(line, 80), line);
         assert!(fold(line, 36).starts_with("state\n  no peer bids"));
+    }
+
+    #[test]
+    fn a_number_stays_with_its_unit() {
+        assert_eq!(fold("up to 0.37 % wrong", 10), "up to\n  0.37 %\n  wrong");
     }
 
     #[test]

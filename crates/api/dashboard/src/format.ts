@@ -33,16 +33,17 @@ export function bytes(value: number): string {
   return `${number(value / 1024 ** power)}\u00a0${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
 }
 
+/** A duration, as the command line writes it. */
 export function span(ms: number): string {
+  const whole = (unit: number) => Math.floor(ms / unit);
+  const rest = (unit: number) => String(whole(unit) % 60).padStart(2, "0");
   if (ms < 1) return "under 1\u00a0ms";
-  const units = [
-    ["days", 86_400_000],
-    ["h", 3_600_000],
-    ["min", 60_000],
-    ["s", 1000],
-  ] as const;
-  const [unit, size] = units.find(([, size]) => ms >= 2 * size) ?? ["ms", 1];
-  return `${number(Math.round(ms / size))}\u00a0${unit}`;
+  if (ms < 1000) return `${whole(1)}\u00a0ms`;
+  if (ms < 10_000) return `${(whole(100) / 10).toFixed(1)}\u00a0s`;
+  if (ms < 60_000) return `${whole(1000)}\u00a0s`;
+  if (ms < 3_600_000) return `${whole(60_000)}\u00a0min ${rest(1000)}\u00a0s`;
+  if (ms < 172_800_000) return `${whole(3_600_000)}\u00a0h ${rest(60_000)}\u00a0min`;
+  return `${whole(86_400_000)}\u00a0days`;
 }
 
 export function ago(time: number): string {

@@ -92,6 +92,7 @@ pub fn table(
         let peers: Vec<_> = peers.collect();
         return output::json(&json!({ "jobs": jobs, "peers": peers, "books": books.json() }));
     }
+    let own: u32 = rounds.iter().map(own_results).sum();
     let mut table = Table::new(&["  ", ">delivered", ">accepted", ">void", ">earned", ""]);
     for (index, child) in mesh.peers().iter().enumerate() {
         let row = row_of(rounds, &child.peer);
@@ -103,11 +104,15 @@ pub fn table(
         table.row([
             format!("   peer-{index}"),
             count(|row| row.done),
-            count(|row| row.accepted),
+            if index == REQUESTER {
+                own.to_string()
+            } else {
+                count(|row| row.accepted)
+            },
             count(|row| row.voided),
             earned.unwrap_or_else(|| "–".into()),
             match row {
-                _ if index == REQUESTER => "the requester".into(),
+                _ if index == REQUESTER => "the requester: fills the gaps".into(),
                 row => verdict(child.sabotage.as_ref(), row, is_proved(&child.peer)),
             },
         ]);
@@ -120,6 +125,12 @@ pub fn table(
     output::text(format!(
         "\n{table}   Earnings are in nano-credits. {agree}\n"
     ))
+}
+
+/// The tasks that the requester's own run has decided, such as the one that exposed a cheat.
+fn own_results(Round { detail, .. }: &Round) -> u32 {
+    let accepted = detail.workers.iter().map(|row| row.accepted).sum();
+    detail.summary.done.saturating_sub(accepted)
 }
 
 fn verdict(sabotage: Option<&Sabotage>, row: Option<WorkerRow>, is_proved: bool) -> String {

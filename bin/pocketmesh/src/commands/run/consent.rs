@@ -74,18 +74,18 @@ pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
         && quote.promise.audits == quote.promise.window
         && quote.promise.auditors == Some(Auditors::Own)
     {
-        "this device expects to repeat every task of a stranger".into()
+        "this device expects to check every result, by running its task again".into()
     } else if quote.promise.regime == CheckedBy::Replicas {
         format!("errors of strangers: {}", trust::errors(&quote.promise))
     } else {
         let errors = trust::errors(&quote.promise);
-        format!("if the job is too large for this device to check, errors are {errors}")
+        format!("a small job has no wrong results; a longer one has {errors}")
     };
     let ceiling = nano_roughly(quote.ceiling);
     let total = if job.budget == Some(quote.ceiling) {
         format!("at most {ceiling} in all, your budget")
     } else {
-        format!("{ceiling} in all only if every task uses its whole fuel and output limits")
+        "you pay only for what the tasks use; --budget limits the total".into()
     };
     let rate = grouped((quote.max_price.0 as f64 / TYPICAL_SECONDS).round() as u64);
     [

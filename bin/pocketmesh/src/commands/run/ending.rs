@@ -4,8 +4,11 @@
 use super::row;
 use crate::{quantity, spending, trust};
 use pocketmesh_api::{JobSummary, Promise, Spending};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+/// A shorter wait around a job is not worth a mention.
+const NOTICEABLE: Duration = Duration::from_secs(2);
 
 /// Says how many tasks have a result, and where they ran.
 pub fn done(job: &JobSummary, took: Duration) -> String {
@@ -17,7 +20,14 @@ pub fn done(job: &JobSummary, took: Duration) -> String {
     } else {
         tasks
     };
-    text += &format!(" in {}", quantity::span(took));
+    // The dashboard shows the same time. Uploading, compiling and merging are not part of it.
+    let lasted = job.finished.map_or(took, |end| {
+        Duration::from_millis(end.0.saturating_sub(job.created.0))
+    });
+    text += &format!(" in {}", quantity::span(lasted));
+    if took >= lasted + NOTICEABLE {
+        text += &format!(" (you waited {})", quantity::span(took));
+    }
     let have_all_failed = job.failed_tasks == job.tasks;
     if job.failed_tasks > 0 && !have_all_failed {
         text += &format!(", {} failed", job.failed_tasks);
@@ -51,13 +61,15 @@ pub fn quality(promise: &Promise, refuted: u32, spending: &Spending) -> Vec<Stri
 
 /// Says where the result is. `files` is the number of files that the tasks left.
 pub fn place(folder: &Path, files: u64) -> String {
+    // `./text/` reads as a folder, and `text` as a word.
+    let folder: PathBuf = Path::new(".").join(folder).components().collect();
     let folder = folder.display();
     row(
         "result",
         match files {
-            0 => format!("in {folder}"),
+            0 => format!("in {folder}/"),
             files => format!(
-                "in {folder}, with {} under {folder}/tasks",
+                "in {folder}/, with {} under {folder}/tasks",
                 quantity::count(files, "file")
             ),
         },

@@ -48,11 +48,11 @@ impl Forecast {
         if let Some(estimate) = job.estimate.filter(|&estimate| self.is_new(estimate)) {
             match self.task_us.replace(estimate.task_us) {
                 None => lines.extend([
-                    row("task", task(&estimate)),
-                    row("time", time(&estimate)),
-                    row("cost", cost(&estimate, spending)),
+                    row("task", format!("about {}", task(&estimate))),
+                    row("expect", time(&estimate)),
+                    row("", cost(&estimate, spending)),
                 ]),
-                Some(before) => lines.push(row("time", changed_time(&estimate, before))),
+                Some(before) => lines.push(row("expect", changed_time(&estimate, before))),
             }
         }
         if has_other_checks {
@@ -137,7 +137,7 @@ fn changed_time(estimate: &Estimate, before: u64) -> String {
 /// What the job takes from strangers, and what they get for it.
 fn cost(estimate: &Estimate, spending: &Spending) -> String {
     if estimate.strangers_ms == 0 {
-        return "nothing".into();
+        return "no cost".into();
     }
     let processor = about(Duration::from_millis(estimate.strangers_ms));
     let mut text = format!("{processor} of others' processor time");

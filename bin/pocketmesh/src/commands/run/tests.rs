@@ -135,16 +135,16 @@ fn a_small_job_is_done_here() {
     let free = spending(None, None, 0);
     let before = [
         "job     000000000000, 400 tasks",
-        "task    210 ms, measured on 8 runs here",
-        "time    42 s on this device",
-        "cost    nothing",
+        "task    about 210 ms, measured on 8 runs here",
+        "expect  42 s on this device",
+        "        no cost",
         "errors  no wrong results: only your own devices run tasks",
     ];
     assert_before(&job, &promise, &free, &before);
     let after = [
         "done    400 tasks in 1 min 15 s; runs: 400 here",
         "errors  no wrong results: only your own devices run tasks",
-        "result  in out",
+        "result  in ./out/",
     ];
     assert_after(&job, [400, 0, 0], &promise, &free, &after);
 }
@@ -162,9 +162,9 @@ fn a_middle_job_runs_every_task_of_strangers_twice() {
     let promise = promise(Regime::Middle, 0.0042);
     let before = [
         "job     000000000000, 2400 tasks",
-        "task    2.0 s, measured on 8 runs here",
-        "time    40 min on this device, 8.0 min with the mesh",
-        "cost    2.1 h of others' processor time, about 768k nano-credits",
+        "task    about 2.0 s, measured on 8 runs here",
+        "expect  40 min on this device, 8.0 min with the mesh",
+        "        2.1 h of others' processor time, about 768k nano-credits",
         "errors  up to 0.42 % on average if 20 % of workers cheat",
     ];
     let expected = spending(Some(768_000), None, 0);
@@ -173,7 +173,7 @@ fn a_middle_job_runs_every_task_of_strangers_twice() {
         "done    2400 tasks in 1 min 15 s; runs: 480 here, 3840 elsewhere",
         "errors  up to 0.42 % on average if 20 % of workers cheat",
         "cost    771k nano-credits: credit between peers, not redeemable",
-        "result  in out",
+        "result  in ./out/",
     ];
     let paid = spending(None, None, 771_234);
     assert_after(&job, [480, 3_840, 0], &promise, &paid, &after);
@@ -193,9 +193,9 @@ fn a_large_job_is_audited() {
     let promise = promise(Regime::Big, 0.001);
     let before = [
         "job     000000000000, 1000000 tasks",
-        "task    200 ms, measured on 8 runs here",
-        "time    28 h on this device, 9.3 h with your fleet, 16 min with the mesh",
-        "cost    2.2 days of others' processor time, about 19M nano-credits, at most 50M",
+        "task    about 200 ms, measured on 8 runs here",
+        "expect  28 h on this device, 9.3 h with your fleet, 16 min with the mesh",
+        "        2.2 days of others' processor time, about 19M nano-credits, at most 50M",
         "errors  up to 0.1 % on average if 20 % of workers cheat",
     ];
     let expected = spending(Some(19_417_475), Some(50_000_000), 0);
@@ -204,7 +204,7 @@ fn a_large_job_is_audited() {
         "done    1000000 tasks in 1 min 15 s; runs: 9709 here, 998291 elsewhere, 7 void",
         "errors  1 claim refuted; up to 0.1 % on average if 20 % of workers cheat",
         "cost    19M nano-credits: credit between peers, not redeemable",
-        "result  in out",
+        "result  in ./out/",
     ];
     let paid = spending(None, None, 19_500_000);
     assert_after(&job, [9_709, 998_291, 7], &promise, &paid, &after);
@@ -222,16 +222,16 @@ fn a_fleet_works_for_nothing() {
     let free = spending(None, None, 0);
     let before = [
         "job     000000000000, 3600 tasks",
-        "task    1.0 s, measured on 8 runs here",
-        "time    30 min on this device, 10 min with your fleet",
-        "cost    nothing",
+        "task    about 1.0 s, measured on 8 runs here",
+        "expect  30 min on this device, 10 min with your fleet",
+        "        no cost",
         "errors  no wrong results: only your own devices run tasks",
     ];
     assert_before(&job, &promise, &free, &before);
     let after = [
         "done    3600 tasks in 1 min 15 s; runs: 1200 here, 2400 elsewhere",
         "errors  no wrong results: only your own devices run tasks",
-        "result  in out",
+        "result  in ./out/",
     ];
     assert_after(&job, [1_200, 2_400, 0], &promise, &free, &after);
 }
@@ -248,16 +248,16 @@ fn a_lonely_job_takes_as_long_as_it_takes() {
     let free = spending(None, None, 0);
     let before = [
         "job     000000000000, 12000 tasks",
-        "task    1.0 s, measured on 1 run here",
-        "time    3.3 h on this device",
-        "cost    nothing",
+        "task    about 1.0 s, measured on 1 run here",
+        "expect  3.3 h on this device",
+        "        no cost",
         "errors  no wrong results: only your own devices run tasks",
     ];
     assert_before(&job, &promise, &free, &before);
     let after = [
         "done    12000 tasks in 1 min 15 s; runs: 12000 here",
         "errors  no wrong results: only your own devices run tasks",
-        "result  in out",
+        "result  in ./out/",
     ];
     assert_after(&job, [12_000, 0, 0], &promise, &free, &after);
 }
@@ -290,7 +290,7 @@ fn a_change_takes_one_line_that_says_why() {
     let lines = forecast.update(&slow, &promise, &free);
     assert_eq!(
         lines,
-        ["time    tasks take longer than at first: 3.0 s each, 20 min in all"]
+        ["expect  tasks take longer than at first: 3.0 s each, 20 min in all"]
     );
     assert_fits(&lines);
 }

@@ -20,6 +20,9 @@ pub struct HeldBlob {
     pub kept: bool,
     /// Whether it is safe from eviction, because its owner keeps it or a job needs it.
     pub pinned: bool,
+    /// What it is to a job of this peer, in words. Only the list of all blobs says so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<String>,
 }
 
 /// All blobs of a peer, and how much space they take.

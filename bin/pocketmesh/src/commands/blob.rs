@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::sources::Source;
 use crate::table::Table;
+use crate::terminal::one_line;
 use crate::{output, quantity};
 use bar::Bar;
 use pocketmesh_api::{Chunks, CollectBlobs, CollectedBlobs, HeldBlob, HeldBlobs};
@@ -62,7 +63,7 @@ async fn add(context: &Context, files: Vec<PathBuf>, keep: bool) -> Result<(), E
                 "{}  {}  {}",
                 blob.id,
                 Size(blob.len),
-                crate::terminal::one_line(&path.to_string_lossy())
+                one_line(&path.to_string_lossy())
             ))?;
         }
         all.push(Added { path, blob });
@@ -93,8 +94,11 @@ fn list(context: &Context, held: &HeldBlobs) -> Result<(), Error> {
     if context.json {
         return output::json(held);
     }
-    let mut table = Table::new(&["blob", ">size", ">stored", ""]);
-    for blob in &held.blobs {
+    let mut table = Table::new(&["blob", ">size", ">stored", "use"]);
+    // The blobs that matter come last, where they do not scroll away.
+    let mut blobs: Vec<_> = held.blobs.iter().collect();
+    blobs.sort_by_key(|blob| (blob.kept, blob.pinned, &blob.role));
+    for blob in blobs {
         let stored = if blob.held == blob.len {
             "all".into()
         } else {
@@ -104,7 +108,7 @@ fn list(context: &Context, held: &HeldBlobs) -> Result<(), Error> {
             blob.id.to_string(),
             Size(blob.len).to_string(),
             stored,
-            status(blob).into(),
+            status(blob),
         ]);
     }
     let sent: u64 = held.sent.iter().map(|one| one.bytes).sum();
@@ -127,10 +131,7 @@ fn show(context: &Context, blob: &HeldBlob) -> Result<(), Error> {
     } else {
         stored_share(blob)
     };
-    let status = match status(blob) {
-        "" => "can be removed when space is needed",
-        status => status,
-    };
+    let status = status(blob);
     output::text(format!(
         "blob    {}\nsize    {} ({} bytes)\nstored  {stored}\nstatus  {status}\n",
         blob.id,
@@ -165,10 +166,15 @@ fn stored_share(blob: &HeldBlob) -> String {
     quantity::percent(blob.held as f64 / blob.len.max(1) as f64)
 }
 
-fn status(blob: &HeldBlob) -> &'static str {
-    match blob {
+/// What a blob is, and why it is still here.
+fn status(blob: &HeldBlob) -> String {
+    let why = match blob {
         HeldBlob { kept: true, .. } => "kept",
         HeldBlob { pinned: true, .. } => "needed by a job",
-        _ => "",
+        _ => "cached until space is needed",
+    };
+    match &blob.role {
+        Some(role) => format!("{}; {why}", one_line(role)),
+        None => why.into(),
     }
 }

@@ -12,6 +12,7 @@ fn held(id: BlobId, len: u64, kept: bool) -> HeldBlob {
         held: len,
         kept,
         pinned: kept,
+        role: None,
     }
 }
 

@@ -85,9 +85,14 @@ impl Store {
         bytes
     }
 
+    /// The blobs that an owner has pinned.
+    pub fn pinned_by(&self, owner: Hash) -> Vec<BlobId> {
+        self.catalogue().pinned_by(&owner).collect()
+    }
+
     /// Removes all pins of an owner, and the blobs that nobody else has pinned.
     pub fn drop_all_of(&self, owner: Hash) -> io::Result<()> {
-        let blobs: Vec<BlobId> = self.catalogue().pinned_by(&owner).collect();
+        let blobs = self.pinned_by(owner);
         self.unpin_all(owner);
         blobs
             .into_iter()

@@ -1,6 +1,7 @@
 //! The owner's view of the blobs on this peer, and the fetches that the owner requests.
 
 use super::server::ControlServer;
+use crate::pins;
 use futures::{StreamExt, stream};
 use pocketmesh_api::{
     Answer, BlobControl, Code, CollectBlobs, CollectedBlobs, Failure, FetchBlob, FetchUpdate,
@@ -19,11 +20,16 @@ const UPDATE_EVERY: Duration = Duration::from_millis(100);
 
 impl BlobControl for ControlServer {
     async fn blobs(&self) -> Answer<HeldBlobs> {
+        let mut roles = self.roles().await?;
+        let blobs = self.store.list().into_iter().map(|blob| HeldBlob {
+            role: roles.remove(&blob.id),
+            ..held(blob)
+        });
         let usage = self.store.usage();
         let mut sent = peers(self.exchange.sent());
         sent.sort_by_key(|one| std::cmp::Reverse(one.bytes));
         Ok(HeldBlobs {
-            blobs: self.store.list().into_iter().map(held).collect(),
+            blobs: blobs.collect(),
             used: usage.used_bytes,
             pinned: usage.pinned_bytes,
             quota: usage.quota_bytes,
@@ -106,6 +112,28 @@ impl BlobControl for ControlServer {
     }
 }
 
+impl ControlServer {
+    /// Describes the programs of the owner's jobs, and the blobs that these jobs still need.
+    async fn roles(&self) -> Answer<BTreeMap<BlobId, String>> {
+        let jobs = self.with_driver(|driver| {
+            let jobs = driver.peer.jobs().iter();
+            jobs.map(|job| (job.id(), job.spec().clone()))
+                .collect::<Vec<_>>()
+        });
+        let mut roles = BTreeMap::new();
+        for (id, spec) in jobs.await? {
+            for owner in pins::owners_of(&id) {
+                let kind = if owner == id.0 { "result" } else { "input" };
+                for blob in self.store.pinned_by(owner) {
+                    roles.insert(blob, format!("{kind} of job {}", id.short()));
+                }
+            }
+            roles.insert(spec.program, format!("program {}", spec.name));
+        }
+        Ok(roles)
+    }
+}
+
 /// A fetch that is cancelled when its updates are dropped.
 struct Task(JoinHandle<Result<Fetched, FetchError>>);
 
@@ -178,6 +206,7 @@ fn held(blob: Blob) -> HeldBlob {
         held: blob.held,
         kept: blob.kept,
         pinned: blob.pinned,
+        role: None,
     }
 }
 

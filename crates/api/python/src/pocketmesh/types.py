@@ -310,6 +310,7 @@ ResultScope: TypeAlias = Literal["final", "provisional", "so-far"]
 
 
 class RuleCheck(TypedDict):
+    blocks: bool
     now: str | None
     rule: str
     setting: str
@@ -564,6 +565,7 @@ class HeldBlob(TypedDict):
     kept: bool
     len: int
     pinned: bool
+    role: NotRequired[str | None]
 
 
 class InputFile(TypedDict):

@@ -1,7 +1,9 @@
 //! Half of a mesh fails at once. specs/discovery.md §4.
 
 use crate::rig::{Testnet, guest};
-use std::{fs, process::Command, time::Instant};
+use pocketmesh_api::Client;
+use pocketmesh_node::Home;
+use std::{fs, path::Path, process::Command, time::Instant};
 
 #[test]
 #[ignore = "starts forty daemons: `just outage`"]
@@ -41,9 +43,6 @@ fn a_job_gossip_and_lookups_survive_the_death_of_half_the_mesh() {
     net.wait_until("workers that will die have delivered", || {
         (0..20).any(|peer| count(peer, "/work/executed") > Some(3))
     });
-    let heard: Vec<_> = (20..38)
-        .map(|peer| (peer, count(peer, "/offers/heard")))
-        .collect();
 
     // The bootstrap peer is among the dead.
     let dead = (0..20).map(|peer| net.pid(peer).to_string());
@@ -57,14 +56,14 @@ fn a_job_gossip_and_lookups_survive_the_death_of_half_the_mesh() {
     );
     let killed = Instant::now();
     assert_eq!(count(39, "/jobs/active"), Some(1));
-    submit(38, "0..1");
-    for (peer, before) in heard {
-        net.wait_until("an offer is heard", || {
-            count(peer, "/offers/heard") > before
+    let job = String::from_utf8(submit(38, "0..1").stdout).expect("an id");
+    for peer in 20..38 {
+        net.wait_until("the new job's offer is heard", || {
+            has_heard(&net.home(peer), job.trim())
         });
     }
     println!(
-        "all survivors heard an offer within {:.1?}",
+        "all survivors heard the offer within {:.1?}",
         killed.elapsed()
     );
 
@@ -79,4 +78,12 @@ fn a_job_gossip_and_lookups_survive_the_death_of_half_the_mesh() {
     );
     assert_eq!(net.wait_for_end(39)["done"], 400);
     println!("the job completed within {:.1?}", killed.elapsed());
+}
+
+/// Whether a peer has heard an offer for this job. The job that was running is offered again too.
+#[tokio::main(flavor = "current_thread")]
+async fn has_heard(home: &Path, job: &str) -> bool {
+    let client = Client::new(Home::socket_of(home), home);
+    let heard = client.market().await.expect("an answer").heard;
+    heard.iter().any(|offer| offer.job.to_string() == job)
 }

@@ -19,6 +19,9 @@ type Validator = FuncValidator<ValidatorResources>;
 const STEPS_PER_BYTE: usize = 32;
 /// The most steps for one function. This bounds the memory: a step adds one value at most.
 const STEPS_MAX: usize = 1 << 20;
+/// Each local may need a fix behind each loop. A function that needs this many more fixes than it
+/// has arithmetic is fixed eagerly.
+const SURPLUS_FIXES_MAX: usize = 256;
 
 /// Validates a function, and returns the fixes that it needs in the order of their offsets. `None`
 /// if it has no float arithmetic.
@@ -47,7 +50,9 @@ pub(crate) fn fixes(
         });
     }
     operators.finish()?;
-    Ok(Some(flow.map_or(eager, |flow| flow.graph.fixes())))
+    let lazy = flow.map(|flow| flow.graph.fixes());
+    let lazy = lazy.filter(|lazy| lazy.len() <= eager.len() + SURPLUS_FIXES_MAX);
+    Ok(Some(lazy.unwrap_or(eager)))
 }
 
 /// The height of the stack below the operands of the next instruction.

@@ -27,7 +27,7 @@ use unroll::Unroller;
 
 /// Part of the execution profile. Inserted instructions cost fuel, so every change to the output of
 /// [`canonicalise`] needs a new version.
-pub const VERSION: u32 = 1;
+pub const VERSION: u32 = 2;
 
 /// The proposals whose arithmetic and control flow this crate knows. It rejects all others.
 const FEATURES: WasmFeatures = WasmFeatures::WASM2

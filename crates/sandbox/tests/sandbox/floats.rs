@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::LazyLock;
 use std::{env, fs};
-use wasmtime::{Func, Instance, Module, OptLevel, Store};
+use wasmtime::{Func, Instance, Module, OptLevel, RegallocAlgorithm, Store};
 
 /// Both backends, configured as in a runner.
 static BACKENDS: LazyLock<[Engine; 2]> = LazyLock::new(|| {
@@ -31,6 +31,7 @@ static EAGER: LazyLock<wasmtime::Engine> = LazyLock::new(|| {
     config
         .cranelift_nan_canonicalization(true)
         .cranelift_opt_level(OptLevel::None)
+        .cranelift_regalloc_algorithm(RegallocAlgorithm::SinglePass)
         .wasm_exceptions(true);
     wasmtime::Engine::new(&config).expect("an engine")
 });
@@ -92,7 +93,12 @@ fn further_seeds() -> Range<u64> {
 #[test]
 #[ignore = "as long as you like: `just floats CASES`"]
 fn further_cases() {
-    compare(further_seeds());
+    let seeds = further_seeds();
+    for first in seeds.clone().step_by(100) {
+        let end = seeds.end.min(first + 100);
+        compare(first..end);
+        eprintln!("{} cases agree", (end - seeds.start) * CASES as u64);
+    }
 }
 
 #[test]
@@ -190,7 +196,7 @@ fn the_output_changes_only_with_the_version() {
             pocketmesh_floats::VERSION,
             &hasher.finalize().to_hex()[..16]
         ),
-        (1, "a71c11ea035d805d"),
+        (2, "a71c11ea035d805d"),
         "unless only the generator has changed, raise the version"
     );
 }
@@ -221,6 +227,23 @@ fn a_function_that_takes_too_many_steps_is_fixed_eagerly() {
     assert_eq!([50, 150, 40_000].map(fixes), [1, 2, 2]);
     let wasm = crowded(150);
     assert_eq!(lazy(&wasm, "crowded"), eager(&wasm).expect("no trap"));
+}
+
+#[test]
+fn fixes_behind_loops_do_not_multiply() {
+    let each = |code: &str| -> String {
+        (0..32)
+            .map(|local| code.replace('X', &local.to_string()))
+            .collect()
+    };
+    let wasm = wat(&format!(
+        "(module (memory 1) (func (param {}) block (br_if 0 (memory.size)) {} {} end {}))",
+        each("f32 "),
+        each("(local.set X (f32.sqrt (local.get X)))"),
+        "(loop) (br_if 0 (memory.size))".repeat(200),
+        each("(f32.store (i32.const 0) (local.get X))"),
+    ));
+    assert!(canonicalise(&wasm).expect("a valid module").len() < 2 * wasm.len());
 }
 
 #[test]

@@ -180,8 +180,10 @@ impl Execution {
             lease: id,
             requester,
         });
-        self.leases
-            .insert(id, WorkerLease::new(terms, cost, context.now));
+        self.leases.insert(
+            id,
+            WorkerLease::new(terms, cost, context.capacity.slots(), context.now),
+        );
         job
     }
 
@@ -384,6 +386,11 @@ impl Execution {
         let Some(lease) = self.leases.get_mut(&id) else {
             return;
         };
+        if lease.believable_at() > context.now {
+            return context
+                .timers
+                .set_sooner(Timer::Flush(id), lease.believable_at());
+        }
         while let Some(commit) = lease.next_commit(id, context) {
             context.send(lease.terms().requester(), commit);
         }

@@ -19,6 +19,7 @@ pub mod double;
 pub mod effect;
 pub mod execution;
 pub mod fleet;
+mod fuel_clock;
 pub mod fuel_mean;
 pub mod input;
 pub mod jobs;

@@ -26,6 +26,9 @@ const SLOWER_MAX: u64 = 8;
 /// The processor time after which a program is judged. By then, costs other than fuel no longer
 /// matter. Guess.
 const JUDGED_AFTER: Duration = Duration::from_millis(100);
+/// Picoseconds for each unit of fuel: half of what the fastest machine takes. A program below this
+/// counts fuel that it does not burn, such as that of its warm-up, and would make others look slow.
+const PICOS_MIN: u64 = 30;
 /// Programs whose pace is remembered. Their median is the usual pace, so a program counts once,
 /// however many tasks it has.
 const PACES_MAX: usize = 32;
@@ -99,7 +102,7 @@ impl Programs {
     /// Records the pace of a program in a job. Returns whether it takes far more than `paid` times
     /// the usual time.
     pub fn is_slow(&mut self, job: JobId, program: BlobId, pace: Pace, paid: u64) -> bool {
-        let Some(picos) = pace.picos() else {
+        let Some(picos) = pace.picos().filter(|&picos| picos >= PICOS_MIN) else {
             return false;
         };
         match self.paces.iter_mut().find(|(known, _)| *known == program) {
@@ -201,6 +204,13 @@ mod tests {
             [1, 3].map(|number| programs.ask(Price(7), &job(number))),
             [Price(7), Price(1400)]
         );
+    }
+
+    #[test]
+    fn a_program_with_a_warm_up_does_not_make_others_slow() {
+        let mut programs = Programs::default();
+        assert!(!is_slow(&mut programs, 1, pace(2), 1));
+        assert!(!is_slow(&mut programs, 2, pace(200), 1));
     }
 
     #[test]

@@ -20,6 +20,7 @@ pub mod terms;
 use crate::{
     context::Context,
     effect::Run,
+    fuel_clock::FuelClock,
     input::{Executed, Item, RunId},
     programs::Programs,
     queue_depth::QueueDepth,
@@ -57,11 +58,15 @@ pub struct WorkerLease {
     queue_depth: QueueDepth,
     leaving: Option<DeclineReason>,
     last_request: Instant,
+    since: Instant,
+    /// Our slots when the lease began. The requester does not learn of later changes.
+    slots: u16,
+    fuel: FuelClock,
 }
 
 impl WorkerLease {
     /// A lease that we have just accepted. Its program and files are being fetched.
-    pub fn new(terms: LeaseTerms, cost: Cost, now: Instant) -> Self {
+    pub fn new(terms: LeaseTerms, cost: Cost, slots: u16, now: Instant) -> Self {
         Self {
             backlog: Backlog::new(terms.job()),
             terms,
@@ -70,6 +75,9 @@ impl WorkerLease {
             queue_depth: QueueDepth::default(),
             leaving: None,
             last_request: now,
+            since: now,
+            slots,
+            fuel: FuelClock::default(),
         }
     }
 
@@ -138,6 +146,12 @@ impl WorkerLease {
         self.leaving = Some(reason);
     }
 
+    /// From when on the requester will believe the fuel of our results. Twice the least time leaves
+    /// room for claims that we have to repeat, which it counts again.
+    pub fn believable_at(&self) -> Instant {
+        self.since + 2 * self.fuel.least_time(self.slots)
+    }
+
     /// When the requester last asked for something under this lease.
     pub fn last_request(&self) -> Instant {
         self.last_request
@@ -195,6 +209,11 @@ impl WorkerLease {
     /// A task has an outcome.
     pub fn finish(&mut self, task: TaskIndex, executed: Executed) {
         if let Some(input) = self.backlog.finish(task) {
+            if !self.terms.is_for_member() {
+                let limits = self.terms.job().limits;
+                self.fuel
+                    .add(executed.outcome.fuel.min(limits.fuel), limits.memory);
+            }
             self.cost.add(&executed);
             self.queue_depth.add(executed.took);
             self.results.add(&self.terms, task, &input, executed);

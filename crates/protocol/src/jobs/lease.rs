@@ -2,6 +2,7 @@
 
 use crate::{
     effect::LeaseEnded,
+    fuel_clock::{FuelClock, SLOTS_BELIEVED_MAX},
     jobs::heartbeats::{HEARTBEAT, Heartbeats},
     status::Service,
 };
@@ -14,9 +15,6 @@ use pocketmesh_wire::message::LeaseReport;
 
 /// How long a disconnected worker may take to come back.
 pub const GRACE: Duration = Duration::from_secs(3);
-/// The most slots that count at first, however many a worker states. Its quota then follows what it
-/// delivers. Guess.
-const SLOTS_BELIEVED_MAX: u16 = 64;
 /// The first quota of a worker, for each of its slots: some tasks are on their way while others
 /// run.
 const FIRST_QUOTA_PER_SLOT: usize = 2;
@@ -31,12 +29,6 @@ const REST: Duration = Duration::from_secs(60);
 const LINGER_MAX: Duration = Duration::from_secs(60);
 /// A worker with this many late audits is drawn for no others. Guess.
 const LATE_AUDITS_MAX: u32 = 3;
-/// The fuel that no slot of any machine burns in a millisecond. The fastest that was measured burns
-/// 16 million.
-const FUEL_PER_MS_MAX: u64 = 100_000_000;
-/// By growing its memory, a task can burn fuel in almost no time: one unit for this many bytes of
-/// its memory limit.
-const BYTES_PER_INSTANT_FUEL: u64 = 2;
 /// Rows of claims that are kept as evidence for each task that was given. An honest worker states a
 /// result once, and a second time if it has missed our acknowledgement.
 const ROWS_KEPT_PER_TASK: usize = 2;
@@ -93,8 +85,8 @@ pub struct GrantedLease {
     given: RangeSet,
     /// Rows of its claims that were kept as evidence.
     rows_kept: usize,
-    /// The fuel of all its claims, except what growing memory can burn at once.
-    fuel: u128,
+    /// The fuel of all its claims.
+    fuel: FuelClock,
     seats: BTreeSet<TaskIndex>,
     running: BTreeSet<TaskIndex>,
     quota: Quota,
@@ -130,7 +122,7 @@ impl GrantedLease {
             over: None,
             given: RangeSet::default(),
             rows_kept: 0,
-            fuel: 0,
+            fuel: FuelClock::default(),
             seats: BTreeSet::new(),
             running: BTreeSet::new(),
             quota: Quota {
@@ -313,14 +305,8 @@ impl GrantedLease {
         fuels: impl Iterator<Item = Fuel>,
         memory: u64,
     ) -> bool {
-        // Growing memory burns fuel and takes hardly any time.
-        let instant = memory / BYTES_PER_INSTANT_FUEL;
-        self.fuel += fuels
-            .map(|fuel| u128::from(fuel.0.saturating_sub(instant)))
-            .sum::<u128>();
-        let millis = now.since(self.since).as_millis() + 1;
-        self.is_member()
-            || self.fuel <= u128::from(FUEL_PER_MS_MAX) * u128::from(self.holder.slots) * millis
+        fuels.for_each(|fuel| self.fuel.add(fuel, memory));
+        self.is_member() || self.fuel.least_time(self.holder.slots) <= now.since(self.since)
     }
 
     /// Whether another `rows` of a claim may be kept as evidence.

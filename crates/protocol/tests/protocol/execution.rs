@@ -275,6 +275,25 @@ fn plain(tasks: std::ops::Range<u32>) -> Vec<(u32, TaskInput)> {
 }
 
 #[test]
+fn a_result_waits_until_its_fuel_is_believable() {
+    let mut job = job("count", 1, 1);
+    job.limits.fuel = Fuel(job.limits.memory / 2 + 100_000_000_000);
+    let mut worker = Worker::new(2);
+    let id = worker.lease(REQUESTER, &job);
+    let run = worker.assign(REQUESTER, id, &plain(0..1)).started[0];
+    let mut warm = executed("right");
+    warm.outcome.fuel = job.limits.fuel;
+    let done =
+        worker.act(|execution, context| assert!(execution.on_finished(context, run, &Ok(warm))));
+    assert!(done.claimed.is_empty());
+    for (elapsed, claims) in [(999, 0), (1000, 1)] {
+        worker.context.now = Instant::default() + millis(elapsed);
+        let done = worker.act(|execution, context| execution.flush(context, id));
+        assert_eq!(done.claimed.len(), claims);
+    }
+}
+
+#[test]
 fn tasks_that_burn_far_more_than_offered_are_returned_unless_begun() {
     let job = job("count", 100, 1);
     for (expected, is_given_up) in [
@@ -955,7 +974,7 @@ fn granted(job: &JobSpec, commit_first: bool) -> WorkerLease {
     let lease = lease_of(job, commit_first);
     let cost = Cost::new(config(1).ask, lease.price, None);
     let terms = LeaseTerms::new(REQUESTER, Owner::Peer(REQUESTER), Vec::new(), lease);
-    WorkerLease::new(terms, cost, Instant::default())
+    WorkerLease::new(terms, cost, 1, Instant::default())
 }
 
 /// Runs tasks of a lease to their outcome.

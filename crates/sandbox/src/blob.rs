@@ -20,6 +20,10 @@ impl Blob {
         }
     }
 
+    pub(crate) fn len(&self) -> u64 {
+        self.len
+    }
+
     pub(crate) fn into_vec(self) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         self.from.take(self.len).read_to_end(&mut bytes)?;
@@ -33,10 +37,6 @@ impl Blob {
 
 #[cfg(unix)]
 impl Blob {
-    pub(crate) fn len(&self) -> u64 {
-        self.len
-    }
-
     /// A reader of the same bytes that checks their hash.
     pub(crate) fn checked(self, hasher: blake3::Hasher, expected: [u8; 32]) -> Checked<impl Read> {
         Checked::new(self.len, self.from, hasher, expected)

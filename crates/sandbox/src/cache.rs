@@ -9,6 +9,6 @@ mod memory;
 pub(crate) use artifact::{Artifact, Fingerprint, Needs};
 pub(crate) use compiled_file::CacheKey;
 #[cfg(unix)]
-pub(crate) use compiled_file::{CompiledFile, CompiledFileWriter};
+pub(crate) use compiled_file::{CompiledFile, CompiledFileWriter, unnamed};
 pub(crate) use disk::DiskCache;
-pub(crate) use memory::{Cacheable, ProgramCache};
+pub(crate) use memory::{Cacheable, MemoryCache};

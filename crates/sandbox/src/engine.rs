@@ -1,11 +1,14 @@
 //! The engine: validates, compiles and runs programs under the profile.
 
-use crate::cache::{Artifact, CacheKey, DiskCache, Fingerprint, Needs, ProgramCache};
+use crate::cache::{Artifact, CacheKey, DiskCache, Fingerprint, MemoryCache, Needs};
+use crate::contents::Contents;
 use crate::deadline::{StopFlag, Watchdog};
 use crate::profile::{self, Backend};
 use crate::program::{self, Program, ProgramError};
+use crate::run::Run;
 use crate::shape;
-use crate::task::{Contents, Executed, Failure, Task};
+use crate::snapshot::{self, Snapshot};
+use crate::task::{Executed, Failure, Task};
 use crate::wasi::{self, Host};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, ProfileId};
@@ -98,7 +101,8 @@ struct Inner {
     wasm: wasmtime::Engine,
     linker: Linker<Host>,
     profile: ProfileId,
-    programs: ProgramCache<Program>,
+    programs: MemoryCache<Program>,
+    snapshots: MemoryCache<Snapshot>,
     fingerprint: Fingerprint,
     disk: Option<DiskCache>,
     watchdog: Option<Watchdog>,
@@ -123,12 +127,13 @@ impl Engine {
         };
         let profile = profile::id();
         let fingerprint = Fingerprint::of(&wasm, profile);
-        let programs = ProgramCache::new(config.programs, config.program_bytes);
+        let programs = MemoryCache::new(config.programs, config.program_bytes);
         Ok(Self(Arc::new(Inner {
             wasm,
             linker,
             profile,
             programs,
+            snapshots: MemoryCache::new(snapshot::KEPT_MAX, snapshot::KEPT_BYTES_MAX),
             fingerprint,
             disk,
             watchdog,
@@ -202,7 +207,7 @@ impl Engine {
         program
             .check_limits(&task.limits)
             .map_err(LoadError::Program)?;
-        crate::run::run(program, task, files, self.0.watchdog.as_ref(), stop)
+        Run::begin(program, &files, self.0.watchdog.as_ref(), stop).task(task, &self.0.snapshots)
     }
 
     /// Makes all running tasks check their flags and deadlines now.

@@ -18,10 +18,12 @@ mod blob;
 mod cache;
 #[cfg(test)]
 mod conformance;
+mod contents;
 mod deadline;
 mod engine;
 mod executor;
 mod limiter;
+mod mappings;
 #[cfg(unix)]
 pub mod platform;
 mod pool;
@@ -33,11 +35,14 @@ pub mod sabotage;
 #[cfg(unix)]
 pub mod sealed;
 mod shape;
+mod shared_bytes;
+mod snapshot;
 mod task;
 mod trap;
 mod wasi;
 
 pub use blob::Blob;
+pub use contents::Contents;
 pub use deadline::StopFlag;
 pub use engine::{Config, Deadline, Engine, EngineError, LoadError};
 pub use executor::{
@@ -48,7 +53,5 @@ pub use profile::{Backend, ENGINE_VERSION, id as profile_id};
 pub use program::{Program, ProgramError};
 pub use proposal::Proposal;
 pub use run::processor_time;
-pub use task::{
-    CollectedFile, Content, Contents, Executed, Failure, OutputData, Stdin, Task, Written,
-};
+pub use task::{CollectedFile, Content, Executed, Failure, OutputData, Stdin, Task, Written};
 pub use wasi::input_bytes;

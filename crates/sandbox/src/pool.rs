@@ -4,6 +4,8 @@
 //! bounded. A panic in one task ends that task only. Dropping the pool stops all tasks, calls every
 //! callback, and waits for the threads.
 
+use crate::cache::MemoryCache;
+use crate::contents::{self, Contents};
 use crate::deadline::{PauseFlag, StopFlag};
 use crate::engine::{Engine, LoadError};
 use crate::executor::{
@@ -11,9 +13,9 @@ use crate::executor::{
 };
 use crate::profile::WASM_STACK_BYTES;
 use crate::program::Program;
-use crate::task::{Contents, Executed, Failure, Stdin};
+use crate::task::{Executed, Failure, Stdin};
+use pocketmesh_types::Tree;
 use pocketmesh_types::job::TaskLimits;
-use pocketmesh_types::tree::{File, Tree};
 use pocketmesh_types::{BlobId, ProfileId};
 use std::collections::VecDeque;
 use std::io;
@@ -23,6 +25,9 @@ use std::thread::JoinHandle;
 
 /// Stack of a thread: the program's, plus room for the compiler.
 const THREAD_STACK_BYTES: usize = WASM_STACK_BYTES + (3 << 20);
+/// How many trees stay loaded, and their size together. The newest stays even if it is larger.
+const TREES_MAX: usize = 4;
+const TREE_BYTES_MAX: usize = 256 << 20;
 
 /// The size of a pool.
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +50,7 @@ pub struct Pool {
 struct Shared {
     engine: Engine,
     loader: Loader,
+    trees: MemoryCache<Contents>,
     queue: Mutex<Queue>,
     queue_max: usize,
     filled: Condvar,
@@ -81,6 +87,7 @@ impl Pool {
         let shared = Arc::new(Shared {
             engine,
             loader,
+            trees: MemoryCache::new(TREES_MAX, TREE_BYTES_MAX),
             queue: Mutex::default(),
             queue_max: config.queue,
             filled: Condvar::new(),
@@ -230,15 +237,13 @@ impl Shared {
         }
     }
 
-    fn contents(&self, tree: &Tree) -> Result<Contents, Failure> {
-        let read = |file: &File| {
-            self.read(file.content.id)
-                .map(Arc::from)
-                .map_err(LoadError::Read)
-        };
-        Ok(Contents(
-            tree.files().iter().map(read).collect::<Result<_, _>>()?,
-        ))
+    fn contents(&self, tree: &Tree) -> Result<Contents, LoadError> {
+        if tree.files().is_empty() {
+            return Ok(Contents::default());
+        }
+        self.trees.get_or(contents::id(tree), || {
+            Ok(Contents::load(tree, &*self.loader)?)
+        })
     }
 
     fn load(&self, program: BlobId) -> Result<Program, LoadError> {

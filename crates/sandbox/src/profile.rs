@@ -8,7 +8,7 @@
 //! Pooling, caches and deadlines are not part of it either.
 
 use crate::engine::Config;
-use crate::{limiter, shape, trap, wasi};
+use crate::{limiter, shape, snapshot, trap, wasi};
 use pocketmesh_types::{Hash, Outcome, ProfileId, limits};
 use std::num::NonZeroUsize;
 use wasmtime::{
@@ -184,6 +184,7 @@ fn description() -> String {
     );
     text += &format!("program-bytes {}\n", limits::PROGRAM_BYTES_MAX);
     text += &shape::description();
+    text += &format!("warm-up {} keeps=memory\n", snapshot::WARM_UP);
     text += &trap::description();
     text += &format!(
         "tables {} of {} elements\n",

@@ -3,6 +3,7 @@
 use crate::cache::{Cacheable, Needs};
 use crate::limiter;
 use crate::proposal::{self, Proposal};
+use crate::snapshot::WARM_UP;
 use crate::wasi::Host;
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, limits};
@@ -17,6 +18,7 @@ struct Inner {
     id: BlobId,
     ready: InstancePre<Host>,
     needs: Needs,
+    has_warm_up: bool,
     compiled_bytes: usize,
 }
 
@@ -141,6 +143,7 @@ impl Program {
             id,
             ready,
             needs,
+            has_warm_up: module.get_export(WARM_UP).is_some(),
             compiled_bytes,
         })))
     }
@@ -162,6 +165,10 @@ impl Program {
 
     pub(crate) fn needs(&self) -> Needs {
         self.0.needs
+    }
+
+    pub(crate) fn has_warm_up(&self) -> bool {
+        self.0.has_warm_up
     }
 
     pub(crate) fn ready(&self) -> &InstancePre<Host> {

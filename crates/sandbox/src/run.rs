@@ -1,15 +1,18 @@
 //! One execution: from a fresh store to the outcome.
 
+use crate::cache::MemoryCache;
+use crate::contents::Contents;
 use crate::deadline::{StopFlag, Watchdog, is_time_up};
 use crate::engine::LoadError;
 use crate::program::{Program, ProgramError};
-use crate::task::{Contents, Executed, Failure, Task};
+use crate::snapshot::{self, Snapshot};
+use crate::task::{Executed, Failure, Task};
 use crate::trap;
 use crate::wasi::{self, Host};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{Exit, Fuel};
 use std::time::{Duration, Instant};
-use wasmtime::{AsContextMut, Store, ThrownException, Trap, UpdateDeadline};
+use wasmtime::{AsContextMut, Instance, Store, ThrownException, Trap, UpdateDeadline};
 
 /// How far the engine's epoch may advance before a task checks its deadline again.
 const EPOCHS_BETWEEN_CHECKS: u64 = 1;
@@ -37,44 +40,142 @@ pub(crate) enum Termination {
     Host(String),
 }
 
-/// Runs `task` to its end on this thread.
-pub(crate) fn run(
-    program: &Program,
-    task: Task,
-    files: Contents,
-    watchdog: Option<&Watchdog>,
-    stop: &StopFlag,
+/// One task on this thread. If it has to run the warm-up first, both share the time limit.
+pub(crate) struct Run<'a> {
+    program: &'a Program,
+    files: &'a Contents,
+    watchdog: Option<&'a Watchdog>,
+    stop: &'a StopFlag,
+    begun: Instant,
+    /// The thread's processor time at the beginning.
+    started: Duration,
+}
+
+impl<'a> Run<'a> {
+    pub(crate) fn begin(
+        program: &'a Program,
+        files: &'a Contents,
+        watchdog: Option<&'a Watchdog>,
+        stop: &'a StopFlag,
+    ) -> Self {
+        Self {
+            program,
+            files,
+            watchdog,
+            stop,
+            begun: Instant::now(),
+            started: processor_time(),
+        }
+    }
+
+    /// Runs `task` to its end.
+    pub(crate) fn task(
+        &self,
+        task: Task,
+        snapshots: &MemoryCache<Snapshot>,
+    ) -> Result<Executed, Failure> {
+        if !self.program.has_warm_up() {
+            return self.start(task, None);
+        }
+        let key = snapshot::key(self.program.id(), &task);
+        // The warm-up runs outside the cache's lock: a task that waited there could not be stopped.
+        if let Ok(snapshot) = snapshots.get_or(key, || Err(())) {
+            return self.start(task, Some(&snapshot));
+        }
+        let mut store = self.store(snapshot::warm_up_task(&task), task.limits.fuel)?;
+        let taken = self.call(&mut store, &task.limits, |store, instance| {
+            Snapshot::take(store, instance, self.files)
+        })?;
+        match taken {
+            Ok(snapshot) => {
+                // A runner has only one slot for instances.
+                drop(store);
+                let snapshot = snapshots.get_or(key, || Ok::<_, Failure>(snapshot))?;
+                self.start(task, Some(&snapshot))
+            }
+            Err(end) => finish(store, Err(end), &task.limits, self.started),
+        }
+    }
+
+    fn start(&self, task: Task, snapshot: Option<&Snapshot>) -> Result<Executed, Failure> {
+        let limits = task.limits;
+        let mut store = self.store(task, snapshot.map_or(limits.fuel, Snapshot::fuel_left))?;
+        let result = self.call(&mut store, &limits, |store, instance| {
+            if let Some(snapshot) = snapshot {
+                snapshot.restore(store, instance, self.files)?;
+            }
+            instance
+                .get_typed_func::<(), ()>(&mut *store, "_start")?
+                .call(store, ())
+        })?;
+        finish(store, result, &limits, self.started)
+    }
+
+    fn store(&self, task: Task, fuel: Fuel) -> Result<Store<Host>, Failure> {
+        let limits = task.limits;
+        let mut host = Host::new(task, self.files, self.program.needs().memory)?;
+        check_memory(self.program, &limits, host.limiter().left())?;
+        let mut store = Store::new(self.program.ready().module().engine(), host);
+        store.limiter(|host| host.limiter());
+        store.set_fuel(fuel.0).map_err(host_fault)?;
+        Ok(store)
+    }
+
+    /// Calls `body` with a fresh instance, under the time limit. The inner result says how the
+    /// program ended.
+    fn call<T>(
+        &self,
+        store: &mut Store<Host>,
+        limits: &TaskLimits,
+        body: impl FnOnce(&mut Store<Host>, Instance) -> wasmtime::Result<T>,
+    ) -> Result<wasmtime::Result<T>, Failure> {
+        let Self { begun, started, .. } = *self;
+        let time_limit = Duration::from_millis(limits.wall_ms);
+        let first_check = begun.checked_add(time_limit);
+        let _watched = self
+            .watchdog
+            .zip(first_check)
+            .map(|(watchdog, first_check)| {
+                // Set the epoch deadline first, or a wake-up of the watchdog could be missed.
+                store.set_epoch_deadline(EPOCHS_BETWEEN_CHECKS);
+                let stop = self.stop.clone();
+                // The engine calls this on the thread of the task, whose processor time it reads.
+                store.epoch_deadline_callback(move |_| {
+                    let received = processor_time().saturating_sub(started);
+                    check_time(is_time_up(time_limit, begun.elapsed(), received), &stop)
+                });
+                watchdog.watch(first_check)
+            });
+        if self.stop.is_raised() {
+            return Err(Failure::Stopped);
+        }
+        let store = UnmapOnDrop(store);
+        let result =
+            instantiate(self.program, store.0).and_then(|instance| body(store.0, instance));
+        match store.0.data_mut().limiter().fault() {
+            Some(fault) => Err(Failure::Host(fault)),
+            None => Ok(result),
+        }
+    }
+}
+
+/// Keeps one task's files out of the next one's memory, even after a panic.
+struct UnmapOnDrop<'a>(&'a mut Store<Host>);
+
+impl Drop for UnmapOnDrop<'_> {
+    fn drop(&mut self) {
+        Host::unmap(self.0);
+    }
+}
+
+/// Makes the outcome of a program that has ended.
+fn finish(
+    mut store: Store<Host>,
+    result: wasmtime::Result<()>,
+    limits: &TaskLimits,
+    started: Duration,
 ) -> Result<Executed, Failure> {
-    let limits = task.limits;
     let limit = limits.fuel;
-    let time_limit = Duration::from_millis(limits.wall_ms);
-    let begun = Instant::now();
-    let started = processor_time();
-    let mut host = Host::new(task, &files)?;
-    check_memory(program, &limits, host.limiter().left())?;
-    let mut store = Store::new(program.ready().module().engine(), host);
-    store.limiter(|host| host.limiter());
-    store.set_fuel(limit.0).map_err(host_fault)?;
-    let first_check = begun.checked_add(time_limit);
-    let watched = watchdog.zip(first_check).map(|(watchdog, first_check)| {
-        // Set the epoch deadline before watching, or a wake-up of the watchdog could be missed.
-        store.set_epoch_deadline(EPOCHS_BETWEEN_CHECKS);
-        let stop = stop.clone();
-        // The engine calls this on the thread of the task, whose processor time it reads.
-        store.epoch_deadline_callback(move |_| {
-            let received = processor_time().saturating_sub(started);
-            check_time(is_time_up(time_limit, begun.elapsed(), received), &stop)
-        });
-        watchdog.watch(first_check)
-    });
-    if stop.is_raised() {
-        return Err(Failure::Stopped);
-    }
-    let result = start(program, &mut store);
-    drop(watched);
-    if let Some(fault) = store.data_mut().limiter().fault() {
-        return Err(Failure::Host(fault));
-    }
     let trap_line = result.as_ref().err().and_then(trap::describe);
     let exit = classify(result)?;
     // Memory that was granted since the last call into the host has not been charged yet.
@@ -147,8 +248,8 @@ fn check_memory(program: &Program, limits: &TaskLimits, left: u64) -> Result<(),
         .map_err(|_| LoadError::Program(ProgramError::Files { files, allowed }).into())
 }
 
-/// Instantiates the module, which runs its start function if there is one, and calls `_start`.
-fn start(program: &Program, store: &mut Store<Host>) -> wasmtime::Result<()> {
+/// Instantiates the module, which runs its start function if there is one.
+fn instantiate(program: &Program, store: &mut Store<Host>) -> wasmtime::Result<Instance> {
     let instance = program.ready().instantiate(&mut *store).map_err(|error| {
         // If the start function ran, the error is a trap or comes from the host. Only otherwise can
         // a refused memory be the reason.
@@ -161,9 +262,7 @@ fn start(program: &Program, store: &mut Store<Host>) -> wasmtime::Result<()> {
             .map_or(error, wasmtime::Error::from)
     })?;
     wasi::charge(store.as_context_mut(), 0)?;
-    instance
-        .get_typed_func::<(), ()>(&mut *store, "_start")?
-        .call(store, ())
+    Ok(instance)
 }
 
 fn check_time(is_up: bool, stop: &StopFlag) -> wasmtime::Result<UpdateDeadline> {

@@ -130,11 +130,13 @@ impl Sealed {
     ) -> Result<Self, SealedError> {
         let disk = config.cache_dir.as_deref().and_then(DiskCache::open);
         let disk = disk.map(Arc::new);
+        let trees = Arc::default();
         let group = |priority| {
             Group::start(
                 &config,
                 launch(&config, priority),
                 disk.clone(),
+                Arc::clone(&trees),
                 Arc::clone(&loader),
                 outputs.clone(),
             )
@@ -172,7 +174,7 @@ fn launch(config: &SealedConfig, priority: Priority) -> Launch {
         backend: config.backend,
         scarce_address_space: config.scarce_address_space,
         priority,
-        // The task, the trees held for other tasks, and everything else.
+        // The task, a snapshot that is too large for a file, and everything else.
         runner_bytes: config
             .memory
             .saturating_mul(2)

@@ -13,10 +13,11 @@ use crate::cache::Needs;
 use crate::limiter;
 use crate::program::ProgramError;
 use crate::proposal::{self, Proposal};
+use crate::snapshot::WARM_UP;
 use module_parser::{
     BinaryReaderError, BlockType, ConstExpr, CustomSectionReader, DataKind, DataSectionReader,
-    ElementItems, ElementKind, ElementSectionReader, ExternalKind, FunctionBody, KnownCustom,
-    MemorySectionReader, Name, Operator, Parser, Payload, TypeRef, TypeSectionReader,
+    ElementItems, ElementKind, ElementSectionReader, Export, ExternalKind, FunctionBody,
+    KnownCustom, MemorySectionReader, Name, Operator, Parser, Payload, TypeRef, TypeSectionReader,
 };
 use pocketmesh_types::limits::WASM_PAGE_BYTES;
 
@@ -119,6 +120,9 @@ struct Shape {
     functions: Vec<u32>,
     /// Whether the module exports a function without parameters and results under the right name.
     has_start: bool,
+    has_warm_up: bool,
+    exports_memory: bool,
+    has_start_section: bool,
     /// The initial number of elements of each table.
     tables: Vec<u64>,
     /// The initial size of the memory, in bytes.
@@ -153,12 +157,10 @@ impl Shape {
                 }
                 Payload::ExportSection(exports) => {
                     for export in exports {
-                        let export = export?;
-                        self.has_start |= export.name == START
-                            && export.kind == ExternalKind::Func
-                            && self.is_start(export.index);
+                        self.on_export(&export?)?;
                     }
                 }
+                Payload::StartSection { .. } => self.has_start_section = true,
                 Payload::TableSection(tables) => {
                     for table in tables {
                         let ty = table?.ty;
@@ -186,12 +188,34 @@ impl Shape {
             }
             STEPS.check(self.steps)?;
         }
+        // A start section would run a second time, before the memory is restored.
+        if self.has_warm_up && (!self.exports_memory || self.has_start_section) {
+            return Err(ProgramError::Invalid(format!(
+                "a program with `{WARM_UP}` must export `memory`, and have no start section"
+            )));
+        }
         if self.has_start {
             let memory = self.memory;
             Ok(Needs { memory })
         } else {
             Err(ProgramError::NoStart)
         }
+    }
+
+    fn on_export(&mut self, export: &Export<'_>) -> Result<(), ProgramError> {
+        let is_start = export.kind == ExternalKind::Func && self.is_start(export.index);
+        match export.name {
+            START => self.has_start |= is_start,
+            WARM_UP if is_start => self.has_warm_up = true,
+            WARM_UP => {
+                return Err(ProgramError::Invalid(format!(
+                    "`{WARM_UP}` must be a function without parameters and results"
+                )));
+            }
+            "memory" => self.exports_memory = export.kind == ExternalKind::Memory,
+            _ => {}
+        }
+        Ok(())
     }
 
     fn check_tables(&self) -> Result<(), ProgramError> {

@@ -66,16 +66,6 @@ impl Stdin {
     }
 }
 
-/// The contents of the files in a task's [`Tree`], in the tree's order. Clones share them.
-#[derive(Clone, Default)]
-pub struct Contents(pub Arc<[Arc<[u8]>]>);
-
-impl std::fmt::Debug for Contents {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Contents({} files)", self.0.len())
-    }
-}
-
 /// Bytes that a task wrote, wherever they are.
 pub trait Content {
     /// Their hash and length.

@@ -99,11 +99,15 @@ fn execute(calls: &[u8]) -> Executed {
         content: Output::of(path.as_bytes()),
     };
     let files = Tree::new(vec![file("d/y"), file("x")]).expect("two files");
-    let contents = files
-        .files()
-        .iter()
-        .map(|file| Arc::from(file.path.as_bytes()))
-        .collect();
+    let contents = Contents::on_heap(&files, &|id| {
+        let file = files.files().iter().find(|file| file.content.id == id);
+        Ok(file
+            .expect("a file of the tree")
+            .path
+            .clone()
+            .into_bytes()
+            .into())
+    });
     let task = Task {
         program: PROGRAM.id(),
         name: "program".into(),
@@ -121,7 +125,7 @@ fn execute(calls: &[u8]) -> Executed {
         epoch: UnixTime(1_700_000_000_000),
         seed: [7; 32],
     };
-    match ENGINE.run(&PROGRAM, task, Contents(contents)) {
+    match ENGINE.run(&PROGRAM, task, contents.expect("four bytes")) {
         Ok(executed) => executed,
         Err(failure @ (Failure::Host(_) | Failure::Panicked(_))) => {
             panic!("a program made the host fail: {failure}")

@@ -257,13 +257,13 @@ fn create(path: &Path) -> io::Result<File> {
 
 /// Opens a file without a name, which disappears when it is closed.
 #[cfg(any(target_os = "linux", target_os = "android"))]
-fn unnamed() -> io::Result<File> {
-    let flags = rustix::fs::MemfdFlags::CLOEXEC;
-    Ok(rustix::fs::memfd_create("compiled program", flags)?.into())
+pub(crate) fn unnamed() -> io::Result<File> {
+    let flags = rustix::fs::MemfdFlags::CLOEXEC | rustix::fs::MemfdFlags::ALLOW_SEALING;
+    Ok(rustix::fs::memfd_create("pocketmesh", flags)?.into())
 }
 
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
-fn unnamed() -> io::Result<File> {
+pub(crate) fn unnamed() -> io::Result<File> {
     static COUNT: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
     let number = COUNT.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
     let path = std::env::temp_dir().join(format!(

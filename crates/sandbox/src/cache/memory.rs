@@ -1,18 +1,18 @@
-//! Programs in memory: the most recently used ones, limited in number and bytes.
+//! Programs, files or snapshots in memory: the most recently used ones, limited in number and bytes.
 //!
-//! Each program is loaded only once, even if many tasks ask for it at the same time.
+//! Each item is loaded only once, even if many tasks ask for it at the same time.
 
 use pocketmesh_types::BlobId;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A program in a form that can be cached. Clones share it.
+/// Something that can be cached. Clones share it.
 pub(crate) trait Cacheable: Clone {
     /// How much it counts towards the limit, in bytes.
     fn bytes(&self) -> usize;
 }
 
-/// An LRU cache of programs.
-pub(crate) struct ProgramCache<T> {
+/// An LRU cache by hash.
+pub(crate) struct MemoryCache<T> {
     count_max: usize,
     bytes_max: usize,
     /// Most recently used last. There are a few dozen entries, so a linear search is cheaper than
@@ -26,11 +26,11 @@ struct Entry<T> {
     slot: Arc<Slot<T>>,
 }
 
-/// Locked by the thread that is loading the program. Others that want it wait for the lock.
+/// Locked by the thread that is loading the item. Others that want it wait for the lock.
 type Slot<T> = Mutex<Option<T>>;
 
-impl<T: Cacheable> ProgramCache<T> {
-    /// Room for `count_max` programs of `bytes_max` bytes together. One program always fits.
+impl<T: Cacheable> MemoryCache<T> {
+    /// Room for `count_max` items of `bytes_max` bytes together. One item always fits.
     pub(crate) fn new(count_max: usize, bytes_max: usize) -> Self {
         Self {
             count_max: count_max.max(1),
@@ -39,7 +39,7 @@ impl<T: Cacheable> ProgramCache<T> {
         }
     }
 
-    /// The program. Calls `load` if it is not in the cache.
+    /// The item. Calls `load` if it is not in the cache.
     pub(crate) fn get_or<E>(
         &self,
         id: BlobId,
@@ -47,21 +47,21 @@ impl<T: Cacheable> ProgramCache<T> {
     ) -> Result<T, E> {
         let slot = self.slot(id);
         let mut loaded = lock(&slot);
-        if let Some(program) = &*loaded {
-            return Ok(program.clone());
+        if let Some(item) = &*loaded {
+            return Ok(item.clone());
         }
         let result = load();
         match &result {
-            Ok(program) => {
-                *loaded = Some(program.clone());
-                self.set_size(id, program.bytes());
+            Ok(item) => {
+                *loaded = Some(item.clone());
+                self.set_size(id, item.bytes());
             }
             Err(_) => self.forget(id, &slot),
         }
         result
     }
 
-    /// The program, if it is in the cache and no other thread is loading it.
+    /// The item, if it is in the cache and no other thread is loading it.
     #[cfg(unix)]
     pub(crate) fn get(&self, id: BlobId) -> Option<T> {
         let held = lock(&self.entries).iter().any(|entry| entry.id == id);
@@ -70,13 +70,13 @@ impl<T: Cacheable> ProgramCache<T> {
         loaded.clone()
     }
 
-    /// Removes a program from the cache. Existing clones stay valid.
+    /// Removes an item from the cache. Existing clones stay valid.
     #[cfg(unix)]
     pub(crate) fn remove(&self, id: BlobId) {
         lock(&self.entries).retain(|entry| entry.id != id);
     }
 
-    /// The slot of a program, created if necessary and marked as the most recently used.
+    /// The slot of an item, created if necessary and marked as the most recently used.
     fn slot(&self, id: BlobId) -> Arc<Slot<T>> {
         let mut entries = lock(&self.entries);
         let entry = match entries.iter().position(|entry| entry.id == id) {

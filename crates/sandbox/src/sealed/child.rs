@@ -5,6 +5,7 @@
 //! created before the seals are applied, because it cannot be created afterwards.
 
 mod compiler;
+mod inbox;
 mod outbox;
 mod runner;
 

@@ -2,7 +2,7 @@
 //!
 //! A frame is a header, a head and a bulk. The header has one byte for the kind, then the lengths
 //! of head and bulk as two little-endian `u32`. The head contains the fields. The bulk is machine
-//! code, a file or output, and is copied as little as possible.
+//! code, input or output, and is copied as little as possible.
 //!
 //! A header alone never causes an allocation. The reader applies its own limit to both lengths
 //! first.

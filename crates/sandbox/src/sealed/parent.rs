@@ -13,6 +13,7 @@ mod runner_thread;
 mod task_clock;
 mod task_result;
 mod throttle;
+mod tree_files;
 mod waker;
 
 use compiler_thread::compile_programs;

@@ -19,7 +19,6 @@ pub(super) mod kind {
     pub(in crate::sealed) const COMPILE: u8 = 2;
     pub(in crate::sealed) const PROGRAM: u8 = 3;
     pub(in crate::sealed) const TREE: u8 = 4;
-    pub(in crate::sealed) const FILE: u8 = 5;
     pub(in crate::sealed) const FORGET: u8 = 6;
     pub(in crate::sealed) const TASK: u8 = 7;
     pub(in crate::sealed) const RUN: u8 = 8;
@@ -101,7 +100,8 @@ pub(super) fn encode_program(number: u64, id: BlobId, needs: Needs) -> Head {
         .u64(needs.memory)
 }
 
-/// The head of a tree. Its files follow in order, each as the bulk of a message of its own.
+/// The head of a tree. Its contents come with it as the descriptor of a file, unless they are
+/// empty.
 pub(super) fn encode_tree(number: u64, tree: &Tree) -> Head {
     Head::default().u64(number).text(&tree.to_text())
 }
@@ -172,7 +172,6 @@ pub(super) enum Request {
         number: u64,
         tree: Tree,
     },
-    File(Arc<[u8]>),
     Forget(u64),
     Task(Box<Assigned>),
     Run,
@@ -188,9 +187,6 @@ impl Request {
         from.read_exact(&mut header[1..])?;
         let header = Header::decode(header, BULK_BYTES_MAX).map_err(io::Error::other)?;
         let head = read_vec(from, header.head)?;
-        if header.kind == kind::FILE {
-            return Ok(Some(Self::File(read_shared(from, header.bulk)?)));
-        }
         let bulk = read_vec(from, header.bulk)?;
         Self::decode(header.kind, &head, bulk)
             .map(Some)
@@ -280,14 +276,6 @@ fn decode_task(mut fields: Fields<'_>, stdin: Vec<u8>) -> Result<Assigned, Malfo
 fn read_vec(from: &mut impl Read, len: usize) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; len];
     from.read_exact(&mut bytes)?;
-    Ok(bytes)
-}
-
-/// Reads bytes that will be shared, directly into their shared buffer.
-fn read_shared(from: &mut impl Read, len: usize) -> io::Result<Arc<[u8]>> {
-    let mut bytes: Arc<[u8]> = std::iter::repeat_n(0, len).collect();
-    let unshared = Arc::get_mut(&mut bytes).expect("there is only one reference yet");
-    from.read_exact(unshared)?;
     Ok(bytes)
 }
 

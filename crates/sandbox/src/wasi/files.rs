@@ -179,9 +179,8 @@ fn read(
     let content = host.files.nodes().content(file.ino)?;
     let mut from = start;
     for range in vectors.parts(total as usize) {
-        let into = &mut memory[range];
-        content.read(from, into);
-        from += into.len() as u64;
+        content.read(from, memory, range.clone(), &mut host.mappings);
+        from += range.len() as u64;
     }
     if at.is_none() {
         host.descriptors.file(fd, Errno::Spipe, Errno::Badf)?.at = from;

@@ -4,13 +4,15 @@ use super::descriptors::Descriptors;
 use super::random::GuestRng;
 use super::streams::{Input, Written as Streams};
 use super::tree::{Inputs, Nodes};
+use crate::contents::Contents;
 use crate::engine::LoadError;
 use crate::limiter::Limiter;
+use crate::mappings::Mappings;
 use crate::program::ProgramError;
-use crate::task::{Contents, Failure, Stdin, Task, Written};
+use crate::task::{Failure, Stdin, Task, Written};
 use pocketmesh_types::Fuel;
 use std::sync::Arc;
-use wasmtime::Memory;
+use wasmtime::{Instance, Memory, Store};
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
 
@@ -32,6 +34,7 @@ pub(crate) struct Host {
     pub(super) fuel_limit: Fuel,
     /// The program's memory, once it has been looked up.
     pub(super) memory: Option<Memory>,
+    pub(super) mappings: Mappings,
     pub(super) limiter: Limiter,
 }
 
@@ -50,8 +53,8 @@ impl Files {
 
 impl Host {
     /// Prepares the host for a task. `contents` are the files of its tree, which count towards the
-    /// memory limit from the start.
-    pub(crate) fn new(task: Task, contents: &Contents) -> Result<Self, Failure> {
+    /// memory limit from the start. `initial` is the size of the initial memory, in bytes.
+    pub(crate) fn new(task: Task, contents: &Contents, initial: u64) -> Result<Self, Failure> {
         let Stdin::Inline(stdin) = task.stdin else {
             return Err(Failure::Host(
                 "the task's standard input has not been loaded".into(),
@@ -89,12 +92,35 @@ impl Host {
             slept_ns: 0,
             fuel_limit: task.limits.fuel,
             memory: None,
+            mappings: Mappings::new(initial),
             limiter,
         })
     }
 
     pub(crate) fn limiter(&mut self) -> &mut Limiter {
         &mut self.limiter
+    }
+
+    pub(crate) fn mappings(&mut self) -> &mut Mappings {
+        &mut self.mappings
+    }
+
+    /// Looks the program's memory up, so that [`unmap`](Self::unmap) finds it.
+    pub(crate) fn memory_of(
+        store: &mut Store<Self>,
+        instance: Instance,
+    ) -> wasmtime::Result<Memory> {
+        let memory = instance.get_memory(&mut *store, "memory");
+        store.data_mut().memory = memory;
+        memory.ok_or_else(|| wasmtime::Error::msg("the program exports no memory"))
+    }
+
+    /// Removes all mappings from the memory of a program that has ended.
+    pub(crate) fn unmap(store: &mut Store<Self>) {
+        if let Some(memory) = store.data().memory {
+            let (bytes, host) = memory.data_and_store_mut(store);
+            host.mappings.clear(bytes);
+        }
     }
 
     /// The task's output, and whether its files fit the output limit. If they do not, none of them

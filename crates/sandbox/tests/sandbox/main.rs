@@ -11,6 +11,8 @@ mod floats;
 mod generated;
 mod guests;
 mod limits;
+mod memory;
+mod memory_vectors;
 mod pool;
 #[path = "../preview1/mod.rs"]
 mod preview1;

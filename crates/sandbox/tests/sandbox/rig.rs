@@ -120,24 +120,16 @@ pub fn with_files(files: &[(&str, &[u8])]) -> (Task, Contents) {
         content: Output::of(bytes),
     };
     let tree = Tree::new(files.iter().map(file).collect()).expect("a tree");
-    let bytes_of = |file: &File| {
-        files
-            .iter()
-            .find(|(path, _)| *path == file.path)
-            .expect("its bytes")
-            .1
-    };
-    let contents = tree
-        .files()
-        .iter()
-        .map(|file| Arc::from(bytes_of(file)))
-        .collect();
+    let contents = Contents::load(&tree, &|id| {
+        let found = files.iter().find(|(_, bytes)| BlobId::of(bytes) == id);
+        Ok(found.expect("its bytes").1.to_vec().into())
+    });
     (
         Task {
             files: Arc::new(tree),
             ..task()
         },
-        Contents(contents),
+        contents.expect("room for them"),
     )
 }
 

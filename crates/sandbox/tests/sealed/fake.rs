@@ -5,7 +5,9 @@
 
 use rustix::process::{Signal, getpid, kill_process};
 use std::io::{self, Read, Write};
-use std::process::{ChildStdin, Command, ExitCode, Stdio};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::process::{Command, ExitCode, Stdio};
 
 const HEADER: usize = 9;
 const COMPILE: u8 = 2;
@@ -51,13 +53,12 @@ fn relay(mode: &str, notes: Option<String>) -> io::Result<()> {
     }
     // The executor checks who its parent is.
     start[HEADER + 3..HEADER + 7].copy_from_slice(&std::process::id().to_le_bytes());
-    let mut executor = Command::new(std::env::current_exe()?);
-    let mut executor = executor
+    let (mut to, its_end) = UnixStream::pair()?;
+    let mut executor = Command::new(std::env::current_exe()?)
         .arg("executor")
-        .stdin(Stdio::piped())
+        .stdin(OwnedFd::from(its_end))
         .stdout(Stdio::piped())
         .spawn()?;
-    let mut to = executor.stdin.take().expect("a pipe");
     let mut from = executor.stdout.take().expect("a pipe");
     to.write_all(&start)?;
     std::thread::spawn(move || pass_on(&mut to, notes.as_deref()));
@@ -82,7 +83,7 @@ fn note(notes: Option<&str>, event: &[u8]) -> io::Result<()> {
     notes.write_all(event)
 }
 
-fn pass_on(to: &mut ChildStdin, notes: Option<&str>) -> io::Result<()> {
+fn pass_on(to: &mut UnixStream, notes: Option<&str>) -> io::Result<()> {
     loop {
         let frame = read_frame(&mut io::stdin().lock())?;
         if frame[0] == COMPILE {

@@ -184,11 +184,8 @@ pub fn an_executor_has_nothing_open_but_its_pipes() {
             .map(|name| name.to_string_lossy().into_owned())
             .collect();
         names.retain(|name| !name.contains("wasm-memory-image") && !name.ends_with("/pagemap"));
-        assert_eq!(names.len(), 3, "{names:?}");
-        assert!(
-            names.iter().all(|name| name.starts_with("pipe:")),
-            "{names:?}"
-        );
+        let kinds = names.iter().filter_map(|name| name.split(':').next());
+        assert!(kinds.eq(["socket", "pipe", "pipe"]), "{names:?}");
     });
 }
 

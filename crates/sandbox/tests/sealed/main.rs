@@ -12,6 +12,9 @@ mod fake;
 mod faults;
 mod idle;
 mod inside;
+mod memory;
+#[path = "../sandbox/memory_vectors.rs"]
+mod memory_vectors;
 mod programs;
 #[expect(
     dead_code,
@@ -49,6 +52,7 @@ fn test() -> ExitCode {
         programs::CLAIMS,
         faults::CLAIMS,
         inside::CLAIMS,
+        memory::CLAIMS,
         share::CLAIMS,
         idle::CLAIMS,
         #[cfg(target_os = "linux")]

@@ -7,14 +7,17 @@ use super::super::answer;
 use super::super::frame::Head;
 use super::super::request::{Assigned, Request};
 use super::Outbox;
+use super::inbox::Inbox;
 use crate::cache::Artifact;
+use crate::contents::{self, Contents};
 use crate::engine::Engine;
 use crate::executor::catch_panic;
 use crate::program::Program;
-use crate::task::{Contents, Executed, Failure};
+use crate::shared_bytes::SharedBytes;
+use crate::task::{Executed, Failure};
 use pocketmesh_types::Tree;
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, BufReader};
 use std::sync::Arc;
 
 /// The files of a tree, shared by all tasks that use it.
@@ -23,19 +26,12 @@ struct Files {
     contents: Contents,
 }
 
-/// A tree whose files are still arriving.
-struct Arriving {
-    number: u64,
-    tree: Tree,
-    contents: Vec<Arc<[u8]>>,
-}
-
 struct Runner<'a> {
     engine: &'a Engine,
     outbox: &'a Outbox,
     programs: BTreeMap<u64, Program>,
     trees: BTreeMap<u64, Files>,
-    arriving: Option<Arriving>,
+    inbox: BufReader<Inbox>,
     batch: Vec<Assigned>,
 }
 
@@ -48,11 +44,10 @@ pub(super) fn serve(engine: &Engine, outbox: &Outbox) -> io::Result<()> {
         outbox,
         programs,
         trees,
-        arriving: None,
+        inbox: BufReader::new(Inbox::of_stdin()),
         batch: Vec::new(),
     };
-    let mut from = io::stdin().lock();
-    while let Some(request) = Request::read(&mut from)? {
+    while let Some(request) = Request::read(&mut runner.inbox)? {
         runner.on_request(request)?;
     }
     Ok(())
@@ -75,25 +70,12 @@ impl Runner<'_> {
                 self.answer(held)
             }
             Request::Tree { number, tree } => {
-                self.arriving = Some(Arriving {
-                    number,
-                    tree,
-                    contents: Vec::new(),
-                });
-                self.finish_tree()
-            }
-            Request::File(bytes) => {
-                let arriving = self
-                    .arriving
-                    .as_mut()
-                    .ok_or_else(|| io::Error::other("a file of no tree"))?;
-                arriving.contents.push(bytes);
-                self.finish_tree()
+                let held = self.hold_tree(number, tree);
+                self.answer(held.map_err(|error| error.to_string()))
             }
             Request::Forget(number) => {
                 self.programs.remove(&number);
                 self.trees.remove(&number);
-                self.arriving.take_if(|arriving| arriving.number == number);
                 Ok(())
             }
             Request::Task(task) => {
@@ -107,25 +89,15 @@ impl Runner<'_> {
         }
     }
 
-    /// Stores the tree and acknowledges it once all of its files have arrived.
-    fn finish_tree(&mut self) -> io::Result<()> {
-        let complete =
-            |arriving: &mut Arriving| arriving.contents.len() == arriving.tree.files().len();
-        match self.arriving.take_if(complete) {
-            Some(Arriving {
-                number,
-                tree,
-                contents,
-            }) => {
-                let files = Files {
-                    tree: Arc::new(tree),
-                    contents: Contents(contents.into()),
-                };
-                self.trees.insert(number, files);
-                self.answer(Ok(()))
-            }
-            None => Ok(()),
-        }
+    fn hold_tree(&mut self, number: u64, tree: Tree) -> io::Result<()> {
+        let contents = match (self.inbox.get_mut().take_file(), contents::len(&tree)) {
+            (_, 0) => Contents::default(),
+            (Some(file), len) => Contents(SharedBytes::of_file(file, len)?),
+            (None, _) => return Err(io::Error::other("the files have not arrived")),
+        };
+        let tree = Arc::new(tree);
+        self.trees.insert(number, Files { tree, contents });
+        Ok(())
     }
 
     fn answer(&self, held: Result<(), String>) -> io::Result<()> {

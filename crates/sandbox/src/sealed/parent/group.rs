@@ -5,6 +5,7 @@ use super::launch::Launch;
 use super::program_store::ProgramStore;
 use super::queue::Shared;
 use super::task_clock::TaskClock;
+use super::tree_files::TreeFiles;
 use super::waker::Waker;
 use crate::cache::DiskCache;
 use crate::deadline::{PauseFlag, StopFlag};
@@ -29,6 +30,7 @@ impl Group {
         config: &SealedConfig,
         launch: Launch,
         disk: Option<Arc<DiskCache>>,
+        trees: Arc<TreeFiles>,
         loader: Loader,
         outputs: Option<OutputStore>,
     ) -> Result<Self, SealedError> {
@@ -40,6 +42,7 @@ impl Group {
         let programs = ProgramStore::new(launch, config.compile_time, disk);
         let shared = Arc::new(Shared::new(
             programs,
+            trees,
             loader,
             outputs,
             wakers,

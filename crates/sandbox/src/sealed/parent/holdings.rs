@@ -2,6 +2,7 @@
 //!
 //! The daemon decides what that is. A runner keeps what it receives and drops what it is told to.
 
+use super::tree_files::TreeFile;
 use crate::cache::Needs;
 use pocketmesh_types::{BlobId, Tree};
 use std::sync::Arc;
@@ -77,6 +78,12 @@ struct Program {
     batch_max: usize,
 }
 
+struct Files {
+    tree: Arc<Tree>,
+    /// Keeps the file open for other runners.
+    _shared: Option<Arc<TreeFile>>,
+}
+
 /// The numbers under which a runner holds a task's program and tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Handles {
@@ -89,7 +96,7 @@ pub(super) struct Handles {
 /// The programs and trees that a runner holds.
 pub(super) struct Holdings {
     programs: LruList<Program>,
-    trees: LruList<Arc<Tree>>,
+    trees: LruList<Files>,
     next: u64,
 }
 
@@ -111,7 +118,7 @@ impl Holdings {
     }
 
     pub(super) fn has_tree(&mut self, tree: &Arc<Tree>) -> bool {
-        self.trees.touch(|held| is_same(held, tree)).is_some()
+        self.trees.touch(|held| is_same(&held.tree, tree)).is_some()
     }
 
     /// Adds a program. Returns its number, and the numbers of those to forget.
@@ -132,13 +139,20 @@ impl Holdings {
     }
 
     /// Adds a tree. Returns its number, and the numbers of those to forget.
-    pub(super) fn add_tree(&mut self, tree: Arc<Tree>) -> (u64, Vec<u64>) {
+    pub(super) fn add_tree(
+        &mut self,
+        tree: Arc<Tree>,
+        shared: Option<Arc<TreeFile>>,
+    ) -> (u64, Vec<u64>) {
         self.next += 1;
         let bytes = tree.bytes();
         (
             self.next,
             self.trees.add(Item {
-                key: tree,
+                key: Files {
+                    tree,
+                    _shared: shared,
+                },
                 number: self.next,
                 bytes,
             }),
@@ -154,7 +168,7 @@ impl Holdings {
     /// The numbers of a task's program and tree, if the runner holds both.
     pub(super) fn handles(&self, program: BlobId, tree: &Arc<Tree>) -> Option<Handles> {
         let program = self.programs.find(|held| held.id == program)?;
-        let tree = self.trees.find(|held| is_same(held, tree))?.number;
+        let tree = self.trees.find(|held| is_same(&held.tree, tree))?.number;
         Some(Handles {
             program: program.number,
             tree,
@@ -209,14 +223,14 @@ mod tests {
         let a = tree("a", 40);
         let b = tree("b", 40);
         let c = tree("c", 40);
-        assert_eq!(held.add_tree(Arc::clone(&a)), (1, vec![]));
-        assert_eq!(held.add_tree(Arc::clone(&b)), (2, vec![]));
+        assert_eq!(held.add_tree(Arc::clone(&a), None), (1, vec![]));
+        assert_eq!(held.add_tree(Arc::clone(&b), None), (2, vec![]));
         assert!(held.has_tree(&a));
-        assert_eq!(held.add_tree(c), (3, vec![2]));
+        assert_eq!(held.add_tree(c, None), (3, vec![2]));
         assert!(held.has_tree(&tree("a", 40)), "equal trees count as one");
         assert!(!held.has_tree(&b));
         assert_eq!(
-            held.add_tree(tree("d", 400)),
+            held.add_tree(tree("d", 400), None),
             (4, vec![3, 1]),
             "the newest is held in any case"
         );
@@ -229,7 +243,7 @@ mod tests {
         let files = Arc::default();
         let (program, _) = held.add_program(id, Needs { memory: 7 }, 9);
         assert_eq!(held.handles(id, &files), None);
-        let (number, _) = held.add_tree(Arc::clone(&files));
+        let (number, _) = held.add_tree(Arc::clone(&files), None);
         assert_eq!(
             held.handles(id, &files),
             Some(Handles {
@@ -249,7 +263,7 @@ mod tests {
         let id = BlobId::of(b"p");
         let files = Arc::default();
         let (program, _) = held.add_program(id, Needs::default(), 9);
-        held.add_tree(Arc::clone(&files));
+        held.add_tree(Arc::clone(&files), None);
         let mut batch_max_after = |micros| {
             held.adjust_batches(program, Duration::from_micros(micros));
             held.handles(id, &files).map(|handles| handles.batch_max)

@@ -41,14 +41,11 @@ pub(in crate::sealed) struct Launch {
 }
 
 impl Launch {
-    /// A process with three pipes, no environment, and `/` as its directory.
+    /// A process with pipes for its output, no environment, and `/` as its directory.
     pub(super) fn command(&self) -> Command {
         let mut command = Command::new(&self.command);
         command.args(&self.args).env_clear().current_dir("/");
-        command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
 

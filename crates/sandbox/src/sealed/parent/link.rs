@@ -12,10 +12,14 @@ use crate::sealed::frame::{Fields, HEADER_BYTES, Head, Header, Malformed, Outgoi
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, ioctl_fionbio};
 use rustix::process::{Pid, Signal, kill_process};
-use std::io::{self, Read};
-use std::os::fd::{AsFd, BorrowedFd};
+use sendfd::SendWithFd as _;
+use std::fs::File;
+use std::io::{self, ErrorKind, Read, Write as _};
+use std::net::Shutdown;
+use std::os::fd::{AsFd, AsRawFd as _, BorrowedFd, OwnedFd};
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt as _;
-use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, ExitStatus};
+use std::process::{Child, ChildStderr, ChildStdout, ExitStatus};
 use std::time::{Duration, Instant};
 
 /// How much is read at a time.
@@ -205,10 +209,12 @@ pub(in crate::sealed) struct Link {
     clock: Option<ProcessClock>,
     /// The processor time that a throttle was charged for. `None` while there is no limit.
     charged: Option<Duration>,
-    stdin: ChildStdin,
+    /// A socket, because a pipe cannot carry descriptors.
+    stdin: UnixStream,
     stdout: ChildStdout,
     stderr: ChildStderr,
     outgoing: Outgoing,
+    attached: Option<File>,
     /// Bytes that have been received. Those before `used` have been processed.
     incoming: Vec<u8>,
     used: usize,
@@ -217,12 +223,13 @@ pub(in crate::sealed) struct Link {
 impl Link {
     /// Starts a child. It dies with the calling thread.
     pub(super) fn open(launch: &Launch) -> io::Result<Self> {
-        let mut child = launch.command().spawn()?;
-        let stdin = child.stdin.take();
+        let (stdin, childs_end) = UnixStream::pair()?;
+        stdin.shutdown(Shutdown::Read)?;
+        let mut child = launch.command().stdin(OwnedFd::from(childs_end)).spawn()?;
         let stdout = child.stdout.take();
         let stderr = child.stderr.take();
-        let (Some(stdin), Some(stdout), Some(stderr)) = (stdin, stdout, stderr) else {
-            unreachable!("the command asks for all three pipes");
+        let (Some(stdout), Some(stderr)) = (stdout, stderr) else {
+            unreachable!("the command asks for both pipes");
         };
         let link = Self {
             clock: ProcessClock::of(&child),
@@ -232,6 +239,7 @@ impl Link {
             stdout,
             stderr,
             outgoing: Outgoing::default(),
+            attached: None,
             incoming: Vec::new(),
             used: 0,
         };
@@ -284,6 +292,11 @@ impl Link {
         Ok(())
     }
 
+    /// Passes a file to the child, together with the next bytes that are written.
+    pub(super) fn attach(&mut self, file: Option<File>) {
+        self.attached = file;
+    }
+
     /// Writes all queued messages. If this fails, the child can no longer be used.
     pub(in crate::sealed) fn flush(&mut self, wait: &Wait<'_>) -> Result<(), LinkError> {
         let outgoing = std::mem::take(&mut self.outgoing.0);
@@ -296,13 +309,20 @@ impl Link {
 
     fn write(&mut self, mut bytes: &[u8], wait: &Wait<'_>) -> Result<(), LinkError> {
         while !bytes.is_empty() {
-            match rustix::io::write(&self.stdin, bytes) {
-                Ok(written) => bytes = &bytes[written..],
-                Err(Errno::AGAIN) => {
+            let written = match &self.attached {
+                Some(file) => self.stdin.send_with_fd(bytes, &[file.as_raw_fd()]),
+                None => self.stdin.write(bytes),
+            };
+            match written.map_err(|error| error.kind()) {
+                Ok(written) => {
+                    self.attached = None;
+                    bytes = &bytes[written..];
+                }
+                Err(ErrorKind::WouldBlock) => {
                     self.keep_to_share(wait)?;
                     wait.poll(self.stdin.as_fd(), PollFlags::OUT)?;
                 }
-                Err(Errno::INTR) => {}
+                Err(ErrorKind::Interrupted) => {}
                 Err(_) => return Err(LinkError::Died("it closed its input".into())),
             }
         }

@@ -9,8 +9,8 @@ use super::link::{Link, LinkError, Wait};
 use crate::LoadError;
 use crate::blob::Blob;
 use crate::cache::{
-    CacheKey, Cacheable, CompiledFile, CompiledFileWriter, DiskCache, Fingerprint, Needs,
-    ProgramCache,
+    CacheKey, Cacheable, CompiledFile, CompiledFileWriter, DiskCache, Fingerprint, MemoryCache,
+    Needs,
 };
 use crate::program::{self, ProgramError};
 use crate::sealed::answer::{self, Ready};
@@ -61,7 +61,7 @@ pub(in crate::sealed) struct Checked {
 pub(in crate::sealed) struct ProgramStore {
     launch: Launch,
     compile_time: Duration,
-    open_files: ProgramCache<Arc<CompiledFile>>,
+    open_files: MemoryCache<Arc<CompiledFile>>,
     disk: Option<Arc<DiskCache>>,
     /// Reported by the first child. Children with another one are rejected.
     fingerprint: OnceLock<Fingerprint>,
@@ -80,7 +80,7 @@ impl ProgramStore {
         Self {
             launch,
             compile_time,
-            open_files: ProgramCache::new(PROGRAMS_MAX, PROGRAM_BYTES_MAX),
+            open_files: MemoryCache::new(PROGRAMS_MAX, PROGRAM_BYTES_MAX),
             disk,
             fingerprint: OnceLock::new(),
             seal: OnceLock::new(),

@@ -11,6 +11,7 @@ use super::program_store::{Checked, ProgramStore};
 use super::runner_thread::Runner;
 use super::task_clock::TaskClock;
 use super::throttle::Throttle;
+use super::tree_files::TreeFiles;
 use super::waker::Waker;
 use crate::LoadError;
 use crate::deadline::{PauseFlag, StopFlag};
@@ -19,7 +20,7 @@ use crate::task::{Executed, Failure, OutputData, Task};
 use pocketmesh_types::BlobId;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 /// A task in the queue or in a batch, and the callback for its result.
@@ -142,6 +143,7 @@ pub(super) struct Uncompiled {
 /// waker.
 pub(in crate::sealed) struct Shared {
     pub(super) programs: ProgramStore,
+    pub(super) trees: Arc<TreeFiles>,
     pub(super) loader: Loader,
     pub(super) outputs: Option<OutputStore>,
     /// How much memory a runner may use for trees besides the one in use, in bytes.
@@ -186,6 +188,7 @@ impl Queue {
 impl Shared {
     pub(in crate::sealed) fn new(
         programs: ProgramStore,
+        trees: Arc<TreeFiles>,
         loader: Loader,
         outputs: Option<OutputStore>,
         wakers: Vec<Waker>,
@@ -194,6 +197,7 @@ impl Shared {
     ) -> Self {
         Self {
             programs,
+            trees,
             loader,
             outputs,
             tree_bytes,

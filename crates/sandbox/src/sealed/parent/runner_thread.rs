@@ -9,15 +9,14 @@ use super::holdings::{Handles, Holdings};
 use super::link::{Link, LinkError, Wait, WaitEnd, wait_for};
 use super::queue::{Entry, NextTask, Shared, Suspended};
 use super::task_result;
-use crate::LoadError;
 use crate::blob::Blob;
 use crate::cache::Needs;
 use crate::executor::catch_panic;
 use crate::sealed::answer;
-use crate::sealed::frame::{BULK_BYTES_MAX, Head};
+use crate::sealed::frame::Head;
 use crate::sealed::request;
 use crate::task::{Failure, Stdin, Task};
-use pocketmesh_types::Tree;
+use crate::{LoadError, ProgramError, input_bytes};
 use rustix::process::Signal;
 use std::io;
 use std::sync::Arc;
@@ -233,7 +232,7 @@ impl<'a> RunnerThread<'a> {
             .as_mut()
             .expect("a runner was started above if there was none");
         runner.send_program(shared, entry, &wait)?;
-        runner.send_tree(shared, &entry.task.files, &wait)?;
+        runner.send_tree(shared, &entry.task, &wait)?;
         let handles = runner
             .holdings
             .handles(entry.task.program, &entry.task.files);
@@ -489,59 +488,29 @@ impl Runner {
     fn send_tree(
         &mut self,
         shared: &Shared,
-        tree: &Arc<Tree>,
+        task: &Task,
         wait: &Wait<'_>,
     ) -> Result<(), SendError> {
+        let tree = &task.files;
         if self.holdings.has_tree(tree) {
             return Ok(());
         }
-        let (number, evicted) = self.holdings.add_tree(Arc::clone(tree));
-        self.forget(&evicted, wait)?;
-        self.link.push(
-            request::kind::TREE,
-            &request::encode_tree(number, tree),
-            &[],
-            wait,
-        )?;
-        for file in tree.files() {
-            let opened =
-                catch_panic(|| Ok((shared.loader)(file.content.id).map_err(LoadError::Read)?));
-            let blob = match opened {
-                Ok(blob)
-                    if blob.len() == file.content.len && blob.len() <= BULK_BYTES_MAX as u64 =>
-                {
-                    blob
-                }
-                Ok(_) => {
-                    return self.withdraw(
-                        number,
-                        LoadError::WrongBytes(file.content.id).into(),
-                        wait,
-                    );
-                }
-                Err(failure) => return self.withdraw(number, failure, wait),
-            };
-            self.link.push_from(
-                request::kind::FILE,
-                &Head::default(),
-                blob.len(),
-                blob,
-                wait,
-            )?;
+        // The daemon writes the file, so no limit of the runner bounds it.
+        let files = input_bytes(tree, &task.input_name, task.stdin.len());
+        let allowed = task.limits.memory;
+        if files > allowed {
+            return Err(Failure::Load(ProgramError::Files { files, allowed }.into()).into());
         }
+        let kept = shared.trees.share(tree);
+        let file = kept.clone().unwrap_or_default();
+        let open = || Ok(file.open(tree, &*shared.loader).map_err(LoadError::Read)?);
+        let file = (tree.bytes() > 0).then(|| catch_panic(open)).transpose()?;
+        let (number, evicted) = self.holdings.add_tree(Arc::clone(tree), kept);
+        self.forget(&evicted, wait)?;
+        let head = request::encode_tree(number, tree);
+        self.link.push(request::kind::TREE, &head, &[], wait)?;
+        self.link.attach(file);
         self.receive_acknowledgement(number, wait)
-    }
-
-    /// Withdraws an item that was not sent completely, or was refused.
-    fn withdraw(
-        &mut self,
-        number: u64,
-        failure: Failure,
-        wait: &Wait<'_>,
-    ) -> Result<(), SendError> {
-        self.holdings.remove(number);
-        self.forget(&[number], wait)?;
-        Err(SendError::Failed(failure))
     }
 
     fn forget(&mut self, numbers: &[u64], wait: &Wait<'_>) -> Result<(), LinkError> {
@@ -560,11 +529,9 @@ impl Runner {
             answer::kind::REFUSED => {
                 let why = answer::decode_refused(frame.fields());
                 let why = why.map_err(LinkError::from)?;
-                self.withdraw(
-                    number,
-                    Failure::Host(format!("the executor refused its program or files: {why}")),
-                    wait,
-                )
+                self.holdings.remove(number);
+                let why = format!("the executor refused its program or files: {why}");
+                Err(Failure::Host(why).into())
             }
             _ => Err(LinkError::Died("it sent an unexpected answer".into()).into()),
         }

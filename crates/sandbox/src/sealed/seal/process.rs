@@ -4,15 +4,13 @@
 use super::super::request::{Role, Start};
 use super::Seal;
 use crate::executor::Priority;
+use crate::shared_bytes::file::RUNNER_FILE_BYTES_MAX;
 use rustix::process::{DumpableBehavior, Resource, Rlimit, Signal};
 use rustix::thread::{CapabilitySet, CapabilitySets};
 
-/// Open files: the three pipes, the map of its own pages, and an image of initial memory for each
-/// program held.
+/// Open files: the standard streams, the map of its own pages, and one for each program, tree and
+/// snapshot held.
 const OPEN_FILES_MAX: u64 = 128;
-/// The largest file. An image of initial memory counts as a file, and is as large as that memory.
-/// No other file can be written to.
-const FILE_BYTES_MAX: u64 = 1 << 30;
 /// The scheduling policy that runs a thread only when no other wants to run.
 const SCHED_IDLE: libc::c_int = 5;
 const LOWEST_PRIORITY: i32 = 19;
@@ -81,7 +79,7 @@ fn limit_resources(start: &Start) -> bool {
     let limits = [
         (Resource::Core, 0),
         (Resource::Nofile, OPEN_FILES_MAX),
-        (Resource::Fsize, FILE_BYTES_MAX),
+        (Resource::Fsize, RUNNER_FILE_BYTES_MAX),
         (Resource::Data, start.data_bytes),
         (Resource::Memlock, 0),
         (Resource::Msgqueue, 0),

@@ -56,6 +56,8 @@ pub(super) fn filter() -> Result<(), Box<dyn std::error::Error>> {
     let mut rules: BTreeMap<i64, Vec<SeccompRule>> =
         ALLOWED.iter().map(|&call| (call, Vec::new())).collect();
     rules.insert(libc::SYS_ioctl, vec![argument(1, Is::Eq, PAGEMAP_SCAN)?]);
+    // The files of a tree arrive on standard input. Nothing can be sent back.
+    rules.insert(libc::SYS_recvmsg, vec![argument(0, Is::Eq, 0)?]);
     // Seals make an image of initial memory read-only.
     rules.insert(
         libc::SYS_fcntl,

@@ -2,7 +2,7 @@
 
 use super::node::{Content, Directory, Ino};
 use super::{IN, NODE_BYTES, Nodes};
-use crate::task::Contents;
+use crate::contents::Contents;
 use pocketmesh_types::tree::Tree;
 use std::sync::Arc;
 
@@ -24,19 +24,13 @@ impl Inputs {
         name: &str,
         stdin: &Arc<Vec<u8>>,
     ) -> Option<Self> {
-        let files = tree.files();
-        let given = &contents.0;
-        let alike = files
-            .iter()
-            .zip(&**given)
-            .all(|(file, bytes)| file.content.len == bytes.len() as u64);
         let named = (!name.is_empty()).then(|| (name.to_owned(), Arc::clone(stdin)));
         let inputs = Self {
             tree: Arc::clone(tree),
             contents: contents.clone(),
             named,
         };
-        (alike && files.len() == given.len()).then_some(inputs)
+        contents.fits(tree).then_some(inputs)
     }
 
     /// How much of the memory limit they take.
@@ -53,7 +47,12 @@ impl Inputs {
         // The directories that contain the previous file.
         let mut open: Vec<Ino> = Vec::new();
         let mut before = "";
-        for (file, bytes) in self.tree.files().iter().zip(&*self.contents.0) {
+        for (file, bytes) in self
+            .tree
+            .files()
+            .iter()
+            .zip(self.contents.files(&self.tree))
+        {
             if self.hides(&file.path) {
                 continue;
             }
@@ -70,7 +69,7 @@ impl Inputs {
                 nodes,
                 open.last().copied().unwrap_or(IN),
                 name,
-                Content::Input(Arc::clone(bytes)),
+                Content::Input(bytes),
             );
             before = &file.path;
         }

@@ -1,7 +1,10 @@
 //! Files and directories.
 
 use super::chunks::Chunks;
+use crate::mappings::Mappings;
+use crate::shared_bytes::SharedBytes;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// An inode number.
@@ -29,7 +32,7 @@ pub(in crate::wasi) enum Kind {
 #[derive(Debug)]
 pub(in crate::wasi) enum Content {
     /// A file of the task's tree. All running tasks of the job share it.
-    Input(Arc<[u8]>),
+    Input(SharedBytes),
     /// The task's input, which standard input shares.
     Stdin(Arc<Vec<u8>>),
     /// A file that the program writes.
@@ -100,16 +103,21 @@ impl Content {
         }
     }
 
-    /// Copies the bytes from `at` on. The range must lie within the file.
-    pub(in crate::wasi) fn read(&self, at: u64, into: &mut [u8]) {
-        let given: &[u8] = match self {
-            Self::Input(bytes) => bytes,
-            Self::Stdin(bytes) => bytes,
-            Self::Written(chunks) => return chunks.read(at, into),
-        };
-        if !into.is_empty() {
-            let start = usize::try_from(at).expect("a position within the file");
-            into.copy_from_slice(&given[start..start + into.len()]);
+    /// Fills a part of the program's memory with the bytes from `at` on. Unless the part is empty,
+    /// they must lie within the file.
+    pub(in crate::wasi) fn read(
+        &self,
+        at: u64,
+        memory: &mut [u8],
+        part: Range<usize>,
+        mappings: &mut Mappings,
+    ) {
+        let len = part.len();
+        match self {
+            _ if len == 0 => {}
+            Self::Input(bytes) => mappings.put(memory, part.start, &bytes.slice(at as usize, len)),
+            Self::Stdin(bytes) => memory[part].copy_from_slice(&bytes[at as usize..][..len]),
+            Self::Written(chunks) => chunks.read(at, &mut memory[part]),
         }
     }
 

@@ -1,0 +1,84 @@
+//! Runners share one file for a tree, map it, and cannot change it. specs/memory.md.
+
+use crate::Claim;
+use crate::memory_vectors::{OTHER, data, program, task, vectors};
+use crate::watch::{ROOM, computing, honest, next, start, submission, submit};
+use pocketmesh_sandbox::{Executor as _, Priority};
+use std::fs;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::PathBuf;
+use std::sync::mpsc::sync_channel;
+
+pub const CLAIMS: &[Claim] = &[
+    (
+        "the_vectors_hold_under_the_seals",
+        the_vectors_hold_under_the_seals,
+    ),
+    (
+        "runners_map_one_immutable_file",
+        runners_map_one_immutable_file,
+    ),
+];
+
+fn the_vectors_hold_under_the_seals() {
+    let data = data();
+    let vectors: Vec<_> = vectors().collect();
+    let mut blobs = vec![OTHER, &data];
+    blobs.extend(vectors.iter().map(|vector| &vector.wasm[..]));
+    let sealed = start(honest(1), &blobs);
+    let (done, ends) = sync_channel(ROOM);
+    for vector in vectors.iter().flat_map(|vector| [vector; 2]) {
+        let submission = submission(task(&vector.wasm, &data), Priority::Normal, &done);
+        sealed.submit(submission).expect("room in the queue");
+        vector.check(&next(&ends).expect(vector.name));
+    }
+}
+
+/// The files of this process that are large enough to hold the tree.
+fn tree_files() -> Vec<PathBuf> {
+    let open = fs::read_dir("/proc/self/fd").expect("/proc").flatten();
+    open.map(|entry| entry.path())
+        .filter(|path| {
+            path.read_link()
+                .is_ok_and(|name| name.ends_with("memfd:pocketmesh (deleted)"))
+        })
+        .filter(|path| path.metadata().is_ok_and(|file| file.len() > 1 << 20))
+        .collect()
+}
+
+fn runners_map_one_immutable_file() {
+    let data = data();
+    let wasm = program(
+        r#"(func (export "pocketmesh_warm_up") (call $grow) (call $read_all))
+        (func $f (result i64)
+            (drop (call $fd_read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)))
+            (loop (br_if 0 (i32.eqz (i32.load (i32.const 8)))))
+            (i64.const 0))"#,
+    );
+    let sealed = start(honest(1), &[&wasm, OTHER, &data]);
+    let (done, ends) = sync_channel(ROOM);
+    let mut task = task(&wasm, &data);
+    task.limits.fuel.0 = u64::MAX;
+    for priority in [Priority::Normal, Priority::Idle] {
+        sealed
+            .submit(submission(task.clone(), priority, &done))
+            .expect("room in the queue");
+        next(&ends).expect("an outcome");
+    }
+    let [path] = tree_files().try_into().expect("one file for both runners");
+    let file = fs::File::options().write(true).open(path).expect("a file");
+    assert!(file.write_at(b"x", 0).is_err() && file.set_len(0).is_err());
+
+    // Without input, the task never ends.
+    task.stdin = Vec::new().into();
+    submit(&sealed, task, &done);
+    let inode = format!(" {} ", file.metadata().expect("a file").ino());
+    // Only in a program's memory is the file mapped for writing.
+    let is_mapping = |line: &str| line.contains("rw-p") && line.contains(&inode);
+    match fs::read_to_string(format!("/proc/{}/maps", computing(&ends).pid)) {
+        Ok(maps) => assert!(maps.lines().any(is_mapping), "the file was copied"),
+        Err(_) => println!("skipped: only root may look at an undumpable process"),
+    }
+    drop((file, sealed));
+    assert!(tree_files().is_empty());
+}

@@ -72,16 +72,22 @@ generated:
 
 # Generated functions with floats, under lazy and eager canonicalisation: 2 ms for each.
 floats cases="1000000":
-    POCKETMESH_CASES="$1" cargo test --release --locked --workspace --test sandbox -- --ignored floats::further
+    POCKETMESH_CASES="$1" cargo test --release --locked --workspace --test sandbox -- --ignored --nocapture floats::further
 
-# What exact floats and fuel cost in processor time, with and without SIMD.
-floats-speed:
+# What exact floats and fuel cost. MODEL is model.safetensors of sentence-transformers/all-MiniLM-L6-v2.
+floats-speed model:
     rustup target add wasm32-unknown-unknown
     mkdir -p target/floats
     for simd in -simd128 +simd128; do \
         rustc --edition 2024 -O --crate-type cdylib --target wasm32-unknown-unknown -C target-feature=$simd \
             crates/sandbox/examples/floats/guest.rs -o target/floats/guest$simd.wasm; done
-    cargo run --release --locked --example floats -- target/floats/*.wasm
+    cargo run --release --locked --example floats -- "$1" target/floats/*.wasm
+
+# What a model of 98 MB costs each task.
+model-speed:
+    rustup target add wasm32-wasip1
+    rustc --edition 2024 -O --target wasm32-wasip1 crates/guests/examples/model.rs --out-dir target
+    cargo run --release --locked --example model -- target/model.wasm
 
 # One fuzz target for some seconds, or on the input in a file: crates/fuzz/README.md lists the targets.
 fuzz target *args:

@@ -1,6 +1,8 @@
 //! Float kernels as people write them, without regard to NaNs. `just floats-speed` compiles this
 //! file to WebAssembly, with and without SIMD. Each kernel returns a checksum.
 
+mod bert;
+
 use std::hint::black_box;
 
 /// Four rows of the Mandelbrot set, one point at a time.
@@ -22,20 +24,6 @@ pub extern "C" fn mandelbrot() -> f32 {
         }
     }
     total as f32
-}
-
-/// The feed-forward layers of a small transformer: 32 tokens, 384 and 1,536 features.
-#[unsafe(no_mangle)]
-pub extern "C" fn inference() -> f32 {
-    let weights = numbers(384 * 1536);
-    let mut tokens = numbers(32 * 384);
-    for _ in 0..3 {
-        for token in tokens.chunks_mut(black_box(384)) {
-            let hidden = layer(&weights, token, |x| x / (1.0 + (-1.702 * x).exp()));
-            add_scaled(token, 0.01, &layer(&weights, &hidden, |x| x));
-        }
-    }
-    tokens.iter().sum()
 }
 
 /// Gradient descent on a network with one hidden layer. Every step stores every weight.

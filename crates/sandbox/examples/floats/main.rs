@@ -5,8 +5,9 @@
 //! the crate has no profile without fuel.
 
 use pocketmesh_sandbox::processor_time;
+use pocketmesh_types::limits::WASM_PAGE_BYTES;
 use std::time::Duration;
-use wasmtime::{Config, Engine, Instance, Module, Result, Store};
+use wasmtime::{Config, Engine, Instance, Module, Result, Store, Val};
 
 const ROUNDS: usize = 9;
 
@@ -27,7 +28,9 @@ const ENGINES: [(&str, bool, Nans); 5] = [
 ];
 
 fn main() -> Result<()> {
-    for path in std::env::args().skip(1) {
+    let mut args = std::env::args().skip(1);
+    let model = std::fs::read(args.next().expect("the model's file, then modules"))?;
+    for path in args {
         let wasm = std::fs::read(&path)?;
         print!("{path}\n{:12}", "");
         let mut modules = Vec::new();
@@ -38,7 +41,7 @@ fn main() -> Result<()> {
         println!();
         for export in modules[0].exports() {
             if export.ty().func().is_some() {
-                measure(&modules, export.name())?;
+                measure(&modules, export.name(), &model)?;
             }
         }
     }
@@ -57,13 +60,13 @@ fn compile(wasm: &[u8], fuel: bool, nans: Nans) -> Result<Module> {
     }
 }
 
-fn measure(modules: &[Module], name: &str) -> Result<()> {
+fn measure(modules: &[Module], name: &str, model: &[u8]) -> Result<()> {
     let mut ratios = vec![Vec::new(); modules.len()];
     for _ in 0..ROUNDS {
-        let (expected, plain) = run(&modules[0], name)?;
+        let (expected, plain) = run(&modules[0], name, model)?;
         // The plain engine runs again, so its column shows the noise.
         for (module, ratios) in modules.iter().zip(&mut ratios) {
-            let (result, time) = run(module, name)?;
+            let (result, time) = run(module, name, model)?;
             assert_eq!(result, expected, "{name}");
             ratios.push(time.div_duration_f64(plain));
         }
@@ -77,13 +80,24 @@ fn measure(modules: &[Module], name: &str) -> Result<()> {
     Ok(())
 }
 
-fn run(module: &Module, name: &str) -> Result<(f32, Duration)> {
+fn run(module: &Module, name: &str, model: &[u8]) -> Result<(f32, Duration)> {
     let mut store = Store::new(module.engine(), ());
     if module.engine().get_consume_fuel() {
         store.set_fuel(u64::MAX)?;
     }
-    let kernel = Instance::new(&mut store, module, &[])?.get_typed_func(&mut store, name)?;
+    let instance = Instance::new(&mut store, module, &[])?;
+    let kernel = instance.get_func(&mut store, name).expect("an export");
+    let mut params = Vec::new();
+    // A kernel with parameters takes the address and the length of the model.
+    if kernel.ty(&store).params().len() > 0 {
+        let memory = instance.get_memory(&mut store, "memory").expect("a memory");
+        let at = memory.data_size(&store);
+        memory.grow(&mut store, (model.len() as u64).div_ceil(WASM_PAGE_BYTES))?;
+        memory.write(&mut store, at, model)?;
+        params.extend([Val::I32(at as i32), Val::I32(model.len() as i32)]);
+    }
+    let mut results = [Val::F32(0)];
     let start = processor_time();
-    let result = kernel.call(&mut store, ())?;
-    Ok((result, processor_time() - start))
+    kernel.call(&mut store, &params, &mut results)?;
+    Ok((results[0].unwrap_f32(), processor_time() - start))
 }

@@ -1,5 +1,5 @@
 //! Has the linker pack the table of relocations, which every command reads when it starts. It
-//! shrinks from 2 MB to some 20 kB.
+//! shrinks from 2 MB to some 40 kB.
 
 use std::{env, process::Command};
 

@@ -61,6 +61,11 @@ fn requesters_that_take_bids_or_slots_do_not_delay_others() {
 }
 
 #[test]
+fn most_small_jobs_need_no_auction() {
+    passes("standing", 1);
+}
+
+#[test]
 fn long_tasks_finish_on_busy_devices() {
     passes("loaded", 1);
 }

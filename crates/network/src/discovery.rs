@@ -30,7 +30,7 @@ const FAILURES_MAX: u32 = 6;
 /// Concurrent dials of discovered peers.
 pub(crate) const DIALLING_MAX: usize = 16;
 /// With fewer peers than this, we keep querying often.
-const FEW_PEERS: usize = 8;
+pub(crate) const FEW_PEERS: usize = 8;
 
 const RETRY_FIRST: Duration = Duration::from_secs(1);
 const RETRY_LAST: Duration = Duration::from_secs(300);

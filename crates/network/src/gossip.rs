@@ -17,15 +17,17 @@ use std::{
 
 /// Room for GossipSub's own fields around an offer.
 const ENVELOPE_BYTES_MAX: usize = 1 << 10;
-/// Peers outside the mesh hear of a message at the next heartbeat, so the interval is short.
-const HEARTBEAT: Duration = Duration::from_millis(300);
-/// A frugal peer wakes up this many times less often. Its messages and scores last that much
-/// longer.
-const FRUGAL_SLOWDOWN: u32 = 16;
-/// Heartbeats for which a message waits for its verdict: 6 s.
-const HISTORY: usize = 20;
-/// Heartbeats for which a message is advertised to peers outside the mesh: 1.5 s.
-const HISTORY_GOSSIPED: usize = 5;
+/// GossipSub's default. A heartbeat repairs the mesh, and advertises messages to peers that may
+/// have missed them. *Measured*: each costs three wake-ups.
+const HEARTBEAT: Duration = Duration::from_secs(1);
+/// The same for a frugal peer.
+const HEARTBEAT_FRUGAL: Duration = Duration::from_secs(5);
+/// Until its first heartbeat, a peer forwards only to neighbours that happen to have grafted it.
+const FIRST_HEARTBEAT: Duration = Duration::from_millis(300);
+/// Heartbeats for which a message waits for its verdict.
+const HISTORY: usize = 6;
+/// How often scores decay. They last for many minutes, so finer steps would only cost wake-ups.
+const DECAY_INTERVAL: Duration = Duration::from_secs(15);
 /// How long copies of a message are recognised as duplicates. Older copies do no harm: offers live
 /// ten minutes at most and expire by themselves.
 const SEEN_TIME: Duration = Duration::from_secs(120);
@@ -66,12 +68,10 @@ pub(crate) fn build(names: &Names, me: libp2p::PeerId, frugal: bool) -> Result<G
         max_subscribed_topics: TOPICS,
         max_subscriptions_per_request: TOPICS,
     };
-    let slowdown = if frugal { FRUGAL_SLOWDOWN } else { 1 };
-    let config = config(names, HEARTBEAT * slowdown)?;
+    let config = config(names, if frugal { HEARTBEAT_FRUGAL } else { HEARTBEAT })?;
     let mut gossip =
         Gossip::new_with_subscription_filter(MessageAuthenticity::Anonymous, config, filter)?;
-    let mut scores = scores(topics.iter().map(|topic| topic.hash()));
-    scores.decay_interval *= slowdown;
+    let scores = scores(topics.iter().map(|topic| topic.hash()));
     gossip.with_peer_score(scores, thresholds())?;
     for topic in &topics {
         gossip.subscribe(topic).map_err(|error| error.to_string())?;
@@ -83,11 +83,8 @@ fn config(names: &Names, heartbeat: Duration) -> Result<gossipsub::Config, Strin
     ConfigBuilder::default()
         .protocol_id_prefix(names.gossip())
         .heartbeat_interval(heartbeat)
-        // The default is five seconds. Until the first heartbeat a peer forwards only to neighbours
-        // that happen to have grafted it.
-        .heartbeat_initial_delay(HEARTBEAT)
+        .heartbeat_initial_delay(FIRST_HEARTBEAT)
         .history_length(HISTORY)
-        .history_gossip(HISTORY_GOSSIPED)
         .duplicate_cache_time(SEEN_TIME)
         .max_transmit_size(OFFER_BYTES_MAX + ENVELOPE_BYTES_MAX)
         .connection_handler_queue_len(QUEUE_PER_PEER)
@@ -110,10 +107,16 @@ fn scores(topics: impl Iterator<Item = TopicHash>) -> PeerScoreParams {
         ip_colocation_factor_weight: 0.0,
         behaviour_penalty_weight: -10.0,
         behaviour_penalty_threshold: 6.0,
-        behaviour_penalty_decay: gossipsub::score_parameter_decay(Duration::from_secs(3600)),
+        behaviour_penalty_decay: decay(Duration::from_secs(3600)),
+        decay_interval: DECAY_INTERVAL,
         retain_score: Duration::from_secs(600),
         ..PeerScoreParams::default()
     }
+}
+
+/// The factor for each [`DECAY_INTERVAL`] that leaves 1 % of a counter after `time`.
+fn decay(time: Duration) -> f64 {
+    gossipsub::score_parameter_decay_with_base(time, DECAY_INTERVAL, 0.01)
 }
 
 fn topic_scores() -> TopicScoreParams {
@@ -123,16 +126,14 @@ fn topic_scores() -> TopicScoreParams {
         time_in_mesh_quantum: Duration::from_secs(1),
         time_in_mesh_cap: 3600.0,
         first_message_deliveries_weight: 0.5,
-        first_message_deliveries_decay: gossipsub::score_parameter_decay(Duration::from_secs(600)),
+        first_message_deliveries_decay: decay(Duration::from_secs(600)),
         first_message_deliveries_cap: 100.0,
         mesh_message_deliveries_weight: 0.0,
         mesh_failure_penalty_weight: 0.0,
         // The penalty grows with the square: the fifth invalid message within an hour reaches the
         // graylist.
         invalid_message_deliveries_weight: -200.0,
-        invalid_message_deliveries_decay: gossipsub::score_parameter_decay(Duration::from_secs(
-            3600,
-        )),
+        invalid_message_deliveries_decay: decay(Duration::from_secs(3600)),
         ..TopicScoreParams::default()
     }
 }

@@ -19,7 +19,7 @@ use crate::{
     address::{self, Socket},
     behaviour::{Behaviour, BehaviourEvent},
     config::{Config, Rules},
-    discovery::{BootstrapPeer, Discovery},
+    discovery::{BootstrapPeer, Discovery, FEW_PEERS},
     event::{self, Event},
     gossip::Unsent,
     handle::{Command, Shared},
@@ -55,10 +55,10 @@ use tokio::{
 
 /// Interval of the timer while a connection, a search or a query is in progress.
 const TICK_BUSY: Duration = Duration::from_millis(100);
-/// Interval otherwise. Each tick wakes the processor up.
-const TICK_IDLE: Duration = Duration::from_secs(1);
-/// The same for a frugal peer.
-const TICK_FRUGAL: Duration = Duration::from_secs(5);
+/// Interval while a failed dial should soon be repeated: we have partners, or few neighbours.
+const TICK_ALERT: Duration = Duration::from_secs(1);
+/// Interval otherwise, and for a frugal peer. Each tick wakes the processor up.
+const TICK_IDLE: Duration = Duration::from_secs(5);
 /// The neighbours that a frugal peer chooses. Gossip needs six.
 const FRUGAL_NEIGHBOURS: usize = 8;
 /// Time that peers get at shutdown to receive their queued messages.
@@ -185,11 +185,6 @@ impl Driver {
     pub(crate) async fn run(mut self) {
         let events = self.events.clone();
         let meters = Arc::clone(&self.shared.meters);
-        let idle = if self.config.frugal {
-            TICK_FRUGAL
-        } else {
-            TICK_IDLE
-        };
         let mut tick = Box::pin(sleep(TICK_BUSY));
         let stop_reply = loop {
             tokio::select! {
@@ -211,12 +206,12 @@ impl Driver {
                 }
                 () = &mut tick => {
                     self.on_tick();
-                    tick.set(sleep(idle));
+                    tick.set(sleep(TICK_IDLE));
                 }
                 () = events.closed() => return,
             }
-            let soon = tokio::time::Instant::now() + TICK_BUSY;
-            if tick.deadline() > soon && self.is_busy() {
+            let soon = tokio::time::Instant::now() + self.tick_interval();
+            if tick.deadline() > soon {
                 tick.as_mut().reset(soon);
             }
         };
@@ -379,6 +374,17 @@ impl Driver {
             .take_due_query(now, self.connected_count(), self.config.frugal)
         {
             self.swarm.behaviour_mut().kademlia.refresh();
+        }
+    }
+
+    fn tick_interval(&self) -> Duration {
+        let is_alert = !self.partners.is_empty() || self.peers.len() < FEW_PEERS;
+        if self.is_busy() {
+            TICK_BUSY
+        } else if is_alert && !self.config.frugal {
+            TICK_ALERT
+        } else {
+            TICK_IDLE
         }
     }
 

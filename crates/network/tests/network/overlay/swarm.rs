@@ -23,8 +23,7 @@ use tokio::{
 
 /// Received messages that wait to be evaluated.
 const HEARD_MAX: usize = 4096;
-/// Heartbeats per peer after which its GossipSub mesh has the right size. The first comes after
-/// five seconds.
+/// Heartbeats per peer after which its GossipSub mesh has the right size.
 const BEATS: u64 = 4;
 /// How often we poll for conditions without an event.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

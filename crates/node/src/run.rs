@@ -36,9 +36,6 @@ use std::{
 /// The memory that sled may use as a cache.
 const INDEX_CACHE_BYTES: u64 = 16 << 20;
 
-/// How often a frugal device flushes its index. The journal restores what a crash loses. *Guess*.
-const INDEX_FLUSH_FRUGAL: Duration = Duration::from_secs(15);
-
 /// How long a start waits for another daemon to release the data folder, and how often it checks.
 const LOCK_PATIENCE: Duration = Duration::from_secs(2);
 const LOCK_POLL: Duration = Duration::from_millis(50);
@@ -99,7 +96,7 @@ pub async fn run(
     let seed = home.seed()?;
     let key = Key::from_seed(seed.bytes());
     let mut space = DiskMonitor::open(&home);
-    let index = open_index(&home, &lock, &mut space)?;
+    let index = open_index(&lock, &mut space)?;
     upgrade::migrate(&mut home, &index).map_err(RunError::Upgrade)?;
     let notes = blobs::notes::IndexNotes(index.tree(blobs::notes::TREE)?);
     let store =
@@ -271,13 +268,8 @@ fn addresses<'a>(texts: impl IntoIterator<Item = &'a String>) -> Result<Vec<Mult
 
 /// Opens the index. If the disk is too full for it, the daemon starts without an index. It
 /// restarts, and rebuilds the index, once there is space.
-fn open_index(home: &Home, lock: &FolderLock, space: &mut DiskMonitor) -> Result<Index, RunError> {
-    let flush_every = if home.config().frugal {
-        INDEX_FLUSH_FRUGAL
-    } else {
-        index::FLUSH_EVERY_DEFAULT
-    };
-    let (index, condition) = match Index::open_flushing(lock, INDEX_CACHE_BYTES, flush_every) {
+fn open_index(lock: &FolderLock, space: &mut DiskMonitor) -> Result<Index, RunError> {
+    let (index, condition) = match Index::open(lock, INDEX_CACHE_BYTES) {
         Err(error) if error.is_disk_full() || space.is_full() => {
             tracing::warn!(%error, "the daemon starts without its index");
             space.require_restart();

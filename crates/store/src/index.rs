@@ -6,9 +6,11 @@
 //! moved aside and replaced by an empty one, which the caller fills again. It never stops the
 //! daemon.
 
+mod flusher;
 mod tree;
 
 use crate::{FolderLock, atomic_file, reserve::is_disk_full};
+use flusher::Flusher;
 use std::{
     fs, io,
     panic::{AssertUnwindSafe, catch_unwind},
@@ -18,14 +20,13 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     thread,
-    time::Duration,
 };
 pub use tree::{Tree, UseError};
 
 /// The cache size for a phone. sled's own default is 1 GiB.
 pub const CACHE_BYTES_DEFAULT: u64 = 16 << 20;
-/// How often changes are written to disk: sled's own default.
-pub const FLUSH_EVERY_DEFAULT: Duration = Duration::from_millis(500);
+/// How often sled's own thread reclaims space, in milliseconds. Writes reclaim some too. *Guess*.
+const RECLAIM_EVERY_MS: u64 = 15_000;
 /// The name of the thread that opens sled. A damaged index may make it panic. We handle that, but
 /// Rust prints the panic first. To silence it, the binary's panic hook can check for this name.
 pub const OPENER_THREAD: &str = "index-open";
@@ -70,12 +71,13 @@ impl OpenError {
 }
 
 /// A sled database whose panics are caught.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 struct Guarded {
     /// `None` while it is being dropped, and if there is no index.
     db: Option<sled::Db>,
     /// Set after the first panic. sled's state may be inconsistent then, so we never call it again.
     broken: Arc<AtomicBool>,
+    flusher: Arc<Flusher>,
 }
 
 /// Why an attempt to open sled failed.
@@ -88,22 +90,13 @@ enum OpenFailure {
 impl Index {
     /// Opens the index of a folder. `cache_bytes` is the approximate size of its cache. Blocks.
     pub fn open(folder: &FolderLock, cache_bytes: u64) -> Result<(Self, Condition), OpenError> {
-        Self::open_flushing(folder, cache_bytes, FLUSH_EVERY_DEFAULT)
-    }
-
-    /// The same with another time between flushes. sled wakes for each, even without changes.
-    pub fn open_flushing(
-        folder: &FolderLock,
-        cache_bytes: u64,
-        every: Duration,
-    ) -> Result<(Self, Condition), OpenError> {
         let path = folder.path().join(FOLDER_NAME);
         let error = |source| OpenError {
             path: path.clone(),
             source,
         };
         let existed = path.try_exists().map_err(error)?;
-        match try_open(&path, cache_bytes, every) {
+        match try_open(&path, cache_bytes) {
             Ok(sled) => Ok((
                 Self { sled },
                 if existed {
@@ -120,7 +113,7 @@ impl Index {
                     reason,
                     "the index was damaged and starts empty"
                 );
-                match try_open(&path, cache_bytes, every) {
+                match try_open(&path, cache_bytes) {
                     Ok(sled) => Ok((Self { sled }, Condition::Rebuilt { reason })),
                     Err(OpenFailure::Environment(source)) => Err(error(source)),
                     Err(OpenFailure::Damaged(again)) => Err(error(io::Error::other(again))),
@@ -133,10 +126,7 @@ impl Index {
     /// [`UseError::Absent`], and writes are ignored. Everything can be rebuilt when there is room.
     pub fn absent() -> Self {
         Self {
-            sled: Guarded {
-                db: None,
-                broken: Arc::default(),
-            },
+            sled: Guarded::default(),
         }
     }
 
@@ -161,7 +151,9 @@ impl Index {
 
     /// Removes the tree `name` with everything in it.
     pub fn drop_tree(&self, name: &str) -> Result<(), UseError> {
-        self.sled.run(|db| db.drop_tree(name)).map(drop)
+        self.sled.run(|db| db.drop_tree(name))?;
+        self.sled.flusher.on_change();
+        Ok(())
     }
 
     /// Returns once all changes are on disk. Without this call they wait for the next flush.
@@ -172,6 +164,24 @@ impl Index {
 }
 
 impl Guarded {
+    /// Guards the database in the folder `path`, and starts its flusher.
+    fn new(db: sled::Db, path: &Path) -> io::Result<Self> {
+        let mut guarded = Self {
+            db: Some(db),
+            broken: Arc::default(),
+            flusher: Arc::default(),
+        };
+        let sled = guarded.clone();
+        // On Linux, sled's `flush` syncs neither the length of its file nor the drive's cache.
+        let file = fs::File::open(path.join("db"))?;
+        guarded.flusher = Arc::new(Flusher::start(move || {
+            if let Err(error) = sled.run(|db| db.flush().and_then(|_| Ok(file.sync_all()?))) {
+                tracing::warn!(%error, "failed to flush the index");
+            }
+        })?);
+        Ok(guarded)
+    }
+
     fn run<T>(&self, call: impl FnOnce(&sled::Db) -> sled::Result<T>) -> Result<T, UseError> {
         let db = self.db.as_ref().ok_or(UseError::Absent)?;
         self.guard(|| call(db))
@@ -202,20 +212,17 @@ fn drop_guarded<T>(value: T) {
     let _ = catch_unwind(AssertUnwindSafe(|| drop(value)));
 }
 
-fn try_open(path: &Path, cache_bytes: u64, flush_every: Duration) -> Result<Guarded, OpenFailure> {
+fn try_open(path: &Path, cache_bytes: u64) -> Result<Guarded, OpenFailure> {
     let config = sled::Config::new()
         .path(path)
         .cache_capacity(cache_bytes)
-        .flush_every_ms(u64::try_from(flush_every.as_millis()).ok());
+        .flush_every_ms(Some(RECLAIM_EVERY_MS));
     let opener = thread::Builder::new().name(OPENER_THREAD.into());
     let opener = opener
         .spawn(move || config.open().and_then(read_all))
         .map_err(OpenFailure::Environment)?;
     match opener.join() {
-        Ok(Ok(db)) => Ok(Guarded {
-            db: Some(db),
-            broken: Arc::default(),
-        }),
+        Ok(Ok(db)) => Guarded::new(db, path).map_err(OpenFailure::Environment),
         Ok(Err(error)) => Err(classify(error)),
         Err(panic) => Err(OpenFailure::Damaged(panic_text(&*panic))),
     }

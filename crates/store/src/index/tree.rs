@@ -36,11 +36,11 @@ impl Tree {
 
     /// Sets the value of `key`. It is on disk within half a second, or after a flush.
     pub fn put(&self, key: &[u8], value: &[u8]) -> Result<(), UseError> {
-        self.change(|tree| tree.insert(key, value))
+        self.change(|tree| Ok(tree.insert(key, value)?.is_none_or(|old| old != value)))
     }
 
     pub fn remove(&self, key: &[u8]) -> Result<(), UseError> {
-        self.change(|tree| tree.remove(key))
+        self.change(|tree| Ok(tree.remove(key)?.is_some()))
     }
 
     /// All pairs whose key begins with `prefix`, sorted by key. Reads lazily, and ends after an
@@ -67,15 +67,17 @@ impl Tree {
 
     /// Removes all pairs.
     pub fn clear(&self) -> Result<(), UseError> {
-        self.change(sled::Tree::clear)
+        self.change(|tree| tree.clear().map(|()| true))
     }
 
-    /// Changes the tree. Without an index this does nothing.
-    fn change<T>(&self, call: impl FnOnce(&sled::Tree) -> sled::Result<T>) -> Result<(), UseError> {
+    /// Runs `call`, which returns whether it changed the tree. Without an index this does nothing.
+    fn change(&self, call: impl FnOnce(&sled::Tree) -> sled::Result<bool>) -> Result<(), UseError> {
         match self.run(call) {
-            Ok(_) | Err(UseError::Absent) => Ok(()),
-            Err(error) => Err(error),
+            Ok(true) => self.sled.flusher.on_change(),
+            Ok(false) | Err(UseError::Absent) => {}
+            Err(error) => return Err(error),
         }
+        Ok(())
     }
 
     fn run<T>(&self, call: impl FnOnce(&sled::Tree) -> sled::Result<T>) -> Result<T, UseError> {

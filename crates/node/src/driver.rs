@@ -575,6 +575,8 @@ async fn next_of(events: &mut Option<journal::Events>) -> Option<journal::Event>
 
 async fn sleep_until(deadline: Option<tokio::time::Instant>) {
     match deadline {
+        // tokio would round this up to its next millisecond, which delays every bid.
+        Some(at) if at <= tokio::time::Instant::now() => {}
         Some(at) => tokio::time::sleep_until(at).await,
         None => std::future::pending().await,
     }

@@ -15,7 +15,7 @@ pub use child::Child;
 use crate::cli::Cheats;
 use crate::exit::Error;
 use crate::quantity;
-use child::Role;
+use child::{Role, Setup};
 use futures::future::{join_all, try_join_all};
 use pocketmesh_api::Peer;
 use pocketmesh_node::sabotage::Sabotage;
@@ -41,7 +41,7 @@ pub struct Plan {
     /// How each peer cheats; `None` for an honest one.
     roles: Vec<Option<Sabotage>>,
     dir: Option<PathBuf>,
-    settings: Vec<(&'static str, String)>,
+    setup: Setup,
 }
 
 impl Plan {
@@ -79,13 +79,25 @@ impl Plan {
                 .chain((0..saboteurs).map(|at| Some(kind(at))))
                 .collect(),
             dir,
-            settings: Vec::new(),
+            setup: Setup::default(),
         })
     }
 
     /// Changes a setting of all peers, as `config set` does.
     pub fn with_setting(mut self, key: &'static str, value: impl ToString) -> Self {
-        self.settings.push((key, value.to_string()));
+        self.setup.settings.push((key, value.to_string()));
+        self
+    }
+
+    /// Selects what all peers log, as `RUST_LOG` does.
+    pub fn with_log(mut self, filter: &'static str) -> Self {
+        self.setup.log_filter = Some(filter);
+        self
+    }
+
+    /// Lets all peers listen for QUIC as well as TCP.
+    pub fn with_quic(mut self) -> Self {
+        self.setup.has_quic = true;
         self
     }
 }
@@ -135,7 +147,7 @@ impl Mesh {
     /// Starts the first peer, then all others at once. Returns when all of them listen.
     pub async fn start(plan: Plan) -> Result<Self, Error> {
         let folder = Folder::new(plan.dir)?;
-        let first = Child::start(folder.path(), 0, Role::default(), &plan.settings).await?;
+        let first = Child::start(folder.path(), 0, Role::default(), &plan.setup).await?;
         let others = plan
             .roles
             .into_iter()
@@ -149,7 +161,7 @@ impl Mesh {
                         bootstrap: Some(first.address.clone()),
                         sabotage,
                     },
-                    &plan.settings,
+                    &plan.setup,
                 )
             });
         let mut peers = try_join_all(others).await?;

@@ -19,7 +19,9 @@ pub fn policies(work: Work) -> &'static [Policy] {
         Work::Latency => &[Policy::Audits, Policy::Local],
         Work::Primes => &[TWICE, Policy::Audits, Policy::Local],
         Work::Mandel | Work::MandelScalar | Work::Data | Work::Failure | Work::Stall => &[TWICE],
-        Work::PrimesFine | Work::Liar | Work::Growth => &[Policy::Audits],
+        Work::PrimesFine | Work::Liar | Work::Growth | Work::Auction | Work::Idle => {
+            &[Policy::Audits]
+        }
     }
 }
 
@@ -35,6 +37,8 @@ fn figures(work: Work) -> &'static [&'static str] {
         Work::Failure | Work::Stall => &["ratio", "job_ratio"],
         Work::Liar => &["wrong", "executions_per_task"],
         Work::Growth => &["rss_MiB", "disk_MB", "write_ratio", "rate_ratio"],
+        Work::Auction => &["heard_ms", "lease_ms", "standing_ms"],
+        Work::Idle => &["rss_MiB", "cpu_percent", "wake_ups_per_s", "MB_per_h"],
     }
 }
 
@@ -47,7 +51,9 @@ pub async fn run_script(
     sizes: Sizes,
 ) -> Result<Value> {
     let name = match work {
-        Work::Stall | Work::Liar | Work::Growth => return Ok(Value::Null),
+        Work::Stall | Work::Liar | Work::Growth | Work::Auction | Work::Idle => {
+            return Ok(Value::Null);
+        }
         Work::MandelScalar => Work::Mandel.to_string(),
         _ => work.to_string(),
     };

@@ -1,17 +1,20 @@
 //! The benchmarks behind `pocketmesh bench`. README.md describes the works and their figures.
 //!
 //! This crate sees a mesh from outside, as a user does: it starts `pocketmesh run`, and reads the
-//! result folder and `/proc`. It imports none of our crates, so it cannot turn off any check.
+//! result folder, logs and `/proc`. It imports none of our crates, so it cannot turn off any check.
 
 pub mod compare;
+pub mod idle;
 mod job;
 mod kernels;
 mod measure;
 mod meter;
+mod timeline;
 mod work;
 
 pub use job::References;
 pub use measure::Bench;
+pub use timeline::LOG_FILTER;
 pub use work::{Policy, Sizes, Work};
 
 /// The middle of sorted values, or `None` if there are none.

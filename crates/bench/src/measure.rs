@@ -2,7 +2,8 @@
 
 use crate::job::{DATA_BYTES, Program, References};
 use crate::meter::{self, Meter, Usage};
-use crate::{Policy, Sizes, Work, median};
+use crate::timeline::{Span, Timeline};
+use crate::{Policy, Sizes, Work, idle, median};
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, getpid, kill_process, set_child_subreaper};
 use serde::Deserialize;
@@ -24,6 +25,8 @@ const PRIMES_FINE: Program = Program::Primes(140_000 / SCALE);
 const FAULT_AT: f64 = 0.4;
 /// A job that takes longer hangs. Measured: the longest takes four minutes on two cores.
 const JOB_WITHIN: Duration = Duration::from_secs(30 * 60);
+/// The pause after a job for each worker, in which its payments end. Guess.
+const PAUSE_PER_WORKER: Duration = Duration::from_millis(10);
 /// The name of the result folder.
 const RESULT: &str = "result";
 
@@ -34,7 +37,7 @@ const RESULT: &str = "result";
 pub struct Bench<'a> {
     /// The `pocketmesh` binary.
     pub binary: &'a Path,
-    /// A folder for programs, inputs and results.
+    /// The folder of all data folders. Programs, inputs and results go there too.
     pub scratch: &'a Path,
     pub requester_dir: &'a Path,
     pub requester_pid: u32,
@@ -77,7 +80,8 @@ impl Bench<'_> {
         set_child_subreaper(Some(getpid()))?;
         let (program, tasks) = match work {
             Work::Noop | Work::Growth => (Program::Noop, sizes.noop),
-            Work::Latency => (Program::Noop, sizes.latency),
+            Work::Idle => return self.idle(sizes.idle).await,
+            Work::Latency | Work::Auction => (Program::Noop, sizes.latency),
             Work::Primes | Work::Failure | Work::Stall => (PRIMES, sizes.cpu),
             Work::PrimesFine | Work::Liar => (PRIMES_FINE, sizes.cpu * SCALE),
             Work::Mandel => (Program::Mandel, sizes.cpu),
@@ -90,6 +94,7 @@ impl Bench<'_> {
         }
         let mut figures = match work {
             Work::Latency => self.latency(tasks).await?,
+            Work::Auction => self.auction(tasks).await?,
             Work::Failure => self.disturb(tasks, Signal::KILL).await?,
             Work::Stall => self.disturb(tasks, Signal::STOP).await?,
             Work::Growth => self.growth(tasks).await?,
@@ -139,6 +144,43 @@ impl Bench<'_> {
         figures["p99_ms"] = printed_ms[printed_ms.len() * 99 / 100].into();
         figures["folder_p50_ms"] = median(&folder_ms).into();
         Ok(figures)
+    }
+
+    async fn idle(&self, time: Duration) -> Result<Value> {
+        let pids = [&[self.requester_pid], self.worker_pids].concat();
+        let mut figures = idle::measure(&pids, "lo", time).await?;
+        figures["workers"] = self.worker_pids.len().into();
+        figures["right"] = true.into();
+        Ok(figures)
+    }
+
+    async fn auction(&mut self, jobs: u32) -> Result<Value> {
+        let workers = self.worker_pids.len();
+        let meter = Meter::start()?;
+        // A job with replicas never gets a standing lease. With a task for each worker, its auction
+        // waits for all of them.
+        self.policy = Policy::Replicas(2);
+        let (auctions, auctions_right) = self.one_by_one(jobs, workers as u32).await?;
+        self.policy = Policy::Audits;
+        let (repeats, repeats_right) = self.one_by_one(jobs, 1).await?;
+        let mut figures = Timeline::read(self.scratch)?.figures(workers, &auctions, &repeats);
+        figures["others_cores"] = meter.stop()?.others_cores.into();
+        figures["right"] = (auctions_right && repeats_right).into();
+        Ok(figures)
+    }
+
+    /// Runs jobs of no-ops. Returns when each ran, and whether all outputs were right.
+    async fn one_by_one(&mut self, jobs: u32, tasks: u32) -> Result<(Vec<Span>, bool)> {
+        let mut spans = Vec::new();
+        let mut right = true;
+        for _ in 0..jobs {
+            let start = UNIX_EPOCH.elapsed()?;
+            let output = finish(self.command(Program::Noop, 0..tasks, &[])?).await?;
+            right &= output == self.references.get(Program::Noop, tasks)?.output;
+            tokio::time::sleep(PAUSE_PER_WORKER * self.worker_pids.len() as u32).await;
+            spans.push(start..UNIX_EPOCH.elapsed()?);
+        }
+        Ok((spans, right))
     }
 
     async fn disturb(&mut self, tasks: u32, signal: Signal) -> Result<Value> {

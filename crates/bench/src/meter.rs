@@ -73,9 +73,13 @@ impl Process {
 
 /// The processor time of this process, without its running children.
 pub fn own_cpu_s() -> Result<f64> {
-    Ok(Process::read(std::process::id())
-        .context("cannot read /proc/self/stat")?
-        .cpu_s)
+    cpu_s(std::process::id())
+}
+
+/// The same for any process.
+pub fn cpu_s(pid: u32) -> Result<f64> {
+    let process = Process::read(pid).with_context(|| format!("cannot read /proc/{pid}/stat"))?;
+    Ok(process.cpu_s)
 }
 
 fn tree_cpu_s() -> Result<f64> {
@@ -108,12 +112,14 @@ fn seconds(ticks: &[&str]) -> f64 {
 
 /// The most resident memory that a process has ever had.
 pub fn peak_rss_mib(pid: u32) -> Result<f64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let mut words = status
-        .split_whitespace()
-        .skip_while(|&word| word != "VmHWM:");
-    let kib: f64 = words.nth(1).context("the daemon has ended")?.parse()?;
-    Ok(kib / 1024.0)
+    Ok(status_field(format!("/proc/{pid}"), "VmHWM:")? / 1024.0)
+}
+
+/// The number after `label` in the status of the process or thread with this folder in `/proc`.
+pub fn status_field(folder: impl AsRef<Path>, label: &str) -> Result<f64> {
+    let status = fs::read_to_string(folder.as_ref().join("status"))?;
+    let mut words = status.split_whitespace().skip_while(|&word| word != label);
+    Ok(words.nth(1).context("the daemon has ended")?.parse()?)
 }
 
 /// The space that a file or folder takes on disk. Files that vanish meanwhile count as empty.

@@ -4,6 +4,7 @@ use serde::de::{IntoDeserializer, value};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 /// One experiment, which needs a fresh mesh.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,13 +32,19 @@ pub enum Work {
     Liar,
     /// `Noop`, and then a job a hundred times as large.
     Growth,
+    /// The way from an offer to a lease, when every worker bids.
+    Auction,
+    /// No job at all.
+    Idle,
 }
 
 impl Work {
-    /// How many workers to start. A work with a faulty worker needs others that replace it.
+    /// How many workers to start. A work with a faulty worker needs others that replace it, and a
+    /// peer with fewer than eight neighbours is not idle: it looks for more.
     pub fn workers(self, wanted: u16) -> u16 {
         match self {
             Self::Failure | Self::Stall | Self::Liar => wanted.max(4),
+            Self::Idle => wanted.max(8),
             _ => wanted,
         }
     }
@@ -70,6 +77,8 @@ pub struct Sizes {
     /// Of `primes` and `mandel`; at most 200, which is the whole picture.
     pub cpu: u32,
     pub data: u32,
+    /// How long `idle` watches.
+    pub idle: Duration,
 }
 
 /// Who runs the tasks, and how the requester verifies them.

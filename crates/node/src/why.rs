@@ -8,6 +8,7 @@ pub mod earning;
 pub mod grid;
 pub mod probes;
 pub mod seats;
+mod timeline;
 
 use pocketmesh_protocol::Peer;
 use pocketmesh_types::PeerId;
@@ -24,6 +25,7 @@ pub struct Observer {
 impl Observer {
     /// `peer` sends a message.
     pub fn on_sent(&mut self, peer: &Peer, to: PeerId, message: &Message) {
+        timeline::on_sent(message);
         self.auctions.on_message(peer.me(), to, message);
         if let Message::Assign(assign) = message
             && let Some(job) = peer.jobs().of_lease(&assign.lease)

@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand, value_parser};
 use pocketmesh_bench::{Sizes, Work};
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// `bench`
 #[derive(Debug, Args)]
@@ -50,22 +51,24 @@ pub struct Compare {
 /// What a benchmark runs.
 #[derive(Debug, Args)]
 pub struct Load {
-    /// What to measure; there are also primes-fine, mandel-scalar, stall, liar and growth
+    /// What to measure; there are also primes-fine, mandel-scalar, stall, liar, growth, auction
+    /// and idle
     #[arg(
         long,
         value_delimiter = ',',
         default_value = "noop,latency,primes,mandel,data,failure"
     )]
     pub works: Vec<Work>,
-    /// The number of workers, with one core each; failure, stall and liar start at least 4
+    /// The number of workers, with one core each; failure, stall and liar start at least 4, and
+    /// idle 8
     #[arg(long, value_name = "N", default_value_t = 2,
-        value_parser = value_parser!(u16).range(2..=32))]
+        value_parser = value_parser!(u16).range(2..=64))]
     pub workers: u16,
     /// The tasks of noop; growth has 100 times as many
     #[arg(long, value_name = "N", default_value_t = 10_000,
         value_parser = value_parser!(u32).range(1..=100_000))]
     tasks: u32,
-    /// The jobs of latency, without and with a result folder; the mesh takes 60 jobs a minute
+    /// The jobs in each half of latency and of auction; the mesh takes 60 jobs a minute
     #[arg(long, value_name = "N", default_value_t = 25,
         value_parser = value_parser!(u32).range(1..=10_000))]
     latency_tasks: u32,
@@ -77,6 +80,10 @@ pub struct Load {
     #[arg(long, value_name = "N", default_value_t = 64,
         value_parser = value_parser!(u32).range(1..=256))]
     data_tasks: u32,
+    /// How long idle watches, after a quarter of that time for joining
+    #[arg(long, value_name = "SECONDS", default_value_t = 600,
+        value_parser = value_parser!(u64).range(1..=86_400))]
+    idle_seconds: u64,
 }
 
 impl Load {
@@ -87,6 +94,7 @@ impl Load {
             latency: self.latency_tasks,
             cpu: self.cpu_tasks,
             data: self.data_tasks,
+            idle: Duration::from_secs(self.idle_seconds),
         }
     }
 }

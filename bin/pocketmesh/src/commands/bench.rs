@@ -8,7 +8,7 @@ use crate::mesh::{Child, Mesh, Plan};
 use crate::table::Table;
 use crate::{output, wait};
 use pocketmesh_bench::compare::{Row, Series, policies, run_script};
-use pocketmesh_bench::{Bench, Policy, References, Work};
+use pocketmesh_bench::{Bench, LOG_FILTER, Policy, References, Work};
 use serde_json::{Value, json};
 
 /// Runs a benchmark or a comparison. An interruption stops the daemons and removes their folders.
@@ -106,6 +106,12 @@ async fn measure(
     let plan = Plan::new(1 + workers, &Cheats::default(), work.saboteurs(), None)?
         .with_setting("provide.cores", 1)
         .with_setting("jobs.cores", load.workers);
+    let plan = match work {
+        Work::Auction => plan.with_log(LOG_FILTER),
+        // Its keep-alives are much of an idle daemon's traffic.
+        Work::Idle => plan.with_quic(),
+        _ => plan,
+    };
     let mesh = Mesh::start(plan).await?;
     mesh.meet(NEIGHBOURS_ENOUGH.min(workers.into()), MEET_WITHIN)
         .await?;

@@ -26,6 +26,14 @@ const READY_BYTES_MAX: u64 = 64 << 10;
 /// How much of the log's end is searched for the reason of a failed start.
 const LOG_BYTES_SHOWN: usize = 300;
 
+/// What all peers of a mesh have in common.
+#[derive(Debug, Default)]
+pub struct Setup {
+    pub settings: Vec<(&'static str, String)>,
+    pub log_filter: Option<&'static str>,
+    pub has_quic: bool,
+}
+
 /// How a peer takes part.
 #[derive(Debug, Default)]
 pub struct Role {
@@ -65,7 +73,7 @@ impl Child {
         folder: &Path,
         index: usize,
         role: Role,
-        settings: &[(&str, String)],
+        setup: &Setup,
     ) -> Result<Self, Error> {
         let dir = folder.join(format!("peer-{index}"));
         if !Home::is_initialised(&dir) {
@@ -76,11 +84,11 @@ impl Child {
                 },
             )?;
         }
-        for (key, value) in settings {
+        for (key, value) in &setup.settings {
             Home::open(&dir)?.change_setting(key, Some(value))?;
         }
         let log = folder.join(format!("peer-{index}.log"));
-        let mut process = spawn(&dir, &log, &role).map_err(|error| failed(index, &error))?;
+        let mut process = spawn(&dir, &log, &role, setup).map_err(|error| failed(index, &error))?;
         let lifeline = process.stdin.take();
         let stdout = process
             .stdout
@@ -141,7 +149,7 @@ impl Child {
     }
 }
 
-fn spawn(dir: &Path, log: &Path, role: &Role) -> io::Result<tokio::process::Child> {
+fn spawn(dir: &Path, log: &Path, role: &Role, setup: &Setup) -> io::Result<tokio::process::Child> {
     let mut command = Command::new(std::env::current_exe()?);
     command.arg("--data-dir").arg(dir).args([
         "--json",
@@ -152,6 +160,10 @@ fn spawn(dir: &Path, log: &Path, role: &Role) -> io::Result<tokio::process::Chil
         "--until-stdin-ends",
     ]);
     command.args(["--listen", "/ip4/127.0.0.1/tcp/0"]);
+    if setup.has_quic {
+        command.args(["--listen", "/ip4/127.0.0.1/udp/0/quic-v1"]);
+    }
+    command.envs(setup.log_filter.map(|filter| ("RUST_LOG", filter)));
     if let Some(address) = &role.bootstrap {
         command.args(["--bootstrap", address]);
     }

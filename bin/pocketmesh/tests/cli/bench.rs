@@ -29,6 +29,27 @@ fn works_give_the_digests_of_the_other_systems() {
     }
 }
 
+#[test]
+fn the_steps_of_auctions_and_the_counters_of_idle_daemons_are_found() {
+    let command = "bench --works auction,idle --latency-tasks 3 --idle-seconds 1";
+    let line = Place::new()
+        .run(&command.split(' ').collect::<Vec<_>>())
+        .json();
+    for figure in [
+        "/auction/bids",
+        "/auction/heard_ms",
+        "/auction/lease_ms",
+        "/auction/taken_ms",
+        "/auction/standing_ms",
+        "/idle/rss_MiB",
+    ] {
+        assert!(
+            line.pointer(figure).and_then(Value::as_f64) > Some(0.0),
+            "{figure}: {line}"
+        );
+    }
+}
+
 fn run(rate: f64, others_cores: f64) -> Value {
     json!({ "MB_per_s": rate, "others_cores": others_cores, "right": true, "sha256": "aa" })
 }

@@ -1,5 +1,6 @@
 //! The last auctions that this peer held or heard, and what became of each bid.
 
+use super::timeline;
 use crate::reasons::{Fate, requester, worker};
 use pocketmesh_api::{BidRow, HeardAuction, HeldAuction, Market};
 use pocketmesh_protocol::Event;
@@ -114,6 +115,7 @@ impl Answer {
 impl Auctions {
     /// This peer gossips a message about its offer `id`.
     pub fn on_published(&mut self, time: UnixTime, me: PeerId, id: OfferId, message: &Message) {
+        timeline::on_sent(message);
         if let Message::Offer(offer) = message {
             self.held.truncate(HELD_MAX - 1);
             self.held.push_front(Held {
@@ -135,6 +137,7 @@ impl Auctions {
 
     /// Notes what this peer decides about the offers of others.
     pub fn on_event(&mut self, time: UnixTime, me: PeerId, event: &Event) {
+        timeline::on_event(event);
         let (offer, requester, fate) = match *event {
             Event::OfferHeard {
                 offer: id,

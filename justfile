@@ -25,7 +25,7 @@ tidy:
 # Formatting and lints, as CI asks for them.
 lint:
     cargo fmt --all --check
-    cargo clippy --release --locked --workspace --all-targets -- -D warnings
+    cargo clippy --release --locked --workspace --all-targets --features parts -- -D warnings
 
 # All that CI runs, in its order.
 ci:
@@ -96,6 +96,20 @@ fuzz target *args:
 # The speed of a mesh on this machine; `just bench compare` needs Ray: crates/bench/README.md.
 bench *args:
     cargo run --release --locked -- bench "$@"
+
+# The parts of a task's cost, with criterion. `just parts claim` selects by name.
+parts *args:
+    cargo bench --locked --workspace --features parts --bench parts -- "$@"
+
+# CI's check of a requester's instructions per task; `--reset` accepts them. Needs valgrind.
+instructions *args:
+    cargo build --release --locked
+    crates/bench/instructions "${CARGO_TARGET_DIR:-target}/release/pocketmesh" "$@"
+
+# Where the time of no-op tasks goes. Needs perf and `cargo install --locked inferno`.
+flame svg="specs/flame.svg":
+    cargo build --release --locked
+    crates/bench/flame "${CARGO_TARGET_DIR:-target}/release/pocketmesh" --works noop --tasks 100000 > "$1"
 
 # A gibibyte of text, counted on four peers: minutes, and some gigabytes of disk.
 large:

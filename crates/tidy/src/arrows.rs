@@ -153,7 +153,7 @@ const RULES: &[Rule] = &[
 ];
 
 /// Packages whose tests may import all of our crates. No lower crate imports anything from these.
-const FREE_IN_TESTS: &[&str] = &[NODE, "pocketmesh", "pocketmesh-sim"];
+const FREE_IN_TESTS: &[&str] = &[NODE, BENCH, "pocketmesh", "pocketmesh-sim"];
 
 /// A library that only some of our crates may use.
 struct Restriction {

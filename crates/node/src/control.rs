@@ -218,7 +218,7 @@ impl Control for ControlServer {
     }
 
     async fn job_files(&self, id: JobId, scope: ResultScope) -> Answer<FileLists> {
-        let (summary, results) = self.with_result(id, scope).await?;
+        let (_, results) = self.with_result(id, scope).await?;
         let first_index = self.with_driver(move |driver| {
             driver
                 .peer
@@ -227,13 +227,7 @@ impl Control for ControlServer {
                 .map(|job| job.spec().first_index)
         });
         let first_index = first_index.await?.ok_or_else(|| Failure::no_job(&id))?;
-        Ok(files::lists(
-            results,
-            self.store.clone(),
-            id,
-            summary.tasks,
-            first_index,
-        ))
+        Ok(files::lists(results, self.store.clone(), id, first_index))
     }
 
     async fn job_report(&self, id: JobId, scope: ResultScope) -> Answer<Report> {

@@ -43,7 +43,7 @@ const NETWORK: &str = "network";
 /// Holds the version of the folder's layout, on one line.
 const VERSION: &str = "version";
 /// The version that this release writes.
-pub const LAYOUT: u32 = 3;
+pub const LAYOUT: u32 = 4;
 /// The oldest version that it opens. The daemon [upgrades](crate::upgrade) older folders.
 pub const OLDEST_LAYOUT: u32 = 2;
 /// What every data folder has.

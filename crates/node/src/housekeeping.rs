@@ -51,6 +51,7 @@ impl Housekeeper {
         let ended = jobs
             .compactable(peer.settlement())
             .filter(|job| self.tried.insert(job.id()))
+            .filter(|job| !jobs.releases().is_removed(&job.id()))
             .map(|job| (job.id(), job.finals().clone()))
             .collect();
         let floor = if is_crowded { 0 } else { ARCHIVE_BYTES_MIN };

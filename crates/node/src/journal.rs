@@ -4,10 +4,13 @@
 pub mod checkpoint;
 pub mod condense;
 
-use crate::home::{Home, KeyError};
+use crate::{
+    home::{Home, KeyError},
+    results::batch,
+};
 use checkpoint::Checkpoint;
 use pocketmesh_ledger as ledger;
-use pocketmesh_protocol::{Record, RecordId, settlement::StoreId};
+use pocketmesh_protocol::{FinalTask, Record, RecordId, settlement::StoreId};
 use pocketmesh_store::{
     FolderLock, Journal, LockError,
     index::{Tree, UseError},
@@ -28,6 +31,9 @@ const CREDIT_PREFIX: &[u8] = b"\xa1\x66Credit";
 /// The same for [`Record::Compacted`].
 const COMPACTED_PREFIX: &[u8] = b"\xa1\x68Protocol\xa1\x69Compacted";
 
+/// The first byte of a [`WithResults`]. No CBOR begins with it.
+const RESULTS_PREFIX: u8 = 0xff;
+
 /// One entry of the journal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Entry {
@@ -44,9 +50,41 @@ pub enum Entry {
 }
 
 impl Entry {
+    /// Encodes an entry as CBOR, except for the results in it.
+    fn encode(mut self) -> Vec<u8> {
+        let Some(results) = self.results_mut().map(std::mem::take) else {
+            return cbor::encode(&self);
+        };
+        let parts = WithResults {
+            entry: &cbor::encode(&self),
+            batch: &batch::encode(&results),
+        };
+        postcard::to_extend(&parts, vec![RESULTS_PREFIX]).expect("a Vec takes any bytes")
+    }
+
     /// Decodes an entry.
     pub fn decode(bytes: &[u8]) -> Result<Self, cbor::DecodeError> {
-        cbor::decode(bytes, ENTRY_BYTES_MAX)
+        let mut entry = Self::decode_without_batch(bytes)?;
+        if let Some(parts) = WithResults::of(bytes) {
+            let results = entry.results_mut().ok_or(cbor::DecodeError::Type)?;
+            *results = batch::decode(parts.batch).map_err(|_| cbor::DecodeError::Type)?;
+        }
+        Ok(entry)
+    }
+
+    /// The same for a reader that needs no results.
+    fn decode_without_batch(bytes: &[u8]) -> Result<Self, cbor::DecodeError> {
+        let entry = WithResults::of(bytes).map_or(bytes, |parts| parts.entry);
+        cbor::decode(entry, ENTRY_BYTES_MAX)
+    }
+
+    fn results_mut(&mut self) -> Option<&mut Vec<FinalTask>> {
+        if let Self::Protocol(record) = self
+            && let Record::Final { tasks, .. } | Record::Delivered { tasks, .. } = &mut **record
+        {
+            return Some(tasks);
+        }
+        None
     }
 
     /// Whether these are the bytes of a credit entry. Only the first bytes are read.
@@ -63,6 +101,20 @@ impl Entry {
             return Some(bytes);
         }
         None
+    }
+}
+
+/// The encoding of an entry that lists results.
+#[derive(Serialize, Deserialize)]
+struct WithResults<'a> {
+    /// The entry as CBOR, with an empty list.
+    entry: &'a [u8],
+    batch: &'a [u8],
+}
+
+impl<'a> WithResults<'a> {
+    fn of(bytes: &'a [u8]) -> Option<Self> {
+        postcard::from_bytes(bytes.strip_prefix(&[RESULTS_PREFIX])?).ok()
     }
 }
 
@@ -153,18 +205,18 @@ impl Appender {
     /// Appends a record of the protocol. [`stored`](Self::stored) returns its id once it is on
     /// disk.
     pub fn append_record(&mut self, id: RecordId, record: Record) {
-        self.append(&Entry::Protocol(Box::new(record)), id.0);
+        self.append(Entry::Protocol(Box::new(record)), id.0);
     }
 
     /// Appends a credit record. [`stored`](Self::stored) returns its id once it is on disk.
     pub fn append_credit(&mut self, id: StoreId, at: UnixTime, content: ledger::record::Content) {
         let record = Box::new(ledger::Record::new(content));
-        self.append(&Entry::Credit { at, record }, CREDIT | id.0);
+        self.append(Entry::Credit { at, record }, CREDIT | id.0);
     }
 
-    fn append(&mut self, entry: &Entry, token: u64) {
+    fn append(&mut self, entry: Entry, token: u64) {
         if self.journal.is_some() {
-            self.waiting.push_back((cbor::encode(entry), token));
+            self.waiting.push_back((entry.encode(), token));
             self.push_waiting();
         }
     }

@@ -1,6 +1,8 @@
 //! Restores the state of the previous run: reads the journal into a peer, and brings the results
 //! and the pins up to date.
 
+mod results;
+
 use crate::{
     home::Home,
     job_blobs,
@@ -12,7 +14,7 @@ use crate::{
     },
     pins,
     proofs::{Claims, ProofStore, claims},
-    results::{ResultFilter, Results, has_outputs, pin_outputs},
+    results::Results,
     run::error::RunError,
 };
 use pocketmesh_blobs::Store;
@@ -22,8 +24,9 @@ use pocketmesh_store::{
     FolderLock, Index, Journal,
     journal::{self, BoxError},
 };
-use pocketmesh_types::{Bytes, JobId, RangeSet, TaskIndex};
+use pocketmesh_types::{Bytes, JobId, RangeSet};
 use pocketmesh_wire::Key;
+use results::Restorer;
 use std::{io, sync::Arc};
 
 /// The state that was restored from disk.
@@ -54,7 +57,7 @@ pub struct Recovered {
 struct Replay<'a> {
     peer: Peer,
     job_notes: NotesTable,
-    results: &'a Results,
+    restorer: Restorer<'a>,
     store: &'a Store,
     proof_store: ProofStore,
     /// The blobs in the records of submissions.
@@ -97,6 +100,7 @@ pub fn recover(
         mut job_notes,
         mut damage,
         unwritten,
+        restorer,
         ..
     } = replay;
     let (journal, events, high_water_mark) = match opened {
@@ -107,7 +111,7 @@ pub fn recover(
                           continue from this one";
             damage = damage.or_else(|| Some(format!("{}; {advice}", behind?)));
             claims.sweep(peer.jobs());
-            release_unneeded(store, &results, &peer);
+            restorer.finish(peer.jobs(), damage.is_none());
             (
                 Appender::new(opened.journal),
                 Some(opened.events),
@@ -158,20 +162,6 @@ fn warn_of_truncation(bytes: u64) {
     }
 }
 
-/// Unpins the blobs that the restored jobs no longer need. Removes the results of jobs that a
-/// checkpoint has dropped just before the daemon stopped.
-fn release_unneeded(store: &Store, results: &Results, peer: &Peer) {
-    let is_left_over = |job: &JobId| peer.jobs().get(job).is_none() && results.is_released(job);
-    for job in results.jobs().filter(is_left_over) {
-        if let Err(error) = results.forget(&job) {
-            tracing::warn!(%error, "failed to remove the results of an old job");
-        }
-    }
-    for job in peer.jobs().iter() {
-        pins::release(store, peer.jobs(), &job.id());
-    }
-}
-
 impl<'a> Replay<'a> {
     fn new(
         config: Config,
@@ -182,7 +172,7 @@ impl<'a> Replay<'a> {
         Self {
             peer: Peer::new(config),
             job_notes: NotesTable::default(),
-            results,
+            restorer: Restorer::new(results, store),
             store,
             proof_store,
             blobs: Vec::new(),
@@ -246,7 +236,7 @@ impl<'a> Replay<'a> {
                     self.job_notes.of_mut(id).inputs = *inputs;
                     self.blobs.push((id, blobs.clone()));
                 }
-                if let Err(error) = keep(&mut record, self.results, self.store) {
+                if let Err(error) = keep(&mut record, &mut self.restorer, self.store) {
                     self.unwritten = Some(error);
                 }
                 self.peer.restore(*record);
@@ -272,7 +262,7 @@ impl<'a> Replay<'a> {
 
 /// Restores the pins and the results of a record. Removes results whose outputs are lost, so
 /// that their tasks run again.
-fn keep(record: &mut Record, results: &Results, store: &Store) -> io::Result<()> {
+fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::Result<()> {
     match record {
         Record::Submitted {
             job,
@@ -293,23 +283,15 @@ fn keep(record: &mut Record, results: &Results, store: &Store) -> io::Result<()>
             }
         }
         Record::Final { job, tasks } | Record::Delivered { job, tasks, .. } => {
-            // The outputs of a released job may be gone. Its results count all the same.
-            if !results.is_released(job) {
-                // A power cut may have lost blobs that were not synced. Then the result must not
-                // count as final.
-                tasks.retain(|task| has_outputs(task, store));
-                pin_outputs(store, job, tasks);
-            }
-            results.restore(job, tasks)?;
+            restorer.on_results(job, tasks)?;
         }
-        Record::Compacted { job, finals, .. } => *finals = surviving(job, finals, results, store),
-        Record::Released { job, removed, .. } => {
-            store.unpin_all(job.0);
-            results.release(job)?;
-            if *removed {
-                results.clear(job)?;
-            }
+        Record::Compacted { job, finals, .. } => {
+            *finals = restorer
+                .surviving(job, RangeSet::from_ranges(finals))
+                .ranges()
+                .collect();
         }
+        Record::Released { job, removed, .. } => restorer.on_released(job, *removed)?,
         Record::Granted { .. }
         | Record::Drawn { .. }
         | Record::Agreed { .. }
@@ -323,40 +305,4 @@ fn keep(record: &mut Record, results: &Results, store: &Store) -> io::Result<()>
         | Record::Closed { .. } => {}
     }
     Ok(())
-}
-
-/// Pins the outputs of a compacted job. Returns those of its final tasks that the disk still has.
-fn surviving(
-    job: &JobId,
-    ranges: &[(TaskIndex, TaskIndex)],
-    results: &Results,
-    store: &Store,
-) -> Vec<(TaskIndex, TaskIndex)> {
-    let mut finals = RangeSet::default();
-    for &(start, end) in ranges {
-        finals.insert_range(start..end);
-    }
-    if !results.has_rows(job) {
-        return Vec::new();
-    }
-    // This start may have restored results from the journal, which will soon drop them.
-    let with_blobs = results.with_blobs(job).or_else(|| {
-        results.sync(job, &finals).ok()?;
-        results.with_blobs(job)
-    });
-    let is_released = results.is_released(job);
-    let doubtful = match with_blobs {
-        Some(_) if is_released => Vec::new(),
-        Some(tasks) => tasks,
-        None => finals.iter().collect(),
-    };
-    let all = results.filtered(ResultFilter::all());
-    for task in doubtful {
-        match all.get(job, task) {
-            Ok(Some(_)) if is_released => {}
-            Ok(Some(result)) if has_outputs(&result, store) => pin_outputs(store, job, &[result]),
-            _ => _ = finals.remove(task),
-        }
-    }
-    finals.ranges().collect()
 }

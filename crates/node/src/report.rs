@@ -19,7 +19,7 @@ use pocketmesh_types::{
 use std::{
     collections::BTreeMap,
     fmt::Display,
-    io::{self, Read},
+    io::{self, BufRead},
 };
 
 /// The most failed tasks that are described.
@@ -35,8 +35,6 @@ const SEARCHED_MAX: TaskIndex = 100_000;
 /// and each by itself. *Guess*: what nobody minds on a phone.
 const APART_TASKS_MAX: TaskIndex = 1000;
 const APART_BYTES_MAX: u64 = 64 << 20;
-/// The size of the pieces in which an output is read. Most outputs are shorter.
-const PIECE_BYTES: usize = 8 << 10;
 
 /// Describes the tasks of one job. It knows what the event loop knows, so that the results can be
 /// read elsewhere.
@@ -272,19 +270,20 @@ struct JoinedOutput {
 }
 
 impl JoinedOutput {
-    fn add(&mut self, mut from: impl Read) -> io::Result<()> {
-        let mut piece = vec![0; PIECE_BYTES];
+    fn add(&mut self, mut from: impl BufRead) -> io::Result<()> {
         let mut lines = 0;
         let mut is_whole = false;
         loop {
-            let read = from.read(&mut piece)?;
-            let Some(last) = piece[..read].last() else {
+            let piece = from.fill_buf()?;
+            let Some(last) = piece.last() else {
                 break;
             };
             is_whole = *last == b'\n';
-            lines += memchr::memchr_iter(b'\n', &piece[..read]).count();
-            self.hasher.update(&piece[..read]);
-            self.len += read as u64;
+            lines += memchr::memchr_iter(b'\n', piece).count();
+            self.hasher.update(piece);
+            let len = piece.len();
+            self.len += len as u64;
+            from.consume(len);
         }
         self.single_lines += u32::from(is_whole && lines == 1);
         Ok(())

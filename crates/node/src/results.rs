@@ -3,26 +3,37 @@
 //! There are final and held results. Each reader says which of them it accepts. Until a job is
 //! compacted, the journal has them too, and a start restores what a crash has lost here.
 
+pub mod batch;
+mod reader;
+
 use crate::trees;
+use parking_lot::Mutex;
 use pocketmesh_blobs::{Store, store::GetError};
 use pocketmesh_protocol::FinalTask;
 use pocketmesh_store::{
     atomic_file::{self, Access},
-    rows::Rows,
+    batches::Batches,
 };
 use pocketmesh_types::{BlobId, JobId, RangeSet, TaskIndex};
 use pocketmesh_wire::cbor;
+use reader::Reader;
 use serde::{Deserialize, Serialize};
 use std::{
+    collections::{BTreeMap, btree_map::Entry},
     fs,
-    io::{self, Cursor, Read, Seek as _, SeekFrom},
+    io::{self, BufRead, BufReader, Cursor, Read, Seek as _, SeekFrom},
+    ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 /// The results of all jobs.
 #[derive(Debug, Clone)]
-pub struct Results(Arc<Path>);
+pub struct Results {
+    folder: Arc<Path>,
+    /// The open files of jobs that have added results lately.
+    writers: Arc<Mutex<BTreeMap<JobId, Batches>>>,
+}
 
 /// Selects the results of a job that a reader accepts.
 #[derive(Debug, Clone)]
@@ -44,6 +55,12 @@ impl ResultFilter {
     pub fn has(&self, task: TaskIndex) -> bool {
         self.0.as_ref().is_none_or(|finals| finals.contains(task))
     }
+
+    /// One more than the last final task. `None` if it selects whatever results there are.
+    fn end(&self) -> Option<TaskIndex> {
+        let last = self.0.as_ref()?.ranges().last();
+        Some(last.map_or(0, |(_, end)| end))
+    }
 }
 
 /// The results of all jobs, as far as a reader accepts them.
@@ -53,6 +70,10 @@ pub struct FilteredResults {
     filter: ResultFilter,
 }
 
+/// The size of the pieces in which a long output is read. BLAKE3 is slower on short ones.
+const PIECE_BYTES: usize = 64 << 10;
+/// The most jobs whose files stay open. *Guess*: few owners run more at once.
+const WRITERS_MAX: usize = 8;
 /// The file whose presence says that a job's outputs need not be kept.
 const RELEASED: &str = "released";
 /// The file with the job's [`Manifest`].
@@ -61,7 +82,7 @@ const MANIFEST: &str = "manifest";
 /// Written when all results of a job are on disk. It spares a start from reading them.
 #[derive(Debug, Serialize, Deserialize)]
 struct Manifest {
-    /// The size of the rows. If it has changed since, the manifest does not count.
+    /// The size of the batches. If it has changed since, the manifest does not count.
     bytes: u64,
     /// The tasks that have outputs in the blob store.
     with_blobs: Vec<TaskIndex>,
@@ -70,31 +91,38 @@ struct Manifest {
 impl Results {
     /// The results in this folder, which need not exist.
     pub fn new(folder: PathBuf) -> Self {
-        Self(folder.into())
+        Self {
+            folder: folder.into(),
+            writers: Arc::default(),
+        }
     }
 
     fn folder_of(&self, job: &JobId) -> PathBuf {
-        self.0.join(job.to_string())
+        self.folder.join(job.to_string())
     }
 
     /// Adds results, or replaces them.
     pub fn put(&self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
-        Rows::create(&self.folder_of(job))?.put(tasks.iter().map(row_of))
-    }
-
-    /// The same for results from the journal, most of which are here already.
-    pub fn restore(&self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
-        let rows = Rows::create(&self.folder_of(job))?;
-        let differs =
-            |(task, row): &(_, Vec<u8>)| rows.get(*task).ok().flatten().as_ref() != Some(row);
-        rows.put(tasks.iter().map(row_of).filter(differs))
+        let numbers = tasks.iter().map(|result| result.task);
+        let Some((first, last)) = numbers.clone().min().zip(numbers.max()) else {
+            return Ok(());
+        };
+        let mut writers = self.writers.lock();
+        if writers.len() == WRITERS_MAX && !writers.contains_key(job) {
+            writers.clear();
+        }
+        let writer = match writers.entry(*job) {
+            Entry::Occupied(open) => open.into_mut(),
+            Entry::Vacant(free) => free.insert(Batches::create(&self.folder_of(job))?),
+        };
+        writer.append(first..last + 1, &batch::encode(tasks))
     }
 
     /// Makes the results of an ended job durable, and returns their size in bytes. Reads each of
     /// `finals` back, and fails if one is missing: the journal is about to drop its own copy.
     pub fn sync(&self, job: &JobId, finals: &RangeSet) -> io::Result<u64> {
         let folder = self.folder_of(job);
-        let rows = Rows::create(&folder)?;
+        let batches = Batches::create(&folder)?;
         let mut with_blobs = Vec::new();
         for result in self.filtered(ResultFilter::finals(finals)).of_job(job) {
             let result = result?;
@@ -103,8 +131,8 @@ impl Results {
                 with_blobs.push(result.task);
             }
         }
-        rows.sync()?;
-        let bytes = rows.bytes()?;
+        batches.sync()?;
+        let bytes = batches.bytes()?;
         self.write(
             job,
             MANIFEST,
@@ -113,9 +141,12 @@ impl Results {
         Ok(bytes)
     }
 
-    /// Whether the job has files of results. A removed job has none.
-    pub fn has_rows(&self, job: &JobId) -> bool {
-        !matches!(Rows::open(&self.folder_of(job)), Ok(None))
+    /// Whether a job's results were synced, and are undamaged. Reads all of them.
+    pub fn is_intact(&self, job: &JobId) -> bool {
+        let Ok(Some(mut batches)) = Batches::open(&self.folder_of(job)) else {
+            return false;
+        };
+        self.with_blobs(job).is_some() && batches.scan(0..TaskIndex::MAX, |_, _| Ok(())).is_ok()
     }
 
     /// The tasks that have outputs in the blob store. `None` unless the job's results are as
@@ -124,7 +155,7 @@ impl Results {
         let folder = self.folder_of(job);
         let manifest = fs::read(folder.join(MANIFEST)).ok()?;
         let manifest: Manifest = cbor::decode(&manifest, manifest.len()).ok()?;
-        let bytes = Rows::open(&folder).ok()??.bytes().ok()?;
+        let bytes = Batches::open(&folder).ok()??.bytes().ok()?;
         (bytes == manifest.bytes).then_some(manifest.with_blobs)
     }
 
@@ -150,7 +181,7 @@ impl Results {
         let folder = self.folder_of(job);
         fs::create_dir_all(&folder)?;
         atomic_file::replace(&folder.join(name), bytes, Access::Owner)?;
-        self.0
+        self.folder
             .ancestors()
             .take(2)
             .try_for_each(atomic_file::sync_folder)
@@ -158,12 +189,13 @@ impl Results {
 
     /// The jobs that have a folder here.
     pub fn jobs(&self) -> impl Iterator<Item = JobId> {
-        let folders = fs::read_dir(&self.0).into_iter().flatten().flatten();
+        let folders = fs::read_dir(&self.folder).into_iter().flatten().flatten();
         folders.filter_map(|folder| Some(JobId(folder.file_name().to_str()?.parse().ok()?)))
     }
 
     /// Removes everything about a job.
     pub fn forget(&self, job: &JobId) -> io::Result<()> {
+        self.writers.lock().remove(job);
         match fs::remove_dir_all(self.folder_of(job)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,
@@ -172,6 +204,7 @@ impl Results {
 
     /// Removes the results of a job. A note on its release remains.
     pub fn clear(&self, job: &JobId) -> io::Result<()> {
+        self.writers.lock().remove(job);
         let files = fs::read_dir(self.folder_of(job))
             .into_iter()
             .flatten()
@@ -191,27 +224,21 @@ impl Results {
 }
 
 impl FilteredResults {
-    /// Returns the result of one task, if it is accepted.
+    /// Returns the result of one task, if it is accepted. This searches the batches, so do not call
+    /// it for each task of a job.
     pub fn get(&self, job: &JobId, task: TaskIndex) -> io::Result<Option<FinalTask>> {
-        self.read(Rows::open(&self.results.folder_of(job))?.as_ref(), task)
+        self.of_tasks(job, task..task.saturating_add(1))
+            .next()
+            .transpose()
     }
 
-    /// Returns the accepted results of a job, in task order. The iterator blocks on the disk.
-    pub fn of_job(&self, job: &JobId) -> Box<dyn Iterator<Item = io::Result<FinalTask>> + Send> {
-        let opened = Rows::open(&self.results.folder_of(job)).and_then(|rows| {
-            let end = match &self.filter.0 {
-                Some(finals) => finals.ranges().last().map_or(0, |(_, end)| end),
-                None => rows.as_ref().map_or(Ok(0), Rows::end)?,
-            };
-            Ok((rows, end))
-        });
-        let results = self.clone();
-        match opened {
-            Ok((rows, end)) => Box::new(
-                (0..end).filter_map(move |task| results.read(rows.as_ref(), task).transpose()),
-            ),
-            Err(error) => Box::new(std::iter::once(Err(error))),
-        }
+    /// Returns the accepted results of a job, in task order.
+    pub fn of_job(&self, job: &JobId) -> Reader {
+        self.of_tasks(job, 0..TaskIndex::MAX)
+    }
+
+    fn of_tasks(&self, job: &JobId, tasks: Range<TaskIndex>) -> Reader {
+        Reader::new(self.results.folder_of(job), self.filter.clone(), tasks)
     }
 
     /// Reads the standard output of these results, one after the other.
@@ -223,29 +250,15 @@ impl FilteredResults {
                 .map(move |task| stdout_of(&task?, &store).map_err(io::Error::other)),
         }
     }
-
-    fn read(&self, rows: Option<&Rows>, task: TaskIndex) -> io::Result<Option<FinalTask>> {
-        if !self.filter.has(task) {
-            return Ok(None);
-        }
-        match rows.map(|rows| rows.get(task)).transpose()?.flatten() {
-            Some(row) => cbor::decode(&row, row.len())
-                .map(Some)
-                .map_err(io::Error::other),
-            // An output with a gap must not pass for a whole one.
-            None if self.filter.0.is_some() => Err(io::Error::other("the disk has lost a result")),
-            None => Ok(None),
-        }
-    }
 }
 
 /// Many readers as one. Each is opened when the one before has ended.
 struct Joined<I> {
-    current: Box<dyn Read + Send>,
+    current: Box<dyn BufRead + Send>,
     rest: I,
 }
 
-impl<I: Iterator<Item = io::Result<Box<dyn Read + Send>>>> Read for Joined<I> {
+impl<I: Iterator<Item = io::Result<Box<dyn BufRead + Send>>>> Read for Joined<I> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         loop {
             let len = self.current.read(bytes)?;
@@ -258,10 +271,6 @@ impl<I: Iterator<Item = io::Result<Box<dyn Read + Send>>>> Read for Joined<I> {
             }
         }
     }
-}
-
-fn row_of(task: &FinalTask) -> (TaskIndex, Vec<u8>) {
-    (task.task, cbor::encode(task))
 }
 
 /// The standard streams of a task that are too long to be part of its result.
@@ -280,11 +289,12 @@ fn stream_blobs(task: &FinalTask) -> impl Iterator<Item = BlobId> {
 }
 
 /// Opens the standard output of a task. It is empty if the task has none.
-pub fn stdout_of(task: &FinalTask, store: &Store) -> Result<Box<dyn Read + Send>, GetError> {
+pub fn stdout_of(task: &FinalTask, store: &Store) -> Result<Box<dyn BufRead + Send>, GetError> {
     Ok(match (&task.stdout, task.outcome) {
         (Some(bytes), _) => Box::new(Cursor::new(bytes.to_vec())),
         (None, Some(outcome)) if outcome.stdout.len > 0 => {
-            Box::new(store.open_file(outcome.stdout.id)?.0)
+            let (file, _) = store.open_file(outcome.stdout.id)?;
+            Box::new(BufReader::with_capacity(PIECE_BYTES, file))
         }
         _ => Box::new(io::empty()),
     })
@@ -369,7 +379,7 @@ mod tests {
         );
         results.put(&job, &[task(3)]).expect("put");
         results.sync(&job, &ended).expect("synced");
-        results.restore(&job, &[task(3)]).expect("restored");
+        assert!(results.is_intact(&job));
         assert_eq!(results.with_blobs(&job), Some(vec![]));
         results.put(&job, &[task(3)]).expect("put");
         assert_eq!(results.with_blobs(&job), None, "a row is not synced");

@@ -9,8 +9,22 @@ use crate::{
     home::{Home, LAYOUT, OLDEST_LAYOUT},
     results::Results,
 };
+use pocketmesh_protocol::FinalTask;
 use pocketmesh_store::{Index, journal::BoxError};
-use pocketmesh_types::{Hash, JobId};
+use pocketmesh_types::{Hash, JobId, RangeSet};
+use pocketmesh_wire::cbor;
+use std::{
+    fs::{self, File},
+    io,
+    os::unix::fs::FileExt,
+    path::Path,
+};
+
+/// In version 3, the file `slots` has this many bytes for each task: the offset, length and
+/// checksum of its CBOR in the file `rows`.
+const SLOT_BYTES: usize = 16;
+/// The number of such rows that become one batch.
+const ROWS_PER_BATCH: usize = 256;
 
 /// The migration from one version to the next.
 #[derive(Debug)]
@@ -21,10 +35,16 @@ pub struct Step {
 }
 
 /// The length makes a new version without a migration an error of compilation.
-static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [Step {
-    change: "the results of jobs move from the index into the folder `results`",
-    run: move_results,
-}];
+static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
+    Step {
+        change: "the results of jobs move from the index into the folder `results`",
+        run: move_results,
+    },
+    Step {
+        change: "the results of jobs get a shorter encoding",
+        run: encode_batches,
+    },
+];
 
 /// The steps that the next start takes in this folder, in their order.
 pub fn pending(home: &Home) -> &'static [Step] {
@@ -50,4 +70,55 @@ fn move_results(home: &Home, index: &Index) -> Result<(), BoxError> {
         }
     }
     Ok(index.drop_tree("results")?)
+}
+
+/// Converts the results that have a manifest. The start reads all others from the journal.
+fn encode_batches(home: &Home, _: &Index) -> Result<(), BoxError> {
+    let results = Results::new(home.results());
+    for job in results.jobs() {
+        let folder = home.results().join(job.to_string());
+        let [slots, rows, manifest] = ["slots", "rows", "manifest"].map(|name| folder.join(name));
+        if slots.exists() && rows.exists() && manifest.exists() {
+            // An earlier attempt may have left a torn batch.
+            remove(&folder, ["ranges", "batches"])?;
+            let rows = File::open(rows)?;
+            let mut tasks = RangeSet::default();
+            for slots in fs::read(slots)?.as_chunks().0.chunks(ROWS_PER_BATCH) {
+                let read = slots
+                    .iter()
+                    .filter_map(|slot| read_row(&rows, slot).transpose());
+                let batch = read.collect::<io::Result<Vec<_>>>()?;
+                results.put(&job, &batch)?;
+                for result in batch {
+                    tasks.insert(result.task);
+                }
+            }
+            results.sync(&job, &tasks)?;
+        }
+        remove(&folder, ["slots", "rows"])?;
+    }
+    Ok(())
+}
+
+/// The result in a slot of version 3. `None` if there is none, or if it is damaged.
+fn read_row(rows: &File, slot: &[u8; SLOT_BYTES]) -> io::Result<Option<FinalTask>> {
+    let slot = u128::from_le_bytes(*slot);
+    let offset = slot as u64;
+    let len = (slot >> 64) as u16;
+    let checksum = (slot >> 96) as u32;
+    if offset.saturating_add(len.into()) > rows.metadata()?.len() {
+        return Ok(None);
+    }
+    let mut row = vec![0; len.into()];
+    rows.read_exact_at(&mut row, offset)?;
+    let [a, b, c, d, ..] = Hash::of(&row).0;
+    let result = cbor::decode::<FinalTask>(&row, row.len()).ok();
+    Ok(result.filter(|result| u32::from_le_bytes([a, b, c, d]) ^ result.task == checksum))
+}
+
+fn remove(folder: &Path, names: [&str; 2]) -> io::Result<()> {
+    let paths = names.iter().map(|name| folder.join(name));
+    paths
+        .filter(|path| path.exists())
+        .try_for_each(fs::remove_file)
 }

@@ -9,8 +9,8 @@ use crate::{
 };
 use alloc::{string::String, vec::Vec};
 use pocketmesh_types::{
-    Bytes, ClaimId, Credits, JobId, JobSpec, LeaseId, Outcome, PeerId, Price, TaskIndex, UnixTime,
-    bytes,
+    Bytes, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, PeerId, Price, TaskIndex,
+    UnixTime, bytes,
 };
 use pocketmesh_wire::fleet::SignedList;
 use serde::{Deserialize, Serialize};
@@ -146,6 +146,9 @@ pub enum Record {
         /// The tasks whose results are final, as half-open ranges.
         finals: Vec<(TaskIndex, TaskIndex)>,
         counts: Counts,
+        /// The mean fuel of a task, if any has an outcome.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        mean_fuel: Option<Fuel>,
         /// The size of the results.
         bytes: u64,
     },

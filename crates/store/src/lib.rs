@@ -5,16 +5,16 @@
 //! acknowledges a record only after syncing it. The [`Index`] is a sled database with data derived
 //! from the journal or from the network, and may be lost at any time. Both live in one data folder,
 //! which a [`FolderLock`] reserves for one daemon. [`atomic_file`] writes the few small files
-//! beside them, and [`rows`] the results of jobs. This crate does not know what a record means.
+//! beside them, and [`batches`] the results of jobs. This crate does not know what a record means.
 
 pub mod atomic_file;
+pub mod batches;
 mod files;
 mod folder_lock;
 pub mod index;
 pub mod journal;
 mod log_file;
 mod reserve;
-pub mod rows;
 
 pub use folder_lock::{FolderLock, LockError};
 pub use index::Index;

@@ -11,6 +11,15 @@ pub struct RangeSet {
 }
 
 impl RangeSet {
+    /// The inverse of [`ranges`](Self::ranges). A range that overlaps an earlier one is left out.
+    pub fn from_ranges(ranges: &[(u32, u32)]) -> Self {
+        let mut set = Self::default();
+        for &(start, end) in ranges {
+            set.insert_range(start..end);
+        }
+        set
+    }
+
     /// The number of values in the set.
     pub fn len(&self) -> u32 {
         self.len

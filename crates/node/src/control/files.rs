@@ -6,15 +6,16 @@
 
 use super::server::put_failure;
 use crate::{checks, results::FilteredResults, trees};
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::{Answer, Failure, FileLists, InputFile, OutputFile, Refusal, TaskFiles};
 use pocketmesh_blobs::Store;
+use pocketmesh_protocol::FinalTask;
 use pocketmesh_types::tree::{File, Tree};
 use pocketmesh_types::{JobId, Output, TaskIndex};
 use std::io;
 
-/// Tasks whose lists are read in one batch. Most jobs have many tasks that leave no files.
-const TASKS_AT_ONCE: u32 = 256;
+/// The number of lists that are read in one batch.
+const LISTS_AT_ONCE: usize = 256;
 /// The most tasks whose files are counted for a job's details. It takes some 100 ms.
 const COUNTED_MAX: TaskIndex = 100_000;
 
@@ -92,42 +93,30 @@ fn tree_of(store: &Store, files: Vec<InputFile>) -> Result<Tree, Refusal> {
 }
 
 /// Streams the file lists of a job's tasks in task order. They are read as the caller takes them.
-pub fn lists(
-    results: FilteredResults,
-    store: Store,
-    id: JobId,
-    tasks: TaskIndex,
-    first_index: u64,
-) -> FileLists {
-    let batches = stream::iter((0..tasks).step_by(TASKS_AT_ONCE as usize));
-    let lists = batches.then(move |start| {
-        let results = results.clone();
-        let store = store.clone();
-        let end = start.saturating_add(TASKS_AT_ONCE).min(tasks);
+pub fn lists(results: FilteredResults, store: Store, id: JobId, first_index: u64) -> FileLists {
+    let lists = results
+        .of_job(&id)
+        .filter_map(move |result| list(result, &store, first_index));
+    let batches = stream::try_unfold(lists, |mut lists| async {
         let read = move || {
-            (start..end)
-                .filter_map(|task| list(&results, &store, &id, task, first_index))
-                .collect()
+            let batch: Vec<_> = lists.by_ref().take(LISTS_AT_ONCE).collect();
+            (!batch.is_empty()).then(|| (stream::iter(batch), lists))
         };
-        async {
-            tokio::task::spawn_blocking(read)
-                .await
-                .unwrap_or_else(|error| vec![Err(io::Error::other(error))])
-        }
+        tokio::task::spawn_blocking(read)
+            .await
+            .map_err(io::Error::other)
     });
-    lists.flat_map(stream::iter).boxed()
+    batches.try_flatten().boxed()
 }
 
 /// The files of one task, or `None` if it left no files.
 fn list(
-    results: &FilteredResults,
+    result: io::Result<FinalTask>,
     store: &Store,
-    id: &JobId,
-    task: TaskIndex,
     first_index: u64,
 ) -> Option<io::Result<TaskFiles>> {
-    let files = match results.get(id, task) {
-        Ok(done) => done?.outcome?.files,
+    let (task, files) = match result {
+        Ok(result) => (result.task, result.outcome?.files),
         Err(error) => return Some(Err(error)),
     };
     let tree = trees::read(store, files).map_err(io::Error::other);

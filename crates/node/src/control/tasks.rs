@@ -57,7 +57,7 @@ impl TaskControl for ControlServer {
                 return Ok(Box::new(io::empty()));
             };
             if stream == TaskStream::Stdout {
-                return stdout_of(&result, &store).map_err(io::Error::other);
+                return Ok(stdout_of(&result, &store).map_err(io::Error::other)?);
             }
             let end = stderr_end(&result, &store, STDERR_BYTES_MAX).map_err(io::Error::other)?;
             Ok(Box::new(Cursor::new(end)))

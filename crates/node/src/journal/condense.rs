@@ -12,7 +12,7 @@
 //! 4. the owner's signature.
 
 use super::{
-    Entry,
+    Entry, WithResults,
     checkpoint::{Checkpoint, Content},
 };
 use crate::credit::open_unchecked;
@@ -58,6 +58,10 @@ impl Condense for Condenser {
             Some(bytes) => bytes / RESULT_BYTES_PER_RECORD,
             None => Entry::is_credit(payload).into(),
         }
+    }
+
+    fn lasting_bytes(&self, payload: &[u8]) -> usize {
+        WithResults::of(payload).map_or(0, |parts| parts.batch.len())
     }
 
     fn condense(
@@ -161,11 +165,12 @@ impl Restored {
         if Entry::is_credit(payload) {
             return Ok(None);
         }
-        let Entry::Protocol(record) = Entry::decode(payload)? else {
+        let Entry::Protocol(record) = Entry::decode_without_batch(payload)? else {
             return Ok(None);
         };
         let carried = self.peer.carried((*record).clone(), jobs);
-        // An unchanged record keeps the very bytes in which it was written.
+        // An unchanged record keeps the very bytes in which it was written. Records of results are
+        // never changed.
         Ok(carried.map(|carried| {
             if carried == *record {
                 payload.to_vec()

@@ -4,12 +4,12 @@
 use super::{Jobs, job::Job, view::JobView};
 use crate::{context::Context, options::JobOptions, record::Record, settlement, status::Release};
 use alloc::{collections::BTreeSet, vec::Vec};
-use pocketmesh_types::JobId;
+use pocketmesh_types::{JobId, RangeSet};
 use pocketmesh_wire::envelope;
 
 /// The number of closed and paid jobs that are kept for display: the newest ones.
 pub const KEPT_JOBS_MAX: usize = 256;
-/// The number of their results in the journal, unless a single job has more: some 200 MiB.
+/// The number of their results in the journal, unless a single job has more.
 pub const KEPT_TASKS_MAX: u64 = 1 << 20;
 
 impl Jobs {
@@ -184,6 +184,7 @@ impl Jobs {
             job: id,
             finals: job.finals().ranges().collect(),
             counts: job.counts(),
+            mean_fuel: job.expected_fuel(),
             bytes,
         };
         // Only checkpoints rely on this, and they read the disk. So we need not wait for it.
@@ -248,7 +249,14 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
         Record::WindowFinal { window, .. } => job.finals().restore_window(context, window),
         Record::Refuted { worker, .. } => job.restore_refuted(context, worker),
         Record::BrokeOff { worker, .. } => job.exclude(context, worker),
-        Record::Compacted { finals, counts, .. } => job.finals().restore_compacted(&finals, counts),
+        Record::Compacted {
+            finals,
+            counts,
+            mean_fuel,
+            ..
+        } => job
+            .finals()
+            .restore_compacted(RangeSet::from_ranges(&finals), counts, mean_fuel),
         Record::Closed { end, at, .. } => job.restore_end(end, at),
         Record::Submitted { .. }
         | Record::Reduced { .. }

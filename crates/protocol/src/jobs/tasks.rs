@@ -146,11 +146,12 @@ impl Tasks {
         self.finals.insert(task);
     }
 
-    /// A record sums up the results: these half-open ranges of tasks are final.
-    pub fn compact(&mut self, finals: &[(TaskIndex, TaskIndex)]) {
-        self.finals = RangeSet::default();
-        for &(start, end) in finals {
-            self.finals.insert_range(start..end);
+    /// A record sums up the results: these tasks are final, and burned this much fuel on average.
+    pub fn compact(&mut self, finals: RangeSet, mean_fuel: Option<Fuel>) {
+        self.finals = finals;
+        if let Some(fuel) = mean_fuel {
+            self.forget_fuel();
+            self.add_fuel(fuel);
         }
         self.is_compacted = true;
     }

@@ -20,11 +20,10 @@ pub(super) const NEXT_NAME: &str = "journal.next";
 /// A checkpoint is due after this many records that it would replace by a sum. Each of them costs a
 /// start 0.1 to 0.2 ms, because its signatures are verified.
 pub const REPLACED_MAX: u64 = 4096;
-/// A long checkpoint is expensive to write, so it must replace more records: one for every 16 KiB
-/// of the last checkpoint.
-const BYTES_PER_REPLACED: u64 = 16 << 10;
-/// A checkpoint is also due after this many bytes of records, or as many as the last checkpoint
-/// has.
+/// A long checkpoint is expensive to write, so it must replace more records: one for every 4 KiB
+/// that it would copy.
+const BYTES_PER_REPLACED: u64 = 4 << 10;
+/// A checkpoint is also due after this many bytes of records, or as many as it would copy.
 const GROWTH_BYTES: u64 = 32 << 20;
 /// Size of one write.
 const PIECE_BYTES: usize = 1 << 20;
@@ -43,6 +42,12 @@ pub trait Condense: Send {
     /// a sum, and more if the record makes others obsolete.
     fn obsoletes(&self, payload: &[u8]) -> u64;
 
+    /// How many bytes of this record every checkpoint has to copy, until a later record makes them
+    /// obsolete. They postpone the next checkpoint.
+    fn lasting_bytes(&self, _payload: &[u8]) -> usize {
+        0
+    }
+
     /// Passes to `put` the records of a checkpoint: everything in `records` that later records rely
     /// on. `chain` is the chain value after `records`. The journal is not written in the meantime.
     fn condense(
@@ -56,7 +61,8 @@ pub trait Condense: Send {
 /// How much a segment has grown since its checkpoint.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Growth {
-    /// The size of the checkpoint, or that of the segment when the last attempt failed.
+    /// The size of the checkpoint, or that of the segment when the last attempt failed. Lasting
+    /// bytes count here, and not in `bytes`.
     pub base: Extent,
     pub bytes: u64,
     /// Records after the checkpoint that the next one would replace.
@@ -108,6 +114,7 @@ pub(super) struct Rotated<D> {
 /// What the writer knows about checkpoints. This hides the file system.
 pub(super) trait Rotate<D>: Send {
     fn obsoletes(&self, payload: &[u8]) -> u64;
+    fn lasting_bytes(&self, payload: &[u8]) -> usize;
     /// Takes a checkpoint of a journal that ends at `end`. Returns `None` if that failed and the
     /// old segment stays in use.
     fn rotate(&mut self, end: &Chain) -> Result<Option<Rotated<D>>, Failure>;
@@ -124,6 +131,10 @@ pub(super) struct Checkpoints<F, C> {
 impl<F: Files + Send, C: Condense> Rotate<F::File> for Checkpoints<F, C> {
     fn obsoletes(&self, payload: &[u8]) -> u64 {
         self.condense.obsoletes(payload)
+    }
+
+    fn lasting_bytes(&self, payload: &[u8]) -> usize {
+        self.condense.lasting_bytes(payload)
     }
 
     fn rotate(&mut self, end: &Chain) -> Result<Option<Rotated<F::File>>, Failure> {
@@ -213,6 +224,10 @@ pub(super) struct RotateWithReserve<D> {
 impl<D> Rotate<WithReserve<D>> for RotateWithReserve<D> {
     fn obsoletes(&self, payload: &[u8]) -> u64 {
         self.rotator.obsoletes(payload)
+    }
+
+    fn lasting_bytes(&self, payload: &[u8]) -> usize {
+        self.rotator.lasting_bytes(payload)
     }
 
     fn rotate(&mut self, end: &Chain) -> Result<Option<Rotated<WithReserve<D>>>, Failure> {

@@ -94,7 +94,9 @@ impl<D: Disk> Writer<D> {
     fn frame(&mut self, item: Item) -> u64 {
         self.log.add(&item.payload);
         if let Some(Rotation { growth, rotator }) = &mut self.rotation {
-            growth.bytes += (item.payload.len() + FRAME_OVERHEAD_BYTES) as u64;
+            let lasting = rotator.lasting_bytes(&item.payload);
+            growth.base.bytes += lasting as u64;
+            growth.bytes += (item.payload.len() - lasting + FRAME_OVERHEAD_BYTES) as u64;
             growth.replaced += rotator.obsoletes(&item.payload);
         }
         item.token

@@ -22,7 +22,8 @@ use crate::{
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_ledger::slices::Row;
 use pocketmesh_types::{
-    ClaimId, Credits, JobId, JobSpec, LeaseId, Outcome, Output, PeerId, Price, TaskIndex, limits,
+    ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output, PeerId, Price, RangeSet,
+    TaskIndex, limits,
 };
 use pocketmesh_wire::message::Verdicts;
 
@@ -322,8 +323,8 @@ impl Finals<'_> {
     }
 
     /// The results were summed up.
-    pub fn restore_compacted(&mut self, finals: &[(TaskIndex, TaskIndex)], counts: Counts) {
-        self.tasks.compact(finals);
+    pub fn restore_compacted(&mut self, finals: RangeSet, counts: Counts, mean_fuel: Option<Fuel>) {
+        self.tasks.compact(finals, mean_fuel);
         *self.counts = counts;
     }
 

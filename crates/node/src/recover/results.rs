@@ -1,0 +1,121 @@
+//! Makes the files of results, and the pins of their outputs, agree with the journal.
+//! specs/housekeeping.md §1, §2.
+
+use crate::{
+    pins,
+    results::{ResultFilter, Results, has_outputs, pin_outputs},
+};
+use pocketmesh_blobs::Store;
+use pocketmesh_protocol::{FinalTask, jobs::Jobs};
+use pocketmesh_types::{JobId, RangeSet};
+use std::{collections::BTreeSet, io};
+
+/// Receives the records about results while the journal is replayed.
+pub struct Restorer<'a> {
+    results: &'a Results,
+    store: &'a Store,
+    /// The jobs whose results the journal lists.
+    listed: BTreeSet<JobId>,
+    /// Those of them whose files are written again.
+    rewritten: BTreeSet<JobId>,
+}
+
+impl<'a> Restorer<'a> {
+    /// A restorer that has seen no record yet.
+    pub fn new(results: &'a Results, store: &'a Store) -> Self {
+        Self {
+            results,
+            store,
+            listed: BTreeSet::new(),
+            rewritten: BTreeSet::new(),
+        }
+    }
+
+    /// Restores the results of a record. Removes those from it whose outputs are lost.
+    pub fn on_results(&mut self, job: &JobId, tasks: &mut Vec<FinalTask>) -> io::Result<()> {
+        let written = self.write(job, tasks);
+        // The outputs of a released job may be gone. Its results count all the same.
+        if !self.results.is_released(job) {
+            // A power cut may have lost blobs that were not synced. Then the result must not
+            // count as final.
+            tasks.retain(|task| has_outputs(task, self.store));
+            pin_outputs(self.store, job, tasks);
+        }
+        written
+    }
+
+    fn write(&mut self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
+        // Files that were not synced may be torn, or ahead of the journal.
+        if self.listed.insert(*job) && !self.results.is_intact(job) {
+            self.rewritten.insert(*job);
+            self.results.clear(job)?;
+        }
+        if self.rewritten.contains(job) {
+            self.results.put(job, tasks)?;
+        }
+        Ok(())
+    }
+
+    /// The owner has fetched a job's result, or has removed the job.
+    pub fn on_released(&mut self, job: &JobId, is_removed: bool) -> io::Result<()> {
+        self.store.unpin_all(job.0);
+        self.results.release(job)?;
+        if is_removed {
+            self.rewritten.remove(job);
+            self.results.clear(job)?;
+        }
+        Ok(())
+    }
+
+    /// Pins the outputs of a compacted job. Returns those of its final tasks that the disk still
+    /// has.
+    pub fn surviving(&self, job: &JobId, mut finals: RangeSet) -> RangeSet {
+        // The journal will soon drop the records from which this start has written the files.
+        if self.rewritten.contains(job)
+            && let Err(error) = self.results.sync(job, &finals)
+        {
+            tracing::warn!(job = %job.short(), %error, "failed to sync restored results");
+        }
+        // Truncated files count as lost altogether: a missing batch may have replaced a wrong
+        // result in an earlier one.
+        let Some(with_blobs) = self.results.with_blobs(job) else {
+            return RangeSet::default();
+        };
+        if self.results.is_released(job) {
+            return finals;
+        }
+        let doubtful = with_blobs.into_iter().filter(|&task| finals.remove(task));
+        let doubtful = self
+            .results
+            .filtered(ResultFilter::finals(&doubtful.collect()));
+        for result in doubtful.of_job(job).flatten() {
+            if has_outputs(&result, self.store) {
+                finals.insert(result.task);
+                pin_outputs(self.store, job, &[result]);
+            }
+        }
+        finals
+    }
+
+    /// Removes the results and pins that the restored jobs do not need. Unless the journal
+    /// `is_sound`, all results stay: a newer copy of it may know them.
+    pub fn finish(self, jobs: &Jobs, is_sound: bool) {
+        for id in self.results.jobs().filter(|_| is_sound) {
+            let removed = match jobs.get(&id) {
+                // A checkpoint dropped the job just before the daemon stopped.
+                None => self.results.forget(&id),
+                // The daemon stopped before the job's first results were in the journal.
+                Some(job) if job.is_running() && !self.listed.contains(&id) => {
+                    self.results.clear(&id)
+                }
+                Some(_) => Ok(()),
+            };
+            if let Err(error) = removed {
+                tracing::warn!(%error, "failed to remove left-over results");
+            }
+        }
+        for job in jobs.iter() {
+            pins::release(self.store, jobs, &job.id());
+        }
+    }
+}

@@ -9,21 +9,31 @@
 
 use crate::exit::Error;
 use pocketmesh_types::tree;
+use std::cell::RefCell;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
+use std::io::{self, Seek, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::thread::{self, JoinHandle};
 use tempfile::TempDir;
 
 /// The folder that a new file system has from the start.
 const OF_FILE_SYSTEM: &str = "lost+found";
 /// How the name of a temporary folder begins.
 const PARTIAL: &str = ".pocketmesh-";
+/// The most files that wait for their sync. macOS lets a process open 256.
+const UNSYNCED_MAX: usize = 128;
+/// Syncs that run at once share the disk's flushes. *Guess*.
+const SYNC_THREADS: usize = 16;
+/// A long file goes to the disk in steps of this size, so that little is left at its end. *Guess*.
+const WRITE_BACK_BYTES: u64 = 8 << 20;
 
 /// A folder that is being written.
 ///
-/// [`begin`](Self::begin) makes the temporary folder, [`create`](Self::create) adds files, and
-/// [`finish`](Self::finish) puts them into their place. Dropping it earlier removes everything.
+/// [`begin`](Self::begin) makes the temporary folder, [`create`](Self::create) adds files,
+/// [`close`](Self::close) takes them back, and [`finish`](Self::finish) puts them into their place.
+/// Dropping it earlier removes everything.
 #[derive(Debug)]
 pub struct FreshFolder {
     dir: PathBuf,
@@ -32,6 +42,7 @@ pub struct FreshFolder {
     /// Shows others that `partial` is in use.
     _lock: File,
     is_new: bool,
+    unsynced: RefCell<Vec<NewFile>>,
 }
 
 /// A file in the folder that is being written.
@@ -40,6 +51,8 @@ pub struct NewFile {
     file: File,
     path: PathBuf,
     len: u64,
+    /// The sync that runs beside the writes.
+    write_back: Option<JoinHandle<io::Result<()>>>,
 }
 
 impl FreshFolder {
@@ -82,6 +95,7 @@ impl FreshFolder {
             partial,
             _lock: lock,
             is_new,
+            unsynced: RefCell::default(),
         })
     }
 
@@ -109,11 +123,16 @@ impl FreshFolder {
             make_folder(&place).map_err(|error| cannot(&place, &error))?;
         }
         place.push(name);
-        let file = OpenOptions::new().write(true).create_new(true).open(&place);
+        let file = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create_new(true)
+            .open(&place);
         Ok(NewFile {
             file: file.map_err(|error| cannot(&place, &error))?,
             path: place,
             len: 0,
+            write_back: None,
         })
     }
 
@@ -127,8 +146,32 @@ impl FreshFolder {
         self.create(below, free.as_deref().unwrap_or(name))
     }
 
-    /// Puts the files into their place.
+    /// Takes a complete file. It is synced together with others.
+    pub fn close(&self, file: NewFile) -> Result<(), Error> {
+        if self.unsynced.borrow().len() == UNSYNCED_MAX {
+            self.sync()?;
+        }
+        self.unsynced.borrow_mut().push(file);
+        Ok(())
+    }
+
+    fn sync(&self) -> Result<(), Error> {
+        let mut files = self.unsynced.take();
+        let share = files.len().div_ceil(SYNC_THREADS).max(1);
+        thread::scope(|scope| {
+            let threads: Vec<_> = files
+                .chunks_mut(share)
+                .map(|files| scope.spawn(|| files.iter_mut().try_for_each(NewFile::sync)))
+                .collect();
+            threads
+                .into_iter()
+                .try_for_each(|thread| thread.join().expect("a sync does not panic"))
+        })
+    }
+
+    /// Puts the files into their place, once they are on disk.
     pub fn finish(self) -> Result<(), Error> {
+        self.sync()?;
         if self.is_new {
             return fs::rename(self.partial.path(), &self.dir)
                 .map_err(|error| cannot(&self.dir, &error));
@@ -150,9 +193,46 @@ impl FreshFolder {
 impl NewFile {
     /// Appends `bytes`.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        self.append(bytes)
+            .map_err(|error| cannot(&self.path, &error))
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let step = self.len / WRITE_BACK_BYTES;
+        self.file.write_all(bytes)?;
         self.len += bytes.len() as u64;
+        let is_idle = self.write_back.as_ref().is_none_or(JoinHandle::is_finished);
+        if self.len / WRITE_BACK_BYTES > step && is_idle {
+            self.end_write_back()?;
+            let file = self.file.try_clone()?;
+            self.write_back = Some(thread::spawn(move || file.sync_data()));
+        }
+        Ok(())
+    }
+
+    /// The system reports a failure only to the first sync after it, so each result counts.
+    fn end_write_back(&mut self) -> io::Result<()> {
+        let thread = self.write_back.take();
+        thread.map_or(Ok(()), |thread| {
+            thread.join().expect("a sync does not panic")
+        })
+    }
+
+    /// Reads written bytes back.
+    pub fn read(&self, offset: u64, len: u64) -> Result<Vec<u8>, Error> {
+        let mut bytes = vec![0; len.min(self.len) as usize];
         self.file
-            .write_all(bytes)
+            .read_exact_at(&mut bytes, offset)
+            .map_err(|error| cannot(&self.path, &error))?;
+        Ok(bytes)
+    }
+
+    /// Empties the file.
+    pub fn clear(&mut self) -> Result<(), Error> {
+        self.len = 0;
+        self.file
+            .set_len(0)
+            .and_then(|()| self.file.rewind())
             .map_err(|error| cannot(&self.path, &error))
     }
 
@@ -161,10 +241,9 @@ impl NewFile {
         self.len
     }
 
-    /// Flushes the file to disk.
-    pub fn finish(self) -> Result<(), Error> {
-        self.file
-            .sync_all()
+    fn sync(&mut self) -> Result<(), Error> {
+        self.end_write_back()
+            .and_then(|()| self.file.sync_all())
             .map_err(|error| cannot(&self.path, &error))
     }
 }
@@ -264,7 +343,7 @@ mod tests {
         let fresh = FreshFolder::begin(&link).expect("begun");
         for path in ["stdout", "tasks/a"] {
             let file = fresh.create("", path).expect("made");
-            file.finish().expect("on disk");
+            fresh.close(file).expect("on disk");
         }
         FreshFolder::begin(&real).expect_err("somebody fills it already");
         fresh.finish().expect("in its place");
@@ -312,7 +391,7 @@ mod tests {
             let mut file = fresh.create(below, path).expect("made");
             file.write(path.as_bytes()).expect("written");
             assert_eq!(file.len(), path.len() as u64);
-            file.finish().expect("on disk");
+            fresh.close(file).expect("on disk");
         }
         fresh.finish().expect("in its place");
         assert_eq!(fs::read(out.join("tasks/7/b/d")).expect("read"), b"b/d");

@@ -1,12 +1,16 @@
 //! Writes the folder of a job's result: the standard output, what each task left behind, the report
 //! and the receipts.
 
+mod stdout;
+
 use crate::exit::Error;
 use crate::fresh_folder::{FreshFolder, NewFile};
 use futures::{Stream, StreamExt};
-use pocketmesh_api::{Chunk, Client, OutputFile, Report, ResultScope, TaskFiles, TaskStream};
-use pocketmesh_types::{BlobId, Hash, Output};
+use pocketmesh_api::{Chunk, Chunks, Client, Report, ResultScope, TaskFiles, TaskStream};
 use std::io;
+use std::path::Path;
+use stdout::Stdout;
+use tokio::task::JoinHandle;
 
 /// The standard output of all tasks, joined in task order.
 const STDOUT: &str = "stdout";
@@ -18,49 +22,105 @@ const RECEIPTS: &str = "receipts.cbor";
 /// `/out`, and the outputs that the joined one does not show.
 const TASKS: &str = "tasks";
 
-/// Fetches a job's result into a folder.
-pub async fn write(
+/// A result folder that is being written. Dropping it removes everything.
+#[derive(Debug)]
+pub struct ResultFolder {
+    fresh: FreshFolder,
+    /// Receives the standard output while the job runs.
+    live: Option<JoinHandle<Stdout>>,
+}
+
+impl ResultFolder {
+    /// Begins a folder at `dir`, which must be empty or new.
+    pub fn begin(dir: &Path) -> Result<Self, Error> {
+        Ok(Self {
+            fresh: FreshFolder::begin(dir)?,
+            live: None,
+        })
+    }
+
+    /// Where the folder will be.
+    pub fn dir(&self) -> &Path {
+        self.fresh.dir()
+    }
+
+    /// Writes the standard output of a running job in the background. [`write`](Self::write) then
+    /// waits for the job's end, so call this only if the final result is wanted.
+    pub fn follow(&mut self, client: Client, id: String) -> Result<(), Error> {
+        let mut stdout = Stdout::new(self.fresh.create("", STDOUT)?);
+        self.live = Some(tokio::spawn(async move {
+            // If this fails, as when the daemon restarts, `write` fetches the output again.
+            if let Ok(chunks) = client.job_live_stdout(&id).await {
+                let _ = stdout.append(chunks).await;
+            }
+            stdout
+        }));
+        Ok(())
+    }
+
+    /// Fetches what is missing of a job's result, and puts the folder into its place.
+    pub async fn write(
+        self,
+        client: &Client,
+        id: &str,
+        which: ResultScope,
+    ) -> Result<Report, Error> {
+        let Self { fresh, live } = self;
+        // Requested first: the daemon answers when the last payments are made, so the report then
+        // includes them.
+        let receipts = client.job_receipts(id).await?;
+        let (mut report, _) = tokio::try_join!(
+            async { Ok(client.job_report(id, which).await?) },
+            save(receipts, fresh.create("", RECEIPTS)?, &fresh),
+        )?;
+        let mut stdout = match live {
+            Some(live) => live.await.map_err(Error::failed)?,
+            None => Stdout::new(fresh.create("", STDOUT)?),
+        };
+        stdout
+            .complete(report.stdout, client.job_stdout(id, which))
+            .await?;
+        if report.files > 0 {
+            write_files(client, id, which, &fresh).await?;
+        }
+        write_outputs(client, id, &report, &stdout, &fresh).await?;
+        if which == ResultScope::SoFar {
+            // More tasks may have become final since the report was requested.
+            report.stdout = stdout.written();
+        }
+        fresh.close(stdout.into_file())?;
+        let text = serde_json::to_string_pretty(&report)
+            .map_err(|error| Error::failed(format!("{REPORT}: {error}")))?;
+        let mut file = fresh.create("", REPORT)?;
+        file.write((text + "\n").as_bytes())?;
+        fresh.close(file)?;
+        fresh.finish()?;
+        Ok(report)
+    }
+}
+
+/// Writes the files that the tasks left under `/out`.
+async fn write_files(
     client: &Client,
     id: &str,
     which: ResultScope,
-    fresh: FreshFolder,
-) -> Result<Report, Error> {
-    // Requested first: the daemon answers when the last payments are made, so the report then
-    // includes them.
-    let receipts = client.job_receipts(id).await?;
-    let mut report = client.job_report(id, which).await?;
-    let mut hasher = blake3::Hasher::new();
-    let stdout = client.job_stdout(id, which).await?;
-    let watched = stdout.inspect(|chunk| drop(chunk.as_ref().map(|chunk| hasher.update(chunk))));
-    let stdout = copy(watched, fresh.create("", STDOUT)?).await?;
-    let len = stdout.len();
-    stdout.finish()?;
-    if which == ResultScope::SoFar {
-        // More tasks may have become final since the report was requested.
-        report.stdout = Output {
-            id: BlobId(Hash(*hasher.finalize().as_bytes())),
-            len,
-        };
-    }
+    fresh: &FreshFolder,
+) -> Result<(), Error> {
     let mut lists = client.job_files(id, which).await?;
     while let Some(TaskFiles { index, files }) = lists.next().await.transpose()? {
         let folder = format!("{TASKS}/{index}");
-        for file in &files {
-            fetch(client, file, fresh.create(&folder, &file.path)?).await?;
+        for file in files {
+            let new = fresh.create(&folder, &file.path)?;
+            let len = save(client.get_blob(file.blob).await?, new, fresh).await?;
+            if len != file.len {
+                return Err(Error::failed(format!(
+                    "the file {:?} of the result has {len} bytes instead of {}",
+                    file.path, file.len
+                )));
+            }
         }
     }
-    write_outputs(client, id, &report, &fresh).await?;
-    copy(receipts, fresh.create("", RECEIPTS)?)
-        .await?
-        .finish()?;
-    let text = serde_json::to_string_pretty(&report)
-        .map_err(|error| Error::failed(format!("{REPORT}: {error}")))?;
-    let mut file = fresh.create("", REPORT)?;
-    file.write(text.as_bytes())?;
-    file.write(b"\n")?;
-    file.finish()?;
-    fresh.finish()?;
-    Ok(report)
+    Ok(())
 }
 
 /// Writes what failed tasks said, and each task's standard output if the joined one does not show
@@ -69,44 +129,62 @@ async fn write_outputs(
     client: &Client,
     id: &str,
     report: &Report,
+    joined: &Stdout,
     fresh: &FreshFolder,
 ) -> Result<(), Error> {
-    let spoke = report.failed.iter().filter(|task| !task.stderr.is_empty());
-    let errors = spoke.map(|task| (task.index, TaskStream::Stderr));
-    let wrote = report
-        .results
-        .iter()
-        .filter(|task| report.outputs_apart && task.stdout > 0);
-    let outputs = wrote.map(|task| (task.index, TaskStream::Stdout));
-    for (index, stream) in errors.chain(outputs) {
-        let bytes = client.job_task_stream(id, index, stream).await?;
-        let file = fresh.create_beside_others(&format!("{TASKS}/{index}"), stream.name())?;
-        copy(bytes, file).await?.finish()?;
+    for task in report.failed.iter().filter(|task| !task.stderr.is_empty()) {
+        let chunks = client
+            .job_task_stream(id, task.index, TaskStream::Stderr)
+            .await?;
+        save(
+            chunks,
+            create(fresh, task.index, TaskStream::Stderr)?,
+            fresh,
+        )
+        .await?;
+    }
+    if !report.outputs_apart {
+        return Ok(());
+    }
+    // The report says where to cut, unless a running job has got further results since.
+    let can_cut = joined.written() == report.stdout;
+    let mut offset = 0;
+    for task in report.results.iter().filter(|task| task.stdout > 0) {
+        let mut file = create(fresh, task.index, TaskStream::Stdout)?;
+        if can_cut {
+            file.write(&joined.file().read(offset, task.stdout)?)?;
+            fresh.close(file)?;
+        } else {
+            let chunks = client
+                .job_task_stream(id, task.index, TaskStream::Stdout)
+                .await?;
+            save(chunks, file, fresh).await?;
+        }
+        offset += task.stdout;
     }
     Ok(())
 }
 
-async fn fetch(client: &Client, file: &OutputFile, into: NewFile) -> Result<(), Error> {
-    let copied = copy(client.get_blob(file.blob).await?, into).await?;
-    if copied.len() != file.len {
-        let path = &file.path;
-        let is = copied.len();
-        let len = file.len;
-        return Err(Error::failed(format!(
-            "the file {path:?} of the result has {is} bytes instead of {len}"
-        )));
-    }
-    copied.finish()
+fn create(fresh: &FreshFolder, index: u64, stream: TaskStream) -> Result<NewFile, Error> {
+    fresh.create_beside_others(&format!("{TASKS}/{index}"), stream.name())
+}
+
+/// Fills a file and closes it. Returns its length.
+async fn save(chunks: Chunks, mut file: NewFile, fresh: &FreshFolder) -> Result<u64, Error> {
+    copy(chunks, &mut file).await?;
+    let len = file.len();
+    fresh.close(file)?;
+    Ok(len)
 }
 
 async fn copy(
     mut chunks: impl Stream<Item = io::Result<Chunk>> + Unpin,
-    mut file: NewFile,
-) -> Result<NewFile, Error> {
+    file: &mut NewFile,
+) -> Result<(), Error> {
     while let Some(chunk) = chunks.next().await {
         file.write(
             &chunk.map_err(|error| Error::failed(format!("the result ended early: {error}")))?,
         )?;
     }
-    Ok(file)
+    Ok(())
 }

@@ -72,6 +72,13 @@ pub trait TaskControl: Send + Sync + 'static {
         stream: TaskStream,
     ) -> impl Future<Output = Answer<Chunks>> + Send;
 
+    /// Streams the standard output of a job's tasks in task order, each as soon as it is final,
+    /// until the job ends. The stream of a job with a reduce program is empty.
+    ///
+    /// A result may be corrected after it was sent, and nothing behind a task without a result is
+    /// sent. So the bytes are the job's result only if they have the hash in its report.
+    fn job_live_stdout(&self, id: JobId) -> impl Future<Output = Answer<Chunks>> + Send;
+
     /// Submits a new job with the input of an old one, which must have ended.
     fn job_rerun(
         &self,

@@ -4,6 +4,7 @@ mod blobs;
 mod config;
 mod files;
 mod fleet;
+mod live;
 mod programs;
 mod quote;
 mod receipts;
@@ -457,7 +458,7 @@ fn pieces(open: Open) -> Chunks {
         let Some(open) = open else { return Ok(None) };
         let read = tokio::task::spawn_blocking(move || {
             let mut from = open()?;
-            let mut piece = Vec::new();
+            let mut piece = Vec::with_capacity(PIECE_BYTES);
             from.by_ref()
                 .take(PIECE_BYTES as u64)
                 .read_to_end(&mut piece)?;

@@ -1,9 +1,9 @@
 //! Chores on the data folder that are too slow for the event loop. specs/housekeeping.md.
 
-use crate::{home::Home, results::Results};
+use crate::{credit::receipts, home::Home, results::Results};
 use futures::FutureExt;
 use pocketmesh_protocol::Peer;
-use pocketmesh_store::journal;
+use pocketmesh_store::journal::{self, BoxError};
 use pocketmesh_types::{JobId, RangeSet, limits};
 use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt, path::Path};
 use tokio::task::JoinHandle;
@@ -13,6 +13,9 @@ use tokio::task::JoinHandle;
 const ARCHIVE_PARTS: u64 = 10;
 /// They get at least this much while the folder has room.
 const ARCHIVE_BYTES_MIN: u64 = 256 << 20;
+/// If the results of a job take more than a quarter of that space, they may soon push its receipts
+/// out. *Guess*.
+const LARGE_JOB_PARTS: u64 = 4;
 
 /// Runs one round of chores at a time, on another thread.
 #[derive(Debug, Default)]
@@ -94,6 +97,13 @@ fn round(home: &Home, results: &Results, ended: Vec<(JobId, RangeSet)>, archive_
             Err(error) => tracing::info!(job = %job.short(), %error, "results stay in the journal"),
         }
     }
+    for &(job, bytes) in &synced {
+        if bytes > archive_max / LARGE_JOB_PARTS
+            && let Err(error) = save_receipts(home, results, job)
+        {
+            tracing::warn!(job = %job.short(), %error, "failed to save the receipts of a job");
+        }
+    }
     if let Err(error) = journal::trim_archive(home.dir(), archive_max) {
         tracing::warn!(%error, "failed to remove old segments of the journal");
     }
@@ -101,6 +111,10 @@ fn round(home: &Home, results: &Results, ended: Vec<(JobId, RangeSet)>, archive_
         synced,
         records_bytes: space_of(home.dir(), &home.blobs()),
     }
+}
+
+fn save_receipts(home: &Home, results: &Results, job: JobId) -> Result<(), BoxError> {
+    Ok(results.save_receipts(&job, &receipts::gather(home, job)?)?)
 }
 
 /// The bytes that a folder takes on the disk, as `du` counts them. Files may vanish meanwhile.

@@ -56,6 +56,12 @@ impl ResultFilter {
         self.0.as_ref().is_none_or(|finals| finals.contains(task))
     }
 
+    /// No task before this one is selected.
+    fn start(&self) -> TaskIndex {
+        let first = self.0.as_ref().and_then(|finals| finals.iter().next());
+        first.unwrap_or(0)
+    }
+
     /// One more than the last final task. `None` if it selects whatever results there are.
     fn end(&self) -> Option<TaskIndex> {
         let last = self.0.as_ref()?.ranges().last();
@@ -76,6 +82,8 @@ const PIECE_BYTES: usize = 64 << 10;
 const WRITERS_MAX: usize = 8;
 /// The file whose presence says that a job's outputs need not be kept.
 const RELEASED: &str = "released";
+/// The file with the receipts of a large job.
+const RECEIPTS: &str = "receipts";
 /// The file with the job's [`Manifest`].
 const MANIFEST: &str = "manifest";
 
@@ -159,6 +167,16 @@ impl Results {
         (bytes == manifest.bytes).then_some(manifest.with_blobs)
     }
 
+    /// Keeps the receipts of a paid job for as long as its results.
+    pub fn save_receipts(&self, job: &JobId, file: &[u8]) -> io::Result<()> {
+        self.write(job, RECEIPTS, file)
+    }
+
+    /// The receipts of a job, if they were saved.
+    pub fn receipts(&self, job: &JobId) -> Option<Vec<u8>> {
+        fs::read(self.folder_of(job).join(RECEIPTS)).ok()
+    }
+
     /// Notes on disk that the outputs of a job need not be kept any more.
     ///
     /// The journal says the same, but only behind the results. A start has to know it before it
@@ -234,7 +252,7 @@ impl FilteredResults {
 
     /// Returns the accepted results of a job, in task order.
     pub fn of_job(&self, job: &JobId) -> Reader {
-        self.of_tasks(job, 0..TaskIndex::MAX)
+        self.of_tasks(job, self.filter.start()..TaskIndex::MAX)
     }
 
     fn of_tasks(&self, job: &JobId, tasks: Range<TaskIndex>) -> Reader {

@@ -186,7 +186,7 @@ fn write(fresh: FreshFolder, files: &[LocalFile]) -> Result<(), Error> {
     for file in files {
         let mut new = fresh.create("", &file.path)?;
         new.write(&file.bytes)?;
-        new.finish()?;
+        fresh.close(new)?;
     }
     fresh.finish()
 }

@@ -7,7 +7,7 @@ use super::run::{self, Then, forecast};
 use crate::cli::{Job, Rerun};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
-use crate::fresh_folder::FreshFolder;
+use crate::result_folder::ResultFolder;
 use crate::sources::Program;
 use crate::table::Table;
 use crate::terminal::one_line;
@@ -67,7 +67,7 @@ async fn watch(context: &Context, job: &str, folder: Option<&Path>) -> Outcome {
     let client = context.client();
     let job = run::follow::snapshot(&client, job).await?;
     let interrupted = wait::interrupted().map_err(Error::failed)?;
-    let folder = folder.map(FreshFolder::begin).transpose()?;
+    let folder = folder.map(ResultFolder::begin).transpose()?;
     run::attend(
         context,
         job.id,
@@ -121,14 +121,14 @@ async fn history(context: &Context, job: &str) -> Outcome {
 async fn get(context: &Context, job: &str, folder: Option<&Path>) -> Outcome {
     // Listens before the folder is begun, which an interruption has to remove.
     let interrupted = wait::interrupted().map_err(Error::failed)?;
-    let folder = folder.map(FreshFolder::begin).transpose()?;
+    let folder = folder.map(ResultFolder::begin).transpose()?;
     tokio::select! {
         ended = fetch(context, job, folder) => ended,
         () = interrupted => Err(Error::interrupted("nothing was written")),
     }
 }
 
-async fn fetch(context: &Context, job: &str, folder: Option<FreshFolder>) -> Outcome {
+async fn fetch(context: &Context, job: &str, folder: Option<ResultFolder>) -> Outcome {
     let client = context.client();
     // Several requests follow. An abbreviated id could become ambiguous between them.
     let summary = client.job(job).await?.summary;
@@ -171,7 +171,11 @@ async fn stop(context: &Context, job: &str) -> Outcome {
 }
 
 async fn rerun(context: &Context, args: &Rerun) -> Outcome {
-    let folder = args.output.as_deref().map(FreshFolder::begin).transpose()?;
+    let folder = args
+        .output
+        .as_deref()
+        .map(ResultFolder::begin)
+        .transpose()?;
     let program = args.program.as_ref();
     let program = program
         .map(|path| Program::read(path, "the program"))

@@ -14,9 +14,9 @@ use crate::activity::Activity;
 use crate::cli::{Cli, Run, Submitting};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
-use crate::fresh_folder::FreshFolder;
+use crate::result_folder::ResultFolder;
 use crate::terminal::one_line;
-use crate::{failed, job_files, output, quantity, result_folder, wait};
+use crate::{failed, job_files, output, quantity, wait};
 use clap::CommandFactory;
 use forecast::Forecast;
 use futures::future::OptionFuture;
@@ -40,7 +40,11 @@ pub async fn run(context: &Context, args: Run) -> Outcome {
     let activity = Activity::new(context, &args.input);
     activity.show("reading the program and its input");
     let plan = Plan::check(&args)?;
-    let folder = args.output.as_deref().map(FreshFolder::begin).transpose()?;
+    let folder = args
+        .output
+        .as_deref()
+        .map(ResultFolder::begin)
+        .transpose()?;
     if args.submitting.dry_run {
         drop(activity);
         return print_job_file(&plan);
@@ -80,7 +84,7 @@ pub enum Then {
     /// Print its id.
     Detach { id_only: bool },
     /// Wait for these results, and print them or write them to a folder.
-    Attend(ResultScope, Option<FreshFolder>),
+    Attend(ResultScope, Option<ResultFolder>),
 }
 
 /// Submits a job, unless a person interrupts that, and continues as `then` says.
@@ -162,13 +166,13 @@ pub async fn attend(
     job: JobId,
     tasks: u32,
     which: ResultScope,
-    folder: Option<FreshFolder>,
+    folder: Option<ResultFolder>,
     running: Option<Running>,
     interrupted: impl Future<Output = ()>,
 ) -> Outcome {
     let client = context.client();
     let id = job.to_string();
-    let way_back = interrupted_error(context, &id, folder.as_ref().map(FreshFolder::dir));
+    let way_back = interrupted_error(context, &id, folder.as_ref().map(ResultFolder::dir));
     context.note(forecast::opening(&id, tasks));
     tokio::select! {
         ended = finish(context, &client, &id, which, folder, running) => ended,
@@ -198,9 +202,14 @@ async fn finish(
     client: &Client,
     id: &str,
     which: ResultScope,
-    folder: Option<FreshFolder>,
+    mut folder: Option<ResultFolder>,
     mut running: Option<Running>,
 ) -> Outcome {
+    if let Some(folder) = &mut folder
+        && which == ResultScope::Final
+    {
+        folder.follow(client.clone(), id.into())?;
+    }
     let (last, told) = follow::follow(context, client, id, which, running.as_mut()).await?;
     if last.state == JobState::Failed {
         let get = command(context, "job get", id);
@@ -231,7 +240,7 @@ pub async fn fetch(
     client: &Client,
     id: &str,
     which: ResultScope,
-    folder: Option<FreshFolder>,
+    folder: Option<ResultFolder>,
     told: &Forecast,
     running: Option<Running>,
 ) -> Outcome {
@@ -242,9 +251,7 @@ pub async fn fetch(
     let sent = OptionFuture::from(running.map(Running::result));
     let (report, stdout) = match (folder, sent.await.flatten()) {
         (Some(folder), _) => (
-            result_folder::write(client, id, which, folder)
-                .await
-                .map_err(way_back)?,
+            folder.write(client, id, which).await.map_err(way_back)?,
             None,
         ),
         (None, Some(result)) => (result.report, result.stdout),

@@ -103,7 +103,10 @@ fn results_outlive_their_records_and_a_loss_is_noticed() {
 
     drop(daemon);
     fs::remove_dir_all(folder.0.join("results").join(small)).expect("removed");
+    let left_over = folder.0.join("results").join("ab".repeat(32));
+    fs::create_dir(&left_over).expect("made");
     daemon = folder.start();
+    assert!(!left_over.exists());
     assert!(folder.stdout_of(&large) == stdout);
     let small = &folder.json(&["job", "list"])[1];
     assert!(

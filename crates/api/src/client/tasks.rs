@@ -16,6 +16,12 @@ impl Client {
         self.download(&job_path(id, &rest)?).await
     }
 
+    /// Streams the standard output of a job while it runs. Compare it with the hash in the report:
+    /// see [`TaskControl::job_live_stdout`](crate::TaskControl::job_live_stdout).
+    pub async fn job_live_stdout(&self, id: &str) -> Reply<Chunks> {
+        self.download(&job_path(id, "/stdout/live")?).await
+    }
+
     /// Submits a new job with the input of an old one. Its program may have to be compiled.
     pub async fn job_rerun(&self, id: &str, request: &RerunJob) -> Reply<Submitted> {
         self.post_json(&job_path(id, "/rerun")?, request, COMPILE)

@@ -27,6 +27,11 @@ pub(super) fn declare<C: Control>(api: &mut Api<C>) {
             daemon.job_task_stream(id, index, stream).await.map(Raw)
         },
     );
+    api.get(
+        "/v1/jobs/{id}/stdout/live",
+        "Download a job's standard output while it runs",
+        async |daemon, Job(id)| daemon.job_live_stdout(id).await.map(Raw),
+    );
     api.post(
         "/v1/jobs/{id}/rerun",
         "Submit a new job with the input of this one",

@@ -638,6 +638,10 @@ impl TaskControl for Fake {
         Ok(stream::iter([Ok(Chunk::from(text))]).boxed())
     }
 
+    async fn job_live_stdout(&self, id: JobId) -> Answer<Chunks> {
+        self.job_stdout(id, ResultScope::SoFar).await
+    }
+
     async fn job_rerun(&self, id: JobId, request: RerunJob) -> Answer<Submitted> {
         known(id)?;
         Ok(Submitted {

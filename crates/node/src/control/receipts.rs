@@ -18,6 +18,13 @@ pub(super) async fn receipts(server: &ControlServer, id: JobId) -> Answer<Chunks
         // If the time is up, the file holds the receipts that exist by now.
         let _ = tokio::time::timeout(SETTLED_WITHIN, settled(server, id)).await;
     }
+    let recent = server.with_driver(move |driver| driver.payment_log.tail.since(id));
+    if let Some(recent) = recent.await? {
+        let me = server.network.peer_id();
+        let gathered = tokio::task::spawn_blocking(move || receipts::gather_recent(me, id, recent));
+        let gathered = gathered.await.map_err(Failure::internal)?;
+        return gathered.map(in_pieces).map_err(Failure::internal);
+    }
     let home = server.home().clone();
     let gathered = tokio::task::spawn_blocking(move || receipts::gather(&home, id))
         .await

@@ -1,10 +1,7 @@
 //! Single tasks of a job: what they read and wrote, and how to run one again. Also how a job is
 //! removed.
 
-use super::{
-    pieces, rerun,
-    server::{ControlServer, PIECE_BYTES},
-};
+use super::{live, pieces, rerun, server::ControlServer};
 use crate::{
     driver::Driver,
     parts::InputReader,
@@ -18,7 +15,7 @@ use pocketmesh_types::{JobId, JobSpec, TaskIndex};
 use std::io::{self, Cursor, Read};
 
 /// How much of a task's standard error is returned: enough for every message that a person reads.
-const STDERR_BYTES_MAX: u64 = PIECE_BYTES as u64;
+const STDERR_BYTES_MAX: u64 = 64 << 10;
 
 impl TaskControl for ControlServer {
     async fn job_task(&self, id: JobId, index: u64) -> Answer<JobTask> {
@@ -72,6 +69,11 @@ impl TaskControl for ControlServer {
             Failure::new(Code::NotFound, message)
         })?;
         Ok(pieces(Box::new(move || Ok(opened))))
+    }
+
+    async fn job_live_stdout(&self, id: JobId) -> Answer<Chunks> {
+        self.summary(id).await?;
+        Ok(live::stdout(self, id))
     }
 
     async fn job_rerun(&self, id: JobId, request: RerunJob) -> Answer<Submitted> {

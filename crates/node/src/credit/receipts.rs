@@ -4,10 +4,12 @@
 mod check;
 mod file;
 mod gather;
+mod tail;
 
 pub use check::{Paid, PaymentSummary, Refused, check};
 pub use file::{FILE_BYTES_MAX, VERSION};
 pub use gather::{GatherError, gather};
+pub(crate) use {gather::gather_recent, tail::Tail};
 
 #[cfg(test)]
 mod tests;

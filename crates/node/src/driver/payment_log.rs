@@ -1,5 +1,6 @@
 //! Payments on their way to the disk, and the warnings about payments that the owner gets to see.
 
+use crate::credit::receipts::Tail;
 use pocketmesh_ledger::record::Payment;
 use pocketmesh_protocol::settlement::StoreId;
 use pocketmesh_types::{PeerId, UnixTime};
@@ -19,6 +20,8 @@ pub struct PaymentLog {
     pub sealed: BTreeMap<StoreId, Payment>,
     /// Changes whenever one of them is on disk.
     pub stored: watch::Sender<()>,
+    /// Our latest payments, for the receipts of their jobs.
+    pub tail: Tail,
     /// Warnings for the owner, oldest first.
     pub warnings: VecDeque<PaymentWarning>,
 }

@@ -30,6 +30,9 @@ impl Driver {
 
     /// Writes a credit record to the journal.
     pub(super) fn store_credit(&mut self, id: StoreId, content: Content) {
+        if let Content::Acknowledged(sealed) = &content {
+            self.payment_log.tail.on_acknowledged(sealed);
+        }
         self.journal.append_credit(id, wall(), content);
     }
 
@@ -49,6 +52,8 @@ impl Driver {
         match self.payment_log.sealed.remove(&id) {
             Some(payment) => {
                 self.payment_log.stored.send_replace(());
+                let accounts = self.peer.settlement().accounts();
+                self.payment_log.tail.on_paid(&payment, accounts);
                 Input::Paid { id, payment }
             }
             None => Input::CreditStored { id },

@@ -33,6 +33,7 @@ impl Driver {
             } => {
                 let id = JobId(envelope::id(&job.clone().into()));
                 self.job_notes.of_mut(id).inputs = *inputs;
+                self.payment_log.tail.on_submitted(id);
                 if let Some(parent) = level_of {
                     pins::pin_inputs(&self.store, job, &id);
                     self.store.unpin_all(pins::gathered_for(parent));

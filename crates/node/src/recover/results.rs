@@ -119,3 +119,42 @@ impl<'a> Restorer<'a> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::results::batch::tests::printed;
+    use std::fs;
+
+    #[test]
+    fn files_that_differ_from_the_journal_are_never_read() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let store = Store::open(folder.path().join("blobs"), 1 << 20).expect("a store");
+        let results = Results::new(folder.path().into());
+        let job = JobId::default();
+        let finals = RangeSet::from_iter([0]);
+        let ranges = folder.path().join(job.to_string()).join("ranges");
+        results
+            .put(&job, &[printed(1, b"not in the journal")])
+            .expect("put");
+
+        let mut restorer = Restorer::new(&results, &store);
+        for stdout in [b"wrong", b"right"] {
+            restorer
+                .on_results(&job, &mut vec![printed(0, stdout)])
+                .expect("restored");
+        }
+        assert_eq!(restorer.surviving(&job, finals.clone()), finals);
+        let all = results.filtered(ResultFilter::all()).of_job(&job);
+        assert_eq!(all.flatten().collect::<Vec<_>>(), [printed(0, b"right")]);
+
+        // The journal has dropped the results, and the disk loses the correction.
+        let both = fs::read(&ranges).expect("read");
+        fs::write(&ranges, &both[..both.len() / 2]).expect("truncated");
+        assert!(
+            Restorer::new(&results, &store)
+                .surviving(&job, finals)
+                .is_empty()
+        );
+    }
+}

@@ -1,7 +1,9 @@
 //! A mesh of daemons in this process, each with a data folder of its own.
 
 use futures::StreamExt;
-use pocketmesh_api::{Chunk, Client, Input, JobSummary, Limits, ResultScope, SubmitJob, Update};
+use pocketmesh_api::{
+    Chunk, Chunks, Client, Input, JobSummary, Limits, ResultScope, SubmitJob, Update,
+};
 use pocketmesh_node::{
     Home, Options, Ready, RunError, WrapExecutor,
     home::InitOptions,
@@ -213,18 +215,24 @@ impl Mesh {
     pub async fn run(&self, number: usize, job: SubmitJob) -> (JobSummary, Vec<u8>) {
         let client = self.client(number);
         let id = client.submit(&job).await.expect("taken on").id.to_string();
-        let summary = finish(&client, &id).await;
+        let live = client.job_live_stdout(&id).await.expect("a stream");
+        let (summary, live) = tokio::join!(finish(&client, &id), joined(live));
         let chunks = client
             .job_stdout(&id, ResultScope::Final)
             .await
             .expect("a result");
-        let stdout = chunks
-            .map(|chunk| chunk.expect("bytes").to_vec())
-            .collect::<Vec<_>>()
-            .await
-            .concat();
+        let stdout = joined(chunks).await;
+        let expected: &[u8] = if job.reduce.is_some() { &[] } else { &stdout };
+        assert!(live == expected, "the live output differs");
         (summary, stdout)
     }
+}
+
+async fn joined(chunks: Chunks) -> Vec<u8> {
+    chunks
+        .map(|chunk| chunk.expect("bytes").to_vec())
+        .concat()
+        .await
 }
 
 /// Follows a job to its end, and returns its last summary.

@@ -4,10 +4,10 @@ use crate::cli::Submit;
 use crate::commands::run::{self, Plan};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
-use crate::fresh_folder::FreshFolder;
 use crate::inputs::InputArgs;
 use crate::job_files::{self, Step};
 use crate::quantity;
+use crate::result_folder::ResultFolder;
 use crate::sources::Program;
 use std::path::{Path, PathBuf, absolute};
 use std::time::Instant;
@@ -108,7 +108,7 @@ fn check(steps: &[Step]) -> Result<(), Error> {
             }
             continue;
         };
-        FreshFolder::begin(output).map_err(|error| error.at(place))?;
+        ResultFolder::begin(output).map_err(|error| error.at(place))?;
         let output = absolute(output).map_err(Error::usage)?;
         if outputs.contains(&output) {
             let message = "an earlier step has the same `output`: name another folder";

@@ -281,7 +281,7 @@ impl Check {
 
 /// Whether an acknowledgement belongs to this sealed voucher.
 pub(super) fn is_ack_of(ack: &PaymentAck, voucher: &Bytes) -> bool {
-    open_sealed(voucher).is_ok_and(|signed| match signed.statement {
+    crate::credit::open_unchecked(voucher).is_ok_and(|signed| match signed.statement {
         Statement::Voucher(voucher) => {
             let acknowledged = (ack.voucher, ack.client, ack.payee, ack.lane, ack.cumulative);
             acknowledged

@@ -43,7 +43,7 @@ impl File {
             payments,
             checksum: Hash::default(),
         };
-        file.checksum = file.compute_checksum();
+        file.checksum = file.hash();
         file
     }
 
@@ -52,6 +52,10 @@ impl File {
             checksum: Hash::default(),
             ..self.clone()
         };
-        Hash::of_parts("pocketmesh receipts file 1", &[&cbor::encode(&blank)])
+        blank.hash()
+    }
+
+    fn hash(&self) -> Hash {
+        Hash::of_parts("pocketmesh receipts file 1", &[&cbor::encode(self)])
     }
 }

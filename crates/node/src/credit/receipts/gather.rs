@@ -1,14 +1,22 @@
 //! Gathers the receipts of a job from the journal.
+//!
+//! No signature is checked here. The daemon made or checked each one before it wrote its record,
+//! and the reader of the file checks them again.
 
-use super::file::{FILE_BYTES_MAX, File, Payment};
+use super::{
+    file::{FILE_BYTES_MAX, File, Payment},
+    tail::{Event, SinceSubmission},
+};
 use crate::{
-    credit::{ReadError, open_sealed, owner, scan},
+    credit::{ReadError, open_unchecked, owner, scan},
     home::Home,
+    results::Results,
 };
 use pocketmesh_ledger::{
     accounts::Opening,
     record::{self, Content},
 };
+use pocketmesh_store::journal::BoxError;
 use pocketmesh_types::{JobId, Lane, PeerId, Statement, merkle::Frontier};
 use pocketmesh_wire::cbor;
 use std::collections::BTreeMap;
@@ -37,11 +45,14 @@ struct Gathered {
 /// Returns the bytes of a file with all payments for a job that the journal still has. If nothing
 /// was paid for the job, the file says so.
 pub fn gather(home: &Home, job: JobId) -> Result<Vec<u8>, GatherError> {
+    if let Some(saved) = Results::new(home.results()).receipts(&job) {
+        return Ok(saved);
+    }
     let mut gathered = Gathered::default();
     scan(home, |found| {
         match &found.record.content {
             Content::Opening(opening) => gathered.take_opening(opening)?,
-            Content::Paid(payment) => gathered.take_payment(job, payment)?,
+            Content::Paid(payment) => gathered.take_payment(job, payment, None)?,
             Content::Acknowledged(sealed) => gathered.take_ack(sealed)?,
             _ => {}
         }
@@ -54,6 +65,23 @@ pub fn gather(home: &Home, job: JobId) -> Result<Vec<u8>, GatherError> {
     } else {
         Err(GatherError::TooLong(bytes.len()))
     }
+}
+
+/// The same file for a job whose payments are all in memory.
+pub fn gather_recent(
+    client: PeerId,
+    job: JobId,
+    since: SinceSubmission,
+) -> Result<Vec<u8>, BoxError> {
+    let mut gathered = Gathered::default();
+    for event in since.0 {
+        match event {
+            Event::Submitted(_) => {}
+            Event::Paid(payment, before) => gathered.take_payment(job, &payment, Some(before))?,
+            Event::Acknowledged(sealed) => gathered.take_ack(&sealed)?,
+        }
+    }
+    Ok(cbor::encode(&File::new(job, client, gathered.payments)))
 }
 
 impl Gathered {
@@ -69,13 +97,16 @@ impl Gathered {
         Ok(())
     }
 
+    /// `known` is the state of the lane before the payment, unless earlier records show it.
     fn take_payment(
         &mut self,
         job: JobId,
         payment: &record::Payment,
+        known: Option<Frontier>,
     ) -> Result<(), record::Unreadable> {
-        let opened = payment.open(&open_sealed)?;
+        let opened = payment.open(&open_unchecked)?;
         let lane = (opened.voucher.payee, opened.voucher.lane);
+        self.lanes.extend(known.map(|frontier| (lane, frontier)));
         let frontier = self.lanes.entry(lane).or_default();
         let before = frontier.len();
         let peaks = frontier.peaks().to_vec();
@@ -105,7 +136,7 @@ impl Gathered {
     /// An acknowledgement always belongs to the newest voucher of its lane: the client gives the
     /// next voucher only after it.
     fn take_ack(&mut self, sealed: &pocketmesh_types::Bytes) -> Result<(), String> {
-        let Statement::PaymentAck(ack) = open_sealed(sealed)?.statement else {
+        let Statement::PaymentAck(ack) = open_unchecked(sealed)?.statement else {
             return Ok(());
         };
         if let Some(at) = self.open.remove(&(ack.payee, ack.lane))

@@ -30,6 +30,7 @@ mod address;
 mod answer;
 mod behaviour;
 mod config;
+mod corked;
 mod crowd;
 mod dial;
 mod discovery;

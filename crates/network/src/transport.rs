@@ -3,10 +3,11 @@
 use crate::{
     address,
     config::HANDSHAKE_TIMEOUT,
+    corked::CorkedYamux,
     identity,
     traffic::{Metered, Meters},
 };
-use futures::{AsyncRead, AsyncWrite, FutureExt, future::BoxFuture};
+use futures::{AsyncRead, AsyncWrite, FutureExt, future::BoxFuture, io::BufReader};
 use libp2p::{
     Multiaddr, PeerId, Transport, TransportError,
     core::{
@@ -15,7 +16,7 @@ use libp2p::{
         upgrade::Version,
     },
     identity::Keypair,
-    noise, quic, relay, tcp, yamux,
+    noise, quic, relay, tcp,
 };
 use std::{
     io,
@@ -34,6 +35,8 @@ const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(25);
 const QUIC_IDLE_MS: u32 = 40_000;
 /// Bytes that a peer may send on a QUIC stream before we read them: 20 MiB/s at 50 ms.
 const QUIC_STREAM_WINDOW: u32 = 1 << 20;
+/// How much is read from a TCP socket at a time: one message of Noise, which itself reads 8 KiB.
+const TCP_READ_BYTES: usize = 64 << 10;
 
 type Connections = Boxed<(PeerId, StreamMuxerBox)>;
 
@@ -51,7 +54,8 @@ pub(crate) fn build(
     config.max_connection_data = 8 * QUIC_STREAM_WINDOW;
     let quic = quic::tokio::Transport::new(config)
         .map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)));
-    let direct = secure(Tcp::default().boxed(), key)?.or_transport(quic);
+    let tcp = Tcp::default().map(|socket, _| BufReader::with_capacity(TCP_READ_BYTES, socket));
+    let direct = secure(tcp.boxed(), key)?.or_transport(quic);
     let direct = direct.map(|either, _| either.into_inner());
     let all = secure(circuits.boxed(), key)?.or_transport(direct);
     let metered = all.map(move |either, endpoint| {
@@ -83,7 +87,7 @@ where
     Ok(plain
         .upgrade(Version::V1Lazy)
         .authenticate(noise::Config::new(key)?)
-        .multiplex(yamux::Config::default())
+        .multiplex(CorkedYamux::default())
         .timeout(HANDSHAKE_TIMEOUT)
         .boxed())
 }

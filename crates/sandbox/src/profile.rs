@@ -234,9 +234,9 @@ pub(crate) fn configure(config: &Config) -> wasmtime::Result<wasmtime::Config> {
 /// of it.
 const SCARCE_RESERVATION_BYTES: u64 = 64 << 20;
 
-/// How much memory a slot keeps from its last task instead of returning it to the system: the
-/// memory of a small program.
-const KEEP_RESIDENT_BYTES: usize = 256 << 10;
+/// How much of the memory that its last task wrote a slot clears and keeps, instead of returning it
+/// to the system. Clearing a page costs far less than the fault that would bring it back.
+const KEEP_RESIDENT_BYTES: usize = 16 << 20;
 
 /// Pulley's name for this machine's word size and byte order.
 const PULLEY: &str = match (
@@ -267,7 +267,7 @@ fn pooling(slots: u32) -> PoolingAllocationConfig {
         .max_unused_warm_slots(slots);
     // Measured: a no-op task takes 7 µs if the kernel can report the written pages (Linux 6.7) and
     // only those are cleared. It takes 26 µs if all memory is returned to the system, and 37 µs if
-    // this much is always cleared.
+    // 256 KiB are always cleared.
     pool.pagemap_scan(Enabled::Auto);
     if PoolingAllocationConfig::is_pagemap_scan_available() {
         pool.linear_memory_keep_resident(KEEP_RESIDENT_BYTES)

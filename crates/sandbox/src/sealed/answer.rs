@@ -146,18 +146,29 @@ pub(super) fn decode_unfit(mut fields: Fields<'_>) -> Result<ProgramError, Malfo
 }
 
 /// Appends the result of a task. If the output is too large for a frame, appends a failure instead.
-pub(super) fn push_result(to: &mut Outgoing, sequence: u64, result: &Result<Executed, Failure>) {
-    let pushed = match result {
-        Ok(executed) => push_done(to, sequence, executed),
-        Err(failure) => push_failed(to, sequence, failure),
+/// A large output is not copied but returned, and must be written next.
+pub(super) fn push_result<'a>(
+    to: &mut Outgoing,
+    sequence: u64,
+    result: &'a Result<Executed, Failure>,
+) -> Vec<&'a [u8]> {
+    let failure = match result
+        .as_ref()
+        .map(|executed| push_done(to, sequence, executed))
+    {
+        Ok(Ok(rest)) => return rest,
+        Ok(Err(error)) => &Failure::Host(format!("failed to return its output: {error}")),
+        Err(failure) => failure,
     };
-    if let Err(error) = pushed {
-        let failure = Failure::Host(format!("failed to return its output: {error}"));
-        push_failed(to, sequence, &failure).expect("a short reason is never too large");
-    }
+    push_failed(to, sequence, failure).expect("a short reason is never too large");
+    Vec::new()
 }
 
-fn push_done(to: &mut Outgoing, sequence: u64, executed: &Executed) -> Result<(), TooLarge> {
+fn push_done<'a>(
+    to: &mut Outgoing,
+    sequence: u64,
+    executed: &'a Executed,
+) -> Result<Vec<&'a [u8]>, TooLarge> {
     let outcome = &executed.outcome;
     let written = &executed.written;
     let (tag, code) = match outcome.exit {

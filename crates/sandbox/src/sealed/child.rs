@@ -163,8 +163,8 @@ fn work_sealed(
     })
 }
 
-/// Appends an answer that is always small enough for a frame.
-fn push(to: &mut Outgoing, kind: u8, head: &Head, bulk: &[u8]) {
+/// Appends an answer that is always small enough for a frame. Returns the bulk if it is large.
+fn push<'a>(to: &mut Outgoing, kind: u8, head: &Head, bulk: &'a [u8]) -> Vec<&'a [u8]> {
     let pushed = to.push_parts(kind, head, [bulk].into_iter());
-    pushed.expect("reasons and code are far smaller than the largest frame");
+    pushed.expect("reasons and code are far smaller than the largest frame")
 }

@@ -67,16 +67,20 @@ impl Outgoing {
         Ok(None)
     }
 
-    /// Appends a frame whose bulk consists of several parts.
+    /// The same for a bulk that consists of several parts.
     pub(super) fn push_parts<'a>(
         &mut self,
         kind: u8,
         head: &Head,
         parts: impl Iterator<Item = &'a [u8]> + Clone,
-    ) -> Result<(), TooLarge> {
-        self.push_head(kind, head, parts.clone().map(<[u8]>::len).sum())?;
+    ) -> Result<Vec<&'a [u8]>, TooLarge> {
+        let len = parts.clone().map(<[u8]>::len).sum();
+        self.push_head(kind, head, len)?;
+        if len > SMALL_BULK_BYTES {
+            return Ok(parts.collect());
+        }
         parts.for_each(|part| self.0.extend_from_slice(part));
-        Ok(())
+        Ok(Vec::new())
     }
 
     /// Appends a frame without its bulk, which must follow.

@@ -34,11 +34,17 @@ struct State {
 
 impl Outbox {
     /// Adds an answer. With `now`, it is written before this returns.
-    pub(super) fn send(&self, push: impl FnOnce(&mut Outgoing), now: bool) -> io::Result<()> {
+    /// `push` returns the rest of the answer, if that is too large to copy.
+    pub(super) fn send<'a>(
+        &self,
+        push: impl FnOnce(&mut Outgoing) -> Vec<&'a [u8]>,
+        now: bool,
+    ) -> io::Result<()> {
         let mut state = self.lock();
-        push(&mut state.outgoing);
-        if now || state.outgoing.0.len() >= BYTES_MAX {
-            return state.write();
+        let rest = push(&mut state.outgoing);
+        if now || !rest.is_empty() || state.outgoing.0.len() >= BYTES_MAX {
+            state.write()?;
+            return rest.into_iter().try_for_each(write_all);
         }
         if state.since.is_none() {
             state.since = Some(Instant::now());

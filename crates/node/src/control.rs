@@ -95,8 +95,12 @@ impl Control for ControlServer {
             let chunk = chunk.map_err(|error| {
                 Failure::new(Code::Invalid, format!("the upload ended early: {error}"))
             })?;
-            let written =
-                tokio::task::spawn_blocking(move || writer.write(&chunk).map(|()| writer)).await;
+            let written = tokio::task::spawn_blocking(move || {
+                writer.write(&chunk)?;
+                writer.sync_ahead()?;
+                Ok(writer)
+            })
+            .await;
             writer = written
                 .map_err(Failure::internal)?
                 .map_err(|error| put_failure(&error))?;

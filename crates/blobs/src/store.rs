@@ -6,6 +6,7 @@
 //! that.
 
 mod catalogue;
+mod excerpts;
 mod files;
 mod keeping;
 mod notes;
@@ -14,8 +15,9 @@ mod partials;
 pub(crate) mod response;
 mod writer;
 
-use crate::buffers::Buffers;
+use crate::{buffers::Buffers, tree::PART_BYTES};
 use catalogue::Catalogue;
+use excerpts::Excerpts;
 use files::Files;
 pub use keeping::{Blob, Freed, Scrubbed};
 pub use notes::Notes;
@@ -57,6 +59,8 @@ struct Inner {
     catalogue: Mutex<Catalogue>,
     /// Always locked before the catalogue.
     partials: Mutex<Partials>,
+    /// The same.
+    excerpts: Mutex<Excerpts>,
     buffers: Buffers,
 }
 
@@ -181,6 +185,7 @@ impl Store {
             notes,
             catalogue: Mutex::new(catalogue),
             partials: Mutex::default(),
+            excerpts: Mutex::default(),
             buffers: Buffers::default(),
         }));
         store.load_partials()?;
@@ -220,15 +225,13 @@ impl Store {
         durability: Durability,
     ) -> Result<BlobId, PutError> {
         let mut writer = self.writer(max_bytes)?;
-        let mut chunk = vec![0; CHUNK_BYTES];
-        loop {
-            match reader.read(&mut chunk) {
-                Ok(0) => return writer.finish(durability),
-                Ok(count) => writer.write(&chunk[..count])?,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error.into()),
-            }
+        // Whole parts, however the reader cuts its bytes: aligned writes and hashes are cheaper.
+        let mut part = Vec::with_capacity(max_bytes.min(PART_BYTES) as usize);
+        while reader.take(PART_BYTES).read_to_end(&mut part)? > 0 {
+            writer.write(&part)?;
+            part.clear();
         }
+        writer.finish(durability)
     }
 
     /// Starts a blob of at most `max_bytes`, to be written in pieces.
@@ -236,15 +239,15 @@ impl Store {
         Writer::new(self.clone(), max_bytes)
     }
 
-    /// The contents of a blob of at most `max_bytes`.
+    /// The contents of a blob or an excerpt of at most `max_bytes`.
     pub fn get(&self, id: BlobId, max_bytes: u64) -> Result<Vec<u8>, GetError> {
-        let len = self.len(id).ok_or(GetError::Missing(id))?;
+        let mut reader = self.reader(id)?;
+        let len = reader.limit();
         if len > max_bytes {
             return Err(GetError::TooLong { id, len, max_bytes });
         }
-        let (file, len) = self.open_file(id)?;
         let mut bytes = Vec::with_capacity(usize::try_from(len).map_err(io::Error::other)?);
-        file.take(len).read_to_end(&mut bytes)?;
+        reader.read_to_end(&mut bytes)?;
         if bytes.len() as u64 == len {
             Ok(bytes)
         } else {

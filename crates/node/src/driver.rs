@@ -314,9 +314,12 @@ impl Driver {
     fn read_parts(&self, job: JobId, table: Output, tasks: Vec<TaskIndex>) {
         let input_reader = self.input_reader.clone();
         let done = self.parts.clone();
-        // The receiver is gone only when the daemon stops.
-        let tell = async move |read| drop(done.send((job, read)).await);
-        tokio::spawn(input_reader.read_all(parts::owner(&job), table, tasks, tell));
+        tokio::spawn(async move {
+            let read = move || input_reader.read(parts::owner(&job), table, &tasks);
+            // Both steps fail only when the daemon stops.
+            let read = tokio::task::spawn_blocking(read).await.ok()?;
+            done.send((job, read)).await.ok()
+        });
     }
 
     async fn on_fetched(&mut self, ended: FetchEnded) -> Result<(), LoopError> {
@@ -331,7 +334,7 @@ impl Driver {
     }
 
     async fn on_parts_read(&mut self, read: PartsRead) -> Result<(), LoopError> {
-        let (job, InputsRead { parts, problem, .. }) = read;
+        let (job, InputsRead { parts, problem }) = read;
         if parts.iter().any(|(_, input)| input.is_none()) && self.is_out_of_space().await? {
             return Ok(());
         }

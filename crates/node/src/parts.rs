@@ -1,29 +1,18 @@
 //! Reads the inputs of tasks. A job's table says which range of which blob is the input of which
 //! task. specs/jobs.md §8.
 //!
-//! Only the inputs of tasks in progress are blobs of their own. All others are only ranges in the
-//! blobs that the owner uploaded.
+//! No input is copied on disk. A long one is an excerpt of the blob that the owner uploaded.
 
 use parking_lot::Mutex;
-use pocketmesh_blobs::{
-    Durability, Store,
-    store::{GetError, PutError},
-};
+use pocketmesh_blobs::{Store, store::GetError};
 use pocketmesh_types::parts::{HEAD_BYTES, InvalidTable, Part, ROW_BYTES, SOURCE_BYTES, Sources};
 use pocketmesh_types::{BlobId, Bytes, Hash, JobId, JobSpec, Output, TaskIndex, TaskInput, limits};
 use std::{
     fs::File,
-    io::{self, Read as _, Seek as _, SeekFrom},
+    io::{self, Read as _},
+    os::unix::fs::FileExt,
     sync::Arc,
-    time::Duration,
 };
-
-/// The size of the pieces in which a part is copied.
-const PIECE_BYTES: usize = 64 << 10;
-/// How often, and at which interval, a part is tried again if the store is full. Tasks that end
-/// make room.
-const ROOM_TRIES: u32 = 30;
-const ROOM_WAIT: Duration = Duration::from_secs(1);
 
 /// Each task with its input, or with `None` if the input is lost.
 pub type Inputs = Vec<(TaskIndex, Option<TaskInput>)>;
@@ -35,23 +24,16 @@ type Known = (BlobId, Arc<Sources>);
 #[derive(Debug, Default)]
 pub struct InputsRead {
     pub parts: Inputs,
-    /// Tasks for whose inputs the store has no room at the moment.
-    pub no_room: Vec<TaskIndex>,
     /// Why an input could not be read, if one could not.
     pub problem: Option<String>,
 }
 
-/// Reads the inputs of tasks.
-///
-/// [`read`](Self::read) blocks on the disk. [`read_all`](Self::read_all) does not, and tries again
-/// while the store is full.
+/// Reads the inputs of tasks. All calls block on the disk.
 #[derive(Debug, Clone)]
 pub struct InputReader {
     store: Store,
     /// The sources of the last table.
     last: Arc<Mutex<Option<Known>>>,
-    /// The pause between two attempts while the store is full.
-    room_wait: Duration,
 }
 
 /// Why an input cannot be read.
@@ -64,15 +46,11 @@ pub enum PartError {
     Table(#[from] InvalidTable),
     #[error("blob {0} no longer has the bytes that were cut from it")]
     Changed(BlobId),
-    /// The part cannot be stored as a blob for now: the store is full, or the disk refuses the
-    /// write.
-    #[error(transparent)]
-    Put(#[from] PutError),
     #[error("failed to read the input: {0}")]
     Io(#[from] io::Error),
 }
 
-/// The owner under which a job pins the parts that are blobs of their own.
+/// The owner under which a job pins the parts that are excerpts.
 pub fn owner(job: &JobId) -> Hash {
     Hash::of_parts("pocketmesh parts in work 1", &[job.as_bytes()])
 }
@@ -101,75 +79,34 @@ pub fn is_whole(store: &Store, job: &JobSpec) -> bool {
 }
 
 impl InputReader {
-    /// Creates a reader for this store. Parts that are too long for a message are stored in it as
-    /// blobs.
+    /// Creates a reader for this store.
     pub fn new(store: Store) -> Self {
         Self {
             store,
             last: Arc::default(),
-            room_wait: ROOM_WAIT,
         }
     }
 
-    /// Reads the inputs of these tasks without blocking, and passes them to `tell` as they become
-    /// available. Parts that are blobs are pinned for `owner`. If the store is full, it waits for
-    /// tasks that end and make room.
-    pub async fn read_all(
-        self,
-        owner: Hash,
-        table: Output,
-        mut tasks: Vec<TaskIndex>,
-        tell: impl AsyncFn(InputsRead),
-    ) {
-        for attempt in 1..=ROOM_TRIES {
-            let this = self.clone();
-            let read = tokio::task::spawn_blocking(move || this.read(owner, table, &tasks)).await;
-            // This fails only when the daemon stops.
-            let Ok(mut read) = read else { return };
-            tasks = std::mem::take(&mut read.no_room);
-            if attempt == ROOM_TRIES {
-                read.parts.extend(tasks.iter().map(|&task| (task, None)));
-            } else if !tasks.is_empty() {
-                read.problem = None;
-            }
-            tell(read).await;
-            if tasks.is_empty() {
-                return;
-            }
-            tokio::time::sleep(self.room_wait).await;
-        }
-    }
-
-    /// Reads the inputs of these tasks. Blocks on the disk.
+    /// Reads the inputs of these tasks. Those that are too long for a message become excerpts,
+    /// which are pinned for `owner`.
     pub fn read(&self, owner: Hash, table: Output, tasks: &[TaskIndex]) -> InputsRead {
-        let (mut file, sources) = match self.open(table) {
+        let (file, sources) = match self.open(table) {
             Ok(opened) => opened,
             Err(error) => {
                 let parts = tasks.iter().map(|&task| (task, None)).collect();
                 return InputsRead {
                     parts,
                     problem: Some(error.to_string()),
-                    ..InputsRead::default()
                 };
             }
         };
         let mut read = InputsRead::default();
+        let mut last_source = None;
         for &task in tasks {
-            match row(&mut file, &sources, task).and_then(|part| self.input(owner, &sources, part))
-            {
-                Ok(input) => read.parts.push((task, Some(input))),
-                Err(error) => {
-                    // A full store, or a disk that refuses a write, may recover soon. Lost bytes do
-                    // not come back.
-                    let may_pass = matches!(error, PartError::Put(_));
-                    read.problem = Some(error.to_string());
-                    if may_pass {
-                        read.no_room.push(task)
-                    } else {
-                        read.parts.push((task, None))
-                    }
-                }
-            }
+            let input = row(&file, &sources, task)
+                .and_then(|part| self.input(owner, &sources, part, &mut last_source))
+                .inspect_err(|error| read.problem = Some(error.to_string()));
+            read.parts.push((task, input.ok()));
         }
         read
     }
@@ -196,16 +133,24 @@ impl InputReader {
         table: Output,
         task: TaskIndex,
     ) -> Result<io::Take<File>, PartError> {
-        let (mut file, sources) = self.open(table)?;
-        let part = row(&mut file, &sources, task)?;
+        let (file, sources) = self.open(table)?;
+        let part = row(&file, &sources, task)?;
         if part.len == 0 {
             return Ok(file.take(0));
         }
         let (source, inside) = sources.find(&part).ok_or(InvalidTable)?;
-        self.range(source, inside, part.len)
+        Ok(self.store.open_range(source.id, inside, part.len)?)
     }
 
-    fn input(&self, owner: Hash, sources: &Sources, part: Part) -> Result<TaskInput, PartError> {
+    /// `last_source` stays open between calls, because opening costs more than reading a short
+    /// part.
+    fn input(
+        &self,
+        owner: Hash,
+        sources: &Sources,
+        part: Part,
+        last_source: &mut Option<(BlobId, File)>,
+    ) -> Result<TaskInput, PartError> {
         if part.len == 0 {
             return Ok(TaskInput::None);
         }
@@ -213,9 +158,12 @@ impl InputReader {
         // A short input travels in the message. It is checked here, because no worker could tell a
         // changed source from the true one.
         if part.len <= limits::INLINE_BYTES_MAX as u64 {
-            let mut bytes = Vec::new();
-            self.range(source, inside, part.len)?
-                .read_to_end(&mut bytes)?;
+            let (_, file) = match last_source {
+                Some(open) if open.0 == source.id => open,
+                _ => last_source.insert((source.id, self.store.open_file(source.id)?.0)),
+            };
+            let mut bytes = vec![0; part.len as usize];
+            file.read_exact_at(&mut bytes, inside)?;
             if BlobId::of(&bytes) != part.id {
                 return Err(PartError::Changed(source.id));
             }
@@ -229,49 +177,22 @@ impl InputReader {
                 .then_some(input)
                 .ok_or(GetError::Missing(source.id).into());
         }
-        // Pinned first, so that the new blob cannot be evicted before its task has run.
+        // Pinned first, so that the store cannot forget the excerpt before its task has run.
         self.store.pin(part.id, owner);
-        let copied = self.copy(source, inside, part);
-        if copied.is_err() {
-            self.store.unpin(part.id, owner);
-        }
-        copied.map(|()| input)
-    }
-
-    fn range(&self, source: Output, inside: u64, len: u64) -> Result<io::Take<File>, PartError> {
-        let (mut file, _) = self.store.open_file(source.id)?;
-        file.seek(SeekFrom::Start(inside))?;
-        Ok(file.take(len))
-    }
-
-    /// Stores a part as a blob of its own, unless it is stored already.
-    fn copy(&self, source: Output, inside: u64, part: Part) -> Result<(), PartError> {
-        if self.store.len(part.id) == Some(part.len) {
-            return Ok(());
-        }
-        let mut from = self.range(source, inside, part.len)?;
-        let mut writer = self.store.writer(part.len)?;
-        let mut piece = vec![0; PIECE_BYTES];
-        loop {
-            match from.read(&mut piece)? {
-                0 => break,
-                read => writer.write(&piece[..read])?,
-            }
-        }
-        writer
-            .finish_as(part.id, Durability::Refetchable)
-            .map_err(|error| match error {
-                PutError::WrongHash { .. } => PartError::Changed(source.id),
-                error => error.into(),
-            })
+        let error = match self.store.excerpt(source.id, inside, part.len) {
+            Ok(id) if id == part.id => return Ok(input),
+            Ok(_) => PartError::Changed(source.id),
+            Err(error) => error.into(),
+        };
+        self.store.unpin(part.id, owner);
+        Err(error)
     }
 }
 
 /// Reads the row of a task. The job was checked, so the table has a row for each of its tasks.
-fn row(file: &mut File, sources: &Sources, task: TaskIndex) -> Result<Part, PartError> {
+fn row(file: &File, sources: &Sources, task: TaskIndex) -> Result<Part, PartError> {
     let mut bytes = [0; ROW_BYTES as usize];
-    file.seek(SeekFrom::Start(sources.row_at(task)))?;
-    file.read_exact(&mut bytes)?;
+    file.read_exact_at(&mut bytes, sources.row_at(task))?;
     Ok(Part::from_bytes(&bytes))
 }
 
@@ -296,22 +217,15 @@ mod tests {
     }
 
     #[test]
-    fn a_part_takes_space_only_while_its_task_is_in_progress() {
+    fn a_part_takes_no_space() {
         let (_folder, store) = store(1 << 30);
         let text: Vec<u8> = (0..1u32 << 18).flat_map(u32::to_le_bytes).collect();
         let text = source(&store, &text);
         let cut = split(&store, &[text], Split::Bytes(100_000)).expect("cut");
         let before = store.usage().blobs;
         let input_reader = InputReader::new(store.clone());
-        let InputsRead {
-            parts,
-            no_room,
-            problem,
-        } = input_reader.read(Hash::default(), cut.table, &[3, 1]);
-        assert_eq!(
-            (no_room, problem, store.usage().blobs),
-            (vec![], None, before + 2)
-        );
+        let InputsRead { parts, problem } = input_reader.read(Hash::default(), cut.table, &[3, 1]);
+        assert_eq!((problem, store.usage().blobs), (None, before));
         for (task, input) in parts {
             let Some(TaskInput::Blob(id, len)) = input else {
                 panic!("a blob")
@@ -330,7 +244,7 @@ mod tests {
         let cut = split(&store, &[one.clone(), two], Split::Bytes(8_000)).expect("cut");
         store.remove(one.blob).expect("removed");
         let input_reader = InputReader::new(store.clone());
-        let InputsRead { parts, problem, .. } =
+        let InputsRead { parts, problem } =
             input_reader.read(Hash::default(), cut.table, &[0, 2, 3]);
         assert_eq!(
             parts
@@ -341,7 +255,7 @@ mod tests {
         );
         assert!(problem.is_some_and(|problem| problem.contains(&one.blob.to_string())));
         store.remove(cut.table.id).expect("removed");
-        let InputsRead { parts, problem, .. } = input_reader.read(Hash::default(), cut.table, &[4]);
+        let InputsRead { parts, problem } = input_reader.read(Hash::default(), cut.table, &[4]);
         assert!(parts[0].1.is_none() && problem.is_some());
     }
 
@@ -357,51 +271,11 @@ mod tests {
             // Some of these blobs do not fit. None of them may evict a pinned one.
             drop(store.put(&[fill; 60_000]));
         }
-        let InputsRead {
-            parts,
-            no_room,
-            problem,
-        } = InputReader::new(store.clone()).read(owner(&id), cut.table, &[0, 1]);
+        let InputsRead { parts, problem } =
+            InputReader::new(store.clone()).read(owner(&id), cut.table, &[0, 1]);
         assert!(
-            no_room.is_empty() && parts.iter().all(|(_, input)| input.is_some()),
+            parts.iter().all(|(_, input)| input.is_some()),
             "{problem:?}"
-        );
-    }
-
-    #[tokio::test]
-    async fn reading_waits_for_a_full_store_up_to_a_limit() {
-        let (_folder, store) = store(300_000);
-        let text = source(&store, &[[1; 70_000], [2; 70_000]].concat());
-        let cut = split(&store, std::slice::from_ref(&text), Split::Bytes(70_000)).expect("cut");
-        let filler = store.put(&[3; 140_000]).expect("stored");
-        let id = JobId::default();
-        [cut.table.id, text.blob, filler]
-            .into_iter()
-            .for_each(|blob| store.pin(blob, id.0));
-        let input_reader = InputReader {
-            room_wait: Duration::ZERO,
-            ..InputReader::new(store.clone())
-        };
-        let told = Mutex::new(Vec::new());
-        let hear = async |read: InputsRead| told.lock().push(read.parts);
-        input_reader
-            .clone()
-            .read_all(owner(&id), cut.table, vec![0, 1], hear)
-            .await;
-        let heard = std::mem::take(&mut *told.lock());
-        assert_eq!(heard.len(), ROOM_TRIES as usize);
-        assert_eq!(heard.concat(), [(0, None), (1, None)]);
-        let hear = async |read: InputsRead| {
-            store.unpin(filler, id.0);
-            told.lock().push(read.parts);
-        };
-        input_reader
-            .read_all(owner(&id), cut.table, vec![0, 1], hear)
-            .await;
-        let heard = told.lock().concat();
-        assert!(
-            heard.len() == 2 && heard.iter().all(|(_, input)| input.is_some()),
-            "{heard:?}"
         );
     }
 }

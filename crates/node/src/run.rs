@@ -181,8 +181,8 @@ pub async fn lock_folder(dir: &Path) -> Result<FolderLock, LockError> {
 fn loader(store: &Store) -> Loader {
     let store = store.clone();
     Arc::new(move |id| {
-        let (file, len) = store.open_file(id).map_err(std::io::Error::other)?;
-        Ok(Blob::new(len, file))
+        let reader = store.reader(id).map_err(std::io::Error::other)?;
+        Ok(Blob::new(reader.limit(), reader))
     })
 }
 

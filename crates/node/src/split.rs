@@ -292,7 +292,7 @@ mod tests {
         let cut = split(&store, &sources, how)?;
         let input_reader = InputReader::new(store.clone());
         let tasks: Vec<TaskIndex> = (0..cut.tasks).collect();
-        let crate::parts::InputsRead { parts, problem, .. } =
+        let crate::parts::InputsRead { parts, problem } =
             input_reader.read(Hash::default(), cut.table, &tasks);
         assert_eq!(problem, None);
         let bytes_of = |input| match input {

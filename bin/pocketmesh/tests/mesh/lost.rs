@@ -97,49 +97,6 @@ fn a_job_whose_input_vanishes_ends_and_says_why() {
 }
 
 #[test]
-fn a_part_that_vanishes_is_split_off_again() {
-    let mesh = Testnet::start(3);
-    let input = mesh.dir().join("text");
-    let out = mesh.dir().join("out");
-    let text = text(200_000);
-    fs::write(&input, &text).expect("written");
-    let path = input.to_string_lossy();
-    let folder = out.to_string_lossy();
-    let args = [
-        &guest("wordcount"),
-        "-i",
-        &path,
-        "--split",
-        "lines=1000",
-        "--replicas",
-        "2",
-        "-o",
-        &folder,
-    ];
-    let run = mesh.run(1, &args, &[]);
-    for done in [10, 40, 80] {
-        mesh.wait_for_done(1, done);
-        // The text itself stays, and so do the parts that workers have.
-        let parts = blobs(&mesh, 1, 40_000)
-            .into_iter()
-            .filter(|path| fs::metadata(path).is_ok_and(|f| f.len() < 1 << 20));
-        parts.for_each(|path| drop(fs::remove_file(path)));
-    }
-    let output = run.wait_with_output().expect("run ends");
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    let stdout = fs::read_to_string(out.join("stdout")).expect("a result");
-    let words: u64 = stdout
-        .lines()
-        .filter_map(|line| line.split_whitespace().next()?.parse::<u64>().ok())
-        .sum();
-    assert_eq!(words, text.split_whitespace().count() as u64);
-}
-
-#[test]
 fn a_worker_whose_disk_is_full_costs_no_task() {
     let mesh = Testnet::start(3);
     mesh.kill(2);

@@ -68,7 +68,8 @@ impl Store {
         max_bytes: u64,
         selection: Selection,
     ) -> io::Result<Response> {
-        let Some(len) = self.len(id) else {
+        let excerpt = self.find_excerpt(id);
+        let Some(len) = self.len(id).or(excerpt.as_ref().map(|excerpt| excerpt.len)) else {
             return self.respond_from_partial(id, max_bytes, selection);
         };
         if len > max_bytes {
@@ -80,7 +81,9 @@ impl Store {
                 parts: all_parts(len),
             });
         };
-        let given = if has_tree(len) {
+        let given = if let Some(excerpt) = excerpt {
+            self.encode_excerpt(id, &excerpt, &groups)
+        } else if has_tree(len) {
             self.encode(id, len, &groups)
         } else {
             self.encode_small(id, len, &groups)

@@ -573,3 +573,30 @@ async fn a_full_disk_fails_the_fetch_clearly_and_keeps_other_blobs() {
         .unwrap();
     assert!(fetcher.store.get(small_id, 3 * MIB).unwrap() == small);
 }
+
+#[tokio::test]
+async fn an_excerpt_is_served_like_a_blob_until_its_source_is_damaged() {
+    let swarm = Swarm::default();
+    let bytes = noise(MIB as usize, 19);
+    let (holder, source) = holder(&swarm, 1, &bytes);
+    let fetcher = swarm.join(9, FREE);
+    for len in [1, 16_385, 2 * PART + 5] {
+        let id = holder.store.excerpt(source, 7, len).unwrap();
+        assert!(!holder.store.contains(id));
+        fetcher.fetch(wanted(id, len), &[1]).await.unwrap();
+        for store in [&holder.store, &fetcher.store] {
+            assert_eq!(store.get(id, len).unwrap(), bytes[7..][..len as usize]);
+        }
+    }
+    assert!(holder.store.excerpt(source, 1, MIB).is_err());
+
+    let id = holder.store.excerpt(source, 9, PART).unwrap();
+    for file in files(holder.home.path()) {
+        fs::write(file, vec![0; bytes.len()]).unwrap();
+    }
+    let Err(FetchError::NotHere { faults, .. }) = fetcher.fetch(wanted(id, PART), &[1]).await
+    else {
+        panic!("nobody has these bytes")
+    };
+    assert!(matches!(faults[&peer_id(1)], Fault::NotHere));
+}

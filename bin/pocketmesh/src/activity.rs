@@ -1,9 +1,7 @@
 //! Says what a command is doing while a person waits. A log gets only the slow steps.
 
 use crate::context::Context;
-use futures::StreamExt;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use pocketmesh_api::Chunks;
 use pocketmesh_node::home::Size;
 use std::borrow::Cow;
 use std::io::{self, IsTerminal};
@@ -84,12 +82,9 @@ impl Activity {
         }
     }
 
-    /// Passes uploaded chunks through and counts their bytes.
-    pub fn watch(&self, chunks: Chunks) -> Chunks {
-        let line = self.line.clone();
-        chunks
-            .inspect(move |chunk| line.inc(chunk.as_ref().map_or(0, |chunk| chunk.len() as u64)))
-            .boxed()
+    /// The bar that counts the bytes.
+    pub fn bytes(&self) -> &ProgressBar {
+        &self.line
     }
 
     /// Counts bytes that need no upload, because the same content was uploaded before.

@@ -23,6 +23,7 @@ mod sources;
 mod spending;
 mod table;
 mod terminal;
+mod transfer;
 mod trust;
 mod usage;
 mod wait;

@@ -5,7 +5,10 @@ pub mod pattern;
 mod segments;
 
 use crate::exit::Error;
+use crate::transfer;
 use futures::{StreamExt, stream};
+use indicatif::ProgressBar;
+use pocketmesh_api::blob::CHUNK_BYTES;
 use pocketmesh_api::{ATTACHED_BYTES_MAX, Attached, Blob, Chunk, Chunks, Client, Failure, Refusal};
 use pocketmesh_types::BlobId;
 use pocketmesh_types::limits::{BLOB_BYTES_MAX, PROGRAM_BYTES_MAX, SOURCES_PER_JOB_MAX};
@@ -15,9 +18,6 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use tokio::io::{AsyncRead, AsyncReadExt};
-
-/// How much is read and sent at a time.
-const CHUNK_BYTES: usize = 64 << 10;
 
 /// How much of a source's name is sent to the daemon: its end. A job may have thousands of sources.
 const NAME_BYTES_MAX: usize = 80;
@@ -329,6 +329,21 @@ impl Source {
         (bytes.len() as u64 <= ATTACHED_BYTES_MAX).then_some(Attached(bytes))
     }
 
+    /// Uploads the source as one blob. The daemon reads a regular file itself.
+    pub async fn put(&self, client: &Client, bar: &ProgressBar) -> Result<Blob, Error> {
+        Ok(match self {
+            Self::File(path) if self.len().is_some() => {
+                let file = std::fs::File::open(path).map_err(|error| self.cannot_read(&error))?;
+                transfer::watch_file(bar, &file, client.put_file(&file)).await?
+            }
+            _ => {
+                client
+                    .put_blob(transfer::watch(bar, self.open().await?))
+                    .await?
+            }
+        })
+    }
+
     /// Opens the source for reading.
     pub async fn open(&self) -> Result<Chunks, Error> {
         match self {
@@ -363,9 +378,8 @@ fn stdin() -> io::Result<tokio::fs::File> {
 /// Reads everything from `reader`, in chunks.
 pub fn chunks(reader: impl AsyncRead + Send + Unpin + 'static) -> Chunks {
     stream::try_unfold(reader, |mut reader| async {
-        let mut chunk = vec![0; CHUNK_BYTES];
-        let read = reader.read(&mut chunk).await?;
-        chunk.truncate(read);
+        let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+        let read = reader.read_buf(&mut chunk).await?;
         Ok((read > 0).then(|| (chunk.into(), reader)))
     })
     .boxed()

@@ -6,6 +6,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::io;
 
+/// A good size for a [`Chunk`]. Each costs a change of threads, and a few must fit into the cache.
+pub const CHUNK_BYTES: usize = 256 << 10;
+/// The header of a request that comes with a file in place of a body.
+pub(crate) const PASSED_FILE: &str = "pocketmesh-passed-file";
+
 /// One piece of a stream. Cloning and slicing it copies no bytes.
 pub type Chunk = axum::body::Bytes;
 

@@ -19,6 +19,8 @@ use crate::{
 use axum::body::Body;
 use futures::stream::BoxStream;
 use pocketmesh_types::BlobId;
+use std::fs::File;
+use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -167,6 +169,19 @@ impl Client {
             .send("POST", "/v1/blobs", Body::from_stream(bytes), None)
             .await?;
         transport::json(response).await
+    }
+
+    /// Has the daemon read a regular file from its offset to its end, and store that as a blob. The
+    /// offset shows the progress.
+    pub async fn put_file(&self, file: &File) -> Reply<Blob> {
+        let response = self.send_with(Some(file), "POST", "/v1/blobs", Body::empty(), None);
+        transport::json(response.await?).await
+    }
+
+    /// Has the daemon write a blob to a regular file, at its offset. The inner error says why the
+    /// file is incomplete.
+    pub async fn get_blob_to(&self, id: BlobId, file: &File) -> Reply<io::Result<()>> {
+        self.download_to(&format!("/v1/blobs/{id}"), file).await
     }
 
     /// Downloads a blob.

@@ -14,6 +14,7 @@ mod login;
 mod loopback;
 mod metrics;
 mod openapi;
+mod passed;
 mod records;
 mod routes;
 mod run;
@@ -23,9 +24,9 @@ mod why;
 pub use guard::Tokens;
 pub use loopback::Loopback;
 
-use crate::{Control, socket::Listener};
+use crate::{Control, blob::CHUNK_BYTES, socket::Listener};
 use axum::http::{HeaderMap, HeaderName, Request};
-use axum::{Extension, Router};
+use axum::{Extension, Router, middleware};
 use futures::FutureExt;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -78,6 +79,7 @@ pub async fn serve<C: Control>(
 }
 
 async fn serve_socket(mut listener: Listener, router: Router, shutdown: impl Future<Output = ()>) {
+    let router = router.layer(middleware::from_fn(passed::redirect));
     let mut callers = JoinSet::new();
     let mut restore = tokio::time::interval(RESTORE_EVERY);
     let mut shutdown = pin!(shutdown);
@@ -90,7 +92,7 @@ async fn serve_socket(mut listener: Listener, router: Router, shutdown: impl Fut
             },
             accepted = listener.accept(), if callers.len() < CALLERS_MAX => match accepted {
                 Ok(stream) => {
-                    callers.spawn(serve_connection(stream, router.clone(), ()));
+                    callers.spawn(passed::serve(stream, router.clone()));
                 }
                 Err(error) => pause_after(&error).await,
             },
@@ -128,7 +130,8 @@ async fn serve_connection(
         .keep_alive(false)
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIMEOUT)
-        .max_buf_size(HEAD_BYTES_MAX)
+        .max_header_size(HEAD_BYTES_MAX)
+        .max_buf_size(CHUNK_BYTES)
         .serve_connection(TokioIo::new(stream), service)
         .await;
     if let Err(error) = served {

@@ -12,7 +12,7 @@ use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{output, quantity};
 use bar::Bar;
-use pocketmesh_api::{Chunks, CollectBlobs, CollectedBlobs, HeldBlob, HeldBlobs};
+use pocketmesh_api::{CollectBlobs, CollectedBlobs, HeldBlob, HeldBlobs};
 use pocketmesh_node::home::Size;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -49,9 +49,9 @@ async fn add(context: &Context, files: Vec<PathBuf>, keep: bool) -> Result<(), E
     let client = context.client();
     let mut all = Vec::with_capacity(files.len());
     for path in files {
-        let (chunks, len) = open(&path).await?;
-        let bar = Bar::new(context, "stored", len);
-        let stored = client.put_blob(bar.watch(chunks)).await?;
+        let source = source_of(&path)?;
+        let bar = Bar::new(context, "stored", source.len().unwrap_or(0));
+        let stored = source.put(&client, bar.bytes()).await?;
         drop(bar);
         let blob = if keep {
             client.keep_blob(stored.id, true).await?
@@ -75,19 +75,18 @@ async fn add(context: &Context, files: Vec<PathBuf>, keep: bool) -> Result<(), E
     }
 }
 
-async fn open(path: &Path) -> Result<(Chunks, u64), Error> {
+fn source_of(path: &Path) -> Result<Source, Error> {
     if path.is_dir() {
         return Err(Error::usage(format!(
             "{} is a folder: name the files in it instead",
             path.display()
         )));
     }
-    let source = if path == Path::new("-") {
+    Ok(if path == Path::new("-") {
         Source::Stdin
     } else {
         Source::File(path.to_owned())
-    };
-    Ok((source.open().await?, source.len().unwrap_or(0)))
+    })
 }
 
 fn list(context: &Context, held: &HeldBlobs) -> Result<(), Error> {

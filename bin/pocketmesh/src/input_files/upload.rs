@@ -3,7 +3,7 @@
 use super::{InputFiles, cannot_read, changed};
 use crate::activity::Activity;
 use crate::exit::Error;
-use crate::sources;
+use crate::sources::Source;
 use pocketmesh_api::{self as api, Client};
 use pocketmesh_types::limits::BLOB_BYTES_MAX;
 use pocketmesh_types::{BlobId, Hash, Output};
@@ -48,11 +48,8 @@ impl InputFiles {
 }
 
 async fn send(client: &Client, activity: &Activity, path: &Path) -> Result<Output, Error> {
-    let file = tokio::fs::File::open(path)
-        .await
-        .map_err(|error| cannot_read(path, &error))?;
-    let chunks = activity.watch(sources::chunks(file));
-    let api::Blob { id, len } = client.put_blob(chunks).await?;
+    let source = Source::File(path.into());
+    let api::Blob { id, len } = source.put(client, activity.bytes()).await?;
     Ok(Output { id, len })
 }
 

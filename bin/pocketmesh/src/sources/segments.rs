@@ -4,6 +4,7 @@
 use super::{Source, header};
 use crate::activity::Activity;
 use crate::exit::Error;
+use crate::transfer;
 use futures::{SinkExt, StreamExt, channel::mpsc};
 use pocketmesh_api::{self as api, Chunk, Chunks, Client, Split};
 use std::io;
@@ -119,7 +120,11 @@ impl Source {
                 len,
             }]);
         }
-        let chunks = activity.watch(self.open().await?);
+        if !has_header && self.len().is_some_and(|len| len <= SEGMENT_BYTES) {
+            let api::Blob { id: blob, len } = self.put(client, activity.bytes()).await?;
+            return Ok(vec![api::Source { name, blob, len }]);
+        }
+        let chunks = transfer::watch(activity.bytes(), self.open().await?);
         let chunks = match split {
             Split::Lines(lines) if has_header => header::repeat(chunks, lines - 1),
             _ => chunks,

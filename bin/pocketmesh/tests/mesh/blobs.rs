@@ -151,3 +151,21 @@ fn a_requester_sends_its_program_about_once_for_any_number_of_workers() {
         "{copies:.2} copies for {workers} workers"
     );
 }
+
+#[test]
+fn a_blob_goes_through_links_and_leaves_nothing_else() {
+    let mesh = Testnet::start(2);
+    let root = tempfile::tempdir().expect("a folder");
+    let path = |name| root.path().join(name).display().to_string();
+    fs::write(path("file"), "blob").expect("written");
+    let added = mesh.json(0, &["blob", "add", &path("file")]);
+    let id = added[0]["id"].as_str().expect("a hash");
+    fs::write(path("file"), "newer and longer").expect("written");
+    std::os::unix::fs::symlink("file", path("link")).expect("linked");
+    for target in ["link", "new", "/dev/null"] {
+        mesh.ok(0, &["blob", "get", id, "-o", &path(target)]);
+    }
+    assert_eq!(fs::read(path("file")).expect("read"), b"blob");
+    assert!(root.path().join("link").is_symlink());
+    assert_eq!(fs::read_dir(root.path()).expect("listed").count(), 3);
+}

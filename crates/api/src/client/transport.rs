@@ -1,7 +1,7 @@
 //! HTTP/1.1 over the Unix socket, with bounds on what a daemon may answer.
 
 use super::{Client, ClientError, QUICK, Reply};
-use crate::{Chunks, failure::Problem};
+use crate::{Chunks, blob::PASSED_FILE, failure::Problem};
 use axum::body::{Body, BodyDataStream};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
@@ -9,10 +9,13 @@ use hyper::client::conn::http1;
 use hyper::{Request, Response, header};
 use hyper_util::rt::TokioIo;
 use pocketmesh_types::text::quoted;
+use sendfd::SendWithFd;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::VecDeque;
+use std::fs::File;
 use std::io;
+use std::os::fd::AsRawFd;
 use std::time::Duration;
 use tokio::net::UnixStream;
 use tokio::time::timeout;
@@ -52,6 +55,13 @@ impl Client {
             .boxed())
     }
 
+    /// Has the daemon write an answer to `file`. The inner error says why it could not.
+    pub(super) async fn download_to(&self, path: &str, file: &File) -> Reply<io::Result<()>> {
+        let response = self.send_with(Some(file), "GET", path, Body::empty(), Some(QUICK));
+        let reason: Option<String> = decode(&collect(response.await?).await?)?;
+        Ok(reason.map(io::Error::other).map_or(Ok(()), Err))
+    }
+
     /// Sends a request and waits, at most `within`, for the head of the response. An answer that
     /// reports a failure becomes an error.
     pub(super) async fn send(
@@ -61,15 +71,36 @@ impl Client {
         body: Body,
         within: Option<Duration>,
     ) -> Reply<Response<Body>> {
+        self.send_with(None, method, path, body, within).await
+    }
+
+    /// The same, and passes `file` to the daemon in place of a body.
+    pub(super) async fn send_with(
+        &self,
+        file: Option<&File>,
+        method: &str,
+        path: &str,
+        body: Body,
+        within: Option<Duration>,
+    ) -> Reply<Response<Body>> {
         let stream = UnixStream::connect(&self.socket)
             .await
             .map_err(|error| self.no_daemon(&error))?;
+        let mut request = Request::builder();
+        if let Some(file) = file {
+            // A descriptor needs bytes to travel with. HTTP ignores an empty line before a request.
+            stream.writable().await.map_err(broke_off)?;
+            stream
+                .send_with_fd(b"\r\n", &[file.as_raw_fd()])
+                .map_err(broke_off)?;
+            request = request.header(PASSED_FILE, "1");
+        }
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
             .await
             .map_err(broke_off)?;
         // The connection's task ends with the response's body, or when `sender` is dropped.
         tokio::spawn(connection);
-        let request = Request::builder()
+        let request = request
             .method(method)
             .uri(path)
             .header(header::HOST, "pocketmesh")
@@ -115,7 +146,11 @@ pub(super) async fn json<T: DeserializeOwned>(response: Response<Body>) -> Reply
     let bytes = timeout(QUICK, collect(response))
         .await
         .map_err(|_| ClientError::Slow(QUICK))??;
-    serde_json::from_slice(&bytes).map_err(|error| ClientError::Foreign(error.to_string()))
+    decode(&bytes)
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Reply<T> {
+    serde_json::from_slice(bytes).map_err(|error| ClientError::Foreign(error.to_string()))
 }
 
 async fn collect(response: Response<Body>) -> Reply<Vec<u8>> {
@@ -171,8 +206,7 @@ pub(super) fn lines<T: DeserializeOwned + 'static>(
         let Some(line) = lines.next().await? else {
             return Ok(None);
         };
-        let value = serde_json::from_slice(&line)
-            .map_err(|error| ClientError::Foreign(error.to_string()))?;
+        let value = decode(&line)?;
         Ok(Some((value, lines)))
     })
     .boxed()

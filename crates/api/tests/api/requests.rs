@@ -9,6 +9,8 @@ use pocketmesh_types::{
     Auditors, BlobId, Credits, Direction, NoBidReason, PerGib, Policy, Price, Regime, Target, Via,
 };
 use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::os::fd::OwnedFd;
 
 fn code<T: std::fmt::Debug>(reply: Result<T, ClientError>) -> Code {
     match reply {
@@ -150,6 +152,41 @@ async fn blobs_go_in_and_out_unchanged() {
         code(running.client.get_blob(BlobId::of(b"no")).await.map(drop)),
         Code::NotFound
     );
+}
+
+#[tokio::test]
+async fn blobs_go_in_and_out_as_passed_files() {
+    let running = Running::start();
+    let client = &running.client;
+    let bytes: Vec<u8> = (0..200_000u32).flat_map(u32::to_le_bytes).collect();
+    let path = tempfile::NamedTempFile::new().expect("a file");
+    fs::write(&path, &bytes).expect("written");
+    let read_only = File::open(&path).expect("opened");
+    let blob = client.put_file(&read_only).await.expect("stored");
+    assert_eq!(blob.id, BlobId::of(&bytes));
+
+    let target = File::create(&path).expect("emptied");
+    let missing = client.get_blob_to(BlobId::of(b"no"), &target).await;
+    assert_eq!(code(missing), Code::NotFound);
+    assert!(matches!(
+        client.get_blob_to(blob.id, &target).await,
+        Ok(Ok(()))
+    ));
+    assert_eq!(fs::read(&path).expect("read"), bytes);
+
+    assert!(matches!(
+        client.get_blob_to(blob.id, &read_only).await,
+        Ok(Err(_))
+    ));
+    assert!(client.put_file(&target).await.is_err());
+}
+
+#[tokio::test]
+async fn a_passed_pipe_is_refused() {
+    let running = Running::start();
+    let (silent, _writer) = std::io::pipe().expect("a pipe");
+    let silent = File::from(OwnedFd::from(silent));
+    assert_eq!(code(running.client.put_file(&silent).await), Code::Invalid);
 }
 
 #[tokio::test]

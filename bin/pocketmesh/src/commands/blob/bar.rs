@@ -1,9 +1,7 @@
 //! A progress bar for a transfer. Shown on a terminal only.
 
 use crate::context::Context;
-use futures::StreamExt;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use pocketmesh_api::Chunks;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
@@ -41,12 +39,9 @@ impl Bar {
         self.0.set_position(held);
     }
 
-    /// Passes chunks through and counts their bytes.
-    pub fn watch(&self, chunks: Chunks) -> Chunks {
-        let bar = self.0.clone();
-        chunks
-            .inspect(move |chunk| bar.inc(chunk.as_ref().map_or(0, |chunk| chunk.len() as u64)))
-            .boxed()
+    /// The bar that counts the bytes.
+    pub fn bytes(&self) -> &ProgressBar {
+        &self.0
     }
 }
 

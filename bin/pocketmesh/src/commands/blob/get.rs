@@ -57,7 +57,7 @@ async fn get(
     match target {
         Some(target) => {
             let bar = Bar::new(context, "written", got.blob.len);
-            target.write(bar.watch(client.get_blob(id).await?)).await?;
+            target.write(&client, id, bar.bytes()).await?;
         }
         None if !context.json => output::bytes(client.get_blob(id).await?).await?,
         None => {}

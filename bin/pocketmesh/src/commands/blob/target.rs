@@ -3,8 +3,11 @@
 
 use crate::exit::Error;
 use crate::fresh_folder::parent;
+use crate::transfer;
 use futures::StreamExt;
-use pocketmesh_api::Chunks;
+use indicatif::ProgressBar;
+use pocketmesh_api::Client;
+use pocketmesh_types::BlobId;
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -54,24 +57,25 @@ impl Target {
     }
 
     /// Writes the blob.
-    pub async fn write(self, mut chunks: Chunks) -> Result<(), Error> {
+    pub async fn write(self, client: &Client, id: BlobId, bar: &ProgressBar) -> Result<(), Error> {
         let shown = self.path.display();
         let cannot = |error: io::Error| Error::failed(format!("cannot write {shown}: {error}"));
-        let file = match &self.partial {
-            Some(partial) => partial.reopen(),
-            None => File::options().write(true).open(&self.path),
-        };
+        if let Some(partial) = self.partial {
+            let file = partial.as_file();
+            let written = transfer::watch_file(bar, file, client.get_blob_to(id, file)).await?;
+            return written
+                .and_then(|()| replace(&self.path, partial))
+                .map_err(cannot);
+        }
+        let mut chunks = transfer::watch(bar, client.get_blob(id).await?);
+        let file = File::options().write(true).open(&self.path);
         let mut file = tokio::fs::File::from_std(file.map_err(cannot)?);
         while let Some(chunk) = chunks.next().await {
             let chunk = chunk
                 .map_err(|error| Error::failed(format!("the transfer stopped early: {error}")))?;
             file.write_all(&chunk).await.map_err(cannot)?;
         }
-        file.flush().await.map_err(cannot)?;
-        match self.partial {
-            Some(partial) => replace(&self.path, partial).map_err(cannot),
-            None => Ok(()),
-        }
+        file.flush().await.map_err(cannot)
     }
 }
 
@@ -86,28 +90,6 @@ fn replace(path: &Path, partial: NamedTempFile) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::stream;
-    use pocketmesh_api::Chunk;
-
-    async fn write(path: &Path) -> Result<(), Error> {
-        let chunks = stream::iter([Ok(Chunk::from_static(b"blob"))]).boxed();
-        Target::open(path)?.write(chunks).await
-    }
-
-    #[tokio::test]
-    async fn a_blob_goes_through_links_and_leaves_nothing_else() {
-        let root = tempfile::tempdir().expect("a folder");
-        let file = root.path().join("file");
-        let link = root.path().join("link");
-        fs::write(&file, "older and longer").expect("written");
-        std::os::unix::fs::symlink("file", &link).expect("linked");
-        write(&link).await.expect("written");
-        assert_eq!(fs::read(&file).expect("read"), b"blob");
-        assert!(fs::symlink_metadata(&link).expect("there").is_symlink());
-        write(&root.path().join("new")).await.expect("written");
-        write(Path::new("/dev/null")).await.expect("written");
-        assert_eq!(fs::read_dir(root.path()).expect("listed").count(), 3);
-    }
 
     #[tokio::test]
     async fn a_place_for_no_file_is_refused_at_once() {

@@ -1,0 +1,113 @@
+//! Files that a caller passes over the socket in place of a body. specs/api.md §1.
+
+use super::{HEAD_TIMEOUT, serve_connection};
+use crate::{
+    Chunk, Code, Failure,
+    blob::{CHUNK_BYTES, PASSED_FILE},
+};
+use axum::{
+    Router,
+    body::Body,
+    extract::Request,
+    http::{Method, header},
+    middleware::Next,
+    response::{IntoResponse, Response},
+};
+use futures::{TryStreamExt, stream};
+use rustix::io::{FdFlags, fcntl_setfd};
+use sendfd::RecvWithFd;
+use std::{
+    fs::File,
+    io::{self, Read, Write},
+    os::fd::FromRawFd,
+    sync::Arc,
+};
+use tokio::{io::AsyncReadExt, net::UnixStream, task::spawn_blocking, time::timeout};
+
+/// How much is read together with the descriptor: the whole of most requests.
+const FIRST_BYTES: usize = 2 << 10;
+
+/// The file that came with the first bytes of a connection.
+#[derive(Clone)]
+struct Passed(Option<Arc<File>>);
+
+/// Serves one connection of the socket.
+pub(super) async fn serve(mut stream: UnixStream, router: Router) {
+    let mut first = [0; FIRST_BYTES];
+    if let Ok(Ok((len, passed))) = timeout(HEAD_TIMEOUT, receive(&stream, &mut first)).await {
+        let (reader, writer) = stream.split();
+        let reader = AsyncReadExt::chain(&first[..len], reader);
+        serve_connection(tokio::io::join(reader, writer), router, passed).await;
+    }
+}
+
+async fn receive(stream: &UnixStream, bytes: &mut [u8]) -> io::Result<(usize, Passed)> {
+    // The kernel rounds the room for one descriptor up to two, and closes any further ones.
+    let mut numbers = [0; 2];
+    let (len, count) = loop {
+        stream.readable().await?;
+        match stream.recv_with_fd(bytes, &mut numbers) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            received => break received?,
+        }
+    };
+    let mut passed = None;
+    for &number in &numbers[..count] {
+        // SAFETY: the kernel has just made this descriptor, so nothing else owns it.
+        #[expect(unsafe_code, reason = "the library returns bare numbers")]
+        let file = unsafe { File::from_raw_fd(number) };
+        passed = fcntl_setfd(&file, FdFlags::CLOEXEC)
+            .ok()
+            .map(|()| Arc::new(file));
+    }
+    Ok((len, Passed(passed)))
+}
+
+/// Reads the body of a request from its file, or for `GET` writes the answer's body to that file.
+pub(super) async fn redirect(request: Request, next: Next) -> Response {
+    // The header tells a request without a file from one whose file the kernel has dropped.
+    if !request.headers().contains_key(PASSED_FILE) {
+        return next.run(request).await;
+    }
+    let file = request
+        .extensions()
+        .get()
+        .and_then(|Passed(file)| file.clone());
+    // A pipe or a device could block a thread for ever, even after the caller has left.
+    let Some(file) = file.filter(|file| file.metadata().is_ok_and(|about| about.is_file())) else {
+        let message = "no regular file came with the request: use the body instead";
+        return Failure::new(Code::Invalid, message).into_response();
+    };
+    if request.method() != Method::GET {
+        return next.run(request.map(|_| read_from(file))).await;
+    }
+    let mut response = next.run(request).await;
+    if !response.status().is_success() {
+        return response;
+    }
+    response.headers_mut().remove(header::CONTENT_LENGTH);
+    response.map(|body| Body::from_stream(stream::once(write_to(file, body))))
+}
+
+/// Copies instead of mapping: the bytes that are hashed and stored must not change with the file.
+fn read_from(file: Arc<File>) -> Body {
+    Body::from_stream(stream::try_unfold(file, |file| async {
+        let read = spawn_blocking(move || {
+            let mut chunk = vec![0; CHUNK_BYTES];
+            let len = (&*file).read(&mut chunk)?;
+            chunk.truncate(len);
+            io::Result::Ok((len > 0).then_some((chunk, file)))
+        });
+        read.await?
+    }))
+}
+
+/// Returns the body that the caller gets instead: `null`, or the reason of a failure.
+async fn write_to(file: Arc<File>, body: Body) -> serde_json::Result<Chunk> {
+    let chunks = body.into_data_stream().map_err(io::Error::other);
+    let written = chunks.try_fold(file, |file, chunk| async {
+        spawn_blocking(move || (&*file).write_all(&chunk).map(|()| file)).await?
+    });
+    let reason = written.await.err().map(|error| error.to_string());
+    serde_json::to_vec(&reason).map(Chunk::from)
+}

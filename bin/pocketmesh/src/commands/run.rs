@@ -96,7 +96,12 @@ pub async fn launch(
     let mut interrupted = wait::interrupted().map_err(Error::failed)?;
     let (job, running) = tokio::select! {
         submitted = submitting => submitted?,
-        () = &mut interrupted => return Err(Error::interrupted("no job was submitted")),
+        () = &mut interrupted => {
+            // The daemon may have accepted the job, and not have answered yet.
+            let program = &context.program;
+            let message = format!("no job was submitted, unless `{program} job list` shows it");
+            return Err(Error::interrupted(message));
+        }
     };
     match then {
         Then::Detach { id_only } => show_submitted(context, id_only, &job).map(|()| Exit::Complete),
@@ -210,7 +215,7 @@ async fn finish(
     {
         folder.follow(client.clone(), id.into())?;
     }
-    let (last, told) = follow::follow(context, client, id, which, running.as_mut()).await?;
+    let (last, told) = follow::follow(context, client, id, which, &mut running).await?;
     if last.state == JobState::Failed {
         let get = command(context, "job get", id);
         let advice = format!("`{get} -o DIR` fetches the outputs of the tasks, unmerged");

@@ -22,7 +22,7 @@ pub async fn follow(
     client: &Client,
     id: &str,
     which: ResultScope,
-    mut running: Option<&mut Running>,
+    running: &mut Option<Running>,
 ) -> Result<(JobSummary, Forecast), Error> {
     let progress = Progress::new(context);
     let verbose = context.verbose > 0;
@@ -38,7 +38,7 @@ pub async fn follow(
         // The job survives a restart of its daemon. If the daemon is gone, wait for it to return;
         // any other error is final.
         let error = match view
-            .watch(client, id, running.take(), &mut stopped_since)
+            .watch(client, id, running.as_mut(), &mut stopped_since)
             .await
         {
             Ok(last) => return Ok((last, view.forecast)),
@@ -48,6 +48,7 @@ pub async fn follow(
             ) => error,
             Err(error) => return Err(error.into()),
         };
+        *running = None;
         let since = *stopped_since.get_or_insert_with(|| {
             view.progress
                 .line("the daemon has stopped: start it again to continue the job; waiting");

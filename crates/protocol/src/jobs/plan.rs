@@ -43,6 +43,8 @@ pub struct AuditPlan {
     tasks: TaskIndex,
     policy: Policy,
     regime: Regime,
+    /// Whether this device confirms every result, however long that takes.
+    stays_small: bool,
     /// The largest number of leases with which audits stay cheap.
     leases_max: usize,
     /// The average number of wrong results accepted from short windows so far, at worst.
@@ -56,6 +58,7 @@ impl AuditPlan {
             tasks,
             policy,
             regime: Regime::default(),
+            stays_small: false,
             leases_max: limits::LEASES_PER_JOB_MAX,
             wrong_in_short: 0.0,
         }
@@ -92,11 +95,17 @@ impl AuditPlan {
         }
     }
 
+    /// The job is never [too long](Self::is_too_long) to be run here.
+    pub fn keep_small(&mut self) {
+        self.stays_small = true;
+    }
+
     /// Whether a job that looked small would take too long to be run here. False while that is
     /// unknown.
     pub fn is_too_long(&self, expected: Option<Duration>) -> bool {
         self.regime == Regime::Small
             && self.target().is_some()
+            && !self.stays_small
             && expected.is_some_and(|expected| expected > SMALL_MAX)
     }
 

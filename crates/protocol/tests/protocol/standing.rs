@@ -3,7 +3,7 @@
 use crate::world::{World, audited, job, millis, seconds};
 use pocketmesh_protocol::jobs::budget;
 use pocketmesh_protocol::{End, Event, Input, Inputs, Terms};
-use pocketmesh_types::{JobSpec, PeerId, Price, Target};
+use pocketmesh_types::{JobSpec, PeerId, Price, Regime, Target};
 use pocketmesh_wire::Message;
 use pocketmesh_wire::message::{Ext, Lease};
 
@@ -202,4 +202,23 @@ fn a_worker_accepts_only_what_the_auction_covers() {
     assert!(scene.accepts(small(4), price));
     scene.world.run_for(seconds(50));
     assert!(!scene.accepts(small(5), price), "too late");
+}
+
+#[test]
+fn a_long_job_stays_small_only_under_standing_leases() {
+    for (pause, regime) in [(1, Regime::Small), (40, Regime::Middle)] {
+        let (mut world, requester, _) = World::mesh(701, 3);
+        let sixteen = |number| JobSpec {
+            tasks: 16,
+            ..small(number)
+        };
+        let first = world.submit(requester, &sixteen(0), Inputs::None);
+        world.finish(requester, first, seconds(10));
+        world.run_for(seconds(pause));
+        world.node_mut(requester).speed = seconds(19);
+        let id = world.submit(requester, &sixteen(1), Inputs::None);
+        world.finish(requester, id, seconds(600));
+        let job = world.peer(requester).jobs().get(&id).unwrap();
+        assert_eq!(job.plan().regime(), regime);
+    }
 }

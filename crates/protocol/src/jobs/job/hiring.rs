@@ -112,6 +112,11 @@ impl Hiring<'_> {
 
     /// Grants standing leases, if the job can have them. specs/leases.md §5.
     fn rehire(&mut self, context: &mut Context, seats: usize) -> bool {
+        // Workers can end the awards that they dislike, so an award is no fair draw. It is safe
+        // only if this device confirms every result, which it does not while it takes part.
+        if self.own_runs.takes_part() {
+            return false;
+        }
         let Some(award) = self.market.take_standing(context, self.spec, seats) else {
             return false;
         };
@@ -124,6 +129,7 @@ impl Hiring<'_> {
         if !are_ready {
             return false;
         }
+        self.audits.plan_mut().keep_small();
         for lease in self.employ(context, award, seats) {
             if let Some(granted) = self.roster.get_mut(&lease) {
                 granted.expect_answer(context.now + ANSWER_WITHIN);

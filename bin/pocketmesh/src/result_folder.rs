@@ -80,7 +80,7 @@ impl ResultFolder {
         stdout
             .complete(report.stdout, client.job_stdout(id, which))
             .await?;
-        if report.files > 0 {
+        if report.files > 0 || which == ResultScope::SoFar {
             write_files(client, id, which, &fresh).await?;
         }
         write_outputs(client, id, &report, &stdout, &fresh).await?;
@@ -133,15 +133,16 @@ async fn write_outputs(
     fresh: &FreshFolder,
 ) -> Result<(), Error> {
     for task in report.failed.iter().filter(|task| !task.stderr.is_empty()) {
-        let chunks = client
-            .job_task_stream(id, task.index, TaskStream::Stderr)
-            .await?;
-        save(
-            chunks,
-            create(fresh, task.index, TaskStream::Stderr)?,
-            fresh,
-        )
-        .await?;
+        let mut file = create(fresh, task.index, TaskStream::Stderr)?;
+        if let Some(bytes) = task.whole_stderr() {
+            file.write(bytes)?;
+            fresh.close(file)?;
+        } else {
+            let chunks = client
+                .job_task_stream(id, task.index, TaskStream::Stderr)
+                .await?;
+            save(chunks, file, fresh).await?;
+        }
     }
     if !report.outputs_apart {
         return Ok(());

@@ -78,6 +78,18 @@ pub struct FailedTask {
     pub input: Option<InputPart>,
 }
 
+impl FailedTask {
+    /// How much of the standard error is shown.
+    pub const STDERR_BYTES_MAX: u64 = 4 << 10;
+
+    /// The task's standard error byte for byte, unless it may be cut or is not text.
+    pub fn whole_stderr(&self) -> Option<&[u8]> {
+        let is_short = (self.stderr.len() as u64) < Self::STDERR_BYTES_MAX;
+        let is_text = !self.stderr.contains(char::REPLACEMENT_CHARACTER);
+        (is_short && is_text).then_some(self.stderr.as_bytes())
+    }
+}
+
 /// What became of one task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TaskResult {

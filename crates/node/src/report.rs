@@ -24,8 +24,6 @@ use std::{
 
 /// The most failed tasks that are described.
 const FAILED_MAX: usize = 1000;
-/// How much of a failed task's standard error is shown.
-const STDERR_SHOWN_BYTES: u64 = 4 << 10;
 /// The most tasks of a job that are listed one by one: enough for a task for each file.
 const LISTED_MAX: TaskIndex = limits::SOURCES_PER_JOB_MAX as TaskIndex;
 /// The most tasks of a job whose results are searched for failed ones, for its details. It takes
@@ -180,7 +178,7 @@ impl TaskLister {
         let exit = result.outcome.map(|outcome| outcome.exit.to_string());
         let exit = exit.or_else(|| self.failures.get(&result.task).cloned());
         // It is gone if the owner has fetched the result and its space was needed.
-        let stderr = stderr_end(result, store, STDERR_SHOWN_BYTES).unwrap_or_default();
+        let stderr = stderr_end(result, store, FailedTask::STDERR_BYTES_MAX).unwrap_or_default();
         FailedTask {
             index: self.spec.index_of(result.task),
             exit: exit.unwrap_or_else(|| "no device could finish it".into()),

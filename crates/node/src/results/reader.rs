@@ -9,9 +9,12 @@ use pocketmesh_store::batches::Batches;
 use pocketmesh_types::TaskIndex;
 use std::{io, ops::Range, path::PathBuf, sync::Arc};
 
-/// The number of tasks whose rows are located at once, in 1.5 MiB. As many are shuffled together
+/// The number of tasks whose rows are located at once, in 2 MiB. As many are shuffled together
 /// when they are assigned, so most batches are scanned only once.
 const BLOCK_TASKS: TaskIndex = 1 << 16;
+/// This many bytes of a block's batches stay in memory: all of them if outputs are short. Other
+/// rows are read again one by one, which costs little beside their length.
+const CACHED_BYTES_MAX: usize = 4 << 20;
 
 /// Iterates over results, and ends after the first error. It blocks on the disk.
 #[derive(Debug)]
@@ -30,11 +33,14 @@ struct Block {
     batches: Option<Batches>,
     /// One for each task, up to the last that has a row.
     places: Vec<Option<Place>>,
+    cached: Vec<u8>,
 }
 
 #[derive(Debug, Clone)]
 struct Place {
     head: Arc<Head>,
+    /// Whether `offset` is in the block's cached bytes. Otherwise it is in the file.
+    is_cached: bool,
     offset: u64,
     len: usize,
 }
@@ -99,14 +105,20 @@ impl Iterator for Reader {
 
 impl Block {
     /// Notes the rows of a batch. They replace those of earlier batches.
-    fn add(&mut self, offset: u64, batch: &[u8]) -> io::Result<()> {
+    fn add(&mut self, mut offset: u64, batch: &[u8]) -> io::Result<()> {
         let (head, spans) = batch::split(batch)?;
         let head = Arc::new(head);
+        let is_cached = self.cached.len() + batch.len() <= CACHED_BYTES_MAX;
+        if is_cached {
+            offset = self.cached.len() as u64;
+            self.cached.extend_from_slice(batch);
+        }
         for span in spans.iter().filter(|span| self.tasks.contains(&span.task)) {
             let at = (span.task - self.tasks.start) as usize;
             self.places.resize(self.places.len().max(at + 1), None);
             self.places[at] = Some(Place {
                 head: Arc::clone(&head),
+                is_cached,
                 offset: offset + span.bytes.start as u64,
                 len: span.bytes.len(),
             });
@@ -119,8 +131,12 @@ impl Block {
         let (Some(batches), Some(Some(place))) = (&self.batches, place) else {
             return Ok(None);
         };
-        let row = batches.read(place.offset, place.len)?;
-        place.head.decode(&row).map(Some)
+        let row = if place.is_cached {
+            &self.cached[place.offset as usize..][..place.len]
+        } else {
+            &batches.read(place.offset, place.len)?
+        };
+        place.head.decode(row).map(Some)
     }
 }
 
@@ -138,7 +154,9 @@ mod tests {
         let right =
             [0, BLOCK_TASKS - 1, BLOCK_TASKS, 3 * BLOCK_TASKS].map(|task| printed(task, b"right"));
         let [a, b, c, d] = right.clone();
-        for batch in [vec![d, printed(c.task, b"wrong"), a], vec![c, b]] {
+        // Only the second batch is short enough to be cached.
+        let wrong = printed(c.task, &vec![0; CACHED_BYTES_MAX]);
+        for batch in [vec![d, wrong, a], vec![c, b]] {
             results.put(&job, &batch).expect("put");
         }
         let all = results.filtered(ResultFilter::all());

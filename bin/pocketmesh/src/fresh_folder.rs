@@ -8,6 +8,7 @@
 //! written twice, and symbolic links are never followed.
 
 use crate::exit::Error;
+use pocketmesh_node::WriteBack;
 use pocketmesh_types::tree;
 use std::cell::RefCell;
 use std::ffi::{OsStr, OsString};
@@ -15,7 +16,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Seek, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::thread::{self, JoinHandle};
+use std::thread;
 use tempfile::TempDir;
 
 /// The folder that a new file system has from the start.
@@ -26,8 +27,6 @@ const PARTIAL: &str = ".pocketmesh-";
 const UNSYNCED_MAX: usize = 128;
 /// Syncs that run at once share the disk's flushes. *Guess*.
 const SYNC_THREADS: usize = 16;
-/// A long file goes to the disk in steps of this size, so that little is left at its end. *Guess*.
-const WRITE_BACK_BYTES: u64 = 8 << 20;
 
 /// A folder that is being written.
 ///
@@ -51,8 +50,7 @@ pub struct NewFile {
     file: File,
     path: PathBuf,
     len: u64,
-    /// The sync that runs beside the writes.
-    write_back: Option<JoinHandle<io::Result<()>>>,
+    write_back: WriteBack,
 }
 
 impl FreshFolder {
@@ -132,7 +130,7 @@ impl FreshFolder {
             file: file.map_err(|error| cannot(&place, &error))?,
             path: place,
             len: 0,
-            write_back: None,
+            write_back: WriteBack::default(),
         })
     }
 
@@ -198,24 +196,9 @@ impl NewFile {
     }
 
     fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        let step = self.len / WRITE_BACK_BYTES;
         self.file.write_all(bytes)?;
         self.len += bytes.len() as u64;
-        let is_idle = self.write_back.as_ref().is_none_or(JoinHandle::is_finished);
-        if self.len / WRITE_BACK_BYTES > step && is_idle {
-            self.end_write_back()?;
-            let file = self.file.try_clone()?;
-            self.write_back = Some(thread::spawn(move || file.sync_data()));
-        }
-        Ok(())
-    }
-
-    /// The system reports a failure only to the first sync after it, so each result counts.
-    fn end_write_back(&mut self) -> io::Result<()> {
-        let thread = self.write_back.take();
-        thread.map_or(Ok(()), |thread| {
-            thread.join().expect("a sync does not panic")
-        })
+        self.write_back.advance(&self.file, self.len)
     }
 
     /// Reads written bytes back.
@@ -242,8 +225,8 @@ impl NewFile {
     }
 
     fn sync(&mut self) -> Result<(), Error> {
-        self.end_write_back()
-            .and_then(|()| self.file.sync_all())
+        self.write_back
+            .finish(&self.file)
             .map_err(|error| cannot(&self.path, &error))
     }
 }

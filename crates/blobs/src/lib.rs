@@ -13,6 +13,7 @@ mod exchange;
 mod offload;
 pub mod store;
 mod tree;
+mod write_back;
 
 pub use exchange::{
     fetch::{
@@ -23,3 +24,4 @@ pub use exchange::{
     uplink::{Rates, Strangers, Uplink},
 };
 pub use store::{Durability, Store};
+pub use write_back::WriteBack;

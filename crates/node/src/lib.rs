@@ -53,6 +53,7 @@ pub use device::inspect_rules;
 pub use driver::LoopError;
 pub use home::Home;
 pub use journal::{ReadError, read as read_journal};
+pub use pocketmesh_blobs::WriteBack;
 pub use pocketmesh_sandbox::{sabotage, sealed::executor_main};
 pub use pocketmesh_store::{FolderLock, LockError, LogFile};
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};

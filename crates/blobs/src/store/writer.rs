@@ -5,20 +5,17 @@ use super::{
     Durability, PutError, Store,
     catalogue::{Entry, has_tree, quota_cost},
 };
-use crate::tree::Builder;
+use crate::{WriteBack, tree::Builder};
 use pocketmesh_types::BlobId;
 use std::{
     fs::{self, File},
     io::{self, Write},
     path::{Path, PathBuf},
-    thread::{self, JoinHandle},
 };
 
 /// Hashes buffered before they are written to the tree's file. The hashes of a single part fit, so
 /// a small blob never gets such a file.
 const PAIRS_BYTES_MAX: usize = 64 << 10;
-/// The least number of new bytes for which a sync starts early. *Guess*.
-const SYNC_AHEAD_BYTES: u64 = 8 << 20;
 
 /// A blob that is being written. Leaves nothing behind if it is dropped before it is finished, or
 /// if the hash is wrong.
@@ -35,9 +32,7 @@ pub struct Writer {
     max_bytes: u64,
     /// Bytes of the quota reserved so far.
     reserved: u64,
-    /// The last sync that started early, and the length at that time.
-    syncing: Option<JoinHandle<io::Result<()>>>,
-    syncing_len: u64,
+    write_back: WriteBack,
 }
 
 impl Writer {
@@ -55,8 +50,7 @@ impl Writer {
             len: 0,
             max_bytes,
             reserved,
-            syncing: None,
-            syncing_len: 0,
+            write_back: WriteBack::default(),
         })
     }
 
@@ -83,21 +77,7 @@ impl Writer {
     /// Lets the disk work while more bytes arrive, so that a durable finish waits only for the last
     /// of them. Call it after each write. It does not block.
     pub fn sync_ahead(&mut self) -> io::Result<()> {
-        let is_idle = self.syncing.as_ref().is_none_or(JoinHandle::is_finished);
-        if is_idle && self.len - self.syncing_len >= SYNC_AHEAD_BYTES {
-            self.join_sync()?;
-            let file = self.file.try_clone()?;
-            self.syncing = Some(thread::Builder::new().spawn(move || file.sync_data())?);
-            self.syncing_len = self.len;
-        }
-        Ok(())
-    }
-
-    /// The kernel reports a failed write to only one sync, so the result of each counts.
-    fn join_sync(&mut self) -> io::Result<()> {
-        self.syncing
-            .take()
-            .map_or(Ok(()), |sync| sync.join().expect("a sync does not panic"))
+        self.write_back.advance(&self.file, self.len)
     }
 
     fn write_tree(&mut self) -> io::Result<()> {
@@ -149,8 +129,7 @@ impl Writer {
             self.write_tree()?;
         }
         if durability == Durability::Durable {
-            self.file.sync_all()?;
-            self.join_sync()?;
+            self.write_back.finish(&self.file)?;
         }
         let store = self.store.clone();
         let mut catalogue = store.catalogue();

@@ -294,6 +294,11 @@ impl Store {
         self.catalogue().pin(id, owner);
     }
 
+    /// Whether a job or the user has pinned this blob or excerpt.
+    pub fn is_pinned(&self, id: BlobId) -> bool {
+        self.catalogue().is_pinned(id)
+    }
+
     /// Removes the pin of one owner.
     pub fn unpin(&self, id: BlobId, owner: Hash) {
         self.catalogue().unpin(id, owner);

@@ -410,11 +410,7 @@ impl Exchange {
     }
 
     fn admits(&self, peer: PeerId, blob: BlobId) -> bool {
-        let is_ours = || {
-            self.store
-                .blob(blob)
-                .is_some_and(|blob| blob.pinned || blob.kept)
-        };
+        let is_ours = || self.store.is_pinned(blob);
         self.access.lock().admits(peer, blob, is_ours, &self.uplink)
     }
 

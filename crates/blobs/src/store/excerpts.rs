@@ -19,28 +19,37 @@ use std::{
 /// Beyond this much memory, excerpts without a pin are forgotten. It suffices for 1 GiB in large
 /// excerpts, or for 16,000 small ones.
 const MEMORY_BYTES_MAX: usize = 4 << 20;
-/// The memory of an excerpt without its tree. *Guess*.
+/// The memory for each source of an excerpt. *Guess*.
 const ENTRY_BYTES: usize = 256;
 /// How many old excerpts each new one may look at to make room. All of them may be pinned.
 const EVICTION_TRIES: usize = 8;
 
+/// An excerpt in one source.
 #[derive(Debug)]
 pub(super) struct Excerpt {
     source: BlobId,
     start: u64,
     pub(super) len: u64,
-    tree: Vec<u8>,
+    tree: Arc<[u8]>,
 }
 
-impl Excerpt {
+#[derive(Debug)]
+struct Entry {
+    /// Where the bytes start in each source. Any one of the sources may be removed.
+    starts: BTreeMap<BlobId, u64>,
+    len: u64,
+    tree: Arc<[u8]>,
+}
+
+impl Entry {
     fn memory_bytes(&self) -> usize {
-        ENTRY_BYTES + self.tree.len()
+        self.starts.len() * ENTRY_BYTES + self.tree.len()
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Excerpts {
-    by_id: BTreeMap<BlobId, Arc<Excerpt>>,
+    by_id: BTreeMap<BlobId, Entry>,
     /// The next to be forgotten comes first.
     order: VecDeque<BlobId>,
     memory_bytes: usize,
@@ -55,14 +64,21 @@ impl Excerpts {
             };
             if is_pinned(oldest) {
                 self.order.push_back(oldest);
-            } else if let Some(excerpt) = self.by_id.remove(&oldest) {
-                self.memory_bytes -= excerpt.memory_bytes();
+            } else if let Some(entry) = self.by_id.remove(&oldest) {
+                self.memory_bytes -= entry.memory_bytes();
             }
         }
-        let memory_bytes = excerpt.memory_bytes();
-        if self.by_id.insert(id, Arc::new(excerpt)).is_none() {
+        let entry = self.by_id.entry(id).or_insert_with(|| {
             self.order.push_back(id);
-            self.memory_bytes += memory_bytes;
+            self.memory_bytes += excerpt.tree.len();
+            Entry {
+                starts: BTreeMap::new(),
+                len: excerpt.len,
+                tree: excerpt.tree,
+            }
+        });
+        if entry.starts.insert(excerpt.source, excerpt.start).is_none() {
+            self.memory_bytes += ENTRY_BYTES;
         }
     }
 }
@@ -82,15 +98,14 @@ impl Store {
             bytes.consume(count);
         }
         let id = builder.finish();
-        let tree = builder.take_pairs();
+        let tree = builder.take_pairs().into();
         let excerpt = Excerpt {
             source,
             start,
             len,
             tree,
         };
-        self.excerpts()
-            .insert(id, excerpt, |id| self.catalogue().is_pinned(id));
+        self.excerpts().insert(id, excerpt, |id| self.is_pinned(id));
         Ok(id)
     }
 
@@ -113,9 +128,16 @@ impl Store {
     }
 
     /// The excerpt with this hash, unless there is a blob with it too.
-    pub(super) fn find_excerpt(&self, id: BlobId) -> Option<Arc<Excerpt>> {
-        let excerpt = self.excerpts().by_id.get(&id).cloned();
-        excerpt.filter(|excerpt| !self.contains(id) && self.contains(excerpt.source))
+    pub(super) fn find_excerpt(&self, id: BlobId) -> Option<Excerpt> {
+        let excerpts = self.excerpts();
+        let entry = excerpts.by_id.get(&id).filter(|_| !self.contains(id))?;
+        let (&source, &start) = entry.starts.iter().find(|(id, _)| self.contains(**id))?;
+        Some(Excerpt {
+            source,
+            start,
+            len: entry.len,
+            tree: Arc::clone(&entry.tree),
+        })
     }
 
     /// Encodes groups of an excerpt. They count as missing if the disk has changed them.
@@ -174,7 +196,7 @@ mod tests {
         let id = |number: u8| BlobId::of(&[number]);
         let mut excerpts = Excerpts::default();
         for number in 0..10 {
-            let tree = vec![0; MEMORY_BYTES_MAX / 3];
+            let tree = vec![0; MEMORY_BYTES_MAX / 3].into();
             let excerpt = Excerpt {
                 source: id(99),
                 start: 0,

@@ -464,3 +464,15 @@ fn blobs_that_only_one_owner_needs_are_discarded_with_it() {
     assert!(!store.contains(own) && store.contains(shared));
     assert_eq!(store.pinned_bytes(&[one, two]), BLOCK);
 }
+
+#[test]
+fn an_excerpt_of_two_sources_outlives_either() {
+    for removed in 0..2 {
+        let (_home, store) = open(PLENTY);
+        let sources = [b"same..", b"..same"].map(|bytes| store.put(bytes).unwrap());
+        let id = store.excerpt(sources[0], 0, 4).unwrap();
+        store.excerpt(sources[1], 2, 4).unwrap();
+        store.remove(sources[removed]).unwrap();
+        assert_eq!(store.get(id, 4).unwrap(), b"same");
+    }
+}

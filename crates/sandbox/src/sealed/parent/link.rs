@@ -49,6 +49,9 @@ pub(in crate::sealed) enum LinkError {
     /// The wait was interrupted. The child can still be used.
     #[error("it was stopped")]
     Interrupted,
+    /// Its task was stopped while its output was being received.
+    #[error("it was stopped in the middle of an answer")]
+    Abandoned,
 }
 
 impl From<Malformed> for LinkError {

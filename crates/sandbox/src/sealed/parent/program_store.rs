@@ -232,7 +232,9 @@ impl ProgramStore {
                 _ if was_killed => {
                     ProgramError::NoCompiler("the system killed the compiler".into()).into()
                 }
-                LinkError::Interrupted => ProgramError::NoCompiler(error.to_string()).into(),
+                LinkError::Interrupted | LinkError::Abandoned => {
+                    ProgramError::NoCompiler(error.to_string()).into()
+                }
                 LinkError::TimedOut | LinkError::Died(_) | LinkError::StoreFailed(_) => {
                     ProgramError::TooExpensive.into()
                 }

@@ -431,7 +431,9 @@ impl<'a> RunnerThread<'a> {
         if let Some(mut running) = running {
             match error {
                 LinkError::TimedOut => running.finish(Err(Failure::WallClock)),
-                LinkError::Interrupted => running.finish(Err(Failure::Stopped)),
+                LinkError::Interrupted | LinkError::Abandoned => {
+                    running.finish(Err(Failure::Stopped))
+                }
                 LinkError::StoreFailed(error) => {
                     let error = std::io::Error::new(error.kind(), error.to_string());
                     running.finish(Err(Failure::NotStored(error)));

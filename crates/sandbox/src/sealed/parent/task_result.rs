@@ -87,12 +87,45 @@ impl Read for Part<'_> {
             }
             Err(error) => {
                 self.error = Some(match error {
-                    // A part of the answer is lost, so nobody may wait for it again.
+                    // A part of the answer is lost, so nobody may wait for it again: the rest of
+                    // the task's output would be read as frames.
                     LinkError::TimedOut => LinkError::StoreFailed(io::ErrorKind::TimedOut.into()),
+                    LinkError::Interrupted => LinkError::Abandoned,
                     error => error,
                 });
                 Err(io::ErrorKind::BrokenPipe.into())
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{launch::Launch, throttle::Throttle, waker::Waker};
+    use super::*;
+    use crate::{Backend, Priority};
+    use std::time::Instant;
+
+    #[test]
+    fn an_interruption_within_the_output_ends_the_link() {
+        let silent = Launch {
+            command: "/bin/cat".into(),
+            args: Vec::new(),
+            backend: Backend::Pulley,
+            scarce_address_space: false,
+            priority: Priority::Normal,
+            runner_bytes: 0,
+            compiler_bytes: 0,
+        };
+        let waker = Waker::new().expect("a waker");
+        let throttle = Throttle::unlimited();
+        let mut part = Part {
+            link: &mut Link::open(&silent).expect("a child"),
+            left: 1,
+            wait: &Wait::new(Instant::now(), &waker, &throttle, &|| true),
+            error: None,
+        };
+        assert!(part.read(&mut [0]).is_err());
+        assert!(matches!(part.error, Some(LinkError::Abandoned)));
     }
 }

@@ -234,9 +234,8 @@ pub(crate) fn configure(config: &Config) -> wasmtime::Result<wasmtime::Config> {
 /// of it.
 const SCARCE_RESERVATION_BYTES: u64 = 64 << 20;
 
-/// How much of the memory that its last task wrote a slot clears and keeps, instead of returning it
-/// to the system. Clearing a page costs far less than the fault that would bring it back.
-const KEEP_RESIDENT_BYTES: usize = 16 << 20;
+/// How much of a table a slot clears and keeps, instead of returning it to the system.
+const KEPT_TABLE_BYTES: usize = 64 << 10;
 
 /// Pulley's name for this machine's word size and byte order.
 const PULLEY: &str = match (
@@ -265,14 +264,11 @@ fn pooling(slots: u32) -> PoolingAllocationConfig {
         // Checked, but not allocated: far more than the largest allowed program can need.
         .max_core_instance_size(64 << 20)
         .max_unused_warm_slots(slots);
-    // Measured: a no-op task takes 7 µs if the kernel can report the written pages (Linux 6.7) and
-    // only those are cleared. It takes 26 µs if all memory is returned to the system, and 37 µs if
-    // 256 KiB are always cleared.
-    pool.pagemap_scan(Enabled::Auto);
-    if PoolingAllocationConfig::is_pagemap_scan_available() {
-        pool.linear_memory_keep_resident(KEEP_RESIDENT_BYTES)
-            .table_keep_resident(KEEP_RESIDENT_BYTES);
-    }
+    // All memory returns to the system after a task. Measured: a no-op then takes 26 µs, and 7 µs
+    // if the engine scans for written pages and clears only those. But that scan skips pages that
+    // the kernel has swapped out or is moving, so the next task would find their bytes.
+    pool.pagemap_scan(Enabled::No)
+        .table_keep_resident(KEPT_TABLE_BYTES);
     pool
 }
 

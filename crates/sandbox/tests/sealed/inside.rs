@@ -183,7 +183,7 @@ pub fn an_executor_has_nothing_open_but_its_pipes() {
         let mut names: Vec<String> = names
             .map(|name| name.to_string_lossy().into_owned())
             .collect();
-        names.retain(|name| !name.contains("wasm-memory-image") && !name.ends_with("/pagemap"));
+        names.retain(|name| !name.contains("wasm-memory-image"));
         let kinds = names.iter().filter_map(|name| name.split(':').next());
         assert!(kinds.eq(["socket", "pipe", "pipe"]), "{names:?}");
     });

@@ -8,7 +8,7 @@ use crate::shared_bytes::file::RUNNER_FILE_BYTES_MAX;
 use rustix::process::{DumpableBehavior, Resource, Rlimit, Signal};
 use rustix::thread::{CapabilitySet, CapabilitySets};
 
-/// Open files: the standard streams, the map of its own pages, and one for each program, tree and
+/// Open files: the standard streams, and one for each program, tree and
 /// snapshot held.
 const OPEN_FILES_MAX: u64 = 128;
 /// The scheduling policy that runs a thread only when no other wants to run.

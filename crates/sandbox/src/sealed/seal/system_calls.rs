@@ -47,15 +47,10 @@ const ALLOWED: &[libc::c_long] = &[
     libc::SYS_gettid,
 ];
 
-/// The `ioctl` with which the engine asks the kernel which pages a program wrote (`PAGEMAP_SCAN`,
-/// `_IOWR('f', 16, [u8; 96])`).
-const PAGEMAP_SCAN: u64 = 0xc060_6610;
-
 /// Applies the filter to every thread of this process.
 pub(super) fn filter() -> Result<(), Box<dyn std::error::Error>> {
     let mut rules: BTreeMap<i64, Vec<SeccompRule>> =
         ALLOWED.iter().map(|&call| (call, Vec::new())).collect();
-    rules.insert(libc::SYS_ioctl, vec![argument(1, Is::Eq, PAGEMAP_SCAN)?]);
     // The files of a tree arrive on standard input. Nothing can be sent back.
     rules.insert(libc::SYS_recvmsg, vec![argument(0, Is::Eq, 0)?]);
     // Seals make an image of initial memory read-only.

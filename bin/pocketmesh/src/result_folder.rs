@@ -80,6 +80,11 @@ impl ResultFolder {
         stdout
             .complete(report.stdout, client.job_stdout(id, which))
             .await?;
+        if which != ResultScope::SoFar && stdout.written() != report.stdout {
+            return Err(Error::failed(
+                "the standard output does not have the hash in the report",
+            ));
+        }
         if report.files > 0 || which == ResultScope::SoFar {
             write_files(client, id, which, &fresh).await?;
         }

@@ -91,6 +91,7 @@ pub fn recover(
     let condenser = Condenser {
         key: Key::from_seed(home.seed()?.bytes()),
         forgotten: forgotten.clone(),
+        is_only_copy: replay.restorer.is_only_copy(),
     };
     let look = |sequence, payload: &[u8]| replay.take(sequence, payload);
     let opened = Journal::open_with_checkpoints(lock, context, look, condenser);
@@ -237,7 +238,8 @@ impl<'a> Replay<'a> {
                     self.blobs.push((id, blobs.clone()));
                 }
                 if let Err(error) = keep(&mut record, &mut self.restorer, self.store) {
-                    self.unwritten = Some(error);
+                    // Later errors may only follow from the first one.
+                    self.unwritten.get_or_insert(error);
                 }
                 self.peer.restore(*record);
             }
@@ -286,10 +288,9 @@ fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::
             restorer.on_results(job, tasks)?;
         }
         Record::Compacted { job, finals, .. } => {
-            *finals = restorer
-                .surviving(job, RangeSet::from_ranges(finals))
-                .ranges()
-                .collect();
+            let stated = RangeSet::from_ranges(finals);
+            restorer.on_compacted(job, &stated)?;
+            *finals = restorer.surviving(job, stated).ranges().collect();
         }
         Record::Released { job, removed, .. } => restorer.on_released(job, *removed)?,
         Record::Granted { .. }

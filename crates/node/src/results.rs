@@ -19,7 +19,7 @@ use pocketmesh_wire::cbor;
 use reader::Reader;
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::{BTreeMap, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     fs,
     io::{self, BufRead, BufReader, Cursor, Read, Seek as _, SeekFrom},
     ops::Range,
@@ -33,6 +33,8 @@ pub struct Results {
     folder: Arc<Path>,
     /// The open files of jobs that have added results lately.
     writers: Arc<Mutex<BTreeMap<JobId, Batches>>>,
+    /// The jobs whose files lack a batch, because it could not be written.
+    incomplete: Arc<Mutex<BTreeSet<JobId>>>,
 }
 
 /// Selects the results of a job that a reader accepts.
@@ -102,15 +104,23 @@ impl Results {
         Self {
             folder: folder.into(),
             writers: Arc::default(),
+            incomplete: Arc::default(),
         }
     }
 
-    fn folder_of(&self, job: &JobId) -> PathBuf {
+    /// Where the files of a job are.
+    pub fn folder_of(&self, job: &JobId) -> PathBuf {
         self.folder.join(job.to_string())
     }
 
-    /// Adds results, or replaces them.
+    /// Adds results, or replaces them. If that fails, a wrong result may have missed its
+    /// correction. So none of the job's results can be read or synced until a start restores them.
     pub fn put(&self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
+        self.append(job, tasks)
+            .inspect_err(|_| _ = self.incomplete.lock().insert(*job))
+    }
+
+    fn append(&self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
         let numbers = tasks.iter().map(|result| result.task);
         let Some((first, last)) = numbers.clone().min().zip(numbers.max()) else {
             return Ok(());
@@ -124,6 +134,16 @@ impl Results {
             Entry::Vacant(free) => free.insert(Batches::create(&self.folder_of(job))?),
         };
         writer.append(first..last + 1, &batch::encode(tasks))
+    }
+
+    /// Opens the files of a job for reading. `None` if it has none.
+    fn open(&self, job: &JobId) -> io::Result<Option<Batches>> {
+        if self.incomplete.lock().contains(job) {
+            return Err(io::Error::other(
+                "some results could not be written; the daemon restores them when the disk has room",
+            ));
+        }
+        Batches::open(&self.folder_of(job))
     }
 
     /// Makes the results of an ended job durable, and returns their size in bytes. Reads each of
@@ -151,7 +171,7 @@ impl Results {
 
     /// Whether a job's results were synced, and are undamaged. Reads all of them.
     pub fn is_intact(&self, job: &JobId) -> bool {
-        let Ok(Some(mut batches)) = Batches::open(&self.folder_of(job)) else {
+        let Ok(Some(mut batches)) = self.open(job) else {
             return false;
         };
         self.with_blobs(job).is_some() && batches.scan(0..TaskIndex::MAX, |_, _| Ok(())).is_ok()
@@ -256,7 +276,7 @@ impl FilteredResults {
     }
 
     fn of_tasks(&self, job: &JobId, tasks: Range<TaskIndex>) -> Reader {
-        Reader::new(self.results.folder_of(job), self.filter.clone(), tasks)
+        Reader::new(self.results.clone(), *job, self.filter.clone(), tasks)
     }
 
     /// Reads the standard output of these results, one after the other.
@@ -357,6 +377,20 @@ pub fn pin_outputs(store: &Store, job: &JobId, tasks: &[FinalTask]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_result_whose_correction_was_not_written_is_neither_read_nor_synced() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let results = Results::new(folder.path().into());
+        let job = JobId::default();
+        let put = |stdout| results.put(&job, &[batch::tests::printed(0, stdout)]);
+        put(b"wrong").expect("put");
+        let read_only = results.open(&job).expect("opened").expect("files");
+        results.writers.lock().insert(job, read_only);
+        put(b"right").expect_err("not written");
+        assert!(results.filtered(ResultFilter::all()).get(&job, 0).is_err());
+        assert!(results.sync(&job, &RangeSet::from_iter([0])).is_err());
+    }
 
     #[test]
     fn held_results_are_hidden_from_readers_of_final_ones() {

@@ -73,10 +73,11 @@ fn move_results(home: &Home, index: &Index) -> Result<(), BoxError> {
 }
 
 /// Converts the results that have a manifest. The start reads all others from the journal.
+/// The old files stay for now, so that the old release can still open the folder if this fails.
 fn encode_batches(home: &Home, _: &Index) -> Result<(), BoxError> {
     let results = Results::new(home.results());
     for job in results.jobs() {
-        let folder = home.results().join(job.to_string());
+        let folder = results.folder_of(&job);
         let [slots, rows, manifest] = ["slots", "rows", "manifest"].map(|name| folder.join(name));
         if slots.exists() && rows.exists() && manifest.exists() {
             // An earlier attempt may have left a torn batch.
@@ -95,9 +96,18 @@ fn encode_batches(home: &Home, _: &Index) -> Result<(), BoxError> {
             }
             results.sync(&job, &tasks)?;
         }
-        remove(&folder, ["slots", "rows"])?;
     }
     Ok(())
+}
+
+/// Whether a job's results were converted just now. Damaged rows are missing among them.
+pub(crate) fn has_old_rows(folder: &Path) -> bool {
+    folder.join("rows").exists()
+}
+
+/// Removes a job's files of version 3, once a start has read the journal.
+pub(crate) fn remove_old_rows(folder: &Path) -> io::Result<()> {
+    remove(folder, ["slots", "rows"])
 }
 
 /// The result in a slot of version 3. `None` if there is none, or if it is damaged.

@@ -9,26 +9,38 @@ use crate::{
     results::ResultFilter,
 };
 use futures::{StreamExt, stream};
-use pocketmesh_api::Chunks;
+use pocketmesh_api::{Answer, Chunks, Code, Failure};
 use pocketmesh_types::{JobId, RangeSet, TaskIndex};
+use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
+/// Each stream keeps one of the few connections of the API until its job ends. *Guess*.
+const STREAMS_MAX: usize = 8;
+
 /// Streams the output of each task once it and all tasks before it are final.
-pub(super) fn stdout(server: &ControlServer, job: JobId) -> Chunks {
+pub(super) fn stdout(server: &ControlServer, job: JobId) -> Answer<Chunks> {
+    let counted = Arc::clone(&server.live_streams);
+    if Arc::strong_count(&counted) - 1 > STREAMS_MAX {
+        return Err(Failure::new(
+            Code::Busy,
+            "too many outputs are followed; fetch this one when its job has ended",
+        ));
+    }
     let mut follower = Follower {
         job,
         requests: server.requests.clone(),
         ends: server.ends.clone(),
         next: 0,
         is_over: false,
+        _counted: counted,
     };
     // The job may have ended already.
     follower.ends.mark_changed();
     let results = server.results.clone();
     let store = server.store.clone();
-    stream::unfold(follower, Follower::next)
+    Ok(stream::unfold(follower, Follower::next)
         .flat_map(move |tasks| joined(results.filtered(tasks), store.clone(), job))
-        .boxed()
+        .boxed())
 }
 
 struct Follower {
@@ -38,6 +50,7 @@ struct Follower {
     /// The first task that was not returned yet.
     next: TaskIndex,
     is_over: bool,
+    _counted: Arc<()>,
 }
 
 impl Follower {

@@ -47,6 +47,8 @@ pub struct ControlServer {
     pub executor: Arc<dyn Executor>,
     /// Counts the ends of jobs, and the ends of their tasks.
     pub ends: watch::Receiver<u64>,
+    /// Each stream of a running job's output holds a clone.
+    pub live_streams: Arc<()>,
 }
 
 /// The failure of a request that comes while the daemon stops.

@@ -73,7 +73,7 @@ impl TaskControl for ControlServer {
 
     async fn job_live_stdout(&self, id: JobId) -> Answer<Chunks> {
         self.summary(id).await?;
-        Ok(live::stdout(self, id))
+        live::stdout(self, id)
     }
 
     async fn job_rerun(&self, id: JobId, request: RerunJob) -> Answer<Submitted> {

@@ -197,6 +197,7 @@ impl Books {
         Condenser {
             key,
             forgotten: Forgotten::default(),
+            is_only_copy: Default::default(),
         }
     }
 

@@ -74,6 +74,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         proof_store: proof_store.clone(),
         executor: Arc::clone(&executor),
         ends: ended,
+        live_streams: Arc::default(),
     };
     let sources = EventSources {
         network: opened.network_events,

@@ -22,7 +22,14 @@ use pocketmesh_protocol::{Config, Peer, settlement::SettlementConfig};
 use pocketmesh_store::journal::{BoxError, Condense, Records};
 use pocketmesh_types::{Arch, Hash, JobId, PeerId, PerGib, Price, ProfileId, UnixTime};
 use pocketmesh_wire::{Key, Signer, cbor};
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 /// Results of this size count as one record of credit. So a short journal keeps at most 8 MiB of
 /// compacted results, which the smallest quota has room for.
@@ -50,6 +57,8 @@ pub struct Condenser {
     pub key: Key,
     /// Receives the jobs that a checkpoint drops.
     pub forgotten: Forgotten,
+    /// Whether only the journal has the results of a compacted job. Then no checkpoint is taken.
+    pub is_only_copy: Arc<AtomicBool>,
 }
 
 impl Condense for Condenser {
@@ -70,6 +79,9 @@ impl Condense for Condenser {
         records: &mut Records<'_>,
         put: &mut dyn FnMut(&[u8]) -> Result<(), BoxError>,
     ) -> Result<(), BoxError> {
+        if self.is_only_copy.load(Ordering::Relaxed) {
+            return Err("it would drop results that could not be written to their files".into());
+        }
         let (content, forgotten) = condense(self.key.peer(), records, put)?;
         put(&cbor::encode(&Entry::Checkpoint(Checkpoint::new(
             follows, content, &self.key,

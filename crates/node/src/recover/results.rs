@@ -4,11 +4,19 @@
 use crate::{
     pins,
     results::{ResultFilter, Results, has_outputs, pin_outputs},
+    upgrade,
 };
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::{FinalTask, jobs::Jobs};
 use pocketmesh_types::{JobId, RangeSet};
-use std::{collections::BTreeSet, io};
+use std::{
+    collections::BTreeSet,
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 /// Receives the records about results while the journal is replayed.
 pub struct Restorer<'a> {
@@ -18,6 +26,7 @@ pub struct Restorer<'a> {
     listed: BTreeSet<JobId>,
     /// Those of them whose files are written again.
     rewritten: BTreeSet<JobId>,
+    is_only_copy: Arc<AtomicBool>,
 }
 
 impl<'a> Restorer<'a> {
@@ -28,6 +37,7 @@ impl<'a> Restorer<'a> {
             store,
             listed: BTreeSet::new(),
             rewritten: BTreeSet::new(),
+            is_only_copy: Arc::default(),
         }
     }
 
@@ -46,7 +56,9 @@ impl<'a> Restorer<'a> {
 
     fn write(&mut self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
         // Files that were not synced may be torn, or ahead of the journal.
-        if self.listed.insert(*job) && !self.results.is_intact(job) {
+        if self.listed.insert(*job)
+            && (upgrade::has_old_rows(&self.results.folder_of(job)) || !self.results.is_intact(job))
+        {
             self.rewritten.insert(*job);
             self.results.clear(job)?;
         }
@@ -67,15 +79,24 @@ impl<'a> Restorer<'a> {
         Ok(())
     }
 
+    /// A job was compacted, so the next checkpoint drops its results. Syncs its files if this start
+    /// has written them.
+    pub fn on_compacted(&self, job: &JobId, finals: &RangeSet) -> io::Result<()> {
+        if self.rewritten.contains(job) {
+            let synced = self.results.sync(job, finals);
+            synced.inspect_err(|_| self.is_only_copy.store(true, Ordering::Relaxed))?;
+        }
+        Ok(())
+    }
+
+    /// Becomes true if that fails.
+    pub fn is_only_copy(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.is_only_copy)
+    }
+
     /// Pins the outputs of a compacted job. Returns those of its final tasks that the disk still
     /// has.
     pub fn surviving(&self, job: &JobId, mut finals: RangeSet) -> RangeSet {
-        // The journal will soon drop the records from which this start has written the files.
-        if self.rewritten.contains(job)
-            && let Err(error) = self.results.sync(job, &finals)
-        {
-            tracing::warn!(job = %job.short(), %error, "failed to sync restored results");
-        }
         // Truncated files count as lost altogether: a missing batch may have replaced a wrong
         // result in an earlier one.
         let Some(with_blobs) = self.results.with_blobs(job) else {
@@ -108,7 +129,7 @@ impl<'a> Restorer<'a> {
                 Some(job) if job.is_running() && !self.listed.contains(&id) => {
                     self.results.clear(&id)
                 }
-                Some(_) => Ok(()),
+                Some(_) => upgrade::remove_old_rows(&self.results.folder_of(&id)),
             };
             if let Err(error) = removed {
                 tracing::warn!(%error, "failed to remove left-over results");
@@ -125,6 +146,26 @@ mod tests {
     use super::*;
     use crate::results::batch::tests::printed;
     use std::fs;
+
+    #[test]
+    fn the_journal_keeps_results_that_a_start_cannot_write() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let store = Store::open(folder.path(), 1 << 20).expect("a store");
+        let results = Results::new("/dev/null".into());
+        let job = JobId::default();
+        let mut restorer = Restorer::new(&results, &store);
+        assert!(
+            restorer
+                .on_results(&job, &mut vec![printed(0, b"")])
+                .is_err()
+        );
+        assert!(
+            restorer
+                .on_compacted(&job, &RangeSet::from_iter([0]))
+                .is_err()
+        );
+        assert!(restorer.is_only_copy().load(Ordering::Relaxed));
+    }
 
     #[test]
     fn files_that_differ_from_the_journal_are_never_read() {
@@ -144,6 +185,7 @@ mod tests {
                 .on_results(&job, &mut vec![printed(0, stdout)])
                 .expect("restored");
         }
+        restorer.on_compacted(&job, &finals).expect("synced");
         assert_eq!(restorer.surviving(&job, finals.clone()), finals);
         let all = results.filtered(ResultFilter::all()).of_job(&job);
         assert_eq!(all.flatten().collect::<Vec<_>>(), [printed(0, b"right")]);

@@ -1,13 +1,13 @@
 //! Reads the results of a job in task order, although they were written in any order.
 
 use super::{
-    ResultFilter,
+    ResultFilter, Results,
     batch::{self, Head},
 };
 use pocketmesh_protocol::FinalTask;
 use pocketmesh_store::batches::Batches;
-use pocketmesh_types::TaskIndex;
-use std::{io, ops::Range, path::PathBuf, sync::Arc};
+use pocketmesh_types::{JobId, TaskIndex};
+use std::{io, ops::Range, sync::Arc};
 
 /// The number of tasks whose rows are located at once, in 2 MiB. As many are shuffled together
 /// when they are assigned, so most batches are scanned only once.
@@ -19,7 +19,8 @@ const CACHED_BYTES_MAX: usize = 4 << 20;
 /// Iterates over results, and ends after the first error. It blocks on the disk.
 #[derive(Debug)]
 pub struct Reader {
-    folder: PathBuf,
+    results: Results,
+    job: JobId,
     filter: ResultFilter,
     /// The tasks that are still to be read.
     tasks: Range<TaskIndex>,
@@ -46,9 +47,15 @@ struct Place {
 }
 
 impl Reader {
-    pub(super) fn new(folder: PathBuf, filter: ResultFilter, tasks: Range<TaskIndex>) -> Self {
+    pub(super) fn new(
+        results: Results,
+        job: JobId,
+        filter: ResultFilter,
+        tasks: Range<TaskIndex>,
+    ) -> Self {
         Self {
-            folder,
+            results,
+            job,
             tasks: tasks.start..tasks.end.min(filter.end().unwrap_or(TaskIndex::MAX)),
             filter,
             block: Block::default(),
@@ -79,7 +86,7 @@ impl Reader {
             ..Block::default()
         };
         let mut written_end = 0;
-        if let Some(mut batches) = Batches::open(&self.folder)? {
+        if let Some(mut batches) = self.results.open(&self.job)? {
             let tasks = self.block.tasks.clone();
             written_end = batches.scan(tasks, |offset, batch| self.block.add(offset, batch))?;
             self.block.batches = Some(batches);
@@ -143,8 +150,7 @@ impl Block {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::results::{Results, batch::tests::printed};
-    use pocketmesh_types::JobId;
+    use crate::results::batch::tests::printed;
 
     #[test]
     fn the_latest_results_come_in_task_order_across_blocks() {

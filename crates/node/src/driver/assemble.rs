@@ -51,11 +51,10 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         network,
         store,
         executor,
-        task_executor,
         recovered,
         ..
     } = opened;
-    let (runner, finished) = TaskRunner::new(task_executor, store.clone());
+    let (runner, finished) = TaskRunner::new(opened.task_executor, store.clone());
     let (exchange, fetched) = Exchange::new(store.clone(), network.clone(), uplink(&home));
     exchange.announcements.add_kept();
     let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);

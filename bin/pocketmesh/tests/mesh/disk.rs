@@ -15,6 +15,8 @@ use std::{
 };
 
 const DISK: &str = "size=12m";
+/// The journal's reserve on such a disk.
+const RESERVE_BYTES: usize = 384 << 10;
 const TASKS: usize = 1_200;
 
 /// A small in-memory disk, mounted over a folder.
@@ -25,6 +27,8 @@ impl Mounted {
     fn over(folder: &Path) -> Option<Self> {
         let aside = folder.with_extension("aside");
         fs::rename(folder, &aside).expect("moved aside");
+        // A start on a full disk frees the reserve. The large disk's would make room for work.
+        fs::write(aside.join("journal.reserve"), vec![1; RESERVE_BYTES]).expect("written");
         fs::create_dir(folder).expect("made");
         let mount = Command::new("mount")
             .args(["-t", "tmpfs", "-o", DISK, "tmpfs"])

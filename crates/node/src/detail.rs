@@ -122,8 +122,9 @@ fn message_of(
         },
         JobState::Stopped if view.spec().profile != pocketmesh_sandbox::profile_id() => format!(
             "an upgrade has changed how programs run; `pocketmesh job rerun {} --failed` \
-             continues the job",
-            view.id().short()
+             continues a job of up to {} tasks",
+            view.id().short(),
+            pocketmesh_types::limits::SOURCES_PER_JOB_MAX
         ),
         JobState::Stopped => "stopped by its owner".into(),
     }

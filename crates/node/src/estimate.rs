@@ -45,9 +45,13 @@ pub fn estimate(driver: &Driver, view: JobView<'_>) -> Option<Estimate> {
         seats: view.seats() as f64,
         is_confirmed: view.plan().regime() == Regime::Small,
     };
+    let estimate = figures.estimate();
+    // For short tasks, most of the time goes into fetching and compiling the program.
+    let age_ms = wall().0.saturating_sub(view.submitted_at().0);
     Some(Estimate {
         runs: runs.timed(),
-        ..figures.estimate()
+        mesh_ms: estimate.mesh_ms.map(|millis| millis.max(age_ms)),
+        ..estimate
     })
 }
 

@@ -41,13 +41,13 @@ impl Observer {
         match message {
             Message::Commit(commit) => {
                 for row in &commit.commits {
-                    self.seats.on_committed((commit.job, row.task), from);
+                    self.seats.on_committed((row.task, commit.job), from);
                 }
             }
             Message::Claim(claim) => {
                 for row in &claim.results {
                     self.seats
-                        .on_claimed((claim.job, row.task), from, &row.outcome);
+                        .on_claimed((row.task, claim.job), from, &row.outcome);
                 }
             }
             Message::ProbeReply(reply) => self.probes.on_reply(from, reply),

@@ -452,6 +452,7 @@ impl Bidding {
                 id: envelope::id(&bid),
                 prefix,
                 price,
+                slots: context.capacity.slots(),
             },
         );
         self.counters.bid += 1;
@@ -483,6 +484,7 @@ impl Bidding {
             id: bid,
             prefix,
             price,
+            ..
         } = held.stage
         else {
             return;

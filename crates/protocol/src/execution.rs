@@ -16,7 +16,7 @@ use crate::{
     context::Context,
     effect::Event,
     input::{Executed, Item, NoOutcome, RunId},
-    offers::HeldOffer,
+    offers::{HeldOffer, Stage},
     timers::Timer,
 };
 use alloc::{collections::BTreeSet, vec::Vec};
@@ -116,8 +116,14 @@ impl Execution {
             return None;
         }
         let HeldOffer {
-            offer, co_fetchers, ..
-        } = held?;
+            offer,
+            co_fetchers,
+            stage: Stage::Bid { slots, .. },
+            ..
+        } = held?
+        else {
+            return None;
+        };
         context.settlement.on_taken(
             id,
             context.applicant(from),
@@ -128,7 +134,8 @@ impl Execution {
         let owner = context.settlement.owner(context.applicant(from));
         let cost = Cost::new(context.config.ask, lease.price, offer.expected_fuel);
         let terms = LeaseTerms::new(from, owner, offer.contacts, lease);
-        Some(self.add_lease(context, id, terms, cost, &co_fetchers))
+        let lease = WorkerLease::new(terms, cost, slots, context.now);
+        Some(self.add_lease(context, id, lease, &co_fetchers))
     }
 
     /// Accepts or declines the lease of a member. Returns the job if we accept it.
@@ -158,7 +165,8 @@ impl Execution {
         // With a price of zero, no task is dearer than was agreed.
         let cost = Cost::new(Price(0), Price(0), None);
         let terms = LeaseTerms::new(from, owner, Vec::new(), lease).for_member();
-        Some(self.add_lease(context, id, terms, cost, &[]))
+        let lease = WorkerLease::new(terms, cost, context.capacity.slots(), context.now);
+        Some(self.add_lease(context, id, lease, &[]))
     }
 
     /// Begins a lease that we accept, and returns its job.
@@ -166,10 +174,10 @@ impl Execution {
         &mut self,
         context: &mut Context,
         id: LeaseId,
-        terms: LeaseTerms,
-        cost: Cost,
+        lease: WorkerLease,
         co_fetchers: &[PeerId],
     ) -> JobId {
+        let terms = lease.terms();
         let job = terms.job_id();
         let requester = terms.requester();
         context.fetch_program(terms.job(), requester, co_fetchers);
@@ -180,10 +188,7 @@ impl Execution {
             lease: id,
             requester,
         });
-        self.leases.insert(
-            id,
-            WorkerLease::new(terms, cost, context.capacity.slots(), context.now),
-        );
+        self.leases.insert(id, lease);
         job
     }
 
@@ -394,7 +399,7 @@ impl Execution {
         while let Some(commit) = lease.next_commit(id, context) {
             context.send(lease.terms().requester(), commit);
         }
-        send_claims(context, id, lease);
+        earning::send_claims(context, id, lease);
     }
 
     /// The requester asks for claims that we have committed to.
@@ -404,7 +409,7 @@ impl Execution {
         };
         lease.reveal(&reveal.tasks, reveal.digest_only);
         // Commitments wait for their batch. If they left too, each would cause the next request.
-        send_claims(context, reveal.lease, lease);
+        earning::send_claims(context, reveal.lease, lease);
     }
 
     /// The requester has received a claim.
@@ -578,13 +583,6 @@ impl Execution {
                 None
             }
         }
-    }
-}
-
-fn send_claims(context: &mut Context, id: LeaseId, lease: &mut WorkerLease) {
-    while let Some((message, attached)) = lease.next_claim(id, context) {
-        earning::note_claimed(context, lease, &message);
-        context.send_with(lease.terms().requester(), message, attached);
     }
 }
 

@@ -147,7 +147,8 @@ impl Jobs {
 
     /// The number of runs of our own jobs that are under way here.
     pub fn own_runs(&self) -> usize {
-        self.runs.len() + self.reductions.runs().len()
+        let queued: usize = self.table.open().map(|job| job.own_runs().queued()).sum();
+        self.runs.len().saturating_sub(queued) + self.reductions.runs().len()
     }
 
     /// Whether a job of ours waits for this output.
@@ -496,7 +497,7 @@ impl Jobs {
             job.seating().take_here(context);
             job.seating().read_ahead(context);
             while !context.capacity.is_disk_full()
-                && let Some((run, task)) = job.start_run(context)
+                && let Some((run, task)) = job.start_run(context, self.runs.len())
             {
                 self.runs.insert(run, (id, task));
             }

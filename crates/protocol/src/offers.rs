@@ -162,6 +162,8 @@ pub enum Stage {
         /// The prefix of the author's address at that time, if it was public.
         prefix: Option<Prefix>,
         price: Price,
+        /// The slots that the bid stated.
+        slots: u16,
     },
 }
 

@@ -8,7 +8,7 @@ use core::time::Duration;
 /// The work that is queued for each slot: two batches of the sandbox.
 const QUEUED_TIME: Duration = Duration::from_millis(4);
 /// The most tasks in the queue, for all slots together.
-const QUEUED_MAX: u32 = 256;
+pub const QUEUED_MAX: u32 = 256;
 /// One task is queued for this many that have run. The first few may be unusually short.
 const RUNS_PER_QUEUED: u32 = 4;
 /// The weight of the latest run in the mean is one in this number.

@@ -45,9 +45,10 @@ pub fn check(context: &Context) -> Outcome {
     for job in stops {
         output::page(format!(
             "the next start stops job {}, because this release runs programs in another way: let \
-             it end first, or continue it afterwards with `{} --failed`",
+             it end first, or continue it afterwards with `{} --failed` (up to {} tasks)",
             job.short(),
-            command(context, "job rerun", &job.to_string())
+            command(context, "job rerun", &job.to_string()),
+            pocketmesh_types::limits::SOURCES_PER_JOB_MAX
         ))?;
     }
     Ok(Exit::Complete)

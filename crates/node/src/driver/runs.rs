@@ -99,7 +99,7 @@ impl Driver {
                 let seats = &mut self.observer.seats;
                 match &result {
                     Ok(executed) => {
-                        seats.on_claimed((job, task), self.peer.me(), &executed.outcome)
+                        seats.on_claimed((task, job), self.peer.me(), &executed.outcome)
                     }
                     Err(failure) => self.job_notes.of_mut(job).fail(task, explain(failure)),
                 }

@@ -12,8 +12,8 @@ const TASKS_MAX: usize = 4096;
 /// The seats that are kept of one task: its replicas, and a few that replace or check them.
 const SEATS_MAX: usize = limits::REPLICAS_MAX as usize + 4;
 
-/// A task of one of our jobs.
-type Key = (JobId, TaskIndex);
+/// A task of one of our jobs. Its number comes first, because that is quicker to compare.
+type Key = (TaskIndex, JobId);
 
 /// The seats of the tasks that were handed out last.
 ///
@@ -33,7 +33,7 @@ impl Seats {
             assigned: Some(wall()),
             ..seat_of(worker)
         };
-        self.add((job.id(), task), seat);
+        self.add((task, job.id()), seat);
     }
 
     fn add(&mut self, key: Key, seat: SeatRow) {
@@ -92,7 +92,7 @@ impl Seats {
 
         let mut seats = self
             .tasks
-            .get(&(job.id(), task))
+            .get(&(task, job.id()))
             .cloned()
             .unwrap_or_default();
         for &worker in authors.iter().chain(&present) {
@@ -153,12 +153,12 @@ mod tests {
         let job = JobId(Hash([1; 32]));
         let mut seats = Seats::default();
         for task in 0..5000 {
-            seats.add((job, task), seat_of(PeerId([0; 32])));
+            seats.add((task, job), seat_of(PeerId([0; 32])));
         }
         for name in 0..=u8::MAX {
-            seats.add((job, 4999), seat_of(PeerId([name; 32])));
+            seats.add((4999, job), seat_of(PeerId([name; 32])));
         }
         assert_eq!(seats.tasks.len(), TASKS_MAX);
-        assert_eq!(seats.tasks[&(job, 4999)].len(), SEATS_MAX);
+        assert_eq!(seats.tasks[&(4999, job)].len(), SEATS_MAX);
     }
 }

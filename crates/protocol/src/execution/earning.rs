@@ -57,8 +57,16 @@ pub fn may_begin(context: &Context, id: &LeaseId, lease: &WorkerLease) -> bool {
     lease.terms().is_for_member() || context.settlement.may_begin(id)
 }
 
+/// Sends the claims that are due.
+pub fn send_claims(context: &mut Context, id: LeaseId, lease: &mut WorkerLease) {
+    while let Some((message, attached)) = lease.next_claim(id, context) {
+        note_claimed(context, lease, &message);
+        context.send_with(lease.terms().requester(), message, attached);
+    }
+}
+
 /// Reports the results in a claim, which are to be paid.
-pub fn note_claimed(context: &mut Context, lease: &WorkerLease, message: &Message) {
+fn note_claimed(context: &mut Context, lease: &WorkerLease, message: &Message) {
     let Message::Claim(claim) = message else {
         return;
     };

@@ -59,7 +59,7 @@ pub struct WorkerLease {
     leaving: Option<DeclineReason>,
     last_request: Instant,
     since: Instant,
-    /// Our slots when the lease began. The requester does not learn of later changes.
+    /// Our slots, as our bid stated them. The requester does not learn of later changes.
     slots: u16,
     fuel: FuelClock,
 }
@@ -147,7 +147,7 @@ impl WorkerLease {
     }
 
     /// From when on the requester will believe the fuel of our results. Twice the least time leaves
-    /// room for claims that we have to repeat, which it counts again.
+    /// room for clocks that differ.
     pub fn believable_at(&self) -> Instant {
         self.since + 2 * self.fuel.least_time(self.slots)
     }

@@ -220,7 +220,10 @@ impl Slots {
         let before = given.received.replace(received).unwrap_or_default();
         // If its process has died, the sandbox has begun the task again. Then all of it is new.
         let more = received.checked_sub(before).unwrap_or(received);
-        Some((given.lease, more))
+        let lease = given.lease;
+        // After a batch, a task may have begun before those that are ahead of it in line.
+        self.line.sort_by_key(|given| given.received.is_none());
+        Some((lease, more))
     }
 
     /// The sandbox got another run.

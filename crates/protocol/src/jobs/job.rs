@@ -446,9 +446,9 @@ impl Job {
         }
     }
 
-    /// Starts the next run of our own, if one may be started.
-    pub fn start_run(&mut self, context: &mut Context) -> Option<(RunId, TaskIndex)> {
-        let started = self.seating().start_run(context)?;
+    /// Starts the next run of our own, if one may be started. All jobs together have `runs`.
+    pub fn start_run(&mut self, context: &mut Context, runs: usize) -> Option<(RunId, TaskIndex)> {
+        let started = self.seating().start_run(context, runs)?;
         self.counts.own_runs += 1;
         Some(started)
     }

@@ -140,6 +140,14 @@ impl OwnRuns {
         self.running
     }
 
+    /// The number of those that only wait in the sandbox for one of the job's slots.
+    pub fn queued(&self) -> usize {
+        match self.slots {
+            0 => 0,
+            slots => self.running.saturating_sub(slots.into()),
+        }
+    }
+
     /// Whether no task waits or runs.
     pub fn is_idle(&self) -> bool {
         self.waiting.is_empty() && self.running == 0

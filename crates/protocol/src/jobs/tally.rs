@@ -6,6 +6,7 @@ use crate::{
     verification::{Audit, Ballot, Rule, Seat, Stage, Step},
 };
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
@@ -28,7 +29,8 @@ const DRAWS_MAX: usize = 256;
 #[derive(Debug)]
 pub struct Tally {
     rule: Rule,
-    ballots: BTreeMap<TaskIndex, Ballot>,
+    /// Boxed, because a tree moves its values, and a ballot has most of a KiB.
+    ballots: BTreeMap<TaskIndex, Box<Ballot>>,
     /// Tasks that want another seat, without audits.
     wanting: BTreeSet<TaskIndex>,
     auditors: Auditors,
@@ -61,7 +63,7 @@ impl Tally {
     }
 
     /// All ballots.
-    pub fn ballots(&self) -> &BTreeMap<TaskIndex, Ballot> {
+    pub fn ballots(&self) -> &BTreeMap<TaskIndex, Box<Ballot>> {
         &self.ballots
     }
 
@@ -98,12 +100,12 @@ impl Tally {
 
     /// The ballot of a task.
     pub fn get(&self, task: TaskIndex) -> Option<&Ballot> {
-        self.ballots.get(&task)
+        self.ballots.get(&task).map(Box::as_ref)
     }
 
     /// The ballot of a task.
     pub fn get_mut(&mut self, task: TaskIndex) -> Option<&mut Ballot> {
-        self.ballots.get_mut(&task)
+        self.ballots.get_mut(&task).map(Box::as_mut)
     }
 
     /// The ballot of a task, a new one if there is none.

@@ -96,6 +96,7 @@ fn held_of(job: &JobSpec) -> HeldOffer {
         id: Default::default(),
         prefix: None,
         price: config(1).ask,
+        slots: 1,
     };
     HeldOffer {
         offer,
@@ -286,7 +287,8 @@ fn a_result_waits_until_its_fuel_is_believable() {
     let done =
         worker.act(|execution, context| assert!(execution.on_finished(context, run, &Ok(warm))));
     assert!(done.claimed.is_empty());
-    for (elapsed, claims) in [(999, 0), (1000, 1)] {
+    // Its bid stated one slot, and the requester knows of no second one.
+    for (elapsed, claims) in [(1999, 0), (2000, 1)] {
         worker.context.now = Instant::default() + millis(elapsed);
         let done = worker.act(|execution, context| execution.flush(context, id));
         assert_eq!(done.claimed.len(), claims);

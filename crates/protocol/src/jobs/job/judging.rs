@@ -163,7 +163,12 @@ impl Job {
         let Some(granted) = self.roster.get_mut(&claim.lease) else {
             return false;
         };
-        let fuels = outcomes().map(|outcome| outcome.fuel);
+        // A worker repeats its claims when it reconnects. They are paid once, and count once.
+        let due = claim.results.iter().filter(|row| {
+            let seat = self.tally.seat(row.task, &claim.lease);
+            seat.is_some_and(|seat| !matches!(seat.stage, Stage::Claimed(..)))
+        });
+        let fuels = due.map(|row| row.outcome.fuel);
         outcomes().all(|outcome| outcome.is_possible(&limits))
             && granted.can_have_used(context.now, fuels, limits.memory)
     }

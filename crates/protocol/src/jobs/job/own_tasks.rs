@@ -6,6 +6,7 @@ use crate::{
     context::Context,
     effect::{Effect, Event, Run},
     input::RunId,
+    queue_depth::QUEUED_MAX,
     status::Phase,
     verification::Ballot,
 };
@@ -59,9 +60,9 @@ impl Seating<'_> {
         was_taken
     }
 
-    /// Starts the next run of our own, if one may be started.
-    pub fn start_run(&mut self, context: &mut Context) -> Option<(RunId, TaskIndex)> {
-        let task = self.next_run()?;
+    /// Starts the next run of our own, if one may be started. All jobs together have `runs`.
+    pub fn start_run(&mut self, context: &mut Context, runs: usize) -> Option<(RunId, TaskIndex)> {
+        let task = self.next_run(runs)?;
         self.own_runs.start(context.now);
         let run = context.next_run();
         let job = self.job;
@@ -75,7 +76,7 @@ impl Seating<'_> {
         Some((run, task))
     }
 
-    fn next_run(&mut self) -> Option<TaskIndex> {
+    fn next_run(&mut self, runs: usize) -> Option<TaskIndex> {
         let second = self.trials.take_second_run(|task| self.parts.is_here(task));
         if second.is_some() {
             return second;
@@ -83,6 +84,7 @@ impl Seating<'_> {
         let at_once = match self.own_runs.slots() {
             0 if self.tally.rule().confirms => CONFIRMATIONS_AT_ONCE,
             0 => DISPUTES_AT_ONCE,
+            slots if runs >= QUEUED_MAX as usize => slots.into(),
             _ => self.own_runs.at_once(),
         };
         while self.own_runs.running() < at_once {

@@ -10,6 +10,7 @@ use crate::{
     verification::Ballot,
 };
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
@@ -183,7 +184,7 @@ impl<'a> JobView<'a> {
     }
 
     /// What is known about the tasks under way.
-    pub fn ballots(self) -> &'a BTreeMap<TaskIndex, Ballot> {
+    pub fn ballots(self) -> &'a BTreeMap<TaskIndex, Box<Ballot>> {
         self.0.tally.ballots()
     }
 

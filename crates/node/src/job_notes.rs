@@ -121,7 +121,7 @@ pub fn describe(event: &Event, jobs: &Jobs) -> Option<(JobId, String)> {
         } => (
             job,
             format!(
-                "offered to {} for up to {seats} leases",
+                "offered to {} to find up to {seats} workers",
                 count(*peers as u64, "neighbour")
             ),
         ),

@@ -224,7 +224,7 @@ pub fn of_quota(usage: &Usage) -> Finding {
 /// How a worker's lease ended, after the worker's name.
 pub fn of_end(reason: LeaseEnded) -> &'static str {
     match reason {
-        LeaseEnded::Ended(EndReason::JobDone) => "served its lease to the end",
+        LeaseEnded::Ended(EndReason::JobDone) => "worked until the job was done",
         LeaseEnded::Ended(EndReason::JobStopped) => "was told that the job is stopped",
         LeaseEnded::Ended(EndReason::Silent) => "did not answer in time: its tasks go to others",
         LeaseEnded::Ended(EndReason::Refuted) => "is excluded: all its open claims are void",

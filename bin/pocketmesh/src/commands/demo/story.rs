@@ -92,6 +92,10 @@ pub fn table(
         let peers: Vec<_> = peers.collect();
         return output::json(&json!({ "jobs": jobs, "peers": peers, "books": books.json() }));
     }
+    let checked: u64 = rounds
+        .iter()
+        .map(|round| round.detail.summary.own_runs)
+        .sum();
     let own: u32 = rounds.iter().map(own_results).sum();
     let mut table = Table::new(&["  ", ">delivered", ">accepted", ">void", ">earned", ""]);
     for (index, child) in mesh.peers().iter().enumerate() {
@@ -112,7 +116,7 @@ pub fn table(
             count(|row| row.voided),
             earned.unwrap_or_else(|| "–".into()),
             match row {
-                _ if index == REQUESTER => "the requester: fills the gaps".into(),
+                _ if index == REQUESTER => format!("the requester: checked {checked}"),
                 row => verdict(child.sabotage.as_ref(), row, is_proved(&child.peer)),
             },
         ]);
@@ -122,15 +126,26 @@ pub fn table(
     } else {
         "The accounts do not agree yet."
     };
+    let twice = if rounds
+        .iter()
+        .any(|round| accepted(round) > round.detail.summary.done)
+    {
+        "   A slow task is given to a second worker, and both are paid.\n"
+    } else {
+        ""
+    };
     output::text(format!(
-        "\n{table}   Earnings are in nano-credits. {agree}\n"
+        "\n{table}{twice}   Earnings are in nano-credits. {agree}\n"
     ))
 }
 
 /// The tasks that the requester's own run has decided, such as the one that exposed a cheat.
-fn own_results(Round { detail, .. }: &Round) -> u32 {
-    let accepted = detail.workers.iter().map(|row| row.accepted).sum();
-    detail.summary.done.saturating_sub(accepted)
+fn own_results(round: &Round) -> u32 {
+    round.detail.summary.done.saturating_sub(accepted(round))
+}
+
+fn accepted(round: &Round) -> u32 {
+    round.detail.workers.iter().map(|row| row.accepted).sum()
 }
 
 fn verdict(sabotage: Option<&Sabotage>, row: Option<WorkerRow>, is_proved: bool) -> String {

@@ -6,7 +6,6 @@ use crate::activity::Activity;
 use crate::context::Context;
 use crate::exit::Error;
 use crate::quantity::{count, grouped, millis, nano_roughly};
-use crate::spending::TYPICAL_SECONDS;
 use crate::{output, trust};
 use pocketmesh_api::{CheckedBy, Quote, SubmitJob};
 use pocketmesh_types::Auditors;
@@ -66,7 +65,7 @@ async fn try_one_task(context: &Context, job: &SubmitJob) -> Result<(), Error> {
 /// The price and the promise, for people.
 pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
     let free = if quote.starts_here {
-        "free here; elsewhere "
+        "free here; else "
     } else {
         ""
     };
@@ -87,11 +86,11 @@ pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
     } else {
         "you pay only for what the tasks use; --budget limits the total".into()
     };
-    let rate = grouped((quote.max_price.0 as f64 / TYPICAL_SECONDS).round() as u64);
+    let rate = grouped(quote.max_price.0);
     [
         row(
             "price",
-            format!("{free}up to about {rate} nano-credits per processor second"),
+            format!("{free}as workers bid, up to {rate} nano-credits a gigafuel"),
         ),
         row("", total),
         row(

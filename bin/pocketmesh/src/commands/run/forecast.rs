@@ -131,7 +131,7 @@ fn changed_time(estimate: &Estimate, before: u64) -> String {
     let each = about(Duration::from_micros(estimate.task_us));
     let all = estimate.mesh_ms.or(estimate.fleet_ms);
     let all = about(Duration::from_millis(all.unwrap_or(estimate.here_ms)));
-    format!("tasks take {change} than at first: {each} each, {all} in all")
+    format!("tasks take {change} than at first: {each} each, {all} for the job")
 }
 
 /// What the job takes from strangers, and what they get for it.

@@ -42,7 +42,7 @@ export function Mesh() {
   return (
     <Page
       title="Mesh"
-      about={`This device is connected to ${count(status.peers, "peer")} of “${status.network}”.`}
+      about={`This device is connected to ${count(status.peers, "peer")}.`}
     >
       <Loaded from={peers}>
         {(peers) =>

@@ -71,6 +71,14 @@ export function Tasks({ job, claims }: { job: JobSummary; claims: RefutedClaim[]
             </li>
           ))}
         </ul>
+        <details>
+          <summary>What the stages mean</summary>
+          {STAGES.map((stage) => (
+            <p>
+              <b>{stage}:</b> {MEANINGS[stage]}
+            </p>
+          ))}
+        </details>
         {refuted.length > 0 && (
           <p class="row">
             <span>

@@ -135,6 +135,13 @@ struct Auction {
 }
 
 impl Auction {
+    /// Tells a peer how the closed auction went, if it has bid.
+    fn answer(&self, context: &mut Context, peer: PeerId) {
+        if let Some(closing) = self.book.closing_for(&peer) {
+            context.send(peer, closing);
+        }
+    }
+
     /// Tells those who heard the offer that bids are no longer taken.
     fn closed(&self) -> Effect {
         let depth = self.turnout.reach().depth;
@@ -386,25 +393,17 @@ impl Market {
         }
         if is_late {
             // The others got their answer when the auction closed.
-            if let Some(closing) = auction.book.closing_for(&bidder) {
-                context.send(bidder, closing);
-            }
+            auction.answer(context, bidder);
         }
         !is_late && auction.book.is_full()
     }
 
-    /// Closes the open auction, and tells every bidder how it went.
+    /// Closes the open auction. A winner learns how it went with its [lease](Self::grant), and the
+    /// others by [`announce`](Self::announce).
     pub fn close(&mut self, context: &mut Context) -> Option<Closed> {
         let mut auction = self.open.take()?;
         context.timers.cancel(Timer::AuctionCloses(self.job));
         let clearing = auction.book.close();
-        context.emit(auction.closed());
-        let bidders: Vec<PeerId> = context.mesh.connected().copied().collect();
-        for bidder in bidders {
-            if let Some(closing) = auction.book.closing_for(&bidder) {
-                context.send(bidder, closing);
-            }
-        }
         let winner = |seat: &auction::Seat| Winner {
             worker: seat.bidder,
             price: seat.price,
@@ -433,6 +432,20 @@ impl Market {
         });
         self.last = Some(auction);
         Some(closed)
+    }
+
+    /// Tells all but the `hired` that the last auction is closed. This comes after the leases,
+    /// which would otherwise wait for a signature for each bidder.
+    pub fn announce(&self, context: &mut Context, hired: &[PeerId]) {
+        let Some(auction) = &self.last else { return };
+        context.emit(auction.closed());
+        let others = context
+            .mesh
+            .connected()
+            .filter(|peer| !hired.contains(peer));
+        for peer in others.copied().collect::<Vec<_>>() {
+            auction.answer(context, peer);
+        }
     }
 
     /// Takes the award of an earlier job's auction, if this job may begin with one.
@@ -496,6 +509,12 @@ impl Market {
         context
             .settlement
             .on_granted(lease, self.job, worker, job.tariff(price), fee, payment);
+        // A standing lease comes before the job's first auction, and needs no answer.
+        if let Some(auction) = &self.last
+            && context.mesh.is_connected(&worker)
+        {
+            auction.answer(context, worker);
+        }
         context.send(worker, message);
         context.notify(Event::Leased {
             job: self.job,

@@ -245,7 +245,13 @@ impl Hiring<'_> {
             return false;
         };
         let leases = closed.award.winners.len();
-        self.employ(context, closed.award, leases);
+        let granted = self.employ(context, closed.award, leases);
+        let hired: Vec<_> = granted
+            .iter()
+            .filter_map(|lease| self.roster.get(lease))
+            .map(GrantedLease::worker)
+            .collect();
+        self.market.announce(context, &hired);
         context.notify(Event::AuctionClosed {
             job: self.job,
             bids: closed.bids,

@@ -323,7 +323,8 @@ pub fn log_of_a_lone_daemon() -> String {
         let status: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         status["uptime_ms"].as_u64() >= Some(2_000)
     });
-    fs::read_to_string(&log).expect("a log")
+    // The file appears with its first line.
+    fs::read_to_string(&log).unwrap_or_default()
 }
 
 impl Drop for Testnet {

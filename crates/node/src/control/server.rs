@@ -25,7 +25,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 /// How many jobs the status names as the largest.
 const LARGEST_JOBS: usize = 5;
 /// The size of the pieces in which a blob crosses the socket.
-pub const PIECE_BYTES: usize = 512 << 10;
+pub const PIECE_BYTES: usize = 128 << 10;
 
 /// Answers the control API.
 ///

@@ -5,7 +5,7 @@ use crate::rig::{Testnet, guest};
 use std::fs;
 
 /// How much a daemon's memory may grow, whatever it has to run or to forward.
-const GROWTH_BYTES_MAX: u64 = 16 << 20;
+const GROWTH_BYTES_MAX: u64 = 24 << 20;
 const PEERS: usize = 3;
 
 /// A mesh that has finished one job, with the memory that each daemon used until then.

@@ -40,10 +40,7 @@ export function Mesh() {
   const peers = usePoll(() => answer(api.GET("/v1/peers")), OFTEN_MS);
   const addresses = status.reach.advertised.length > 0 ? status.reach.advertised : status.addresses;
   return (
-    <Page
-      title="Mesh"
-      about={`This device is connected to ${count(status.peers, "peer")}.`}
-    >
+    <Page title="Mesh" about={`This device is connected to ${count(status.peers, "peer")}.`}>
       <Loaded from={peers}>
         {(peers) =>
           peers.length > 0 ? (

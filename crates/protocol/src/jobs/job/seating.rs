@@ -66,9 +66,9 @@ impl Seating<'_> {
             // The worker can continue once it is paid what is due.
             context.settlement.on_pause(&lease);
         }
-        let mut may_draw = true;
+        let mut searched = None;
         for _ in 0..self.room(context, &lease) {
-            let Some(task) = self.pick(context, &lease, tasks.len() < unreserved, &mut may_draw)
+            let Some(task) = self.pick(context, &lease, tasks.len() < unreserved, &mut searched)
             else {
                 break;
             };
@@ -423,7 +423,7 @@ impl Seating<'_> {
         context: &mut Context,
         lease: &LeaseId,
         may_take_others: bool,
-        may_draw: &mut bool,
+        searched: &mut Option<TaskIndex>,
     ) -> Option<TaskIndex> {
         while let Some(task) = self.tally.auditors().next_of(lease) {
             if self.may_seat(task, lease) {
@@ -440,11 +440,8 @@ impl Seating<'_> {
         {
             return Some(task);
         }
-        let drawn = may_draw.then(|| self.draw(context, lease)).flatten();
-        // Until this worker is full, only its own tasks join the pool. Further draws would fail
-        // too.
-        *may_draw = drawn.is_some();
-        drawn.or_else(|| self.take_new(context, lease))
+        self.draw(context, lease, searched)
+            .or_else(|| self.take_new(context, lease))
     }
 
     fn take_new(&mut self, context: &mut Context, lease: &LeaseId) -> Option<TaskIndex> {
@@ -470,12 +467,27 @@ impl Seating<'_> {
     }
 
     /// Draws a task that wants another seat.
-    fn draw(&self, context: &mut Context, lease: &LeaseId) -> Option<TaskIndex> {
-        if self.tally.wanting().is_empty() {
-            return None;
+    ///
+    /// A draw considers only some tasks. Once one has failed, all are searched in order, and
+    /// `searched` says how far. A worker that took new tasks instead could use up its open seats,
+    /// and so could its partners: all would wait for each other.
+    fn draw(
+        &self,
+        context: &mut Context,
+        lease: &LeaseId,
+        searched: &mut Option<TaskIndex>,
+    ) -> Option<TaskIndex> {
+        let wanting = self.tally.wanting();
+        if searched.is_none() && !wanting.is_empty() {
+            let from = u32::try_from(context.below(self.spec.tasks as usize)).unwrap_or(0);
+            if let Some(task) = self.tally.pick(from, |task| self.may_seat(task, lease)) {
+                return Some(task);
+            }
         }
-        let from = u32::try_from(context.below(self.spec.tasks as usize)).unwrap_or(0);
-        self.tally.pick(from, |task| self.may_seat(task, lease))
+        let mut rest = wanting.range(searched.unwrap_or(0)..).copied();
+        let found = rest.find(|&task| self.may_seat(task, lease));
+        *searched = Some(found.unwrap_or(TaskIndex::MAX));
+        found
     }
 
     /// Whether a worker may have a seat in a task. A task has at most one for each peer and each

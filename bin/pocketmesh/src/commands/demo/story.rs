@@ -116,7 +116,7 @@ pub fn table(
             count(|row| row.voided),
             earned.unwrap_or_else(|| "–".into()),
             match row {
-                _ if index == REQUESTER => format!("the requester: checked {checked}"),
+                _ if index == REQUESTER => format!("the requester: ran {checked} checks"),
                 row => verdict(child.sabotage.as_ref(), row, is_proved(&child.peer)),
             },
         ]);

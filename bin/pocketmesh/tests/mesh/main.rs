@@ -77,9 +77,9 @@ fn the_first_daemon_of_a_mesh_logs_no_warnings_of_libraries() {
 fn three_replicas_of_short_tasks_end_on_three_workers() {
     let mesh = Testnet::start(4);
     let noop = guest("noop");
-    let tasks = ["run", "--mesh", &noop, "--range", "0..30000"];
+    let tasks = ["run", &noop, "--range", "0..30000"];
     // If the workers wait for each other, the deadline makes the command fail.
-    let terms = ["--replicas", "3", "--yes", "--deadline", "3m"];
+    let terms = ["--replicas", "3", "--deadline", "3m"];
     mesh.ok(1, &[tasks, terms].concat());
 }
 

@@ -126,17 +126,25 @@ pub fn table(
     } else {
         "The accounts do not agree yet."
     };
-    let twice = if rounds
+    let notes = notes(rounds);
+    output::text(format!(
+        "\n{table}{notes}   Earnings are in nano-credits. {agree}\n"
+    ))
+}
+
+/// Says why the figures of the table differ from the number of tasks, if they do.
+fn notes(rounds: &[Round]) -> String {
+    let mut notes = String::new();
+    if rounds.iter().any(|round| round.detail.cost.refuted > 0) {
+        notes += "   The requester checks a wrong result twice, and accepts its own instead.\n";
+    }
+    if rounds
         .iter()
         .any(|round| accepted(round) > round.detail.summary.done)
     {
-        "   A slow task is given to a second worker, and both are paid.\n"
-    } else {
-        ""
-    };
-    output::text(format!(
-        "\n{table}{twice}   Earnings are in nano-credits. {agree}\n"
-    ))
+        notes += "   A slow task is given to a second worker, and both are paid.\n";
+    }
+    notes
 }
 
 /// The tasks that the requester's own run has decided, such as the one that exposed a cheat.

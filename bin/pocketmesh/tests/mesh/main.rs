@@ -77,10 +77,14 @@ fn the_first_daemon_of_a_mesh_logs_no_warnings_of_libraries() {
 fn three_replicas_of_short_tasks_end_on_three_workers() {
     let mesh = Testnet::start(4);
     let noop = guest("noop");
-    let tasks = ["run", &noop, "--range", "0..30000"];
+    let input = mesh.dir().join("input");
+    let lines: String = (0..30_000).map(|task| format!("{task:63}\n")).collect();
+    std::fs::write(&input, lines).expect("an input");
+    let input = input.to_string_lossy();
+    let tasks = ["run", &noop, "-i", &input, "--split", "lines=1"];
     // If the workers wait for each other, the deadline makes the command fail.
     let terms = ["--replicas", "3", "--deadline", "3m"];
-    mesh.ok(1, &[tasks, terms].concat());
+    mesh.ok(1, &[&tasks[..], &terms].concat());
 }
 
 #[test]

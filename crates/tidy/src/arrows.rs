@@ -48,6 +48,8 @@ const LEDGER: &str = "pocketmesh-ledger";
 const PROTOCOL: &str = "pocketmesh-protocol";
 const NETWORK: &str = "pocketmesh-network";
 const FLOATS: &str = "pocketmesh-floats";
+const NN: &str = "pocketmesh-nn";
+const MODELS: &str = "pocketmesh-models";
 const SANDBOX: &str = "pocketmesh-sandbox";
 const BLOBS: &str = "pocketmesh-blobs";
 const STORE: &str = "pocketmesh-store";
@@ -58,7 +60,7 @@ const NODE: &str = "pocketmesh-node";
 
 const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
 const DAEMON: &[&str] = &[
-    TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, API,
+    TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, API, NN,
 ];
 const WHY_IO: &str =
     "crates that do IO know only plain values, and `node` carries these between them";
@@ -94,6 +96,16 @@ const RULES: &[Rule] = &[
         package: FLOATS,
         may_import: &[],
         why: "it knows only WebAssembly",
+    },
+    Rule {
+        package: NN,
+        may_import: &[],
+        why: "the guests compile it to WebAssembly",
+    },
+    Rule {
+        package: MODELS,
+        may_import: &[NN],
+        why: "the guests compile it to WebAssembly",
     },
     Rule {
         package: SANDBOX,
@@ -137,7 +149,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "pocketmesh",
-        may_import: &[TYPES, NODE, API, BENCH],
+        may_import: &[TYPES, NODE, API, BENCH, MODELS],
         why: "the command line reaches the daemon through `node` and `api` only",
     },
     Rule {

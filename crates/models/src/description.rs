@@ -1,0 +1,66 @@
+//! Checks a model before any task runs it, and says what it needs.
+
+use crate::onnx;
+use pocketmesh_nn::bert::Bert;
+use pocketmesh_nn::gguf::Gguf;
+use pocketmesh_nn::inference::Generator;
+use pocketmesh_nn::{Error, printable};
+
+/// The guest that runs a model.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Embed,
+    Generate,
+    Classify,
+}
+
+/// The facts about a model. Its texts are safe to print.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Description {
+    pub kind: Kind,
+    pub architecture: String,
+    /// As the file states it, if it does.
+    pub licence: Option<String>,
+    pub parameters: u64,
+    /// The most tokens of one text, or of a prompt and its answer. 0 for pictures.
+    pub context: u32,
+    /// The length of the model's vectors, or the number of its classes if it states that.
+    pub dimensions: u32,
+    /// The bytes that a task needs besides the file and its mapping.
+    pub working_memory: u64,
+}
+
+/// Loads a GGUF file as its guest does. Of an ONNX file, it checks the input and the operators.
+pub fn describe(bytes: &[u8]) -> Result<Description, Error> {
+    if !bytes.starts_with(b"GGUF") {
+        return onnx::describe(bytes);
+    }
+    let file = Gguf::parse(bytes)?;
+    let architecture = file.text("general.architecture")?;
+    let description = |kind, context: usize, width: usize, working_memory| Description {
+        kind,
+        architecture: architecture.into(),
+        licence: file.text("general.license").ok().map(printable),
+        parameters: file.parameters(),
+        context: context as u32,
+        dimensions: width as u32,
+        working_memory,
+    };
+    if architecture == "bert" {
+        let model = Bert::load(&file)?;
+        Ok(description(
+            Kind::Embed,
+            model.context(),
+            model.width(),
+            model.working_memory(),
+        ))
+    } else {
+        let model = Generator::load(&file)?;
+        Ok(description(
+            Kind::Generate,
+            model.context(),
+            model.width(),
+            model.working_memory(),
+        ))
+    }
+}

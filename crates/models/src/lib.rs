@@ -1,0 +1,16 @@
+//! What models need beyond the arithmetic of `nn`: files, JSON and Unicode. specs/inference.md.
+//!
+//! The command line converts and describes models with this crate. The guests run their tasks with
+//! it, and tests run the same code natively. The daemon never parses a model.
+
+mod description;
+pub mod embed;
+pub mod generate;
+pub mod hub;
+pub mod made;
+mod onnx;
+mod safetensors;
+mod writer;
+
+pub use description::{Description, Kind, describe};
+pub use pocketmesh_nn::Error;

@@ -1,0 +1,6 @@
+//! Tests of conversion, description and tasks, natively and on made models.
+
+mod description;
+mod embed;
+mod generate;
+mod hub;

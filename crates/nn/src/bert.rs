@@ -1,0 +1,187 @@
+//! BERT (Devlin et al., 2018), which turns the tokens of a text into one vector.
+
+use crate::gguf::{Gguf, invalid};
+use crate::layers::{HEAD_STEP, Linear, Norm, attend};
+use crate::wordpiece::WordPiece;
+use crate::{Batch, Error, Matrix, math};
+use alloc::{format, vec, vec::Vec};
+
+/// How the vectors of the tokens become one. The numbers are those of GGUF.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pooling {
+    Mean = 1,
+    First = 2,
+}
+
+/// A model with its tokenizer.
+pub struct Bert<'a> {
+    pub tokenizer: WordPiece<'a>,
+    sizes: Sizes,
+    tokens: Matrix<'a>,
+    positions: Matrix<'a>,
+    /// BERT can read a pair of texts. This marks the tokens of the first.
+    segment: Vec<f32>,
+    norm: Norm,
+    blocks: Vec<Block<'a>>,
+    pooling: Pooling,
+}
+
+#[derive(Clone, Copy)]
+struct Sizes {
+    width: usize,
+    head: usize,
+    inner: usize,
+}
+
+struct Block<'a> {
+    query: Linear<'a>,
+    key: Linear<'a>,
+    value: Linear<'a>,
+    output: Linear<'a>,
+    attention_norm: Norm,
+    up: Linear<'a>,
+    down: Linear<'a>,
+    norm: Norm,
+}
+
+impl<'a> Bert<'a> {
+    /// Checks every size and shape, so that no text can make the model fail.
+    pub fn load(file: &Gguf<'a>) -> Result<Self, Error> {
+        if file.text("general.architecture")? != "bert" {
+            return Err(Error::new("the model is no BERT, so it cannot embed texts"));
+        }
+        let tokenizer = WordPiece::load(file)?;
+        let width = file.size("bert.embedding_length")?;
+        let heads = file.size("bert.attention.head_count")?;
+        if heads == 0 || !width.is_multiple_of(heads * HEAD_STEP) {
+            return Err(invalid("bert.attention.head_count"));
+        }
+        let context = file.size("bert.context_length")?;
+        if context <= 2 {
+            return Err(invalid("bert.context_length"));
+        }
+        let sizes = Sizes {
+            width,
+            head: width / heads,
+            inner: file.size("bert.feed_forward_length")?,
+        };
+        let epsilon = file.float("bert.attention.layer_norm_epsilon")?;
+        let segments = file.size_or("tokenizer.ggml.token_type_count", 2)?;
+        let blocks = (0..file.size("bert.block_count")?)
+            .map(|index| Block::load(file, index, sizes, epsilon));
+        Ok(Self {
+            tokens: file.matrix(
+                "token_embd.weight",
+                tokenizer.vocabulary.texts().len(),
+                width,
+            )?,
+            positions: file.matrix("position_embd.weight", context, width)?,
+            segment: file.matrix("token_types.weight", segments, width)?.row(0),
+            norm: Norm::layer(file, "token_embd_norm", width, epsilon)?,
+            blocks: blocks.collect::<Result<_, _>>()?,
+            pooling: match file.size_or("bert.pooling_type", 1)? {
+                1 => Pooling::Mean,
+                2 => Pooling::First,
+                _ => return Err(invalid("bert.pooling_type")),
+            },
+            tokenizer,
+            sizes,
+        })
+    }
+
+    /// The length of a vector.
+    pub fn width(&self) -> usize {
+        self.sizes.width
+    }
+
+    /// The most tokens of a text. It is more than 2.
+    pub fn context(&self) -> usize {
+        self.positions.rows()
+    }
+
+    /// The bytes that the model and its longest text need besides the file, generously.
+    pub fn working_memory(&self) -> u64 {
+        let vectors = (self.context() + self.blocks.len()) as u64;
+        let floats = vectors * (16 * self.sizes.width + 4 * self.sizes.inner) as u64;
+        4 * floats + 64 * self.tokens.rows() as u64
+    }
+
+    /// A vector of length 1, for 1 to [`Self::context`] tokens from the model's tokenizer.
+    pub fn embed(&self, tokens: &[u32]) -> Vec<f32> {
+        let width = self.width();
+        let mut vectors = Vec::with_capacity(tokens.len() * width);
+        for (position, &token) in tokens.iter().enumerate() {
+            let mut vector = self.tokens.row(token as usize);
+            math::add(&mut vector, &self.segment);
+            math::add(&mut vector, &self.positions.row(position));
+            vectors.extend(self.norm.apply(&vector));
+        }
+        for block in &self.blocks {
+            vectors = block.feed_forward(&block.attention(&vectors, self.sizes), self.sizes);
+        }
+        // The sum has the direction of the mean.
+        let (pooled, others) = vectors.split_at_mut(width);
+        if self.pooling == Pooling::Mean {
+            others
+                .chunks(width)
+                .for_each(|other| math::add(pooled, other));
+        }
+        let len = math::sqrt(math::dot(pooled, pooled));
+        // The clamp removes NaNs, whose bits differ between processors.
+        pooled
+            .iter()
+            .map(|value| math::clamp(value / len, 1.0))
+            .collect()
+    }
+}
+
+impl<'a> Block<'a> {
+    fn load(file: &Gguf<'a>, index: usize, sizes: Sizes, epsilon: f32) -> Result<Self, Error> {
+        let Sizes { width, inner, .. } = sizes;
+        let name = |layer| format!("blk.{index}.{layer}");
+        Ok(Self {
+            query: Linear::load(file, &name("attn_q"), width, width)?,
+            key: Linear::load(file, &name("attn_k"), width, width)?,
+            value: Linear::load(file, &name("attn_v"), width, width)?,
+            output: Linear::load(file, &name("attn_output"), width, width)?,
+            attention_norm: Norm::layer(file, &name("attn_output_norm"), width, epsilon)?,
+            up: Linear::load(file, &name("ffn_up"), inner, width)?,
+            down: Linear::load(file, &name("ffn_down"), width, inner)?,
+            norm: Norm::layer(file, &name("layer_output_norm"), width, epsilon)?,
+        })
+    }
+
+    fn attention(&self, vectors: &[f32], Sizes { width, head, .. }: Sizes) -> Vec<f32> {
+        let batch = Batch::new(vectors, width);
+        let queries = self.query.apply(&batch);
+        let keys = self.key.apply(&batch);
+        let values = self.value.apply(&batch);
+        let mut mixed = vec![0.0; vectors.len()];
+        // One head at a time keeps its keys and values in the cache.
+        for start in (0..width).step_by(head) {
+            for at in (start..mixed.len()).step_by(width) {
+                let query = &queries[at..][..head];
+                attend(
+                    query,
+                    &keys[start..],
+                    &values[start..],
+                    width,
+                    &mut mixed[at..][..head],
+                );
+            }
+        }
+        let mut outputs = self.output.apply(&Batch::new(&mixed, width));
+        math::add(&mut outputs, vectors);
+        self.attention_norm.apply(&outputs)
+    }
+
+    fn feed_forward(&self, vectors: &[f32], Sizes { width, inner, .. }: Sizes) -> Vec<f32> {
+        let mut hidden = self.up.apply(&Batch::new(vectors, width));
+        hidden
+            .iter_mut()
+            .for_each(|value| *value = math::gelu(*value));
+        let mut outputs = self.down.apply(&Batch::new(&hidden, inner));
+        math::add(&mut outputs, vectors);
+        self.norm.apply(&outputs)
+    }
+}

@@ -1,0 +1,50 @@
+//! Turns the bytes of tokens into text that never has to be taken back.
+
+use alloc::{string::String, vec::Vec};
+use core::ops::ControlFlow;
+
+pub(super) struct Text {
+    stop: Vec<String>,
+    pending: Vec<u8>,
+}
+
+impl Text {
+    pub fn new(stop: Vec<String>) -> Self {
+        Self {
+            stop,
+            pending: Vec::new(),
+        }
+    }
+
+    /// Breaks if the bytes complete a stop word. The text then ends before it.
+    pub fn push(&mut self, bytes: &[u8]) -> ControlFlow<()> {
+        self.pending.extend(bytes);
+        let Some(at) = self.find(|rest, word| rest.starts_with(word)) else {
+            return ControlFlow::Continue(());
+        };
+        self.pending.truncate(at);
+        ControlFlow::Break(())
+    }
+
+    /// Takes the text, except for an end that may still become a stop word or a character.
+    pub fn take(&mut self, is_last: bool) -> String {
+        let mut len = self.pending.len();
+        if !is_last {
+            len = self
+                .find(|rest, word| word.starts_with(rest))
+                .unwrap_or(len);
+            let last = self.pending[..len].utf8_chunks().last();
+            len -= last.map_or(0, |chunk| chunk.invalid().len());
+        }
+        String::from_utf8_lossy(self.pending.drain(..len).as_slice()).into()
+    }
+
+    /// The first place from which the rest of the bytes matches a stop word.
+    fn find(&self, matches: fn(&[u8], &[u8]) -> bool) -> Option<usize> {
+        (0..self.pending.len()).find(|&at| {
+            self.stop
+                .iter()
+                .any(|word| matches(&self.pending[at..], word.as_bytes()))
+        })
+    }
+}

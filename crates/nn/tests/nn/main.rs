@@ -1,0 +1,4 @@
+//! Tests that need no model. Those with models are in `crates/models`.
+
+mod kernels;
+mod math;

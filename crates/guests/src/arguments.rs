@@ -35,6 +35,16 @@ pub fn read_all() -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// Prints a line for each line of standard input. Fails at the first that has no answer.
+pub fn answer_lines(answer: fn(&str) -> Option<String>) -> io::Result<()> {
+    let mut output = String::new();
+    for line in io::read_to_string(io::stdin())?.lines() {
+        output += &answer(line).ok_or_else(|| io::Error::other(format!("no answer for {line}")))?;
+        output.push('\n');
+    }
+    print(output.as_bytes())
+}
+
 /// Reads the arguments as numbers. The first is required, the others have defaults. Returns `None`
 /// if there are too few or too many, or if one is not a number.
 pub fn numbers<const N: usize>(args: &[String], defaults: [u32; N]) -> Option<(u32, [u32; N])> {

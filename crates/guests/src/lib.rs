@@ -5,8 +5,14 @@
 //! run a kernel natively and compare the results.
 
 pub mod arguments;
+pub mod check;
+pub mod factors;
+pub mod generator;
 pub mod mandelbrot;
+pub mod model;
 pub mod primes;
+pub mod sorting;
+pub mod sudoku;
 pub mod text;
 pub mod words;
 pub mod zoom;

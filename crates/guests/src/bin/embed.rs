@@ -1,0 +1,35 @@
+//! `embed [--json]`: turns each line of standard input into a vector, with the BERT in `/in/model`.
+
+use pocketmesh_guests::{arguments, model};
+use pocketmesh_models::embed::{self, Lines};
+use pocketmesh_nn::{bert::Bert, gguf::Gguf};
+use std::error::Error;
+use std::io::{self, BufWriter};
+use std::process::ExitCode;
+use std::sync::LazyLock;
+
+static MODEL: LazyLock<Result<Bert, Box<dyn Error + Send + Sync>>> =
+    LazyLock::new(|| Ok(Bert::load(&Gguf::parse(model::bytes()?)?)?));
+
+/// Loads the model once for all tasks. specs/memory.md §3.
+#[unsafe(no_mangle)]
+pub extern "C" fn pocketmesh_warm_up() {
+    LazyLock::force(&MODEL);
+}
+
+fn main() -> ExitCode {
+    let lines = match &Vec::from_iter(std::env::args().skip(1))[..] {
+        [] => Lines::Plain,
+        [flag] if flag == "--json" => Lines::Json,
+        _ => return arguments::usage("embed [--json]"),
+    };
+    arguments::finish(match &*MODEL {
+        Ok(model) => embed::run(
+            model,
+            lines,
+            io::stdin().lock(),
+            BufWriter::new(io::stdout()),
+        ),
+        Err(error) => Err(io::Error::other(error.to_string())),
+    })
+}

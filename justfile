@@ -15,7 +15,7 @@ test *args:
 
 # The Python client, its notebook and Schemathesis, against real daemons. Needs Python 3.11.
 python *args:
-    cargo build --release --locked
+    cargo build --release --locked --workspace --bin pocketmesh --example made
     crates/api/python/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh" "$@"
 
 # Architecture and style alone.
@@ -34,7 +34,7 @@ ci:
 # Build the dashboard into the binary, and use it in a browser. Needs Node.js and Chromium.
 dashboard:
     cd crates/api/dashboard && npm ci && npm run format && npm run build
-    cargo build --release --locked
+    cargo build --release --locked --workspace --bin pocketmesh --example made
     crates/api/dashboard/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh"
 
 # The same, with pictures of every page in target/screenshots. Renews those of the README.
@@ -83,11 +83,23 @@ floats-speed model:
             crates/sandbox/examples/floats/guest.rs -o target/floats/guest$simd.wasm; done
     cargo run --release --locked --example floats -- "$1" target/floats/*.wasm
 
+# Real models beside other programs: `embed`, `generate` or `classify`; or `exact`. See specs/inference.md.
+models script *args:
+    cargo build --release --locked --bin pocketmesh --example native
+    python3 -m venv target/peers
+    target/peers/bin/pip install -q -r crates/models/peers/requirements.txt
+    shift; target/peers/bin/python crates/models/peers/{{script}}.py "$@"
+
 # What a model of 98 MB costs each task.
 model-speed:
     rustup target add wasm32-wasip1
     rustc --edition 2024 -O --target wasm32-wasip1 crates/guests/examples/model.rs --out-dir target
     cargo run --release --locked --example model -- target/model.wasm
+
+# Convicts workers that use a SMALLER quantisation of MODEL, use an OTHER model, or edit a token. All are GGUF files.
+model-fraud model smaller other:
+    MODEL="$(realpath "$1")" SMALLER="$(realpath "$2")" OTHER="$(realpath "$3")" \
+        cargo test --release --locked --workspace --test processes -- --ignored --nocapture cheats_with_real
 
 # One fuzz target for some seconds, or on the input in a file: crates/fuzz/README.md lists the targets.
 fuzz target *args:

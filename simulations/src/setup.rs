@@ -248,6 +248,7 @@ impl World {
             reduce,
             options: JobOptions {
                 own_slots: plan.own_slots,
+                fleet_only: false,
                 deadline: None,
             },
             results: Vec::new(),
@@ -337,6 +338,8 @@ fn job_of(plan: &JobGroup, job_group: u16, number: usize, epoch: UnixTime) -> Jo
         input_name: String::new(),
         tasks: plan.tasks,
         first_index: 0,
+        check: None,
+        stream: false,
         ok_codes: Vec::new(),
         limits: TaskLimits {
             fuel: plan

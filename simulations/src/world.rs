@@ -418,7 +418,9 @@ impl World {
                 } => self.fetch(at, item, len, &from),
                 Effect::Gather { job, from, fan_in } => self.gather(at, job, from, fan_in),
                 // Jobs in scenarios have no inputs.
-                Effect::ReadParts { .. } | Effect::ReleaseParts { .. } => {}
+                Effect::ReadParts { .. }
+                | Effect::ReadChecks { .. }
+                | Effect::ReleaseParts { .. } => {}
                 // The simulator writes no proofs of fraud.
                 Effect::KeepClaim { .. } | Effect::ExtendRelay { .. } => {}
                 Effect::Store { id, record } => self.store(at, id, record),

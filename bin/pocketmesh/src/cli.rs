@@ -8,6 +8,7 @@ mod credit;
 mod exec;
 mod fleet;
 mod job;
+mod model;
 mod provide;
 mod run;
 mod testnet;
@@ -17,10 +18,11 @@ pub use bench::{Bench, BenchCommand, Compare, Load};
 pub use blob::Blob;
 use clap::{ArgAction, Args, FromArgMatches, Parser, Subcommand};
 pub use config::{Config, Key};
-pub use credit::{Ledger, Receipts, Wallet};
+pub use credit::{Ledger, Receipts, Replay, Wallet};
 pub use exec::Exec;
 pub use fleet::Fleet;
 pub use job::{Job, Logs, Rerun, Submit};
+pub use model::{AddModel, Chat, Infer, Model, RunOptions};
 use pocketmesh_node::home::Profile;
 use pocketmesh_node::sabotage::Sabotage;
 pub use provide::Provide;
@@ -108,6 +110,8 @@ pub enum Command {
         #[arg(long)]
         no_browser: bool,
     },
+    /// Show the base URL and the key for OpenAI's clients
+    Api,
     /// Choose when this device works for others
     #[command(subcommand)]
     Provide(Provide),
@@ -143,6 +147,31 @@ pub enum Command {
     /// Submit job files; list, watch, fetch, stop, repeat and remove jobs
     #[command(subcommand)]
     Job(Job),
+    /// Add, list and remove AI models
+    #[command(subcommand)]
+    Model(Model),
+    /// Talk to a language model
+    ///
+    /// A worker that computes an answer can read the whole conversation. --fleet-only keeps it on
+    /// your own devices.
+    Chat(Chat),
+    /// Answer many prompts with a language model
+    ///
+    /// Each line of the input is a request in JSON, such as {"messages": [{"role": "user",
+    /// "content": "Hello"}], "max_tokens": 50}. The result has a line of JSON for each token and each
+    /// answer. With -o DIR, the answers alone are in DIR/answers.jsonl.
+    Generate(Infer),
+    /// Turn texts into vectors, for search and clustering
+    ///
+    /// Each line of the input is a text. The result has a row of little-endian 32-bit floats for
+    /// each. With `-- --json`, texts and vectors are lines of JSON.
+    Embed(Infer),
+    /// Say what pictures show
+    ///
+    /// Each file of the input is a PNG or JPEG. The result has a line of JSON for each, in the same
+    /// order. With -o DIR, DIR/answers.jsonl also names the files. `-- --top N` sets the number of
+    /// classes.
+    Classify(Infer),
     /// Store and fetch blobs: data named by its hash
     #[command(subcommand)]
     Blob(Blob),
@@ -209,7 +238,8 @@ pub struct Daemon {
     /// Run the tasks of others at normal priority, because this device has nothing else to do
     #[arg(long)]
     pub dedicated: bool,
-    /// For tests: return wrong results; one of wrong, sleeper:N, clique:NAME, sometimes:P%
+    /// For tests: return wrong results; one of wrong, sleeper:N, clique:NAME, sometimes:P%,
+    /// model:BLOB, edit:OLD=NEW
     #[arg(long, hide = true, value_name = "KIND",
         num_args = 0..=1, default_missing_value = "wrong")]
     pub sabotage: Option<Sabotage>,

@@ -1,9 +1,11 @@
 //! The commands: one file for each group.
 
 mod admission;
+mod api;
 mod bench;
 mod blob;
 mod bootstrap;
+mod chat;
 mod config;
 mod daemon;
 mod demo;
@@ -12,8 +14,10 @@ mod exec;
 mod explain;
 mod fleet;
 mod identity;
+mod infer;
 mod job;
 mod ledger;
+mod model;
 mod open;
 pub mod peers;
 mod provide;
@@ -31,6 +35,7 @@ use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use admission::Section;
 use clap::CommandFactory;
+use pocketmesh_api::ModelKind;
 use std::path::Path;
 
 /// Runs the command given on the command line.
@@ -49,6 +54,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Status { why: true } => provide::why(&context).await,
         Command::Provide(command) => provide::set(&context, command).await,
         Command::Open { no_browser } => open::run(&context, no_browser).await,
+        Command::Api => api::run(&context).await,
         Command::Config(command) => config::dispatch(&context, command).await,
         Command::Key(Key::Export { file }) => identity::export(&context, &file),
         Command::Key(Key::Import { file }) => identity::import(&context, &file),
@@ -61,6 +67,11 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Run(args) => run::run(&context, *args).await,
         Command::Exec(args) => exec::run(&context, *args).await,
         Command::Job(command) => job::dispatch(&context, command).await,
+        Command::Model(command) => model::dispatch(&context, command).await,
+        Command::Chat(args) => chat::run(&context, args).await,
+        Command::Generate(args) => infer::run(&context, ModelKind::Generate, args).await,
+        Command::Embed(args) => infer::run(&context, ModelKind::Embed, args).await,
+        Command::Classify(args) => infer::run(&context, ModelKind::Classify, args).await,
         Command::Blob(command) => blob::dispatch(&context, command).await,
         Command::Wallet(command) => wallet::dispatch(&context, command).await,
         Command::Receipts(command) => receipts::dispatch(&context, command).await,

@@ -5,10 +5,11 @@ mod upload;
 mod walk;
 
 use crate::exit::Error;
+use crate::sources;
 use pocketmesh_node::home::Size;
-use pocketmesh_types::Output;
 use pocketmesh_types::limits::BLOB_BYTES_MAX;
 use pocketmesh_types::tree::{self, Tree, TreeError};
+use pocketmesh_types::{BlobId, Output};
 use std::ffi::OsStr;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -29,7 +30,8 @@ pub struct InputFile {
     /// Relative to `/in`.
     pub place: String,
     pub path: PathBuf,
-    /// Its length in bytes when it was found. `None` for a pipe, which can be read only once.
+    /// Its length in bytes when it was found. `None` for a blob, and for a pipe, which can be read
+    /// only once.
     pub len: Option<u64>,
 }
 
@@ -127,6 +129,9 @@ impl InputFiles {
 impl InputFile {
     /// Reads the file; fails if its length has changed.
     pub fn read(&self) -> Result<Vec<u8>, Error> {
+        if let Some(blob) = blob_of(&self.path) {
+            return Err(sources::needs_daemon(blob));
+        }
         let mut bytes = Vec::new();
         let read = std::fs::File::open(&self.path)
             .and_then(|file| file.take(BLOB_BYTES_MAX + 1).read_to_end(&mut bytes));
@@ -155,6 +160,11 @@ fn check_places(files: &[InputFile]) -> Result<(), Error> {
             "cannot place these files under /in: {error}; change DST"
         ))
     })
+}
+
+/// The blob that a source names. A file with the same name goes first.
+fn blob_of(source: &Path) -> Option<BlobId> {
+    source.to_str()?.parse().ok().filter(|_| !source.exists())
 }
 
 fn cannot_read(path: &Path, error: &io::Error) -> Error {

@@ -5,7 +5,7 @@
 
 mod keys;
 
-pub use keys::{schema, to_toml};
+pub use keys::{parser, schema, to_toml};
 
 use crate::cli::Run;
 use crate::exit::Error;
@@ -162,8 +162,8 @@ mod tests {
              --fan-in all --reduce-partial --ok-codes 0,-1 -o out --mesh --confidence 99.99% \
              --assume-saboteurs 0.3 --audit own --max-price 18446744073709551615 --per-gib 8 \
              --budget 0.5 --deadline 2h --memory 1025KiB --fuel 5G --timeout 9s \
-             --output-limit 77 --env 'A=\"\n' --env B= -- {index} '' -- -x 1",
-            "p --range 0..9 --replicas 3 --provisional",
+             --check c --output-limit 77 --env 'A=\"\n' --env B= -- {index} '' -- -x 1",
+            "p --range 0..9 --replicas 3 --provisional --fleet-only",
         ];
         let mut unused: Vec<_> = KEYS.iter().map(Key::name).collect();
         for line in lines {

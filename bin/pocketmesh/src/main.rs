@@ -50,7 +50,13 @@ fn main() -> ExitCode {
     let mut builder = match cli.command {
         // It only talks to the daemon, and starting threads would take longer than a small job.
         Command::Run(_) => Builder::new_current_thread(),
-        _ => Builder::new_multi_thread(),
+        _ => {
+            // This thread runs the daemon's event loop, and needs a core too.
+            let cores = std::thread::available_parallelism().map_or(1, usize::from);
+            let mut builder = Builder::new_multi_thread();
+            builder.worker_threads((cores - 1).max(1));
+            builder
+        }
     };
     let runtime = match builder.enable_all().build() {
         Ok(runtime) => runtime,

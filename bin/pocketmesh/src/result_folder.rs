@@ -137,17 +137,16 @@ async fn write_outputs(
     joined: &Stdout,
     fresh: &FreshFolder,
 ) -> Result<(), Error> {
-    for task in report.failed.iter().filter(|task| !task.stderr.is_empty()) {
-        let mut file = create(fresh, task.index, TaskStream::Stderr)?;
-        if let Some(bytes) = task.whole_stderr() {
-            file.write(bytes)?;
-            fresh.close(file)?;
-        } else {
-            let chunks = client
-                .job_task_stream(id, task.index, TaskStream::Stderr)
-                .await?;
-            save(chunks, file, fresh).await?;
+    let write = async |index: u64, stream: TaskStream, known: Option<&[u8]>| {
+        let mut file = fresh.create_beside_others(&format!("{TASKS}/{index}"), stream.name())?;
+        match known {
+            Some(bytes) => file.write(bytes)?,
+            None => copy(client.job_task_stream(id, index, stream).await?, &mut file).await?,
         }
+        fresh.close(file)
+    };
+    for task in report.failed.iter().filter(|task| !task.stderr.is_empty()) {
+        write(task.index, TaskStream::Stderr, task.whole_stderr()).await?;
     }
     if !report.outputs_apart {
         return Ok(());
@@ -156,23 +155,11 @@ async fn write_outputs(
     let can_cut = joined.written() == report.stdout;
     let mut offset = 0;
     for task in report.results.iter().filter(|task| task.stdout > 0) {
-        let mut file = create(fresh, task.index, TaskStream::Stdout)?;
-        if can_cut {
-            file.write(&joined.file().read(offset, task.stdout)?)?;
-            fresh.close(file)?;
-        } else {
-            let chunks = client
-                .job_task_stream(id, task.index, TaskStream::Stdout)
-                .await?;
-            save(chunks, file, fresh).await?;
-        }
+        let cut = can_cut.then(|| joined.file().read(offset, task.stdout));
+        write(task.index, TaskStream::Stdout, cut.transpose()?.as_deref()).await?;
         offset += task.stdout;
     }
     Ok(())
-}
-
-fn create(fresh: &FreshFolder, index: u64, stream: TaskStream) -> Result<NewFile, Error> {
-    fresh.create_beside_others(&format!("{TASKS}/{index}"), stream.name())
 }
 
 /// Fills a file and closes it. Returns its length.

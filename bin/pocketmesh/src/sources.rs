@@ -9,7 +9,9 @@ use crate::transfer;
 use futures::{StreamExt, stream};
 use indicatif::ProgressBar;
 use pocketmesh_api::blob::CHUNK_BYTES;
-use pocketmesh_api::{ATTACHED_BYTES_MAX, Attached, Blob, Chunk, Chunks, Client, Failure, Refusal};
+use pocketmesh_api::{
+    ATTACHED_BYTES_MAX, Attached, Blob, Builtin, Chunk, Chunks, Client, Failure, Refusal,
+};
 use pocketmesh_types::BlobId;
 use pocketmesh_types::limits::{BLOB_BYTES_MAX, PROGRAM_BYTES_MAX, SOURCES_PER_JOB_MAX};
 use std::fs::Metadata;
@@ -19,6 +21,8 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
+/// On a command line, this precedes the name of a [`Builtin`].
+pub const BUILTIN: &str = "builtin:";
 /// How much of a source's name is sent to the daemon: its end. A job may have thousands of sources.
 const NAME_BYTES_MAX: usize = 80;
 
@@ -36,6 +40,9 @@ impl Program {
     /// program".
     pub fn read(path: &Path, what: &str) -> Result<Self, Error> {
         require_local(path)?;
+        if let Some(name) = path.to_str().and_then(|path| path.strip_prefix(BUILTIN)) {
+            return Self::builtin(name);
+        }
         let shown = path.display();
         let cannot = |error| Error::unreadable(what, path, &error);
         let file = std::fs::File::open(path).map_err(cannot)?;
@@ -61,6 +68,19 @@ impl Program {
             id: BlobId::of(&bytes),
             bytes: bytes.into(),
         })
+    }
+
+    fn builtin(name: &str) -> Result<Self, Error> {
+        match Builtin::ALL
+            .into_iter()
+            .find(|builtin| builtin.name() == name)
+        {
+            Some(builtin) => Ok(Self::embedded(name, builtin.bytes())),
+            None => Err(Error::usage(format!(
+                "there is no built-in program `{name}`: choose one of {}",
+                Builtin::ALL.map(Builtin::name).join(", ")
+            ))),
+        }
     }
 
     /// A program that is part of this binary.
@@ -269,6 +289,13 @@ pub fn check_not_empty(sources: &[Source]) -> Result<(), Error> {
     }
 }
 
+/// The error for a blob in a command that asks no daemon.
+pub fn needs_daemon(blob: BlobId) -> Error {
+    Error::usage(format!(
+        "blob {blob} cannot be read without a daemon: name a file"
+    ))
+}
+
 /// The error for an empty input.
 pub fn empty() -> Error {
     Error::usage(Failure::from(Refusal::EmptyInput))
@@ -353,9 +380,7 @@ impl Source {
                     .await
                     .map_err(|error| self.cannot_read(&error))?,
             )),
-            Self::Blob(blob) => Err(Error::usage(format!(
-                "blob {blob} cannot be read without a daemon: name a file"
-            ))),
+            Self::Blob(blob) => Err(needs_daemon(*blob)),
         }
     }
 

@@ -11,18 +11,23 @@ const NAMED_MAX: usize = 12;
 /// How many of a job's accepted results may be wrong, and under which assumption.
 pub fn errors(promise: &Promise) -> String {
     let bound = promise.error.or(promise.clique_error);
+    let condition = if promise.by_check {
+        ", as far as the checking program can tell"
+    } else {
+        ""
+    };
     match (promise.regime, bound) {
         (CheckedBy::Replicas, _) if promise.executions < 2.0 => {
             "not known, because nobody checks the results".into()
         }
         (CheckedBy::Audits(Regime::Small), _) => {
-            "no wrong results: this device checks every task".into()
+            format!("no wrong results{condition}: this device checks every task")
         }
         _ if promise.error == Some(0.0) => {
             "no wrong results: only your own devices run tasks".into()
         }
         (_, Some(share)) => format!(
-            "up to {} on average if {} of workers cheat",
+            "up to {} on average if {} of workers cheat{condition}",
             quantity::percent(share),
             quantity::percent(promise.saboteurs),
         ),
@@ -50,6 +55,13 @@ pub fn cost(cost: &Cost) -> Vec<String> {
          here{restarted}){windows}",
         cost.paid_per_result, cost.all_per_result, cost.executions, cost.own_runs,
     )];
+    if cost.checks > 0 {
+        lines.push(format!(
+            "checked: {} of {} by the checking program alone",
+            cost.checks,
+            quantity::count(cost.audits, "audit")
+        ));
+    }
     if cost.refuted > 0 {
         lines.push(format!(
             "refuted: {}; {} of {} that delivered",
@@ -100,6 +112,7 @@ mod tests {
             paid_per_result: 1.03,
             all_per_result: 1.12,
             audits: 10,
+            checks: 0,
             windows_final: 4,
             windows_voided: 1,
             refuted: 2,

@@ -3,6 +3,8 @@
 mod config;
 mod fleet;
 mod held;
+mod models;
+mod openai;
 mod run;
 mod tasks;
 mod transport;

@@ -1,10 +1,10 @@
 //! The requests that a daemon serves.
 
 use crate::{
-    Blob, BlobControl, Bootstrap, CheckedPrograms, Chunks, ConfigControl, Connected, Failure,
-    FileLists, FleetControl, JobDetail, JobPrograms, JobSummary, Peer, Quote, RecordControl,
-    Report, Reputation, Rules, RunJob, SetMode, Start, Status, SubmitJob, Submitted, TaskControl,
-    Trial, Update, Wallet, WhyControl,
+    Blob, BlobControl, Bootstrap, CheckedPrograms, Chunks, ConfigControl, Connected,
+    DocumentControl, Failure, FileLists, FleetControl, JobDetail, JobPrograms, JobSummary,
+    ModelControl, Peer, Quote, RecordControl, Report, Reputation, Rules, RunJob, SetMode, Start,
+    Status, SubmitJob, Submitted, TaskControl, Trial, Update, Wallet, WhyControl,
 };
 use futures::stream::BoxStream;
 use pocketmesh_types::{BlobId, JobId};
@@ -44,7 +44,14 @@ pub type Answer<T> = Result<T, Failure>;
 /// When the caller disconnects or the daemon stops, the server drops the future, which may be at
 /// any `.await`.
 pub trait Control:
-    BlobControl + ConfigControl + FleetControl + RecordControl + TaskControl + WhyControl
+    BlobControl
+    + ConfigControl
+    + FleetControl
+    + ModelControl
+    + DocumentControl
+    + RecordControl
+    + TaskControl
+    + WhyControl
 {
     /// Returns the state of the whole daemon.
     fn status(&self) -> impl Future<Output = Answer<Status>> + Send;

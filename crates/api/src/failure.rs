@@ -16,7 +16,41 @@ pub struct Failure {
 /// The body of the response to a failed request.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Problem {
-    pub(crate) error: Failure,
+    error: ProblemDetail,
+}
+
+/// A failure, with the further fields that OpenAI's clients expect.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+struct ProblemDetail {
+    #[serde(flatten)]
+    failure: Failure,
+    /// `invalid_request_error` or `server_error`.
+    #[serde(default)]
+    r#type: String,
+    /// Always `null`: the message names the parameter.
+    param: Option<String>,
+}
+
+impl From<Failure> for Problem {
+    fn from(failure: Failure) -> Self {
+        let kind = match failure.code.http_status() {
+            ..500 => "invalid_request_error",
+            _ => "server_error",
+        };
+        Self {
+            error: ProblemDetail {
+                failure,
+                r#type: kind.into(),
+                param: None,
+            },
+        }
+    }
+}
+
+impl From<Problem> for Failure {
+    fn from(problem: Problem) -> Self {
+        problem.error.failure
+    }
 }
 
 /// The kinds of failure. Scripts may rely on their names.
@@ -35,7 +69,7 @@ pub enum Code {
     EmptyRange,
     /// The request has no valid token, or a login has no valid code.
     Unauthorized,
-    /// The request's host, origin or token is not allowed.
+    /// The request's host, origin, token or cost is not allowed.
     Forbidden,
     /// The body has a wrong `Content-Type`.
     MediaType,
@@ -53,6 +87,8 @@ pub enum Code {
     Quota,
     /// The other peer could not be reached.
     Unreachable,
+    /// The provisional text of a streamed answer was wrong.
+    Retracted,
     /// The request did not arrive in time.
     Timeout,
     /// The daemon has reached one of its limits, or is stopping.
@@ -81,6 +117,7 @@ impl Code {
             Self::TooLarge => 413,
             Self::MediaType => 415,
             Self::Unreachable => 424,
+            Self::Retracted => 502,
             Self::Busy => 503,
             Self::Quota => 507,
             Self::Internal | Self::Unknown => 500,

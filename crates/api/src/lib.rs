@@ -8,9 +8,11 @@
 //! machine can reach it.
 
 pub mod blob;
+pub mod builtin;
 pub mod client;
 pub mod config;
 pub mod control;
+pub mod documents;
 pub mod estimate;
 pub mod failure;
 pub mod files;
@@ -20,6 +22,8 @@ pub mod held;
 pub mod job;
 pub mod login;
 pub mod market;
+pub mod model;
+pub mod openai;
 pub mod peer;
 pub mod quote;
 pub mod records;
@@ -37,9 +41,11 @@ pub mod wallet;
 pub mod why;
 
 pub use blob::{Blob, Chunk, Chunks};
+pub use builtin::Builtin;
 pub use client::{Client, ClientError, Running};
 pub use config::{ChangeSetting, ConfigControl, Configuration, Setting};
 pub use control::{Answer, Control, ResultScope, Updates};
+pub use documents::DocumentControl;
 pub use estimate::Estimate;
 pub use failure::{Code, Failure, Refusal};
 pub use files::{FileLists, InputFile, OutputFile, TaskFiles};
@@ -54,6 +60,7 @@ pub use job::{
 };
 pub use login::{LoginLink, Secret};
 pub use market::{BidRow, HeardAuction, HeldAuction, Market};
+pub use model::{AddModel, Model, ModelControl, ModelDescription, ModelKind, RemoveModel};
 pub use peer::{Bootstrap, Connect, Connected, Peer};
 pub use quote::{Quote, Trial};
 pub use records::{Balance, PaymentSum, ProofFile, RecentPayments, RecordControl};
@@ -67,7 +74,7 @@ pub use status::{JobCounts, JobSpace, Offers, Provide, Reach, Status, Storage, W
 pub use submit::{
     CheckedPrograms, Input, JobPrograms, Limits, Reduce, Source, Split, SubmitJob, Submitted,
 };
-pub use task::{JobTask, RerunJob, TaskControl, TaskStream};
+pub use task::{JobTask, Provisional, RerunJob, TaskControl, TaskStream};
 pub use verification::{CheckedBy, Cost, Promise, RefutedClaim};
 pub use wallet::{Account, Spending, Wallet};
 pub use why::{Cause, Explanation, Finding, Neighbours, Ping, Pong, WhyControl};

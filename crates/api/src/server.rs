@@ -13,6 +13,8 @@ mod jobs;
 mod login;
 mod loopback;
 mod metrics;
+mod models;
+mod openai;
 mod openapi;
 mod passed;
 mod records;

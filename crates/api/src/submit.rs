@@ -35,9 +35,17 @@ pub struct SubmitJob {
     /// also merges its own outputs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reduce: Option<Reduce>,
+    /// A checking program, which auditors run instead of the program. It reads a task's input and
+    /// its claimed output, and exits with 0 if the output is right: specs/verification.md §11.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<BlobId>,
     /// The exit codes that count as success. By default only 0 does.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ok_codes: Vec<i32>,
+    /// Whether the standard output can be read before it is checked, while the task runs. Only for
+    /// jobs with one task.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stream: bool,
     /// How results are checked. The default is audits after delivery, with the default target.
     #[serde(default, with = "PolicyJson")]
     pub verification: Policy,
@@ -58,6 +66,9 @@ pub struct SubmitJob {
     /// what it can within a minute.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub mesh: bool,
+    /// Whether only this device and its fleet may run tasks, so that no stranger sees the job.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fleet_only: bool,
     /// How long the job may take, in milliseconds. It then ends with the results that are final. By
     /// default it may take any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -70,6 +81,7 @@ impl SubmitJob {
         JobPrograms {
             program: self.program,
             reduce: self.reduce.as_ref().map(|reduce| reduce.program),
+            check: self.check,
             limits: self.limits,
         }
     }
@@ -83,6 +95,9 @@ pub struct JobPrograms {
     /// The program of [`Reduce`], if the job has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reduce: Option<BlobId>,
+    /// The checking program, if the job has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<BlobId>,
     #[serde(default)]
     pub limits: Limits,
 }

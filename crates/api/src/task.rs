@@ -1,6 +1,7 @@
 //! Single tasks of a job: what one said, and everything that it takes to run it again.
 
-use crate::{Chunks, Limits, Submitted, control::Answer};
+use crate::{Chunk, Chunks, Limits, Submitted, control::Answer};
+use futures::stream::BoxStream;
 use pocketmesh_types::{BlobId, JobId, JobSpec, Outcome, TaskIndex};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -41,6 +42,15 @@ impl TaskStream {
     }
 }
 
+/// An item of [`TaskControl::job_provisional`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Provisional {
+    /// The next bytes, cut anywhere. Nobody may have checked them yet.
+    Output(Chunk),
+    /// The final output does not begin with the bytes so far. It follows from its start.
+    Retracted,
+}
+
 /// A request to run a job again, with the same input.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -78,6 +88,16 @@ pub trait TaskControl: Send + Sync + 'static {
     /// A result may be corrected after it was sent, and nothing behind a task without a result is
     /// sent. So the bytes are the job's result only if they have the hash in its report.
     fn job_live_stdout(&self, id: JobId) -> impl Future<Output = Answer<Chunks>> + Send;
+
+    /// Streams the standard output of a job with [`stream`](crate::SubmitJob::stream) from its
+    /// start, as the task writes it. specs/leases.md §6.
+    ///
+    /// The stream ends after the job. Its bytes since the retraction, if there was one, are then
+    /// the final output. If the task has no final result, the last item is an error.
+    fn job_provisional(
+        &self,
+        id: JobId,
+    ) -> impl Future<Output = Answer<BoxStream<'static, Answer<Provisional>>>> + Send;
 
     /// Submits a new job with the input of an old one, which must have ended.
     fn job_rerun(

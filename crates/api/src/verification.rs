@@ -29,6 +29,10 @@ pub enum CheckedBy {
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Promise {
     pub regime: CheckedBy,
+    /// Whether audits use the job's checking program. Then the promise holds only if that rejects
+    /// every wrong output.
+    #[serde(default)]
+    pub by_check: bool,
     /// The highest expected share of accepted results that are wrong, if saboteurs hold no more
     /// than the assumed share of seats. Absent if there is no promise against a clique.
     pub error: Option<f64>,
@@ -64,6 +68,9 @@ pub struct Cost {
     pub all_per_result: f64,
     /// Results drawn for an audit.
     pub audits: u64,
+    /// Those of them that the checking program has confirmed, without a second run of the task.
+    #[serde(default)]
+    pub checks: u64,
     /// Audit windows that became final.
     pub windows_final: u32,
     /// Audit windows that were voided.

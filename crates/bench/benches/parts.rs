@@ -142,6 +142,7 @@ fn sandbox(criterion: &mut Criterion) {
                 stdin: vec![1; 64].into(),
                 files: Arc::default(),
                 input_name: String::new(),
+                tap: None,
                 limits: TaskLimits::default(),
                 epoch: UnixTime(0),
                 seed: [0; 32],

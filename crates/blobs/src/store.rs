@@ -283,6 +283,11 @@ impl Store {
         self.catalogue().get(id).map(|entry| entry.len)
     }
 
+    /// Like [`len`](Self::len), but counts as a use, so that the blob is evicted later.
+    pub fn touch(&self, id: BlobId) -> Option<u64> {
+        self.catalogue().touch(id).map(|entry| entry.len)
+    }
+
     /// Whether a blob is here.
     pub fn contains(&self, id: BlobId) -> bool {
         self.len(id).is_some()

@@ -3,7 +3,7 @@
 //! libp2p writes answers of any size but refuses to read more than 16 KiB, so an oversized answer
 //! is lost as a whole.
 
-use crate::address::ADDRESSES_PER_PEER_MAX;
+use crate::address::{ADDRESSES_PER_PEER_MAX, split_peer};
 use libp2p::{
     kad::{Behaviour, KadPeer, store::MemoryStore},
     swarm::{ConnectionHandler, NetworkBehaviour},
@@ -38,6 +38,11 @@ pub(crate) fn fit(mut request: Request) -> Request {
 
 /// Leaves each peer the same number of addresses: the newest ones, at least one.
 fn trim_addresses(lists: &mut [&mut Vec<KadPeer>]) {
+    // libp2p repeats a peer's id in each address, doubling the answer. The asker adds it again.
+    let peers = lists.iter_mut().flat_map(|list| list.iter_mut());
+    for address in peers.flat_map(|peer| &mut peer.multiaddrs) {
+        *address = split_peer(address.clone()).0;
+    }
     for most in (1..=ADDRESSES_PER_PEER_MAX).rev() {
         let mut bytes = 0;
         for peer in lists.iter_mut().flat_map(|list| list.iter_mut()) {
@@ -63,8 +68,9 @@ mod tests {
 
     fn peer(addresses: u16) -> KadPeer {
         let node_id = PeerId::random();
+        let host = "a".repeat(60);
         let at = |port| {
-            let address: Multiaddr = format!("/ip6/2a00:1111:2222:3333::1/tcp/{port}")
+            let address: Multiaddr = format!("/dns/{host}/tcp/{port}")
                 .parse()
                 .expect("an address");
             address.with(Protocol::P2p(node_id))
@@ -82,7 +88,12 @@ mod tests {
         let few: Vec<_> = (0..20).map(|_| peer(3)).collect();
         let mut same = few.clone();
         trim_addresses(&mut [&mut same]);
-        assert_eq!(same, few, "an answer that fits is unchanged");
+        for peer in &mut same {
+            for address in &mut peer.multiaddrs {
+                address.push(Protocol::P2p(peer.node_id));
+            }
+        }
+        assert_eq!(same, few, "an answer that fits loses only the repeated ids");
 
         let mut closer: Vec<_> = (0..20).map(|_| peer(1_000)).collect();
         let mut providers: Vec<_> = (0..20).map(|_| peer(8)).collect();
@@ -98,7 +109,7 @@ mod tests {
             closer[0]
                 .multiaddrs
                 .last()
-                .is_some_and(|last| last.to_string().contains("/10999/")),
+                .is_some_and(|last| last.to_string().ends_with("/10999")),
             "the newest"
         );
     }

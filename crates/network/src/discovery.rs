@@ -31,12 +31,16 @@ const FAILURES_MAX: u32 = 6;
 pub(crate) const DIALLING_MAX: usize = 16;
 /// With fewer peers than this, we keep querying often.
 pub(crate) const FEW_PEERS: usize = 8;
+/// With this many peers, we need no others. Queries then only keep the hash table fresh.
+const MANY_PEERS: usize = 32;
 
 const RETRY_FIRST: Duration = Duration::from_secs(1);
 const RETRY_LAST: Duration = Duration::from_secs(300);
 const QUERY_FIRST: Duration = Duration::from_secs(1);
 const QUERY_LAST_FEW: Duration = Duration::from_secs(15);
 const QUERY_LAST: Duration = Duration::from_secs(300);
+/// Kademlia itself refreshes once an hour. Source: Maymounkov and Mazières 2002, §2.3.
+const QUERY_LAST_MANY: Duration = Duration::from_secs(20 * 60);
 /// A frugal peer waits this many times longer between queries.
 const FRUGAL_SLOWDOWN: u32 = 32;
 /// Delay before the first query after a change: changes usually come in groups.
@@ -330,14 +334,14 @@ impl Discovery {
     pub(crate) fn take_due_query(&mut self, now: Instant, connected: usize, frugal: bool) -> bool {
         let due = self.next_query.is_some_and(|next| next <= now);
         if due {
-            let last = if connected < FEW_PEERS {
-                QUERY_LAST_FEW
-            } else {
-                QUERY_LAST
+            let (doublings, last) = match connected {
+                ..FEW_PEERS => (1, QUERY_LAST_FEW),
+                FEW_PEERS..MANY_PEERS => (3, QUERY_LAST),
+                MANY_PEERS.. => (6, QUERY_LAST_MANY),
             };
             let slowdown = if frugal { FRUGAL_SLOWDOWN } else { 1 };
             self.next_query = Some(now + backoff(QUERY_FIRST, self.queries, last) * slowdown);
-            self.queries += if connected < FEW_PEERS { 1 } else { 3 };
+            self.queries += doublings;
         }
         due
     }

@@ -280,7 +280,8 @@ impl Exchange {
     /// Fetches the blob, unless it is stored. If a stored blob has another length, the message that
     /// named it was wrong, and no fetch can succeed.
     async fn fetch_blob(&self, blob: Output, from: &Holders) -> Result<(), ItemFault> {
-        match self.store.len(blob.id) {
+        // A warm executor does not read its files again, so they would look unused.
+        match self.store.touch(blob.id) {
             Some(len) if len == blob.len => Ok(()),
             Some(_) => Err(ItemFault::Missing),
             None => self.fetch_from_holders(blob, from).await,
@@ -482,7 +483,10 @@ impl Exchange {
     ) -> Result<Fetched, FetchError> {
         let me = self.network.peer_id();
         let Holders {
-            from, co_fetchers, ..
+            from,
+            co_fetchers,
+            is_private,
+            ..
         } = sources;
         let mut known: Vec<PeerId> = from.into_iter().filter(|peer| *peer != me).collect();
         // The peer that named a small blob sends it sooner than a search, or the other fetchers,
@@ -496,7 +500,7 @@ impl Exchange {
             source,
             co_fetchers: co_fetchers.clone(),
         });
-        let mut more = if small {
+        let mut more = if small || is_private {
             None
         } else {
             search::search(&self.network, wanted.id).await
@@ -531,10 +535,10 @@ impl Exchange {
             progress,
         )
         .await?;
-        self.announcements.add_if_large(Output {
-            id,
-            len: fetched.len,
-        });
+        let len = fetched.len;
+        if !is_private {
+            self.announcements.add_if_large(Output { id, len });
+        }
         Ok(fetched)
     }
 

@@ -2,10 +2,13 @@
 
 mod blobs;
 mod config;
+mod documents;
 mod files;
 mod fleet;
 mod live;
+mod models;
 mod programs;
+mod provisional;
 mod quote;
 mod receipts;
 mod records;
@@ -17,6 +20,7 @@ mod submit;
 mod tasks;
 mod why;
 
+pub use live::LIVE_STREAMS_MAX;
 pub use server::ControlServer;
 pub use submit::DEFAULT_CEILING;
 
@@ -35,25 +39,22 @@ use pocketmesh_api::{
     Answer, Blob, Bootstrap, CheckedPrograms, Chunk, Chunks, Code, Connected, Control, Failure,
     FileLists, JobCounts, JobDetail, JobPrograms, JobState, JobSummary, Offers, Peer, Provide,
     Quote, Report, Reputation, ResultScope, Rules, RunJob, SetMode, Start, Status, Storage,
-    SubmitJob, Submitted, Trial, Update, Updates, Wallet, Work,
+    SubmitJob, Submitted, Trial, Updates, Wallet, Work,
 };
 use pocketmesh_blobs::{Durability, Store, store::GetError};
 use pocketmesh_network::{Multiaddr, PeerInfo};
 use pocketmesh_protocol::Command;
 use pocketmesh_types::{BlobId, JobId, UnixTime, limits, outcome::Output, text::count};
-use server::{PIECE_BYTES, ask, put_failure, stopping};
+use server::{PIECE_BYTES, put_failure, stopping};
 use std::{
     io::{self, Read},
     time::Duration,
 };
-use tokio::sync::{mpsc, watch};
 
-/// The shortest time between two updates to a reader of a job's events. The end of a job is sent at
-/// once.
-const UPDATE_EVERY: Duration = Duration::from_millis(50);
 /// How long a request to stop a job waits until the job's end is on disk. After that, the answer
 /// shows the job as still running.
 const STOP_WITHIN: Duration = Duration::from_secs(2);
+
 impl Control for ControlServer {
     async fn status(&self) -> Answer<Status> {
         let network = self.home().config().network.clone();
@@ -198,17 +199,7 @@ impl Control for ControlServer {
 
     async fn job_events(&self, id: JobId) -> Answer<Updates> {
         self.summary(id).await?;
-        let watch = JobWatcher {
-            id,
-            requests: self.requests.clone(),
-            ends: self.ends.clone(),
-            ends_seen: 0,
-            seen: 0,
-            over: false,
-        };
-        Ok(stream::unfold(watch, JobWatcher::next)
-            .flat_map(stream::iter)
-            .boxed())
+        Ok(live::updates(self, id))
     }
 
     async fn job_stdout(&self, id: JobId, scope: ResultScope) -> Answer<Chunks> {
@@ -477,53 +468,4 @@ fn pieces(open: Open) -> Chunks {
         })
     });
     pieces.boxed()
-}
-
-/// One reader of a job's updates.
-struct JobWatcher {
-    id: JobId,
-    requests: mpsc::Sender<Request>,
-    ends: watch::Receiver<u64>,
-    ends_seen: u64,
-    seen: usize,
-    over: bool,
-}
-
-impl JobWatcher {
-    /// Returns the events since the last call and a snapshot, or `None` after the final snapshot.
-    async fn next(mut self) -> Option<(Vec<Update>, Self)> {
-        if self.over {
-            return None;
-        }
-        if self.seen > 0 {
-            let ended = self.ends.wait_for(|&ends| ends != self.ends_seen);
-            // A job has ended, or it is time for the next update. Both mean to look again.
-            let _ = tokio::time::timeout(UPDATE_EVERY, ended).await;
-        }
-        self.ends_seen = *self.ends.borrow();
-        let id = self.id;
-        let seen = self.seen;
-        let looked = ask(&self.requests, move |driver| look(driver, &id, seen)).await?;
-        let (updates, seen, state) = looked?;
-        self.seen = seen;
-        self.over = state.is_final();
-        Some((updates, self))
-    }
-}
-
-/// Returns a job's events after the first `seen`, and then its progress. The snapshot comes last,
-/// so that a final one ends the stream.
-fn look(driver: &Driver, id: &JobId, seen: usize) -> Option<(Vec<Update>, usize, JobState)> {
-    let summary = detail::summary(driver, id)?;
-    let state = summary.state;
-    let mut updates = Vec::new();
-    let mut total = 0;
-    if let Some(notes) = driver.job_notes.of(id) {
-        total = notes.dropped + notes.events.len();
-        let fresh = total.saturating_sub(seen).min(notes.events.len());
-        let events = notes.events.iter().skip(notes.events.len() - fresh);
-        updates.extend(events.cloned().map(Update::Event));
-    }
-    updates.push(Update::Progress(summary));
-    Some((updates, total.max(1), state))
 }

@@ -4,6 +4,7 @@
 mod assemble;
 mod checkpoint;
 mod disk;
+mod inputs;
 mod mesh;
 mod payment_log;
 mod payments;
@@ -30,6 +31,7 @@ use crate::{
     parts::{self, InputReader, InputsRead},
     peers, pins,
     proofs::{Claims, ProofStore},
+    provisional::{PieceSender, Transcripts},
     results::Results,
     runner::{Finished, TaskRunner},
     settings::Settings,
@@ -45,7 +47,7 @@ use pocketmesh_protocol::{
 };
 use pocketmesh_sandbox::Executor;
 use pocketmesh_store::{Index, journal};
-use pocketmesh_types::{Bytes, JobId, OfferId, Output, PeerId, TaskIndex};
+use pocketmesh_types::{Bytes, JobId, OfferId, PeerId};
 use pocketmesh_wire::{Envelope, Key, Message, OpenError};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -90,7 +92,7 @@ pub struct EventSources {
 pub struct Driver {
     pub home: Home,
     pub peer: Peer,
-    key: Key,
+    key: Arc<Key>,
     pub clock: Clock,
     pub network: Handle,
     pub store: Store,
@@ -100,6 +102,8 @@ pub struct Driver {
     /// Reports task inputs that were read.
     parts: mpsc::Sender<PartsRead>,
     runner: TaskRunner,
+    pub transcripts: Transcripts,
+    piece_sender: Arc<PieceSender>,
     own_runs: BTreeMap<RunId, runs::OwnRun>,
     /// Checks programs. The executor of `runner` may be another one.
     pub executor: Arc<dyn Executor>,
@@ -261,6 +265,7 @@ impl Driver {
                     // A worker of ours has delivered. If there is no room here, it is not to blame.
                     let waits_for_room = self.peer.jobs().awaits(&item);
                     let holders = Holders {
+                        is_private: from.iter().any(|peer| self.peer.is_member(peer)),
                         from,
                         co_fetchers,
                         waits_for_room,
@@ -268,6 +273,7 @@ impl Driver {
                     self.exchange.fetch(item, len, files_max, holders);
                 }
                 Effect::ReadParts { job, table, tasks } => self.read_parts(job, table, tasks),
+                Effect::ReadChecks { job, table, checks } => self.read_checks(job, table, checks),
                 Effect::ReleaseParts { job, blobs } => {
                     let owner = parts::owner(&job);
                     blobs
@@ -301,7 +307,7 @@ impl Driver {
     fn send(&mut self, to: PeerId, message: &Message, attached: Vec<Bytes>) {
         self.observer.on_sent(&self.peer, to, message);
         self.exchange.promise(to, bytes_announced(message));
-        let bytes = Envelope::seal(message, attached, &self.key).encode();
+        let bytes = Envelope::seal(message, attached, &*self.key).encode();
         if let Message::Void(void) = message {
             self.prove(to, void, &bytes);
         }
@@ -311,17 +317,6 @@ impl Driver {
     }
 
     /// Reads task inputs for one of our jobs, without blocking the loop.
-    fn read_parts(&self, job: JobId, table: Output, tasks: Vec<TaskIndex>) {
-        let input_reader = self.input_reader.clone();
-        let done = self.parts.clone();
-        tokio::spawn(async move {
-            let read = move || input_reader.read(parts::owner(&job), table, &tasks);
-            // Both steps fail only when the daemon stops.
-            let read = tokio::task::spawn_blocking(read).await.ok()?;
-            done.send((job, read)).await.ok()
-        });
-    }
-
     async fn on_fetched(&mut self, ended: FetchEnded) -> Result<(), LoopError> {
         let FetchEnded { item, found, .. } = ended;
         if !found && self.peer.jobs().awaits(&item) && self.is_out_of_space().await? {
@@ -333,26 +328,12 @@ impl Driver {
         self.tell(Input::Fetched { item, found }).await
     }
 
-    async fn on_parts_read(&mut self, read: PartsRead) -> Result<(), LoopError> {
-        let (job, InputsRead { parts, problem }) = read;
-        if parts.iter().any(|(_, input)| input.is_none()) && self.is_out_of_space().await? {
-            return Ok(());
-        }
-        if let Some(problem) = problem {
-            self.job_notes.note_once(
-                job,
-                format!("tasks cannot be run, because their input is not available: {problem}"),
-            );
-        }
-        self.tell(Input::PartsRead { job, parts }).await
-    }
-
     async fn publish(&mut self, message: &Message, near: OfferId, depth: u8) {
         let me = self.peer.me();
         self.observer
             .auctions
             .on_published(wall(), me, near, message);
-        let bytes = Envelope::seal(message, Vec::new(), &self.key).encode();
+        let bytes = Envelope::seal(message, Vec::new(), &*self.key).encode();
         if let Err(error) = self.network.publish(near.0.0, depth, bytes).await {
             tracing::warn!(%error, "failed to gossip an offer");
         }
@@ -371,6 +352,9 @@ impl Driver {
                     let signatures = gossip::further_signatures(&message.content);
                     self.observer
                         .on_received(&self.peer, from, &message.content);
+                    if let Message::Piece(piece) = &message.content {
+                        self.transcripts.on_piece(self.peer.jobs(), from, piece);
+                    }
                     self.claims.begin(&message, bytes);
                     let result = self.tell(Input::MessageReceived { from, message }).await;
                     self.claims.end();
@@ -479,6 +463,7 @@ impl Driver {
         self.owner_log.on_event(&event, &self.peer);
         match event {
             PeerEvent::JobClosed { job, .. } => {
+                self.transcripts.close(&job);
                 self.exchange.retain(&self.peer.awaited());
                 self.claims.sweep(self.peer.jobs());
                 self.store.unpin_all(parts::owner(&job));

@@ -292,6 +292,11 @@ impl Home {
         self.dir.join("results")
     }
 
+    /// The list of named models.
+    pub(crate) fn models(&self) -> PathBuf {
+        self.dir.join("models.json")
+    }
+
     /// What the daemon has logged lately.
     pub fn log(&self) -> PathBuf {
         self.dir.join("daemon.log")

@@ -19,7 +19,8 @@ pub fn secure(
     job: &JobSpec,
     reduce: Option<BlobId>,
 ) -> Result<Vec<Bytes>, PartError> {
-    let mut ids: Vec<BlobId> = reduce.into_iter().chain([job.program]).collect();
+    let programs = job.programs().map(|program| program.id);
+    let mut ids: Vec<BlobId> = reduce.into_iter().chain(programs).collect();
     if job.has_inputs() {
         let (_, sources) = InputReader::new(store.clone()).open(job.inputs)?;
         ids.push(job.inputs.id);

@@ -263,6 +263,7 @@ fn warm_up(task: &Task) -> Task {
         stdin: Stdin::default(),
         files: Arc::default(),
         input_name: String::new(),
+        tap: None,
         limits: TaskLimits {
             fuel: Fuel(1),
             ..task.limits
@@ -314,10 +315,14 @@ impl Blobs {
         content
     }
 
+    /// The blob with this hash.
+    pub(crate) fn find(&self, id: BlobId) -> Option<&[u8]> {
+        self.0.get(&id).map(Vec::as_slice)
+    }
+
     fn get(&self, id: BlobId) -> io::Result<Vec<u8>> {
-        self.0
-            .get(&id)
-            .cloned()
+        self.find(id)
+            .map(<[u8]>::to_vec)
             .ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 }
@@ -346,6 +351,8 @@ fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
         input_name: local.input_name,
         tasks: 1,
         first_index: local.index,
+        check: None,
+        stream: false,
         ok_codes: Vec::new(),
         limits: local.limits,
         policy: Policy::Replicas(1),
@@ -370,6 +377,7 @@ fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
         stdin: local.stdin.into(),
         files: Arc::new(tree),
         input_name: job.input_name,
+        tap: None,
         limits: job.limits,
         epoch: job.epoch,
         seed: Hash::of_parts("pocketmesh exec seed 1", &[&local.index.to_le_bytes()]).0,

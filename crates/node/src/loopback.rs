@@ -6,13 +6,15 @@ use pocketmesh_api::{Loopback, Secret, Tokens};
 use pocketmesh_store::atomic_file::{self, Access};
 use std::{fs, io};
 
-const URL: &str = "api.url";
-const API_TOKEN: &str = "api.token";
+/// The name of the file with the port's address.
+pub const URL: &str = "api.url";
+/// The name of the file with the token that allows every request.
+pub const API_TOKEN: &str = "api.token";
 const METRICS_TOKEN: &str = "metrics.token";
 
 /// Opens the port, unless the owner has switched it off. A failure does not stop the daemon, or
 /// else any user of the machine could do so by taking the port.
-pub fn open(home: &Home) -> Option<Loopback> {
+pub(crate) fn open(home: &Home) -> Option<Loopback> {
     withdraw(home);
     let settings = home.config().api;
     if !settings.http {
@@ -29,7 +31,7 @@ pub fn open(home: &Home) -> Option<Loopback> {
 
 /// Removes the files with the address and the token. Another program may get the port next, and
 /// clients must not send their requests to it.
-pub fn withdraw(home: &Home) {
+pub(crate) fn withdraw(home: &Home) {
     for name in [URL, API_TOKEN] {
         // The file may not exist.
         let _ = fs::remove_file(home.dir().join(name));

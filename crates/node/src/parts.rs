@@ -1,15 +1,20 @@
 //! Reads the inputs of tasks. A job's table says which range of which blob is the input of which
 //! task. specs/jobs.md §8.
 //!
-//! No input is copied on disk. A long one is an excerpt of the blob that the owner uploaded.
+//! No task's input is copied on disk. A long one is an excerpt of the blob that the owner uploaded.
 
+use crate::results::{FilteredResults, stdout_of};
 use parking_lot::Mutex;
-use pocketmesh_blobs::{Store, store::GetError};
+use pocketmesh_blobs::{
+    Store,
+    store::{Durability, GetError},
+};
+use pocketmesh_protocol::Check;
 use pocketmesh_types::parts::{HEAD_BYTES, InvalidTable, Part, ROW_BYTES, SOURCE_BYTES, Sources};
 use pocketmesh_types::{BlobId, Bytes, Hash, JobId, JobSpec, Output, TaskIndex, TaskInput, limits};
 use std::{
     fs::File,
-    io::{self, Read as _},
+    io::{self, Read},
     os::unix::fs::FileExt,
     sync::Arc,
 };
@@ -109,6 +114,74 @@ impl InputReader {
             read.parts.push((task, input.ok()));
         }
         read
+    }
+
+    /// Builds the inputs of checks: specs/verification.md §11. A lost one is no problem for the
+    /// job, because the task then runs again.
+    pub fn read_checks(
+        &self,
+        job: &JobId,
+        table: Output,
+        results: &FilteredResults,
+        checks: &[Check],
+    ) -> InputsRead {
+        let parts = checks.iter().map(|check| {
+            let input = self
+                .check_input(job, table, results, check)
+                .inspect_err(|error| tracing::debug!(%error, "a check has no input"));
+            (check.number, input.ok())
+        });
+        InputsRead {
+            parts: parts.collect(),
+            problem: None,
+        }
+    }
+
+    fn check_input(
+        &self,
+        job: &JobId,
+        table: Output,
+        results: &FilteredResults,
+        check: &Check,
+    ) -> Result<TaskInput, PartError> {
+        let result = results.get(job, check.task)?;
+        let result = result.ok_or(GetError::Missing(check.stdout.id))?;
+        // The check must see exactly what was claimed. The result may have been replaced since, and
+        // its worker may have lied about the length.
+        let stored = match (&result.stdout, result.outcome) {
+            (Some(bytes), _) => Output::of(bytes),
+            (None, Some(outcome)) if !outcome.stdout.is_empty() => Output {
+                len: self.store.len(outcome.stdout.id).unwrap_or(0),
+                ..outcome.stdout
+            },
+            (None, _) => Output::of(&[]),
+        };
+        if stored != check.stdout {
+            return Err(GetError::Missing(check.stdout.id).into());
+        }
+        let (input_len, input): (u64, Box<dyn Read>) = if table.is_empty() {
+            (0, Box::new(io::empty()))
+        } else {
+            let input = self.open_input(table, check.task)?;
+            (input.limit(), Box::new(input))
+        };
+        let head = format!("{input_len}\n");
+        let len = head.len() as u64 + input_len + stored.len;
+        let mut all = head
+            .as_bytes()
+            .chain(input)
+            .chain(stdout_of(&result, &self.store)?);
+        if len <= limits::INLINE_BYTES_MAX as u64 {
+            let mut bytes = vec![0; len as usize];
+            all.read_exact(&mut bytes)?;
+            return Ok(TaskInput::Inline(Bytes(bytes)));
+        }
+        let id = self
+            .store
+            .put_reader(&mut all, len, Durability::Refetchable)
+            .map_err(io::Error::other)?;
+        self.store.pin(id, owner(job));
+        Ok(TaskInput::Blob(id, len))
     }
 
     /// Opens a table, and returns its file and its sources.

@@ -27,10 +27,12 @@ pub fn owners_of(job: &JobId) -> [Hash; 4] {
     [job.0, inputs_of(job), gathered_for(job), parts::owner(job)]
 }
 
-/// Pins the program, the files and the inputs of a job until it ends.
+/// Pins the programs, the files and the inputs of a job until it ends.
 pub fn pin_inputs(store: &Store, job: &JobSpec, id: &JobId) {
     let owner = inputs_of(id);
-    store.pin(job.program, owner);
+    for program in job.programs() {
+        store.pin(program.id, owner);
+    }
     trees::pin(store, job.files, owner);
     parts::pin(store, job, owner);
 }
@@ -127,6 +129,8 @@ pub(crate) mod tests {
             input_name: String::new(),
             tasks: 1,
             first_index: 0,
+            check: None,
+            stream: false,
             ok_codes: Vec::new(),
             limits: TaskLimits::default(),
             policy: Policy::Replicas(2),
@@ -160,6 +164,7 @@ pub(crate) mod tests {
                     job: job(number),
                     inputs: Inputs::None,
                     own_slots: 0,
+                    fleet_only: false,
                     deadline: None,
                     at,
                     reduce: (number == 0).then_some(reduce),

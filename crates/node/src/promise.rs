@@ -38,7 +38,7 @@ pub fn promise(driver: &Driver, view: JobView<'_>) -> Promise {
         (0, hired) => hired,
         (live, _) => live,
     };
-    match view.spec().policy {
+    let promise = match view.spec().policy {
         Policy::Replicas(seats) => {
             of_replicas(seats, view.share_of_the_fastest(assumed(Target::default())))
         }
@@ -52,23 +52,30 @@ pub fn promise(driver: &Driver, view: JobView<'_>) -> Promise {
             Regime::Unknown if is_own(view) => of_own(target),
             Regime::Unknown => of_unknown(view, target, seen, workers),
         },
+    };
+    Promise {
+        by_check: view.spec().check.is_some() && promise.auditors.is_some(),
+        ..promise
     }
 }
 
 /// The error rate of a job that is not submitted yet, if it is too long for this device, and all
 /// connected peers work for it at the same pace.
-pub fn beforehand(driver: &Driver, tasks: u32, policy: Policy) -> Promise {
+pub fn beforehand(driver: &Driver, tasks: u32, policy: Policy, has_check: bool) -> Promise {
     let target = match policy {
         Policy::Replicas(seats) => return of_replicas(seats, assumed(Target::default())),
         Policy::Audited(target) => target,
     };
     let seen = driver.peer.reputation().windows();
-    let mut plan = AuditPlan::new(tasks, policy);
+    let mut plan = AuditPlan::new(tasks, policy, has_check);
     plan.share_out(seen);
     let workers = driver.peer.peers().count().clamp(1, plan.leases_max());
     plan.outgrow(seen, workers);
     if plan.regime() == Regime::Big {
-        of_big(&plan, target, seen, workers)
+        Promise {
+            by_check: has_check,
+            ..of_big(&plan, target, seen, workers)
+        }
     } else {
         of_middle(&plan, target, seen, workers, assumed(target))
     }
@@ -86,6 +93,7 @@ fn of_replicas(seats: u8, share: f64) -> Promise {
     Promise {
         regime: CheckedBy::Replicas,
         error: None,
+        by_check: false,
         clique_error: Some(share.powi(i32::from(seats))),
         saboteurs: assumed(Target::default()),
         auditors: None,
@@ -100,6 +108,7 @@ fn of_own(target: Target) -> Promise {
     Promise {
         regime: CheckedBy::Audits(Regime::Unknown),
         error: Some(0.0),
+        by_check: false,
         clique_error: None,
         saboteurs: assumed(target),
         auditors: None,
@@ -137,6 +146,7 @@ fn of_middle(
     Promise {
         regime: CheckedBy::Audits(Regime::Middle),
         error: None,
+        by_check: false,
         clique_error: Some(clique),
         saboteurs: share(saboteurs),
         auditors: Some(Auditors::Own),
@@ -152,6 +162,7 @@ fn of_big(plan: &AuditPlan, target: Target, seen: Windows, workers: usize) -> Pr
     Promise {
         regime: CheckedBy::Audits(Regime::Big),
         error: Some(error_of(target)),
+        by_check: false,
         clique_error: None,
         saboteurs: share(aim(seen, target).saboteurs),
         auditors: Some(if own { Auditors::Own } else { Auditors::Mesh }),
@@ -173,10 +184,11 @@ fn of_unknown(view: JobView<'_>, target: Target, seen: Windows, workers: usize) 
         };
     }
     // This device may confirm all results, or two peers run each task.
-    let is_big = view.plan().is_big(seen, workers, target);
+    let is_big = view.spec().check.is_some() || view.plan().is_big(seen, workers, target);
     Promise {
         regime,
         error: is_big.then(|| error_of(target)),
+        by_check: false,
         clique_error: None,
         saboteurs: share(aim(seen, target).saboteurs),
         auditors,
@@ -218,6 +230,7 @@ pub fn cost(driver: &Driver, view: JobView<'_>) -> Cost {
         paid_per_result: (paid + counts.own_runs) as f64 / done,
         all_per_result: (counts.executions + counts.own_runs) as f64 / done,
         audits: counts.audits,
+        checks: counts.checks,
         windows_final: counts.windows,
         windows_voided: counts.voided_windows,
         refuted: u32::try_from(counts.refuted).unwrap_or(u32::MAX),

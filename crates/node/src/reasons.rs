@@ -79,6 +79,7 @@ fn code(reason: &WaitReason) -> &'static str {
         WaitReason::DiskFull => "disk_full_here",
         WaitReason::IdentityElsewhere => "identity_elsewhere",
         WaitReason::NoPeers => "no_peers",
+        WaitReason::NoMember => "no_member",
         WaitReason::Turn { .. } => "turn",
         WaitReason::NextOffer => "next_offer",
         WaitReason::Bids { .. } => "bids",
@@ -124,6 +125,7 @@ fn text_of(reason: &WaitReason) -> String {
             "another device uses the identity of this one, and gets its messages".into()
         }
         WaitReason::NoPeers => "no peer is connected".into(),
+        WaitReason::NoMember => "the job may not leave your fleet, and no member takes it".into(),
         WaitReason::Turn { left } => format!(
             "other jobs of this device were offered first, and peers accept a limited number \
              of offers a minute: this one is offered in {}",
@@ -192,6 +194,7 @@ fn remedy_of(reason: &WaitReason) -> &'static str {
             "stop that device, and create a peer of its own there with `pocketmesh init`"
         }
         WaitReason::NoPeers | WaitReason::Distrusted { .. } => CONNECT,
+        WaitReason::NoMember => "`pocketmesh fleet list` shows which members are connected",
         WaitReason::Refused { .. }
         | WaitReason::NoAnswer { .. }
         | WaitReason::FewWorkers { .. }

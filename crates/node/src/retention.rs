@@ -83,6 +83,7 @@ mod tests {
                 job,
                 inputs: Inputs::None,
                 own_slots: 0,
+                fleet_only: false,
                 deadline: None,
                 at,
                 reduce: None,

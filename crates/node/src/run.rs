@@ -9,7 +9,9 @@ use crate::{
     device::Device,
     driver::{Opened, assemble},
     home::Home,
-    loopback, peers,
+    loopback,
+    models::Models,
+    peers,
     recover::recover,
     runner::{QUEUE_LEN, not_stored},
     sandbox,
@@ -101,6 +103,7 @@ pub async fn run(
     let notes = blobs::notes::IndexNotes(index.tree(blobs::notes::TREE)?);
     let store =
         Store::open_with_notes(home.blobs(), home.config().storage.quota.0, Box::new(notes))?;
+    let models = Models::open(&home, store.clone());
     let executor = start_executor(&home, &store)?;
     let config = protocol_config(&home, &key, seed.bytes(), executor.as_ref())?;
     let mut recovered = recover(&home, &lock, index, config, &store)?;
@@ -134,6 +137,7 @@ pub async fn run(
         network: network.clone(),
         network_events,
         store,
+        models,
         executor,
         task_executor,
         recovered,

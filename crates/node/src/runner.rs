@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 use pocketmesh_blobs::{Store, store::PutError};
 use pocketmesh_protocol::{Executed, Run, RunId};
 use pocketmesh_sandbox::{
-    self as sandbox, Executor, Failure, OutputData, Priority, Stdin, Submission, Task, Ticket,
+    self as sandbox, Executor, Failure, OutputData, Priority, Stdin, Submission, Tap, Task, Ticket,
 };
 use pocketmesh_types::{BlobId, Bytes, Output, TaskInput, Tree, limits};
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
@@ -56,23 +56,25 @@ impl TaskRunner {
     }
 
     /// Starts a task. Its end arrives through the channel.
-    pub fn execute(&self, run: Run, priority: Priority) {
+    pub fn execute(&self, run: Run, priority: Priority, tap: Option<Tap>) {
         // A task that needs nothing from the disk starts at once. All others wait for it on another
         // thread.
         match (&run.stdin, self.known_tree(run.files)) {
             (TaskInput::Inline(bytes), Some(files)) => {
                 let stdin = bytes.to_vec().into();
-                self.submit(run, priority, stdin, files);
+                self.submit(run, priority, tap, stdin, files);
             }
-            (TaskInput::None, Some(files)) => self.submit(run, priority, Stdin::default(), files),
+            (TaskInput::None, Some(files)) => {
+                self.submit(run, priority, tap, Stdin::default(), files)
+            }
             _ => {
                 let this = self.clone();
-                tokio::task::spawn_blocking(move || this.read_and_submit(run, priority));
+                tokio::task::spawn_blocking(move || this.read_and_submit(run, priority, tap));
             }
         }
     }
 
-    fn read_and_submit(&self, run: Run, priority: Priority) {
+    fn read_and_submit(&self, run: Run, priority: Priority, tap: Option<Tap>) {
         let stdin = match &run.stdin {
             TaskInput::None => Some(Stdin::default()),
             TaskInput::Inline(bytes) => Some(bytes.to_vec().into()),
@@ -82,7 +84,7 @@ impl TaskRunner {
             &TaskInput::Blob(id, len) => Some(Stdin::Blob(Output { id, len })),
         };
         match stdin.zip(self.read_tree(run.files)) {
-            Some((stdin, files)) => self.submit(run, priority, stdin, files),
+            Some((stdin, files)) => self.submit(run, priority, tap, stdin, files),
             None => self.finish(run.run, Err(Failure::Host("its input is gone".into()))),
         }
     }
@@ -144,11 +146,21 @@ impl TaskRunner {
         }
     }
 
-    fn submit(&self, run: Run, priority: Priority, stdin: Stdin, files: Arc<Tree>) {
+    fn submit(
+        &self,
+        run: Run,
+        priority: Priority,
+        tap: Option<Tap>,
+        stdin: Stdin,
+        files: Arc<Tree>,
+    ) {
         let id = run.run;
         // Syncing a large output would block the executor's thread for too long.
         let runtime = run.is_reduction.then(Handle::current);
-        let task = task_of(run, stdin, files);
+        let task = Task {
+            tap,
+            ..task_of(run, stdin, files)
+        };
         let done = self.clone();
         let on_done = Box::new(move |result| match runtime {
             None => done.on_done(id, result, |executed| done.keep_outputs(executed)),
@@ -256,6 +268,7 @@ pub fn task_of(run: Run, stdin: Stdin, files: Arc<Tree>) -> Task {
         stdin,
         files,
         input_name: run.input_name,
+        tap: None,
         limits: run.limits,
         epoch: run.epoch,
         seed: run.seed,

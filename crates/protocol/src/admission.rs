@@ -1,7 +1,7 @@
 //! The requesters and programs that the owner lets this device work for. specs/bidding.md §1.
 
 use alloc::collections::BTreeSet;
-use pocketmesh_types::{BlobId, PeerId};
+use pocketmesh_types::{BlobId, JobSpec, PeerId};
 use serde::{Deserialize, Serialize};
 
 /// The owner's two lists. By default they are empty, and admit everything.
@@ -26,6 +26,12 @@ impl Admission {
     pub fn admits(&self, requester: &PeerId, program: &BlobId) -> bool {
         passes(requester, &self.allow.requesters, &self.deny.requesters)
             && passes(program, &self.allow.programs, &self.deny.programs)
+    }
+
+    /// The same for all programs of a job. Its offer has not named the checking program.
+    pub fn admits_job(&self, requester: &PeerId, job: &JobSpec) -> bool {
+        job.programs()
+            .all(|program| self.admits(requester, &program.id))
     }
 }
 

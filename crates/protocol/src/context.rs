@@ -196,16 +196,15 @@ impl Context {
         });
     }
 
-    /// Fetches the program and the files of a job. All winners of an auction do that at the same
+    /// Fetches the programs and the files of a job. All winners of an auction do that at the same
     /// time, so each fetch names the others.
     pub fn fetch_program(&mut self, job: &JobSpec, from: PeerId, co_fetchers: &[PeerId]) {
-        let program = Item::Blob(job.program);
+        let programs = job
+            .programs()
+            .map(|program| (Item::Blob(program.id), program.len, 0));
         let files = Item::Tree(job.files.id);
-        let needed = [
-            (program, job.program_len, 0),
-            (files, job.files.len, job.limits.memory),
-        ];
-        for (item, len, files_max) in needed.into_iter().filter(|&(_, len, _)| len > 0) {
+        let needed = programs.chain([(files, job.files.len, job.limits.memory)]);
+        for (item, len, files_max) in needed.filter(|&(_, len, _)| len > 0) {
             self.emit(Effect::Fetch {
                 item,
                 len,

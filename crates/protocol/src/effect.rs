@@ -26,7 +26,7 @@ use pocketmesh_wire::{
 /// Something for the driver to do.
 ///
 /// [`Peer::handle`](crate::Peer::handle) returns effects as an ordered list. The driver carries
-/// them out in that order, and may let slow ones run in the background. Seven of them expect an
+/// them out in that order, and may let slow ones run in the background. Eight of them expect an
 /// answer, which carries the same id: see the table at [`Input`](crate::Input).
 ///
 /// An effect that relies on a record is never returned before the driver has confirmed that the
@@ -86,6 +86,12 @@ pub enum Effect {
         job: JobId,
         table: Output,
         tasks: Vec<TaskIndex>,
+    },
+    /// The same for the inputs of checks. Each consists of a task's input and its delivered output.
+    ReadChecks {
+        job: JobId,
+        table: Output,
+        checks: Vec<Check>,
     },
     /// These inputs of our own job are no longer needed.
     ReleaseParts {
@@ -183,6 +189,16 @@ impl From<settlement::Effect> for Effect {
     }
 }
 
+/// What a check is about. specs/verification.md §11.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Check {
+    /// The check's own [number](JobSpec::check_of).
+    pub number: TaskIndex,
+    pub task: TaskIndex,
+    /// The claimed output. If the task's stored result has another one, the check's input is lost.
+    pub stdout: Output,
+}
+
 /// One execution, with everything that its outcome depends on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Run {
@@ -205,6 +221,8 @@ pub struct Run {
     pub epoch: UnixTime,
     /// The seed of the guest's random numbers.
     pub seed: [u8; 32],
+    /// Whether the requester wants the standard output as it is written. It decides nothing.
+    pub stream: bool,
     /// Whether this run merges the outputs of our own job. Then a record will rely on its standard
     /// output, so put that into our store and sync it before the answer. Of its other outputs only
     /// the end of standard error is needed, which is the only one inline.
@@ -212,7 +230,7 @@ pub struct Run {
 }
 
 impl Run {
-    /// How to run a task. This is the same on every peer.
+    /// How to run a task or a check. This is the same on every peer.
     pub fn of_task(
         run: RunId,
         job: &JobSpec,
@@ -220,9 +238,13 @@ impl Run {
         task: TaskIndex,
         stdin: TaskInput,
     ) -> Self {
+        let program = job.program_of(task);
+        let stream = job.stream && job.checked_by(task).is_none();
+        // A check draws the same random numbers as its task.
+        let task = job.checked_by(task).unwrap_or(task);
         Self {
             run,
-            program: job.program,
+            program,
             name: job.name.clone(),
             args: job.args_of(task),
             env: job.env.clone(),
@@ -236,6 +258,7 @@ impl Run {
                 &[id.as_bytes(), &task.to_le_bytes()],
             )
             .0,
+            stream,
             is_reduction: false,
         }
     }

@@ -82,15 +82,9 @@ impl Execution {
             .chain(self.defences.awaited())
     }
 
-    /// The requester for whom `run` executes a task. `None` if it is not a run of this side.
-    pub fn client_of(&self, run: RunId) -> Option<PeerId> {
-        self.sharing.slots().get(run).map(|given| given.requester)
-    }
-
-    /// Whether `run` executes a task for a member.
-    pub fn is_for_member(&self, run: RunId) -> bool {
-        let given = self.sharing.slots().get(run);
-        given.is_some_and(|given| given.is_for_member)
+    /// For whom `run` executes a task. `None` if it is not a run of this side.
+    pub fn run(&self, run: RunId) -> Option<&SandboxRun> {
+        self.sharing.slots().get(run)
     }
 
     /// The number of executions under way, including suspended ones.
@@ -204,7 +198,7 @@ impl Execution {
             return Some(DeclineReason::NotAsOffered);
         }
         // The owner may have changed the lists since our bid.
-        if !context.admission.admits(&from, &lease.job.program) {
+        if !context.admission.admits_job(&from, &lease.job) {
             return Some(DeclineReason::Denied);
         }
         self.refusal_of(context, &from)

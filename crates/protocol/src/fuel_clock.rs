@@ -8,9 +8,9 @@ use pocketmesh_types::Fuel;
 
 /// The most slots that count, however many a worker states. Guess.
 pub const SLOTS_BELIEVED_MAX: u16 = 64;
-/// The fuel that no slot of any machine burns in a millisecond. The fastest that was measured burns
-/// 16 million.
-const FUEL_PER_MS_MAX: u128 = 100_000_000;
+/// The fuel that no slot of any machine burns in a millisecond. Vector kernels burn up to 40
+/// million on the fastest that was measured.
+const FUEL_PER_MS_MAX: u128 = 250_000_000;
 /// By growing its memory, a task can burn fuel in almost no time: one unit for this many bytes of
 /// its memory limit.
 const BYTES_PER_INSTANT_FUEL: u64 = 2;

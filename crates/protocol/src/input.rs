@@ -49,6 +49,7 @@ pub enum Item {
 /// | [`Execute`](crate::Effect::Execute) | [`ExecutionsFinished`](Self::ExecutionsFinished) |
 /// | [`Fetch`](crate::Effect::Fetch) | [`Fetched`](Self::Fetched) |
 /// | [`ReadParts`](crate::Effect::ReadParts) | [`PartsRead`](Self::PartsRead) |
+/// | [`ReadChecks`](crate::Effect::ReadChecks) | [`PartsRead`](Self::PartsRead) |
 /// | [`Gather`](crate::Effect::Gather) | [`Gathered`](Self::Gathered) |
 /// | [`Store`](crate::Effect::Store) | [`Stored`](Self::Stored) |
 /// | [`Pay`](crate::Effect::Pay) | [`Paid`](Self::Paid) |

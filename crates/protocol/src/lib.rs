@@ -15,6 +15,7 @@ pub mod bidding;
 pub mod capacity;
 pub mod clocks;
 pub mod context;
+mod deliveries;
 pub mod double;
 pub mod effect;
 pub mod execution;
@@ -40,7 +41,7 @@ pub mod turns;
 pub mod verification;
 
 pub use context::{Config, Terms};
-pub use effect::{Effect, Event, Reply, Run};
+pub use effect::{Check, Effect, Event, Reply, Run};
 pub use input::{
     Command, CommandId, Executed, FleetCommand, Gathered, Groups, Input, Item, NoOutcome, RecordId,
     RunId, Submission,

@@ -11,6 +11,8 @@ pub struct JobOptions {
     /// The number of its tasks that this device itself runs at once. With 0, it leaves all of them
     /// to others, and runs only what it checks.
     pub own_slots: u16,
+    /// Whether only this device and its fleet may run tasks, however long they need.
+    pub fleet_only: bool,
     /// When the job ends at the latest, with the results that it has by then.
     pub deadline: Option<UnixTime>,
 }

@@ -426,6 +426,8 @@ impl Peer {
             }
             // The driver asks for its owner, and reads the reply itself.
             Message::ProbeReply(_) => {}
+            // Provisional output decides nothing, so only the driver reads it.
+            Message::Piece(_) => {}
             Message::Closing(closing) => self.bidding.on_closing(context, from, &closing),
             Message::Lease(lease) => {
                 // The lease answers our bid, even if we decline it.

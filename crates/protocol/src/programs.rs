@@ -26,9 +26,10 @@ const SLOWER_MAX: u64 = 8;
 /// The processor time after which a program is judged. By then, costs other than fuel no longer
 /// matter. Guess.
 const JUDGED_AFTER: Duration = Duration::from_millis(100);
-/// Picoseconds for each unit of fuel: half of what the fastest machine takes. A program below this
-/// counts fuel that it does not burn, such as that of its warm-up, and would make others look slow.
-const PICOS_MIN: u64 = 30;
+/// Picoseconds for each unit of fuel that ordinary code takes on the fastest machine measured.
+/// Vector kernels take less, and so does a program that counts the fuel of a warm-up. They would
+/// make others look slow.
+const PICOS_MIN: u64 = 60;
 /// Programs whose pace is remembered. Their median is the usual pace, so a program counts once,
 /// however many tasks it has.
 const PACES_MAX: usize = 32;

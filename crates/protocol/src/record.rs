@@ -33,6 +33,9 @@ pub enum Record {
         /// The number of its tasks that this device itself runs at once.
         #[serde(default, skip_serializing_if = "is_zero")]
         own_slots: u16,
+        /// Whether no stranger may work for it.
+        #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+        fleet_only: bool,
         /// When the job ends at the latest.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         deadline: Option<UnixTime>,

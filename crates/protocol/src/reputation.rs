@@ -1,6 +1,7 @@
 //! What this peer has observed of others. It decides in which order bids are ranked and whom this
 //! peer serves, but never whether a result is right.
 
+use crate::deliveries::Deliveries;
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 use pocketmesh_types::PeerId;
@@ -47,6 +48,7 @@ pub struct Reputation {
     clock: u64,
     windows: Windows,
     all: Totals,
+    deliveries: Deliveries,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -54,6 +56,8 @@ struct Known {
     seen: Seen,
     /// The value of `clock` when this peer was last seen.
     last: u64,
+    /// Sent bytes that do not lower its chance.
+    excused: u64,
 }
 
 impl Seen {
@@ -223,6 +227,19 @@ impl Reputation {
         }
     }
 
+    /// How fast workers have delivered jobs with files.
+    pub(crate) fn deliveries(&mut self) -> &mut Deliveries {
+        &mut self.deliveries
+    }
+
+    /// It had to fetch up to `bytes` for a few tasks. That is not held against it.
+    pub fn excuse(&mut self, peer: PeerId, bytes: u64) {
+        if let Some(known) = self.peers.get_mut(&peer) {
+            // A warm worker fetches nothing, and must not save up its excuses.
+            known.excused = known.excused.min(known.seen.sent).saturating_add(bytes);
+        }
+    }
+
     /// We accepted `count` of its executions.
     pub fn accepted(&mut self, peer: PeerId, count: u64, late: bool) {
         self.change(peer, |seen| {
@@ -298,7 +315,8 @@ impl Reputation {
         let all = u64::from(seen.served) + u64::from(seen.failed) + PRIOR.1;
         let tenths = u128::from(good * 10 / all);
         let usual = self.usual_bytes(seen.claimed);
-        let taken = u128::from(seen.sent);
+        let excused = self.peers.get(peer).map_or(0, |known| known.excused);
+        let taken = u128::from(seen.sent.saturating_sub(excused));
         // This peer takes more from us than others do, and fetches less from other peers.
         let tenths = if taken > usual {
             tenths * usual / taken
@@ -341,7 +359,7 @@ impl Reputation {
         let mut peers: Vec<(u64, Remembered)> = self
             .peers
             .iter()
-            .map(|(peer, Known { seen, last })| (*last, Remembered::of(*peer, seen)))
+            .map(|(peer, Known { seen, last, .. })| (*last, Remembered::of(*peer, seen)))
             .collect();
         peers.sort_unstable_by_key(|(last, _)| *last);
         peers.into_iter().map(|(_, peer)| peer).collect()

@@ -1,5 +1,5 @@
 //! Standing leases: the winners of an auction serve the requester's next small job with the same
-//! program, without another auction. specs/leases.md §5.
+//! program and files, without another auction. specs/leases.md §5.
 
 use crate::{
     context::Context,
@@ -11,12 +11,15 @@ use alloc::{
     vec::Vec,
 };
 use core::time::Duration;
-use pocketmesh_types::{BlobId, Instant, JobId, JobSpec, OfferId, PeerId, TaskIndex};
+use pocketmesh_types::{BlobId, Instant, JobId, JobSpec, OfferId, Output, PeerId, TaskIndex};
 use pocketmesh_wire::{envelope, message::Lease};
 
 /// How long a requester uses the result of an auction. Use does not extend this, so prices and
 /// workers keep changing. Guess.
 const STANDS_FOR: Duration = Duration::from_secs(30);
+/// The same for jobs with files, such as a model. Other workers would have to fetch these, and a
+/// person pauses between the turns of a chat. Guess.
+const STANDS_WITH_FILES_FOR: Duration = Duration::from_secs(3600);
 /// The tasks of a job that may go without an auction. A larger job has use for every peer that has
 /// come since, and hardly notices an auction. Guess.
 const TASKS_MAX: TaskIndex = 16;
@@ -36,6 +39,37 @@ pub fn suits(job: &JobSpec) -> bool {
     job.tasks <= TASKS_MAX && job.policy.target().is_some()
 }
 
+/// Whether a job [suits] standing leases, and has files. Fetching these may cost more than its few
+/// tasks do.
+pub fn has_files_for_few(job: &JobSpec) -> bool {
+    !job.files.is_empty() && suits(job)
+}
+
+/// What the jobs of one award have in common.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Workload {
+    program: BlobId,
+    files: Output,
+}
+
+impl Workload {
+    /// The program and the files of a job.
+    pub fn of(job: &JobSpec) -> Self {
+        Self {
+            program: job.program,
+            files: job.files,
+        }
+    }
+
+    fn stands_for(&self) -> Duration {
+        if self.files.is_empty() {
+            STANDS_FOR
+        } else {
+            STANDS_WITH_FILES_FOR
+        }
+    }
+}
+
 /// The result of one of our auctions.
 #[derive(Debug, Clone)]
 pub struct Award {
@@ -43,32 +77,32 @@ pub struct Award {
     pub closed: Instant,
     /// The number of seats that were offered.
     pub seats: usize,
-    /// In the order of the draw.
+    /// In the order of the draw, until deliveries were measured.
     pub winners: Vec<Winner>,
 }
 
-/// The requester's side: the awards that no job is using, with their programs.
+/// The requester's side: the awards that no job is using, with their workloads.
 ///
 /// A job takes an award, and puts it back if all went well. So jobs that run at the same time do
 /// not crowd at the same workers.
 #[derive(Debug, Default)]
-pub struct Awards(VecDeque<(BlobId, Award)>);
+pub struct Awards(VecDeque<(Workload, Award)>);
 
 impl Awards {
-    /// Keeps an award for the next job with this program.
-    pub fn put(&mut self, program: BlobId, award: Award) {
-        self.0.push_front((program, award));
+    /// Keeps an award for the next job with this workload.
+    pub fn put(&mut self, workload: Workload, award: Award) {
+        self.0.push_front((workload, award));
         self.0.truncate(AUCTIONS_MAX);
     }
 
     /// Takes an award that still stands, and has at least this many seats.
-    pub fn take(&mut self, now: Instant, program: BlobId, seats: usize) -> Option<Award> {
+    pub fn take(&mut self, now: Instant, workload: Workload, seats: usize) -> Option<Award> {
         self.0
-            .retain(|(_, award)| now.since(award.closed) <= STANDS_FOR);
+            .retain(|(of, award)| now.since(award.closed) <= of.stands_for());
         let place = self
             .0
             .iter()
-            .position(|(of, award)| *of == program && award.seats >= seats)?;
+            .position(|(of, award)| *of == workload && award.seats >= seats)?;
         self.0.remove(place).map(|(_, award)| award)
     }
 }
@@ -110,12 +144,12 @@ impl Wins {
         serves: impl Fn(&JobId) -> bool,
     ) -> Option<HeldOffer> {
         // Twice the requester's time, so that a lease is not declined for a delay on its way.
-        self.0
-            .retain(|win| context.now.since(win.at) <= 2 * STANDS_FOR && win.jobs.len() < JOBS_MAX);
+        let age_max = 2 * Workload::of(&lease.job).stands_for();
         let win = self
             .0
             .iter_mut()
-            .find(|win| win.key == (lease.offer, from))?;
+            .find(|win| win.key == (lease.offer, from))
+            .filter(|win| context.now.since(win.at) <= age_max && win.jobs.len() < JOBS_MAX)?;
         let job = JobId(envelope::id(&lease.job.clone().into()));
         if serves(&win.held.offer.job) || serves(&job) || !win.jobs.insert(job) {
             return None;

@@ -5,7 +5,7 @@
 
 use crate::{effect::LeaseEnded, record::End};
 use core::time::Duration;
-use pocketmesh_types::{Credits, NoBidReason, PeerId, Price, TaskIndex, UnixTime};
+use pocketmesh_types::{Credits, NoBidReason, PeerId, Price, TaskIndex, UnixTime, bytes};
 use serde::{Deserialize, Serialize};
 
 /// A job's progress, at one moment.
@@ -49,6 +49,9 @@ pub struct Counts {
     pub own_runs: u64,
     /// Results drawn for audits.
     pub audits: u64,
+    /// Those of them that the checking program has confirmed.
+    #[serde(skip_serializing_if = "bytes::is_zero")]
+    pub checks: u64,
     /// Audit windows that became final.
     pub windows: u32,
     /// Audit windows that were voided.
@@ -146,6 +149,8 @@ pub enum WaitReason {
     /// Another device has this peer's identity, and answers may reach that one.
     IdentityElsewhere,
     NoPeers,
+    /// The job may not leave the fleet, and no member works for it.
+    NoMember,
     /// Other jobs of this peer were offered first.
     Turn {
         /// The time until the turn of this job.

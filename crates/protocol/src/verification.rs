@@ -7,6 +7,7 @@
 //!
 //! Everything here is pure: it sends nothing, and knows neither time nor randomness.
 
+pub mod checks;
 pub mod sizing;
 pub mod windows;
 
@@ -15,6 +16,7 @@ use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
+use checks::Method;
 use pocketmesh_types::{
     BlobId, Bytes, ClaimId, Hash, Instant, JobId, LeaseId, Outcome, PeerId, Policy, Regime, limits,
 };
@@ -75,7 +77,10 @@ pub struct Audit {
     pub outcome: Outcome,
     /// Whether we run the audit ourselves.
     pub own: bool,
-    /// Whether the audit has confirmed the result.
+    pub method: Method,
+    /// Whether the result has failed its check. Then no worker can confirm it.
+    pub failed_check: bool,
+    /// Whether the audit has confirmed the result. For a check: whether it has ended.
     pub agreed: bool,
     /// When the result was drawn.
     pub since: Instant,
@@ -124,6 +129,8 @@ pub enum Step {
     Decide(Outcome),
     /// The audit confirms the result.
     Agree,
+    /// This is the outcome of the check.
+    Checked(Outcome),
 }
 
 /// How many claims make an outcome, and how they are made.
@@ -246,6 +253,7 @@ fn step_of_audit(ballot: &Ballot, audit: &Audit) -> Step {
     let is_said = claims.peek().is_some();
     match ballot.own {
         _ if !committed.is_empty() => Step::Reveal(committed),
+        _ if audit.method != Method::Rerun => checks::step(ballot, audit),
         // Our own run has the last word.
         Some(own) if !audit.agreed || own != audit.outcome => Step::Decide(own),
         Some(_) => Step::Wait,
@@ -308,6 +316,11 @@ impl Ballot {
     pub fn void_decision(&mut self) {
         self.decided = None;
         self.was_voided = true;
+    }
+
+    /// The audit that this ballot serves, if it is that of a check.
+    pub fn as_check(&self) -> Option<Audit> {
+        self.audit.filter(|audit| audit.method != Method::Rerun)
     }
 
     /// Whether this worker has a seat here.
@@ -451,7 +464,8 @@ impl Ballot {
 
     /// Whether two claims differ, or one differs from the decided or audited outcome.
     pub fn is_disputed(&self) -> bool {
-        let audited = self.audit.map(|audit| audit.outcome);
+        let rerun = self.audit.filter(|audit| audit.method == Method::Rerun);
+        let audited = rerun.map(|audit| audit.outcome);
         let claims = self.claims().map(|(_, _, outcome)| outcome);
         let mut said = self.decided.into_iter().chain(audited).chain(claims);
         let first = said.next();

@@ -75,6 +75,7 @@ fn task(args: Vec<String>, stdin: Vec<u8>) -> Task {
         stdin: stdin.into(),
         files: Arc::default(),
         input_name: String::new(),
+        tap: None,
         limits: TaskLimits::default(),
         epoch: UnixTime(0),
         seed: [0; 32],

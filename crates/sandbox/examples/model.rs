@@ -63,6 +63,7 @@ fn measure(wasm: Vec<u8>) -> Result<(), Box<dyn Error>> {
             stdin: Default::default(),
             files: Arc::clone(&files),
             input_name: String::new(),
+            tap: None,
             limits: Default::default(),
             epoch: Default::default(),
             seed: [0; 32],

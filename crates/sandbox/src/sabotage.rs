@@ -4,9 +4,10 @@
 use crate::{
     engine::LoadError,
     executor::{Executor, Loader, OnPrepared, Priority, QueueFull, Submission, Ticket},
+    tap::Tap,
     task::{Executed, Failure, OutputData},
 };
-use pocketmesh_types::{BlobId, Hash, Output, PeerId, ProfileId, job::TaskLimits};
+use pocketmesh_types::{BlobId, Hash, Output, PeerId, ProfileId, Tree, job::TaskLimits};
 use std::{
     io,
     num::NonZeroUsize,
@@ -28,6 +29,10 @@ pub enum Sabotage {
     Clique(String),
     /// This percentage of results is wrong, in this peer's own way.
     Sometimes(u8),
+    /// Tasks find this blob of the peer's store as `/in/model`, such as a cheaper model.
+    Model(BlobId),
+    /// The first `old` in standard output becomes `new`.
+    Edit { old: String, new: String },
 }
 
 impl FromStr for Sabotage {
@@ -45,9 +50,16 @@ impl FromStr for Sabotage {
             Some(("sleeper", honest)) => honest.parse().ok().map(Self::Sleeper),
             Some(("clique", name)) if !name.is_empty() => Some(Self::Clique(name.into())),
             Some(("sometimes", rate)) => percent(rate).map(Self::Sometimes),
+            Some(("model", blob)) => blob.parse().ok().map(Self::Model),
+            Some(("edit", texts)) => texts.split_once('=').map(|(old, new)| Self::Edit {
+                old: old.into(),
+                new: new.into(),
+            }),
             _ => None,
         };
-        kind.ok_or_else(|| "write wrong, sleeper:N, clique:NAME or sometimes:P%".into())
+        kind.ok_or_else(|| {
+            "write wrong, sleeper:N, clique:NAME, sometimes:P%, model:BLOB or edit:OLD=NEW".into()
+        })
     }
 }
 
@@ -58,6 +70,8 @@ impl std::fmt::Display for Sabotage {
             Self::Sleeper(honest) => write!(f, "sleeper:{honest}"),
             Self::Clique(name) => write!(f, "clique:{name}"),
             Self::Sometimes(rate) => write!(f, "sometimes:{rate}%"),
+            Self::Model(blob) => write!(f, "model:{blob}"),
+            Self::Edit { old, new } => write!(f, "edit:{old}={new}"),
         }
     }
 }
@@ -97,11 +111,13 @@ impl Saboteur {
         })
     }
 
-    /// Whether to cheat on the next execution. `seed` is the task's.
+    /// Whether to change the output of the next execution. `seed` is the task's.
     fn cheats(&self, seed: &[u8; 32]) -> bool {
         let before = self.executed.fetch_add(1, Ordering::Relaxed);
         match self.kind {
-            Sabotage::Wrong | Sabotage::Clique(_) => true,
+            Sabotage::Wrong | Sabotage::Clique(_) | Sabotage::Edit { .. } => true,
+            // The execution itself is wrong.
+            Sabotage::Model(_) => false,
             Sabotage::Sleeper(honest) => before >= honest,
             // The same task is always right, or always wrong.
             Sabotage::Sometimes(rate) => {
@@ -113,11 +129,30 @@ impl Saboteur {
 
     /// Turns a task's output into a wrong one.
     fn spoil(&self, mut stdout: Vec<u8>) -> Vec<u8> {
+        if let Sabotage::Edit { old, new } = &self.kind {
+            return String::from_utf8_lossy(&stdout)
+                .replacen(old, new, 1)
+                .into();
+        }
         let len = stdout.len().max(1);
         stdout.extend(self.mark);
         stdout.rotate_right(self.mark.len());
         stdout.truncate(len);
         stdout
+    }
+
+    /// The files of a task with this saboteur's model. `None` if it has none.
+    fn swap_model(&self, files: &Tree, loader: &Loader) -> Option<Tree> {
+        let Sabotage::Model(id) = self.kind else {
+            return None;
+        };
+        let mut files = files.files().to_vec();
+        let model = files.iter_mut().find(|file| file.path == "model")?;
+        model.content = Output {
+            id,
+            len: loader(id).ok()?.len(),
+        };
+        Tree::new(files).ok()
     }
 
     /// Replaces the result of a task by a wrong one, if the saboteur cheats on it.
@@ -175,10 +210,19 @@ impl Executor for Sabotaged {
 
     fn submit(&self, submission: Submission) -> Result<Ticket, Box<Submission>> {
         let Submission {
-            task,
+            mut task,
             priority,
             on_done,
         } = submission;
+        if let Some(files) = self.saboteur.swap_model(&task.files, &self.loader) {
+            task.files = Arc::new(files);
+        }
+        if let Some(tap) = task.tap.take_if(|_| self.saboteur.kind == Sabotage::Wrong) {
+            let saboteur = Arc::clone(&self.saboteur);
+            task.tap = Some(Tap::new(move |offset, bytes| {
+                tap.write(offset, &saboteur.spoil(bytes.to_vec()))
+            }));
+        }
         let seed = task.seed;
         let loader = Arc::clone(&self.loader);
         let saboteur = Arc::clone(&self.saboteur);

@@ -74,7 +74,8 @@ pub struct SealedConfig {
     /// How much memory compiling a program may take, in bytes.
     pub compile_memory: u64,
     /// How long a runner without a task is kept. It holds up to hundreds of megabytes of programs
-    /// and files, and starting another one takes milliseconds.
+    /// and files, and starting another one takes milliseconds. After a task with large files, it is
+    /// kept longer: specs/memory.md §3.
     pub idle_time: Duration,
 }
 

@@ -32,6 +32,7 @@ pub(crate) fn warm_up_task(task: &Task) -> Task {
         stdin: Stdin::default(),
         files: Arc::clone(&task.files),
         input_name: String::new(),
+        tap: None,
         limits: task.limits,
         epoch: UnixTime(0),
         seed: [0; 32],

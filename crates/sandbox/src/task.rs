@@ -1,6 +1,6 @@
 //! The input and the result of an execution.
 
-use crate::LoadError;
+use crate::{LoadError, Tap};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::tree::{File, Tree, TreeError};
 use pocketmesh_types::{BlobId, Exit, Fuel, Outcome, Output, UnixTime};
@@ -23,6 +23,8 @@ pub struct Task {
     /// If not empty, standard input is also available as a file of this name under `/in`. It hides
     /// a file of the tree with the same name.
     pub input_name: String,
+    /// Sees the standard output early. The outcome does not depend on it.
+    pub tap: Option<Tap>,
     pub limits: TaskLimits,
     /// The time that the program's clock shows at the start.
     pub epoch: UnixTime,

@@ -16,10 +16,14 @@ pub struct LogFile {
 impl LogFile {
     /// The log at `path`, each of whose two files holds `bytes_max` and at most one more write.
     pub fn new(path: &Path, bytes_max: u64) -> Self {
-        Self {
+        let mut log = Self {
             path: path.into(),
             bytes_max,
-        }
+        };
+        // Creates the file, so that people can follow it before its first line. If that fails,
+        // each write tries again.
+        let _ = log.write(&[]);
+        log
     }
 }
 

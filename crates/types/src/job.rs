@@ -22,6 +22,9 @@ pub struct JobSpec {
     pub program: BlobId,
     /// In bytes.
     pub program_len: u64,
+    /// The checking program, which auditors run instead of the program. specs/verification.md §11.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<Output>,
     /// For people; it has no other effect.
     pub name: String,
     /// The arguments after the program's name, with [placeholders](crate::placeholder). `{index}`
@@ -41,6 +44,9 @@ pub struct JobSpec {
     pub tasks: TaskIndex,
     /// The value of `{index}` in task 0.
     pub first_index: u64,
+    /// Whether the job's only task passes its standard output on while it runs.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub stream: bool,
     /// The exit codes that count as success. Empty for 0 alone.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ok_codes: Vec<i32>,
@@ -230,6 +236,8 @@ pub enum Invalid {
     NoTasks,
     #[error("the job has {0} tasks; a job has at most {max}", max = limits::TASKS_PER_JOB_MAX)]
     TooManyTasks(TaskIndex),
+    #[error("the job has {0} tasks; only a job with one task can stream its output")]
+    Stream(TaskIndex),
     #[error("replicas must be between 1 and {max}", max = limits::REPLICAS_MAX)]
     Replicas,
     /// The target error is zero or too large, or there are too many saboteurs.
@@ -241,6 +249,11 @@ pub enum Invalid {
     Target,
     #[error("the program has {0} bytes; it needs 1 to {max}", max = limits::PROGRAM_BYTES_MAX)]
     Program(u64),
+    #[error(
+"a checking program needs a job with audits, not replicas, and with at most {max} tasks",
+max = limits::TASKS_PER_JOB_MAX / 2
+)]
+    Check,
     #[error(
         "the list of input files has {0} bytes; at most {max} are allowed",
         max = limits::TREE_BYTES_MAX
@@ -285,6 +298,7 @@ impl JobSpec {
         match self.tasks {
             0 => return Err(Invalid::NoTasks),
             n if n > limits::TASKS_PER_JOB_MAX => return Err(Invalid::TooManyTasks(n)),
+            n @ 2.. if self.stream => return Err(Invalid::Stream(n)),
             _ => {}
         }
         if !(1..=limits::REPLICAS_MAX).contains(&self.policy.seats()) {
@@ -297,8 +311,15 @@ impl JobSpec {
         {
             return Err(Invalid::Target);
         }
-        if !(1..=limits::PROGRAM_BYTES_MAX).contains(&self.program_len) {
-            return Err(Invalid::Program(self.program_len));
+        for program in self.programs() {
+            if !(1..=limits::PROGRAM_BYTES_MAX).contains(&program.len) {
+                return Err(Invalid::Program(program.len));
+            }
+        }
+        // Checks have task numbers too, and receipts must be able to name them.
+        let has_room = self.tasks <= limits::TASKS_PER_JOB_MAX / 2;
+        if self.check.is_some() && !(has_room && self.policy.target().is_some()) {
+            return Err(Invalid::Check);
         }
         if self.files.len > limits::TREE_BYTES_MAX {
             return Err(Invalid::Files(self.files.len));
@@ -352,13 +373,55 @@ impl JobSpec {
         Ok(())
     }
 
+    /// The program, and the checking program if there is one.
+    pub fn programs(&self) -> impl Iterator<Item = Output> + use<> {
+        let program = Output {
+            id: self.program,
+            len: self.program_len,
+        };
+        [program].into_iter().chain(self.check)
+    }
+
+    /// The length of these programs together, in bytes.
+    pub fn programs_len(&self) -> u64 {
+        self.programs()
+            .map(|program| program.len)
+            .fold(0, u64::saturating_add)
+    }
+
+    /// The number of the check of a task. `None` without a checking program.
+    ///
+    /// A check is a task of its own, numbered behind those of the job. So it is assigned, claimed,
+    /// paid and refuted like any other, and no claim about it can pass for one about the program.
+    pub fn check_of(&self, task: TaskIndex) -> Option<TaskIndex> {
+        self.check.and(self.tasks.checked_add(task))
+    }
+
+    /// The task that the check with this number is about. `None` if it is not that of a check.
+    pub fn checked_by(&self, number: TaskIndex) -> Option<TaskIndex> {
+        let task = self.check.and(number.checked_sub(self.tasks))?;
+        (task < self.tasks).then_some(task)
+    }
+
+    /// Whether a task or a check has this number.
+    pub fn has_task(&self, number: TaskIndex) -> bool {
+        number < self.tasks || self.checked_by(number).is_some()
+    }
+
+    /// The program that runs for a task or a check.
+    pub fn program_of(&self, number: TaskIndex) -> BlobId {
+        let check = self.checked_by(number).and(self.check);
+        check.map_or(self.program, |check| check.id)
+    }
+
     /// Whether the tasks have inputs.
     pub fn has_inputs(&self) -> bool {
         !self.inputs.is_empty()
     }
 
-    /// The value of `{index}` in a task: the number by which its owner knows it.
+    /// The value of `{index}` in a task and in its check: the number by which its owner knows it.
     pub fn index_of(&self, task: TaskIndex) -> u64 {
+        let task = self.checked_by(task).unwrap_or(task);
         self.first_index.saturating_add(u64::from(task))
     }
 

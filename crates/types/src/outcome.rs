@@ -145,6 +145,12 @@ impl Outcome {
             && self.files.len <= limits::TREE_BYTES_MAX
     }
 
+    /// Whether the program ended with exit code 0, and wrote nothing but standard output.
+    pub fn is_plain_success(&self) -> bool {
+        let empty = Output::of(&[]);
+        self.is_success() && self.stderr == empty && self.files == empty
+    }
+
     /// Whether the program ended with exit code 0.
     pub fn is_success(&self) -> bool {
         self.exit == Exit::Code(0)

@@ -11,7 +11,7 @@ pub use auction::{Bid, BidEntry, Closing, NoBid, Offer, OfferClosed, Standing};
 pub use fleet::{FleetJoin, FleetList};
 pub use lease::{
     Assign, Assigned, Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport,
-    ReturnReason, ReturnTasks,
+    Piece, ReturnReason, ReturnTasks,
 };
 pub use probe::{Needs, Probe, ProbeReply, Refusal};
 pub use relay::RelayBill;
@@ -156,6 +156,8 @@ messages! {
     Probe, "probe", sealed: false, max: limits::BID_BYTES_MAX;
     /// The answer to a probe.
     ProbeReply, "probe-reply", sealed: false, max: limits::BID_BYTES_MAX;
+    /// Standard output of a task that still runs.
+    Piece, "piece", sealed: false, max: 2 * limits::INLINE_BYTES_MAX;
 }
 
 /// Checks the bounds of one kind of message. Every opened envelope has passed this check.

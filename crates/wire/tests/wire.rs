@@ -11,7 +11,7 @@ use pocketmesh_wire::{
     message::{
         Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
         Decline, DeclineReason, EndReason, Ext, FleetJoin, FleetList, Heartbeat, Lease, LeaseEnd,
-        LeaseReport, NoBid, Offer, OfferClosed, Probe, ProbeReply, RelayBill, ReturnReason,
+        LeaseReport, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply, RelayBill, ReturnReason,
         ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
     },
 };
@@ -44,6 +44,8 @@ fn job() -> JobSpec {
         input_name: String::new(),
         tasks: 300,
         first_index: 0,
+        check: None,
+        stream: false,
         ok_codes: Vec::new(),
         limits: TaskLimits::default(),
         policy: Policy::Replicas(2),
@@ -258,6 +260,12 @@ fn samples(worker: PeerId) -> Vec<Message> {
         ProbeReply {
             id: 7,
             refusal: Some(NoBidReason::OnBattery.into()),
+        }
+        .into(),
+        Piece {
+            lease: LeaseId(Hash([4; 32])),
+            offset: 5,
+            bytes: b"token".to_vec().into(),
         }
         .into(),
     ]

@@ -81,7 +81,7 @@ pub struct Load {
         value_parser = value_parser!(u32).range(1..=256))]
     data_tasks: u32,
     /// How long idle watches, after a quarter of that time for joining
-    #[arg(long, value_name = "SECONDS", default_value_t = 600,
+    #[arg(long, value_name = "SECONDS", default_value_t = 1200,
         value_parser = value_parser!(u64).range(1..=86_400))]
     idle_seconds: u64,
 }

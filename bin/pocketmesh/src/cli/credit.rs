@@ -1,6 +1,6 @@
 //! The arguments of `wallet`, `receipts` and `ledger`: who owes whom, and what was paid.
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
 /// `wallet`
@@ -36,21 +36,38 @@ pub enum Receipts {
     Export {
         /// The job's id, or its first digits
         job: String,
+        /// Write the receipt of this task's result instead, which anybody can replay
+        ///
+        /// It contains the program and the task's input. The daemon must be running.
+        #[arg(long, value_name = "N")]
+        task: Option<u64>,
         /// The file to write; it must not exist
         #[arg(short, long, value_name = "FILE", default_value = "receipts.cbor")]
         output: PathBuf,
     },
+    /// Run the task of a receipt from `export --task` again, and print its output
+    ///
+    /// Needs no daemon. The exit code is 0 if the result is the same to the bit, 1 if it differs, 3
+    /// if this machine cannot run the task, and 2 if the file is not such a receipt.
+    Replay(Replay),
     /// Replay a proof of fraud on this machine
     ///
     /// Needs no daemon. The exit code is 0 if the claim is wrong, 1 if the claim is right and the
     /// accuser wrong, 3 if this machine cannot decide it, and 2 if the file is not an intact proof.
-    VerifyFraud {
-        /// The proof to replay
-        #[arg(value_name = "FILE")]
-        file: PathBuf,
-    },
+    VerifyFraud(Replay),
     /// List the proofs of fraud in the data folder
     ListFraud,
+}
+
+/// `receipts replay` and `receipts verify-fraud`
+#[derive(Debug, Args)]
+pub struct Replay {
+    /// The file to replay
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// A large input that the file names only by its hash, such as a model; can be repeated
+    #[arg(long, value_name = "FILE")]
+    pub with: Vec<PathBuf>,
 }
 
 /// `ledger`

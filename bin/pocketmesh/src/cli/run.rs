@@ -14,7 +14,7 @@ use std::time::Duration;
 /// `run`
 #[derive(Debug, Args)]
 pub struct Run {
-    /// The program: a WebAssembly command built for wasm32-wasip1
+    /// The program: a WebAssembly command built for wasm32-wasip1, or one such as builtin:embed
     #[arg(value_name = "PROG.wasm")]
     pub program: PathBuf,
     /// Input for the tasks; can be repeated
@@ -23,9 +23,9 @@ pub struct Run {
     /// such as 'logs/**/*.txt', `-` for this command's standard input, or the id of a blob that the
     /// daemon or one of its peers has.
     ///
-    /// SRC:DST is a file or folder that every task finds as /in/DST. If DST is empty, the file (or
-    /// the folder's contents) goes directly into /in. Write `\:` for a colon that belongs to a
-    /// name.
+    /// SRC:DST is a file, a folder or a blob of the daemon that every task finds as /in/DST. If DST
+    /// is empty, the file (or the folder's contents) goes directly into /in. Write `\:` for a colon
+    /// that belongs to a name.
     #[arg(short, long, value_name = "SRC[:DST]")]
     pub input: Vec<PathBuf>,
     /// How to split the input into tasks: lines=N, bytes=SIZE, or file for one task per file
@@ -87,6 +87,9 @@ pub struct Run {
     /// a minute, and asks others for help with everything larger.
     #[arg(long)]
     pub mesh: bool,
+    /// Use only this device and its fleet; otherwise strangers may read the input and the results
+    #[arg(long)]
+    pub fleet_only: bool,
     #[command(flatten)]
     pub trust: Trust,
     /// Return as soon as every task has a result, even if some are not final yet
@@ -160,6 +163,13 @@ pub struct Trust {
     /// for other workers if there are enough [default: auto]
     #[arg(long, value_name = "own|mesh|auto", value_parser = auditors)]
     pub audit: Option<Auditors>,
+    /// Audit results with this checking program instead of running their tasks again
+    ///
+    /// It gets a task's arguments and files. On standard input it reads a line with the length of
+    /// the task's input, that input, and the claimed output. It exits with 0 if the output is
+    /// right. Otherwise this device runs the task, and that decides.
+    #[arg(long, value_name = "PROG.wasm", conflicts_with = "replicas")]
+    pub check: Option<PathBuf>,
     /// Use replicas instead of audits: K unrelated peers run each task and must agree
     #[arg(long, value_name = "K", conflicts_with_all = ["confidence", "assume_saboteurs", "audit"],
         value_parser = replicas)]
@@ -266,6 +276,7 @@ mod tests {
     #[test]
     fn the_flags_for_trust_select_a_policy() {
         let trust = Trust {
+            check: None,
             confidence: Some(100),
             assume_saboteurs: Some(3),
             audit: None,

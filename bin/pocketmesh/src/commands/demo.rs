@@ -172,13 +172,16 @@ async fn submit(client: &Client) -> Result<Submitted, Error> {
             end: TILES as u64,
         },
         reduce: None,
+        check: None,
         ok_codes: Vec::new(),
+        stream: false,
         verification: Policy::default(),
         max_price: None,
         per_gib: None,
         budget: None,
         limits: Limits::default(),
         mesh: true,
+        fleet_only: false,
         deadline_ms: None,
     };
     Ok(client.submit(&job).await?)
@@ -209,7 +212,7 @@ async fn proofs(requester: &Child, rounds: &[Round]) -> Result<Vec<Replay>, Erro
     let replay = move || {
         let replayed = paths.iter().map(|path| {
             let account = receipts::read(path)?;
-            let verdict = proofs::verify(&account, Sandbox::default());
+            let verdict = proofs::verify(&account, Vec::new(), Sandbox::default());
             let holds = matches!(
                 verdict,
                 Verdict::Fraud {

@@ -2,7 +2,7 @@
 //! program before they submit a job, and find out why a task of a job failed.
 
 mod account;
-mod repeat;
+pub mod repeat;
 
 use crate::activity::Activity;
 use crate::cli::Exec;

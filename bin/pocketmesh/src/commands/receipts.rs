@@ -1,8 +1,9 @@
-//! `receipts`: what was paid for jobs, and proofs of fraud. None of it needs a daemon.
+//! `receipts`: what was paid for jobs, the receipts of single results, and proofs of fraud.
 
 mod paid;
+mod task;
 
-use crate::cli::Receipts;
+use crate::cli::{Receipts, Replay};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
@@ -10,19 +11,29 @@ use crate::table::{self, Table};
 use pocketmesh_node::Home;
 use pocketmesh_node::home::Sandbox;
 use pocketmesh_node::proofs::{self, Evidence, PROOF_BYTES_MAX, ProofStore, Verdict};
+use pocketmesh_types::{JobId, limits::TASK_MEMORY_BYTES_MAX};
 use serde_json::{Value, json};
 use std::fs::File;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::path::Path;
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Receipts) -> Outcome {
+    if let Receipts::Export {
+        job,
+        task: Some(number),
+        output,
+    } = &command
+    {
+        return task::export(context, job, *number, output).await;
+    }
     let context = context.clone();
     let run = move || match command {
         Receipts::List => paid::list(&context),
         Receipts::Verify { file } => paid::verify(&context, &file),
-        Receipts::Export { job, output } => paid::export(&context, &job, &output),
-        Receipts::VerifyFraud { file } => verify_fraud(&context, &file),
+        Receipts::Export { job, output, .. } => paid::export(&context, &job, &output),
+        Receipts::Replay(args) => task::replay(&context, &args),
+        Receipts::VerifyFraud(args) => verify_fraud(&context, &args),
         Receipts::ListFraud => list_fraud(&context),
     };
     tokio::task::spawn_blocking(run)
@@ -32,21 +43,46 @@ pub async fn dispatch(context: &Context, command: Receipts) -> Outcome {
 
 /// Reads a proof and checks that it is intact.
 pub fn read(path: &Path) -> Result<Evidence, Error> {
-    let shown = path.display();
-    let cannot = |error| Error::usage(format!("cannot read {shown}: {error}"));
-    let mut bytes = Vec::new();
-    let limit = PROOF_BYTES_MAX as u64 + 1;
-    File::open(path)
-        .map_err(cannot)?
-        .take(limit)
-        .read_to_end(&mut bytes)
-        .map_err(cannot)?;
-    proofs::read(&bytes).map_err(|error| Error::usage(format!("{shown}: {error}")))
+    let bytes = read_up_to(path, PROOF_BYTES_MAX as u64)?;
+    proofs::read(&bytes).map_err(|error| Error::usage(format!("{}: {error}", path.display())))
 }
 
-fn verify_fraud(context: &Context, path: &Path) -> Outcome {
-    let account = read(path)?;
-    let verdict = proofs::verify(&account, Sandbox::default());
+/// Reads a file, but no further than shows that it has more than `max` bytes.
+fn read_up_to(path: &Path, max: u64) -> Result<Vec<u8>, Error> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(max + 1).read_to_end(&mut bytes))
+        .map_err(|error| Error::usage(format!("cannot read {}: {error}", path.display())))?;
+    Ok(bytes)
+}
+
+/// Reads the files of `--with`.
+fn supplied(args: &Replay) -> Result<Vec<Vec<u8>>, Error> {
+    args.with
+        .iter()
+        .map(|path| read_up_to(path, TASK_MEMORY_BYTES_MAX))
+        .collect()
+}
+
+/// Writes a new file about a job, and names the command that checks it.
+fn export(context: &Context, job: JobId, bytes: &[u8], path: &Path, command: &str) -> Outcome {
+    File::create_new(path)
+        .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()))
+        .map_err(|error| Error::failed(format!("cannot write {}: {error}", path.display())))?;
+    if context.json {
+        output::json(&json!({ "file": path, "job": job, "bytes": bytes.len() }))?;
+    } else {
+        context.note(format!(
+            "wrote {}: check it with `pocketmesh receipts {command}`, on any machine",
+            path.display()
+        ));
+    }
+    Ok(Exit::Complete)
+}
+
+fn verify_fraud(context: &Context, args: &Replay) -> Outcome {
+    let account = read(&args.file)?;
+    let verdict = proofs::verify(&account, supplied(args)?, Sandbox::default());
     let (name, exit, text) = match &verdict {
         Verdict::Fraud {
             requester_agrees, ..

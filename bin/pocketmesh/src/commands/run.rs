@@ -17,7 +17,7 @@ use crate::exit::{Error, Exit, Outcome};
 use crate::result_folder::ResultFolder;
 use crate::terminal::one_line;
 use crate::{failed, job_files, output, quantity, wait};
-use clap::CommandFactory;
+use clap::{ArgMatches, CommandFactory};
 use forecast::Forecast;
 use futures::future::OptionFuture;
 pub use plan::Plan;
@@ -47,7 +47,12 @@ pub async fn run(context: &Context, args: Run) -> Outcome {
         .transpose()?;
     if args.submitting.dry_run {
         drop(activity);
-        return print_job_file(&plan);
+        // The arguments are parsed again, so that each value appears as the person wrote it.
+        let matches = Cli::command().get_matches();
+        let run = matches
+            .subcommand_matches("run")
+            .expect("other commands end a dry run by themselves");
+        return print_job_file(run, &plan);
     }
     let which = if args.provisional {
         ResultScope::Provisional
@@ -120,13 +125,8 @@ pub async fn launch(
     }
 }
 
-/// Prints the arguments of this process as a job file. They are parsed again, so that each value
-/// appears as the person wrote it.
-fn print_job_file(plan: &Plan) -> Outcome {
-    let matches = Cli::command().get_matches();
-    let run = matches
-        .subcommand_matches("run")
-        .expect("`job submit` ends a dry run by itself");
+/// Prints the arguments of `run` as a job file.
+pub fn print_job_file(run: &ArgMatches, plan: &Plan) -> Outcome {
     output::text(job_files::to_toml(run)? + &plan.found_files())?;
     Ok(Exit::Complete)
 }

@@ -1,6 +1,6 @@
 //! Uploads the files for `/in` to the daemon, each distinct content once.
 
-use super::{InputFiles, cannot_read, changed};
+use super::{InputFiles, blob_of, cannot_read, changed};
 use crate::activity::Activity;
 use crate::exit::Error;
 use crate::sources::Source;
@@ -48,6 +48,10 @@ impl InputFiles {
 }
 
 async fn send(client: &Client, activity: &Activity, path: &Path) -> Result<Output, Error> {
+    if let Some(id) = blob_of(path) {
+        let len = client.blob(id).await?.len;
+        return Ok(Output { id, len });
+    }
     let source = Source::File(path.into());
     let api::Blob { id, len } = source.put(client, activity.bytes()).await?;
     Ok(Output { id, len })

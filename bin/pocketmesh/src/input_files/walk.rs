@@ -1,6 +1,6 @@
 //! Finds all files in a folder, each with its place under `/in`.
 
-use super::{InputFile, Placement, cannot_read, too_large};
+use super::{InputFile, Placement, blob_of, cannot_read, too_large};
 use crate::exit::Error;
 use crate::sources::{known_len, pattern};
 use pocketmesh_types::limits::{BLOB_BYTES_MAX, TREE_FILES_MAX};
@@ -27,17 +27,15 @@ pub(super) fn walk(placement: &Placement, files: &mut Vec<InputFile>) -> Result<
     {
         return walk_matches(text, &placement.place, files);
     }
+    if blob_of(source).is_some() {
+        return add_unread(placement, files);
+    }
     let metadata = fs::metadata(source).map_err(|error| {
         cannot_read(source, &error).advise("write `\\:` for a colon that belongs to a name")
     })?;
     if metadata.file_type().is_fifo() {
         // Opening it here would take its content from the upload.
-        files.push(InputFile {
-            place: place_of_file(placement)?,
-            path: source.clone(),
-            len: None,
-        });
-        return Ok(());
+        return add_unread(placement, files);
     }
     if !metadata.is_dir() {
         return add(source, place_of_file(placement)?, &metadata, files);
@@ -56,6 +54,16 @@ pub(super) fn walk(placement: &Placement, files: &mut Vec<InputFile>) -> Result<
             source.display()
         )));
     }
+    Ok(())
+}
+
+/// Adds a source whose length only the upload will tell.
+fn add_unread(placement: &Placement, files: &mut Vec<InputFile>) -> Result<(), Error> {
+    files.push(InputFile {
+        place: place_of_file(placement)?,
+        path: placement.source.clone(),
+        len: None,
+    });
     Ok(())
 }
 

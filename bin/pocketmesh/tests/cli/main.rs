@@ -9,6 +9,7 @@ mod doctor;
 mod exec;
 mod files;
 mod identity;
+mod inference;
 mod input;
 mod interrupted;
 mod jobs;

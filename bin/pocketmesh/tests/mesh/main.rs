@@ -3,6 +3,7 @@
 
 mod audits;
 mod blobs;
+mod checks;
 mod credit;
 mod disk;
 mod executors;

@@ -323,8 +323,7 @@ pub fn log_of_a_lone_daemon() -> String {
         let status: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         status["uptime_ms"].as_u64() >= Some(2_000)
     });
-    // The file appears with its first line.
-    fs::read_to_string(&log).unwrap_or_default()
+    fs::read_to_string(&log).expect("a log")
 }
 
 impl Drop for Testnet {

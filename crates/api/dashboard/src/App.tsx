@@ -3,6 +3,7 @@
 import { answer, api, LoggedOut } from "./api";
 import { count, shortPeer, span } from "./format";
 import { Daemon, OFTEN_MS, SELDOM_MS, usePoll, useRoute } from "./hooks";
+import { Chat } from "./pages/Chat";
 import { Credit } from "./pages/Credit";
 import { Device } from "./pages/Device";
 import { Job } from "./pages/Job";
@@ -23,6 +24,7 @@ const PAGES = [
   { path: "credit", title: "Credit", View: Credit },
   { path: "trust", title: "Trust", View: Trust },
   { path: "submit", title: "Submit", View: Submit },
+{ path: "chat", title: "Chat", View: Chat },
 ] as const;
 
 export function App() {

@@ -72,12 +72,14 @@ export const printable = (text: string) =>
 export function promised(promise: components["schemas"]["Promise"]) {
   if (promise.regime === "replicas" && promise.executions < 2)
     return { value: "Not known", note: "nobody checks the results" };
-  if (promise.regime === "small") return { value: "None", note: "this device checks every task" };
+  const how = promise.by_check ? "; relies on the checking program" : "";
+  if (promise.regime === "small")
+    return { value: "None", note: `this device checks every task${how}` };
   if (promise.error === 0) return { value: "None", note: "only your own devices run tasks" };
   const bound = promise.error ?? promise.clique_error;
   if (bound == null) return { value: "Not known", note: "until workers have started" };
   return {
     value: `≤\u00a0${percent(bound)}`,
-    note: `on average, if ${percent(promise.saboteurs)} of workers cheat`,
+    note: `on average, if ${percent(promise.saboteurs)} of workers cheat${how}`,
   };
 }

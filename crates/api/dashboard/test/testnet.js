@@ -4,7 +4,7 @@ import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 
@@ -44,6 +44,12 @@ function asPeer({ peer, data_dir }) {
     name: peer.slice(-8),
     cli,
     status: async () => JSON.parse(await cli("status", "--json")),
+/** Adds a model with random weights. `cargo test` builds the example that makes it. */
+async addModel(name) {
+const dir = dirname(data_dir);
+await promisify(execFile)(join(dirname(BINARY), "examples/made"), [dir]);
+await cli("model", "add", join(dir, "llama.gguf"), "--name", name);
+},
     /** Offers the mesh a job whose tasks count the primes among `span` numbers. Returns its id. */
     offer(tasks, span) {
       const args = `--mesh --yes --detach --id-only --range 0..${tasks} -- {index} 0 ${span}`;

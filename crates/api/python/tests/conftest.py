@@ -43,6 +43,18 @@ def running_testnet(folder: Path) -> Iterator[Path]:
         yield Path(json.loads(line)["peers"][0]["data_dir"])
 
 
+def cli(folder: Path, *args: str | Path) -> str:
+    return subprocess.check_output([BINARY, "--data-dir", folder, *args], text=True)
+
+
+def add_models(folder: Path) -> None:
+    """Adds the models `chat` and `vectors`. `cargo test` builds the example that makes them."""
+    made = folder.parent
+    subprocess.run([Path(BINARY).parent / "examples/made", made], check=True)
+    cli(folder, "model", "add", os.getenv("CHAT_MODEL", made / "llama.gguf"), "--name", "chat")
+    cli(folder, "model", "add", os.getenv("EMBED_MODEL", made / "bert.gguf"), "--name", "vectors")
+
+
 def read(folder: Path, name: str) -> str:
     return (folder / name).read_text().strip()
 

@@ -33,6 +33,15 @@ def test_a_job_runs_on_the_mesh(address: dict[str, Any]) -> None:
         assert job.id not in [summary["id"] for summary in client.jobs()]
 
 
+def test_a_checking_program_audits_the_results(data_dir: Path) -> None:
+    with Client(data_dir=data_dir) as client:
+        check = GUESTS / "factor-check.wasm"
+        job = client.submit(GUESTS / "factor.wasm", inputs=[b"91"], check=check, mesh=True)
+        result = job.result()
+        assert result.stdout == b"7 13\n"
+        assert result.report["promise"]["by_check"]
+
+
 def test_one_waiting_job_does_not_block_the_event_loop(address: dict[str, Any]) -> None:
     async def main() -> None:
         async with AsyncClient(**address) as client:

@@ -22,6 +22,12 @@ impl Client {
         self.download(&job_path(id, "/stdout/live")?).await
     }
 
+    /// Streams the output of a job with [`stream`](crate::SubmitJob::stream) as its task writes it.
+    /// The bytes are the final output only if the stream ends without an error.
+    pub async fn job_provisional(&self, id: &str) -> Reply<Chunks> {
+        self.download(&job_path(id, "/stdout/provisional")?).await
+    }
+
     /// Submits a new job with the input of an old one. Its program may have to be compiled.
     pub async fn job_rerun(&self, id: &str, request: &RerunJob) -> Reply<Submitted> {
         self.post_json(&job_path(id, "/rerun")?, request, COMPILE)

@@ -149,7 +149,7 @@ pub(super) async fn json<T: DeserializeOwned>(response: Response<Body>) -> Reply
     decode(&bytes)
 }
 
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Reply<T> {
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Reply<T> {
     serde_json::from_slice(bytes).map_err(|error| ClientError::Foreign(error.to_string()))
 }
 
@@ -172,7 +172,7 @@ async fn collect(response: Response<Body>) -> Reply<Vec<u8>> {
 async fn refusal(response: Response<Body>) -> ClientError {
     let status = response.status();
     match json::<Problem>(response).await {
-        Ok(problem) => ClientError::Failed(problem.error),
+        Ok(problem) => ClientError::Failed(problem.into()),
         Err(ClientError::Foreign(_)) => ClientError::Foreign(format!("HTTP status {status}")),
         Err(error) => error,
     }
@@ -183,7 +183,7 @@ fn broke_off(error: impl std::fmt::Display) -> ClientError {
 }
 
 /// Cuts a response's body into lines.
-struct Lines {
+pub(super) struct Lines {
     max: usize,
     body: BodyDataStream,
     ready: VecDeque<Vec<u8>>,
@@ -196,13 +196,7 @@ pub(super) fn lines<T: DeserializeOwned + 'static>(
     response: Response<Body>,
     max: usize,
 ) -> BoxStream<'static, Reply<T>> {
-    let lines = Lines {
-        max,
-        body: response.into_body().into_data_stream(),
-        ready: VecDeque::new(),
-        rest: Vec::new(),
-    };
-    stream::try_unfold(lines, |mut lines| async move {
+    stream::try_unfold(Lines::new(response, max), |mut lines| async move {
         let Some(line) = lines.next().await? else {
             return Ok(None);
         };
@@ -213,7 +207,16 @@ pub(super) fn lines<T: DeserializeOwned + 'static>(
 }
 
 impl Lines {
-    async fn next(&mut self) -> Reply<Option<Vec<u8>>> {
+    pub(super) fn new(response: Response<Body>, max: usize) -> Self {
+        Self {
+            max,
+            body: response.into_body().into_data_stream(),
+            ready: VecDeque::new(),
+            rest: Vec::new(),
+        }
+    }
+
+    pub(super) async fn next(&mut self) -> Reply<Option<Vec<u8>>> {
         loop {
             if let Some(line) = self.ready.pop_front() {
                 return Ok(Some(line));

@@ -16,7 +16,7 @@ use serde::Serialize;
 use std::io;
 
 const LINES: &str = "application/x-ndjson";
-const EVENTS: &str = "text/event-stream";
+pub(super) const EVENTS: &str = "text/event-stream";
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
@@ -24,7 +24,9 @@ impl IntoResponse for Failure {
             .unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let challenge =
             (self.code == Code::Unauthorized).then_some([(header::WWW_AUTHENTICATE, "Bearer")]);
-        (status, challenge, Json(Problem { error: self })).into_response()
+        // OpenAI's clients would repeat some requests, and pay for the same failure again.
+        let retry = (self.code != Code::Busy).then_some([("x-should-retry", "false")]);
+        (status, challenge, retry, Json(Problem::from(self))).into_response()
     }
 }
 

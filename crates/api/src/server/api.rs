@@ -52,6 +52,17 @@ impl<C: Control> Api<C> {
         self.route(MethodFilter::POST, path, handler);
     }
 
+    /// Declares a request that removes what its path names.
+    pub(super) fn delete<I: Input, O: Output, F: Future<Output = Answer<O>> + Send + 'static>(
+        &mut self,
+        path: &'static str,
+        summary: &'static str,
+        handler: impl Fn(Arc<C>, I) -> F + Clone + Send + Sync + 'static,
+    ) {
+        self.describe::<I, O>("delete", path, summary);
+        self.route(MethodFilter::DELETE, path, handler);
+    }
+
     fn describe<I: Input, O: Output>(
         &mut self,
         method: &'static str,

@@ -11,8 +11,8 @@ use tokio::time::timeout;
 
 /// The largest JSON request: a job with thousands of named sources.
 pub(crate) const JSON_BYTES_MAX: usize = 4 << 20;
-/// The time within which a JSON request must have arrived as a whole.
-const JSON_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time within which JSON or a form must have arrived as a whole.
+const WHOLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest pause within an upload. It is long because a person may be typing the upload.
 const UPLOAD_SILENCE_MAX: Duration = Duration::from_secs(600);
 /// How long the rest of a refused upload is read and discarded.
@@ -22,26 +22,30 @@ const UPLOAD_CHUNKS: usize = 8;
 
 /// Reads and decodes a JSON body.
 pub(super) async fn json<T: DeserializeOwned>(body: Body) -> Answer<T> {
+    let bytes = whole(body, JSON_BYTES_MAX, "send large data as blobs").await?;
+    serde_json::from_slice(&bytes).map_err(|error| Failure::malformed("request", error))
+}
+
+/// Reads a body of at most `max` bytes into memory. `advice` is for the sender of a larger one.
+pub(super) async fn whole(body: Body, max: usize, advice: &str) -> Answer<Vec<u8>> {
     let mut body = body.into_data_stream();
-    let collected = timeout(JSON_TIMEOUT, collect(&mut body)).await;
+    let collected = timeout(WHOLE_TIMEOUT, collect(&mut body, max, advice)).await;
     let bytes =
         collected.map_err(|_| Failure::new(Code::Timeout, "the request did not arrive in time"))?;
     if bytes.is_err() {
         drain(body).await;
     }
-    serde_json::from_slice(&bytes?).map_err(|error| Failure::malformed("request", error))
+    bytes
 }
 
-async fn collect(body: &mut BodyDataStream) -> Answer<Vec<u8>> {
+async fn collect(body: &mut BodyDataStream, max: usize, advice: &str) -> Answer<Vec<u8>> {
     let mut bytes = Vec::new();
     while let Some(chunk) = body.next().await {
         let chunk = chunk.map_err(|error| {
             Failure::new(Code::Invalid, format!("the request ended early: {error}"))
         })?;
-        if bytes.len() + chunk.len() > JSON_BYTES_MAX {
-            let message = format!(
-                "the request is larger than {JSON_BYTES_MAX} bytes: send large data as blobs"
-            );
+        if bytes.len() + chunk.len() > max {
+            let message = format!("the request is larger than {max} bytes: {advice}");
             return Err(Failure::new(Code::TooLarge, message));
         }
         bytes.extend_from_slice(&chunk);

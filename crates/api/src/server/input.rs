@@ -78,8 +78,8 @@ impl Input for Upload {
 }
 
 /// Takes the body, which must be of this media type if it comes over TCP. A foreign page cannot
-/// send such a type without a CORS preflight, and the daemon refuses all of those.
-fn take_body(request: &mut Request, media_type: &str) -> Answer<Body> {
+/// send JSON or raw bytes without a CORS preflight, and the daemon refuses all of those.
+pub(super) fn take_body(request: &mut Request, media_type: &str) -> Answer<Body> {
     let stated = super::only_header(request.headers(), header::CONTENT_TYPE)
         .and_then(|value| value.split(';').next())
         .unwrap_or_default();

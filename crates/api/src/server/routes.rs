@@ -15,6 +15,8 @@ pub(super) fn all<C: Control>() -> Api<C> {
     super::jobs::declare(&mut api);
     super::login::declare(&mut api);
     super::metrics::declare(&mut api);
+    super::models::declare(&mut api);
+    super::openai::declare(&mut api);
     super::run::declare(&mut api);
     super::tasks::declare(&mut api);
     super::why::declare(&mut api);

@@ -5,9 +5,11 @@ use super::{
     api::Api,
     input::{Job, Json, Path, Task},
 };
-use crate::{Control, TaskStream};
+use crate::{Answer, Chunk, Control, Provisional, TaskStream};
+use futures::StreamExt;
 use schemars::JsonSchema;
 use serde::Deserialize;
+use std::io;
 
 #[derive(Deserialize, JsonSchema)]
 struct StreamPath {
@@ -32,6 +34,14 @@ pub(super) fn declare<C: Control>(api: &mut Api<C>) {
         "Download a job's standard output while it runs",
         async |daemon, Job(id)| daemon.job_live_stdout(id).await.map(Raw),
     );
+    api.get(
+        "/v1/jobs/{id}/stdout/provisional",
+        "Download unchecked output as the task writes it; breaks off if it was wrong",
+        async |daemon, Job(id)| {
+            let output = daemon.job_provisional(id).await?;
+            Ok(Raw(output.map(unless_retracted).boxed()))
+        },
+    );
     api.post(
         "/v1/jobs/{id}/rerun",
         "Submit a new job with the input of this one",
@@ -47,4 +57,12 @@ pub(super) fn declare<C: Control>(api: &mut Api<C>) {
         "Remove a job and its result",
         async |daemon, Job(id)| daemon.job_remove(id).await,
     );
+}
+
+/// Raw bytes cannot be taken back, so a retraction breaks the download off.
+fn unless_retracted(item: Answer<Provisional>) -> io::Result<Chunk> {
+    match item.map_err(io::Error::other)? {
+        Provisional::Output(bytes) => Ok(bytes),
+        Provisional::Retracted => Err(io::Error::other("the output so far was wrong")),
+    }
 }

@@ -1,5 +1,6 @@
 //! A daemon without a mesh, for tests of the client and the server.
 
+use crate::openai::ANSWER;
 use futures::{StreamExt, stream};
 use pocketmesh_api::*;
 use pocketmesh_types::{
@@ -9,7 +10,7 @@ use pocketmesh_types::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 
 /// The quota of the fake.
@@ -24,6 +25,11 @@ pub struct Fake {
     pub stopped: Mutex<bool>,
     /// Whether reading an output fails in the middle.
     pub broken_disk: bool,
+    /// Makes every job a chat with this provisional output.
+    pub streamed: Option<String>,
+    pub never_ends: bool,
+    pub job_started: Notify,
+    pub job_stopped: Notify,
 }
 
 pub fn peer(n: u8) -> PeerId {
@@ -92,6 +98,7 @@ pub fn promise() -> Promise {
         regime: CheckedBy::Audits(Regime::Big),
         error: Some(0.001),
         clique_error: None,
+        by_check: false,
         saboteurs: 0.2,
         auditors: Some(Auditors::Mesh),
         window: 1_000,
@@ -113,6 +120,7 @@ pub fn cost() -> Cost {
         paid_per_result: 2.2,
         all_per_result: 2.3,
         audits: 4,
+        checks: 0,
         windows_final: 2,
         windows_voided: 1,
         refuted: 1,
@@ -315,7 +323,13 @@ impl Control for Fake {
     }
 
     async fn start(&self, request: RunJob) -> Answer<Start> {
-        self.quote(request.job).await.map(Start::NotAgreed)
+        let quote = self.quote(request.job.clone()).await?;
+        if self.streamed.is_none() {
+            return Ok(Start::NotAgreed(quote));
+        }
+        let job = Box::new(self.submit(request.job).await?);
+        self.job_started.notify_one();
+        Ok(Start::Submitted { quote, job })
     }
 
     async fn jobs(&self) -> Answer<Vec<JobSummary>> {
@@ -349,6 +363,9 @@ impl Control for Fake {
 
     async fn job_events(&self, id: JobId) -> Answer<Updates> {
         let first = known(id)?;
+        if self.never_ends {
+            return Ok(stream::pending().boxed());
+        }
         let last = JobSummary {
             state: JobState::Complete,
             done: 10,
@@ -369,6 +386,9 @@ impl Control for Fake {
 
     async fn job_stdout(&self, id: JobId, scope: ResultScope) -> Answer<Chunks> {
         known(id)?;
+        if self.streamed.is_some() {
+            return Ok(stream::iter([Ok(Chunk::from(ANSWER))]).boxed());
+        }
         if scope == ResultScope::Provisional {
             return Ok(stream::iter([Ok(Chunk::from("held"))]).boxed());
         }
@@ -399,10 +419,16 @@ impl Control for Fake {
         if id == job_id(1) {
             return Err(Failure::new(Code::NotFinished, "the job is still running"));
         }
-        Ok(report(job))
+        let mut report = report(job);
+        if self.streamed.is_some() {
+            report.results[0].state = TaskState::Final;
+            report.results[0].stdout = ANSWER.len() as u64;
+        }
+        Ok(report)
     }
 
     async fn job_stop(&self, id: JobId) -> Answer<JobSummary> {
+        self.job_stopped.notify_one();
         Ok(JobSummary {
             state: JobState::Stopped,
             ..known(id)?
@@ -581,6 +607,8 @@ pub fn task(id: JobId, index: u64) -> JobTask {
             input_name: String::new(),
             tasks: 20,
             first_index: 100,
+            check: None,
+            stream: false,
             ok_codes: vec![0, 10, 20],
             limits: TaskLimits::default(),
             policy: Policy::default(),
@@ -640,6 +668,18 @@ impl TaskControl for Fake {
 
     async fn job_live_stdout(&self, id: JobId) -> Answer<Chunks> {
         self.job_stdout(id, ResultScope::SoFar).await
+    }
+
+    async fn job_provisional(
+        &self,
+        id: JobId,
+    ) -> Answer<stream::BoxStream<'static, Answer<Provisional>>> {
+        known(id)?;
+        // Byte by byte, so that even characters are cut.
+        let bytes = self.streamed.clone().unwrap_or_default().into_bytes();
+        Ok(stream::iter(bytes)
+            .map(|byte| Ok(Provisional::Output(vec![byte].into())))
+            .boxed())
     }
 
     async fn job_rerun(&self, id: JobId, request: RerunJob) -> Answer<Submitted> {

@@ -8,6 +8,8 @@ mod held;
 mod hostile;
 mod http;
 mod metrics;
+mod models;
+mod openai;
 mod openapi;
 mod requests;
 mod socket;

@@ -108,6 +108,7 @@ async fn the_bootstrap_list_is_edited() {
 async fn programs_are_checked_and_compiled_once_they_are_uploaded() {
     let Running { client, .. } = &Running::start();
     let programs = JobPrograms {
+        check: None,
         program: BlobId::of(b"program"),
         reduce: None,
         limits: Limits::default(),
@@ -240,7 +241,9 @@ fn job(input: Input) -> SubmitJob {
             fan_in: Some(3),
             partial: true,
         }),
+        check: None,
         ok_codes: vec![0, -1],
+        stream: false,
         verification: Policy::Replicas(2),
         max_price: Some(Price(500)),
         per_gib: Some(PerGib(70)),
@@ -250,6 +253,7 @@ fn job(input: Input) -> SubmitJob {
             ..Limits::default()
         },
         mesh: true,
+        fleet_only: false,
         deadline_ms: Some(7_200_000),
     }
 }

@@ -116,6 +116,7 @@ fn execute(calls: &[u8]) -> Executed {
         stdin: calls.to_vec().into(),
         files: Arc::new(files),
         input_name: "input".into(),
+        tap: None,
         limits: TaskLimits {
             fuel: Fuel(5_000_000),
             memory: 1 << 20,

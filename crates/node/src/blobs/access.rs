@@ -141,9 +141,9 @@ pub fn bytes_announced(message: &Message) -> u64 {
     match message {
         Message::Lease(lease) if lease.job.files.len > 0 => lease
             .job
-            .program_len
+            .programs_len()
             .saturating_add(lease.job.limits.memory),
-        Message::Lease(lease) => lease.job.program_len,
+        Message::Lease(lease) => lease.job.programs_len(),
         Message::Assign(assign) => assign
             .tasks
             .iter()

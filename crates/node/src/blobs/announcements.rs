@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use pocketmesh_blobs::Store;
 use pocketmesh_network::Handle;
-use pocketmesh_types::{BlobId, Output};
+use pocketmesh_types::{BlobId, Hash, Output};
 use std::{
     collections::BTreeSet,
     time::{Duration, Instant},
@@ -14,6 +14,12 @@ const SWEEP_EVERY: Duration = Duration::from_secs(60);
 /// The least length of a blob that is announced to the mesh. A smaller one is fetched from the peer
 /// that named it sooner than a search finds another provider.
 pub const ANNOUNCED_BYTES_MIN: u64 = 1 << 20;
+
+/// The key of a blob's provider records. Strangers see it in every search, and with the blob's own
+/// id they could download the blob.
+pub fn record_key(id: BlobId) -> [u8; 32] {
+    Hash::of_parts("pocketmesh provider record 1", &[id.as_bytes()]).0
+}
 
 /// The blobs that this peer announces to the mesh.
 pub struct Announcements {
@@ -46,7 +52,7 @@ impl Announcements {
         self.announced.lock().blobs.insert(id);
         let network = self.network.clone();
         // This fails only when the network has stopped.
-        tokio::spawn(async move { network.provide(*id.as_bytes()).await });
+        tokio::spawn(async move { network.provide(record_key(id)).await });
     }
 
     /// Announces a blob, if it is stored and large enough.
@@ -71,7 +77,7 @@ impl Announcements {
     pub fn withdraw(&self, id: BlobId) {
         self.announced.lock().blobs.remove(&id);
         let network = self.network.clone();
-        tokio::spawn(async move { network.withdraw(*id.as_bytes()).await });
+        tokio::spawn(async move { network.withdraw(record_key(id)).await });
     }
 
     /// Withdraws the announcements of blobs that are no longer stored. Does nothing if the last

@@ -11,14 +11,16 @@ pub struct Holders {
     pub co_fetchers: Vec<PeerId>,
     /// Whether a fetch waits while the quota has no room for the blob. Otherwise it fails.
     pub waits_for_room: bool,
+    /// Whether the blob comes from our fleet. Then nobody else is asked for it or told of it: a
+    /// stranger who poses as a provider would learn its id, and could download it.
+    pub is_private: bool,
 }
 
 impl From<Vec<PeerId>> for Holders {
     fn from(from: Vec<PeerId>) -> Self {
         Self {
             from,
-            co_fetchers: Vec::new(),
-            waits_for_room: false,
+            ..Self::default()
         }
     }
 }

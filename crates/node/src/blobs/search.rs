@@ -1,6 +1,7 @@
 //! Finds providers of a blob that nobody has named: searches the mesh, and dials the peers that it
 //! finds.
 
+use super::announcements::record_key;
 use pocketmesh_network::{Handle, Multiaddr, Provider};
 use pocketmesh_types::{BlobId, PeerId};
 use std::collections::BTreeSet;
@@ -12,7 +13,7 @@ const FOUND_MAX: usize = 32;
 /// Searches the mesh for providers of a blob. Returns them as soon as there is a connection to
 /// them.
 pub async fn search(network: &Handle, id: BlobId) -> Option<mpsc::Receiver<PeerId>> {
-    let mut found = network.providers(*id.as_bytes()).await.ok()?;
+    let mut found = network.providers(record_key(id)).await.ok()?;
     let (reachable, receiver) = mpsc::channel(FOUND_MAX);
     let network = network.clone();
     tokio::spawn(async move {

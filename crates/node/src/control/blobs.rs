@@ -5,7 +5,7 @@ use crate::pins;
 use futures::{StreamExt, stream};
 use pocketmesh_api::{
     Answer, BlobControl, Code, CollectBlobs, CollectedBlobs, Failure, FetchBlob, FetchUpdate,
-    FetchUpdates, HeldBlob, HeldBlobs, PeerBytes,
+    FetchUpdates, HeldBlob, HeldBlobs, ModelControl, PeerBytes,
 };
 use pocketmesh_blobs::{
     Durability, FetchError, Fetched, Progress, Wanted,
@@ -113,7 +113,7 @@ impl BlobControl for ControlServer {
 }
 
 impl ControlServer {
-    /// Describes the programs of the owner's jobs, and the blobs that these jobs still need.
+    /// Describes the owner's models, the programs of jobs, and the blobs that jobs still need.
     async fn roles(&self) -> Answer<BTreeMap<BlobId, String>> {
         let jobs = self.with_driver(|driver| {
             let jobs = driver.peer.jobs().iter();
@@ -129,6 +129,12 @@ impl ControlServer {
                 }
             }
             roles.insert(spec.program, format!("program {}", spec.name));
+            if let Some(check) = spec.check {
+                roles.insert(check.id, format!("check of {}", spec.name));
+            }
+        }
+        for model in self.models().await.unwrap_or_default() {
+            roles.insert(model.blob, format!("model {}", model.name));
         }
         Ok(roles)
     }

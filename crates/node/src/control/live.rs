@@ -1,83 +1,105 @@
-//! Streams the standard output of a job while it runs. specs/api.md.
+//! Streams the events and the standard output of a job while it runs. specs/api.md.
 
 use super::{
-    UPDATE_EVERY, joined,
+    joined,
     server::{ControlServer, ask},
 };
-use crate::{
-    driver::{Driver, Request},
-    results::ResultFilter,
-};
-use futures::{StreamExt, stream};
-use pocketmesh_api::{Answer, Chunks, Code, Failure};
-use pocketmesh_types::{JobId, RangeSet, TaskIndex};
-use std::sync::Arc;
-use tokio::sync::{mpsc, watch};
+use crate::{detail, driver::Driver, results::ResultFilter};
+use futures::{Stream, StreamExt, stream};
+use pocketmesh_api::{Answer, Chunks, Code, Failure, Update, Updates};
+use pocketmesh_types::{JobId, RangeSet};
+use std::{sync::Arc, time::Duration};
+use tokio::sync::OwnedSemaphorePermit;
 
-/// Each stream keeps one of the few connections of the API until its job ends. *Guess*.
-const STREAMS_MAX: usize = 8;
+/// The most streams of output. Each keeps one of the few connections of the API until its job ends.
+/// *Guess*.
+pub const LIVE_STREAMS_MAX: usize = 8;
+/// The shortest time between two looks at a job. The end of a job is sent at once.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Streams the output of each task once it and all tasks before it are final.
-pub(super) fn stdout(server: &ControlServer, job: JobId) -> Answer<Chunks> {
-    let counted = Arc::clone(&server.live_streams);
-    if Arc::strong_count(&counted) - 1 > STREAMS_MAX {
-        return Err(Failure::new(
-            Code::Busy,
-            "too many outputs are followed; fetch this one when its job has ended",
-        ));
-    }
-    let mut follower = Follower {
-        job,
-        requests: server.requests.clone(),
-        ends: server.ends.clone(),
-        next: 0,
-        is_over: false,
-        _counted: counted,
+/// What one look at a job has found since the one before.
+struct News<T> {
+    items: Vec<T>,
+    is_last: bool,
+}
+
+/// Streams the events of a job, and snapshots of its progress.
+pub(super) fn updates(server: &ControlServer, id: JobId) -> Updates {
+    let mut seen = 0;
+    let look = move |driver: &Driver| {
+        let summary = detail::summary(driver, &id)?;
+        let is_last = summary.state.is_final();
+        let mut items = Vec::new();
+        if let Some(notes) = driver.job_notes.of(&id) {
+            let fresh = notes
+                .events
+                .iter()
+                .skip(usize::saturating_sub(seen, notes.dropped));
+            items.extend(fresh.cloned().map(Update::Event));
+            seen = notes.dropped + notes.events.len();
+        }
+        // The snapshot comes last, so that a final one ends the stream.
+        items.push(Update::Progress(summary));
+        Some(News { items, is_last })
     };
-    // The job may have ended already.
-    follower.ends.mark_changed();
+    watch(server, look).boxed()
+}
+
+/// The right to follow one output. Without a limit, readers could take every connection.
+pub(super) fn permit(server: &ControlServer) -> Answer<OwnedSemaphorePermit> {
+    let message = "too many outputs are followed; fetch this one when its job has ended";
+    Arc::clone(&server.live_streams)
+        .try_acquire_owned()
+        .map_err(|_| Failure::new(Code::Busy, message))
+}
+
+/// Streams the output of each task once it and all tasks before it are final. The stream is empty
+/// if a reduce program writes the job's output.
+pub(super) fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> {
+    let permit = permit(server)?;
+    let mut next = 0;
+    let look = move |driver: &Driver| {
+        let jobs = driver.peer.jobs();
+        let job = jobs.get(&id).filter(|_| jobs.reduction(&id).is_none())?;
+        let first = std::mem::replace(&mut next, job.finals().first_gap(0));
+        let fresh = (first < next).then(|| RangeSet::from_ranges(&[(first, next)]));
+        Some(News {
+            items: Vec::from_iter(fresh),
+            is_last: job.is_over(),
+        })
+    };
     let results = server.results.clone();
     let store = server.store.clone();
-    Ok(stream::unfold(follower, Follower::next)
-        .flat_map(move |tasks| joined(results.filtered(tasks), store.clone(), job))
-        .boxed())
+    let read = move |tasks| {
+        // The stream owns this closure, and so holds the permit until it is dropped.
+        let _held = &permit;
+        joined(
+            results.filtered(ResultFilter::finals(&tasks)),
+            store.clone(),
+            id,
+        )
+    };
+    Ok(watch(server, look).flat_map(read).boxed())
 }
 
-struct Follower {
-    job: JobId,
-    requests: mpsc::Sender<Request>,
-    ends: watch::Receiver<u64>,
-    /// The first task that was not returned yet.
-    next: TaskIndex,
-    is_over: bool,
-    _counted: Arc<()>,
-}
-
-impl Follower {
-    /// Waits until the next tasks are final, and selects them. `None` if no more will be.
-    async fn next(mut self) -> Option<(ResultFilter, Self)> {
-        let Self {
-            job, next: first, ..
-        } = self;
-        while self.next == first {
-            if self.is_over {
-                return None;
-            }
-            // Waiting first keeps the reads few and long. The end of a job cuts the wait short.
-            let _ = tokio::time::timeout(UPDATE_EVERY, self.ends.changed()).await;
-            let (end, is_over) = ask(&self.requests, move |driver| look(driver, &job)).await??;
-            self.next = end;
-            self.is_over = is_over;
-        }
-        let tasks = RangeSet::from_ranges(&[(first, self.next)]);
-        Some((ResultFilter::finals(&tasks), self))
-    }
-}
-
-/// The first task that is not final, and whether the job has ended. `None` if there is no such
-/// job, or if a reduce program writes its output.
-fn look(driver: &Driver, id: &JobId) -> Option<(TaskIndex, bool)> {
-    let jobs = driver.peer.jobs();
-    let job = jobs.get(id).filter(|_| jobs.reduction(id).is_none())?;
-    Some((job.finals().first_gap(0), job.is_over()))
+/// Calls `look` in the event loop again and again, and streams what it finds. The stream ends after
+/// the last news, or when `look` returns `None`.
+fn watch<T, L>(server: &ControlServer, look: L) -> impl Stream<Item = T> + use<T, L>
+where
+    T: Send + 'static,
+    L: FnMut(&Driver) -> Option<News<T>> + Send + 'static,
+{
+    let mut ends = server.ends.clone();
+    // The first look does not wait.
+    ends.mark_changed();
+    let state = Some((server.requests.clone(), ends, look));
+    let found = stream::unfold(state, |state| async move {
+        let (requests, mut ends, mut look) = state?;
+        // A job has ended, or the time is up. Both mean to look again.
+        let _ = tokio::time::timeout(LOOK_EVERY, ends.changed()).await;
+        let (news, look) = ask(&requests, move |driver| (look(driver), look)).await?;
+        let News { items, is_last } = news?;
+        Some((items, (!is_last).then_some((requests, ends, look))))
+    });
+    found.flat_map(stream::iter)
 }

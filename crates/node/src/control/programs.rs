@@ -1,9 +1,9 @@
 //! Checks and compiles the programs of a job. A tool asks for both before it sends the job's input,
 //! so that a program that cannot run is refused at once.
 
-use super::server::{ControlServer, stopping};
+use super::server::{ControlServer, put_failure, stopping};
 use crate::checks::program_refusal;
-use pocketmesh_api::{Answer, CheckedPrograms, Code, Failure, JobPrograms, Refusal};
+use pocketmesh_api::{Answer, Builtin, CheckedPrograms, Code, Failure, JobPrograms, Refusal};
 use pocketmesh_sandbox::{self as sandbox, LoadError};
 use pocketmesh_types::{BlobId, job::TaskLimits};
 use std::sync::Arc;
@@ -30,9 +30,11 @@ pub async fn compile(server: &ControlServer, programs: &JobPrograms) -> Answer<(
 /// The programs, each with what error messages call it.
 fn named(programs: &JobPrograms) -> impl Iterator<Item = (BlobId, &'static str)> {
     let reduce = programs.reduce.map(|id| (id, "the reduce program"));
+    let check = programs.check.map(|id| (id, "the checking program"));
     [(programs.program, "the program")]
         .into_iter()
         .chain(reduce)
+        .chain(check)
 }
 
 /// Returns whether the program is compiled.
@@ -47,7 +49,11 @@ async fn check_one(
     let check = move || {
         // The compiled code may outlive the blob, which workers need. Opening the blob also finds
         // damage, and makes it the last to be evicted.
-        store.open_file(id).map_err(|_| Refusal::NoBlob(id))?;
+        if store.open_file(id).is_err() {
+            let builtin = Builtin::ALL.into_iter().find(|builtin| builtin.id() == id);
+            let bytes = builtin.ok_or(Refusal::NoBlob(id))?.bytes();
+            store.put(bytes).map_err(|error| put_failure(&error))?;
+        }
         executor
             .check(id, &limits)
             .map_err(|error| failure_of(id, what, error.into()))

@@ -35,7 +35,11 @@ pub async fn of(server: &ControlServer, prepared: &PreparedJob) -> Answer<Quote>
         starts_here: prepared.options.own_slots > 0,
         promise,
         max_price: job.max_price,
-        ceiling: cost(job, &promise, most, limits::LEASES_PER_JOB_MAX),
+        ceiling: if prepared.options.fleet_only {
+            Credits(0)
+        } else {
+            cost(job, &promise, most, limits::LEASES_PER_JOB_MAX)
+        },
         ask_above: ask_above.map(|nano| Credits(u128::from(nano) * Credits::NANO.0)),
     })
 }
@@ -62,7 +66,9 @@ pub async fn trial(server: &ControlServer, request: SubmitJob) -> Answer<Option<
 async fn assess(server: &ControlServer, prepared: &PreparedJob) -> Answer<Promise> {
     prepared.check()?;
     let JobSpec { tasks, policy, .. } = prepared.job;
-    let promise = server.with_driver(move |driver| promise::beforehand(driver, tasks, policy));
+    let has_check = prepared.job.check.is_some();
+    let promise =
+        server.with_driver(move |driver| promise::beforehand(driver, tasks, policy, has_check));
     promise.await
 }
 
@@ -117,7 +123,11 @@ fn cost(job: &JobSpec, promise: &Promise, work: Work, workers: usize) -> Credits
     let each = job.tariff(job.max_price).cost(work);
     let runs = (f64::from(job.tasks) * promise.executions).ceil() as u128;
     let leases = runs.min(workers as u128);
-    let fees = job.max_price.fee(job.program_len).0.saturating_mul(leases);
+    let fees = job
+        .max_price
+        .fee(job.programs_len())
+        .0
+        .saturating_mul(leases);
     let all = Credits(each.0.saturating_mul(runs).saturating_add(fees));
     job.budget.map_or(all, |budget| budget.min(all))
 }

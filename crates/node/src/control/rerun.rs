@@ -26,7 +26,7 @@ struct Earlier {
     spec: JobSpec,
     inputs: Inputs,
     reduce: Option<ReduceSpec>,
-    own_slots: u16,
+    options: JobOptions,
     finals: ResultFilter,
 }
 
@@ -40,9 +40,12 @@ pub async fn rerun(server: &ControlServer, id: JobId, request: RerunJob) -> Answ
         .ok_or_else(|| Failure::no_job(&id))??;
     check_blobs(server, &id, &earlier.spec).await?;
     let limits = request.limits.over(earlier.spec.limits);
+    // A checking program knows the outputs of one program only.
+    let check = earlier.spec.check.filter(|_| request.program.is_none());
     let programs = JobPrograms {
         program: request.program.unwrap_or(earlier.spec.program),
         reduce: earlier.reduce.as_ref().map(|reduce| reduce.program),
+        check: check.map(|check| check.id),
         limits: limits_for_program(server, &earlier, limits).await?,
     };
     let program_len = submit::prepare(server, &programs).await?;
@@ -59,6 +62,7 @@ pub async fn rerun(server: &ControlServer, id: JobId, request: RerunJob) -> Answ
     let job = JobSpec {
         program: programs.program,
         program_len,
+        check,
         env,
         limits,
         profile: server.executor.profile(),
@@ -70,11 +74,7 @@ pub async fn rerun(server: &ControlServer, id: JobId, request: RerunJob) -> Answ
         job,
         inputs: earlier.inputs,
         reduce: earlier.reduce,
-        // The deadline of the old job may have passed.
-        options: JobOptions {
-            own_slots: earlier.own_slots,
-            deadline: None,
-        },
+        options: earlier.options,
         results,
     };
     submit::hand_over(server, prepared).await
@@ -97,7 +97,12 @@ impl Earlier {
             spec: job.spec().clone(),
             inputs: notes.map(|notes| notes.inputs).unwrap_or_default(),
             reduce: jobs.reduction(id).map(Reduction::spec).cloned(),
-            own_slots: job.own_slots(),
+            options: JobOptions {
+                own_slots: job.own_slots(),
+                fleet_only: job.is_fleet_only(),
+                // The deadline of the old job may have passed.
+                deadline: None,
+            },
             finals: ResultFilter::finals(job.finals()),
         }))
     }

@@ -5,6 +5,7 @@ use crate::{
     detail,
     driver::{Driver, Request},
     home::Home,
+    models::Models,
     proofs::ProofStore,
     results::{FilteredResults, ResultFilter, Results},
 };
@@ -20,7 +21,7 @@ use pocketmesh_protocol::{Command, Reply};
 use pocketmesh_sandbox::Executor;
 use pocketmesh_types::JobId;
 use std::sync::Arc;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 /// How many jobs the status names as the largest.
 const LARGEST_JOBS: usize = 5;
@@ -39,6 +40,7 @@ pub struct ControlServer {
     pub requests: mpsc::Sender<Request>,
     pub network: Handle,
     pub store: Store,
+    pub models: Arc<Models>,
     pub exchange: Exchange,
     /// Results, final and held.
     pub results: Results,
@@ -47,8 +49,8 @@ pub struct ControlServer {
     pub executor: Arc<dyn Executor>,
     /// Counts the ends of jobs, and the ends of their tasks.
     pub ends: watch::Receiver<u64>,
-    /// Each stream of a running job's output holds a clone.
-    pub live_streams: Arc<()>,
+    /// Each stream of a running job's output holds a permit.
+    pub live_streams: Arc<Semaphore>,
 }
 
 /// The failure of a request that comes while the daemon stops.

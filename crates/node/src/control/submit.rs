@@ -81,9 +81,13 @@ pub async fn assemble(
             partial: reduce.partial,
         }),
     };
+    let check = request
+        .check
+        .map(|id| len_of(server, id).map(|len| Output { id, len }));
     let job = JobSpec {
         program: request.program,
         program_len,
+        check: check.transpose()?,
         name: request.name,
         args: request.args,
         env: request.env,
@@ -92,6 +96,7 @@ pub async fn assemble(
         input_name: request.input_name,
         tasks: divided.tasks,
         first_index: divided.first_index,
+        stream: request.stream,
         ok_codes: request.ok_codes,
         limits,
         policy: request.verification,
@@ -106,7 +111,13 @@ pub async fn assemble(
         inputs: divided.inputs(),
         job,
         reduce,
-        options: options_of(server, request.mesh, request.deadline_ms),
+        options: JobOptions {
+            own_slots: own_slots(server, request.mesh),
+            fleet_only: request.fleet_only,
+            deadline: request
+                .deadline_ms
+                .map(|left| UnixTime(wall().0.saturating_add(left))),
+        },
         results: Vec::new(),
     })
 }
@@ -209,14 +220,11 @@ pub async fn require_journal(server: &ControlServer) -> Answer<()> {
     }
 }
 
-fn options_of(server: &ControlServer, mesh: bool, deadline_ms: Option<u64>) -> JobOptions {
-    JobOptions {
-        own_slots: if mesh {
-            0
-        } else {
-            server.home().config().jobs.cores()
-        },
-        deadline: deadline_ms.map(|left| UnixTime(wall().0.saturating_add(left))),
+fn own_slots(server: &ControlServer, mesh: bool) -> u16 {
+    if mesh {
+        0
+    } else {
+        server.home().config().jobs.cores()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Single tasks of a job: what they read and wrote, and how to run one again. Also how a job is
 //! removed.
 
-use super::{live, pieces, rerun, server::ControlServer};
+use super::{live, pieces, provisional, rerun, server::ControlServer};
 use crate::{
     driver::Driver,
     parts::InputReader,
@@ -74,6 +74,10 @@ impl TaskControl for ControlServer {
     async fn job_live_stdout(&self, id: JobId) -> Answer<Chunks> {
         self.summary(id).await?;
         live::stdout(self, id)
+    }
+
+    async fn job_provisional(&self, id: JobId) -> Answer<provisional::Items> {
+        provisional::stdout(self, id).await
     }
 
     async fn job_rerun(&self, id: JobId, request: RerunJob) -> Answer<Submitted> {

@@ -14,8 +14,8 @@ use crate::{
 };
 use futures::future::try_join_all;
 use pocketmesh_api::{
-    Answer, Code, Explanation, Failure, Finding, Grid, GridRange, Market, Neighbours, Ping, Pong,
-    TaskSeats, WhyControl,
+    Answer, Code, Explanation, Failure, Finding, FleetControl, Grid, GridRange, Market, Neighbours,
+    Ping, Pong, TaskSeats, WhyControl,
 };
 use pocketmesh_protocol::jobs::view::JobView;
 use pocketmesh_types::{JobId, PeerId};
@@ -62,7 +62,12 @@ impl WhyControl for ControlServer {
         let needs = self
             .with_job(id, |driver, job| detail::current(driver, job).needs(wall()))
             .await?;
-        let peers = self.connected().await?;
+        let mut peers = self.connected().await?;
+        if self.with_job(id, |_, job| job.is_fleet_only()).await? {
+            // A probe names the program, and a stranger could download it by that id.
+            let members = self.fleet().await?.members;
+            peers.retain(|peer| members.iter().any(|member| member.peer == *peer));
+        }
         let replies = try_join_all(peers.iter().map(|&peer| self.probe(peer, Some(needs)))).await?;
         let message = self.summary(id).await?.message;
         self.with_job(needs.job, move |driver, job| {

@@ -1,17 +1,19 @@
 //! Builds the event loop, with everything that is connected to it.
 
-use super::{Driver, EventSources, PARTS_MAX, PaymentLog, REQUESTS_MAX};
+use super::{Driver, EventSources, PARTS_MAX, PaymentLog, REQUESTS_MAX, Request};
 use crate::{
     blobs::Exchange,
     clock::Clock,
-    control::ControlServer,
+    control::{ControlServer, LIVE_STREAMS_MAX},
     device::Device,
     gossip::{GossipFilter, PendingGossip},
     home::{Home, Size},
     housekeeping::Housekeeper,
+    models::Models,
     owner_log::OwnerLog,
     parts::InputReader,
     proofs::ProofStore,
+    provisional::{PieceSender, Transcripts},
     recover::Recovered,
     runner::TaskRunner,
     settings::Settings,
@@ -24,7 +26,7 @@ use pocketmesh_network::{Events, Handle};
 use pocketmesh_sandbox::Executor;
 use pocketmesh_wire::Key;
 use std::{collections::BTreeMap, sync::Arc};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 
 /// What a daemon opens before its loop starts.
 pub struct Opened {
@@ -35,6 +37,7 @@ pub struct Opened {
     pub network: Handle,
     pub network_events: Events,
     pub store: Store,
+    pub models: Models,
     /// Checks programs.
     pub executor: Arc<dyn Executor>,
     /// Runs the protocol's tasks. It may be the same.
@@ -60,21 +63,8 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
     let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
     let (parts, parts_read) = mpsc::channel(PARTS_MAX);
     let (gathered, outputs_gathered) = mpsc::channel(REQUESTS_MAX);
-    let (ends, ended) = watch::channel(0);
     let proof_store = ProofStore::new(Home::proofs_of(home.dir()));
     let shared_home = Arc::new(Mutex::new(home.clone()));
-    let server = ControlServer {
-        home: Arc::clone(&shared_home),
-        requests,
-        network: network.clone(),
-        store: store.clone(),
-        exchange: exchange.clone(),
-        results: recovered.results.clone(),
-        proof_store: proof_store.clone(),
-        executor: Arc::clone(&executor),
-        ends: ended,
-        live_streams: Arc::default(),
-    };
     let sources = EventSources {
         network: opened.network_events,
         journal: recovered.events,
@@ -84,10 +74,14 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         requests: request_receiver,
         gathered: outputs_gathered,
     };
+    let key = Arc::new(opened.key);
+    let piece_sender = PieceSender::new(network.clone(), Arc::clone(&key));
     let driver = Driver {
         home,
         peer: recovered.peer,
-        key: opened.key,
+        key,
+        transcripts: Transcripts::default(),
+        piece_sender,
         clock: Clock::start(),
         network,
         input_reader: InputReader::new(store.clone()),
@@ -103,7 +97,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         space: opened.space,
         housekeeper: Housekeeper::default(),
         device: opened.device,
-        settings: Settings::new(shared_home),
+        settings: Settings::new(Arc::clone(&shared_home)),
         rules_replies: Vec::new(),
         damage: recovered.damage,
         index: recovered.index,
@@ -116,14 +110,36 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         own_runs: BTreeMap::new(),
         replies: BTreeMap::new(),
         gathered,
-        ends,
+        ends: watch::Sender::new(0),
         gossip_filter: GossipFilter::default(),
         pending_gossip: PendingGossip::default(),
         commands: 0,
         dedicated: opened.dedicated,
         stopping: false,
     };
+    let server = server_of(&driver, shared_home, requests, opened.models);
     (driver, sources, server)
+}
+
+fn server_of(
+    driver: &Driver,
+    home: Arc<Mutex<Home>>,
+    requests: mpsc::Sender<Request>,
+    models: Models,
+) -> ControlServer {
+    ControlServer {
+        home,
+        requests,
+        network: driver.network.clone(),
+        store: driver.store.clone(),
+        models: Arc::new(models),
+        exchange: driver.exchange.clone(),
+        results: driver.results.clone(),
+        proof_store: driver.proof_store.clone(),
+        executor: Arc::clone(&driver.executor),
+        ends: driver.ends.subscribe(),
+        live_streams: Arc::new(Semaphore::new(LIVE_STREAMS_MAX)),
+    }
 }
 
 fn uplink(home: &Home) -> Uplink {

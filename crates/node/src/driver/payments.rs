@@ -15,7 +15,7 @@ impl Driver {
     /// Seals a payment and writes it to the journal. A payment has at most 65 signatures of 20 µs
     /// each, and usually only a few. So signing on another thread would cost more than it saves.
     pub(super) fn pay(&mut self, id: StoreId, receipts: Vec<Receipt>, voucher: Voucher) {
-        let key = &self.key;
+        let key = &*self.key;
         let receipts = receipts
             .into_iter()
             .map(|receipt| statement::seal(&Statement::Receipt(receipt), key))
@@ -38,9 +38,9 @@ impl Driver {
 
     /// Acknowledges a client's voucher.
     pub(super) fn acknowledge(&mut self, ack: PaymentAck) {
-        let statements = vec![statement::seal(&Statement::PaymentAck(ack), &self.key)];
+        let statements = vec![statement::seal(&Statement::PaymentAck(ack), &*self.key)];
         let message = wire::Message::Payment(wire::Payment { statements });
-        let bytes = Envelope::seal(&message, Vec::new(), &self.key).encode();
+        let bytes = Envelope::seal(&message, Vec::new(), &*self.key).encode();
         if let Err(error) = self.network.send(ack.client, bytes) {
             // The client will show its voucher again, and then gets another acknowledgement.
             tracing::debug!(peer = %ack.client, %error, "failed to send an acknowledgement");

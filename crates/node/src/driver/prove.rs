@@ -37,6 +37,7 @@ impl Driver {
             job,
             claim,
             void: sealed.to_vec(),
+            task: void.task,
             input: void.input.clone(),
         };
         let proof_store = self.proof_store.clone();

@@ -3,8 +3,9 @@
 
 use super::{Driver, LoopError};
 use crate::{pins, runner::Finished, trees};
+use pocketmesh_ledger::service::Unpaid;
 use pocketmesh_protocol::{Executed, Input, NoOutcome, Run, RunId};
-use pocketmesh_sandbox::{Failure, LoadError, Priority};
+use pocketmesh_sandbox::{Failure, LoadError, Priority, Tap};
 use pocketmesh_types::{JobId, Outcome, limits};
 use std::{io, num::NonZeroUsize};
 use tokio::sync::mpsc;
@@ -42,7 +43,25 @@ impl Driver {
         }
         let priority = self.priority_of(run.run);
         self.executor.set_cores(priority, self.cores_at(priority));
-        self.runner.execute(run, priority);
+        let tap = run.stream.then(|| self.tap_of(run.run)).flatten();
+        self.runner.execute(run, priority, tap);
+    }
+
+    /// Where the provisional output of a run goes.
+    fn tap_of(&self, run: RunId) -> Option<Tap> {
+        let jobs = self.peer.jobs();
+        if let Some((job, _)) = jobs.task_of(&run) {
+            return Some(self.transcripts.of(jobs.get(&job)?)?.into_tap());
+        }
+        // A requester could read the output and stop the job before it owes anything. That would
+        // evade the owner's limit on unpaid work.
+        if self.home.config().provide.unpaid != Unpaid::Idle && !self.peer.is_for_member(run) {
+            return None;
+        }
+        Some(
+            self.piece_sender
+                .tap(self.peer.client_of(run)?, self.peer.lease_of(run)?),
+        )
     }
 
     pub(super) fn cancel(&mut self, run: RunId) {
@@ -96,11 +115,15 @@ impl Driver {
                     self.wait_for_room(run);
                     continue;
                 }
+                let view = self.peer.jobs().get(&job);
+                let is_check = view.is_some_and(|view| view.spec().checked_by(task).is_some());
                 let seats = &mut self.observer.seats;
                 match &result {
                     Ok(executed) => {
                         seats.on_claimed((task, job), self.peer.me(), &executed.outcome)
                     }
+                    // The task itself runs next.
+                    Err(_) if is_check => {}
                     Err(failure) => self.job_notes.of_mut(job).fail(task, explain(failure)),
                 }
             }
@@ -147,7 +170,7 @@ impl Driver {
         let room = self.store.room();
         for own in self.own_runs.values_mut() {
             if own.needs_more_than.take_if(|bytes| room > *bytes).is_some() {
-                self.runner.execute(own.run.clone(), Priority::Normal);
+                self.runner.execute(own.run.clone(), Priority::Normal, None);
             }
         }
     }

@@ -1,13 +1,8 @@
 //! Builds fraud proofs, checks that their parts fit together, and replays their tasks.
 
-use crate::{
-    home::Sandbox,
-    local::{self, Blobs, LocalError},
-    runner::task_of,
-    trees,
-};
+use super::replay;
+use crate::{home::Sandbox, trees};
 use pocketmesh_blobs::Store;
-use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_types::{
     BlobId, Bytes, ClaimId, JobId, JobSpec, Outcome, PeerId, TaskIndex, TaskInput, Tree, limits,
 };
@@ -16,7 +11,6 @@ use pocketmesh_wire::{
     message::{Claim, Claimed, Void},
 };
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 
 /// The largest proof, in bytes. It has room for a program of the largest size, the task's input and
 /// files, and the statements.
@@ -53,6 +47,7 @@ pub(crate) struct Parts {
     pub claim: Vec<u8>,
     /// The envelope of the void.
     pub void: Vec<u8>,
+    pub task: TaskIndex,
     pub input: TaskInput,
 }
 
@@ -126,6 +121,7 @@ impl Proof {
             job,
             claim,
             void,
+            task,
             input,
         } = parts;
         let blob = |id: BlobId, max: u64| store.get(id, max).ok().map(Bytes::from);
@@ -147,11 +143,12 @@ impl Proof {
         let files: Option<Vec<Bytes>> = tree
             .files()
             .iter()
-            .map(|file| blob(file.content.id, file.content.len).filter(|_| is_small))
+            .filter(|_| is_small)
+            .map(|file| blob(file.content.id, file.content.len))
             .collect();
         Self {
             v: VERSION,
-            program: blob(job.program, limits::PROGRAM_BYTES_MAX),
+            program: blob(job.program_of(task), limits::PROGRAM_BYTES_MAX),
             list: if job.files.len > 0 {
                 blob(job.files.id, limits::TREE_BYTES_MAX)
             } else {
@@ -194,7 +191,7 @@ pub fn read(bytes: &[u8]) -> Result<Evidence, Rejected> {
     };
     let id = JobId(envelope::id(&terms.clone().into()));
     let row = row_of(id, stated, ClaimId(claim.id), refutation)?;
-    if refutation.task >= terms.tasks || stated.profile != terms.profile {
+    if !terms.has_task(refutation.task) || stated.profile != terms.profile {
         return Err(Rejected::JobSpec);
     }
     check_bytes(&proof, &terms, &row)?;
@@ -256,7 +253,7 @@ fn check_bytes(proof: &Proof, job: &JobSpec, row: &Claimed) -> Result<(), Reject
             .as_ref()
             .is_none_or(|bytes| named == Some(BlobId::of(bytes)))
     };
-    if !fits(&proof.program, Some(job.program)) {
+    if !fits(&proof.program, Some(job.program_of(row.task))) {
         return Err(Rejected::Bytes("the program"));
     }
     if !fits(&proof.input, row.input) {
@@ -305,48 +302,32 @@ fn left_out(proof: &Proof, job: &JobSpec, input: &TaskInput) -> Vec<&'static str
         .collect()
 }
 
-/// Runs the task of a proof, and decides who is right. Blocks for as long as the task takes.
-pub fn verify(evidence: &Evidence, settings: Sandbox) -> Verdict {
-    if !evidence.left_out.is_empty() {
-        return Verdict::Undecided(format!(
-            "the proof leaves out {}, which was too large or lost",
-            evidence.left_out.join(" and ")
-        ));
-    }
-    let Evidence { terms, proof, .. } = evidence;
-    let mut blobs = Blobs::default();
-    for bytes in proof.program.iter().chain(&proof.files) {
-        blobs.keep(bytes.to_vec());
-    }
-    let Ok(tree) = tree_of(proof) else {
-        return Verdict::Undecided("the list of files cannot be read".into());
-    };
-    let stdin = match (&evidence.input, &proof.input) {
-        (TaskInput::Inline(bytes), _) | (TaskInput::Blob(..), Some(bytes)) => bytes.to_vec(),
-        _ => Vec::new(),
-    };
-    let run = Run::of_task(
-        RunId(0),
+/// Runs the task of a proof, and decides who is right. `with` has the contents of files that the
+/// proof leaves out. Blocks for as long as the task takes.
+pub fn verify(evidence: &Evidence, with: Vec<Vec<u8>>, settings: Sandbox) -> Verdict {
+    let Evidence {
         terms,
-        &evidence.job,
-        evidence.task,
-        evidence.input.clone(),
-    );
-    match local::execute(
-        task_of(run, stdin.into(), Arc::new(tree)),
-        blobs,
-        settings.into(),
-        Some(terms.profile),
-    ) {
+        proof,
+        input,
+        ..
+    } = evidence;
+    let stdin = match input {
+        TaskInput::Inline(bytes) => Some(bytes),
+        _ => proof.input.as_ref(),
+    };
+    let included = proof
+        .program
+        .iter()
+        .chain(stdin)
+        .chain(&proof.list)
+        .chain(&proof.files);
+    let supplied = included.map(|bytes| bytes.to_vec()).chain(with);
+    match replay::run(terms, evidence.task, input.id(), supplied, settings) {
         Ok(ran) if ran.outcome == evidence.claimed => Verdict::Right,
         Ok(ran) => Verdict::Fraud {
             outcome: ran.outcome,
             requester_agrees: ran.outcome == evidence.outcome,
         },
-        Err(LocalError::OtherProfile(ours)) => Verdict::Undecided(format!(
-            "it needs the execution profile {}, and this version has {ours}",
-            terms.profile
-        )),
         Err(error) => Verdict::Undecided(error.to_string()),
     }
 }

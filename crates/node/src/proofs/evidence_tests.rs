@@ -4,10 +4,16 @@
 use super::*;
 use crate::home::{SandboxBackend, SandboxExecutor};
 use crate::local::{LocalTask, run};
+use crate::{
+    local::{self, Blobs},
+    runner::task_of,
+};
+use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_types::{
     Exit, Fuel, LeaseId, Output, Policy, Price, ProfileId, UnixTime, job::TaskLimits,
 };
 use pocketmesh_wire::Key;
+use std::sync::Arc;
 
 const SETTINGS: Sandbox = Sandbox {
     executor: SandboxExecutor::InProcess,
@@ -51,6 +57,8 @@ fn job(store: &Store, text: &[u8], profile: ProfileId) -> (JobSpec, TaskInput) {
         input_name: String::new(),
         tasks: 3,
         first_index: 0,
+        check: None,
+        stream: false,
         ok_codes: Vec::new(),
         limits: TaskLimits {
             memory: 64 << 20,
@@ -124,6 +132,7 @@ fn proof(
             job,
             claim,
             void,
+            task: 0,
             input,
         },
     )
@@ -153,7 +162,7 @@ fn a_wrong_claim_is_proved_and_a_right_one_is_not() {
             (evidence.task, evidence.claimed, evidence.left_out.len()),
             (0, claimed, 0)
         );
-        verify(&evidence, SETTINGS)
+        verify(&evidence, vec![], SETTINGS)
     };
     assert_eq!(
         verdict(wrong(right), right),
@@ -187,7 +196,7 @@ fn a_proof_that_this_machine_cannot_replay_is_undecided() {
     let right = truth(&store, &made.0, &made.1);
     let evidence = read(&proof(&store, made, wrong(right), right)).expect("a proof");
     assert!(
-        matches!(verify(&evidence, SETTINGS), Verdict::Undecided(why) if why.contains("profile"))
+        matches!(verify(&evidence, vec![], SETTINGS), Verdict::Undecided(why) if why.contains("profile"))
     );
 
     let (job, input) = job(&store, &b"words\n".repeat(1000), profile());
@@ -195,8 +204,10 @@ fn a_proof_that_this_machine_cannot_replay_is_undecided() {
     let empty = Store::open(elsewhere.path(), 1 << 30).expect("a store");
     let evidence = read(&proof(&empty, (job, input), wrong(right), right)).expect("a proof");
     assert_eq!(evidence.left_out, ["the program", "the task's input"]);
-    let reason = "the program and the task's input";
-    assert!(matches!(verify(&evidence, SETTINGS), Verdict::Undecided(why) if why.contains(reason)));
+    let reason = "needs the program";
+    assert!(
+        matches!(verify(&evidence, vec![], SETTINGS), Verdict::Undecided(why) if why.contains(reason))
+    );
 }
 
 #[test]

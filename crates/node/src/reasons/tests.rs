@@ -66,11 +66,12 @@ fn fates() -> impl Iterator<Item = Fate> {
         .chain(others)
 }
 
-fn waits() -> [WaitReason; 16] {
+fn waits() -> [WaitReason; 17] {
     [
         WaitReason::DiskFull,
         WaitReason::IdentityElsewhere,
         WaitReason::NoPeers,
+        WaitReason::NoMember,
         WaitReason::Turn {
             left: Duration::from_secs(42),
         },

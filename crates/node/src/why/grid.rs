@@ -61,9 +61,10 @@ fn under_way(
 
 /// Whether the held result of this task was drawn for an audit.
 pub fn is_audited(job: JobView<'_>, task: TaskIndex) -> bool {
-    job.ballots()
-        .get(&task)
-        .is_some_and(|ballot| ballot.audit.is_some())
+    let numbers = [task].into_iter().chain(job.spec().check_of(task));
+    numbers
+        .filter_map(|number| job.ballots().get(&number))
+        .any(|ballot| ballot.audit.is_some())
 }
 
 fn stage_of(ballot: &Ballot) -> TaskStage {

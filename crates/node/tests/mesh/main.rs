@@ -3,6 +3,7 @@
 mod hostile;
 mod levels;
 mod prefetch;
+mod provisional;
 mod relay;
 mod restart;
 mod rig;

@@ -36,13 +36,16 @@ pub fn job(program: BlobId, input: Input, args: &[&str]) -> SubmitJob {
         files: vec![],
         input_name: String::new(),
         reduce: None,
+        check: None,
         ok_codes: vec![],
+        stream: false,
         verification: Policy::Replicas(2),
         max_price: None,
         per_gib: None,
         budget: None,
         limits: Limits::default(),
         mesh: true,
+        fleet_only: false,
         deadline_ms: None,
     }
 }
@@ -228,7 +231,8 @@ impl Mesh {
     }
 }
 
-async fn joined(chunks: Chunks) -> Vec<u8> {
+/// All bytes of a download.
+pub async fn joined(chunks: Chunks) -> Vec<u8> {
     chunks
         .map(|chunk| chunk.expect("bytes").to_vec())
         .concat()

@@ -29,7 +29,7 @@ pub fn terms_of(lease: &Lease) -> Terms {
 
 /// Why we decline a lease for reasons of payment. `None` if we do not.
 pub fn refusal(context: &Context, from: PeerId, lease: &Lease) -> Option<DeclineReason> {
-    if !terms_of(lease).are_fair() || lease.fee < lease.price.fee(lease.job.program_len) {
+    if !terms_of(lease).are_fair() || lease.fee < lease.price.fee(lease.job.programs_len()) {
         return Some(DeclineReason::NotAsOffered);
     }
     let cost = settlement::first_cost(lease.tariff(), lease.job.limits.fuel);

@@ -168,7 +168,7 @@ impl WorkerLease {
             let kept = self.backlog.count() + self.results.undelivered();
             if self.results.is_undelivered(task) {
                 self.results.announce(&self.terms, task);
-            } else if task < self.terms.job().tasks && kept < TASKS_KEPT_MAX {
+            } else if self.terms.job().has_task(task) && kept < TASKS_KEPT_MAX {
                 self.backlog.add(task, input);
             }
         }

@@ -79,8 +79,8 @@ impl Execution {
     pub fn on_admission_changed(&mut self, context: &mut Context) {
         let is_denied = |lease: &WorkerLease| {
             let terms = lease.terms();
-            let program = &terms.job().program;
-            !terms.is_for_member() && !context.admission.admits(&terms.requester(), program)
+            let job = terms.job();
+            !terms.is_for_member() && !context.admission.admits_job(&terms.requester(), job)
         };
         for id in self.leases.ids_where(is_denied) {
             self.give_up(context, id, DeclineReason::Denied);

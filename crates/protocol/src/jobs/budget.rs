@@ -28,7 +28,12 @@ pub struct Budget {
 impl Budget {
     /// The budget of a job. `longest_input` is in bytes.
     pub fn new(job: &JobSpec, longest_input: u64) -> Self {
+        // The input of a check also holds a claimed output, and a line with a length.
+        let claimed = job
+            .check
+            .map_or(0, |_| job.limits.output.saturating_add(21));
         let bytes = longest_input
+            .saturating_add(claimed)
             .saturating_add(job.limits.output)
             .saturating_add(limits::TREE_BYTES_MAX);
         Self {

@@ -11,6 +11,7 @@
 //! | [`seating`] | which worker runs which task |
 //! | [`own_tasks`] | which tasks this device runs |
 //! | [`auditing`] | which tasks run once more, and what follows from the outcome |
+//! | [`checking`] | which audits run the checking program instead |
 //! | [`finals`] | which results are final, and who is paid for them |
 //! | [`hearing`] | who is convicted |
 //!
@@ -19,6 +20,7 @@
 //! has to do next.
 
 pub mod auditing;
+pub mod checking;
 pub mod finals;
 pub mod hearing;
 pub mod hiring;
@@ -91,6 +93,8 @@ pub struct Job {
     /// Who works on the job, and who may not.
     roster: Roster,
     market: Market,
+    /// Whether the market is never asked.
+    fleet_only: bool,
     parts: Parts,
     outputs: Outputs,
     own_runs: OwnRuns,
@@ -106,7 +110,7 @@ impl Job {
         options: JobOptions,
         submitted_at: UnixTime,
     ) -> Self {
-        let plan = AuditPlan::new(spec.tasks, spec.policy);
+        let plan = AuditPlan::new(spec.tasks, spec.policy, spec.check.is_some());
         Self {
             id,
             life: Life::new(submitted_at, options.deadline),
@@ -118,6 +122,7 @@ impl Job {
             refuted: Vec::new(),
             roster: Roster::default(),
             market: Market::new(id),
+            fleet_only: options.fleet_only,
             parts: Parts::new(spec.has_inputs(), inputs.bytes()),
             outputs: Outputs::default(),
             own_runs: OwnRuns::new(options.own_slots),
@@ -134,6 +139,7 @@ impl Job {
             phase: self.life.phase(),
             audits: &mut self.audits,
             market: &mut self.market,
+            fleet_only: self.fleet_only,
             own_runs: &self.own_runs,
             parts: &self.parts,
             roster: &mut self.roster,
@@ -163,10 +169,11 @@ impl Job {
     pub fn auditing(&mut self) -> Auditing<'_> {
         Auditing {
             job: self.id,
+            spec: &self.spec,
             audits: &mut self.audits,
             counts: &mut self.counts,
             own_runs: &mut self.own_runs,
-            parts: &self.parts,
+            parts: &mut self.parts,
             roster: &mut self.roster,
             tally: &mut self.tally,
             tasks: &self.tasks,
@@ -359,7 +366,7 @@ impl Job {
     }
 
     fn start_audits(&mut self, context: &mut Context, window: WindowId, is_own: bool) {
-        let tasks = self.auditing().begin(context.now, window, is_own);
+        let tasks = self.auditing().begin(context, window, is_own);
         self.steps(context, &tasks);
     }
 

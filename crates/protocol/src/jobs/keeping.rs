@@ -20,6 +20,7 @@ impl Jobs {
                 job,
                 inputs,
                 own_slots,
+                fleet_only,
                 deadline,
                 at,
                 reduce,
@@ -29,6 +30,7 @@ impl Jobs {
                 let id = JobId(envelope::id(&job.clone().into()));
                 let options = JobOptions {
                     own_slots: *own_slots,
+                    fleet_only: *fleet_only,
                     deadline: *deadline,
                 };
                 self.table
@@ -98,7 +100,11 @@ impl Jobs {
             .iter()
             .partition(|job| job.is_over() && credit.is_settled(&job.id()));
         over.retain(|job| !self.releases.is_removed(&job.id()));
-        over.sort_unstable_by_key(|job| core::cmp::Reverse((job.closed_at(), job.id())));
+        // Otherwise the turns of a chat would displace results that nobody has fetched yet.
+        let is_unfetched = |id| self.releases.get(&id).is_none();
+        over.sort_unstable_by_key(|job| {
+            core::cmp::Reverse((is_unfetched(job.id()), job.closed_at(), job.id()))
+        });
         let mut tasks = 0;
         let newest = over
             .into_iter()

@@ -7,7 +7,7 @@ use crate::{
     jobs::refusals::Refusals,
     lottery::{self, Reach, Turnout},
     record::Record,
-    standing::{self, Award},
+    standing::{self, Award, Workload},
     status::Auctioned,
     timers::Timer,
 };
@@ -15,7 +15,7 @@ use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::slices::Terms as PaymentTerms;
 use pocketmesh_types::{
-    Arch, BlobId, Fuel, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price, TaskIndex,
+    Arch, Fuel, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price, TaskIndex,
     UnixTime, limits,
 };
 use pocketmesh_wire::{
@@ -458,7 +458,7 @@ impl Market {
         if self.has_hired || self.offers > 0 || !standing::suits(job) {
             return None;
         }
-        context.awards.take(context.now, job.program, seats)
+        context.awards.take(context.now, Workload::of(job), seats)
     }
 
     /// The winners of an award have got their leases.
@@ -476,10 +476,15 @@ impl Market {
         }
     }
 
+    /// This device cannot confirm the job's results, so the next such job needs an auction too.
+    pub fn drop_award(&mut self) {
+        self.award = None;
+    }
+
     /// The job is finished. Leaves its award to the next one.
-    pub fn pass_on(&mut self, context: &mut Context, program: BlobId) {
+    pub fn pass_on(&mut self, context: &mut Context, job: &JobSpec) {
         if let Some(award) = self.award.take() {
-            context.awards.put(program, award);
+            context.awards.put(Workload::of(job), award);
         }
     }
 
@@ -494,7 +499,7 @@ impl Market {
     ) -> LeaseId {
         let &Winner { worker, price, .. } = winner;
         let payment = terms.payment;
-        let fee = price.fee(job.program_len);
+        let fee = price.fee(job.programs_len());
         let message = lease_for(worker, price, job, offer, terms);
         let lease = LeaseId(envelope::id(&message));
         // Nothing waits for this record, because the results under the lease follow it in the
@@ -556,7 +561,7 @@ pub fn lease_for(
         commit_first: terms.commits_first,
         slice_tasks: terms.payment.slice_tasks,
         hold_back_tasks: terms.payment.hold_back_tasks,
-        fee: price.fee(job.program_len),
+        fee: price.fee(job.programs_len()),
         ext: Ext::new(),
     })
 }

@@ -5,6 +5,7 @@
 //! claims state, and its length, which receipts count. It keeps the input itself only if the task
 //! runs here.
 
+use crate::effect::Check;
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
@@ -27,6 +28,10 @@ pub struct Parts {
     here: BTreeMap<TaskIndex, TaskInput>,
     /// Blobs that the driver may drop.
     released: Vec<BlobId>,
+    /// The checks under way, by their numbers.
+    checks: BTreeMap<TaskIndex, Check>,
+    /// The numbers of all checks so far.
+    checked: BTreeSet<TaskIndex>,
 }
 
 /// Who waits for an input.
@@ -55,12 +60,35 @@ impl Parts {
             names: BTreeMap::new(),
             here: BTreeMap::new(),
             released: Vec::new(),
+            checks: BTreeMap::new(),
+            checked: BTreeSet::new(),
         }
     }
 
     /// The length of all inputs together, in bytes.
     pub fn total_bytes(&self) -> u64 {
         self.total_bytes
+    }
+
+    /// Defines the input of a check, unless its number had one before. Returns whether it did.
+    ///
+    /// With a second input, a late run or claim about a void result could confirm the next one.
+    pub fn add_check(&mut self, check: Check) -> bool {
+        let is_new = self.checked.insert(check.number);
+        if is_new {
+            self.checks.insert(check.number, check);
+        }
+        is_new
+    }
+
+    /// What the check with this number is about, while it is under way.
+    pub fn check(&self, number: TaskIndex) -> Option<Check> {
+        self.checks.get(&number).copied()
+    }
+
+    /// Whether a task has an input. A check always has one.
+    pub fn has_input(&self, task: TaskIndex) -> bool {
+        self.has_inputs || self.checked.contains(&task)
     }
 
     /// A worker needs the inputs of these tasks. Returns the tasks whose inputs the driver must
@@ -121,7 +149,7 @@ impl Parts {
 
     /// Whether a task can run here: it has no input, or its input was read.
     pub fn is_here(&self, task: TaskIndex) -> bool {
-        !self.has_inputs || self.here.contains_key(&task)
+        !self.has_input(task) || self.here.contains_key(&task)
     }
 
     /// The input of a task that runs here, or has just done so.
@@ -132,7 +160,7 @@ impl Parts {
     /// The input that a claim about this task has to name. `None` if no worker was given the task,
     /// so that none can claim it.
     pub fn name(&self, task: TaskIndex) -> Option<Option<BlobId>> {
-        if !self.has_inputs {
+        if !self.has_input(task) {
             return Some(None);
         }
         self.names.get(&task).map(|name| name.id)
@@ -146,6 +174,7 @@ impl Parts {
     /// Forgets the input of a task.
     pub fn forget(&mut self, task: TaskIndex) {
         self.here.remove(&task);
+        self.checks.remove(&task);
         if let Some(name) = self.names.remove(&task) {
             self.released.extend(name.id.filter(|_| name.is_blob));
         }

@@ -42,6 +42,8 @@ const SHORT_PART: u32 = 10;
 pub struct AuditPlan {
     tasks: TaskIndex,
     policy: Policy,
+    /// Whether the job has a checking program.
+    has_check: bool,
     regime: Regime,
     /// Whether this device confirms every result, however long that takes.
     stays_small: bool,
@@ -53,10 +55,11 @@ pub struct AuditPlan {
 
 impl AuditPlan {
     /// The plan of a job whose workers are not known yet.
-    pub fn new(tasks: TaskIndex, policy: Policy) -> Self {
+    pub fn new(tasks: TaskIndex, policy: Policy, has_check: bool) -> Self {
         Self {
             tasks,
             policy,
+            has_check,
             regime: Regime::default(),
             stays_small: false,
             leases_max: limits::LEASES_PER_JOB_MAX,
@@ -76,7 +79,16 @@ impl AuditPlan {
 
     /// The rule that decides the job's tasks.
     pub fn rule(&self) -> Rule {
+        if self.has_check {
+            // A check needs the output, so it comes after delivery in every regime.
+            return Rule::replicas(1);
+        }
         Rule::of(self.policy, self.regime)
+    }
+
+    /// Whether the job is small and has a checking program. Then this device audits every result.
+    pub fn checks_all(&self) -> bool {
+        self.has_check && self.regime == Regime::Small
     }
 
     /// Chooses the regime when an auction has brought workers.
@@ -100,6 +112,11 @@ impl AuditPlan {
         self.stays_small = true;
     }
 
+    /// Whether only this device may confirm results.
+    pub fn stays_small(&self) -> bool {
+        self.stays_small
+    }
+
     /// Whether a job that looked small would take too long to be run here. False while that is
     /// unknown.
     pub fn is_too_long(&self, expected: Option<Duration>) -> bool {
@@ -110,11 +127,11 @@ impl AuditPlan {
     }
 
     /// The job is too large to be run here. Audits alone check it if there is enough for each
-    /// worker, and two seats for each task otherwise.
+    /// worker, and two seats for each task otherwise. A check costs less than a second seat.
     pub fn outgrow(&mut self, seen: Windows, workers: usize) {
         let is_big = self
             .target()
-            .is_some_and(|target| self.is_big(seen, workers, target));
+            .is_some_and(|target| self.has_check || self.is_big(seen, workers, target));
         self.regime = if is_big { Regime::Big } else { Regime::Middle };
     }
 
@@ -154,11 +171,11 @@ impl AuditPlan {
     /// The number of leases that the job may have.
     ///
     /// A job that would then have few workers is not limited for the sake of cheap audits before it
-    /// is known to be big.
+    /// is known to be big, nor if it has a checking program.
     pub fn leases_max(&self) -> usize {
         let holds = match self.regime {
-            Regime::Big => true,
-            Regime::Unknown | Regime::Small => self.leases_max >= WORKERS_ENOUGH,
+            Regime::Big if !self.has_check => true,
+            Regime::Unknown | Regime::Small | Regime::Big => self.leases_max >= WORKERS_ENOUGH,
             Regime::Middle => false,
         };
         let is_by_others = self
@@ -210,6 +227,15 @@ impl AuditPlan {
         target: Target,
         pace: f64,
     ) -> Sample {
+        // After a restart, a short window may be one of a small job.
+        let may_be_small =
+            self.regime == Regime::Unknown && (results as usize) < BIG_TASKS_PER_WORKER;
+        if self.checks_all() || (self.has_check && may_be_small) {
+            return Sample {
+                count: results,
+                is_own: true,
+            };
+        }
         if self.regime == Regime::Middle {
             return Sample {
                 count: AUDITS_BESIDE_TWO.min(results),
@@ -295,7 +321,7 @@ mod tests {
     use super::*;
 
     fn plan(tasks: TaskIndex) -> AuditPlan {
-        AuditPlan::new(tasks, Policy::Audited(Target::default()))
+        AuditPlan::new(tasks, Policy::Audited(Target::default()), false)
     }
 
     #[test]

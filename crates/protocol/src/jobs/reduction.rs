@@ -143,6 +143,7 @@ impl Reduction {
             limits: job.limits,
             epoch: job.epoch,
             seed: Hash::of_parts("pocketmesh reduce seed 1", &[id.as_bytes()]).0,
+            stream: false,
             is_reduction: true,
         }
     }
@@ -169,12 +170,14 @@ impl Reduction {
         JobSpec {
             program: self.spec.program,
             program_len: self.spec.program_len,
+            check: None,
             name: format!("{}-reduce-{number}", job.name),
             args: self.spec.args.clone(),
             inputs: groups.table,
             input_name: String::new(),
             tasks: groups.tasks,
             first_index: 0,
+            stream: false,
             ok_codes: Vec::new(),
             budget,
             nonce,

@@ -168,6 +168,7 @@ impl Reductions {
             // The deadline of a job concerns its own tasks. Their outputs are merged after it.
             options: JobOptions {
                 own_slots: job.own_slots(),
+                fleet_only: job.is_fleet_only(),
                 deadline: None,
             },
             results: Vec::new(),

@@ -65,6 +65,7 @@ impl Submissions {
             job: job.clone(),
             inputs,
             own_slots: options.own_slots,
+            fleet_only: options.fleet_only,
             deadline: options.deadline,
             at,
             reduce: reduce.clone(),

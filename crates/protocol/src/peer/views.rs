@@ -13,7 +13,7 @@ use crate::{
     status::{Wait, WaitReason},
 };
 use alloc::collections::{BTreeMap, BTreeSet};
-use pocketmesh_types::{JobId, NoBidReason, PeerId};
+use pocketmesh_types::{JobId, LeaseId, NoBidReason, PeerId};
 
 impl Peer {
     /// The jobs that this peer submitted.
@@ -95,7 +95,17 @@ impl Peer {
 
     /// The requester for whom `run` executes a task. `None` if the run belongs to a job of our own.
     pub fn client_of(&self, run: RunId) -> Option<PeerId> {
-        self.execution.client_of(run)
+        self.execution.run(run).map(|run| run.requester)
+    }
+
+    /// The lease under which `run` executes a task for another peer.
+    pub fn lease_of(&self, run: RunId) -> Option<LeaseId> {
+        self.execution.run(run).map(|run| run.lease)
+    }
+
+    /// Whether a peer belongs to our fleet.
+    pub fn is_member(&self, peer: &PeerId) -> bool {
+        self.fleet.is_member(&self.context, peer)
     }
 
     /// Whether this peer holds a lease of another member of its fleet.
@@ -105,7 +115,7 @@ impl Peer {
 
     /// Whether `run` executes a task for another member of our fleet.
     pub fn is_for_member(&self, run: RunId) -> bool {
-        self.execution.is_for_member(run)
+        self.execution.run(run).is_some_and(|run| run.is_for_member)
     }
 
     /// The name of this peer.

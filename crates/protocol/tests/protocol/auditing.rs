@@ -10,7 +10,7 @@ use pocketmesh_types::{Arch, Auditors, JobId, JobSpec, PeerId, Regime, Target, T
 use pocketmesh_wire::message::{Decline, DeclineReason};
 use std::collections::{BTreeMap, BTreeSet};
 
-fn target(by: Auditors) -> Target {
+pub fn target(by: Auditors) -> Target {
     Target {
         by,
         ..Target::default()
@@ -18,7 +18,7 @@ fn target(by: Auditors) -> Target {
 }
 
 /// Fast workers, so that thousands of tasks take only seconds.
-fn fast_mesh(
+pub fn fast_mesh(
     seed: u64,
     workers: usize,
     liars: &[(usize, Behaviour)],
@@ -37,7 +37,7 @@ fn fast_mesh(
     (world, requester, workers)
 }
 
-fn run(world: &mut World, requester: PeerId, job: &JobSpec) -> (JobId, Counts) {
+pub fn run(world: &mut World, requester: PeerId, job: &JobSpec) -> (JobId, Counts) {
     let id = world.submit(requester, job, Inputs::None);
     assert_eq!(world.finish(requester, id, seconds(600)), End::Complete);
     world.assert_right(requester, job, &Inputs::None);

@@ -278,7 +278,7 @@ fn plain(tasks: std::ops::Range<u32>) -> Vec<(u32, TaskInput)> {
 #[test]
 fn a_result_waits_until_its_fuel_is_believable() {
     let mut job = job("count", 1, 1);
-    job.limits.fuel = Fuel(job.limits.memory / 2 + 100_000_000_000);
+    job.limits.fuel = Fuel(job.limits.memory / 2 + 250_000_000_000);
     let mut worker = Worker::new(2);
     let id = worker.lease(REQUESTER, &job);
     let run = worker.assign(REQUESTER, id, &plain(0..1)).started[0];

@@ -4,6 +4,7 @@
 mod admission;
 mod auditing;
 mod bidding;
+mod checking;
 mod clocks;
 mod content;
 mod execution;

@@ -2,10 +2,10 @@
 
 use crate::{
     fleet::{ask, fleet_of},
-    world::{Crash, World, audited, id_of, job, millis, model::Behaviour, seconds},
+    world::{Crash, World, audited, id_of, job, millis, model::Behaviour, seconds, with_files},
 };
 use pocketmesh_ledger::record::Content;
-use pocketmesh_protocol::{Command, End, Event, FleetCommand, Input, Inputs, Reply};
+use pocketmesh_protocol::{Command, End, Event, FleetCommand, Input, Inputs, JobOptions, Reply};
 use pocketmesh_types::{JobId, JobSpec, PeerId, Target};
 use std::time::Duration;
 
@@ -108,6 +108,32 @@ fn a_member_works_for_a_device_that_runs_no_tasks_itself() {
     world.assert_right(devices.owner, &job, &Inputs::None);
     assert_eq!(runs_at(&world, devices.members[0]), 100);
     assert_eq!(runs_at(&world, devices.strangers[0]), 0);
+}
+
+#[test]
+fn a_long_job_for_the_fleet_only_is_never_offered_even_after_a_restart() {
+    for own_slots in [0, 2] {
+        let (mut world, devices) = devices(1, 3);
+        for device in devices.all() {
+            world.node_mut(device).speed = seconds(5);
+        }
+        let job = checked("count", 200);
+        let options = JobOptions {
+            own_slots,
+            fleet_only: true,
+            deadline: None,
+        };
+        let id = world.submit_with(devices.owner, &job, Inputs::None, None, options);
+        world.run_for(seconds(30));
+        world.restart(devices.owner, seconds(1));
+        assert_eq!(world.finish(devices.owner, id, seconds(900)), End::Complete);
+        world.assert_right(devices.owner, &job, &Inputs::None);
+        let offered = |event: &Event| matches!(event, Event::Offered { .. });
+        assert_eq!(world.events(devices.owner, offered), 0);
+        for &stranger in &devices.strangers {
+            assert_eq!(runs_at(&world, stranger), 0);
+        }
+    }
 }
 
 #[test]
@@ -307,4 +333,23 @@ fn a_crash_during_a_removal_leaves_the_device_either_in_the_fleet_or_out_of_it()
             assert_eq!(finals_by(&world, owner, id, member), before, "{at:?}");
         }
     }
+}
+
+#[test]
+fn the_turns_of_a_chat_go_to_one_member() {
+    let (mut world, devices) = devices(4, 0);
+    for turn in 0..6 {
+        let job = JobSpec {
+            nonce: [turn; 16],
+            ..with_files(checked("count", 1))
+        };
+        let id = world.submit(devices.owner, &job, Inputs::None);
+        world.finish(devices.owner, id, seconds(60));
+        world.run_for(seconds(100));
+    }
+    let runs = devices
+        .members
+        .iter()
+        .map(|&member| runs_at(&world, member));
+    assert_eq!(runs.max(), Some(6));
 }

@@ -114,7 +114,7 @@ fn bytes_paid(world: &World, requester: PeerId, job: JobId) -> u64 {
 }
 
 /// Checks that every payee has received what it was promised. Returns the sum.
-fn settled(world: &mut World, requester: PeerId, workers: &[PeerId]) -> u128 {
+pub fn settled(world: &mut World, requester: PeerId, workers: &[PeerId]) -> u128 {
     world.run_for(seconds(20));
     let paid = workers.iter().map(|&worker| {
         let (given, received) = world.paid(requester, worker);

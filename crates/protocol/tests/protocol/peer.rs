@@ -535,6 +535,7 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
                     reduce: None,
                     options: JobOptions {
                         own_slots: rng.below(3) as u16,
+                        fleet_only: false,
                         deadline: (rng.below(8) == 0).then(|| UnixTime(rng.below(u64::MAX))),
                     },
                     results: Vec::new(),

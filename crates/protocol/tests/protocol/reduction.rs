@@ -243,6 +243,7 @@ fn a_job_that_lost_results_is_not_reduced() {
                 job: job.clone(),
                 inputs: Inputs::None,
                 own_slots: 0,
+                fleet_only: false,
                 deadline: None,
                 at: pocketmesh_types::UnixTime(0),
                 reduce,

@@ -234,6 +234,7 @@ fn after_a_restart_only_the_corrected_result_counts() {
                 job: job.clone(),
                 inputs: Inputs::None,
                 own_slots: 0,
+                fleet_only: false,
                 deadline: None,
                 at,
                 reduce: None,

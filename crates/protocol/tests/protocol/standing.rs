@@ -1,6 +1,6 @@
 //! Small jobs that go to the winners of an earlier auction. specs/leases.md §5.
 
-use crate::world::{World, audited, job, millis, seconds};
+use crate::world::{World, audited, job, millis, seconds, with_files};
 use pocketmesh_protocol::jobs::budget;
 use pocketmesh_protocol::{End, Event, Input, Inputs, Terms};
 use pocketmesh_types::{JobSpec, PeerId, Price, Regime, Target};
@@ -220,5 +220,55 @@ fn a_long_job_stays_small_only_under_standing_leases() {
         world.finish(requester, id, seconds(600));
         let job = world.peer(requester).jobs().get(&id).unwrap();
         assert_eq!(job.plan().regime(), regime);
+    }
+}
+
+#[test]
+fn a_chat_keeps_its_worker_for_an_hour() {
+    let mut scene = Scene::new();
+    for turn in 1..=4 {
+        scene.run(&with_files(small(turn)));
+        scene.world.run_for(seconds(1_000));
+    }
+    let leases = leases(&scene.world, scene.requester);
+    assert_eq!(leases[1..], [leases[1]; 4]);
+    assert_eq!(scene.offers(), 2);
+    scene.run(&with_files(small(5)));
+    assert_eq!(scene.offers(), 3);
+}
+
+#[test]
+fn the_winner_that_delivered_fastest_gets_the_next_job_with_these_files() {
+    for fast in 0..3 {
+        let (mut world, requester, workers) = World::mesh(702, 3);
+        for (number, &worker) in workers.iter().enumerate() {
+            world.node_mut(worker).speed = millis(if number == fast { 100 } else { 400 });
+        }
+        for tasks in [40, 1] {
+            let job = with_files(JobSpec { tasks, ..small(0) });
+            let id = world.submit(requester, &job, Inputs::None);
+            world.finish(requester, id, seconds(60));
+            world.run_for(seconds(100));
+        }
+        assert_eq!(leases(&world, requester)[3].0, workers[fast]);
+    }
+}
+
+#[test]
+fn fetching_a_model_for_one_task_lowers_no_chance() {
+    let mut scene = Scene::new();
+    scene.run(&job("count", 200, 1));
+    scene.run(&with_files(small(1)));
+    let (peer, _) = leases(&scene.world, scene.requester).pop().unwrap();
+    for (bytes, is_lowered) in [(100 << 20, false), (10 << 30, true)] {
+        scene
+            .world
+            .tell(scene.requester, Input::Sent { peer, bytes });
+        let chance = scene
+            .world
+            .peer(scene.requester)
+            .reputation()
+            .delivery_ppm(&peer);
+        assert_eq!(chance < 900_000, is_lowered);
     }
 }

@@ -7,6 +7,7 @@ use pocketmesh_protocol::{
     effect::LeaseEnded,
     verification::{
         AskTerms, Audit, Ballot, ClaimError, ClaimTerms, Committing, Rule, Seat, Stage, Step,
+        checks::Method,
     },
 };
 use pocketmesh_types::{
@@ -549,10 +550,12 @@ fn every_ballot_of_an_audit_leads_to_its_step() {
         let owner = PeerId([99; 32]);
         let since = Instant::default();
         let audit = Audit {
+            method: Method::Rerun,
             window: Default::default(),
             owner,
             outcome: right,
             own: here,
+            failed_check: false,
             agreed,
             since,
         };

@@ -203,6 +203,7 @@ fn a_turn_that_has_passed_is_no_reason_to_wait() {
 fn submit_for_half_a_minute(world: &mut World, requester: PeerId, job: &JobSpec) -> JobId {
     let options = JobOptions {
         own_slots: 0,
+        fleet_only: false,
         deadline: Some(world.wall() + seconds(30)),
     };
     world.submit_with(requester, job, Inputs::None, None, options)

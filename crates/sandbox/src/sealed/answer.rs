@@ -25,6 +25,7 @@ pub(super) mod kind {
     pub(in crate::sealed) const DONE: u8 = 134;
     pub(in crate::sealed) const FAILED: u8 = 135;
     pub(in crate::sealed) const FIT: u8 = 136;
+    pub(in crate::sealed) const PIECE: u8 = 137;
 }
 
 /// The length of a reason in words.

@@ -19,6 +19,7 @@ use crate::profile::{Backend, WASM_STACK_BYTES};
 use outbox::Outbox;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 
 /// Stack of the worker thread: the program's, the host's, and room for the compiler.
@@ -83,7 +84,9 @@ fn serve() -> io::Result<()> {
         Role::Runner => work_sealed(seal, &engine, runner::serve),
         Role::Compiler => {
             compiler::start_threads(&engine);
-            work_sealed(seal, &engine, compiler::serve)
+            work_sealed(seal, &engine, |engine, outbox| {
+                compiler::serve(engine, outbox)
+            })
         }
     }
 }
@@ -111,9 +114,9 @@ fn config(start: &Start) -> Config {
 fn work_sealed(
     mut seal: Seal,
     engine: &Engine,
-    work: fn(&Engine, &Outbox) -> io::Result<()>,
+    work: fn(&Engine, &Arc<Outbox>) -> io::Result<()>,
 ) -> io::Result<()> {
-    let outbox = Outbox::default();
+    let outbox = Arc::new(Outbox::default());
     // The filter refuses calls that a starting thread makes, so both threads must run before it.
     let (started, all_started) = sync_channel(2);
     let (release, released) = sync_channel(1);

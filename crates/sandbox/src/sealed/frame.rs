@@ -117,7 +117,7 @@ impl Head {
         self
     }
 
-    pub(super) fn array(mut self, bytes: &[u8; 32]) -> Self {
+    pub(super) fn array(mut self, bytes: &[u8]) -> Self {
         self.0.extend_from_slice(bytes);
         self
     }

@@ -136,7 +136,9 @@ pub(super) fn encode_task(sequence: u64, program: u64, tree: u64, task: &Task) -
         .u64(memory)
         .u64(output)
         .u64(wall_ms);
-    head.u64(task.epoch.0).array(&task.seed)
+    head.u64(task.epoch.0)
+        .array(&task.seed)
+        .u8(u8::from(task.tap.is_some()))
 }
 
 /// Whether a task fits into a frame.
@@ -155,6 +157,8 @@ pub(super) struct Assigned {
     pub(super) program: u64,
     pub(super) tree: u64,
     pub(super) task: Task,
+    /// Whether the parent wants the standard output as it is written.
+    pub(super) is_tapped: bool,
 }
 
 /// A message of the parent.
@@ -251,6 +255,7 @@ fn decode_task(mut fields: Fields<'_>, stdin: Vec<u8>) -> Result<Assigned, Malfo
     };
     let epoch = UnixTime(fields.u64()?);
     let seed = fields.array()?;
+    let is_tapped = fields.bool()?;
     fields.end()?;
     let task = Task {
         // The runner sets program and files when it looks their numbers up.
@@ -261,6 +266,7 @@ fn decode_task(mut fields: Fields<'_>, stdin: Vec<u8>) -> Result<Assigned, Malfo
         stdin: stdin.into(),
         files: Arc::default(),
         input_name,
+        tap: None,
         limits,
         epoch,
         seed,
@@ -270,6 +276,7 @@ fn decode_task(mut fields: Fields<'_>, stdin: Vec<u8>) -> Result<Assigned, Malfo
         program,
         tree,
         task,
+        is_tapped,
     })
 }
 
@@ -299,6 +306,7 @@ mod tests {
             stdin: b"in".to_vec().into(),
             files: Arc::default(),
             input_name: "i".into(),
+            tap: None,
             limits: TaskLimits {
                 fuel: Fuel(1),
                 memory: 2,

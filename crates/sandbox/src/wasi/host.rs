@@ -81,7 +81,7 @@ impl Host {
                 .map(|(key, value)| format!("{key}={value}"))
                 .collect(),
             stdin: Input::new(stdin),
-            written: Streams::new(task.limits.output),
+            written: Streams::new(task.limits.output, task.tap),
             descriptors: Descriptors::default(),
             files: Files {
                 inputs,
@@ -130,6 +130,7 @@ impl Host {
             stdout,
             stderr,
             left,
+            ..
         } = self.written;
         let files = self
             .files

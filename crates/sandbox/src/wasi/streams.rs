@@ -4,6 +4,7 @@ use super::errno::Errno;
 use super::guest::{BYTE_FUEL, CallError, CallResult, Guest};
 use super::vectors::Vectors;
 use crate::run::Termination;
+use crate::tap::Tap;
 use std::sync::Arc;
 
 /// A standard stream. Its value is its descriptor number.
@@ -43,14 +44,16 @@ pub(super) struct Written {
     pub(super) stderr: Vec<u8>,
     /// How many more bytes the task may write, including its files.
     pub(super) left: u64,
+    tap: Option<Tap>,
 }
 
 impl Written {
-    pub(super) fn new(limit: u64) -> Self {
+    pub(super) fn new(limit: u64, tap: Option<Tap>) -> Self {
         Self {
             stdout: Vec::new(),
             stderr: Vec::new(),
             left: limit,
+            tap,
         }
     }
 
@@ -59,6 +62,9 @@ impl Written {
         let fits = usize::try_from(self.left)
             .unwrap_or(usize::MAX)
             .min(bytes.len());
+        if let (Some(tap), Stream::Output) = (&self.tap, stream) {
+            tap.write(self.stdout.len(), &bytes[..fits]);
+        }
         let written = if stream == Stream::Error {
             &mut self.stderr
         } else {

@@ -51,7 +51,73 @@ fn the_committed_programs_are_those_of_the_manifest() {
             "{file}: run crates/guests/build.sh"
         );
     }
-    assert_eq!(manifest.lines().count(), 9);
+    assert_eq!(manifest.lines().count(), 19);
+}
+
+fn reading(stdin: &str) -> Task {
+    Task {
+        stdin: stdin.as_bytes().to_vec().into(),
+        ..task()
+    }
+}
+
+/// Asserts that a program's check accepts the right output, and none of the others.
+fn assert_checks(name: &str, input: &str, right: &str, wrong: &[&str]) {
+    assert_eq!(stdout(name, reading(input)), right.as_bytes());
+    let check = guest(&format!("{name}-check"));
+    let twice = right.repeat(2);
+    for &output in [right, "", right.trim_end(), &twice].iter().chain(wrong) {
+        let run = outcome(
+            &check,
+            reading(&format!("{}\n{input}{output}", input.len())),
+        );
+        assert_eq!(
+            run.outcome.exit,
+            Exit::Code((output != right).into()),
+            "{output}"
+        );
+    }
+}
+
+#[test]
+fn factors_must_be_prime_and_in_order() {
+    assert_checks(
+        "factor",
+        "1\n12",
+        "\n2 2 3\n",
+        &[
+            "\n3 4\n",
+            "\n2 3 2\n",
+            "1\n2 2 3\n",
+            "\n2 2 03\n",
+            "\n2 3\n",
+        ],
+    );
+    // This number passes the Miller–Rabin test for all prime bases up to 31.
+    let number = "3825123056546413051\n";
+    assert_checks("factor", number, "149491 747451 34233211\n", &[number]);
+}
+
+#[test]
+fn sorted_lines_must_be_those_of_the_input() {
+    let wrong = [
+        "0\tb\n1\ta\n2\tb\n",
+        "1\ta\n0\tb\n0\tb\n",
+        "1\ta\n0\tb\n2\tc\n",
+        "01\ta\n0\tb\n2\tb\n",
+    ];
+    assert_checks("sort", "b\na\nb\n", "1\ta\n0\tb\n2\tb\n", &wrong);
+}
+
+#[test]
+fn a_sudoku_must_keep_its_clues_and_the_rules() {
+    let puzzle =
+        "53..7....6..195....98....6.8...6...34..8.3..17...2...6.6....28....419..5....8..79\n";
+    let right =
+        "534678912672195348198342567859761423426853791713924856961537284287419635345286179\n";
+    let other_clues = right.replace('1', "x").replace('2', "1").replace('x', "2");
+    let broken = right.replacen("46", "64", 1);
+    assert_checks("sudoku", puzzle, right, &[puzzle, &other_clues, &broken]);
 }
 
 #[test]

@@ -30,6 +30,7 @@ pub fn task() -> Task {
         stdin: Vec::new().into(),
         files: Arc::default(),
         input_name: String::new(),
+        tap: None,
         limits: TaskLimits {
             fuel: Fuel(10_000_000_000),
             memory: 64 << 20,

@@ -102,6 +102,9 @@ fn lie(mode: &str, mut frame: Vec<u8>) -> io::Result<()> {
         "other-task" => frame[HEADER] ^= 1,
         // The fuel follows the task's number, the kind of end and the exit code.
         "more-fuel" => frame[HEADER + 8 + 1 + 4 + 7] = 0xff,
+        "repeats" => loop {
+            out.write_all(&frame)?;
+        },
         "asleep" => loop {
             std::thread::park();
         },

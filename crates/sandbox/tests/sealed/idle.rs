@@ -4,17 +4,31 @@ use crate::Claim;
 use crate::rig::command;
 use crate::watch::{ROOM, TIMEOUT, children, honest, next, start, submit, task_of};
 use pocketmesh_sandbox::Executor as _;
+use pocketmesh_types::{
+    Output,
+    tree::{File, Tree},
+};
 use std::fs;
 use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant};
 
-pub const CLAIMS: &[Claim] = &[("without_work_nothing_runs", without_work_nothing_runs)];
+pub const CLAIMS: &[Claim] = &[
+    ("without_work_nothing_runs", without_work_nothing_runs),
+    (
+        "large_files_go_to_the_warm_runner",
+        large_files_go_to_the_warm_runner,
+    ),
+];
+
+fn thread_statuses() -> impl Iterator<Item = String> {
+    let threads = fs::read_dir("/proc/self/task").expect("/proc").flatten();
+    threads.flat_map(|thread| fs::read_to_string(thread.path().join("status")))
+}
 
 /// The kernel's counts of context switches, for each thread of the executor.
 fn switches() -> Vec<String> {
     let mut counts = Vec::new();
-    for thread in fs::read_dir("/proc/self/task").expect("/proc").flatten() {
-        let status = fs::read_to_string(thread.path().join("status")).unwrap_or_default();
+    for status in thread_statuses() {
         if status.contains("executor-") || status.contains("compiler") {
             let lines = status.lines().filter(|line| line.contains("ctxt_switches"));
             counts.extend(lines.map(str::to_owned));
@@ -51,4 +65,35 @@ fn without_work_nothing_runs() {
     }
     submit(&sealed, task_of(&wasm), &done);
     assert!(next(&ends).is_ok());
+}
+
+/// Waits until every thread of the executor sleeps.
+fn wait_until_asleep() {
+    let is_awake = |status: String| status.contains("executor-") && !status.contains("(sleeping)");
+    let mut before = Vec::new();
+    while thread_statuses().any(is_awake) || before != switches() {
+        before = switches();
+        std::thread::yield_now();
+    }
+}
+
+fn large_files_go_to_the_warm_runner() {
+    let wasm = command("");
+    let model = vec![0; 8 << 20];
+    let sealed = start(honest(4), &[&wasm, &model]);
+    let mut task = task_of(&wasm);
+    let file = File {
+        path: "model".into(),
+        content: Output::of(&model),
+    };
+    task.files = Tree::new(vec![file]).expect("a tree").into();
+    let (done, ends) = sync_channel(ROOM);
+    for _ in 0..10 {
+        let ticket = submit(&sealed, task.clone(), &done);
+        assert!(next(&ends).is_ok());
+        // This wakes every thread, and so changes their order.
+        ticket.resume();
+        wait_until_asleep();
+    }
+    assert_eq!(children().len(), 1);
 }

@@ -23,6 +23,7 @@ mod programs;
 #[path = "../sandbox/rig.rs"]
 mod rig;
 mod share;
+mod tap;
 mod tasks;
 mod watch;
 
@@ -55,6 +56,7 @@ fn test() -> ExitCode {
         memory::CLAIMS,
         share::CLAIMS,
         idle::CLAIMS,
+        tap::CLAIMS,
         #[cfg(target_os = "linux")]
         android::CLAIMS,
     ]

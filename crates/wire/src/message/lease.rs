@@ -3,7 +3,7 @@
 use super::{BoundError, Check, Ext, bounded};
 use alloc::vec::Vec;
 use pocketmesh_types::{
-    Credits, JobSpec, LeaseId, OfferId, PeerId, Price, Tariff, TaskIndex, TaskInput, limits,
+    Bytes, Credits, JobSpec, LeaseId, OfferId, PeerId, Price, Tariff, TaskIndex, TaskInput, limits,
 };
 use serde::{Deserialize, Serialize};
 
@@ -180,6 +180,25 @@ impl Check for Heartbeat {
         bounded(
             "the number of leases",
             self.leases.len() <= limits::LEASES_PER_WORKER_MAX,
+        )
+    }
+}
+
+/// A piece of provisional output. It binds nobody, and decides nothing. specs/leases.md §6.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Piece {
+    pub lease: LeaseId,
+    /// The position of the bytes in the task's standard output.
+    pub offset: u32,
+    pub bytes: Bytes,
+}
+
+impl Check for Piece {
+    fn check(&self) -> Result<(), BoundError> {
+        let end = u64::from(self.offset) + self.bytes.len() as u64;
+        bounded(
+            "the end of a piece",
+            end <= limits::PROVISIONAL_BYTES_MAX as u64,
         )
     }
 }

@@ -136,7 +136,10 @@ pub fn table(
 fn notes(rounds: &[Round]) -> String {
     let mut notes = String::new();
     if rounds.iter().any(|round| round.detail.cost.refuted > 0) {
-        notes += "   The requester checks a wrong result twice, and accepts its own instead.\n";
+        notes += "   The requester checks a wrong result twice, to be sure.\n";
+    }
+    if rounds.iter().any(|round| own_results(round) > 0) {
+        notes += "   Where no worker's result was accepted, its own check counts as the result.\n";
     }
     if rounds
         .iter()

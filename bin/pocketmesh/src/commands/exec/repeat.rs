@@ -22,10 +22,27 @@ pub async fn fetch(
     let program = program
         .map(|path| Program::read(path, "the program"))
         .transpose()?;
+    let (mut repeated, outcome) = download(context, job, number, program).await?;
+    let spec = &mut repeated.spec;
+    spec.limits = args.task.limits().over(spec.limits);
+    let variables = args.task.variables();
+    spec.env
+        .retain(|(name, _)| variables.iter().all(|(new, _)| new != name));
+    spec.env.extend(variables);
+    Ok((repeated, outcome))
+}
+
+/// Fetches a task as it is in its job, and its outcome. `program` replaces that of the job.
+pub async fn download(
+    context: &Context,
+    job: &str,
+    number: u64,
+    program: Option<Program>,
+) -> Result<(RepeatedTask, Option<Outcome>), Error> {
     let client = context.client();
     let JobTask {
         job,
-        mut spec,
+        spec,
         task,
         outcome,
     } = client.job_task(job, number).await?;
@@ -37,11 +54,6 @@ pub async fn fetch(
         None => collect(client.get_blob(spec.program).await?).await?,
     };
     let files = files(&client, spec.files).await?;
-    spec.limits = args.task.limits().over(spec.limits);
-    let variables = args.task.variables();
-    spec.env
-        .retain(|(name, _)| variables.iter().all(|(new, _)| new != name));
-    spec.env.extend(variables);
     let repeated = RepeatedTask {
         job,
         spec,

@@ -122,6 +122,10 @@ fn check(steps: &[Step]) -> Result<(), Error> {
 /// Checks what a step reads, except for the `outputs` of earlier steps, which do not exist yet.
 fn check_inputs(Step { run, places }: &Step, outputs: &[PathBuf]) -> Result<(), Error> {
     Program::read(&run.program, "the program").map_err(|error| error.at(places.of("program")))?;
+    if let Some(check) = &run.trust.check {
+        Program::read(check, "the checking program")
+            .map_err(|error| error.at(places.of("check")))?;
+    }
     if let Some(reduce) = &run.reduce {
         Program::read(reduce, "the reduce program")
             .map_err(|error| error.at(places.of("reduce")))?;

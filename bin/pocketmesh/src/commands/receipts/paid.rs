@@ -11,7 +11,7 @@ use pocketmesh_types::{Credits, JobId, PeerId};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::{Read, Write};
+use std::io::Read;
 use std::path::Path;
 
 /// Checks a file of receipts, and prints what it says.
@@ -100,24 +100,7 @@ fn text(account: &PaymentSummary) -> String {
 pub fn export(context: &Context, job: &str, path: &Path) -> Outcome {
     let job = job.parse().or_else(|_| find_job(context, job))?;
     let bytes = receipts::gather(&context.home()?, job).map_err(Error::failed)?;
-    let cannot = |error| Error::failed(format!("cannot write {}: {error}", path.display()));
-    let mut file = File::options()
-        .write(true)
-        .create_new(true)
-        .open(path)
-        .map_err(cannot)?;
-    file.write_all(&bytes)
-        .and_then(|()| file.sync_all())
-        .map_err(cannot)?;
-    if context.json {
-        output::json(&json!({ "file": path, "job": job, "bytes": bytes.len() }))?;
-    } else {
-        context.note(format!(
-            "wrote {}: check it with `pocketmesh receipts verify`, on any machine",
-            path.display()
-        ));
-    }
-    Ok(Exit::Complete)
+    super::export(context, job, &bytes, path, "verify")
 }
 
 /// Finds the one job with payments whose id begins with `prefix`.

@@ -64,6 +64,12 @@ async fn try_one_task(context: &Context, job: &SubmitJob) -> Result<(), Error> {
 
 /// The price and the promise, for people.
 pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
+    if job.fleet_only {
+        return row(
+            "data",
+            "stays on this device and its fleet, which work for free",
+        );
+    }
     let free = if quote.starts_here {
         "free here; else "
     } else {
@@ -73,7 +79,12 @@ pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
         && quote.promise.audits == quote.promise.window
         && quote.promise.auditors == Some(Auditors::Own)
     {
-        "this device expects to check every result, by running its task again".into()
+        let how = if quote.promise.by_check {
+            "mostly with the checking program"
+        } else {
+            "by running its task again"
+        };
+        format!("this device expects to check every result, {how}")
     } else if quote.promise.regime == CheckedBy::Replicas {
         format!("errors of strangers: {}", trust::errors(&quote.promise))
     } else {
@@ -95,7 +106,7 @@ pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
         row("", total),
         row(
             "data",
-            "workers can read the program, its input and its results",
+            "workers can read program, input and results; see --fleet-only",
         ),
         row("checks", errors),
     ]

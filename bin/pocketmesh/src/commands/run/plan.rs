@@ -21,6 +21,7 @@ use std::time::Duration;
 #[derive(Debug)]
 pub struct Plan {
     program: Program,
+    check: Option<Program>,
     reduce: Option<Program>,
     reduce_args: Vec<String>,
     fan_in: Option<u32>,
@@ -39,6 +40,7 @@ pub struct Plan {
     budget: Option<Credits>,
     limits: Limits,
     mesh: bool,
+    fleet_only: bool,
     deadline: Option<Duration>,
 }
 
@@ -58,6 +60,12 @@ impl Plan {
             .reduce
             .as_ref()
             .map(|path| Program::read(path, "the reduce program"))
+            .transpose()?;
+        let check = args
+            .trust
+            .check
+            .as_ref()
+            .map(|path| Program::read(path, "the checking program"))
             .transpose()?;
         let limits = args.task.limits();
         let inputs = input_args.find(&args.args, limits.resolve().memory)?;
@@ -82,6 +90,7 @@ impl Plan {
         };
         Ok(Self {
             program,
+            check,
             reduce,
             reduce_args: words(&args.reduce_args)?,
             fan_in: args.fan_in,
@@ -99,6 +108,7 @@ impl Plan {
             budget: args.budget,
             limits,
             mesh: args.mesh,
+            fleet_only: args.fleet_only,
             deadline: args.deadline,
         })
     }
@@ -109,11 +119,12 @@ impl Plan {
         let programs = JobPrograms {
             program: self.program.id,
             reduce: self.reduce.as_ref().map(|reduce| reduce.id),
+            check: self.check.as_ref().map(|check| check.id),
             limits: self.limits,
         };
         let checked = match client.check_programs(&programs).await {
             Err(ClientError::Failed(failure)) if failure.code == Code::NotFound => {
-                for program in [&self.program].into_iter().chain(&self.reduce) {
+                for program in self.reduce.iter().chain(&self.check).chain([&self.program]) {
                     program.upload(client).await?;
                 }
                 client.check_programs(&programs).await?
@@ -195,13 +206,16 @@ impl Plan {
             files,
             input_name: self.input_name.clone(),
             reduce,
+            check: self.check.as_ref().map(|check| check.id),
             ok_codes: self.ok_codes.clone(),
+            stream: false,
             verification: self.policy,
             max_price: self.max_price.map(Price),
             per_gib: self.per_gib.map(PerGib),
             budget: self.budget,
             limits: self.limits,
             mesh: self.mesh,
+            fleet_only: self.fleet_only,
             deadline_ms: self.deadline.map(millis),
         }
     }

@@ -56,6 +56,7 @@ fn promise(regime: Regime, error: f64) -> Promise {
     Promise {
         regime: CheckedBy::Audits(regime),
         error: (regime != Regime::Middle).then_some(error),
+        by_check: false,
         clique_error: (regime == Regime::Middle).then_some(error),
         saboteurs: 0.2,
         auditors: Some(Auditors::Own),

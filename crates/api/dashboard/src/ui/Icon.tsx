@@ -11,6 +11,7 @@ const PATHS = {
   credit: "M4 4v16h16M8 15l4-5 3 3 5-6",
   trust: "M12 3l7 3v6q0 6-7 9-7-3-7-9V6zM9 12l2 2 4-4",
   submit: "M12 15V4M8 8l4-4 4 4M5 15v5h14v-5",
+  chat: "M6 4h12q2 0 2 2v8q0 2-2 2H9l-5 4V6q0-2 2-2z",
   download: "M12 4v11M8 11l4 4 4-4M5 20h14",
 };
 

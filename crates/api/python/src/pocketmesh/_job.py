@@ -32,6 +32,8 @@ class Options(TypedDict, total=False):
     """After this time, the job ends with the results that are final."""
     mesh: bool
     """Whether other peers run all tasks, even if this device could do so within a minute."""
+    fleet_only: bool
+    """Whether only this device and its fleet may run tasks, so that no stranger sees the job."""
 
 
 @dataclass(frozen=True)

@@ -57,6 +57,7 @@ class Client:
         files: Mapping[str, Data] | None = None,
         env: Mapping[str, str] | None = None,
         reduce: Data | None = None,
+        check: Data | None = None,
         **options: Unpack[Options],
     ) -> "Job":
         """Uploads a job and starts it. Workers see its program, arguments, environment and data.
@@ -70,6 +71,7 @@ class Client:
             files: What every task finds under /in, by path.
             env: Environment variables.
             reduce: A program that merges the outputs of the tasks.
+            check: A checking program, which auditors run instead of `program`.
         """
         if isinstance(args, str) or isinstance(inputs, str | bytes | os.PathLike):
             raise TypeError("`args` and `inputs` are lists: put a single value in brackets")
@@ -94,6 +96,8 @@ class Client:
                 for position, data in enumerate(inputs)
             ]
             job["input"] = {"split": {"sources": sources, "split": split}}
+        if check is not None:
+            job["check"] = (self.upload(check))["id"]
         if reduce is not None:
             job["reduce"] = {"program": (self.upload(reduce))["id"]}
         return self.job((self.post("/v1/jobs", job))["id"])

@@ -499,6 +499,7 @@ class Connected(TypedDict):
 class Cost(TypedDict):
     all_per_result: float
     audits: int
+    checks: int
     claims: list[RefutedClaim]
     executions: int
     own_runs: int
@@ -580,6 +581,7 @@ class JobEvent(TypedDict):
 
 
 class JobPrograms(TypedDict):
+    check: NotRequired[BlobId | None]
     limits: NotRequired[Limits]
     program: BlobId
     reduce: NotRequired[BlobId | None]
@@ -673,6 +675,7 @@ Policy: TypeAlias = Policy1 | Policy2
 class Promise(TypedDict):
     auditors: Auditors | None
     audits: int
+    by_check: bool
     clique_error: float | None
     error: float | None
     executions: float
@@ -901,6 +904,7 @@ class JobDetail(TypedDict):
 class JobSpec(TypedDict):
     args: list[str]
     budget: NotRequired[Credits | None]
+    check: NotRequired[Output | None]
     env: list[tuple[str, str]]
     epoch: UnixTime
     files: Output
@@ -984,6 +988,7 @@ Start: TypeAlias = Literal["not_compiled"] | Start1 | Start2
 class SubmitJob(TypedDict):
     args: NotRequired[list[str]]
     budget: NotRequired[Credits | None]
+    check: NotRequired[BlobId | None]
     deadline_ms: NotRequired[int | None]
     env: NotRequired[list[tuple[str, str]]]
     files: NotRequired[list[InputFile]]

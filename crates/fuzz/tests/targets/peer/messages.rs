@@ -15,8 +15,8 @@ use pocketmesh_wire::{
     message::{
         Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
         Decline, DeclineReason, EndReason, FleetJoin, FleetList, Heartbeat, Lease, LeaseEnd,
-        LeaseReport, Needs, NoBid, Offer, OfferClosed, Probe, ProbeReply, RelayBill, ReturnReason,
-        ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
+        LeaseReport, Needs, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply, RelayBill,
+        ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
     },
     statement,
 };
@@ -44,11 +44,16 @@ pub static JOBS: LazyLock<Vec<(JobId, JobSpec)>> = LazyLock::new(|| {
         audited(Auditors::Own),
         audited(Auditors::Mesh),
     ];
-    let named = |(nonce, policy)| {
-        let job = job_of(nonce, policy);
-        (JobId(envelope::id(&job.clone().into())), job)
+    let named = |job: JobSpec| (JobId(envelope::id(&job.clone().into())), job);
+    let jobs = (0..)
+        .zip(policies)
+        .map(|(nonce, policy)| job_of(nonce, policy));
+    let checked = JobSpec {
+        check: Some(Output::of(b"a check")),
+        tasks: 30,
+        ..job_of(100, audited(Auditors::Mesh))
     };
-    (0..).zip(policies).map(named).collect()
+    jobs.chain([checked]).map(named).collect()
 });
 
 pub fn profile() -> ProfileId {
@@ -71,6 +76,8 @@ fn job_of(nonce: u8, policy: Policy) -> JobSpec {
         input_name: String::new(),
         tasks: 60,
         first_index: 0,
+        check: None,
+        stream: false,
         ok_codes: Vec::new(),
         limits: TaskLimits {
             wall_ms: 20_000,
@@ -412,6 +419,12 @@ fn requester_message(
             lease,
             accepted: tasks(rng)?,
             owed: Credits(rng.arbitrary()?),
+        }
+        .into(),
+        _ if rng.ratio(1, 8)? => Piece {
+            lease,
+            offset: rng.int_in_range(0..=2)?,
+            bytes: vec![rng.arbitrary()?].into(),
         }
         .into(),
         _ if rng.arbitrary()? => LeaseEnd {

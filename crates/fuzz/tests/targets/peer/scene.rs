@@ -238,6 +238,7 @@ impl Scene {
                     reduce: (what == 1).then_some(reduce),
                     options: JobOptions {
                         own_slots: rng.int_in_range(0..=2)?,
+                        fleet_only: false,
                         deadline: *rng.choose(&[None, Some(UnixTime(WALL_AT_START))])?,
                     },
                     results: Vec::new(),
@@ -396,6 +397,10 @@ impl Scene {
             Effect::Execute(run) => self.runs.push(run.run),
             Effect::Fetch { item, .. } => self.items.push(item),
             Effect::ReadParts { job, tasks, .. } => self.reading.push((job, tasks)),
+            Effect::ReadChecks { job, checks, .. } => {
+                let numbers = checks.iter().map(|check| check.number);
+                self.reading.push((job, numbers.collect()));
+            }
             Effect::Store { id, .. } => self.storing.push(Storing::Record(id)),
             Effect::StoreCredit { id, .. } => self.storing.push(Storing::Kept(id)),
             Effect::Pay {

@@ -98,6 +98,8 @@ impl Requester {
             input_name: String::new(),
             tasks: 8,
             first_index: 0,
+            check: None,
+            stream: false,
             ok_codes: Vec::new(),
             limits: TaskLimits {
                 memory: MEMORY,

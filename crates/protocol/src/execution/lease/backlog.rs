@@ -44,7 +44,8 @@ impl Backlog {
     /// The backlog of a lease that has just begun. The program and files of its job are being
     /// fetched.
     pub fn new(job: &JobSpec) -> Self {
-        let mut missing = BTreeSet::from([Item::Blob(job.program)]);
+        let programs = job.programs().map(|program| Item::Blob(program.id));
+        let mut missing: BTreeSet<Item> = programs.collect();
         if job.files.len > 0 {
             missing.insert(Item::Tree(job.files.id));
         }

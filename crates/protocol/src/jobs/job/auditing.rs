@@ -3,6 +3,7 @@
 
 use crate::{
     context::Context,
+    effect::Effect,
     jobs::{
         audits::{Audits, Crew, Delivery, Draw},
         budget,
@@ -14,7 +15,8 @@ use crate::{
     },
     status::Counts,
     verification::{
-        Audit,
+        Audit, Ballot,
+        checks::Method,
         windows::{Window, WindowId},
     },
 };
@@ -24,7 +26,8 @@ use alloc::{
 };
 use core::time::Duration;
 use pocketmesh_ledger::slices::Row;
-use pocketmesh_types::{Auditors, Instant, JobId, LeaseId, PeerId, TaskIndex};
+use pocketmesh_types::{Auditors, ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, TaskIndex};
+use pocketmesh_wire::message::Claim;
 
 /// How long an audit waits for a suitable worker, if the owner wants other workers to audit.
 const AUDITOR_WAIT: Duration = Duration::from_secs(30);
@@ -46,16 +49,34 @@ const PARTS_PER_SLICE: usize = 8;
 #[derive(Debug)]
 pub struct Auditing<'a> {
     pub(super) job: JobId,
+    pub(super) spec: &'a JobSpec,
     pub(super) audits: &'a mut Audits,
     pub(super) counts: &'a mut Counts,
     pub(super) own_runs: &'a mut OwnRuns,
-    pub(super) parts: &'a Parts,
+    pub(super) parts: &'a mut Parts,
     pub(super) roster: &'a mut Roster,
     pub(super) tally: &'a mut Tally,
     pub(super) tasks: &'a Tasks,
 }
 
 impl Auditing<'_> {
+    /// Asks the driver to keep a claim that may still be refuted. The driver has the claim's bytes
+    /// only while this input is handled.
+    pub fn keep_claim(&mut self, context: &mut Context, id: ClaimId, claim: &Claim) {
+        let is_open = |task: TaskIndex| {
+            let held = self.audits.get(task);
+            let mut stated = self.tally.get(task).into_iter().flat_map(Ballot::claims);
+            held.is_some_and(|held| held.claim == id) || stated.any(|(_, claim, _)| claim == id)
+        };
+        if claim.results.iter().any(|row| is_open(row.task))
+            && let Some(granted) = self.roster.get_mut(&claim.lease)
+            && granted.keep_rows(claim.results.len())
+        {
+            let job = self.job;
+            context.emit(Effect::KeepClaim { job, claim: id });
+        }
+    }
+
     /// Puts a delivered result into its worker's window, and removes the seats that claimed it.
     /// `None` if the result is held already.
     pub fn hold(&mut self, context: &mut Context, delivery: &Delivery) -> Option<WindowId> {
@@ -87,7 +108,16 @@ impl Auditing<'_> {
     /// so that their windows close when they have delivered everything.
     pub fn draw(&mut self, context: &mut Context, is_handed_out: bool) -> Vec<Draw> {
         let plan = self.audits.plan();
-        let full = plan.full_window(self.roster.strangers(), self.tasks.untouched());
+        // The job may turn out too long for this device, and a draw cannot be taken back.
+        if plan.checks_all() && self.own_runs.waiting() > 0 {
+            return Vec::new();
+        }
+        // If every result is audited, waiting for more of them saves nothing.
+        let full = if plan.checks_all() {
+            1
+        } else {
+            plan.full_window(self.roster.strangers(), self.tasks.untouched())
+        };
         let is_handed_out = is_handed_out && self.audits.are_filling_right();
         let due = self.audits.due(
             full,
@@ -119,6 +149,7 @@ impl Auditing<'_> {
         leases
             .filter(|(_, granted)| granted.worker() == *worker)
             .flat_map(|(_, granted)| granted.seats())
+            .filter(|&&task| self.spec.checked_by(task).is_none())
             .all(|&task| self.audits.get(task).is_some() || self.tasks.is_final(task))
     }
 
@@ -129,30 +160,44 @@ impl Auditing<'_> {
         u32::try_from(budget::terms().slice(costliest) / PARTS_PER_SLICE).unwrap_or(u32::MAX)
     }
 
-    /// A draw is on disk. Opens an audit for each of its results, and returns their tasks.
-    pub fn begin(&mut self, now: Instant, window: WindowId, is_own: bool) -> Vec<TaskIndex> {
+    /// A draw is on disk. Opens an audit for each of its results. Returns their tasks or checks.
+    pub fn begin(
+        &mut self,
+        context: &mut Context,
+        window: WindowId,
+        is_own: bool,
+    ) -> Vec<TaskIndex> {
         let Some(owner) = self.audits.owner(window) else {
             return Vec::new();
         };
         let mut tasks = self.audits.open_audits(window);
         // The audits of earlier draws are under way already.
-        tasks.retain(|&task| {
-            let ballot = self.tally.get(task);
-            ballot.is_none_or(|ballot| ballot.audit.is_none())
-        });
-        for &task in &tasks {
-            if let Some(held) = self.audits.get(task) {
-                self.tally.open(task).audit = Some(Audit {
+        tasks.retain(|&task| !self.is_audited(task, window));
+        for task in &mut tasks {
+            if let Some(outcome) = self.audits.get(*task).map(|held| held.outcome) {
+                let (number, method) = self
+                    .draw_check(context, *task, &outcome)
+                    .unwrap_or((*task, Method::Rerun));
+                self.tally.open(number).audit = Some(Audit {
                     window,
                     owner,
-                    outcome: held.outcome,
+                    outcome,
                     own: is_own,
+                    method,
+                    failed_check: false,
                     agreed: false,
-                    since: now,
+                    since: context.now,
                 });
+                *task = number;
             }
         }
         tasks
+    }
+
+    fn is_audited(&self, task: TaskIndex, window: WindowId) -> bool {
+        let audit_of = |number| self.tally.get(number)?.audit;
+        let check = self.spec.check_of(task).and_then(audit_of);
+        audit_of(task).is_some() || check.is_some_and(|check| check.window == window)
     }
 
     /// An audit has confirmed a held result.
@@ -175,10 +220,15 @@ impl Auditing<'_> {
             }
             context.settlement.on_accepted(&lease, row);
         }
+        self.confirm(context, &audit, task);
+    }
+
+    /// Counts an audit of a task's result as agreed, for its window and for its payment.
+    pub fn confirm(&mut self, context: &mut Context, audit: &Audit, task: TaskIndex) {
         context
             .settlement
             .on_agreed(self.job, audit.owner, audit.window.0, task);
-        self.audits.agree(&audit, task);
+        self.audits.agree(audit, task);
     }
 
     /// Takes the windows whose audits have all agreed.

@@ -203,11 +203,17 @@ impl Finals<'_> {
         }
     }
 
+    /// Whether a task is final, or a check has ended. A check has no result that is stored.
+    fn is_final(&self, task: TaskIndex) -> bool {
+        let check = || self.tally.get(task)?.as_check();
+        self.tasks.is_final(task) || check().is_some_and(|check| check.agreed)
+    }
+
     /// Pays every worker whose claim agrees with the final result, unless it was paid before.
     pub fn pay(&mut self, context: &mut Context, tasks: &[TaskIndex], is_late: bool) {
         let mut accepted: BTreeMap<LeaseId, Vec<Row>> = BTreeMap::new();
         for &task in tasks {
-            if !self.tasks.is_final(task) || self.tasks.is_storing(task) {
+            if !self.is_final(task) || self.tasks.is_storing(task) {
                 continue;
             }
             let input_len = self.parts.len(task);
@@ -231,7 +237,7 @@ impl Finals<'_> {
         task: TaskIndex,
         outcome: &Outcome,
     ) {
-        if self.tasks.is_final(task) {
+        if self.tasks.is_final(task) || self.spec.checked_by(task).is_some() {
             let row = Row::of(task, outcome, self.parts.len(task));
             self.accept(context, [(lease, Vec::from([row]))].into(), true);
         }
@@ -277,7 +283,7 @@ impl Finals<'_> {
     /// Forgets a final task once all of its workers have answered and are paid.
     pub fn forget_if_heard(&mut self, task: TaskIndex) {
         let ballot = self.tally.get(task);
-        if self.tasks.is_final(task) && ballot.is_some_and(|ballot| !ballot.is_open()) {
+        if self.is_final(task) && ballot.is_some_and(|ballot| !ballot.is_open()) {
             self.forget(task);
         }
     }

@@ -15,7 +15,8 @@ use crate::{
     verification::Ballot,
 };
 use alloc::vec::Vec;
-use pocketmesh_types::{ClaimId, Instant, JobId, LeaseId, Outcome, PeerId, TaskIndex};
+use pocketmesh_types::{ClaimId, Instant, JobId, LeaseId, Outcome, PeerId, TaskIndex, TaskInput};
+use pocketmesh_wire::message::Void;
 
 /// A claim that our own run refutes.
 #[derive(Debug, Clone, Copy)]
@@ -44,8 +45,49 @@ pub struct Hearing<'a> {
 }
 
 impl Hearing<'_> {
+    /// Stores the evidence against a claim, and sends it to its worker.
+    pub fn accuse(
+        &mut self,
+        context: &mut Context,
+        task: TaskIndex,
+        input: TaskInput,
+        refutation: &Refutation,
+    ) {
+        let &Refutation {
+            worker,
+            lease,
+            claim,
+            claimed,
+            outcome,
+        } = refutation;
+        let job = self.job;
+        self.counts.refuted += 1;
+        context.reputation.refuted(worker);
+        self.open(context, task, refutation);
+        // Nothing waits for this record. It is only evidence, and the worker is told the verdict in
+        // any case.
+        context.store(Record::Refuted {
+            job,
+            task,
+            worker,
+            claim,
+            claimed,
+            outcome,
+        });
+        context.notify(Event::Refuted { job, task, worker });
+        let void = Void {
+            job,
+            lease,
+            task,
+            claim,
+            input,
+            outcome,
+        };
+        context.send(worker, void);
+    }
+
     /// Tries a worker whose claim was refuted, if it is the worker's first.
-    pub fn open(&mut self, context: &Context, task: TaskIndex, refutation: &Refutation) {
+    fn open(&mut self, context: &Context, task: TaskIndex, refutation: &Refutation) {
         let worker = refutation.worker;
         if self.trials.is_tried(&worker, task) || context.reputation.is_convicted(&worker) {
             return;

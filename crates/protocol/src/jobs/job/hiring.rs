@@ -15,7 +15,7 @@ use crate::{
         tally::Tally,
         tasks::Tasks,
     },
-    standing::{ANSWER_WITHIN, Award},
+    standing::{self, ANSWER_WITHIN, Award},
     status::Phase,
     timers::Timer,
 };
@@ -37,6 +37,7 @@ pub struct Hiring<'a> {
     pub(super) phase: Phase,
     pub(super) audits: &'a mut Audits,
     pub(super) market: &'a mut Market,
+    pub(super) fleet_only: bool,
     pub(super) own_runs: &'a OwnRuns,
     pub(super) parts: &'a Parts,
     pub(super) roster: &'a mut Roster,
@@ -54,6 +55,15 @@ impl Hiring<'_> {
         self.tally
             .seats_left(self.tasks.untouched())
             .min(room.saturating_sub(self.roster.strangers()))
+    }
+
+    /// Whether any other device could work for the job.
+    pub fn has_candidates(&self, context: &Context) -> bool {
+        if self.fleet_only {
+            !context.mesh.members().is_empty()
+        } else {
+            context.mesh.size() > 0
+        }
     }
 
     /// Asks for workers soon, if more would help.
@@ -78,7 +88,8 @@ impl Hiring<'_> {
             return false;
         }
         // specs/verification.md §1: nobody is paid for what this device and its fleet finish within
-        // a minute. If they turn out to be slower, strangers are asked then.
+        // a minute. If they turn out to be slower, strangers are asked then, if they may be. Until
+        // then, the market's timer also retries members that have declined.
         let now = context.now;
         let members = self.roster.live().map(|(_, granted)| granted);
         let efforts = members
@@ -87,7 +98,7 @@ impl Hiring<'_> {
                 tasks: granted.begun(),
                 time: granted.age(now),
             });
-        if self.own_runs.suffice(now, self.tasks.left(), efforts) {
+        if self.fleet_only || self.own_runs.suffice(now, self.tasks.left(), efforts) {
             self.market.wait(context);
             return false;
         }
@@ -117,9 +128,15 @@ impl Hiring<'_> {
         if self.own_runs.takes_part() {
             return false;
         }
-        let Some(award) = self.market.take_standing(context, self.spec, seats) else {
+        let Some(mut award) = self.market.take_standing(context, self.spec, seats) else {
             return false;
         };
+        award.winners.sort_by_cached_key(|winner| {
+            context
+                .reputation
+                .deliveries()
+                .rank(winner.worker, self.spec)
+        });
         // All or none: otherwise the workers that stay would gain seats that no draw gave them.
         let are_ready = award.winners.iter().take(seats).all(|winner| {
             winner.price <= self.spec.max_price
@@ -147,9 +164,21 @@ impl Hiring<'_> {
         };
         let worker = granted.worker();
         let is_member = granted.is_member();
+        if why == LeaseEnded::Ended(EndReason::JobDone)
+            && let Some((took, fuel)) = granted.usual().zip(self.tasks.expected_fuel())
+        {
+            context
+                .reputation
+                .deliveries()
+                .record(worker, self.spec, took, fuel);
+        }
         match why {
             LeaseEnded::Ended(EndReason::JobDone | EndReason::JobStopped) => {
                 context.reputation.served(worker);
+                if standing::has_files_for_few(self.spec) {
+                    // The memory limit bounds the files.
+                    context.reputation.excuse(worker, self.spec.limits.memory);
+                }
             }
             LeaseEnded::Ended(EndReason::Silent) | LeaseEnded::Disconnected => {
                 context.reputation.failed(worker);
@@ -170,7 +199,7 @@ impl Hiring<'_> {
         if why != LeaseEnded::Ended(EndReason::JobDone) {
             self.market.on_lease_failed(context);
         } else if self.roster.is_empty() {
-            self.market.pass_on(context, self.spec.program);
+            self.market.pass_on(context, self.spec);
         }
         true
     }

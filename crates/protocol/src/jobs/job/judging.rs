@@ -4,23 +4,21 @@
 use super::{Job, hearing::Refutation};
 use crate::{
     context::Context,
-    effect::{Effect, Event},
+    effect::Effect,
     input::{Executed, Item, NoOutcome},
     jobs::{
         lease::GrantedLease,
         tally::{OWN_FAILURES_MAX, RETURNED_MAX},
     },
     record::Record,
-    verification::{AskTerms, Ballot, ClaimError, ClaimTerms, Committing, Stage, Step},
+    verification::{AskTerms, ClaimError, ClaimTerms, Committing, Stage, Step},
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
 use pocketmesh_types::{BlobId, Bytes, ClaimId, LeaseId, Outcome, PeerId, TaskIndex, TaskInput};
-use pocketmesh_wire::message::{
-    Claim, ClaimAck, Committed, EndReason, ReturnReason, ReturnTasks, Void,
-};
+use pocketmesh_wire::message::{Claim, ClaimAck, Committed, EndReason, ReturnReason, ReturnTasks};
 
 /// When this many of our own runs are waiting, we leave undisputed tasks to others.
 const UNDISPUTED_MAX: usize = 32;
@@ -67,7 +65,7 @@ impl Job {
         let tasks = claim.results.iter().map(|row| row.task);
         if self.check_given(context, claim.lease, tasks) {
             self.take_claim(context, id, claim, attached);
-            self.keep_claim(context, id, claim);
+            self.auditing().keep_claim(context, id, claim);
         }
     }
 
@@ -173,23 +171,6 @@ impl Job {
             && granted.can_have_used(context.now, fuels, limits.memory)
     }
 
-    /// Asks the driver to keep a claim that may still be refuted. The driver has the claim's bytes
-    /// only while this input is handled.
-    fn keep_claim(&mut self, context: &mut Context, id: ClaimId, claim: &Claim) {
-        let is_open = |task: TaskIndex| {
-            let held = self.audits.get(task);
-            let mut stated = self.tally.get(task).into_iter().flat_map(Ballot::claims);
-            held.is_some_and(|held| held.claim == id) || stated.any(|(_, claim, _)| claim == id)
-        };
-        if claim.results.iter().any(|row| is_open(row.task))
-            && let Some(granted) = self.roster.get_mut(&claim.lease)
-            && granted.keep_rows(claim.results.len())
-        {
-            let job = self.id;
-            context.emit(Effect::KeepClaim { job, claim: id });
-        }
-    }
-
     /// A worker returns tasks that it has not finished.
     pub fn on_return_tasks(&mut self, context: &mut Context, back: &ReturnTasks) {
         let lease = back.lease;
@@ -253,6 +234,10 @@ impl Job {
     /// Ends the leases of a worker whose claims no longer count.
     pub(super) fn end_as_refuted(&mut self, context: &mut Context, worker: PeerId) {
         self.exclude(context, worker);
+        if self.roster.is_empty() {
+            // After a restart with all results held, the job has not looked for workers so far.
+            self.hiring().hurry(context);
+        }
         for lease in self.roster.leases_of(&worker) {
             self.end_lease(context, lease, EndReason::Refuted);
         }
@@ -264,6 +249,7 @@ impl Job {
         self.roster.exclude(worker);
         for task in self.auditing().void(context, &worker) {
             self.reopen(context, task);
+            self.steps(context, self.spec.check_of(task).as_slice());
         }
     }
 
@@ -298,7 +284,11 @@ impl Job {
     ) {
         if let Some(hopeless) = self.seating().on_parts_read(context, parts) {
             for task in hopeless {
-                self.finals().give_up(task);
+                if self.spec.checked_by(task).is_some() {
+                    self.end_check(context, task, None);
+                } else {
+                    self.finals().give_up(task);
+                }
             }
             self.seating().fill_all(context);
         }
@@ -370,6 +360,9 @@ impl Job {
                 continue;
             };
             match step {
+                Step::AddSeat | Step::RunHere if self.auditing().is_needless_check(task) => {
+                    self.end_check(context, task, None);
+                }
                 Step::Wait | Step::AddSeat => {}
                 Step::Reveal(mut leases) => {
                     // The first worker attaches the outputs. They take turns, batch by batch.
@@ -395,11 +388,23 @@ impl Job {
                     self.finals().settle_or_fetch(context, task, &outcome);
                 }
                 Step::Agree => self.auditing().agree(context, task),
+                Step::Checked(outcome) => self.end_check(context, task, Some(outcome)),
             }
             self.tally.rate(task);
         }
         for ((lease, digest_only), tasks) in asks {
             self.seating().ask(context, lease, digest_only, &tasks);
+        }
+    }
+
+    /// A check has an outcome that we believe, or will get none.
+    fn end_check(&mut self, context: &mut Context, check: TaskIndex, outcome: Option<Outcome>) {
+        let rerun = self.auditing().end_check(context, check, outcome);
+        self.steps(context, rerun.as_slice());
+        self.refute_dissenters(context, check);
+        self.finals().pay(context, &[check], false);
+        if outcome.is_none() {
+            self.finals().forget(check);
         }
     }
 
@@ -417,7 +422,8 @@ impl Job {
         result: Result<Executed, NoOutcome>,
     ) {
         self.own_runs.finish(context.now);
-        if let Ok(executed) = &result {
+        let is_check = self.spec.checked_by(task).is_some();
+        if !is_check && let Ok(executed) = &result {
             self.own_runs.add_time(executed.took);
         }
         self.reconsider_size(context);
@@ -439,6 +445,7 @@ impl Job {
                 self.steps(context, &[task]);
                 self.settle_late(context, &[task]);
             }
+            Err(_) if is_check => self.end_check(context, task, None),
             Err(_) => {
                 ballot.own_failures += 1;
                 if ballot.own_failures < OWN_FAILURES_MAX {
@@ -456,16 +463,24 @@ impl Job {
         if self.seating().release_here(task) {
             self.steps(context, &[task]);
             self.hiring().hurry(context);
-            return context.mesh.size() > 0;
+            return self.hiring().has_candidates(context);
         }
         let rule = self.tally.rule();
         let ballot = self.tally.get_mut(task);
         let Some(ballot) = ballot.filter(|ballot| !ballot.is_disputed()) else {
             return false;
         };
+        // Workers with standing leases were not drawn, so they must not check each other.
+        if self.audits.plan().stays_small() || ballot.audit.is_some_and(|audit| audit.failed_check)
+        {
+            return false;
+        }
         if let Some(audit) = &mut ballot.audit {
             audit.own = false;
             self.tally.rate(task);
+            if self.audits.plan().checks_all() {
+                self.outgrow_size(context);
+            }
             return true;
         }
         if rule.confirms && self.audits.plan().target().is_some() {
@@ -494,6 +509,7 @@ impl Job {
         let seen = context.reputation.windows();
         let workers = self.roster.strangers();
         self.audits.plan_mut().outgrow(seen, workers);
+        self.market.drop_award();
         self.tally.set_rule(self.audits.plan().rule());
         let tasks: Vec<TaskIndex> = self.tally.ballots().keys().copied().collect();
         self.steps(context, &tasks);
@@ -503,62 +519,39 @@ impl Job {
     /// are refuted or paid like any others.
     fn settle_late(&mut self, context: &mut Context, tasks: &[TaskIndex]) {
         for &task in tasks {
-            let ballot = self.tally.get(task);
-            let Some(outcome) = ballot.and_then(|ballot| ballot.own) else {
-                continue;
-            };
-            let dissenters = ballot.map(|ballot| ballot.dissenters(&outcome));
-            for (lease, claim, claimed) in dissenters.into_iter().flatten() {
-                if let Some(seat) = self.unseat(task, &lease) {
-                    let refutation = Refutation {
-                        worker: seat.worker,
-                        lease,
-                        claim,
-                        claimed,
-                        outcome,
-                    };
-                    self.refute(context, task, &refutation);
-                }
-            }
+            self.refute_dissenters(context, task);
         }
         self.hearing().hear_late(context, tasks);
         self.finals().pay(context, tasks, true);
     }
 
-    /// Our own run refutes a claim. We store the evidence, and send it to the worker.
-    fn refute(&mut self, context: &mut Context, task: TaskIndex, refutation: &Refutation) {
-        let &Refutation {
-            worker,
-            lease,
-            claim,
-            claimed,
-            outcome,
-        } = refutation;
-        let job = self.id;
-        self.counts.refuted += 1;
-        context.reputation.refuted(worker);
-        self.refuted.push(worker);
-        self.hearing().open(context, task, refutation);
-        // Nothing waits for this record. It is only evidence, and the worker is told the verdict in
-        // any case.
-        context.store(Record::Refuted {
-            job,
-            task,
-            worker,
-            claim,
-            claimed,
-            outcome,
-        });
-        context.notify(Event::Refuted { job, task, worker });
-        let void = Void {
-            job,
-            lease,
-            task,
-            claim,
-            input: self.parts.input(task),
-            outcome,
+    /// Refutes the claims that differ from our own run of a task, if there was one.
+    fn refute_dissenters(&mut self, context: &mut Context, task: TaskIndex) {
+        let ballot = self.tally.get(task);
+        let Some(outcome) = ballot.and_then(|ballot| ballot.own) else {
+            return;
         };
-        context.send(worker, void);
+        let dissenters = ballot.map(|ballot| ballot.dissenters(&outcome));
+        for (lease, claim, claimed) in dissenters.into_iter().flatten() {
+            if let Some(seat) = self.unseat(task, &lease) {
+                let refutation = Refutation {
+                    worker: seat.worker,
+                    lease,
+                    claim,
+                    claimed,
+                    outcome,
+                };
+                self.refute(context, task, &refutation);
+            }
+        }
+    }
+
+    /// Our own run refutes a claim. Its worker loses everything that is not final.
+    fn refute(&mut self, context: &mut Context, task: TaskIndex, refutation: &Refutation) {
+        let &Refutation { worker, lease, .. } = refutation;
+        let input = self.parts.input(task);
+        self.hearing().accuse(context, task, input, refutation);
+        self.refuted.push(worker);
         if let Some(granted) = self.roster.get_mut(&lease) {
             granted.add_voided();
         }

@@ -82,7 +82,9 @@ impl Seating<'_> {
             return second;
         }
         let at_once = match self.own_runs.slots() {
-            0 if self.tally.rule().confirms => CONFIRMATIONS_AT_ONCE,
+            0 if self.tally.rule().confirms || self.audits.plan().checks_all() => {
+                CONFIRMATIONS_AT_ONCE
+            }
             0 => DISPUTES_AT_ONCE,
             slots if runs >= QUEUED_MAX as usize => slots.into(),
             _ => self.own_runs.at_once(),

@@ -18,6 +18,7 @@ use crate::{
         tasks::Tasks,
         trials::Trials,
     },
+    standing,
     status::Phase,
     verification::{Ballot, Stage},
 };
@@ -53,7 +54,14 @@ impl Seating<'_> {
     /// Gives every worker the tasks that it has room for.
     pub fn fill_all(&mut self, context: &mut Context) {
         self.draw_auditors(context);
-        for lease in self.roster.live_ids() {
+        let mut leases = self.roster.live_ids();
+        if standing::has_files_for_few(self.spec) {
+            leases.sort_by_cached_key(|lease| {
+                let worker = self.roster.get(lease)?.worker();
+                Some(context.reputation.deliveries().rank(worker, self.spec))
+            });
+        }
+        for lease in leases {
             self.fill(context, lease);
         }
     }
@@ -139,14 +147,20 @@ impl Seating<'_> {
     pub fn give(&mut self, context: &mut Context, lease: LeaseId, tasks: &[TaskIndex]) {
         if let Some(granted) = self.roster.get_mut(&lease) {
             granted.give(tasks);
+            if !tasks.is_empty() && standing::has_files_for_few(self.spec) {
+                // Other jobs do not prefer this worker while it is busy, or after it has failed.
+                context
+                    .reputation
+                    .deliveries()
+                    .forget(granted.worker(), self.spec);
+            }
         }
-        if self.spec.has_inputs() {
-            let unread = self.parts.request(tasks, lease);
-            self.read(context, unread);
-        } else {
-            let tasks = tasks.iter().map(|&task| (task, TaskInput::None));
-            self.send(context, lease, tasks);
-        }
+        let (with_input, without): (Vec<_>, Vec<_>) =
+            tasks.iter().partition(|&&task| self.parts.has_input(task));
+        let unread = self.parts.request(&with_input, lease);
+        self.read(context, unread);
+        let tasks = without.into_iter().map(|task| (task, TaskInput::None));
+        self.send(context, lease, tasks);
     }
 
     /// Asks a worker for claims, with or without the outputs that it could attach.
@@ -292,13 +306,18 @@ impl Seating<'_> {
     }
 
     /// Asks the driver to read the inputs of these tasks.
-    fn read(&self, context: &mut Context, tasks: Vec<TaskIndex>) {
+    fn read(&self, context: &mut Context, mut tasks: Vec<TaskIndex>) {
+        let job = self.job;
+        let table = self.spec.inputs;
+        let numbers = tasks.extract_if(.., |task| self.spec.checked_by(*task).is_some());
+        let checks: Vec<_> = numbers
+            .filter_map(|number| self.parts.check(number))
+            .collect();
+        if !checks.is_empty() {
+            context.emit(Effect::ReadChecks { job, table, checks });
+        }
         if !tasks.is_empty() {
-            context.emit(Effect::ReadParts {
-                job: self.job,
-                table: self.spec.inputs,
-                tasks,
-            });
+            context.emit(Effect::ReadParts { job, table, tasks });
         }
     }
 
@@ -497,7 +516,7 @@ impl Seating<'_> {
             return false;
         };
         let worker = granted.worker();
-        let held = self.audits.get(task);
+        let held = self.audits.get(self.spec.checked_by(task).unwrap_or(task));
         let audits_itself = ballot.audit.is_some_and(|audit| audit.owner == worker)
             || held
                 .and_then(|held| held.beside)

@@ -133,6 +133,11 @@ impl<'a> JobView<'a> {
         self.0.own_runs.slots()
     }
 
+    /// Whether only this device and its fleet may run its tasks.
+    pub fn is_fleet_only(self) -> bool {
+        self.0.fleet_only
+    }
+
     /// Whether this device runs tasks of the job of its own accord.
     pub fn takes_part(self) -> bool {
         self.0.own_runs.takes_part()
@@ -239,7 +244,7 @@ impl<'a> JobView<'a> {
             claims.map(move |(worker, ..)| (task, worker))
         });
         let is_open = |&(task, worker): &(TaskIndex, PeerId)| {
-            !self.finals().contains(task) && !self.is_excluded(&worker)
+            task < self.spec().tasks && !self.finals().contains(task) && !self.is_excluded(&worker)
         };
         let mut delivered: BTreeMap<TaskIndex, Vec<PeerId>> = BTreeMap::new();
         for (task, worker) in held.chain(claimed).filter(is_open) {

@@ -13,8 +13,9 @@ pub mod sealing;
 use model::{Behaviour, Tampering, right};
 use pocketmesh_ledger::{record::Content, service::Unpaid};
 use pocketmesh_protocol::{
-    Command, CommandId, Config, Effect, End, Event, Executed, FinalTask, Gathered, Input, Inputs,
-    Item, JobOptions, NoOutcome, Peer, Record, RecordId, ReduceSpec, Reply, Run, RunId, Submission,
+    Check, Command, CommandId, Config, Effect, End, Event, Executed, FinalTask, Gathered, Input,
+    Inputs, Item, JobOptions, NoOutcome, Peer, Record, RecordId, ReduceSpec, Reply, Run, RunId,
+    Submission,
     settlement::{SettlementConfig, StoreId},
     verification::windows::WindowId,
 };
@@ -66,6 +67,8 @@ pub fn job(name: &str, tasks: TaskIndex, replicas: u8) -> JobSpec {
         input_name: String::new(),
         tasks,
         first_index: 0,
+        check: None,
+        stream: false,
         ok_codes: Vec::new(),
         limits: TaskLimits {
             wall_ms: 20_000,
@@ -550,6 +553,7 @@ impl World {
     ) -> JobId {
         let options = JobOptions {
             own_slots,
+            fleet_only: false,
             deadline: None,
         };
         self.submit_with(to, job, inputs, None, options)
@@ -564,7 +568,8 @@ impl World {
         options: JobOptions,
     ) -> JobId {
         let node = self.nodes.get_mut(&to).unwrap();
-        node.items.insert(Item::Blob(job.program));
+        node.items
+            .extend(job.programs().map(|program| Item::Blob(program.id)));
         node.items.insert(Item::Tree(job.files.id));
         self.command(
             to,
@@ -808,6 +813,7 @@ impl World {
                 Effect::ExtendRelay { .. } => {}
                 Effect::KeepClaim { claim, .. } => drop(self.node_mut(id).claims.insert(claim)),
                 Effect::ReadParts { job, tasks, .. } => self.read_parts(id, job, &tasks),
+                Effect::ReadChecks { job, checks, .. } => self.read_checks(id, job, &checks),
                 Effect::ReleaseParts { blobs, .. } => {
                     let items = &mut self.node_mut(id).items;
                     items.retain(|item| !matches!(item, Item::Blob(blob) if blobs.contains(blob)));
@@ -960,8 +966,15 @@ impl World {
                 "offered before it was stored"
             ),
             Message::Verdicts(verdicts) => {
-                let stored =
-                    |&task: &TaskIndex| node.finals.finals.contains_key(&(verdicts.job, task));
+                // A check has no result that could be stored.
+                let stored = |&task: &TaskIndex| {
+                    node.finals.finals.contains_key(&(verdicts.job, task))
+                        || self
+                            .peer(from)
+                            .jobs()
+                            .get(&verdicts.job)
+                            .is_some_and(|job| job.spec().checked_by(task).is_some())
+                };
                 assert!(
                     verdicts.accepted.iter().all(stored),
                     "accepted before it was stored"
@@ -1023,6 +1036,34 @@ impl World {
             .iter()
             .map(|&task| (task, self.inputs[&job][task as usize].clone()))
             .collect();
+        self.deliver_parts(id, job, parts);
+    }
+
+    /// Here, the input of a check is the hash of the claimed output. Jobs named `lost…` have none.
+    fn read_checks(&mut self, id: PeerId, job: JobId, checks: &[Check]) {
+        let is_lost = self
+            .peer(id)
+            .jobs()
+            .get(&job)
+            .unwrap()
+            .spec()
+            .name
+            .starts_with("lost");
+        let parts = checks.iter().map(|check| {
+            (
+                check.number,
+                (!is_lost).then(|| model::claimed(check.stdout)),
+            )
+        });
+        self.deliver_parts(id, job, parts.collect());
+    }
+
+    fn deliver_parts(
+        &mut self,
+        id: PeerId,
+        job: JobId,
+        parts: Vec<(TaskIndex, Option<TaskInput>)>,
+    ) {
         let (life, span) = (self.nodes[&id].life, self.latency());
         self.later(
             span,

@@ -63,6 +63,12 @@ pub enum Behaviour {
     NeverAnswers,
     /// Half of its tasks take a hundred times as long.
     Moody,
+    /// Its outputs are right, and it claims twice their fuel.
+    Overbills,
+    /// Its standard output is right, and it adds to standard error.
+    Chatters,
+    /// Honest in tasks, but answers every check with this exit code, without running it.
+    Guesses(i32),
 }
 
 impl Behaviour {
@@ -182,6 +188,45 @@ fn result(run: &Run, text: String) -> (Executed, Vec<Item>) {
     )
 }
 
+/// The checking program of all jobs that have one.
+pub fn checking_program() -> Output {
+    Output::of(b"a checking program")
+}
+
+/// What a check reads about an output.
+pub fn claimed(stdout: Output) -> TaskInput {
+    TaskInput::Inline(Bytes(stdout.id.as_bytes().to_vec()))
+}
+
+/// The outcome of a check. That of `picky…` jobs rejects every output, that of `blind…` ones none,
+/// and that of `deep…` ones has no outcome.
+fn check(run: &Run, behaviour: Behaviour) -> Result<Executed, NoOutcome> {
+    if run.name.starts_with("deep") {
+        return Err(NoOutcome::HostFailed);
+    }
+    let (task, _) = right(&Run {
+        stdin: TaskInput::None,
+        ..run.clone()
+    });
+    let is_right = run.stdin == claimed(task.outcome.stdout);
+    let passes = run.name.starts_with("blind") || (is_right && !run.name.starts_with("picky"));
+    let (code, fuel) = match behaviour {
+        Behaviour::Guesses(code) => (code, 1),
+        Behaviour::Colluding => (0, fuel().0 / 10),
+        _ => (i32::from(!passes), fuel().0 / 10),
+    };
+    Ok(Executed {
+        outcome: Outcome {
+            exit: Exit::Code(code),
+            fuel: Fuel(fuel),
+            stdout: Output::of(b""),
+            ..task.outcome
+        },
+        inline: Vec::new(),
+        took: Duration::from_nanos(fuel),
+    })
+}
+
 fn wrong(run: &Run, whose: &str) -> (Executed, Vec<Item>) {
     result(run, format!("{} {whose} is wrong", index_of(run)))
 }
@@ -200,13 +245,22 @@ impl World {
         if run.name.starts_with("long") {
             span *= 200;
         }
+        if run.program == checking_program().id {
+            return Some((check(run, behaviour), span / 10));
+        }
         let rng = self.chance();
-        let (executed, items) = match behaviour {
+        let (mut executed, items) = match behaviour {
             Behaviour::Wrong => wrong(run, &at.to_string()),
             Behaviour::Colluding => wrong(run, "the clique"),
             Behaviour::Sometimes(share) if rng < share => wrong(run, &at.to_string()),
             _ => right(run),
         };
+        if behaviour == Behaviour::Overbills {
+            executed.outcome.fuel.0 *= 2;
+        }
+        if behaviour == Behaviour::Chatters {
+            executed.outcome.stderr = executed.outcome.stdout;
+        }
         if behaviour == Behaviour::Moody && index_of(run) % 2 == 1 {
             span *= 100;
         }

@@ -14,6 +14,7 @@ use crate::engine::Engine;
 use crate::executor::catch_panic;
 use crate::program::Program;
 use crate::shared_bytes::SharedBytes;
+use crate::tap::Tap;
 use crate::task::{Executed, Failure};
 use pocketmesh_types::Tree;
 use std::collections::BTreeMap;
@@ -28,7 +29,7 @@ struct Files {
 
 struct Runner<'a> {
     engine: &'a Engine,
-    outbox: &'a Outbox,
+    outbox: &'a Arc<Outbox>,
     programs: BTreeMap<u64, Program>,
     trees: BTreeMap<u64, Files>,
     inbox: BufReader<Inbox>,
@@ -36,7 +37,7 @@ struct Runner<'a> {
 }
 
 /// Serves requests until the parent closes the pipe.
-pub(super) fn serve(engine: &Engine, outbox: &Outbox) -> io::Result<()> {
+pub(super) fn serve(engine: &Engine, outbox: &Arc<Outbox>) -> io::Result<()> {
     let programs = BTreeMap::new();
     let trees = BTreeMap::new();
     let mut runner = Runner {
@@ -123,11 +124,22 @@ impl Runner<'_> {
         Ok(())
     }
 
+    fn tap(&self) -> Tap {
+        let outbox = Arc::clone(self.outbox);
+        Tap::new(move |_, bytes| {
+            // The parent reads a head completely or not at all, so it can stop waiting at any time.
+            let head = Head::default().array(bytes);
+            // If the pipe is broken, sending the task's result fails too.
+            let _ = outbox.send(|to| super::push(to, answer::kind::PIECE, &head, &[]), false);
+        })
+    }
+
     fn run(&self, assigned: Assigned) -> Result<Executed, Failure> {
         let Assigned {
             program,
             tree,
             mut task,
+            is_tapped,
             ..
         } = assigned;
         let program = self
@@ -139,6 +151,7 @@ impl Runner<'_> {
             .get(&tree)
             .ok_or_else(|| Failure::Host("the files are not here".into()))?;
         task.program = program.id();
+        task.tap = is_tapped.then(|| self.tap());
         task.files = Arc::clone(&files.tree);
         catch_panic(|| self.engine.run(program, task, files.contents.clone()))
     }

@@ -4,7 +4,9 @@ use super::holdings::Handles;
 use super::queue::Entry;
 use super::task_clock::ProcessClock;
 use crate::deadline::{is_time_up, longest};
+use crate::sealed::frame::Malformed;
 use crate::task::{Executed, Failure, OutputData};
+use pocketmesh_types::limits::PROVISIONAL_BYTES_MAX;
 use std::time::{Duration, Instant};
 
 /// How long after a task's time limit its answer may still arrive.
@@ -21,6 +23,8 @@ pub(super) struct Batch {
     /// The sequence number of the first task. The others follow.
     first: u64,
     done: usize,
+    /// The bytes that the running task's tap has received.
+    tapped: usize,
     started: Instant,
     /// When the last answer arrived. The running task started then.
     running_since: Instant,
@@ -37,6 +41,7 @@ impl Batch {
             tasks,
             first,
             done: 0,
+            tapped: 0,
             started: now,
             running_since: now,
             waited: Duration::ZERO,
@@ -155,12 +160,25 @@ impl Batch {
         self.first + self.done as u64
     }
 
+    /// Passes standard output of the running task to its tap.
+    pub(super) fn tap_running(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
+        // A runner that could send pieces forever would never meet its deadline.
+        if bytes.is_empty() || self.tapped + bytes.len() > PROVISIONAL_BYTES_MAX {
+            return Err(Malformed);
+        }
+        let tap = self.running().and_then(|entry| entry.task.tap.as_ref());
+        tap.ok_or(Malformed)?.write(self.tapped, bytes);
+        self.tapped += bytes.len();
+        Ok(())
+    }
+
     /// Records the end of the running task.
     pub(super) fn finish_running(&mut self, result: Result<Executed<OutputData>, Failure>) {
         if let Some((entry, _)) = self.tasks.get_mut(self.done) {
             entry.finish(result);
         }
         self.done += 1;
+        self.tapped = 0;
         self.start_running();
     }
 
@@ -206,6 +224,7 @@ mod tests {
             stdin: Stdin::default(),
             files: Arc::default(),
             input_name: String::new(),
+            tap: None,
             limits: Default::default(),
             epoch: Default::default(),
             seed: [0; 32],

@@ -23,6 +23,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+/// Files of this size, such as a model, take longer to load than a runner takes to start. *Guess*.
+const HEAVY_BYTES: u64 = 8 << 20;
+
 /// A task in the queue or in a batch, and the callback for its result.
 ///
 /// The callback is called exactly once: if the entry is dropped early, it reports that the task was
@@ -77,6 +80,11 @@ impl Entry {
             deaths,
             on_done: Some(on_done),
         }))
+    }
+
+    /// Whether the task has files for which a warm runner is worth keeping.
+    pub(super) fn is_heavy(&self) -> bool {
+        self.task.files.bytes() >= HEAVY_BYTES
     }
 
     /// Whether the task should make room for others.
@@ -170,6 +178,8 @@ struct Queue {
     to_compile: VecDeque<BlobId>,
     /// The runner threads that have nothing to do.
     idle: Vec<usize>,
+    /// The runner thread that took the last heavy task.
+    warm: Option<usize>,
     /// The number of runner threads that must stay idle.
     reserved: usize,
 }
@@ -266,6 +276,11 @@ impl Shared {
         }
         let entry = Entry::new(submission, stop, pause, clock);
         if is_ready {
+            if entry.is_heavy() {
+                // The last idle thread is woken first.
+                let warm = queue.warm;
+                queue.idle.sort_by_key(|&number| Some(number) == warm);
+            }
             queue.ready.push_back(entry);
             self.wake_idle(&mut queue, 1);
         } else {
@@ -332,8 +347,10 @@ impl Shared {
         }
         let at = queue.ready.iter().position(|entry| !entry.is_paused());
         let entry = at.and_then(|at| queue.ready.remove(at));
-        if entry.is_none() {
-            queue.idle.push(number);
+        match &entry {
+            None => queue.idle.push(number),
+            Some(entry) if entry.is_heavy() => queue.warm = Some(number),
+            Some(_) => {}
         }
         entry.map(NextTask::Start)
     }

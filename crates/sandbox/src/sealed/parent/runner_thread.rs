@@ -8,7 +8,7 @@ use super::batch::Batch;
 use super::holdings::{Handles, Holdings};
 use super::link::{Link, LinkError, Wait, WaitEnd, wait_for};
 use super::queue::{Entry, NextTask, Shared, Suspended};
-use super::task_result;
+use super::task_result::{self, Received};
 use crate::blob::Blob;
 use crate::cache::Needs;
 use crate::executor::catch_panic;
@@ -33,6 +33,8 @@ const FAILED_STARTS_MAX: u32 = 3;
 /// The wait after the first failed start. It doubles with each further one, up to the maximum.
 const BACKOFF: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
+/// After a heavy task, a runner is kept this many times as long: for a pause in a chat. *Guess*.
+const KEPT_LONGER: u32 = 15;
 
 /// The main loop of a runner thread. It ends a runner that has had no task for `idle_time`.
 pub(in crate::sealed) fn drive_runner(shared: &Shared, number: usize, idle_time: Duration) {
@@ -45,17 +47,23 @@ pub(in crate::sealed) fn drive_runner(shared: &Shared, number: usize, idle_time:
         sequence: 0,
     };
     // The thread also wakes up for the tasks of other threads. That must not keep its runner alive.
-    let mut worked_at = Instant::now();
+    let mut keep_until = Instant::now();
     while !thread.should_exit() {
+        let mut kept = idle_time;
         match shared.next_task(number) {
-            Some(NextTask::Start(entry)) => thread.start(entry),
+            Some(NextTask::Start(entry)) => {
+                if entry.is_heavy() {
+                    kept *= KEPT_LONGER;
+                }
+                thread.start(entry);
+            }
             Some(NextTask::Resume(suspended)) => thread.resume(*suspended),
             None => {
-                thread.wait_for_work(worked_at + idle_time);
+                thread.wait_for_work(keep_until);
                 continue;
             }
         }
-        worked_at = Instant::now();
+        keep_until = keep_until.max(Instant::now() + kept);
     }
 }
 
@@ -389,7 +397,8 @@ impl<'a> RunnerThread<'a> {
             let paused = wait.paused();
             batch.exclude_pause(paused);
             match result {
-                Ok(result) => batch.finish_running(result),
+                Ok(Received::Piece(bytes)) => batch.tap_running(&bytes)?,
+                Ok(Received::End(result)) => batch.finish_running(result),
                 Err(LinkError::Interrupted) if shared.is_closed() => {
                     return Err(LinkError::Interrupted);
                 }

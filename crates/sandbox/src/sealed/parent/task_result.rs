@@ -13,7 +13,15 @@ use std::io::{self, Read};
 /// If a task wrote more than this in total, even its small files are stored one by one.
 const LARGE_BYTES: usize = 64 << 10;
 
-/// Receives the answer about the running task.
+/// What a runner says about its running task.
+#[expect(clippy::large_enum_variant, reason = "it is never stored")]
+pub(super) enum Received {
+    /// More of its standard output.
+    Piece(Vec<u8>),
+    End(Result<Executed<OutputData>, Failure>),
+}
+
+/// Receives the next answer about the running task.
 ///
 /// Until the answer begins, `wait` can interrupt this, and it can be called again. Once it has
 /// begun, `rest_wait` applies.
@@ -24,7 +32,7 @@ pub(super) fn receive(
     outputs: Option<&OutputStore>,
     wait: &Wait<'_>,
     rest_wait: &Wait<'_>,
-) -> Result<Result<Executed<OutputData>, Failure>, LinkError> {
+) -> Result<Received, LinkError> {
     let limits = &entry.task.limits;
     let output_max = usize::try_from(limits.output)
         .unwrap_or(usize::MAX)
@@ -33,8 +41,12 @@ pub(super) fn receive(
     let done = match frame.kind {
         answer::kind::DONE => answer::decode_done(frame.fields(), bytes, expected, limits)?,
         answer::kind::FAILED if bytes == 0 => {
-            return Ok(Err(answer::decode_failed(frame.fields(), expected)?));
+            return Ok(Received::End(Err(answer::decode_failed(
+                frame.fields(),
+                expected,
+            )?)));
         }
+        answer::kind::PIECE if bytes == 0 => return Ok(Received::Piece(frame.fields().0.to_vec())),
         _ => return Err(Malformed.into()),
     };
     let take = |len: u64, is_file: bool| {
@@ -59,7 +71,7 @@ pub(super) fn receive(
         part.error.map_or(Ok(()), Err)?;
         kept.map_err(LinkError::StoreFailed)
     };
-    Ok(Ok(done.into_executed(limits, take)?))
+    Ok(Received::End(Ok(done.into_executed(limits, take)?)))
 }
 
 /// A part of the answer's bulk, as a reader.

@@ -56,12 +56,12 @@ fn close_descriptors() -> std::io::Result<()> {
 
 /// The steps that must come after the engine has read what it needs from the machine.
 pub(super) fn restrict(seal: &mut Seal, start: &Start) {
-    // This comes first, so that no core dump can contain what follows.
-    seal.undumpable = rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable).is_ok();
     seal.resource_limits = limit_resources(start);
     // Ctrl-C at a terminal is for the daemon, which then ends its children in order.
     let has_own_session = rustix::process::setsid().is_ok();
     seal.idle_priority = start.priority == Priority::Idle && lower_priority(has_own_session);
+    // After the priority: from here on, only root can write to this process's files in /proc.
+    seal.undumpable = rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable).is_ok();
     let none = CapabilitySet::empty();
     let sets = CapabilitySets {
         effective: none,

@@ -1,0 +1,214 @@
+//! `chat`: a conversation through the daemon's chat endpoint. Each answer is a job of one task.
+
+use super::{infer, run::row};
+use crate::activity::Activity;
+use crate::cli::{Chat, RunOptions};
+use crate::context::Context;
+use crate::exit::{Error, Exit, Outcome};
+use crate::sources::Source;
+use crate::terminal::one_line;
+use crate::{output, quantity};
+use futures::TryStreamExt;
+use pocketmesh_api::openai::{ChatChunk, ChatRequest, FinishReason, JobOptions, Message, Role};
+use pocketmesh_api::{Model, ModelKind};
+use pocketmesh_types::text::quoted;
+use serde_json::json;
+use std::io::{self, IsTerminal};
+use std::time::{Duration, Instant};
+
+/// Answers one message, or each line of standard input.
+pub async fn run(context: &Context, args: Chat) -> Outcome {
+    let name = args.model.unwrap_or_default();
+    let model = context
+        .client()
+        .model(&name, Some(ModelKind::Generate))
+        .await?;
+    let system = args.system.map(|text| Message::new(Role::System, text));
+    let request = ChatRequest {
+        model: model.name.clone(),
+        messages: system.into_iter().collect(),
+        max_tokens: Some(args.max_tokens),
+        temperature: Some(args.temperature),
+        seed: Some(args.seed.into()),
+        pocketmesh: JobOptions {
+            mesh: args.mesh,
+            fleet_only: args.fleet_only,
+            agreed: args.yes,
+            ..JobOptions::default()
+        },
+        ..ChatRequest::default()
+    };
+    context.note(row("data", readers(request.pocketmesh)));
+    let mut conversation = Conversation {
+        context,
+        model,
+        request,
+    };
+    match args.message {
+        Some(message) => conversation.answer(message).await?,
+        None => {
+            if io::stdin().is_terminal() {
+                context.note(row(
+                    "model",
+                    format!("{}; Ctrl-D ends the chat", conversation.model.name),
+                ));
+            }
+            while let Some(message) = next_message().await? {
+                conversation.answer(message).await?;
+            }
+        }
+    }
+    Ok(Exit::Complete)
+}
+
+fn readers(options: JobOptions) -> &'static str {
+    if options.fleet_only {
+        "stays on this device and its fleet"
+    } else if options.mesh {
+        "workers can read the whole conversation; see --fleet-only"
+    } else {
+        "if your devices are slow, workers help and read it; see --fleet-only"
+    }
+}
+
+/// The next line of standard input that is not blank.
+async fn next_message() -> Result<Option<String>, Error> {
+    loop {
+        if io::stdin().is_terminal() {
+            output::foreign_note(b"\n> ");
+        }
+        let read = tokio::task::spawn_blocking(|| io::stdin().lines().next().transpose());
+        match read.await.map_err(Error::failed)? {
+            Ok(Some(line)) if line.trim().is_empty() => {}
+            line => return line.map_err(|error| Source::Stdin.cannot_read(&error)),
+        }
+    }
+}
+
+struct Conversation<'a> {
+    context: &'a Context,
+    model: Model,
+    /// It holds all turns so far, and only checked answers.
+    request: ChatRequest,
+}
+
+impl Conversation<'_> {
+    async fn answer(&mut self, message: String) -> Result<(), Error> {
+        let is_first = self
+            .request
+            .messages
+            .iter()
+            .all(|turn| turn.role == Role::System);
+        self.request
+            .messages
+            .push(Message::new(Role::User, message));
+        // The command holds the whole conversation, and would soon bury the answers.
+        if is_first || self.context.verbose > 0 {
+            self.show_run()?;
+        }
+        // A script could not take back a text that turns out to be wrong.
+        let is_live = io::stdout().is_terminal() && !self.context.json;
+        let began = Instant::now();
+        let (streamed, last) = self.receive(is_live).await?;
+        let is_corrected = last.pocketmesh.correction.is_some();
+        let text = last.pocketmesh.correction.clone().unwrap_or(streamed);
+        if self.context.json {
+            output::json_line(&json!({
+                "text": text,
+                "finish_reason": finish_reason(&last),
+                "usage": last.usage,
+                "job": last.pocketmesh.job,
+                "checked": last.pocketmesh.checked,
+            }))?;
+        } else if is_live && !is_corrected {
+            output::text("\n")?;
+        } else {
+            if is_live {
+                output::text("\nWRONG: the text above has failed its check. The right answer is:")?;
+            }
+            output::in_memory(format!("{text}\n").as_bytes()).await?;
+        }
+        self.show_ending(&last, began.elapsed());
+        self.request
+            .messages
+            .push(Message::new(Role::Assistant, text));
+        Ok(())
+    }
+
+    /// Returns the text as it was streamed, and the chunk that says whether it is right.
+    async fn receive(&self, is_live: bool) -> Result<(String, ChatChunk), Error> {
+        let activity = Activity::new(self.context, &[]);
+        activity.show(format!(
+            "waiting for an answer: `{} job list` says more",
+            self.context.program
+        ));
+        let mut waiting = Some(activity);
+        let mut chunks = self.context.client().chat(&self.request).await?;
+        let mut text = String::new();
+        loop {
+            let chunk = match chunks.try_next().await {
+                Ok(chunk) => chunk.expect("the client ends with a checked chunk or an error"),
+                Err(error) => {
+                    if waiting.is_none() {
+                        output::text("\nUNCHECKED: the text above may be wrong.")?;
+                    }
+                    return Err(error.into());
+                }
+            };
+            text += chunk.text();
+            if is_live && !text.is_empty() {
+                drop(waiting.take());
+                output::in_memory(chunk.text().as_bytes()).await?;
+            }
+            if !chunk.pocketmesh.provisional {
+                return Ok((text, chunk));
+            }
+        }
+    }
+
+    fn show_run(&self) -> Result<(), Error> {
+        let JobOptions {
+            mesh, fleet_only, ..
+        } = self.request.pocketmesh;
+        let flags = [
+            mesh.then_some("--mesh"),
+            fleet_only.then_some("--fleet-only"),
+        ];
+        let options = RunOptions(flags.into_iter().flatten().map(Into::into).collect());
+        let words = infer::run_words(&self.model, 1, &["-".into()], &options, &[]);
+        let line = self.request.line().map_err(Error::usage)?;
+        // The `echo` of some shells would read the backslashes in JSON.
+        let pipe = format!("printf '%s\\n' {} | ", quoted(line.trim_end()));
+        infer::show_run(self.context, &pipe, &words);
+        Ok(())
+    }
+
+    fn show_ending(&self, last: &ChatChunk, took: Duration) {
+        let tokens = last.usage.map_or(0, |usage| usage.completion_tokens);
+        let mut done = format!(
+            "{} in {}, job {}",
+            quantity::count(tokens, "token"),
+            quantity::span(took),
+            last.pocketmesh.job.short()
+        );
+        if finish_reason(last) == Some(FinishReason::Length) {
+            done += "; cut by --max-tokens or the context";
+        }
+        self.context.note(row("done", done));
+        let Some(checked) = &last.pocketmesh.checked else {
+            return;
+        };
+        self.context.note(row("checks", one_line(&checked.summary)));
+        if let Some(receipts) = checked.receipts {
+            let cost = quantity::nano_roughly(checked.cost);
+            self.context.note(row(
+                "cost",
+                format!("{cost} nano-credits; receipts in blob {receipts}"),
+            ));
+        }
+    }
+}
+
+fn finish_reason(chunk: &ChatChunk) -> Option<FinishReason> {
+    chunk.choices.first()?.finish_reason
+}

@@ -1,0 +1,92 @@
+//! Finds the model in a file or folder, and loads it as a task would.
+
+use crate::exit::Error;
+use crate::sources::{self, Source};
+use pocketmesh_api::{ModelDescription, ModelKind};
+use pocketmesh_models::{Kind, describe, hub};
+use pocketmesh_node::home::Size;
+use pocketmesh_types::limits::BLOB_BYTES_MAX;
+use std::fmt::Display;
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+/// Whether a file's name says that it is a whole model.
+pub fn is_model_file(path: &Path) -> bool {
+    path.extension()
+        .is_some_and(|ending| ending == "gguf" || ending == "onnx")
+}
+
+/// Returns the model's one file, and what it is. Errors call the model `shown`.
+pub fn load(path: &Path, shown: &str) -> Result<(Vec<u8>, ModelDescription), Error> {
+    sources::require_local(path)?;
+    let path = locate(path, shown)?;
+    let bytes = if path.is_dir() {
+        hub::convert(&path).map_err(|error| unusable(shown, error))?
+    } else {
+        let mut bytes = Vec::new();
+        File::open(&path)
+            .and_then(|file| file.take(BLOB_BYTES_MAX + 1).read_to_end(&mut bytes))
+            .map_err(|error| Error::unreadable("the model", &path, &error))?;
+        bytes
+    };
+    if bytes.len() as u64 > BLOB_BYTES_MAX {
+        return Err(unusable(
+            shown,
+            format!("it is larger than {}", Size(BLOB_BYTES_MAX)),
+        ));
+    }
+    let found = describe(&bytes).map_err(|error| unusable(shown, error))?;
+    let description = ModelDescription {
+        kind: match found.kind {
+            Kind::Embed => ModelKind::Embed,
+            Kind::Generate => ModelKind::Generate,
+            Kind::Classify => ModelKind::Classify,
+        },
+        architecture: found.architecture,
+        licence: found.licence,
+        parameters: found.parameters,
+        context: found.context,
+        dimensions: found.dimensions,
+        working_memory: found.working_memory,
+    };
+    Ok((bytes, description))
+}
+
+/// Finds the file or the hub's folder, which a package may have at any depth.
+fn locate(path: &Path, shown: &str) -> Result<PathBuf, Error> {
+    let is_of_hub = |folder: &Path| hub::FILES.iter().all(|name| folder.join(name).exists());
+    if !path.is_dir() || is_of_hub(path) {
+        return Ok(path.into());
+    }
+    let mut found = Vec::new();
+    for source in sources::inputs(&[path.into()])? {
+        let Source::File(file) = source else { continue };
+        if is_model_file(&file) {
+            found.push(file);
+        } else if file.ends_with(hub::FILES[0]) {
+            found.extend(
+                file.parent()
+                    .filter(|folder| is_of_hub(folder))
+                    .map(PathBuf::from),
+            );
+        }
+    }
+    match &found[..] {
+        [only] => Ok(only.clone()),
+        [] => Err(Error::usage(format!(
+            "{shown} holds no model: name a GGUF or ONNX file, or a folder with {}",
+            hub::FILES.join(", ")
+        ))),
+        [first, ..] => Err(Error::usage(format!(
+            "{shown} holds {} models, such as {}: add one of them by its path",
+            found.len(),
+            first.strip_prefix(path).unwrap_or(first).display()
+        ))),
+    }
+}
+
+fn unusable(shown: &str, why: impl Display) -> Error {
+    Error::usage(format!("cannot use {shown} as a model: {why}"))
+        .advise("`pocketmesh model add --help` suggests others")
+}

@@ -1,0 +1,84 @@
+//! `receipts export --task` and `receipts replay`: one result, which anybody can compute again.
+
+use crate::cli::Replay;
+use crate::commands::exec::repeat;
+use crate::context::Context;
+use crate::exit::{Error, Exit, Outcome};
+use crate::{output, terminal};
+use pocketmesh_node::home::Sandbox;
+use pocketmesh_node::proofs::{PROOF_BYTES_MAX, TaskReceipt};
+use serde_json::json;
+use std::path::Path;
+
+/// Writes the receipt of a final result.
+pub async fn export(context: &Context, job: &str, number: u64, path: &Path) -> Outcome {
+    let (task, outcome) = repeat::download(context, job, number, None).await?;
+    let outcome =
+        outcome.ok_or_else(|| Error::failed(format!("task {number} has no final result")))?;
+    let receipt = TaskReceipt::new(task, outcome).map_err(Error::failed)?;
+    super::export(context, receipt.job_id(), &receipt.encode(), path, "replay")
+}
+
+/// Runs the task of a receipt, and compares the outcomes.
+pub fn replay(context: &Context, args: &Replay) -> Outcome {
+    let bytes = super::read_up_to(&args.file, PROOF_BYTES_MAX as u64)?;
+    let receipt = TaskReceipt::decode(&bytes).ok_or_else(|| {
+        Error::usage(format!(
+            "{} is not the receipt of a task: write one with `pocketmesh receipts export --task`",
+            args.file.display()
+        ))
+    })?;
+    let ran = receipt.replay(super::supplied(args)?, Sandbox::default());
+    let stated = receipt.outcome;
+    let (verdict, exit, reason) = match &ran {
+        Ok(ran) if ran.outcome == stated => (
+            "same",
+            Exit::Complete,
+            "every bit of the result is as stated".into(),
+        ),
+        Ok(ran) if ran.outcome.stdout == stated.stdout => (
+            "different",
+            Exit::Failed,
+            "only the standard output is as stated".into(),
+        ),
+        Ok(_) => (
+            "different",
+            Exit::Failed,
+            "the receipt states another output".into(),
+        ),
+        Err(error) => ("undecided", Exit::Partial, error.to_string()),
+    };
+    let stdout = ran
+        .as_ref()
+        .ok()
+        .map(|ran| String::from_utf8_lossy(&ran.stdout));
+    let job = &receipt.job;
+    // A true receipt may be about another program, model or prompt than its reader thinks.
+    let facts = [
+        ("job", json!(receipt.job_id())),
+        ("task", json!(job.index_of(receipt.task))),
+        ("program", json!(job.program)),
+        ("args", json!(job.args_of(receipt.task))),
+        ("env", json!(job.env)),
+        ("files", json!(receipt.text(job.files.id))),
+        ("input_hash", json!(receipt.input)),
+        ("input", json!(receipt.text(receipt.input))),
+        ("output", json!(stdout)),
+        ("digest", json!(stated.digest())),
+    ];
+    if context.json {
+        let head = [("verdict", json!(verdict)), ("reason", json!(reason))];
+        output::json(&head.into_iter().chain(facts).collect::<serde_json::Value>())?;
+        return Ok(exit);
+    }
+    let mut text = format!("{verdict}: {reason}");
+    for (name, value) in facts.iter().filter(|(_, value)| !value.is_null()) {
+        let value = value.as_str().map_or_else(|| value.to_string(), Into::into);
+        for (number, line) in value.lines().enumerate() {
+            let name = if number == 0 { name } else { "" };
+            text += &format!("\n{name:11}{}", terminal::one_line(line));
+        }
+    }
+    output::text(text)?;
+    Ok(exit)
+}

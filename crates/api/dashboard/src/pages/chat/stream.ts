@@ -1,0 +1,43 @@
+// One answer of a model, as it arrives. specs/api.md §9.
+
+import { answer, api } from "../../api";
+import type { ChatChunk, ChatRequest, Problem, Provenance, Usage } from "../../schema";
+
+/** A prompt, and its answer so far. */
+export interface Turn {
+  prompt: string;
+  text: string;
+  provenance?: Provenance;
+  usage?: Usage | null;
+  /** Whether the answer has ended at its limit of tokens. */
+  isCut?: boolean;
+  /** Why the answer will never be final. */
+  error?: string;
+}
+
+/** Yields the answer whenever it changes. Throws if it does not become final. */
+export async function* chat(request: ChatRequest, signal: AbortSignal): AsyncGenerator<Partial<Turn>> {
+  const body = { ...request, stream: true };
+  const bytes = await answer(api.POST("/v1/chat/completions", { body, signal, parseAs: "stream" }));
+  let text = "";
+  for await (const data of events(bytes!)) {
+    const chunk: ChatChunk | Problem = JSON.parse(data);
+    if ("error" in chunk) throw new Error(chunk.error.message);
+    const { delta, finish_reason } = chunk.choices[0]!;
+    text = chunk.pocketmesh.correction ?? text + delta.content;
+    yield { text, provenance: chunk.pocketmesh, usage: chunk.usage, isCut: finish_reason === "length" };
+    if (!chunk.pocketmesh.provisional) return;
+  }
+  throw new Error("the answer broke off before it was checked");
+}
+
+/** The data of each server-sent event. */
+async function* events(bytes: ReadableStream<BufferSource>) {
+  const reader = bytes.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (let piece = await reader.read(); !piece.done; piece = await reader.read()) {
+    const whole = (rest + piece.value).split("\n\n");
+    rest = whole.pop()!;
+    yield* whole.map((event) => event.slice("data: ".length));
+  }
+}

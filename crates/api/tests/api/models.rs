@@ -1,0 +1,74 @@
+//! How models are found and turned into jobs, and the models of the fake daemon.
+
+use crate::fake::{Fake, Running};
+use pocketmesh_api::*;
+use pocketmesh_types::{BlobId, UnixTime, limits};
+
+fn model(name: &str, kind: ModelKind) -> Model {
+    Model {
+        name: name.into(),
+        blob: BlobId::of(name.as_bytes()),
+        len: 1 << 20,
+        added: UnixTime(0),
+        description: ModelDescription {
+            kind,
+            architecture: "made".into(),
+            licence: None,
+            parameters: 1_000_000,
+            context: 256,
+            dimensions: 64,
+            working_memory: 1 << 20,
+        },
+    }
+}
+
+impl ModelControl for Fake {
+    async fn models(&self) -> Answer<Vec<Model>> {
+        Ok(vec![
+            model("all-minilm", ModelKind::Embed),
+            model("smollm2", ModelKind::Generate),
+            model("smollm2-large", ModelKind::Generate),
+        ])
+    }
+
+    async fn add_model(&self, request: AddModel) -> Answer<Model> {
+        Ok(model(&request.name, request.description.kind))
+    }
+
+    async fn remove_model(&self, _: String) -> Answer<()> {
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_model_is_found_by_its_name_or_by_a_part_that_only_it_has() {
+    let Running { client, .. } = &Running::start();
+    let models = client.models().await.expect("a list");
+    for (name, kind, expected) in [
+        ("smollm2", None, Ok("smollm2")),
+        ("MiniLM", None, Ok("all-minilm")),
+        ("", Some(ModelKind::Embed), Ok("all-minilm")),
+        ("smol", None, Err(Code::Ambiguous)),
+        ("smollm2", Some(ModelKind::Embed), Err(Code::NotFound)),
+    ] {
+        let found = Model::find(&models, name, kind).map(|model| &*model.name);
+        assert_eq!(found.map_err(|failure| failure.code), expected, "{name}");
+    }
+}
+
+#[test]
+fn texts_share_a_task_only_while_audits_stay_cheap() {
+    let model = model("minilm", ModelKind::Embed);
+    for (texts, lines) in [(0, 1), (19_999, 1), (100_000, 10), (u64::MAX, 64)] {
+        assert_eq!(model.split(texts), Split::Lines(lines));
+    }
+}
+
+#[test]
+fn no_description_leads_beyond_the_limits_of_a_task() {
+    let mut model = model("huge", ModelKind::Generate);
+    model.description.parameters = u64::MAX;
+    model.description.working_memory = u64::MAX;
+    assert_eq!(model.memory(), limits::TASK_MEMORY_BYTES_MAX);
+    assert!(model.fuel(Split::Lines(u64::MAX)) <= limits::TASK_FUEL_MAX);
+}

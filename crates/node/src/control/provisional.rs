@@ -1,0 +1,88 @@
+//! Streams a job's provisional output, and then compares it with the final one. specs/leases.md §6.
+
+use super::{
+    live, pieces,
+    server::{ControlServer, ask, stopping},
+};
+use crate::{
+    driver::Driver,
+    results::{FilteredResults, ResultFilter, stdout_of},
+};
+use futures::{
+    StreamExt, TryStreamExt,
+    stream::{self, BoxStream},
+};
+use pocketmesh_api::{Answer, Code, Failure, Provisional};
+use pocketmesh_blobs::Store;
+use pocketmesh_types::JobId;
+use std::io::{Cursor, Read};
+
+/// The output of one job, for one reader.
+pub(super) type Items = BoxStream<'static, Answer<Provisional>>;
+
+/// See [`TaskControl::job_provisional`](pocketmesh_api::TaskControl::job_provisional).
+pub(super) async fn stdout(server: &ControlServer, id: JobId) -> Answer<Items> {
+    let open = move |driver: &Driver| {
+        let job = driver
+            .peer
+            .jobs()
+            .shown(&id)
+            .ok_or_else(|| Failure::no_job(&id))?;
+        if !job.spec().stream {
+            let message = format!("job {} was submitted without `stream`", id.short());
+            return Err(Failure::new(Code::NotFound, message));
+        }
+        Ok(driver.transcripts.of(job).unwrap_or_default().reader())
+    };
+    let reader = server.with_driver(open).await??;
+    let state = Some((reader, server.requests.clone(), live::permit(server)?));
+    let parts = stream::try_unfold(state, move |state| async move {
+        let Some((mut reader, requests, permit)) = state else {
+            return Ok(None);
+        };
+        if let Some(piece) = reader.next().await {
+            let item = stream::iter([Ok(Provisional::Output(piece.into()))]);
+            return Ok(Some((item.boxed(), Some((reader, requests, permit)))));
+        }
+        let finals = ask(&requests, move |driver| finals_of(driver, &id)).await;
+        let (finals, store) = finals.ok_or_else(stopping)??;
+        let rest =
+            tokio::task::spawn_blocking(move || rest(&finals, &store, &id, &reader.into_read()));
+        Answer::Ok(Some((rest.await.map_err(Failure::internal)??, None)))
+    });
+    Ok(parts.try_flatten().boxed())
+}
+
+fn finals_of(driver: &Driver, id: &JobId) -> Answer<(FilteredResults, Store)> {
+    let job = driver
+        .peer
+        .jobs()
+        .get(id)
+        .ok_or_else(|| Failure::no_job(id))?;
+    let finals = driver.results.filtered(ResultFilter::finals(job.finals()));
+    Ok((finals, driver.store.clone()))
+}
+
+/// What a reader that got the bytes `shown` still lacks of the final output. Blocks on the disk.
+fn rest(finals: &FilteredResults, store: &Store, id: &JobId, shown: &[u8]) -> Answer<Items> {
+    let result = finals.get(id, 0).map_err(Failure::internal)?;
+    let Some(result) = result.filter(|result| result.outcome.is_some()) else {
+        let message = format!("job {} ended without a result", id.short());
+        return Err(Failure::new(Code::NoResult, message));
+    };
+    let mut stdout = stdout_of(&result, store).map_err(Failure::internal)?;
+    let mut start = Vec::new();
+    (&mut stdout)
+        .take(shown.len() as u64)
+        .read_to_end(&mut start)
+        .map_err(Failure::internal)?;
+    let is_wrong = start != shown;
+    if is_wrong {
+        stdout = Box::new(Cursor::new(start).chain(stdout));
+    }
+    let output = pieces(Box::new(move || Ok(stdout)))
+        .map_ok(Provisional::Output)
+        .map_err(Failure::internal);
+    let retraction = is_wrong.then_some(Ok(Provisional::Retracted));
+    Ok(stream::iter(retraction).chain(output).boxed())
+}

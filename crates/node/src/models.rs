@@ -1,0 +1,104 @@
+//! The owner's named models: a list in the data folder, whose blobs are pinned. specs/models.md §1.
+
+use crate::{clock::wall, home::Home};
+use parking_lot::Mutex;
+use pocketmesh_api::{AddModel, Answer, Code, Failure, Model, Refusal};
+use pocketmesh_blobs::Store;
+use pocketmesh_store::atomic_file::{self, Access};
+use pocketmesh_types::Hash;
+use std::{fs, io, path::PathBuf};
+
+/// The list of models. Its file is the only state, so every method blocks on the disk.
+pub struct Models {
+    file: PathBuf,
+    store: Store,
+    /// Held from reading the list to writing it.
+    editing: Mutex<()>,
+}
+
+impl Models {
+    /// Pins the blobs of all models. A damaged list does not keep the daemon from its other work.
+    pub fn open(home: &Home, store: Store) -> Self {
+        let models = Self {
+            file: home.models(),
+            store,
+            editing: Mutex::default(),
+        };
+        match models.list() {
+            Ok(list) => {
+                for model in list {
+                    models.store.pin(model.blob, owner(&model.name));
+                }
+            }
+            Err(failure) => tracing::warn!("{failure}"),
+        }
+        models
+    }
+
+    /// All models, sorted by name.
+    pub fn list(&self) -> Answer<Vec<Model>> {
+        match fs::read(&self.file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+            Ok(list) => Ok(list),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            Err(error) => Err(Failure::internal(format!(
+                "cannot read {}: {error}; remove it, and add your models again",
+                self.file.display()
+            ))),
+        }
+    }
+
+    /// Adds a model, or renews the description of one that has this name and blob.
+    pub fn add(&self, request: AddModel) -> Answer<Model> {
+        let AddModel {
+            name,
+            blob,
+            description,
+        } = request;
+        Model::check_name(&name)?;
+        let _editing = self.editing.lock();
+        let mut list = self.list()?;
+        if list.iter().any(|old| old.name == name && old.blob != blob) {
+            let message = format!(
+                "another model is called `{name}`: choose another name, or remove it with \
+                 `pocketmesh model rm {name}`"
+            );
+            return Err(Failure::new(Code::Invalid, message));
+        }
+        let model = Model {
+            name,
+            blob,
+            len: self.store.len(blob).ok_or(Refusal::NoBlob(blob))?,
+            added: wall(),
+            description,
+        };
+        // The list must never name a blob that a power cut or an eviction can take.
+        self.store.pin(blob, owner(&model.name));
+        self.store.sync(blob).map_err(Failure::internal)?;
+        list.retain(|old| old.name != model.name);
+        list.push(model.clone());
+        list.sort_by(|a, b| a.name.cmp(&b.name));
+        self.save(&list)?;
+        Ok(model)
+    }
+
+    /// Removes a model. Its blob stays until its space is needed.
+    pub fn remove(&self, name: &str) -> Answer<()> {
+        let _editing = self.editing.lock();
+        let mut list = self.list()?;
+        let place = list.iter().position(|model| model.name == name);
+        list.remove(place.ok_or_else(|| Model::missing(name, None))?);
+        self.save(&list)?;
+        self.store.unpin_all(owner(name));
+        Ok(())
+    }
+
+    fn save(&self, list: &[Model]) -> Answer<()> {
+        let bytes = serde_json::to_vec_pretty(list).map_err(Failure::internal)?;
+        atomic_file::replace(&self.file, &bytes, Access::Owner).map_err(Failure::internal)
+    }
+}
+
+/// Each name pins its blob by itself, because two names may have the same one.
+fn owner(name: &str) -> Hash {
+    Hash::of_parts("pocketmesh named model 1", &[name.as_bytes()])
+}

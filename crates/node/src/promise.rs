@@ -142,14 +142,19 @@ fn of_middle(
     let (window, audits, _) = expected(plan, target, seen, workers);
     let saboteurs = aim(seen, target).saboteurs;
     let fastest = Ppm((fastest * 1e6) as u32).max(saboteurs);
-    let clique = sizing::replicas_bound(2, window, audits, fastest, AuditedBy::Requester);
+    let (by, auditors) = if plan.has_delegated() {
+        (AuditedBy::Workers, Auditors::Mesh)
+    } else {
+        (AuditedBy::Requester, Auditors::Own)
+    };
+    let clique = sizing::replicas_bound(2, window, audits, fastest, by);
     Promise {
         regime: CheckedBy::Audits(Regime::Middle),
         error: None,
         by_check: false,
         clique_error: Some(clique),
         saboteurs: share(saboteurs),
-        auditors: Some(Auditors::Own),
+        auditors: Some(auditors),
         window,
         audits,
         executions: 2.0 + f64::from(audits) / f64::from(window.max(1)),
@@ -159,12 +164,18 @@ fn of_middle(
 /// One peer runs each task, and some results are drawn after their delivery and run again.
 fn of_big(plan: &AuditPlan, target: Target, seen: Windows, workers: usize) -> Promise {
     let (window, audits, own) = expected(plan, target, seen, workers);
+    let saboteurs = aim(seen, target).saboteurs;
+    // Workers have done audits that were counted on to be this device's, so the target is missed.
+    let clique_error = plan
+        .has_delegated()
+        .then(|| sizing::replicas_bound(1, window, audits, saboteurs, AuditedBy::Workers));
+    let own = own && clique_error.is_none();
     Promise {
         regime: CheckedBy::Audits(Regime::Big),
-        error: Some(error_of(target)),
+        error: clique_error.is_none().then(|| error_of(target)),
         by_check: false,
-        clique_error: None,
-        saboteurs: share(aim(seen, target).saboteurs),
+        clique_error,
+        saboteurs: share(saboteurs),
         auditors: Some(if own { Auditors::Own } else { Auditors::Mesh }),
         window,
         audits,

@@ -47,6 +47,7 @@ pub struct AuditPlan {
     regime: Regime,
     /// Whether this device confirms every result, however long that takes.
     stays_small: bool,
+    has_delegated: bool,
     /// The largest number of leases with which audits stay cheap.
     leases_max: usize,
     /// The average number of wrong results accepted from short windows so far, at worst.
@@ -62,6 +63,7 @@ impl AuditPlan {
             has_check,
             regime: Regime::default(),
             stays_small: false,
+            has_delegated: false,
             leases_max: limits::LEASES_PER_JOB_MAX,
             wrong_in_short: 0.0,
         }
@@ -115,6 +117,16 @@ impl AuditPlan {
     /// Whether only this device may confirm results.
     pub fn stays_small(&self) -> bool {
         self.stays_small
+    }
+
+    /// This device could not run an audit of its own, so a worker gets it.
+    pub fn delegate(&mut self) {
+        self.has_delegated = true;
+    }
+
+    /// Whether that has happened. The audits were then too few, or too weak, for the target.
+    pub fn has_delegated(&self) -> bool {
+        self.has_delegated
     }
 
     /// Whether a job that looked small would take too long to be run here. False while that is

@@ -3,7 +3,11 @@
 
 use crate::{
     verification::refuted,
-    world::{Crash, World, audited, job, millis, model::Behaviour, seconds},
+    world::{
+        Crash, World, audited, job, millis,
+        model::{Behaviour, checking_program},
+        seconds,
+    },
 };
 use pocketmesh_protocol::{End, Event, Inputs, Record, status::Counts};
 use pocketmesh_types::{Arch, Auditors, JobId, JobSpec, PeerId, Regime, Target, TaskIndex};
@@ -546,6 +550,22 @@ fn a_requester_that_cannot_run_the_tasks_lets_others_audit_them() {
         world.node_mut(requester).behaviour = Behaviour::BrokenHost;
         let job = audited(job("any", tasks, 1), target(Auditors::Own));
         run(&mut world, requester, &job);
+    }
+}
+
+#[test]
+fn such_a_requester_finds_a_second_worker_long_after_the_auction() {
+    for check in [None, Some(checking_program())] {
+        let (mut world, requester, workers) = fast_mesh(14, 4, &[]);
+        world.node_mut(requester).behaviour = Behaviour::BrokenHost;
+        for &worker in &workers {
+            world.node_mut(worker).speed = seconds(40);
+        }
+        // The check of this job has no outcome.
+        let job = audited(job("deep", 1, 1), target(Auditors::Auto));
+        let (id, _) = run(&mut world, requester, &JobSpec { check, ..job });
+        let view = world.peer(requester).jobs().get(&id).unwrap();
+        assert!(view.plan().has_delegated());
     }
 }
 

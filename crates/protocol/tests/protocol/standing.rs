@@ -1,6 +1,6 @@
 //! Small jobs that go to the winners of an earlier auction. specs/leases.md §5.
 
-use crate::world::{World, audited, job, millis, seconds, with_files};
+use crate::world::{World, audited, job, millis, model::Behaviour, seconds, with_files};
 use pocketmesh_protocol::jobs::budget;
 use pocketmesh_protocol::{End, Event, Input, Inputs, Terms};
 use pocketmesh_types::{JobSpec, PeerId, Price, Regime, Target};
@@ -270,5 +270,17 @@ fn fetching_a_model_for_one_task_lowers_no_chance() {
             .reputation()
             .delivery_ppm(&peer);
         assert_eq!(chance < 900_000, is_lowered);
+    }
+}
+
+#[test]
+fn a_requester_that_cannot_confirm_a_result_holds_an_auction_next_time() {
+    let mut scene = Scene::new();
+    scene.world.node_mut(scene.requester).behaviour = Behaviour::BrokenHost;
+    for (number, end) in [(1, End::Partial), (2, End::Complete)] {
+        let world = &mut scene.world;
+        let id = world.submit(scene.requester, &small(number), Inputs::None);
+        assert_eq!(world.finish(scene.requester, id, seconds(20)), end);
+        world.run_for(millis(500));
     }
 }

@@ -471,20 +471,28 @@ impl Job {
             return false;
         };
         // Workers with standing leases were not drawn, so they must not check each other.
-        if self.audits.plan().stays_small() || ballot.audit.is_some_and(|audit| audit.failed_check)
-        {
+        if self.audits.plan().stays_small() {
+            self.market.drop_award();
             return false;
         }
         if let Some(audit) = &mut ballot.audit {
-            audit.own = false;
+            if audit.failed_check {
+                return false;
+            }
+            if core::mem::take(&mut audit.own) {
+                self.audits.plan_mut().delegate();
+            }
             self.tally.rate(task);
             if self.audits.plan().checks_all() {
                 self.outgrow_size(context);
             }
+            // The job may have no second worker yet.
+            self.hiring().hurry(context);
             return true;
         }
         if rule.confirms && self.audits.plan().target().is_some() {
             self.outgrow_size(context);
+            self.hiring().hurry(context);
             return true;
         }
         ballot.counts_late_seats = true;

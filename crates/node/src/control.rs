@@ -87,7 +87,7 @@ impl Control for ControlServer {
     }
 
     async fn put_blob(&self, mut bytes: Chunks) -> Answer<Blob> {
-        self.require_room("nothing can be stored").await?;
+        self.require_room().await?;
         let mut writer = self
             .store
             .writer(limits::BLOB_BYTES_MAX)
@@ -188,7 +188,9 @@ impl Control for ControlServer {
         if !detail.summary.state.has_result() {
             return Ok(detail);
         }
-        let (_, results) = self.with_result(id, ResultScope::Final).await?;
+        let (results, ()) = self
+            .with_result(id, ResultScope::Final, |_| Some(()))
+            .await?;
         // The lists of files may be gone, if the owner has fetched them before.
         let files = files::count(results, self.store.clone(), id, detail.summary.tasks).await;
         Ok(JobDetail {
@@ -203,10 +205,8 @@ impl Control for ControlServer {
     }
 
     async fn job_stdout(&self, id: JobId, scope: ResultScope) -> Answer<Chunks> {
-        let (_, results) = self.with_result(id, scope).await?;
-        let reduced = self
-            .with_driver(move |driver| reduced_output(driver, &id))
-            .await?;
+        let look = move |driver: &Driver| Some(reduced_output(driver, &id));
+        let (results, reduced) = self.with_result(id, scope, look).await?;
         match reduced {
             Some(output) => self.get_blob(output.id).await,
             None => Ok(joined(results, self.store.clone(), id)),
@@ -214,29 +214,18 @@ impl Control for ControlServer {
     }
 
     async fn job_files(&self, id: JobId, scope: ResultScope) -> Answer<FileLists> {
-        let (_, results) = self.with_result(id, scope).await?;
-        let first_index = self.with_driver(move |driver| {
-            driver
-                .peer
-                .jobs()
-                .get(&id)
-                .map(|job| job.spec().first_index)
-        });
-        let first_index = first_index.await?.ok_or_else(|| Failure::no_job(&id))?;
+        let look = move |driver: &Driver| Some(driver.peer.jobs().get(&id)?.spec().first_index);
+        let (results, first_index) = self.with_result(id, scope, look).await?;
         Ok(files::lists(results, self.store.clone(), id, first_index))
     }
 
     async fn job_report(&self, id: JobId, scope: ResultScope) -> Answer<Report> {
-        let (_, results) = self.with_result(id, scope).await?;
         let look = move |driver: &Driver| {
             let is_released = driver.peer.jobs().releases().get(&id).is_some();
             let lister = TaskLister::of(driver, &id)?;
             Some((detail::report(driver, &id)?, lister, is_released))
         };
-        let (report, lister, is_released) = self
-            .with_driver(look)
-            .await?
-            .ok_or_else(|| Failure::no_job(&id))?;
+        let (results, (report, lister, is_released)) = self.with_result(id, scope, look).await?;
         let store = self.store.clone();
         let complete = move || lister.complete(report, &results, &store);
         let completed = tokio::task::spawn_blocking(complete).await;

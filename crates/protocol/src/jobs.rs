@@ -219,11 +219,18 @@ impl Jobs {
             Some(job) if !job.is_over() || self.is_reducing(&id) => {
                 Reply::Refused("the job has not ended: stop it first".into())
             }
-            Some(_) if !remove && self.releases.get(&id).is_some() => Reply::Released,
-            Some(_) => {
+            Some(_) if remove => {
                 self.releases
-                    .store(context, &self.reductions, command, id, remove);
+                    .store(context, &self.reductions, Some(command), id, true);
                 return;
+            }
+            // Nobody waits for this record: without it, the result is only kept for longer.
+            Some(_) => {
+                if self.releases.get(&id).is_none() {
+                    self.releases
+                        .store(context, &self.reductions, None, id, false);
+                }
+                Reply::Released
             }
         };
         context.emit(Effect::Reply { command, reply });

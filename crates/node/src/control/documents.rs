@@ -27,7 +27,7 @@ impl DocumentControl for ControlServer {
     }
 
     async fn put_document(&self, name: &str, bytes: Vec<u8>) -> Answer<()> {
-        self.require_room("nothing can be stored").await?;
+        self.require_room().await?;
         if self.sweep_documents().await?.bytes + bytes.len() as u64 > FOLDER_BYTES_MAX {
             let message = "the files of batches may take 1 GiB together: delete some";
             return Err(Failure::new(Code::Quota, message));

@@ -32,8 +32,7 @@ struct Earlier {
 
 /// Runs a job again. When this returns, the new job survives a restart.
 pub async fn rerun(server: &ControlServer, id: JobId, request: RerunJob) -> Answer<Submitted> {
-    submit::require_journal(server).await?;
-    server.require_room("no job can be accepted").await?;
+    submit::require_disk(server).await?;
     let earlier = server
         .with_driver(move |driver| Earlier::of(driver, &id))
         .await?

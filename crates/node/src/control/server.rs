@@ -76,11 +76,14 @@ impl ControlServer {
         replied.await.map_err(|_| stopping())
     }
 
-    /// Fails if the disk is full. `what` begins the message and says what cannot be done.
-    pub(super) async fn require_room(&self, what: &str) -> Answer<()> {
+    /// Fails if the disk is full.
+    pub(super) async fn require_room(&self) -> Answer<()> {
         let shortage = self.with_driver(|driver| driver.space.shortage()).await?;
         shortage.map_or(Ok(()), |reason| {
-            Err(Failure::new(Code::Quota, format!("{what}: {reason}")))
+            Err(Failure::new(
+                Code::Quota,
+                format!("nothing can be stored: {reason}"),
+            ))
         })
     }
 
@@ -90,47 +93,20 @@ impl ControlServer {
             .ok_or_else(|| Failure::no_job(&id))
     }
 
-    /// Returns the job and the part of its results that `scope` selects, or the reason why there is
-    /// no such part.
-    pub(super) async fn with_result(
+    /// Returns the part of a job's results that `scope` selects, and what `look` finds at the same
+    /// moment. Fails if there is no such part.
+    pub(super) async fn with_result<T: Send + 'static>(
         &self,
         id: JobId,
         scope: ResultScope,
-    ) -> Answer<(JobSummary, FilteredResults)> {
-        let look = move |driver: &Driver| {
-            let finals = ResultFilter::finals(driver.peer.jobs().get(&id)?.finals());
-            Some((detail::summary(driver, &id)?, finals))
+        look: impl FnOnce(&Driver) -> Option<T> + Send + 'static,
+    ) -> Answer<(FilteredResults, T)> {
+        let question = move |driver: &Driver| {
+            let filter = filter_of(driver, id, scope)?;
+            Answer::Ok((filter, look(driver).ok_or_else(|| Failure::no_job(&id))?))
         };
-        let (summary, finals) = self
-            .with_driver(look)
-            .await?
-            .ok_or_else(|| Failure::no_job(&id))?;
-        let not_finished = |why: String| Failure::new(Code::NotFinished, why);
-        match (summary.state.is_final(), scope) {
-            // A finished job has only final results, so every scope selects all of them.
-            (true, _) if summary.state.has_result() => Ok((summary, self.results.filtered(finals))),
-            (true, _) => {
-                let message = format!("job {} has no result: {}", id.short(), summary.message);
-                Err(Failure::new(Code::NoResult, message))
-            }
-            (false, ResultScope::SoFar) => Ok((summary, self.results.filtered(finals))),
-            (false, ResultScope::Provisional) if summary.done + summary.held == summary.tasks => {
-                Ok((summary, self.results.filtered(ResultFilter::all())))
-            }
-            (false, ResultScope::Provisional) => {
-                let here = summary.done + summary.held;
-                Err(not_finished(format!(
-                    "only {here} of the {} tasks of job {} have a result",
-                    summary.tasks,
-                    id.short()
-                )))
-            }
-            (false, ResultScope::Final) => Err(not_finished(format!(
-                "job {} is not finished: {}",
-                id.short(),
-                summary.message
-            ))),
-        }
+        let (filter, found) = self.with_driver(question).await??;
+        Ok((self.results.filtered(filter), found))
     }
 
     /// The space that blobs take, and the jobs that keep most of it.
@@ -166,6 +142,37 @@ impl ControlServer {
         Bootstrap {
             addresses: self.home().config().bootstrap.clone(),
         }
+    }
+}
+
+fn filter_of(driver: &Driver, id: JobId, scope: ResultScope) -> Answer<ResultFilter> {
+    let found = driver
+        .peer
+        .jobs()
+        .get(&id)
+        .zip(detail::summary(driver, &id));
+    let (job, summary) = found.ok_or_else(|| Failure::no_job(&id))?;
+    let here = summary.done + summary.held;
+    let not_finished = |why: String| Failure::new(Code::NotFinished, why);
+    match (summary.state.is_final(), scope) {
+        // A finished job has only final results, so every scope selects all of them.
+        (true, _) if summary.state.has_result() => Ok(ResultFilter::finals(job.finals())),
+        (true, _) => {
+            let message = format!("job {} has no result: {}", id.short(), summary.message);
+            Err(Failure::new(Code::NoResult, message))
+        }
+        (false, ResultScope::SoFar) => Ok(ResultFilter::finals(job.finals())),
+        (false, ResultScope::Provisional) if here == summary.tasks => Ok(ResultFilter::all()),
+        (false, ResultScope::Provisional) => Err(not_finished(format!(
+            "only {here} of the {} tasks of job {} have a result",
+            summary.tasks,
+            id.short()
+        ))),
+        (false, ResultScope::Final) => Err(not_finished(format!(
+            "job {} is not finished: {}",
+            id.short(),
+            summary.message
+        ))),
     }
 }
 

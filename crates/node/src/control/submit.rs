@@ -59,8 +59,7 @@ pub async fn assemble(
     request: SubmitJob,
     source: Option<Attached>,
 ) -> Answer<PreparedJob> {
-    require_journal(server).await?;
-    server.require_room("no job can be accepted").await?;
+    require_disk(server).await?;
     let mut programs = request.programs();
     let limits = request.limits.resolve();
     let files = InputFiles::new(&server.store, request.files).await?;
@@ -202,22 +201,22 @@ pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<
     }
 }
 
-/// Fails if the journal is damaged or has failed: the job would not survive a restart.
-pub async fn require_journal(server: &ControlServer) -> Answer<()> {
-    let reason = server
-        .with_driver(|driver| {
-            driver
-                .credit_stopped()
-                .filter(|_| driver.journal.is_broken())
-        })
-        .await?;
-    match reason {
-        None => Ok(()),
-        Some(reason) => Err(Failure::new(
-            Code::Internal,
+/// Fails if the journal is damaged or has failed, or if the disk is full: the job would not survive
+/// a restart.
+pub async fn require_disk(server: &ControlServer) -> Answer<()> {
+    let obstacle = server.with_driver(|driver| {
+        let stopped = driver.credit_stopped();
+        match stopped.filter(|_| driver.journal.is_broken()) {
+            Some(reason) => Some((Code::Internal, reason)),
+            None => Some((Code::Quota, driver.space.shortage()?)),
+        }
+    });
+    obstacle.await?.map_or(Ok(()), |(code, reason)| {
+        Err(Failure::new(
+            code,
             format!("no job can be accepted: {reason}"),
-        )),
-    }
+        ))
+    })
 }
 
 fn own_slots(server: &ControlServer, mesh: bool) -> u16 {

@@ -32,12 +32,12 @@ impl Releases {
     }
 
     /// Stores that the owner has fetched the result of a job, or has removed the job and the levels
-    /// of its reduction.
+    /// of its reduction. `command` gets its reply when that is on disk.
     pub fn store(
         &mut self,
         context: &mut Context,
         reductions: &Reductions,
-        command: CommandId,
+        command: Option<CommandId>,
         id: JobId,
         remove: bool,
     ) {
@@ -54,7 +54,7 @@ impl Releases {
                 at: release.at,
                 removed: remove,
             });
-            let command = (job == id).then_some(command);
+            let command = command.filter(|_| job == id);
             self.storing.insert(record, (job, release, command));
         }
     }

@@ -76,6 +76,7 @@ fn a_job_is_released_once_it_has_ended_and_a_restart_remembers_it() {
         let reply = ask(&mut world, requester, fetched.clone());
         assert_eq!(reply, Reply::Released);
     }
+    world.run_for(seconds(1));
     let is_release = |record: &&Record| matches!(record, Record::Released { .. });
     let releases = world.node(requester).disk.iter().filter(is_release);
     assert_eq!(releases.count(), 1, "the second command changes nothing");

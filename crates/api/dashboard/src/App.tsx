@@ -24,7 +24,7 @@ const PAGES = [
   { path: "credit", title: "Credit", View: Credit },
   { path: "trust", title: "Trust", View: Trust },
   { path: "submit", title: "Submit", View: Submit },
-{ path: "chat", title: "Chat", View: Chat },
+  { path: "chat", title: "Chat", View: Chat },
 ] as const;
 
 export function App() {

@@ -59,7 +59,7 @@ step("empty pages say how to fill them", async () => {
     Market: "Offers appear here",
     Credit: "You earn credit",
     Trust: "the proof appears here",
-Chat: "pocketmesh model add",
+    Chat: "pocketmesh model add",
   };
   for (const [name, hint] of Object.entries(hints)) {
     await visit(name);
@@ -228,31 +228,31 @@ step("a job that pays too little can be stopped", async () => {
 });
 
 step("a chat shows who can read it, and how each answer was checked", async () => {
-async function ask(prompt) {
-await page.getByLabel("Message").fill(prompt);
-await page.keyboard.press("Enter");
-return page.getByRole("article").filter({ hasText: prompt });
-}
-await me.addModel("tiny");
-await visit("Chat");
-await see("Only this device and your fleet");
-const here = await ask("Name a <b>river</b>.");
-await see("No other device saw", here);
-const text = await here.locator(".answer").textContent();
+  async function ask(prompt) {
+    await page.getByLabel("Message").fill(prompt);
+    await page.keyboard.press("Enter");
+    return page.getByRole("article").filter({ hasText: prompt });
+  }
+  await me.addModel("tiny");
+  await visit("Chat");
+  await see("Only this device and your fleet");
+  const here = await ask("Name a <b>river</b>.");
+  await see("No other device saw", here);
+  const text = await here.locator(".answer").textContent();
 
-await button("New chat").click();
-await button("Other peers").click();
-await see("Strangers can read");
-const there = await ask("Name a <b>river</b>.");
-await see("this device confirmed every token", there);
-assert.equal(await there.locator(".answer").textContent(), text);
-await neighbour.cli("receipts", "verify", await download(button("Receipt")));
-await inspect(page, "chat");
+  await button("New chat").click();
+  await button("Other peers").click();
+  await see("Strangers can read");
+  const there = await ask("Name a <b>river</b>.");
+  await see("this device confirmed every token", there);
+  assert.equal(await there.locator(".answer").textContent(), text);
+  await neighbour.cli("receipts", "verify", await download(button("Receipt")));
+  await inspect(page, "chat");
 
-await there.getByRole("link", { name: "Job" }).click();
-await seeState("complete");
-await visit("Chat");
-await see("Seen by", there);
+  await there.getByRole("link", { name: "Job" }).click();
+  await seeState("complete");
+  await visit("Chat");
+  await see("Seen by", there);
 });
 
 step("a job of 100,000 tasks keeps the page small, and can be zoomed into", async (context) => {

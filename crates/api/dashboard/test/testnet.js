@@ -44,12 +44,12 @@ function asPeer({ peer, data_dir }) {
     name: peer.slice(-8),
     cli,
     status: async () => JSON.parse(await cli("status", "--json")),
-/** Adds a model with random weights. `cargo test` builds the example that makes it. */
-async addModel(name) {
-const dir = dirname(data_dir);
-await promisify(execFile)(join(dirname(BINARY), "examples/made"), [dir]);
-await cli("model", "add", join(dir, "llama.gguf"), "--name", name);
-},
+    /** Adds a model with random weights. `cargo test` builds the example that makes it. */
+    async addModel(name) {
+      const dir = dirname(data_dir);
+      await promisify(execFile)(join(dirname(BINARY), "examples/made"), [dir]);
+      await cli("model", "add", join(dir, "llama.gguf"), "--name", name);
+    },
     /** Offers the mesh a job whose tasks count the primes among `span` numbers. Returns its id. */
     offer(tasks, span) {
       const args = `--mesh --yes --detach --id-only --range 0..${tasks} -- {index} 0 ${span}`;

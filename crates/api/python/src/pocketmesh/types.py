@@ -2,12 +2,31 @@
 
 from __future__ import annotations
 
-from typing import Literal, NotRequired, TypeAlias, TypedDict
+from typing import Any, Literal, NotRequired, TypeAlias, TypedDict
 
 Attached: TypeAlias = str
 
 
 Auditors: TypeAlias = Literal["own", "mesh", "auto"]
+
+
+class BatchFile(TypedDict):
+    bytes: int
+    created_at: int
+    filename: str
+    id: str
+    object: str
+    purpose: str
+    status: str
+
+
+class BatchFileList(TypedDict):
+    data: list[BatchFile]
+    has_more: bool
+    object: str
+
+
+BatchStatus: TypeAlias = Literal["in_progress", "completed", "expired", "cancelled", "failed"]
 
 
 class Bootstrap(TypedDict):
@@ -46,6 +65,7 @@ Code: TypeAlias = Literal[
     "too_large",
     "quota",
     "unreachable",
+    "retracted",
     "timeout",
     "busy",
     "internal",
@@ -57,6 +77,9 @@ class CollectBlobs(TypedDict):
     check: NotRequired[bool]
 
 
+CompletionWindow: TypeAlias = Literal["24h"]
+
+
 class Connect(TypedDict):
     address: str
 
@@ -64,7 +87,19 @@ class Connect(TypedDict):
 Credits: TypeAlias = str
 
 
+class DeletedFile(TypedDict):
+    deleted: bool
+    id: str
+    object: str
+
+
 Direction: TypeAlias = Literal["inbound", "outbound"]
+
+
+Encoding: TypeAlias = Literal["float", "base64"]
+
+
+Endpoint: TypeAlias = Literal["/v1/chat/completions", "/v1/embeddings"]
 
 
 class Estimate(TypedDict):
@@ -102,10 +137,18 @@ class FetchUpdate3(TypedDict):
     failed: Failure
 
 
+class FileForm(TypedDict):
+    file: bytes
+    purpose: Literal["batch"]
+
+
 class Finding(TypedDict):
     code: str
     remedy: str
     text: str
+
+
+FinishReason: TypeAlias = Literal["stop", "length"]
 
 
 class Join(TypedDict):
@@ -206,6 +249,9 @@ class LoginLink(TypedDict):
 Mode: TypeAlias = Literal["always", "auto", "never", "finish"]
 
 
+ModelKind: TypeAlias = Literal["embed", "generate", "classify"]
+
+
 Nat: TypeAlias = Literal["unknown", "open", "firewall", "cone", "symmetric"]
 
 
@@ -248,8 +294,11 @@ class Pong(TypedDict):
 Price: TypeAlias = int
 
 
-class Problem(TypedDict):
-    error: Failure
+class ProblemDetail(TypedDict):
+    code: Code
+    message: str
+    param: str | None
+    type: str
 
 
 ProfileId: TypeAlias = Hash
@@ -281,6 +330,10 @@ class Relayed(TypedDict):
     streams: int
 
 
+class RemoveModel(TypedDict):
+    name: str
+
+
 class Reputation(TypedDict):
     accepted: int
     claimed: int
@@ -300,6 +353,12 @@ class Reputation(TypedDict):
     windows_voided: int
 
 
+class RequestCounts(TypedDict):
+    completed: int
+    failed: int
+    total: int
+
+
 class ResultRow(TypedDict):
     is_final: bool
     task: int
@@ -307,6 +366,9 @@ class ResultRow(TypedDict):
 
 
 ResultScope: TypeAlias = Literal["final", "provisional", "so-far"]
+
+
+Role: TypeAlias = Literal["system", "user", "assistant"]
 
 
 class RuleCheck(TypedDict):
@@ -364,6 +426,10 @@ class Storage(TypedDict):
     used: int
 
 
+class StreamOptions(TypedDict):
+    include_usage: NotRequired[bool]
+
+
 class Target(TypedDict):
     by: NotRequired[Auditors]
     error_ppb: NotRequired[int]
@@ -394,12 +460,24 @@ TaskState: TypeAlias = Literal["final", "held", "failed", "missing"]
 TaskStream: TypeAlias = Literal["stdout"] | Literal["input"] | Literal["stderr"]
 
 
+Texts: TypeAlias = str | list[str]
+
+
 class Trial(TypedDict):
     cost: Credits
     task_ms: int
 
 
 UnixTime: TypeAlias = int
+
+
+class Usage(TypedDict):
+    completion_tokens: int
+    prompt_tokens: int
+    total_tokens: int
+
+
+Vector: TypeAlias = list[float] | str
 
 
 class Verification1(TypedDict):
@@ -466,6 +544,10 @@ class Balance(TypedDict):
     time: UnixTime
 
 
+class BatchErrors(TypedDict):
+    data: list[Failure]
+
+
 class BidRow(TypedDict):
     lease_price: Price | None
     outcome: Finding
@@ -511,6 +593,24 @@ class Cost(TypedDict):
     windows_final: int
     windows_voided: int
     workers: int
+
+
+class Delta(TypedDict):
+    content: str
+    role: NotRequired[Role | None]
+
+
+class DeltaChoice(TypedDict):
+    delta: Delta
+    finish_reason: FinishReason | None
+    index: int
+
+
+class Embedding(TypedDict):
+    embedding: Vector
+    index: int
+    object: str
+    truncated: bool
 
 
 class FailedTask(TypedDict):
@@ -580,6 +680,14 @@ class JobEvent(TypedDict):
     time: UnixTime
 
 
+class JobOptions(TypedDict):
+    agreed: NotRequired[bool]
+    budget: NotRequired[Credits | None]
+    fleet_only: NotRequired[bool]
+    max_price: NotRequired[Price | None]
+    mesh: NotRequired[bool]
+
+
 class JobPrograms(TypedDict):
     check: NotRequired[BlobId | None]
     limits: NotRequired[Limits]
@@ -621,6 +729,35 @@ class LoggedIn(TypedDict):
 class Market(TypedDict):
     heard: list[HeardAuction]
     held: list[HeldAuction]
+
+
+class Message(TypedDict):
+    content: str
+    role: Role
+
+
+class ModelDescription(TypedDict):
+    architecture: str
+    context: int
+    dimensions: int
+    kind: ModelKind
+    licence: NotRequired[str | None]
+    parameters: int
+    working_memory: int
+
+
+class ModelEntry(TypedDict):
+    created: int
+    id: str
+    object: str
+    owned_by: str
+    pocketmesh: ModelDescription
+
+
+class ModelEntryList(TypedDict):
+    data: list[ModelEntry]
+    has_more: bool
+    object: str
 
 
 class Neighbours(TypedDict):
@@ -670,6 +807,10 @@ class Policy2(TypedDict):
 
 
 Policy: TypeAlias = Policy1 | Policy2
+
+
+class Problem(TypedDict):
+    error: ProblemDetail
 
 
 class Promise(TypedDict):
@@ -841,9 +982,57 @@ class WorkerRow(TypedDict):
     voided: int
 
 
+class AddModel(TypedDict):
+    blob: BlobId
+    description: ModelDescription
+    name: str
+
+
 class Blob(TypedDict):
     id: BlobId
     len: int
+
+
+class ChatRequest(TypedDict):
+    max_tokens: NotRequired[int | None]
+    messages: list[Message]
+    model: str
+    pocketmesh: NotRequired[JobOptions]
+    seed: NotRequired[int | None]
+    stop: NotRequired[Texts | None]
+    stream: NotRequired[bool | None]
+    stream_options: NotRequired[StreamOptions | None]
+    temperature: NotRequired[float | None]
+    top_p: NotRequired[float | None]
+
+
+class Checked(TypedDict):
+    cost: Credits
+    promise: Promise
+    receipts: BlobId | None
+    summary: str
+    workers: list[WorkerRow]
+
+
+class Choice(TypedDict):
+    finish_reason: FinishReason
+    index: int
+    message: Message
+
+
+class CreateBatch(TypedDict):
+    completion_window: CompletionWindow
+    endpoint: Endpoint
+    input_file_id: str
+    metadata: NotRequired[dict[str, Any] | None]
+    pocketmesh: NotRequired[JobOptions]
+
+
+class EmbeddingRequest(TypedDict):
+    encoding_format: NotRequired[Encoding | None]
+    input: Texts
+    model: str
+    pocketmesh: NotRequired[JobOptions]
 
 
 class Explanation(TypedDict):
@@ -921,7 +1110,16 @@ class JobSpec(TypedDict):
     profile: ProfileId
     program: BlobId
     program_len: int
+    stream: NotRequired[bool]
     tasks: int
+
+
+class Model(TypedDict):
+    added: UnixTime
+    blob: BlobId
+    description: ModelDescription
+    len: int
+    name: str
 
 
 class Outcome(TypedDict):
@@ -931,6 +1129,13 @@ class Outcome(TypedDict):
     fuel: Fuel
     stderr: Output
     stdout: Output
+
+
+class Provenance(TypedDict):
+    checked: NotRequired[Checked | None]
+    correction: NotRequired[str | None]
+    job: JobId
+    provisional: bool
 
 
 class Report(TypedDict):
@@ -992,6 +1197,7 @@ class SubmitJob(TypedDict):
     deadline_ms: NotRequired[int | None]
     env: NotRequired[list[tuple[str, str]]]
     files: NotRequired[list[InputFile]]
+    fleet_only: NotRequired[bool]
     input: NotRequired[Input]
     input_name: NotRequired[str]
     limits: NotRequired[Limits]
@@ -1002,7 +1208,61 @@ class SubmitJob(TypedDict):
     per_gib: NotRequired[PerGib | None]
     program: BlobId
     reduce: NotRequired[Reduce | None]
+    stream: NotRequired[bool]
     verification: NotRequired[Verification]
+
+
+class Batch(TypedDict):
+    completed_at: int | None
+    completion_window: CompletionWindow
+    created_at: int
+    endpoint: Endpoint
+    error_file_id: str | None
+    errors: BatchErrors | None
+    expires_at: int
+    id: str
+    input_file_id: str
+    metadata: dict[str, Any] | None
+    model: str
+    object: str
+    output_file_id: str | None
+    pocketmesh: Provenance
+    request_counts: RequestCounts
+    status: BatchStatus
+
+
+class BatchList(TypedDict):
+    data: list[Batch]
+    has_more: bool
+    object: str
+
+
+class ChatChunk(TypedDict):
+    choices: list[DeltaChoice]
+    created: int
+    id: str
+    model: str
+    object: str
+    pocketmesh: Provenance
+    usage: Usage | None
+
+
+class ChatCompletion(TypedDict):
+    choices: list[Choice]
+    created: int
+    id: str
+    model: str
+    object: str
+    pocketmesh: NotRequired[Provenance | None]
+    usage: Usage
+
+
+class Embeddings(TypedDict):
+    data: list[Embedding]
+    model: str
+    object: str
+    pocketmesh: NotRequired[Provenance | None]
+    usage: Usage
 
 
 class JobTask(TypedDict):

@@ -21,7 +21,9 @@ export function useConversation() {
   useEffect(() => {
     onChange = setShown;
     setShown(conversation);
-    return () => { onChange = undefined; };
+    return () => {
+      onChange = undefined;
+    };
   }, []);
   return conversation;
 }
@@ -35,13 +37,16 @@ export function edit(change: Partial<Conversation>) {
 export async function ask(model: string, prompt: string, pocketmesh: JobOptions) {
   const earlier = conversation.turns;
   // A stranger may have chosen an unchecked text, so the model never reads one.
-  const messages = earlier.filter((turn) => turn.provenance?.checked).flatMap((turn): Message[] => [
-    { role: "user", content: turn.prompt },
-    { role: "assistant", content: turn.text },
-  ]);
+  const messages = earlier
+    .filter((turn) => turn.provenance?.checked)
+    .flatMap((turn): Message[] => [
+      { role: "user", content: turn.prompt },
+      { role: "assistant", content: turn.text },
+    ]);
   messages.push({ role: "user", content: prompt });
   const request = new AbortController();
-  const show = (change: Partial<Turn>) => edit({ turns: [...earlier, { ...conversation.turns.at(-1)!, ...change }] });
+  const show = (change: Partial<Turn>) =>
+    edit({ turns: [...earlier, { ...conversation.turns.at(-1)!, ...change }] });
   edit({ turns: [...earlier, { prompt, text: "" }], stop: () => request.abort() });
   try {
     for await (const change of chat({ model, messages, pocketmesh }, request.signal)) show(change);

@@ -16,7 +16,10 @@ export interface Turn {
 }
 
 /** Yields the answer whenever it changes. Throws if it does not become final. */
-export async function* chat(request: ChatRequest, signal: AbortSignal): AsyncGenerator<Partial<Turn>> {
+export async function* chat(
+  request: ChatRequest,
+  signal: AbortSignal,
+): AsyncGenerator<Partial<Turn>> {
   const body = { ...request, stream: true };
   const bytes = await answer(api.POST("/v1/chat/completions", { body, signal, parseAs: "stream" }));
   let text = "";
@@ -25,7 +28,12 @@ export async function* chat(request: ChatRequest, signal: AbortSignal): AsyncGen
     if ("error" in chunk) throw new Error(chunk.error.message);
     const { delta, finish_reason } = chunk.choices[0]!;
     text = chunk.pocketmesh.correction ?? text + delta.content;
-    yield { text, provenance: chunk.pocketmesh, usage: chunk.usage, isCut: finish_reason === "length" };
+    yield {
+      text,
+      provenance: chunk.pocketmesh,
+      usage: chunk.usage,
+      isCut: finish_reason === "length",
+    };
     if (!chunk.pocketmesh.provisional) return;
   }
   throw new Error("the answer broke off before it was checked");

@@ -157,9 +157,10 @@ pub enum Command {
     Chat(Chat),
     /// Answer many prompts with a language model
     ///
-    /// Each line of the input is a request in JSON, such as {"messages": [{"role": "user",
-    /// "content": "Hello"}], "max_tokens": 50}. The result has a line of JSON for each token and each
-    /// answer. With -o DIR, the answers alone are in DIR/answers.jsonl.
+    /// Each line of the input is a request in JSON, such as {"prompt": "Hello", "max_tokens": 50}.
+    /// Further keys are messages, chat, temperature, top_p, seed, stop and id. Such an object after
+    /// `--` holds for all lines. The result has a line of JSON for each token and each answer. With
+    /// -o DIR, the answers alone are in DIR/answers.jsonl.
     Generate(Infer),
     /// Turn texts into vectors, for search and clustering
     ///

@@ -7,7 +7,7 @@ import rig
 
 TEXTS = "A mesh of phones computes the same bits.\nCrème brûlée in 東京!\n"
 # Sampling makes the tokens depend on more of the scores than the largest.
-PROMPT = {"prompt": "The sea is", "max_tokens": 12, "temperature": 0.8, "seed": 7}
+PROMPT = {"prompt": "The sea is", "chat": False, "max_tokens": 12, "temperature": 0.8, "seed": 7}
 TASKS = [
     ("embed", rig.MINILM, TEXTS),
     ("generate", rig.SMOLLM2, json.dumps(PROMPT)),

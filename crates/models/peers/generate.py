@@ -39,7 +39,7 @@ def llama_cpp(model, prompt, tokens):
 
 
 def request(prompt, tokens):
-    return json.dumps({"prompt": prompt, "max_tokens": tokens}).encode() + b"\n"
+    return json.dumps({"prompt": prompt, "chat": False, "max_tokens": tokens}).encode() + b"\n"
 
 
 def generate(model, requests):

@@ -12,7 +12,7 @@ const LINE_BYTES_MAX: usize = 256 << 10;
 
 /// One line of the input, or the job's defaults for the options of all lines.
 #[derive(Default, Deserialize)]
-#[serde(expecting = "an object with `prompt` or `messages`")]
+#[serde(deny_unknown_fields)]
 pub struct Request {
     id: Option<Value>,
     prompt: Option<String>,
@@ -75,9 +75,7 @@ pub fn check(generator: &Generator, defaults: &Request, input: &[u8], claimed: &
 }
 
 fn items(input: &[u8]) -> impl Iterator<Item = &[u8]> {
-    input
-        .split(|&byte| byte == b'\n')
-        .filter(|line| !line.trim_ascii().is_empty())
+    input.split_inclusive(|&byte| byte == b'\n')
 }
 
 fn answer(
@@ -143,11 +141,16 @@ fn token_of(line: &[u8]) -> Option<u32> {
 }
 
 impl Request {
-    /// Reads a JSON object. It ignores unknown keys.
+    /// Reads a JSON object. It refuses unknown keys, because a misspelt limit would be expensive.
     pub fn parse(json: &[u8]) -> Result<Self, Error> {
         if json.len() > LINE_BYTES_MAX {
             return Err(Error::new(
                 "the request is too long for the model's context",
+            ));
+        }
+        if !json.trim_ascii_start().starts_with(b"{") {
+            return Err(Error::new(
+                r#"write a request in JSON, such as {"prompt": "Hello"}"#,
             ));
         }
         serde_json::from_slice(json)
@@ -155,7 +158,7 @@ impl Request {
     }
 
     fn prompt(&self, defaults: &Self, generator: &Generator) -> Result<Prompt<'_>, Error> {
-        let is_chat = self.chat.or(defaults.chat) == Some(true) && generator.has_chat_template();
+        let is_chat = self.chat.or(defaults.chat) != Some(false) && generator.has_chat_template();
         match (&self.prompt, &self.messages) {
             (Some(content), None) if is_chat => Ok(Prompt::Chat(vec![Message {
                 role: "user",

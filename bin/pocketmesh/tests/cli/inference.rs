@@ -60,7 +60,8 @@ fn vectors_are_the_same_on_every_engine() {
 #[test]
 fn sampled_text_is_the_same_on_every_engine() {
     let file = made::llama(1);
-    let input = r#"{"prompt": "The sea is", "max_tokens": 24, "temperature": 0.8, "seed": 7}"#;
+    let input =
+        r#"{"prompt":"The sea is","chat":false,"max_tokens":24,"temperature":0.8,"seed":7}"#;
     let model = Generator::load(&Gguf::parse(&file).unwrap()).unwrap();
     let mut native = Vec::new();
     generate::run(&model, &Request::default(), input.as_bytes(), &mut native).unwrap();

@@ -61,7 +61,7 @@ fn onnx_needs_known_operators_and_a_square_picture() {
 
 #[test]
 fn a_damaged_model_is_refused_or_runs() {
-    let request = br#"{"prompt":"a","chat":true,"max_tokens":1,"temperature":1,"top_p":0.5}"#;
+    let request = br#"{"prompt":"a","max_tokens":1,"temperature":1,"top_p":0.5}"#;
     for mut file in [made::bert(1), made::llama(1)] {
         let mut ran = 0;
         // The keys, the table of tensors, and the first weights.

@@ -124,7 +124,7 @@ fn an_answer_ends_before_a_stop_word_that_spans_tokens() {
 
 #[test]
 fn an_answer_ends_with_the_context() {
-    let last = answer(&json!({"prompt": " la".repeat(510), "max_tokens": u64::MAX}));
+    let last = answer(&json!({"prompt": " la".repeat(510), "chat": false, "max_tokens": u64::MAX}));
     assert_eq!(last["prompt_tokens"], 510);
     assert_eq!(last["completion_tokens"], 2);
 }
@@ -133,7 +133,7 @@ fn an_answer_ends_with_the_context() {
 fn a_request_that_cannot_be_answered_says_why() {
     for (mut request, reason) in [
         (json!({}), "`prompt` or `messages`"),
-        (json!({"prompt": ""}), "empty"),
+        (json!({"prompt": "", "chat": false}), "empty"),
         (json!({"prompt": " la".repeat(512)}), "too long"),
         (json!({"prompt": "a", "max_tokens": 0}), "`max_tokens`"),
         (json!({"prompt": "a", "temperature": -1}), "`temperature`"),
@@ -145,4 +145,16 @@ fn a_request_that_cannot_be_answered_says_why() {
         assert!(last["error"].to_string().contains(reason), "{last}");
         assert_eq!(last["id"], 7);
     }
+}
+
+#[test]
+fn every_line_gets_its_answer() {
+    let output = output("text\n\n{\"prompt\":\"a\",\"max_token\":1}\n");
+    let lines = Vec::from_iter(output.lines());
+    assert_eq!(lines.len(), 3);
+    assert!(
+        lines[0].contains("in JSON") && lines[1] == lines[0],
+        "{output}"
+    );
+    assert!(lines[2].contains("`max_tokens`"), "{output}");
 }

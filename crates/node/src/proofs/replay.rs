@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// Why this machine cannot replay a task.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
-    #[error("it needs {what}, with the hash {id}: add that file with --with FILE")]
+    #[error("it needs {what}, and no given file has its hash {id}: add it with --with FILE")]
     Missing { what: String, id: BlobId },
     #[error("its list of files cannot be read")]
     List,

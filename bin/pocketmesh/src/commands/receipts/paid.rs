@@ -7,6 +7,7 @@ use crate::{output, quantity};
 use pocketmesh_node::credit;
 use pocketmesh_node::credit::history::{self, RowKind};
 use pocketmesh_node::credit::receipts::{self, FILE_BYTES_MAX, PaymentSummary};
+use pocketmesh_node::proofs::TaskReceipt;
 use pocketmesh_types::{Credits, JobId, PeerId};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,12 @@ pub fn verify(context: &Context, path: &Path) -> Outcome {
         .read_to_end(&mut bytes)
         .map_err(cannot)?;
     let checked = receipts::check(&bytes);
+    if checked.is_err() && TaskReceipt::decode(&bytes).is_some() {
+        return Err(Error::usage(format!(
+            "{shown} is about one result, not about payments: check it with `{} receipts replay`",
+            context.program
+        )));
+    }
     if context.json {
         let exit = if checked.is_ok() {
             Exit::Complete

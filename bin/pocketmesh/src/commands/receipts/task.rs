@@ -53,6 +53,7 @@ pub fn replay(context: &Context, args: &Replay) -> Outcome {
         .ok()
         .map(|ran| String::from_utf8_lossy(&ran.stdout));
     let job = &receipt.job;
+    let files = receipt.text(job.files.id).filter(|_| !job.files.is_empty());
     // A true receipt may be about another program, model or prompt than its reader thinks.
     let facts = [
         ("job", json!(receipt.job_id())),
@@ -60,10 +61,14 @@ pub fn replay(context: &Context, args: &Replay) -> Outcome {
         ("program", json!(job.program)),
         ("args", json!(job.args_of(receipt.task))),
         ("env", json!(job.env)),
-        ("files", json!(receipt.text(job.files.id))),
+        ("files", json!(files)),
+        // The input hides a file with this name.
+        ("input_name", json!(job.input_name)),
         ("input_hash", json!(receipt.input)),
         ("input", json!(receipt.text(receipt.input))),
         ("output", json!(stdout)),
+        // A limit may have cut the output short.
+        ("exit", json!(stated.exit.to_string())),
         ("digest", json!(stated.digest())),
     ];
     if context.json {
@@ -71,14 +76,15 @@ pub fn replay(context: &Context, args: &Replay) -> Outcome {
         output::json(&head.into_iter().chain(facts).collect::<serde_json::Value>())?;
         return Ok(exit);
     }
-    let mut text = format!("{verdict}: {reason}");
+    let mut text = String::new();
     for (name, value) in facts.iter().filter(|(_, value)| !value.is_null()) {
         let value = value.as_str().map_or_else(|| value.to_string(), Into::into);
         for (number, line) in value.lines().enumerate() {
             let name = if number == 0 { name } else { "" };
-            text += &format!("\n{name:11}{}", terminal::one_line(line));
+            text += &format!("{name:11}{}\n", terminal::one_line(line));
         }
     }
-    output::text(text)?;
+    // The verdict comes last, because a long output would push it off the screen.
+    output::text(format!("{text}{verdict}: {reason}"))?;
     Ok(exit)
 }

@@ -168,11 +168,12 @@ fn standing(view: JobView<'_>) -> String {
         reasons::of_job(&few, &view.needs(wall())).text
     } else if view.held() > 0 {
         format!(
-            "{workers} workers; {} results have arrived and are held until their audits agree",
+            "{}; {} results have arrived and are held until their audits agree",
+            text::count(workers as u64, "worker"),
             view.held()
         )
     } else {
-        format!("{workers} workers")
+        text::count(workers as u64, "worker")
     }
 }
 

@@ -121,8 +121,9 @@ pub fn describe(event: &Event, jobs: &Jobs) -> Option<(JobId, String)> {
         } => (
             job,
             format!(
-                "offered to {} to find up to {seats} workers",
-                count(*peers as u64, "neighbour")
+                "offered to {} to find up to {}",
+                count(*peers as u64, "neighbour"),
+                count((*seats).into(), "worker")
             ),
         ),
         Event::AuctionClosed { job, bids, leases } => (

@@ -43,6 +43,8 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
         context,
         model,
         request,
+        // The command holds the whole conversation, and would bury the answers.
+        shows_run: args.message.is_some() || context.verbose > 0,
     };
     match args.message {
         Some(message) => conversation.answer(message).await?,
@@ -90,20 +92,15 @@ struct Conversation<'a> {
     model: Model,
     /// It holds all turns so far, and only checked answers.
     request: ChatRequest,
+    shows_run: bool,
 }
 
 impl Conversation<'_> {
     async fn answer(&mut self, message: String) -> Result<(), Error> {
-        let is_first = self
-            .request
-            .messages
-            .iter()
-            .all(|turn| turn.role == Role::System);
         self.request
             .messages
             .push(Message::new(Role::User, message));
-        // The command holds the whole conversation, and would soon bury the answers.
-        if is_first || self.context.verbose > 0 {
+        if self.shows_run {
             self.show_run()?;
         }
         // A script could not take back a text that turns out to be wrong.

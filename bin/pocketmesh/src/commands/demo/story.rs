@@ -139,7 +139,7 @@ fn notes(rounds: &[Round]) -> String {
         notes += "   The requester checks a wrong result twice, to be sure.\n";
     }
     if rounds.iter().any(|round| own_results(round) > 0) {
-        notes += "   Where no worker's result was accepted, its own check counts as the result.\n";
+        notes += "   If a task has no right result from a worker, the requester's own counts.\n";
     }
     if rounds
         .iter()

@@ -27,7 +27,9 @@ pub fn load(path: &Path, shown: &str) -> Result<(Vec<u8>, ModelDescription), Err
         let mut bytes = Vec::new();
         File::open(&path)
             .and_then(|file| file.take(BLOB_BYTES_MAX + 1).read_to_end(&mut bytes))
-            .map_err(|error| Error::unreadable("the model", &path, &error))?;
+            .map_err(|error| {
+                Error::unreadable("the model", &path, &error).advise("--from-hub downloads one")
+            })?;
         bytes
     };
     if bytes.len() as u64 > BLOB_BYTES_MAX {

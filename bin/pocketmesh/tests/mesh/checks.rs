@@ -8,15 +8,18 @@ use pocketmesh_types::{BlobId, Output};
 use serde_json::Value;
 use std::{fs, time::Instant};
 
+/// A smaller job would go to the workers that were fastest before, and never to a new cheat.
+const PROMPTS: usize = 17;
+
 /// Writes a file beside the peers, and returns its path.
-fn write(mesh: &Testnet, name: &str, bytes: impl AsRef<[u8]>) -> String {
+pub fn write(mesh: &Testnet, name: &str, bytes: impl AsRef<[u8]>) -> String {
     let path = mesh.dir().join(name);
     fs::write(&path, bytes).expect("written");
     path.display().to_string()
 }
 
 /// Restarts a peer as a saboteur.
-fn plant(mesh: &Testnet, peer: usize, kind: &str) -> Killed {
+pub fn plant(mesh: &Testnet, peer: usize, kind: &str) -> Killed {
     mesh.kill(peer);
     let mut daemon = mesh.daemon_beside(peer, 1);
     daemon.args(["--sabotage", kind]);
@@ -55,19 +58,21 @@ fn export(mesh: &Testnet, job: &Value) -> String {
 /// Runs a job until the cheat gets a task of it, and is convicted. Returns the path of the proof.
 fn convict(mesh: &Testnet, cheat: usize, run_job: impl Fn()) -> String {
     let cheat = mesh.json(cheat, &["status"])["peer"].clone();
-    let claim = || newest_job(mesh)["cost"]["claims"][0].clone();
+    // A late claim is refuted after its job has ended, so no single job need show it.
+    let seen = || {
+        let peers = mesh.json(1, &["reputation", "list"]);
+        let mut rows = peers.as_array().expect("peers").iter().cloned();
+        rows.find(|row| row["peer"] == cheat).unwrap_or_default()
+    };
     mesh.wait_until("a claim is refuted", || {
         run_job();
-        !claim().is_null()
+        seen()["refuted"].as_u64() >= Some(1)
     });
-    assert_eq!(claim()["peer"], cheat);
     mesh.wait_until("the cheat is convicted, with a proof", || {
-        let peers = mesh.json(1, &["reputation", "list"]);
-        let mut peers = peers.as_array().expect("peers").iter();
-        peers.any(|row| row["peer"] == cheat && row["convicted"] == 1)
-            && claim()["proof"].is_string()
+        let seen = seen();
+        seen["convicted"] == 1 && seen["proofs"][0].is_string()
     });
-    claim()["proof"].as_str().expect("a path").into()
+    seen()["proofs"][0].as_str().expect("a path").into()
 }
 
 #[test]
@@ -144,8 +149,8 @@ fn workers_check_one_another_on_short_and_long_outputs() {
 
 /// The standard output of a job that generates text.
 fn generate(mesh: &Testnet, model: &str) -> String {
-    let prompt = r#"{"prompt":"Why is the sky blue?","chat":true,"max_tokens":32}"#;
-    let prompts = write(mesh, "prompts", [prompt; 4].join("\n"));
+    let prompt = r#"{"prompt":"Why is the sky blue?","max_tokens":32}"#;
+    let prompts = write(mesh, "prompts", [prompt; PROMPTS].join("\n"));
     let run = [
         "run",
         &guest("generate"),
@@ -169,7 +174,10 @@ fn convict_cheats(model: &[u8], smaller: &[u8], other: &[u8]) {
     let right = generate(&mesh, &model);
     let receipt = export(&mesh, &newest_job(&mesh));
     let replayed = replay(0, &["replay", &receipt, "--with", &model]);
-    assert_eq!(replayed["output"].as_str().expect("text").repeat(4), right);
+    assert_eq!(
+        replayed["output"].as_str().expect("text").repeat(PROMPTS),
+        right
+    );
 
     let swap = |peer, bytes| {
         mesh.ok(peer, &["blob", "add", &write(&mesh, "swapped", bytes)]);

@@ -19,6 +19,7 @@ mod lost;
 mod made;
 mod manners;
 mod memory;
+mod models;
 mod nat;
 mod open;
 mod outage;

@@ -65,7 +65,7 @@ fn every_block_of_the_readme_runs_in_a_fresh_shell() {
         .into_iter()
         .map(|block| block.replace("/tmp/mesh", &mesh).replace("21001", &port))
         .collect();
-    let [commands_of_ci, daemons @ .., job, exec] = &blocks[..] else {
+    let [commands_of_ci, daemons @ .., job, exec, chat] = &blocks[..] else {
         panic!("the README has {} blocks", blocks.len());
     };
 
@@ -89,6 +89,24 @@ fn every_block_of_the_readme_runs_in_a_fresh_shell() {
         let errors = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{block}\n{errors}");
         assert!(!output.stdout.is_empty(), "{block}\nprinted nothing");
+    }
+
+    // The hub may need this machine's proxies and certificates.
+    let inherited = std::env::vars().filter(|(name, _)| {
+        let name = name.to_uppercase();
+        ["HF_", "SSL_", "CURL_"]
+            .iter()
+            .any(|start| name.starts_with(start))
+            || name.ends_with("_PROXY")
+    });
+    let output = shell(chat, work).envs(inherited).output().expect("bash");
+    let errors = String::from_utf8_lossy(&output.stderr);
+    if errors.contains("cannot download") {
+        eprintln!("SKIPPED the chat with a real model: {errors}");
+    } else {
+        let answer = String::from_utf8_lossy(&output.stdout);
+        assert!(answer.contains("Paris"), "{answer}\n{errors}");
+        assert!(errors.contains("computed by"), "{errors}");
     }
 }
 

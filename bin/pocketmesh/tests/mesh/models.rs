@@ -1,0 +1,60 @@
+//! The commands for models, on real processes and with made models. specs/models.md.
+
+use crate::checks::{plant, write};
+use crate::rig::Testnet;
+use pocketmesh_models::embed::{self, Lines};
+use pocketmesh_models::made;
+use pocketmesh_nn::{bert::Bert, gguf::Gguf};
+use serde_json::Value;
+use std::fs;
+
+fn add(mesh: &Testnet, name: &str, model: &[u8]) {
+    mesh.ok(1, &["model", "add", &write(mesh, name, model)]);
+}
+
+#[test]
+fn vectors_are_right_in_spite_of_a_cheat() {
+    let mesh = Testnet::start(4);
+    let _cheat = plant(&mesh, 2, "wrong");
+    let file = made::bert(1);
+    add(&mesh, "bert.gguf", &file);
+    let texts: String = (0..300).map(|number| format!("text {number}\n")).collect();
+    let model = Bert::load(&Gguf::parse(&file).unwrap()).unwrap();
+    let mut right = Vec::new();
+    embed::run(&model, Lines::Plain, texts.as_bytes(), &mut right).unwrap();
+
+    let texts = write(&mesh, "texts", texts);
+    mesh.wait_until("the cheat is refuted", || {
+        assert!(mesh.ok(1, &["embed", "--mesh", "-i", &texts]).stdout == right);
+        let peers = mesh.json(1, &["reputation", "list"]);
+        let mut peers = peers.as_array().unwrap().iter();
+        peers.any(|peer| peer["refuted"] != 0)
+    });
+}
+
+#[test]
+fn a_model_keeps_its_name_and_gives_one_answer_to_all_commands() {
+    let mesh = Testnet::start(3);
+    add(&mesh, "tiny-llama.gguf", &made::llama(1));
+    mesh.kill(1);
+    let _restarted = mesh.restart_beside(1, 0);
+    let other = write(&mesh, "other.gguf", made::llama(2));
+    mesh.fails(1, 2, &["model", "add", &other, "--name", "tiny-llama"]);
+
+    let prompts = write(&mesh, "prompts", "{\"prompt\":\"Hello\"}\n{}\n");
+    let folder = mesh.dir().join("out");
+    let generate = ["generate", "-i", &prompts, "-o", folder.to_str().unwrap()];
+    let private = ["--fleet-only", "--", "{\"max_tokens\":8}"];
+    let said = mesh.fails(1, 3, &[&generate[..], &private].concat());
+    assert!(said.contains("1 item failed"), "{said}");
+    let answers = fs::read_to_string(folder.join("answers.jsonl")).unwrap();
+    let answer: Value = answers.lines().next().unwrap().parse().unwrap();
+
+    let chat = ["chat", "--mesh", "-m", "llama", "--max-tokens=8", "Hello"];
+    let chat = mesh.json(1, &chat);
+    assert_eq!(chat["text"], answer["text"]);
+    assert!(chat["checked"]["receipts"].is_string(), "{chat}");
+
+    mesh.ok(1, &["model", "rm", "tiny-llama"]);
+    assert!(mesh.fails(1, 2, &["chat", "Hello"]).contains("no model"));
+}

@@ -31,7 +31,7 @@ const MEMORY_SHARE_MAX: f64 = 0.9;
 /// address that it tests, for a moment.
 const CONNECTIONS_PER_PEER_MAX: u32 = 6;
 /// How often an idle connection is checked. Each ping wakes the radio of a phone at the other end.
-const PING_INTERVAL: Duration = Duration::from_secs(120);
+const PING_INTERVAL: Duration = Duration::from_secs(180);
 /// How often a peer is asked to identify itself again. It reports changes without being asked.
 const IDENTIFY_INTERVAL: Duration = Duration::from_secs(3600);
 

@@ -13,9 +13,11 @@ use crate::{Batch, Format, Matrix};
 use alloc::{vec, vec::Vec};
 use core::array::from_fn;
 use core::hint::black_box;
+use core::ops::Range;
 
 /// The panels of a [`Tile`].
 const PANELS: usize = 8;
+const CACHE_LINE: usize = 64;
 
 /// A loop that WebAssembly gets written out. There, each round of a loop checks the fuel, and moves
 /// all registers through memory for that.
@@ -105,6 +107,7 @@ fn multiply_many<S: Simd>(matrix: &Matrix, batch: &Batch, products: &mut [f32]) 
     };
     for first in (0..matrix.rows()).step_by(PANELS * S::LANES) {
         let panels: [_; PANELS] = from_fn(|at| Panel::new::<S>(matrix, first + at * S::LANES, 1));
+        prefetch(matrix, first..first + PANELS * S::LANES);
         for (group, inputs) in batch.groups.chunks_exact(totals.len()).enumerate() {
             specialise!(matrix.format(), |format| tile
                 .unpack(format, &panels, group));
@@ -125,6 +128,17 @@ fn multiply_many<S: Simd>(matrix: &Matrix, batch: &Batch, products: &mut [f32]) 
             }
         }
     }
+}
+
+/// Brings rows into the cache, by reading them in their order. A tile reads across its rows, which
+/// no processor predicts, and WebAssembly has no instruction for prefetching.
+#[inline(always)]
+fn prefetch(matrix: &Matrix, rows: Range<usize>) {
+    let (stretches, _) = matrix.encoded_rows(rows).as_chunks::<{ 4 * CACHE_LINE }>();
+    let firsts = stretches
+        .iter()
+        .map(|bytes| bytes[0] ^ bytes[CACHE_LINE] ^ bytes[2 * CACHE_LINE] ^ bytes[3 * CACHE_LINE]);
+    black_box(firsts.fold(0, |all, byte| all ^ byte));
 }
 
 /// One group of inputs, each pair repeated in all lanes.

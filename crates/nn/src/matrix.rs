@@ -5,6 +5,7 @@ use crate::format::GROUP;
 use crate::simd::Words;
 use crate::{Error, Form, Format, math};
 use alloc::{format, vec, vec::Vec};
+use core::ops::Range;
 
 /// The largest magnitude of a quantised input. A group's 32 products with integers of up to 2¹²,
 /// as in Q6_K, just fit an `i32`.
@@ -106,6 +107,12 @@ impl<'a> Matrix<'a> {
     #[inline]
     pub(crate) fn encoded_row(&self, index: usize) -> &'a [u8] {
         &self.bytes[index * self.row_bytes..][..self.row_bytes]
+    }
+
+    /// Rows beyond the matrix are left out.
+    #[inline]
+    pub(crate) fn encoded_rows(&self, rows: Range<usize>) -> &'a [u8] {
+        &self.bytes[rows.start * self.row_bytes..rows.end.min(self.rows) * self.row_bytes]
     }
 
     /// The product with each vector, one after the other. Vectors must be as long as rows.

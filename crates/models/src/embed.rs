@@ -3,9 +3,14 @@
 use pocketmesh_nn::bert::Bert;
 use serde::Serialize;
 use std::io::{self, BufRead, Write};
+use std::mem;
 use unicode_categories::UnicodeCategories;
 use unicode_normalization::UnicodeNormalization;
 use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory};
+
+/// Short texts share a pass over the weights, up to this many tokens. Longer batches would not fit
+/// the processor's first cache. *Guess*.
+const BATCH_TOKENS: usize = 160;
 
 /// The format of a task's input and output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,35 +49,54 @@ pub fn run(
     input: impl BufRead,
     mut output: impl Write,
 ) -> io::Result<()> {
+    let mut batch = Vec::new();
+    let mut len = 0;
     for line in input.split(b'\n') {
-        match lines {
-            Lines::Plain => {
-                let tokens = tokenize(model, &String::from_utf8_lossy(&line?));
-                for value in model.embed(&tokens.ids) {
-                    output.write_all(&value.to_le_bytes())?;
-                }
-            }
-            Lines::Json => {
-                serde_json::to_writer(&mut output, &answer(model, &line?))?;
-                writeln!(output)?;
-            }
+        let text = match lines {
+            Lines::Plain => Some(String::from_utf8_lossy(&line?).into()),
+            Lines::Json => serde_json::from_slice::<String>(&line?).ok(),
+        };
+        let tokens = text.map(|text| tokenize(model, &text));
+        let more = tokens.as_ref().map_or(1, |tokens| tokens.ids.len());
+        if len + more > BATCH_TOKENS.min(model.context()) {
+            answer(model, lines, &mem::take(&mut batch), &mut output)?;
+            len = 0;
         }
+        batch.push(tokens);
+        len += more;
     }
+    answer(model, lines, &batch, &mut output)?;
     output.flush()
 }
 
-fn answer(model: &Bert, line: &[u8]) -> Answer {
-    let Ok(text) = serde_json::from_slice::<String>(line) else {
-        return Answer::Invalid {
-            error: "the line is no JSON string",
-        };
-    };
-    let tokens = tokenize(model, &text);
-    Answer::Vector {
-        embedding: model.embed(&tokens.ids),
-        tokens: tokens.ids.len(),
-        truncated: tokens.is_truncated,
+/// Answers some lines. `None` stands for an invalid one.
+fn answer(
+    model: &Bert,
+    lines: Lines,
+    batch: &[Option<Tokens>],
+    output: &mut impl Write,
+) -> io::Result<()> {
+    let texts = Vec::from_iter(batch.iter().flatten().map(|tokens| &tokens.ids[..]));
+    let mut vectors = model.embed(&texts).into_iter();
+    if lines == Lines::Plain {
+        let mut values = vectors.flatten();
+        return values.try_for_each(|value| output.write_all(&value.to_le_bytes()));
     }
+    for tokens in batch {
+        let answer = match tokens {
+            Some(tokens) => Answer::Vector {
+                embedding: vectors.next().expect("each text has a vector"),
+                tokens: tokens.ids.len(),
+                truncated: tokens.is_truncated,
+            },
+            None => Answer::Invalid {
+                error: "the line is no JSON string",
+            },
+        };
+        serde_json::to_writer(&mut *output, &answer)?;
+        writeln!(output)?;
+    }
+    Ok(())
 }
 
 /// The tokens that the `tokenizers` library gives, with truncation to the model's context.

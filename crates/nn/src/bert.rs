@@ -5,6 +5,7 @@ use crate::layers::{HEAD_STEP, Linear, Norm, attend};
 use crate::wordpiece::WordPiece;
 use crate::{Batch, Error, Matrix, math};
 use alloc::{format, vec, vec::Vec};
+use core::ops::Range;
 
 /// How the vectors of the tokens become one. The numbers are those of GGUF.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,19 +107,30 @@ impl<'a> Bert<'a> {
         4 * floats + 64 * self.tokens.rows() as u64
     }
 
-    /// A vector of length 1, for 1 to [`Self::context`] tokens from the model's tokenizer.
-    pub fn embed(&self, tokens: &[u32]) -> Vec<f32> {
-        let width = self.width();
-        let mut vectors = Vec::with_capacity(tokens.len() * width);
-        for (position, &token) in tokens.iter().enumerate() {
-            let mut vector = self.tokens.row(token as usize);
-            math::add(&mut vector, &self.segment);
-            math::add(&mut vector, &self.positions.row(position));
-            vectors.extend(self.norm.apply(&vector));
+    /// A vector of length 1 for each text, which has 1 to [`Self::context`] tokens from the model's
+    /// tokenizer. The texts share one pass over the weights, and that changes no bit.
+    pub fn embed(&self, texts: &[&[u32]]) -> Vec<Vec<f32>> {
+        let mut vectors = Vec::new();
+        let mut spans = Vec::new();
+        for tokens in texts {
+            let start = vectors.len();
+            for (position, &token) in tokens.iter().enumerate() {
+                let mut vector = self.tokens.row(token as usize);
+                math::add(&mut vector, &self.segment);
+                math::add(&mut vector, &self.positions.row(position));
+                vectors.extend(self.norm.apply(&vector));
+            }
+            spans.push(start..vectors.len());
         }
         for block in &self.blocks {
-            vectors = block.feed_forward(&block.attention(&vectors, self.sizes), self.sizes);
+            let attended = block.attention(&vectors, &spans, self.sizes);
+            vectors = block.feed_forward(&attended, self.sizes);
         }
+        Vec::from_iter(spans.into_iter().map(|span| self.pool(&mut vectors[span])))
+    }
+
+    fn pool(&self, vectors: &mut [f32]) -> Vec<f32> {
+        let width = self.width();
         // The sum has the direction of the mean.
         let (pooled, others) = vectors.split_at_mut(width);
         if self.pooling == Pooling::Mean {
@@ -151,23 +163,23 @@ impl<'a> Block<'a> {
         })
     }
 
-    fn attention(&self, vectors: &[f32], Sizes { width, head, .. }: Sizes) -> Vec<f32> {
+    /// A token attends only within its own text's span of `vectors`.
+    fn attention(&self, vectors: &[f32], spans: &[Range<usize>], sizes: Sizes) -> Vec<f32> {
+        let Sizes { width, head, .. } = sizes;
         let batch = Batch::new(vectors, width);
         let queries = self.query.apply(&batch);
         let keys = self.key.apply(&batch);
         let values = self.value.apply(&batch);
         let mut mixed = vec![0.0; vectors.len()];
-        // One head at a time keeps its keys and values in the cache.
-        for start in (0..width).step_by(head) {
-            for at in (start..mixed.len()).step_by(width) {
-                let query = &queries[at..][..head];
-                attend(
-                    query,
-                    &keys[start..],
-                    &values[start..],
-                    width,
-                    &mut mixed[at..][..head],
-                );
+        for span in spans {
+            // One head at a time keeps its keys and values in the cache.
+            for start in (span.start..span.start + width).step_by(head) {
+                let keys = &keys[start..span.end];
+                let values = &values[start..span.end];
+                for at in (start..span.end).step_by(width) {
+                    let output = &mut mixed[at..][..head];
+                    attend(&queries[at..][..head], keys, values, width, output);
+                }
             }
         }
         let mut outputs = self.output.apply(&Batch::new(&mixed, width));

@@ -98,7 +98,8 @@ fn multiply_one<S: Simd>(
 #[inline(always)]
 fn multiply_many<S: Simd>(matrix: &Matrix, batch: &Batch, products: &mut [f32]) {
     let zero = S::splat(0);
-    let mut totals = vec![[zero; PANELS]; batch.scales.len()];
+    let count = batch.scales.len();
+    let mut totals = vec![[[zero; PANELS]; 2]; count.div_ceil(2)];
     let mut tile = Tile {
         pairs: [[[zero; 8]; 2]; PANELS],
         factors: [[zero; 2]; PANELS],
@@ -108,20 +109,17 @@ fn multiply_many<S: Simd>(matrix: &Matrix, batch: &Batch, products: &mut [f32]) 
     for first in (0..matrix.rows()).step_by(PANELS * S::LANES) {
         let panels: [_; PANELS] = from_fn(|at| Panel::new::<S>(matrix, first + at * S::LANES, 1));
         prefetch(matrix, first..first + PANELS * S::LANES);
-        for (group, inputs) in batch.groups.chunks_exact(totals.len()).enumerate() {
+        for (group, inputs) in batch.groups.chunks_exact(count).enumerate() {
             specialise!(matrix.format(), |format| tile
                 .unpack(format, &panels, group));
-            for (inputs, totals) in inputs.chunks(2).zip(totals.chunks_mut(2)) {
+            for (inputs, totals) in inputs.chunks(2).zip(&mut totals) {
                 // The last of an odd number of vectors takes both places.
-                tile.sum(&inputs[0], &inputs[inputs.len() - 1]);
-                tile.add_terms(&tile.sums[0], &inputs[0], &mut totals[0]);
-                if let ([_, inputs], [_, totals]) = (inputs, totals) {
-                    tile.add_terms(&tile.sums[1], inputs, totals);
-                }
+                tile.add(&inputs[0], &inputs[inputs.len() - 1], totals);
             }
         }
         let products = products.chunks_exact_mut(matrix.rows());
-        for ((products, totals), &scale) in products.zip(&mut totals).zip(&batch.scales) {
+        let totals = totals.as_flattened_mut();
+        for ((products, totals), &scale) in products.zip(totals).zip(&batch.scales) {
             for (panel, total) in panels.iter().zip(totals) {
                 panel.write(*total, scale, products);
                 zero.save(total);
@@ -186,9 +184,10 @@ impl<S: Simd> Tile<S> {
         }
     }
 
-    /// Eight registers of inputs, four of weights and the sums just fit the 16 of x86-64.
+    /// Adds the group's terms to the totals of two vectors. Eight registers of inputs, four of
+    /// weights and the sums just fit the 16 of x86-64.
     #[inline(always)]
-    fn sum(&mut self, first: &Inputs, second: &Inputs) {
+    fn add(&mut self, first: &Inputs, second: &Inputs, totals: &mut [[S; PANELS]; 2]) {
         unroll!(quarter in [0, 1, 2, 3] {
             let inputs = [
                 S::splat_each(&first.quarters[quarter]),
@@ -198,6 +197,15 @@ impl<S: Simd> Tile<S> {
                 self.add_quarter(quarter, panel, &inputs);
             });
         });
+        // Otherwise LLVM computes the address of each total, where an offset would do.
+        let totals = black_box(totals);
+        // Two copies, so that neither has branches.
+        if self.has_offset {
+            let sums = [first, second].map(|inputs| Some(S::splat(inputs.sum.to_bits())));
+            self.add_terms(sums, totals);
+        } else {
+            self.add_terms([None; 2], totals);
+        }
     }
 
     #[inline(always)]
@@ -214,22 +222,15 @@ impl<S: Simd> Tile<S> {
     }
 
     #[inline(always)]
-    fn add_terms(&self, sums: &[S; PANELS], inputs: &Inputs, totals: &mut [S; PANELS]) {
-        // Two copies, so that neither has branches.
-        if self.has_offset {
-            self.add_terms_of(sums, Some(S::splat(inputs.sum.to_bits())), totals);
-        } else {
-            self.add_terms_of(sums, None, totals);
-        }
-    }
-
-    #[inline(always)]
-    fn add_terms_of(&self, sums: &[S; PANELS], input_sum: Option<S>, totals: &mut [S; PANELS]) {
+    fn add_terms(&self, input_sums: [Option<S>; 2], totals: &mut [[S; PANELS]; 2]) {
         unroll!(panel in [0, 1, 2, 3, 4, 5, 6, 7] {
             let [scale, offset] = &self.factors[panel];
-            let factors = [S::restore(scale), S::restore(offset)];
-            let term = term(S::restore(&sums[panel]), factors, input_sum);
-            totals[panel].add_float(term).save(&mut totals[panel]);
+            let factors = [S::restore(scale), *offset];
+            unroll!(vector in [0, 1] {
+                let sum = S::restore(&self.sums[vector][panel]);
+                let total = &mut totals[vector][panel];
+                total.add_float(term(sum, factors, input_sums[vector])).save(total);
+            });
         });
     }
 }

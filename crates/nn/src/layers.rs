@@ -94,12 +94,12 @@ fn bias(file: &Gguf, name: &str, len: usize) -> Result<Vec<f32>, Error> {
 /// `stride` values, up to the end of the slices.
 #[inline(never)]
 pub fn attend(query: &[f32], keys: &[f32], values: &[f32], stride: usize, output: &mut [f32]) {
-    // Otherwise Cranelift moves the square root into the loop.
-    let scale = core::hint::black_box(1.0 / math::sqrt(query.len() as f32));
-    let mut scores = vec![0.0; keys.len().div_ceil(stride)];
-    for (position, score) in scores.iter_mut().enumerate() {
-        *score = math::dot(query, &keys[position * stride..][..query.len()]) * scale;
-    }
+    // The usual sizes get code of their own, without a loop for each dot product.
+    let mut scores = match query.len() {
+        32 => scores(&query[..32], keys, stride),
+        64 => scores(&query[..64], keys, stride),
+        _ => scores(query, keys, stride),
+    };
     math::softmax(&mut scores);
     for (part, output) in output.as_chunks_mut().0.iter_mut().enumerate() {
         let mut sums = math::Partials::new();
@@ -109,4 +109,15 @@ pub fn attend(query: &[f32], keys: &[f32], values: &[f32], stride: usize, output
         }
         sums.write(output);
     }
+}
+
+#[inline(always)]
+fn scores(query: &[f32], keys: &[f32], stride: usize) -> Vec<f32> {
+    // Otherwise Cranelift moves the square root into the loop.
+    let scale = core::hint::black_box(1.0 / math::sqrt(query.len() as f32));
+    let mut scores = vec![0.0; keys.len().div_ceil(stride)];
+    for (position, score) in scores.iter_mut().enumerate() {
+        *score = math::dot(query, &keys[position * stride..][..query.len()]) * scale;
+    }
+    scores
 }

@@ -56,3 +56,12 @@ fn every_line_gets_its_answer_in_both_formats() {
     let vector: Vec<f32> = serde_json::from_value(answers[1]["embedding"].clone()).unwrap();
     assert_eq!(vector, rows[3]);
 }
+
+#[test]
+fn a_vector_does_not_depend_on_the_other_lines() {
+    let texts = [0, 3, 100, 70, 1, 200, 5].map(|words| "la ".repeat(words) + "\n");
+    let alone = texts
+        .iter()
+        .map(|text| output(Lines::Plain, text.as_bytes()));
+    assert!(output(Lines::Plain, texts.concat().as_bytes()) == Vec::from_iter(alone).concat());
+}

@@ -51,13 +51,12 @@ def their_seconds(texts):
 
 
 def compare_speed():
-    """Both take one text at a time and tokenize it. Loading counts for neither."""
-    loading = min(our_seconds([]) for _ in range(3))
-    for texts in prose(8, 80), prose(25, 40), prose(100, 10):
-        rounds = [(our_seconds(texts) - loading, their_seconds(texts)) for _ in range(5)]
-        ours, theirs = (len(texts) / statistics.median(side) for side in zip(*rounds))
+    """Both tokenize, and loading counts for neither. onnxruntime gets one text at a time."""
+    for texts in prose(8, 80) * 3, prose(25, 80), prose(100, 20):
+        rounds = [(our_seconds(texts) - our_seconds([]), their_seconds(texts)) for _ in range(9)]
         length = statistics.mean(len(tokens(text)) for text in texts)
-        print(f"{length:.0f} tokens: {ours:.1f} ÷ {theirs:.1f} texts/s = {ours / theirs:.2f}")
+        rates = [(len(texts) / ours, len(texts) / theirs) for ours, theirs in rounds]
+        rig.print_ratio(f"{length:.0f} tokens, texts/s", rates)
 
 
 def compare_mesh():
@@ -65,7 +64,7 @@ def compare_mesh():
     texts = [" ".join(rig.WORDS[at % 1500 :][: 6 + at // 1500]) for at in range(10_000)]
     stdin = "\n".join(texts).encode() + b"\n"
     began = time.monotonic()
-    right = rig.run([*command, "--output-limit=16MiB", "--timeout=1h"], stdin)
+    right = rig.run([*command, "--fuel=9000G", "--timeout=1h"], stdin)
     alone = time.monotonic() - began
     ours = np.frombuffer(right, "<f4").reshape(len(texts), -1)
     cosines = [vector @ embed(f32, text) for vector, text in zip(ours, texts)]
@@ -75,10 +74,10 @@ def compare_mesh():
         with rig.testnet(args, peers=3 + cheats, cheats=cheats) as (peer, folder):
             rig.run([*peer, "model", "add", model])
             began = time.monotonic()
-            rig.run([*peer, "embed", "-i", "-", "--mesh", "--yes", "-o", folder / "out"], stdin)
+            rig.run([*peer, "-q", "embed", "-i", "-", "--mesh", "-y", "-o", folder / "out"], stdin)
             took = time.monotonic() - began
             cost = json.loads((folder / "out/report.json").read_text())["cost"]
-            print(f"{cheats} cheats: {took:.0f} s, {alone / took / 2:.2f} of two cores; {cost}")
+            print(f"{cheats} cheats: {took:.0f} s, {alone / took / 2:.2f} of two cores")
             assert (folder / "out/stdout").read_bytes() == right
             assert cost["audits"] > 0 and bool(cost["refuted"]) == bool(cheats)
             rig.run([args.binary, "receipts", "verify", folder / "out/receipts.cbor"])

@@ -2,7 +2,6 @@
 
 import json
 import shutil
-import statistics
 import sys
 import zipfile
 
@@ -90,11 +89,7 @@ def compare_speed():
         })
     for name in rounds[0]:
         # The first round compiles the guests.
-        pairs = [figures[name] for figures in rounds[1:]]
-        ours, theirs = map(statistics.median, zip(*pairs))
-        least, *_, most = ratios = sorted(a / b for a, b in pairs)
-        print(f"{name}: {ours:.3g} ÷ {theirs:.3g} = {statistics.median(ratios):.2f}", end=" ")
-        print(f"({least:.2f} to {most:.2f})")
+        rig.print_ratio(name, [figures[name] for figures in rounds[1:]])
 
 
 PARTS = {"tokens": compare_tokens, "answers": compare_answers, "speed": compare_speed}

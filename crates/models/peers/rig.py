@@ -6,6 +6,7 @@ import json
 import os
 import random
 import resource
+import statistics
 import subprocess
 import tempfile
 import unicodedata
@@ -86,6 +87,14 @@ def seconds(command, stdin):
     run([*command, "--in-process"], stdin)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+
+
+def print_ratio(name, pairs):
+    """The speed of a machine drifts, so each ratio is taken within a pair."""
+    ours, theirs = map(statistics.median, zip(*pairs))
+    least, *_, most = ratios = sorted(a / b for a, b in pairs)
+    print(f"{name}: {ours:.3g} and {theirs:.3g};", end=" ")
+    print(f"ratio {statistics.median(ratios):.2f} ({least:.2f} to {most:.2f})")
 
 
 def compare_tokens(command, tokens):

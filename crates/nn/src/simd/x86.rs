@@ -2,9 +2,12 @@
 
 use super::{Form, Simd};
 use crate::{Batch, Matrix, kernel};
-#[expect(
-    clippy::wildcard_imports,
-    reason = "the forms below list the instructions"
+#[cfg_attr(
+    not(test),
+    expect(
+        clippy::wildcard_imports,
+        reason = "the forms below list the instructions"
+    )
 )]
 use core::arch::x86_64::*;
 use core::array::from_fn;

@@ -80,7 +80,9 @@ def test_a_stranger_streams_the_answer_of_this_device(
     )
     assert last.usage == here.usage and not last.pocketmesh["provisional"]
     checked = last.pocketmesh["checked"]
-    assert "this device confirmed every token" in checked["summary"]
+    # One audit in eight runs the program instead of its check.
+    ways = ["this device confirmed every token", "this device computed the same bits"]
+    assert any(way in checked["summary"] for way in ways)
     (tmp_path / "receipts.cbor").write_bytes(Client(data_dir).download(checked["receipts"]))
     assert checked["cost"] in cli(
         data_dir, "--json", "receipts", "verify", tmp_path / "receipts.cbor"

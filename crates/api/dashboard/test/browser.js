@@ -37,7 +37,7 @@ export async function openTab() {
 
 /** Checks that the page fits the screen and passes axe-core, in every look. */
 export async function inspect(page, name) {
-  await page.locator("[aria-busy]").first().waitFor({ state: "detached" });
+  await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
   for (const { width, colorScheme } of LOOKS) {
     const look = `${name}-${width}-${colorScheme}`;
     await page.setViewportSize({ width, height: 800 });

@@ -244,7 +244,8 @@ step("a chat shows who can read it, and how each answer was checked", async () =
   await button("Other peers").click();
   await see("Strangers can read");
   const there = await ask("Name a <b>river</b>.");
-  await see("this device confirmed every token", there);
+  // One audit in eight runs the program instead of its check.
+  await see(/this device (confirmed every token|computed the same bits)/, there);
   assert.equal(await there.locator(".answer").textContent(), text);
   await neighbour.cli("receipts", "verify", await download(button("Receipt")));
   await inspect(page, "chat");

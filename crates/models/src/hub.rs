@@ -1,7 +1,7 @@
 //! Converts a folder from a model hub into one GGUF file. specs/inference.md §1.
 //!
-//! The same folder gives the same bytes on every machine, so whoever checks an answer can make the
-//! model's blob again. A setting that `nn` would not honour is refused: the model would run, and
+//! The same folder gives the same bytes on every machine, so anybody can rebuild the model's blob
+//! to check an answer. A setting that `nn` would not honour is refused: the model would run, and
 //! give wrong answers.
 
 mod architecture;

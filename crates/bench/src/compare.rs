@@ -29,7 +29,7 @@ pub fn policies(work: Work) -> &'static [Policy] {
 fn figures(work: Work) -> &'static [&'static str] {
     match work {
         Work::Noop => &["tasks_per_s", "cpu_us_per_task"],
-        Work::Latency => &["p50_ms", "folder_p50_ms"],
+        Work::Latency => &["p50_ms", "ended_p50_ms", "folder_p50_ms"],
         Work::Primes => &["efficiency", "s"],
         Work::PrimesFine => &["s", "executions_per_task"],
         Work::Mandel | Work::MandelScalar => &["efficiency"],
@@ -145,8 +145,10 @@ impl Series {
     }
 
     fn row(&self, figure: &'static str, others_max: f64) -> Row {
-        // The other systems write no result folder, so they have only one latency.
-        let their_figure = figure.trim_start_matches("folder_");
+        // The other systems start no command and write no result folder, so they have only one latency.
+        let their_figure = figure
+            .trim_start_matches("folder_")
+            .trim_start_matches("ended_");
         let counted: Vec<_> = self
             .pairs
             .iter()

@@ -14,6 +14,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant, UNIX_EPOCH};
+use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 use tokio::time::timeout;
 
@@ -117,6 +118,7 @@ impl Bench<'_> {
 
     async fn latency(&self, tasks: u32) -> Result<Value> {
         let mut printed_ms = Vec::new();
+        let mut ended_ms = Vec::new();
         let mut folder_ms = Vec::new();
         let mut right = true;
         let meter = Meter::start()?;
@@ -125,23 +127,26 @@ impl Bench<'_> {
             let flags: &[_] = if to_folder { &["-o", RESULT] } else { &[] };
             let command = self.command(Program::Noop, index..index + 1, flags)?;
             let started = Instant::now();
-            let mut output = finish(command).await?;
+            let (mut output, printed) = finish_timed(command).await?;
             let ms = started.elapsed().as_secs_f64() * 1e3;
             if to_folder {
                 folder_ms.push(ms);
                 output = self.take_result()?.0;
             } else {
-                printed_ms.push(ms);
+                printed_ms.push((printed - started).as_secs_f64() * 1e3);
+                ended_ms.push(ms);
             }
             right &= output == Program::Noop.output(index);
         }
         let mut figures = meter.stop()?.figures();
         printed_ms.sort_by(f64::total_cmp);
+        ended_ms.sort_by(f64::total_cmp);
         folder_ms.sort_by(f64::total_cmp);
         figures["tasks"] = tasks.into();
         figures["right"] = right.into();
         figures["p50_ms"] = median(&printed_ms).into();
         figures["p99_ms"] = printed_ms[printed_ms.len() * 99 / 100].into();
+        figures["ended_p50_ms"] = median(&ended_ms).into();
         figures["folder_p50_ms"] = median(&folder_ms).into();
         Ok(figures)
     }
@@ -331,13 +336,32 @@ impl Run {
 }
 
 /// Runs a command that must succeed, and returns its standard output.
-pub async fn finish(mut command: Command) -> Result<Vec<u8>> {
+pub async fn finish(command: Command) -> Result<Vec<u8>> {
+    Ok(finish_timed(command).await?.0)
+}
+
+/// The same, and when the last byte of that output arrived.
+async fn finish_timed(mut command: Command) -> Result<(Vec<u8>, Instant)> {
     let name = command.as_std().get_program().display().to_string();
-    let running = command.stdin(Stdio::null()).kill_on_drop(true).output();
-    let ended = timeout(JOB_WITHIN, running)
+    command.stdin(Stdio::null()).kill_on_drop(true);
+    let spawned = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn();
+    let mut child = spawned.with_context(|| format!("cannot start {name}"))?;
+    let mut stdout = child.stdout.take().context("its output is a pipe")?;
+    let mut output = Vec::new();
+    let mut printed = Instant::now();
+    let reading = async {
+        while stdout.read_buf(&mut output).await? > 0 {
+            printed = Instant::now();
+        }
+        Ok(())
+    };
+    let running = async { tokio::try_join!(child.wait_with_output(), reading) };
+    let (ended, ()) = timeout(JOB_WITHIN, running)
         .await
-        .context("the job takes too long; try fewer tasks")?
-        .with_context(|| format!("cannot start {name}"))?;
+        .context("the job takes too long; try fewer tasks")??;
     let stderr = String::from_utf8_lossy(&ended.stderr);
     let reason = stderr.lines().last().unwrap_or_default();
     ensure!(
@@ -345,5 +369,5 @@ pub async fn finish(mut command: Command) -> Result<Vec<u8>> {
         "{name} ended with {}: {reason}",
         ended.status
     );
-    Ok(ended.stdout)
+    Ok((output, printed))
 }

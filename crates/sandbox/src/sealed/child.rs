@@ -81,7 +81,11 @@ fn serve() -> io::Result<()> {
     let engine = Engine::new(&config(&start)).map_err(io::Error::other)?;
     seal::restrict(&mut seal, &start);
     match start.role {
-        Role::Runner => work_sealed(seal, &engine, runner::serve),
+        Role::Runner => {
+            #[cfg(all(target_os = "linux", target_env = "gnu"))]
+            keep_buffers();
+            work_sealed(seal, &engine, runner::serve)
+        }
         Role::Compiler => {
             compiler::start_threads(&engine);
             work_sealed(seal, &engine, |engine, outbox| {
@@ -91,7 +95,19 @@ fn serve() -> io::Result<()> {
     }
 }
 
-// Both roles use the same setting, so that a runner accepts what a compiler produced.
+/// Lets the allocator keep the buffers of one task's input and output for the next task. Fresh
+/// pages cost more than copying the bytes. A runner that is idle ends, and so returns them.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[expect(unsafe_code, reason = "the standard library has no call for it")]
+fn keep_buffers() {
+    const BUFFER_BYTES_MAX: libc::c_int = 16 << 20;
+    // SAFETY: these only tune the allocator, and no other thread runs yet.
+    unsafe {
+        libc::mallopt(libc::M_MMAP_THRESHOLD, BUFFER_BYTES_MAX);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 2 * BUFFER_BYTES_MAX);
+    }
+}
+
 fn is_child_of(parent: u32) -> bool {
     cfg!(not(target_os = "linux")) || std::os::unix::process::parent_id() == parent
 }

@@ -155,7 +155,8 @@ pub fn read(home: &Home, mut show: impl FnMut(serde_json::Value)) -> Result<(), 
 
 /// Appends entries to the journal.
 ///
-/// The journal accepts only a limited number of entries at once. The others wait here, in order.
+/// Entries wait here, in order, for [`push_waiting`](Self::push_waiting). So all that follow from
+/// one input share a sync. They wait longer while the journal's queue is full.
 /// After a failure, the appender drops every entry and acknowledges nothing more.
 #[derive(Debug)]
 pub struct Appender {
@@ -217,31 +218,41 @@ impl Appender {
     fn append(&mut self, entry: Entry, token: u64) {
         if self.journal.is_some() {
             self.waiting.push_back((entry.encode(), token));
-            self.push_waiting();
         }
     }
 
     /// Passes waiting entries to the journal, as many as it accepts.
     pub fn push_waiting(&mut self) {
-        let Some(journal) = &self.journal else { return };
+        if let Err(failure) = self.try_push_waiting() {
+            self.fail(failure);
+        }
+    }
+
+    fn try_push_waiting(&mut self) -> Result<(), Failure> {
+        let Some(journal) = self.journal.as_ref().filter(|_| !self.waiting.is_empty()) else {
+            return Ok(());
+        };
+        let _together = journal.together();
         while let Some((payload, token)) = self.waiting.pop_front() {
             match journal.append(payload, token) {
                 Ok(()) => {}
                 Err(AppendError::Full { payload }) => {
-                    return self.waiting.push_front((payload, token));
+                    self.waiting.push_front((payload, token));
+                    break;
                 }
                 Err(AppendError::TooLong(bytes)) => {
                     let reason =
                         format!("a record of {bytes} bytes is longer than the journal takes");
-                    return self.fail(Failure {
+                    return Err(Failure {
                         step: "written",
                         reason,
                         disk_full: false,
                     });
                 }
-                Err(AppendError::Failed(failure)) => return self.fail(failure),
+                Err(AppendError::Failed(failure)) => return Err(failure),
             }
         }
+        Ok(())
     }
 
     /// The entries behind these tokens.

@@ -38,7 +38,7 @@ use std::{
     io,
     path::{Path, PathBuf},
     sync::{
-        Arc, OnceLock,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicUsize, Ordering},
     },
 };
@@ -89,6 +89,14 @@ pub struct Journal {
 struct Shared {
     queued_bytes: AtomicUsize,
     failure: OnceLock<Failure>,
+    /// Held while a caller appends records that are to share a sync.
+    appending: Mutex<()>,
+}
+
+impl Shared {
+    fn appending(&self) -> MutexGuard<'_, ()> {
+        (self.appending.lock()).unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// Receives the acknowledgements.
@@ -288,6 +296,12 @@ impl Journal {
                     mpsc::error::TrySendError::Closed(_) => AppendError::Failed(self.failure()),
                 }
             })
+    }
+
+    /// Keeps the writer from starting a batch until the guard is dropped. Without it, the first of
+    /// several records wakes the writer, and the others wait for a second sync.
+    pub fn together(&self) -> impl Drop {
+        self.shared.appending()
     }
 
     /// Accepts no more records. Those queued are still written and acknowledged. [`Events`] ends

@@ -70,6 +70,7 @@ impl<D: Disk> Writer<D> {
         let mut carried = None;
         self.rotate_if_due()?;
         while let Some(first) = carried.take().or_else(|| self.queue.blocking_recv()) {
+            drop(self.shared.appending());
             let mut bytes = first.payload.len();
             let mut tokens = vec![self.frame(first)];
             while let Ok(item) = self.queue.try_recv() {

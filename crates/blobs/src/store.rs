@@ -206,7 +206,7 @@ impl Store {
         let id = BlobId::of(bytes);
         if self
             .catalogue()
-            .touch(id)
+            .reuse(id)
             .is_some_and(|entry| entry.satisfies(durability))
         {
             return Ok(id);
@@ -283,9 +283,10 @@ impl Store {
         self.catalogue().get(id).map(|entry| entry.len)
     }
 
-    /// Like [`len`](Self::len), but counts as a use, so that the blob is evicted later.
-    pub fn touch(&self, id: BlobId) -> Option<u64> {
-        self.catalogue().touch(id).map(|entry| entry.len)
+    /// Like [`len`](Self::len), but takes the place of a fetch: the blob is evicted later, and can
+    /// no longer be [discarded](Self::discard).
+    pub fn reuse(&self, id: BlobId) -> Option<u64> {
+        self.catalogue().reuse(id).map(|entry| entry.len)
     }
 
     /// Whether a blob is here.
@@ -336,6 +337,14 @@ impl Store {
             self.remove_file(id)?;
         }
         Ok(may_go)
+    }
+
+    /// Says that a blob which the caller has put or fetched is no longer needed. It goes once a few
+    /// more are discarded, unless it is pinned, or anybody else has put or fetched it too.
+    pub fn discard(&self, id: BlobId) -> io::Result<()> {
+        let mut catalogue = self.catalogue();
+        let removed = catalogue.discard(id);
+        removed.into_iter().try_for_each(|id| self.remove_file(id))
     }
 
     /// The space in use.

@@ -250,7 +250,7 @@ pub async fn fetch<C: Connect>(
     options: Options,
     progress: Arc<Progress>,
 ) -> Result<Fetched, FetchError> {
-    if let Some(len) = store.len(wanted.id) {
+    if let Some(len) = store.reuse(wanted.id) {
         progress.len.store(len, Ordering::Relaxed);
         progress.held.store(len, Ordering::Relaxed);
         return Ok(Fetched {

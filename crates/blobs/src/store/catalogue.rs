@@ -4,11 +4,15 @@
 use super::{Durability, PutError, Usage};
 use crate::tree;
 use pocketmesh_types::{BlobId, Hash};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The least space that a blob takes on disk. Counting it makes the quota bound the number of
 /// blobs, too.
 const BLOCK_BYTES: u64 = 4 << 10;
+
+/// The latest discarded blobs stay up to this length, and the last one always: the next job may
+/// have the same input. *Guess*: far less than the system keeps in memory before it writes.
+const DISCARDED_BYTES_MAX: u64 = 8 << 20;
 
 /// What the store knows about a blob.
 #[derive(Debug, Clone, Copy)]
@@ -42,12 +46,25 @@ pub struct Catalogue {
     uses: u64,
     owners: BTreeMap<BlobId, BTreeSet<Hash>>,
     pinned: BTreeMap<Hash, BTreeSet<BlobId>>,
+    /// Discarded blobs with their costs, the oldest first.
+    discarded: VecDeque<(BlobId, u64)>,
 }
 
 #[derive(Debug)]
 struct Indexed {
     entry: Entry,
     last_use: u64,
+    demand: Demand,
+}
+
+/// How often a blob was put or fetched.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Demand {
+    Once,
+    /// Once, by somebody who no longer needs it.
+    Discarded,
+    /// More than once. Then nobody can speak for all who need it.
+    Repeated,
 }
 
 /// The space that a blob of `len` bytes counts for, including its tree if that is stored.
@@ -81,6 +98,7 @@ impl Catalogue {
             uses: 0,
             owners: BTreeMap::new(),
             pinned: BTreeMap::new(),
+            discarded: VecDeque::new(),
         }
     }
 
@@ -99,12 +117,55 @@ impl Catalogue {
         Some(indexed.entry)
     }
 
+    /// Counts a use by somebody who would have put or fetched the blob if it were not here.
+    pub fn reuse(&mut self, id: BlobId) -> Option<Entry> {
+        self.blobs.get_mut(&id)?.demand = Demand::Repeated;
+        self.touch(id)
+    }
+
+    /// The one who put or fetched a blob no longer needs it. Removes blobs that were discarded
+    /// before and that nobody has asked for since, and returns them.
+    pub fn discard(&mut self, id: BlobId) -> Vec<BlobId> {
+        if let Some(indexed) = self.blobs.get_mut(&id)
+            && indexed.demand == Demand::Once
+        {
+            indexed.demand = Demand::Discarded;
+            self.discarded
+                .push_back((id, quota_cost(indexed.entry.len)));
+        }
+        let mut bytes: u64 = self.discarded.iter().map(|(_, cost)| cost).sum();
+        let mut removed = Vec::new();
+        while bytes > DISCARDED_BYTES_MAX
+            && self.discarded.len() > 1
+            && let Some((oldest, cost)) = self.discarded.pop_front()
+        {
+            bytes -= cost;
+            let demand = self.blobs.get(&oldest).map(|indexed| indexed.demand);
+            if demand == Some(Demand::Discarded) && !self.is_pinned(oldest) {
+                self.remove(oldest);
+                removed.push(oldest);
+            }
+        }
+        removed
+    }
+
     /// Adds or replaces a blob. A reservation for it must have been released.
     pub fn insert(&mut self, id: BlobId, entry: Entry) {
-        self.remove(id);
+        let demand = if self.remove(id) {
+            Demand::Repeated
+        } else {
+            Demand::Once
+        };
         let last_use = self.count_use();
         self.used_bytes = self.used_bytes.saturating_add(quota_cost(entry.len));
-        self.blobs.insert(id, Indexed { entry, last_use });
+        self.blobs.insert(
+            id,
+            Indexed {
+                entry,
+                last_use,
+                demand,
+            },
+        );
         if !self.owners.contains_key(&id) {
             self.make_evictable(id);
         }

@@ -36,7 +36,7 @@ impl Store {
                     io::Error::other("it is already being fetched with another length").into(),
                 );
             }
-            Some(_) => self.discard(&mut partials, id)?,
+            Some(_) => self.drop_partial(&mut partials, id)?,
             None => {}
         }
         if partials.len() >= PARTIALS_MAX {
@@ -116,7 +116,7 @@ impl Store {
             .is_some_and(|(known, _)| Arc::ptr_eq(known, partial))
         {
             // Another fetch finished the blob first, or it was removed.
-            return if self.contains(id) {
+            return if self.reuse(id).is_some() {
                 Ok(())
             } else {
                 Err(PutError::Removed(id))
@@ -129,7 +129,7 @@ impl Store {
             .admit_partial(id, super::catalogue::has_tree(len))
         {
             drop(catalogue);
-            self.discard(&mut partials, id)?;
+            self.drop_partial(&mut partials, id)?;
             return Err(error.into());
         }
         partials.remove(&id);
@@ -217,7 +217,7 @@ impl Store {
         let mut partials = self.partials();
         let known = partials.contains_key(&id);
         if known {
-            self.discard(&mut partials, id)?;
+            self.drop_partial(&mut partials, id)?;
         }
         Ok(known)
     }
@@ -231,7 +231,7 @@ impl Store {
             .is_some_and(|(known, _)| Arc::ptr_eq(known, partial));
         // One reference is in the map, one belongs to the caller.
         if is_known && Arc::strong_count(partial) == 2 && partial.held_bytes() == 0 {
-            self.discard(&mut partials, partial.id())?;
+            self.drop_partial(&mut partials, partial.id())?;
         }
         Ok(())
     }
@@ -255,7 +255,7 @@ impl Store {
         let Some(id) = idle.min_by_key(|(_, (_, used))| *used).map(|(id, _)| *id) else {
             return Ok(false);
         };
-        self.discard(partials, id)?;
+        self.drop_partial(partials, id)?;
         Ok(true)
     }
 
@@ -263,7 +263,7 @@ impl Store {
         !is_busy(partial) && !self.catalogue().is_pinned(partial.id())
     }
 
-    fn discard(&self, partials: &mut Partials, id: BlobId) -> io::Result<()> {
+    fn drop_partial(&self, partials: &mut Partials, id: BlobId) -> io::Result<()> {
         if let Some((partial, _)) = partials.remove(&id) {
             partial.mark_removed();
             self.catalogue().release(quota_cost(partial.len()));

@@ -119,7 +119,7 @@ impl Writer {
         if self
             .store
             .catalogue()
-            .touch(id)
+            .reuse(id)
             .is_some_and(|entry| entry.satisfies(durability))
         {
             // The store has this blob already. Dropping `self` removes the new files.

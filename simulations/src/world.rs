@@ -421,6 +421,8 @@ impl World {
                 Effect::ReadParts { .. }
                 | Effect::ReadChecks { .. }
                 | Effect::ReleaseParts { .. } => {}
+                // Stores have no quota here.
+                Effect::Discard { .. } => {}
                 // The simulator writes no proofs of fraud.
                 Effect::KeepClaim { .. } | Effect::ExtendRelay { .. } => {}
                 Effect::Store { id, record } => self.store(at, id, record),

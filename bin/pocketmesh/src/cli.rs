@@ -3,6 +3,8 @@
 mod admission;
 mod bench;
 mod blob;
+#[cfg(feature = "chain")]
+pub mod chain;
 mod config;
 mod credit;
 mod exec;
@@ -178,9 +180,13 @@ pub enum Command {
     Blob(Blob),
     /// Show what peers owe each other
     ///
-    /// All amounts are credit between peers. It is not money, and it cannot be redeemed.
+    /// Credit between peers is not money. Only a peer that has joined a chain, and holds a voucher
+    /// of a client with a deposit there, can cash it.
     #[command(subcommand)]
     Wallet(Wallet),
+    #[cfg(feature = "chain")]
+    #[command(flatten)]
+    OnChain(chain::Command),
     /// Check and export receipts; replay proofs of fraud
     #[command(subcommand)]
     Receipts(Receipts),

@@ -5,6 +5,8 @@ mod api;
 mod bench;
 mod blob;
 mod bootstrap;
+#[cfg(feature = "chain")]
+mod chain;
 mod chat;
 mod config;
 mod daemon;
@@ -74,6 +76,8 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Classify(args) => infer::run(&context, ModelKind::Classify, args).await,
         Command::Blob(command) => blob::dispatch(&context, command).await,
         Command::Wallet(command) => wallet::dispatch(&context, command).await,
+        #[cfg(feature = "chain")]
+        Command::OnChain(command) => chain::dispatch(&context, command).await,
         Command::Receipts(command) => receipts::dispatch(&context, command).await,
         Command::Reputation(command) => reputation::dispatch(&context, command).await,
         Command::Ledger(command) => ledger::dispatch(&context, command).await,

@@ -51,10 +51,10 @@ fn main() -> ExitCode {
         // It only talks to the daemon, and starting threads would take longer than a small job.
         Command::Run(_) => Builder::new_current_thread(),
         _ => {
-            // This thread runs the daemon's event loop, and needs a core too.
+            // Even on one core, a busy event loop must leave a thread to the network.
             let cores = std::thread::available_parallelism().map_or(1, usize::from);
             let mut builder = Builder::new_multi_thread();
-            builder.worker_threads((cores - 1).max(1));
+            builder.worker_threads(cores.max(2));
             builder
         }
     };

@@ -10,6 +10,7 @@ use futures::stream::BoxStream;
 use pocketmesh_types::{BlobId, JobId};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use serde_json::Value;
 use std::future::Future;
 
 /// A job's progress and events. The stream ends after the final snapshot. If the reader is slow,
@@ -61,6 +62,16 @@ pub trait Control:
 
     /// Sets and saves the mode, and then answers like [`rules`](Self::rules).
     fn set_mode(&self, change: SetMode) -> impl Future<Output = Answer<Rules>> + Send;
+
+    /// Returns a view of the chain: specs/chain.md §9. `None` if this peer has joined no chain.
+    fn chain_view(&self, _name: String) -> impl Future<Output = Answer<Option<Value>>> + Send {
+        async { Ok(None) }
+    }
+
+    /// Sends transactions for the owner, and returns when they are final.
+    fn chain_action(&self, _action: Value) -> impl Future<Output = Answer<Value>> + Send {
+        async { Err(Failure::no_chain()) }
+    }
 
     /// Lists the connected peers.
     fn peers(&self) -> impl Future<Output = Answer<Vec<Peer>>> + Send;

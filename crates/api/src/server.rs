@@ -3,6 +3,7 @@
 mod answer;
 mod api;
 mod body;
+mod chain;
 mod config;
 mod dashboard;
 mod fleet;

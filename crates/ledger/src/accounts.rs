@@ -10,6 +10,7 @@ pub use opening::{LaneState, Opening};
 
 use crate::{
     books::{Account, Book, Books, Refused, ReservationId, Series, Transfer},
+    driver::Dealings,
     lanes::{Broken, Lane, Step},
     record::{Debtor, Entry, Opened},
     seats::{Seats, Taken},
@@ -109,6 +110,8 @@ pub struct Standing {
     pub given: Credits,
     /// Debts of the peer that were settled outside the books.
     pub settled: Credits,
+    /// Debts of ours that were settled outside the books.
+    pub settled_by_us: Credits,
 }
 
 impl Standing {
@@ -184,6 +187,16 @@ impl Accounts {
             received: receivable.debits,
             given: payable.credits,
             settled: of(Book::Settled).debits,
+            settled_by_us: of(Book::Settled).credits,
+        }
+    }
+
+    /// The balance with `peer`, and what our newest voucher to it pays for.
+    pub fn dealings(&self, peer: &PeerId) -> Dealings {
+        let newest = self.given.get(peer).and_then(BTreeMap::last_key_value);
+        Dealings {
+            standing: self.standing(peer),
+            receipts_root: newest.map(|(_, (lane, _))| lane.root()).unwrap_or_default(),
         }
     }
 

@@ -2,12 +2,12 @@
 //! cashed. specs/settlement.md §6.
 //!
 //! [`Embedded`] is the default and needs no chain. A voucher is then a promise signed with the
-//! identity key, nothing is secured, and mutual debts cancel out. A driver for a chain would sign
-//! the same vouchers again for its vault.
+//! identity key, nothing is secured, and mutual debts cancel out. [`WithVault`] adds what a vault
+//! on a chain has secured and paid.
 
-use crate::{accounts::Standing, service::Credit};
-use alloc::string::String;
-use pocketmesh_types::{Credits, PeerId, Voucher};
+use crate::{accounts::Standing, record::Debtor, service::Credit};
+use alloc::{collections::BTreeMap, string::String};
+use pocketmesh_types::{Credits, Hash, PeerId, Voucher};
 
 /// Decides how far a peer's vouchers can be relied upon.
 pub trait SettlementDriver {
@@ -56,5 +56,88 @@ impl SettlementDriver for Embedded {
 
     fn on_voucher(&mut self, _: &Voucher) -> Result<(), Declined> {
         Ok(())
+    }
+}
+
+/// Credit between peers, and the reserves in a vault. Without a chain it has none, and acts exactly
+/// like [`Embedded`].
+#[derive(Debug, Clone)]
+pub struct WithVault {
+    pub credit: Embedded,
+    /// What the chain said last.
+    pub backings: BTreeMap<PeerId, Backing>,
+}
+
+impl SettlementDriver for WithVault {
+    fn exposure_limit(&self, peer: &PeerId, standing: &Standing) -> Credits {
+        self.credit.exposure_limit(peer, standing)
+    }
+
+    fn secured(&self, peer: &PeerId) -> Credits {
+        self.backings
+            .get(peer)
+            .map(|backing| backing.secured)
+            .unwrap_or_default()
+    }
+
+    /// The voucher for the vault follows this one. Until it does, little counts as secured.
+    fn on_voucher(&mut self, _: &Voucher) -> Result<(), Declined> {
+        Ok(())
+    }
+}
+
+/// What the journal says about one peer, for signing a voucher for a vault.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Dealings {
+    pub standing: Standing,
+    /// That of our newest voucher to the peer.
+    pub receipts_root: Hash,
+}
+
+/// What the final blocks of a chain say about one peer, in atto-credits.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Backing {
+    /// What we can rely on being paid.
+    pub secured: Credits,
+    /// Everything that the vault has paid from the peer to us, before fees.
+    pub paid_to_us: Credits,
+    /// The same from us to the peer.
+    pub paid_by_us: Credits,
+    /// The last transaction of each direction.
+    pub last_to_us: Hash,
+    pub last_by_us: Hash,
+}
+
+/// A payment in the vault that the accounts do not show yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Settlement {
+    pub by: Debtor,
+    pub amount: Credits,
+    pub transaction: Hash,
+}
+
+impl Backing {
+    /// What has to be booked, so that the accounts agree with the chain. Once it is booked, this
+    /// returns `None`. So it does not matter how often a chain reports the same totals.
+    ///
+    /// A debt may be set off after its voucher was signed. The part that is paid beyond the debt
+    /// then waits, and settles the next one.
+    pub fn unbooked(&self, standing: &Standing) -> Option<Settlement> {
+        // Totals below those that were booked are old, or belong to another address.
+        let to_us = self.paid_to_us.checked_sub(standing.settled)?;
+        let by_us = self.paid_by_us.checked_sub(standing.settled_by_us)?;
+        let settlement = match to_us.checked_sub(by_us) {
+            Some(net) => Settlement {
+                by: Debtor::Them,
+                amount: net.min(standing.owes_us),
+                transaction: self.last_to_us,
+            },
+            None => Settlement {
+                by: Debtor::Us,
+                amount: by_us.checked_sub(to_us)?.min(standing.owed_by_us),
+                transaction: self.last_by_us,
+            },
+        };
+        (settlement.amount > Credits::default()).then_some(settlement)
     }
 }

@@ -281,7 +281,7 @@ impl Exchange {
     /// named it was wrong, and no fetch can succeed.
     async fn fetch_blob(&self, blob: Output, from: &Holders) -> Result<(), ItemFault> {
         // A warm executor does not read its files again, so they would look unused.
-        match self.store.touch(blob.id) {
+        match self.store.reuse(blob.id) {
             Some(len) if len == blob.len => Ok(()),
             Some(_) => Err(ItemFault::Missing),
             None => self.fetch_from_holders(blob, from).await,

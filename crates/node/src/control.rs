@@ -21,7 +21,7 @@ mod tasks;
 mod why;
 
 pub use live::LIVE_STREAMS_MAX;
-pub use server::ControlServer;
+pub use server::{ControlServer, ask};
 pub use submit::DEFAULT_CEILING;
 
 use crate::{
@@ -34,7 +34,7 @@ use crate::{
     wallet,
     why::earning,
 };
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use pocketmesh_api::{
     Answer, Blob, Bootstrap, CheckedPrograms, Chunk, Chunks, Code, Connected, Control, Failure,
     FileLists, JobCounts, JobDetail, JobPrograms, JobState, JobSummary, Offers, Peer, Provide,
@@ -45,6 +45,7 @@ use pocketmesh_blobs::{Durability, Store, store::GetError};
 use pocketmesh_network::{Multiaddr, PeerInfo};
 use pocketmesh_protocol::Command;
 use pocketmesh_types::{BlobId, JobId, UnixTime, limits, outcome::Output, text::count};
+use serde_json::Value;
 use server::{PIECE_BYTES, put_failure, stopping};
 use std::{
     io::{self, Read},
@@ -73,6 +74,20 @@ impl Control for ControlServer {
         self.check_rules(Some(change)).await
     }
 
+    async fn chain_view(&self, name: String) -> Answer<Option<Value>> {
+        let Some(chain) = self.chain.clone() else {
+            return Ok(None);
+        };
+        let view = tokio::task::spawn_blocking(move || chain.view(&name));
+        view.await.map_err(Failure::internal)?
+    }
+
+    async fn chain_action(&self, action: Value) -> Answer<Value> {
+        let chain = self.chain.clone().ok_or_else(Failure::no_chain)?;
+        let done = tokio::task::spawn_blocking(move || chain.act(action));
+        done.await.map_err(Failure::internal)?
+    }
+
     async fn peers(&self) -> Answer<Vec<Peer>> {
         let peers = self.network.peers().await.map_err(|_| stopping())?;
         Ok(peers.into_iter().map(peer_of).collect())
@@ -92,19 +107,24 @@ impl Control for ControlServer {
             .store
             .writer(limits::BLOB_BYTES_MAX)
             .map_err(|error| put_failure(&error))?;
-        while let Some(chunk) = bytes.next().await {
+        let mut next = bytes.next().await;
+        while let Some(chunk) = next {
             let chunk = chunk.map_err(|error| {
                 Failure::new(Code::Invalid, format!("the upload ended early: {error}"))
             })?;
-            let written = tokio::task::spawn_blocking(move || {
+            let writing = tokio::task::spawn_blocking(move || {
                 writer.write(&chunk)?;
                 writer.sync_ahead()?;
                 Ok(writer)
-            })
-            .await;
-            writer = written
-                .map_err(Failure::internal)?
-                .map_err(|error| put_failure(&error))?;
+            });
+            // The next chunk is read while this one is written.
+            (writer, next) = tokio::try_join!(
+                async {
+                    let written = writing.await.map_err(Failure::internal)?;
+                    written.map_err(|error| put_failure(&error))
+                },
+                bytes.next().map(Ok),
+            )?;
         }
         let finished = tokio::task::spawn_blocking(move || {
             let len = writer.len();

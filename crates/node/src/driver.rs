@@ -20,6 +20,7 @@ pub use requests::Request;
 
 use crate::{
     blobs::{Exchange, FetchEnded, Holders, access::bytes_announced},
+    chain,
     clock::{Clock, wall},
     device::Device,
     gossip::{self, GossipFilter, PendingGossip, RawGossip},
@@ -114,6 +115,8 @@ pub struct Driver {
     forgotten: Forgotten,
     /// Payments on their way to the disk, and warnings about payments.
     pub payment_log: PaymentLog,
+    /// `None` in a daemon that knows no chain.
+    chain: Option<chain::Inbox>,
     /// The free space on the disk.
     pub space: DiskMonitor,
     housekeeper: Housekeeper,
@@ -261,17 +264,19 @@ impl Driver {
                     files_max,
                     from,
                     co_fetchers,
+                    is_of_task,
                 } => {
                     // A worker of ours has delivered. If there is no room here, it is not to blame.
                     let waits_for_room = self.peer.jobs().awaits(&item);
                     let holders = Holders {
-                        is_private: from.iter().any(|peer| self.peer.is_member(peer)),
+                        is_private: is_of_task || from.iter().any(|peer| self.peer.is_member(peer)),
                         from,
                         co_fetchers,
                         waits_for_room,
                     };
                     self.exchange.fetch(item, len, files_max, holders);
                 }
+                Effect::Discard { item, len } => self.discard(item, len),
                 Effect::ReadParts { job, table, tasks } => self.read_parts(job, table, tasks),
                 Effect::ReadChecks { job, table, checks } => self.read_checks(job, table, checks),
                 Effect::ReleaseParts { job, blobs } => {
@@ -301,6 +306,7 @@ impl Driver {
                 Effect::Notify(event) => self.on_event(event),
             }
         }
+        self.journal.push_waiting();
         Ok(())
     }
 
@@ -400,8 +406,15 @@ impl Driver {
                     }
                 }
             }
-            Event::Stream { peer, stream, .. } => {
-                self.exchange.serve(peer, stream);
+            Event::Stream {
+                peer,
+                protocol,
+                stream,
+            } => {
+                match &mut self.chain {
+                    Some(inbox) if protocol == chain::PROTOCOL => inbox.receive(peer, stream),
+                    _ => self.exchange.serve(peer, stream),
+                }
                 Ok(())
             }
             Event::Learned { peer, via } => {

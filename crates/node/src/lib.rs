@@ -7,6 +7,7 @@
 //! The other public modules need no running daemon: they read a data folder, or run a single task.
 
 mod blobs;
+pub mod chain;
 mod checks;
 mod clock;
 mod control;

@@ -154,8 +154,7 @@ impl Results {
         let mut with_blobs = Vec::new();
         for result in self.filtered(ResultFilter::finals(finals)).of_job(job) {
             let result = result?;
-            let has_files = result.outcome.is_some_and(|outcome| outcome.files.len > 0);
-            if has_files || stream_blobs(&result).next().is_some() {
+            if has_blobs(&result) {
                 with_blobs.push(result.task);
             }
         }
@@ -207,6 +206,17 @@ impl Results {
             return Ok(());
         }
         self.write(job, RELEASED, &[])
+    }
+
+    /// The same, unless all outputs are part of their results and so cannot go missing. That spares
+    /// a small job four syncs.
+    pub fn release_blobs(&self, job: &JobId) -> io::Result<()> {
+        let is_needed = match self.with_blobs(job) {
+            Some(tasks) => !tasks.is_empty(),
+            None => (self.filtered(ResultFilter::all()).of_job(job))
+                .any(|result| !result.is_ok_and(|result| !has_blobs(&result))),
+        };
+        if is_needed { self.release(job) } else { Ok(()) }
     }
 
     /// Whether the outputs of a job need not be kept any more.
@@ -309,6 +319,12 @@ impl<I: Iterator<Item = io::Result<Box<dyn BufRead + Send>>>> Read for Joined<I>
             }
         }
     }
+}
+
+/// Whether any output of a task is in the blob store.
+fn has_blobs(task: &FinalTask) -> bool {
+    let has_files = task.outcome.is_some_and(|outcome| outcome.files.len > 0);
+    has_files || stream_blobs(task).next().is_some()
 }
 
 /// The standard streams of a task that are too long to be part of its result.

@@ -5,7 +5,7 @@ pub mod error;
 pub use error::RunError;
 
 use crate::{
-    blobs, credit,
+    blobs, chain, credit,
     device::Device,
     driver::{Opened, assemble},
     home::Home,
@@ -59,6 +59,8 @@ pub struct Options {
     pub mdns: bool,
     /// Whether the device has nothing else to do than to work for others.
     pub dedicated: bool,
+    /// Settles debts on a chain, if the owner joins one.
+    pub chain: Option<Arc<dyn chain::Plugin>>,
     /// For tests: changes how tasks are executed.
     pub wrap_executor: Option<WrapExecutor>,
 }
@@ -142,7 +144,9 @@ pub async fn run(
         task_executor,
         recovered,
         dedicated: options.dedicated,
+        chain: options.chain,
     });
+    server.start_chain();
     let (end_serving, serving_ends) = tokio::sync::oneshot::channel::<()>();
     let served = tokio::spawn(pocketmesh_api::serve(
         listener,
@@ -258,6 +262,9 @@ fn network_config(options: &Options) -> Result<pocketmesh_network::Config, RunEr
     network.mdns = options.mdns;
     network.frugal = config.frugal;
     network.streams = vec![blobs::PROTOCOL];
+    network
+        .streams
+        .extend(options.chain.as_ref().map(|_| chain::PROTOCOL));
     network.limits.unproven = Some(limits::UNPROVEN_MESSAGES);
     Ok(network)
 }

@@ -182,6 +182,7 @@ impl Context {
             files_max: 0,
             from,
             co_fetchers: Vec::new(),
+            is_of_task: true,
         });
     }
 
@@ -193,6 +194,7 @@ impl Context {
             files_max,
             from,
             co_fetchers: Vec::new(),
+            is_of_task: true,
         });
     }
 
@@ -211,6 +213,7 @@ impl Context {
                 files_max,
                 from: alloc::vec![from],
                 co_fetchers: co_fetchers.to_vec(),
+                is_of_task: false,
             });
         }
     }

@@ -79,7 +79,13 @@ pub enum Effect {
         /// Peers that fetch the same item at the same time. They can exchange parts instead of
         /// loading all of them from `from`.
         co_fetchers: Vec<PeerId>,
+        /// Whether it is the input or an output of one task. Then a search would find no provider
+        /// besides `from`, and nobody needs to know that we have it.
+        is_of_task: bool,
     },
+    /// A task that we ran for another peer no longer needs this input or output of `len` bytes. The
+    /// driver may remove it, unless anything else has asked for the same bytes.
+    Discard { item: Item, len: u64 },
     /// Read the inputs of these tasks of our own job from its table. Put those that are too large
     /// to send along into our store. Answer with [`PartsRead`](crate::Input::PartsRead).
     ReadParts {

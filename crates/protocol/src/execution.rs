@@ -11,6 +11,7 @@ pub mod leases;
 mod presence;
 pub mod sharing;
 pub mod slots;
+mod spent;
 
 use crate::{
     context::Context,
@@ -349,7 +350,7 @@ impl Execution {
                 let Some(lease) = self.leases.get_mut(&id) else {
                     return true;
                 };
-                lease.finish(task, executed.clone());
+                let input = lease.finish(task, executed.clone());
                 // specs/leases.md §3: if the offer does not pay for this work, the worker finishes
                 // what it has begun, and leaves.
                 let is_dearer = lease.is_dearer_than_offered(&mut context.programs);
@@ -367,6 +368,9 @@ impl Execution {
                     context
                         .timers
                         .set_sooner(Timer::Flush(id), context.now + FLUSH_AFTER);
+                }
+                if let Some(input) = input {
+                    spent::discard_input(context, &self.leases, &input);
                 }
             }
             Err(NoOutcome::ProgramRefused) => self.on_program_refused(context, id),
@@ -420,7 +424,10 @@ impl Execution {
         let Some(lease) = self.leases.granted_by(from, &verdicts.lease) else {
             return;
         };
-        self.counters.accepted += lease.settle(&verdicts.accepted);
+        for outcome in lease.settle(&verdicts.accepted) {
+            self.counters.accepted += 1;
+            spent::discard_outputs(context, &self.leases, &outcome);
+        }
         self.leave_if_done(context, verdicts.lease);
     }
 

@@ -12,7 +12,7 @@ use crate::{
 };
 use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
 use core::time::Duration;
-use pocketmesh_ledger::record::Payment;
+use pocketmesh_ledger::{driver::Backing, record::Payment};
 use pocketmesh_types::{
     BlobId, Bytes, JobId, JobSpec, NoBidReason, Outcome, Output, PeerId, PerGib, Prefix, Relayed,
     TaskIndex, TaskInput, UnixTime,
@@ -147,6 +147,9 @@ pub enum Input {
     /// A record about credit is on disk, as [`Effect::StoreCredit`](crate::Effect::StoreCredit)
     /// asked.
     CreditStored { id: StoreId },
+    /// What the final blocks of a chain say. Nothing is secured by a peer that is not listed. The
+    /// driver repeats it about once a second, if this peer has joined a chain.
+    Backings(BTreeMap<PeerId, Backing>),
     /// The journal failed or was found damaged. From now on no payment is made or accepted, and
     /// nobody is served.
     CreditFailed { reason: String },

@@ -220,6 +220,7 @@ impl Peer {
                 // A client has paid: executions that waited for the payment may start.
                 self.execution.start_runs(&mut self.context);
             }
+            Input::Backings(backings) => self.context.settlement.on_backings(backings),
             Input::CreditFailed { reason } => self.on_credit_failed(reason),
             Input::DeviceChanged { slots } => {
                 self.context.capacity.set_slots(slots);

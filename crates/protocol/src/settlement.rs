@@ -39,7 +39,7 @@ use granted::Granted;
 use outgoing::{Outgoing, Sent};
 use pocketmesh_ledger::{
     Accounts, Entry, Record,
-    driver::{Embedded, SettlementDriver},
+    driver::{Backing, SettlementDriver, WithVault},
     record::{Content, Open, Payment, Unreadable},
     service::{Allowances, Applicant, Owner, Priority, Unpaid},
     slices::{Payer, Row, Terms, WindowId},
@@ -87,7 +87,7 @@ use worker::Worker;
 /// paid. If the journal fails, it makes and accepts no more payments
 /// ([`on_journal_failed`](Self::on_journal_failed)).
 #[derive(Debug)]
-pub struct State<D = Embedded> {
+pub struct State<D = WithVault> {
     bookkeeper: Bookkeeper<D>,
     granted: Granted,
     outgoing: Outgoing,
@@ -95,6 +95,16 @@ pub struct State<D = Embedded> {
     worker: Worker,
     service: Service,
     relaying: Relaying,
+}
+
+impl State {
+    /// Takes what a chain says about all peers, and books the payments that are new.
+    pub fn on_backings(&mut self, backings: BTreeMap<PeerId, Backing>) {
+        for (&peer, backing) in &backings {
+            self.bookkeeper.book(peer, backing);
+        }
+        self.bookkeeper.driver_mut().backings = backings;
+    }
 }
 
 impl<D: SettlementDriver + 'static> State<D> {

@@ -55,6 +55,7 @@ const BLOBS: &str = "pocketmesh-blobs";
 const STORE: &str = "pocketmesh-store";
 const DEVICE: &str = "pocketmesh-device";
 const API: &str = "pocketmesh-api";
+const CHAIN: &str = "pocketmesh-chain";
 const BENCH: &str = "pocketmesh-bench";
 const NODE: &str = "pocketmesh-node";
 
@@ -133,6 +134,11 @@ const RULES: &[Rule] = &[
         why: WHY_IO,
     },
     Rule {
+        package: CHAIN,
+        may_import: NOUNS,
+        why: WHY_IO,
+    },
+    Rule {
         package: NODE,
         may_import: DAEMON,
         why: "it combines the parts of the daemon, and only `bin` uses it",
@@ -149,7 +155,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "pocketmesh",
-        may_import: &[TYPES, NODE, API, BENCH, MODELS],
+        may_import: &[TYPES, NODE, API, BENCH, MODELS, CHAIN],
         why: "the command line reaches the daemon through `node` and `api` only",
     },
     Rule {
@@ -165,7 +171,7 @@ const RULES: &[Rule] = &[
 ];
 
 /// Packages whose tests may import all of our crates. No lower crate imports anything from these.
-const FREE_IN_TESTS: &[&str] = &[NODE, BENCH, "pocketmesh", "pocketmesh-sim"];
+const FREE_IN_TESTS: &[&str] = &[NODE, BENCH, CHAIN, "pocketmesh", "pocketmesh-sim"];
 
 /// A library that only some of our crates may use.
 struct Restriction {
@@ -185,6 +191,11 @@ const RESTRICTIONS: &[Restriction] = &[
         library: "wasmtime*",
         only_in: &[SANDBOX],
         why: "programs run behind one interface",
+    },
+    Restriction {
+        library: "alloy*",
+        only_in: &[CHAIN],
+        why: "a daemon without a chain must not pay for one",
     },
     Restriction {
         library: "sled",

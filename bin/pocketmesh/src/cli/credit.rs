@@ -13,9 +13,16 @@ pub enum Wallet {
         /// How many of the newest payments to show
         #[arg(long, value_name = "N", default_value_t = 50)]
         last: usize,
+        /// List the movements of tokens instead, with their transactions
+        #[cfg(feature = "chain")]
+        #[arg(long)]
+        chain: bool,
     },
     /// Print all payments for a spreadsheet: as CSV, or as JSON with --json
     Export,
+    #[cfg(feature = "chain")]
+    #[command(flatten)]
+    OnChain(super::chain::Wallet),
 }
 
 /// `receipts`

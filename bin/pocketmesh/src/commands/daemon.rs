@@ -56,6 +56,10 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
         mdns,
         dedicated: args.dedicated,
         wrap_executor,
+        #[cfg(feature = "chain")]
+        chain: Some(super::chain::plugin::new(&context.dir)),
+        #[cfg(not(feature = "chain"))]
+        chain: None,
     };
     wait::survive_file_size_limit().map_err(Error::failed)?;
     let interrupted = wait::interrupted().map_err(Error::failed)?;
@@ -66,12 +70,18 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
             () = abandoned => {}
         }
     };
-    let mut started = false;
-    let on_ready = |ready: &Ready| {
-        started = true;
-        announce(context, ready);
-    };
-    let ended = pocketmesh_node::run(options, on_ready, stop).await;
+    let (tell_ready, ready) = tokio::sync::oneshot::channel();
+    let on_ready = |ready: &Ready| drop(tell_ready.send(ready.clone()));
+    // As a task, the event loop runs on the thread that has woken it. That saves a small job some
+    // ten changes of threads, or a tenth of its time.
+    let daemon = tokio::spawn(pocketmesh_node::run(options, on_ready, stop));
+    let started = ready
+        .await
+        .inspect(|ready| announce(context, ready))
+        .is_ok();
+    let ended = daemon
+        .await
+        .unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
     // While the disk was full, the daemon's memory got ahead of its journal. A new process reads
     // the journal afresh.
     if let Err(RunError::Loop(LoopError::DiskHasRoom)) = ended {

@@ -1,6 +1,6 @@
 //! `run`: submits a program and its inputs as a job, follows it, and fetches the verified result.
 
-mod consent;
+pub mod consent;
 mod ending;
 pub mod follow;
 pub mod forecast;

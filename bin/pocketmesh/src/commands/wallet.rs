@@ -20,14 +20,29 @@ const ABOUT_CREDIT: &str = "amounts are in nano-credits: credit between peers, n
 pub async fn dispatch(context: &Context, command: Wallet) -> Outcome {
     match command {
         Wallet::Balance => balance(context).await,
-        Wallet::History { last } => {
+        #[cfg(feature = "chain")]
+        Wallet::OnChain(command) => {
+            on_disk(context, move |context| {
+                super::chain::wallet::dispatch(context, command)
+            })
+            .await
+        }
+        #[cfg(feature = "chain")]
+        Wallet::History { last, chain: true } => {
+            on_disk(context, move |context| {
+                super::chain::wallet::history(context, last)
+            })
+            .await
+        }
+        Wallet::History { last, .. } => {
             on_disk(context, move |context| show_history(context, last)).await
         }
         Wallet::Export => on_disk(context, export).await,
     }
 }
 
-async fn on_disk(
+/// Runs a command that blocks.
+pub async fn on_disk(
     context: &Context,
     run: impl FnOnce(&Context) -> Outcome + Send + 'static,
 ) -> Outcome {

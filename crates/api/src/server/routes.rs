@@ -8,6 +8,7 @@ pub(super) fn all<C: Control>() -> Api<C> {
     let mut api = Api::new();
     declare_daemon(&mut api);
     declare_peers(&mut api);
+    super::chain::declare(&mut api);
     super::config::declare(&mut api);
     super::fleet::declare(&mut api);
     super::records::declare(&mut api);

@@ -150,11 +150,14 @@ impl Accounts {
             let Standing {
                 owes_us,
                 owed_by_us,
+                settled,
                 ..
             } = self.standing(peer);
             let is_small = owes_us <= waived && owed_by_us == Credits::default();
             let is_busy = is_paying(peer) || self.books.has_reservations(peer);
-            is_small && !is_busy && !self.given.contains_key(peer)
+            // A chain keeps its totals, and new accounts would book them again.
+            let has_history = self.given.contains_key(peer) || settled > Credits::default();
+            is_small && !is_busy && !has_history
         };
         let peer = self.books.peers_by_age().find(may_go)?;
         Some((peer, self.standing(&peer).owes_us))

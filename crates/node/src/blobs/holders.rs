@@ -11,8 +11,9 @@ pub struct Holders {
     pub co_fetchers: Vec<PeerId>,
     /// Whether a fetch waits while the quota has no room for the blob. Otherwise it fails.
     pub waits_for_room: bool,
-    /// Whether the blob comes from our fleet. Then nobody else is asked for it or told of it: a
-    /// stranger who poses as a provider would learn its id, and could download it.
+    /// Whether the blob comes from our fleet, or belongs to one task. Then nobody else is asked for
+    /// it or told of it: a stranger who poses as a provider would learn its id, and could download
+    /// it.
     pub is_private: bool,
 }
 

@@ -18,7 +18,7 @@ const TRIAL_INPUT_BYTES_MAX: u64 = 16 << 20;
 
 /// Checks a job as a submission does, and returns its price and promise.
 pub async fn quote(server: &ControlServer, request: SubmitJob) -> Answer<Quote> {
-    of(server, &submit::assemble(server, request, None).await?).await
+    of(server, &submit::assemble(server, request).await?).await
 }
 
 /// The same for a job that is assembled already.
@@ -46,7 +46,7 @@ pub async fn of(server: &ControlServer, prepared: &PreparedJob) -> Answer<Quote>
 
 /// Runs one task of a job, and returns the cost if all others are like it.
 pub async fn trial(server: &ControlServer, request: SubmitJob) -> Answer<Option<Trial>> {
-    let prepared = submit::assemble(server, request, None).await?;
+    let prepared = submit::assemble(server, request).await?;
     let promise = assess(server, &prepared).await?;
     let PreparedJob { job, inputs, .. } = prepared;
     if longest(inputs) > TRIAL_INPUT_BYTES_MAX {

@@ -2,6 +2,7 @@
 
 use crate::{
     blobs::Exchange,
+    chain::{Daemon, Plugin},
     detail,
     driver::{Driver, Request},
     home::Home,
@@ -47,6 +48,8 @@ pub struct ControlServer {
     pub proof_store: ProofStore,
     /// Checks the programs of submitted jobs.
     pub executor: Arc<dyn Executor>,
+    /// `None` in a daemon that knows no chain.
+    pub chain: Option<Arc<dyn Plugin>>,
     /// Counts the ends of jobs, and the ends of their tasks.
     pub ends: watch::Receiver<u64>,
     /// Each stream of a running job's output holds a permit.
@@ -74,6 +77,16 @@ impl ControlServer {
         let request = Request::Command { command, reply };
         self.requests.send(request).await.map_err(|_| stopping())?;
         replied.await.map_err(|_| stopping())
+    }
+
+    /// Connects the plugin for a chain, if there is one, with the event loop.
+    pub fn start_chain(&self) {
+        if let Some(chain) = &self.chain {
+            chain.start(Daemon {
+                requests: self.requests.clone(),
+                network: self.network.clone(),
+            });
+        }
     }
 
     /// Fails if the disk is full.

@@ -32,7 +32,7 @@ const DEFAULT_PER_GIB: PerGib = PerGib(25_000);
 
 /// Accepts a job. When this returns, the job survives a restart.
 pub async fn submit(server: &ControlServer, request: SubmitJob) -> Answer<Submitted> {
-    hand_over(server, assemble(server, request, None).await?).await
+    hand_over(server, assemble(server, request).await?).await
 }
 
 /// Quotes a job, and accepts it if the conditions of the request hold. The input is split once.
@@ -44,7 +44,13 @@ pub async fn start(server: &ControlServer, request: RunJob) -> Answer<Start> {
             _ => return Ok(Start::NotCompiled),
         }
     }
-    let prepared = assemble(server, request.job, request.source).await?;
+    let prepared = assemble_run(
+        server,
+        request.job,
+        request.source,
+        request.only_if_compiled,
+    )
+    .await?;
     let quote = quote::of(server, &prepared).await?;
     if quote.needs_consent() && !request.agreed {
         return Ok(Start::NotAgreed(quote));
@@ -54,10 +60,16 @@ pub async fn start(server: &ControlServer, request: RunJob) -> Answer<Start> {
 }
 
 /// Compiles the programs of a job, splits its input, and fills in the defaults.
-pub async fn assemble(
+pub async fn assemble(server: &ControlServer, request: SubmitJob) -> Answer<PreparedJob> {
+    assemble_run(server, request, None, false).await
+}
+
+/// The same with an attached source, or for programs that were just found to be compiled.
+async fn assemble_run(
     server: &ControlServer,
     request: SubmitJob,
     source: Option<Attached>,
+    is_compiled: bool,
 ) -> Answer<PreparedJob> {
     require_disk(server).await?;
     let mut programs = request.programs();
@@ -68,7 +80,11 @@ pub async fn assemble(
     // The files come first: a program that needs more memory than they leave could never start.
     let left = files.memory_left(limits.memory, &request.input_name, divided.longest())?;
     programs.limits.memory = Some(left);
-    let program_len = prepare(server, &programs).await?;
+    let program_len = if is_compiled && left == limits.memory {
+        len_of(server, request.program)?
+    } else {
+        prepare(server, &programs).await?
+    };
     let reduce = match request.reduce {
         None => None,
         Some(reduce) => Some(ReduceSpec {

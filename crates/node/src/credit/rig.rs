@@ -221,6 +221,7 @@ impl Books {
             };
             appender.append_record(RecordId(number), record);
             appender.append_credit(StoreId(number), UnixTime(number * 1000), content.clone());
+            appender.push_waiting();
         }
         let last = Stored::Credit(StoreId(self.records.len() as u64));
         let mut is_stored = self.records.is_empty();

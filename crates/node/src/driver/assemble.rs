@@ -3,6 +3,7 @@
 use super::{Driver, EventSources, PARTS_MAX, PaymentLog, REQUESTS_MAX, Request};
 use crate::{
     blobs::Exchange,
+    chain::{Inbox, Plugin},
     clock::Clock,
     control::{ControlServer, LIVE_STREAMS_MAX},
     device::Device,
@@ -45,6 +46,7 @@ pub struct Opened {
     pub recovered: Recovered,
     /// Whether the work of others need not wait for the owner's programs.
     pub dedicated: bool,
+    pub chain: Option<Arc<dyn Plugin>>,
 }
 
 /// Connects the parts of a daemon: the event loop, its sources, and the server of the control API.
@@ -94,6 +96,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         high_water_mark: recovered.high_water_mark,
         forgotten: recovered.forgotten,
         payment_log: PaymentLog::default(),
+        chain: opened.chain.map(Inbox::new),
         space: opened.space,
         housekeeper: Housekeeper::default(),
         device: opened.device,
@@ -137,6 +140,7 @@ fn server_of(
         results: driver.results.clone(),
         proof_store: driver.proof_store.clone(),
         executor: Arc::clone(&driver.executor),
+        chain: driver.chain.as_ref().map(|inbox| Arc::clone(&inbox.plugin)),
         ends: driver.ends.subscribe(),
         live_streams: Arc::new(Semaphore::new(LIVE_STREAMS_MAX)),
     }

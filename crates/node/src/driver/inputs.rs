@@ -24,11 +24,8 @@ impl Driver {
 
     fn read_inputs(&self, job: JobId, read: impl FnOnce() -> InputsRead + Send + 'static) {
         let done = self.parts.clone();
-        tokio::spawn(async move {
-            // Both steps fail only when the daemon stops.
-            let read = tokio::task::spawn_blocking(read).await.ok()?;
-            done.send((job, read)).await.ok()
-        });
+        // Sending fails only when the daemon stops.
+        tokio::task::spawn_blocking(move || done.blocking_send((job, read())).ok());
     }
 
     pub(super) async fn on_parts_read(&mut self, read: PartsRead) -> Result<(), LoopError> {

@@ -63,7 +63,7 @@ impl Driver {
         tokio::task::spawn_blocking(move || {
             // On disk first: a start that finds outputs missing would otherwise drop their results,
             // and their workers would not be paid.
-            if let Err(error) = results.release(&job) {
+            if let Err(error) = results.release_blobs(&job) {
                 tracing::warn!(%error, "failed to note that a job's outputs can go");
             }
             if is_removed {

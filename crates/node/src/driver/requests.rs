@@ -5,12 +5,14 @@
 
 use super::{Driver, rules::RulesReply};
 use pocketmesh_api::SetMode;
-use pocketmesh_protocol::{Command, Effect, Reply};
+use pocketmesh_ledger::driver::Backing;
+use pocketmesh_protocol::{Command, Effect, Input, Reply};
 use pocketmesh_types::PeerId;
 use pocketmesh_wire::{
     Key,
     message::{Needs, ProbeReply},
 };
+use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
 /// A request of the control API, which the loop handles between two inputs.
@@ -37,6 +39,8 @@ pub enum Request {
     },
     /// Connects a device that its rules keep offline, for a few seconds.
     GoOnline,
+    /// Reports what a chain says.
+    Backings(BTreeMap<PeerId, Backing>),
     /// Stops the daemon.
     Stop,
 }
@@ -64,6 +68,9 @@ impl Driver {
                 self.device.stay_online();
                 self.enforce_rules()
             }
+            Request::Backings(backings) => self
+                .peer
+                .handle(self.clock.now(), Input::Backings(backings)),
             Request::Stop => {
                 self.stopping = true;
                 Vec::new()

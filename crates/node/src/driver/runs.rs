@@ -4,9 +4,9 @@
 use super::{Driver, LoopError};
 use crate::{pins, runner::Finished, trees};
 use pocketmesh_ledger::service::Unpaid;
-use pocketmesh_protocol::{Executed, Input, NoOutcome, Run, RunId};
+use pocketmesh_protocol::{Executed, Input, Item, NoOutcome, Run, RunId};
 use pocketmesh_sandbox::{Failure, LoadError, Priority, Tap};
-use pocketmesh_types::{JobId, Outcome, limits};
+use pocketmesh_types::{JobId, Outcome, Output, limits};
 use std::{io, num::NonZeroUsize};
 use tokio::sync::mpsc;
 
@@ -154,6 +154,24 @@ impl Driver {
         pins::pin_outcome(&self.store, outcome, job);
         blobs.all(|blob| self.store.contains(blob.id))
             && trees::is_whole(&self.store, outcome.files)
+    }
+
+    /// Gives up the input or an output of a task that ran for another peer.
+    pub(super) fn discard(&self, item: Item, len: u64) {
+        let store = self.store.clone();
+        tokio::task::spawn_blocking(move || {
+            let discarded = match item {
+                Item::Blob(id) => store.discard(id),
+                Item::Tree(id) => {
+                    let tree = trees::read(&store, Output { id, len }).unwrap_or_default();
+                    let mut files = tree.files().iter();
+                    files.try_for_each(|file| store.discard(file.content.id))
+                }
+            };
+            if let Err(error) = discarded {
+                tracing::warn!(%error, "failed to remove the data of a finished task");
+            }
+        });
     }
 
     fn wait_for_room(&mut self, run: RunId) {

@@ -71,7 +71,7 @@ impl<'a> Restorer<'a> {
     /// The owner has fetched a job's result, or has removed the job.
     pub fn on_released(&mut self, job: &JobId, is_removed: bool) -> io::Result<()> {
         self.store.unpin_all(job.0);
-        self.results.release(job)?;
+        self.results.release_blobs(job)?;
         if is_removed {
             self.rewritten.remove(job);
             self.results.clear(job)?;

@@ -98,6 +98,7 @@ pub async fn start(folder: TempDir, bootstrap: Vec<String>, sabotage: bool) -> D
             Saboteur::new(Sabotage::Wrong, me).wrap(executor, loader)
         });
         let options = Options {
+            chain: None,
             home: home.clone(),
             lock: lock_folder(home.dir()).await.expect("a free folder"),
             listen: Vec::from_iter(

@@ -29,7 +29,9 @@ use alloc::{collections::BTreeSet, vec::Vec};
 use backlog::Backlog;
 use core::time::Duration;
 use cost::Cost;
-use pocketmesh_types::{BlobId, Bytes, ClaimId, Instant, LeaseId, TaskIndex, TaskInput, limits};
+use pocketmesh_types::{
+    BlobId, Bytes, ClaimId, Instant, LeaseId, Outcome, TaskIndex, TaskInput, limits,
+};
 use pocketmesh_wire::{
     Message,
     message::{Assigned, Commit, DeclineReason, LeaseReport},
@@ -206,18 +208,26 @@ impl WorkerLease {
         self.backlog.take_back(task);
     }
 
-    /// A task has an outcome.
-    pub fn finish(&mut self, task: TaskIndex, executed: Executed) {
-        if let Some(input) = self.backlog.finish(task) {
-            if !self.terms.is_for_member() {
-                let limits = self.terms.job().limits;
-                self.fuel
-                    .add(executed.outcome.fuel.min(limits.fuel), limits.memory);
-            }
-            self.cost.add(&executed);
-            self.queue_depth.add(executed.took);
-            self.results.add(&self.terms, task, &input, executed);
+    /// A task has an outcome. Returns its input, or `None` if it was not running.
+    pub fn finish(&mut self, task: TaskIndex, executed: Executed) -> Option<TaskInput> {
+        let input = self.backlog.finish(task)?;
+        if !self.terms.is_for_member() {
+            let limits = self.terms.job().limits;
+            self.fuel
+                .add(executed.outcome.fuel.min(limits.fuel), limits.memory);
         }
+        self.cost.add(&executed);
+        self.queue_depth.add(executed.took);
+        self.results.add(&self.terms, task, &input, executed);
+        Some(input)
+    }
+
+    /// Whether a blob is a program of the job, its list of files, or the input of a task that has
+    /// no outcome yet.
+    pub fn needs(&self, blob: BlobId) -> bool {
+        let job = self.terms.job();
+        let mut of_job = job.programs().chain([job.files]);
+        of_job.any(|needed| needed.id == blob) || self.backlog.has_input(blob)
     }
 
     /// Forgets those of these tasks that are not finished.
@@ -261,8 +271,8 @@ impl WorkerLease {
         self.results.claim_again();
     }
 
-    /// The requester has accepted these tasks. Returns how many of them it had not accepted before.
-    pub fn settle(&mut self, tasks: &[TaskIndex]) -> u64 {
+    /// The requester has accepted these tasks. Returns the outcomes that it had not accepted before.
+    pub fn settle(&mut self, tasks: &[TaskIndex]) -> Vec<Outcome> {
         self.results.settle(tasks)
     }
 }

@@ -64,6 +64,13 @@ impl Tasks {
         self.total - self.finals.len()
     }
 
+    /// Whether every task is final, or will be when the records under way are on disk.
+    pub fn is_complete(&self) -> bool {
+        let left = self.left() as usize;
+        let storing = self.storing.keys();
+        left <= storing.len() && left == storing.filter(|&&task| !self.is_final(task)).count()
+    }
+
     /// The number of tasks that were never handed out, or a few more.
     pub fn untouched(&self) -> u32 {
         // After a restart, and if results were taken over, many tasks beyond `next` have results.

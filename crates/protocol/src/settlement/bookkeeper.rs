@@ -7,7 +7,7 @@ use pocketmesh_ledger::{
     Accounts, Entry,
     accounts::{Applied, Standing, Wrong},
     books::Refused,
-    driver::{Declined, SettlementDriver},
+    driver::{Backing, Declined, SettlementDriver},
     record::{Content, Debtor, Opened, Payment},
     service::{Applicant, Credit},
 };
@@ -124,6 +124,29 @@ impl<D: SettlementDriver + ?Sized> Bookkeeper<D> {
             self.store(content);
         }
         is_applied
+    }
+
+    /// What backs the vouchers.
+    pub(super) fn driver_mut(&mut self) -> &mut D {
+        &mut self.driver
+    }
+
+    /// Books what a vault has paid between us and a peer, unless that is done already.
+    pub(super) fn book(&mut self, peer: PeerId, backing: &Backing) {
+        // A payment that is being written comes first in the journal, but is applied later here. It
+        // may set off the debt, and a replay would then refuse this record. The chain reports again.
+        if self.is_paying(&peer) || self.is_receiving(&peer) {
+            return;
+        }
+        if let Some(paid) = backing.unbooked(&self.accounts.standing(&peer)) {
+            let content = Content::Settled {
+                peer,
+                by: paid.by,
+                amount: paid.amount,
+                reference: paid.transaction,
+            };
+            self.record(&Entry::Settled(peer, paid.by, paid.amount), content);
+        }
     }
 
     /// The peer's balance and its credit.

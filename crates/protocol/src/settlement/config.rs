@@ -1,9 +1,9 @@
 //! How a peer handles payments, and what it does for others without payment by default.
 
 use super::State;
-use alloc::string::String;
+use alloc::{collections::BTreeMap, string::String};
 use pocketmesh_ledger::{
-    driver::Embedded,
+    driver::{Embedded, WithVault},
     service::{Allowances, Rates, Unpaid},
 };
 use pocketmesh_types::{Credits, Instant, PeerId, Signed};
@@ -55,9 +55,13 @@ impl SettlementConfig {
     }
 
     pub(crate) fn accounts_of(self, me: PeerId) -> State {
+        let driver = WithVault {
+            credit: self.driver,
+            backings: BTreeMap::new(),
+        };
         State::new(
             me,
-            self.driver,
+            driver,
             self.unpaid,
             Allowances::new(self.rates, Instant::default()),
         )

@@ -25,9 +25,7 @@ pub async fn obtain(context: &Context, job: &SubmitJob, quote: &Quote) -> Result
         nano_roughly(quote.ceiling),
         nano_roughly(limit)
     );
-    // Standard input may be the job's input.
-    let terminal = File::options().read(true).write(true).open("/dev/tty");
-    let Some(terminal) = terminal.ok().filter(|_| io::stderr().is_terminal()) else {
+    let Some(terminal) = terminal() else {
         return Err(Error::usage(format!(
             "{excess}: agree with --yes, or limit the cost with --budget"
         )));
@@ -36,7 +34,7 @@ pub async fn obtain(context: &Context, job: &SubmitJob, quote: &Quote) -> Result
     try_one_task(context, job).await?;
     output::note(row("note", COME_BACK));
     output::note(row("limit", excess));
-    match tokio::task::spawn_blocking(move || ask(&terminal)).await {
+    match tokio::task::spawn_blocking(move || ask(&terminal, "submit it?")).await {
         Ok(Ok(true)) => Ok(()),
         _ => Err(Error::failed(
             "no job was submitted: limit its cost with --budget",
@@ -113,8 +111,15 @@ pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
     .join("\n")
 }
 
-fn ask(mut terminal: &File) -> io::Result<bool> {
-    write!(terminal, "submit it? [y/N] ")?;
+/// Where a person can answer. Standard input may be a job's input.
+pub fn terminal() -> Option<File> {
+    let terminal = File::options().read(true).write(true).open("/dev/tty");
+    terminal.ok().filter(|_| io::stderr().is_terminal())
+}
+
+/// Whether the person answers a question with yes.
+pub fn ask(mut terminal: &File, question: &str) -> io::Result<bool> {
+    write!(terminal, "{question} [y/N] ")?;
     let mut answer = String::new();
     BufReader::new(terminal).read_line(&mut answer)?;
     Ok(matches!(&*answer.trim().to_lowercase(), "y" | "yes"))

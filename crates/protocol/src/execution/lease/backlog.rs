@@ -103,6 +103,12 @@ impl Backlog {
         self.missing.contains(item)
     }
 
+    /// Whether this blob is the input of any task.
+    pub fn has_input(&self, blob: BlobId) -> bool {
+        let mut tasks = self.tasks.values();
+        tasks.any(|task| matches!(task.input, TaskInput::Blob(input, _) if input == blob))
+    }
+
     /// Adds a task, unless it is already here.
     pub fn add(&mut self, task: TaskIndex, input: TaskInput) {
         let Entry::Vacant(entry) = self.tasks.entry(task) else {

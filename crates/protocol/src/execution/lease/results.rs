@@ -159,9 +159,9 @@ impl Results {
             .extend(mem::take(&mut self.claims).into_values().flatten());
     }
 
-    /// The requester has accepted these tasks. Returns how many of them it had not accepted before.
-    pub fn settle(&mut self, tasks: &[TaskIndex]) -> u64 {
-        let mut settled = 0;
+    /// The requester has accepted these tasks. Returns the outcomes that it had not accepted before.
+    pub fn settle(&mut self, tasks: &[TaskIndex]) -> Vec<Outcome> {
+        let mut settled = Vec::new();
         for &task in tasks {
             self.drop_output(task);
             if let Some(claimed) = self
@@ -170,7 +170,7 @@ impl Results {
                 .filter(|claimed| !claimed.accepted)
             {
                 claimed.accepted = true;
-                settled += 1;
+                settled.push(claimed.outcome);
             }
         }
         settled

@@ -810,7 +810,7 @@ impl World {
                 Effect::Resume(run) => self.resume(id, run),
                 Effect::Cancel(run) => self.cancel(id, run),
                 Effect::Fetch { item, from, .. } => self.fetch(id, item, &from),
-                Effect::ExtendRelay { .. } => {}
+                Effect::ExtendRelay { .. } | Effect::Discard { .. } => {}
                 Effect::KeepClaim { claim, .. } => drop(self.node_mut(id).claims.insert(claim)),
                 Effect::ReadParts { job, tasks, .. } => self.read_parts(id, job, &tasks),
                 Effect::ReadChecks { job, checks, .. } => self.read_checks(id, job, &checks),

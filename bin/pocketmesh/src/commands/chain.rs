@@ -1,0 +1,83 @@
+//! The commands for a chain. They talk to its endpoints themselves, and need no daemon.
+
+mod join;
+pub mod plugin;
+mod price;
+mod roles;
+pub mod wallet;
+
+use super::wallet::on_disk;
+use crate::activity::Activity;
+use crate::cli::chain::{Chain, Command, Economy, Price};
+use crate::context::Context;
+use crate::exit::{Error, Exit, Outcome};
+use crate::{output, quantity};
+use pocketmesh_chain::folder::Folder;
+use pocketmesh_chain::wallet::{Action, Wallet, WalletError};
+use pocketmesh_types::UnixTime;
+use serde::Serialize;
+
+/// Runs one of the commands.
+pub async fn dispatch(context: &Context, command: Command) -> Outcome {
+    if let Command::Chain(Chain::Devnet { port }) = command {
+        return join::devnet(context, port).await;
+    }
+    on_disk(context, move |context| match command {
+        Command::Chain(command) => join::dispatch(context, command),
+        Command::Invest(command) => roles::invest(context, command),
+        Command::Refer(command) => roles::refer(context, command),
+        Command::Positions(command) => roles::positions(context, command),
+        Command::Economy(Economy::Report) => roles::report(context),
+        Command::Price(Price::Index { token_usd }) => price::index(context, token_usd),
+    })
+    .await
+}
+
+fn open_in(folder: &Folder, on_progress: impl FnMut(u64)) -> Result<Wallet, WalletError> {
+    let settings = folder.settings()?;
+    let chain = settings.chain()?;
+    Wallet::open(folder, settings, chain, on_progress)
+}
+
+fn open(context: &Context) -> Result<Wallet, Error> {
+    let activity = Activity::new(context, &[]);
+    activity.show("reading the chain");
+    let on_progress = |block| activity.show(format!("reading the chain, at block {block}"));
+    open_in(&Folder::of(&context.dir), on_progress).map_err(Error::failed)
+}
+
+/// Carries out an action, and prints its transactions.
+fn act(context: &Context, wallet: Wallet, action: Action) -> Outcome {
+    let explorer = wallet.settings().explorer();
+    let activity = Activity::new(context, &[]);
+    activity.show("waiting until the transactions are final");
+    let done = wallet.act(action);
+    drop(activity);
+    show(context, done, |done| {
+        let lines = done.transactions.iter().map(|hash| match explorer {
+            Some(site) => format!("\n{site}/tx/{hash}"),
+            None => format!("\n{hash}"),
+        });
+        done.text.clone() + &lines.collect::<String>()
+    })
+}
+
+/// Prints a view as JSON, or as its text.
+fn show<T: Serialize>(
+    context: &Context,
+    view: Result<T, impl std::fmt::Display>,
+    text: impl FnOnce(&T) -> String,
+) -> Outcome {
+    let view = view.map_err(Error::failed)?;
+    if context.json {
+        output::json(&view)?;
+    } else {
+        output::page(text(&view).trim_end())?;
+    }
+    Ok(Exit::Complete)
+}
+
+/// A time of the chain, for people.
+fn utc(seconds: u64) -> String {
+    quantity::utc(UnixTime(seconds.saturating_mul(1_000))) + " UTC"
+}

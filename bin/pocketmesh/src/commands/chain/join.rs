@@ -1,0 +1,142 @@
+//! `chain`: starts a devnet, deploys contracts, and joins a vault.
+
+use super::show;
+use crate::activity::Activity;
+use crate::cli::chain::{self as cli, Terms};
+use crate::context::Context;
+use crate::exit::{Error, Exit, Outcome};
+use crate::wait;
+use pocketmesh_chain::chain::{Chain, ChainError, DEVNET, MAINNET};
+use pocketmesh_chain::contracts::Contracts;
+use pocketmesh_chain::devnet::Devnet;
+use pocketmesh_chain::folder::{self, Folder, FolderError, Settings};
+use pocketmesh_chain::key::PaymentKey;
+use pocketmesh_chain::{Address, Tokens};
+use serde_json::json;
+use std::{net::Ipv4Addr, sync::Arc};
+use tokio::net::TcpListener;
+
+/// Runs a devnet until it is stopped.
+pub async fn devnet(context: &Context, port: u16) -> Outcome {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+        .await
+        .map_err(|error| {
+            Error::failed(format!(
+                "cannot listen on port {port}: {error}; choose another with --port"
+            ))
+        })?;
+    let url = format!("http://{}", listener.local_addr().map_err(Error::failed)?);
+    let interrupted = wait::interrupted().map_err(Error::failed)?;
+    let devnet = Arc::new(Devnet::new(DEVNET));
+    let treasury = PaymentKey::generate().map_err(Error::failed)?;
+    let deployed = Chain::new(DEVNET, vec![devnet.clone()]).and_then(|chain| {
+        chain.fund(treasury.address())?;
+        Contracts::deploy(&chain, &treasury)
+    });
+    let vault = deployed.map_err(Error::failed)?.vault;
+    if context.json {
+        crate::output::json_line(&json!({ "rpc": url, "vault": vault }))?;
+    } else {
+        crate::output::text(format!(
+            "a devnet runs until you stop it; its tokens have no value. Let each peer join it:\n\
+             pocketmesh chain join {vault} --rpc {url}"
+        ))?;
+    }
+    tokio::select! {
+        served = devnet.serve(listener) => served.map_err(Error::failed)?,
+        () = interrupted => {}
+    }
+    Ok(Exit::Complete)
+}
+
+/// Runs one of the other commands.
+pub fn dispatch(context: &Context, command: cli::Chain) -> Outcome {
+    let folder = Folder::of(&context.dir);
+    let settings = match command {
+        cli::Chain::Join { vault, terms } => return join(context, Some(vault), terms),
+        cli::Chain::Deploy(terms) => return join(context, None, terms),
+        cli::Chain::Towers { peers } => folder.settings().map(|old| Settings {
+            towers: peers,
+            ..old
+        }),
+        cli::Chain::WatchFor { peers } => folder.settings().map(|old| Settings {
+            watch_for: peers,
+            ..old
+        }),
+        cli::Chain::Devnet { .. } => unreachable!("the caller runs a devnet"),
+    };
+    let settings = settings.map_err(Error::failed)?;
+    let saved = folder.save_settings(&settings);
+    let peers = json!({ "towers": settings.towers, "watch_for": settings.watch_for });
+    show(context, saved.map(|()| peers), |_| {
+        let towers = settings.towers.len();
+        format!(
+            "towers: {towers}; peers watched for: {}",
+            settings.watch_for.len()
+        )
+    })
+}
+
+/// Joins a vault, or deploys one.
+fn join(context: &Context, vault: Option<Address>, terms: Terms) -> Outcome {
+    let seed = context.home()?.seed().map_err(Error::failed)?;
+    let folder = Folder::of(&context.dir);
+    let old = match folder.settings() {
+        Err(FolderError::NotJoined) => None,
+        settings => Some(settings.map_err(Error::failed)?),
+    };
+    if let (Some(old), None) = (&old, vault) {
+        return Err(Error::failed(FolderError::OtherVault(old.domain())));
+    }
+    let activity = Activity::new(context, &[]);
+    activity.show("asking the chain");
+    let chain = Chain::connect(folder::endpoints(&terms.rpc)).map_err(Error::failed)?;
+    if chain.id() == MAINNET && !terms.accept_unaudited_contracts {
+        return Err(Error::usage(
+            "chain 56 holds real funds, and nobody has audited the contracts: use chain 97, or \
+             --accept-unaudited-contracts",
+        ));
+    }
+    let key = folder.key().map_err(Error::failed)?;
+    let settings = Settings {
+        chain_id: chain.id(),
+        contracts: contracts(&chain, &key, vault).map_err(Error::failed)?,
+        endpoints: terms.rpc,
+        tokens_per_coin: terms.coin_price.share_of(Tokens::ONE).unwrap_or_default(),
+        accept_regulated_features: terms.accept_regulated_features,
+        towers: old.iter().flat_map(|old| old.towers.clone()).collect(),
+        watch_for: old.iter().flat_map(|old| old.watch_for.clone()).collect(),
+    };
+    folder
+        .join(seed.bytes(), &settings)
+        .map_err(Error::failed)?;
+    drop(activity);
+    context.note(format!(
+        "back up {}: it holds the only key to your tokens\n\
+         after `wallet deposit`, peers can cash what you owe them, even older debts",
+        folder.key_file().with_file_name("").display()
+    ));
+    let vault = settings.contracts.vault;
+    let joined = json!({ "chain_id": chain.id(), "vault": vault, "address": key.address() });
+    show(context, Ok::<_, ChainError>(joined), |_| {
+        format!(
+            "chain    {}\nvault    {vault}\naddress  {}",
+            chain.id(),
+            key.address()
+        )
+    })
+}
+
+fn contracts(
+    chain: &Chain,
+    key: &PaymentKey,
+    vault: Option<Address>,
+) -> Result<Contracts, ChainError> {
+    if chain.id() == DEVNET {
+        chain.fund(key.address())?;
+    }
+    match vault {
+        Some(vault) => Contracts::of_vault(&chain.last_final()?, vault),
+        None => Contracts::deploy(chain, key),
+    }
+}

@@ -1,0 +1,65 @@
+//! `price index`: what this peer has paid and earned in the last day, beside a cloud's prices.
+
+use super::show;
+use crate::context::Context;
+use crate::exit::{Error, Outcome};
+use crate::table::Table;
+use crate::{quantity, wait};
+use pocketmesh_chain::prices::{Index, Usage};
+use pocketmesh_node::credit::history::{self, Row};
+use std::time::Duration;
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// Prints the index.
+pub fn index(context: &Context, token_usd: Option<f64>) -> Outcome {
+    if token_usd.is_some_and(|usd| !(usd.is_finite() && usd > 0.0)) {
+        return Err(Error::usage("--token-usd must be more than 0"));
+    }
+    let mut usage = Usage::default();
+    let read = history::visit(&context.home()?, |row: Row| {
+        if let (Some(fuel), Some(price), Some(bytes), Some(per_gib)) =
+            (row.fuel, row.price, row.bytes, row.per_gib)
+            && wait::since(row.at) < DAY
+        {
+            usage.add(fuel.0, price.0, bytes, per_gib.0);
+        }
+    });
+    show(context, read.map(|_| usage.index(token_usd)), |index| {
+        text(index, token_usd.is_some())
+    })
+}
+
+fn text(index: &Index, has_price: bool) -> String {
+    let or_dash = |cell: Option<String>| cell.unwrap_or("-".into());
+    let mut table = Table::new(&[
+        "for",
+        ">tokens here",
+        ">$ here",
+        ">$ cloud",
+        ">cloud / here",
+    ]);
+    let mut sources = String::new();
+    for row in &index.rows {
+        table.row([
+            row.resource.into(),
+            or_dash(row.tokens.map(|tokens| tokens.to_string())),
+            or_dash(row.usd.map(|usd| format!("{usd:.6}"))),
+            row.cloud.usd.to_string(),
+            or_dash(row.ratio.map(|ratio| format!("{ratio:.1}"))),
+        ]);
+        let cloud = &row.cloud;
+        sources += &format!("{}\n  {}, {}\n", cloud.offer, cloud.source, cloud.date);
+    }
+    let verdict = match (index.is_claim_true, has_price) {
+        (true, _) => "at your price of a token, a CPU hour is 5–20 × cheaper than in this cloud\n",
+        (false, true) => "",
+        (false, false) => "the token has no known price: --token-usd compares at one of yours\n",
+    };
+    let receipts = quantity::count(index.receipts, "receipt");
+    format!(
+        "{table}from {receipts} of this peer in the last day; the mesh sells no storage yet\n\
+         a CPU hour is 10,800 gigafuel, executed once: audits and replicas add to it\n\
+         {verdict}\n{sources}"
+    )
+}

@@ -1,0 +1,334 @@
+//! A chain, seen through several endpoints. specs/chain.md §8.
+//!
+//! Whatever is read comes from one block, and all endpoints must give the same answer. So one that
+//! lies can stop us, but cannot make us believe anything.
+
+use crate::contracts::revert_reason;
+use crate::key::PaymentKey;
+use crate::rpc::{Endpoint, Header, Log, Receipt, RpcError};
+use alloy_consensus::{SignableTransaction, TxLegacy};
+use alloy_primitives::{Address, B256, Bytes, TxKind, U64, U128, U256, keccak256};
+use alloy_sol_types::SolCall;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::{sync::Arc, time::Duration};
+
+/// BNB Smart Chain.
+pub const MAINNET: u64 = 56;
+/// Its testnet.
+pub const TESTNET: u64 = 97;
+/// A chain on this machine: ours, or anvil.
+pub const DEVNET: u64 = 31_337;
+
+/// The blocks that must follow an event on a public chain before we rely on it.
+const CONFIRMATIONS: u64 = 15;
+/// How far an endpoint may be behind the others: half a minute on BNB Smart Chain. Otherwise one
+/// could hide a client's withdrawal by standing still.
+const LAG_BLOCKS_MAX: u64 = 64;
+/// The highest price that we pay for gas, in wei: 100 times that of BNB Smart Chain in 2026.
+const GAS_PRICE_MAX: u128 = 5_000_000_000;
+/// The most gas for one transaction. Creating the largest contract takes a third of it.
+const GAS_MAX: u64 = 8_000_000;
+/// The pause between two looks at a transaction, and how many looks there are.
+const POLL: Duration = Duration::from_millis(500);
+const POLLS_MAX: u32 = 240;
+
+/// Why the chain could not be read or changed.
+#[derive(Debug, thiserror::Error)]
+pub enum ChainError {
+    /// The number counts from 1. The URL is not shown, because it may contain a secret.
+    #[error("endpoint {0} of the chain failed: {1}")]
+    Endpoint(usize, RpcError),
+    #[error("the endpoints of the chain disagree on {0}: if this lasts, replace the wrong one")]
+    Disagree(&'static str),
+    #[error("chain {0} is not supported: use 97, 56, or a devnet with the id 31337")]
+    Unsupported(u64),
+    #[error("a public chain needs two endpoints of different operators, which must agree")]
+    TooFewEndpoints,
+    #[error("{0} is not the contract that was expected: check the vault's address")]
+    NoContract(Address),
+    #[error("the contract refuses: {0}")]
+    Reverted(String),
+    #[error("{0} lacks the chain's own coin, which pays for gas: send it some")]
+    NoGas(Address),
+    #[error("gas costs more than 5 gwei: try again later")]
+    GasTooDear,
+    #[error("another transaction of this key took its place: repeat the command")]
+    Replaced,
+    #[error("transaction {0} is not final yet, and may still be: look it up before you repeat it")]
+    NotFinal(B256),
+}
+
+/// The endpoints of one chain. Clones share them.
+#[derive(Clone)]
+pub struct Chain {
+    id: u64,
+    endpoints: Vec<Arc<dyn Endpoint>>,
+}
+
+/// The state of the chain after one block.
+pub struct Block<'a> {
+    chain: &'a Chain,
+    pub header: Header,
+}
+
+/// A signed transaction that an endpoint has taken.
+#[derive(Debug)]
+pub struct Sent {
+    pub hash: B256,
+    raw: Bytes,
+    from: Address,
+    nonce: u64,
+}
+
+impl Chain {
+    /// Asks the endpoints which chain they serve.
+    pub fn connect(endpoints: Vec<Arc<dyn Endpoint>>) -> Result<Self, ChainError> {
+        let unknown = Self { id: 0, endpoints };
+        let id: U64 = unknown.agreed("its id", "eth_chainId", json!([]))?;
+        Self::new(id.to(), unknown.endpoints)
+    }
+
+    /// A chain whose id is known. Asks nothing.
+    pub fn new(id: u64, endpoints: Vec<Arc<dyn Endpoint>>) -> Result<Self, ChainError> {
+        match (id, endpoints.len()) {
+            (DEVNET, 1..) | (MAINNET | TESTNET, 2..) => Ok(Self { id, endpoints }),
+            (DEVNET | MAINNET | TESTNET, _) => Err(ChainError::TooFewEndpoints),
+            _ => Err(ChainError::Unsupported(id)),
+        }
+    }
+
+    /// [`MAINNET`], [`TESTNET`] or [`DEVNET`].
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// The chain as each endpoint alone tells it. Use it only where a lie costs no more than gas.
+    pub fn each_alone(&self) -> impl Iterator<Item = Self> {
+        self.endpoints.iter().map(|endpoint| Self {
+            id: self.id,
+            endpoints: vec![Arc::clone(endpoint)],
+        })
+    }
+
+    /// The newest block that all endpoints have. It may still be replaced.
+    pub fn head(&self) -> Result<Block<'_>, ChainError> {
+        self.block(self.lowest("latest")?)
+    }
+
+    /// The newest block that will not be replaced. A devnet makes blocks only for transactions, so
+    /// each of them counts as final.
+    pub fn last_final(&self) -> Result<Block<'_>, ChainError> {
+        let head = self.lowest("latest")?;
+        if self.id == DEVNET {
+            return self.block(head);
+        }
+        self.block(
+            head.saturating_sub(CONFIRMATIONS)
+                .min(self.lowest("finalized")?),
+        )
+    }
+
+    /// The block with this number.
+    pub fn block(&self, number: u64) -> Result<Block<'_>, ChainError> {
+        let params = json!([U64::from(number), false]);
+        Ok(Block {
+            chain: self,
+            header: self.agreed("a block", "eth_getBlockByNumber", params)?,
+        })
+    }
+
+    fn lowest(&self, tag: &str) -> Result<u64, ChainError> {
+        let headers = self.ask_all::<Header>("eth_getBlockByNumber", json!([tag, false]));
+        let numbers = headers.map(|header| Ok(header?.number.to()));
+        let numbers = numbers.collect::<Result<Vec<u64>, _>>()?;
+        let lowest = numbers.iter().copied().min().unwrap_or_default();
+        if numbers
+            .iter()
+            .any(|number| number - lowest > LAG_BLOCKS_MAX)
+        {
+            return Err(ChainError::Disagree("the newest block"));
+        }
+        Ok(lowest)
+    }
+
+    /// The events of these contracts in these blocks, in order.
+    pub fn logs(&self, of: &[Address], first: u64, last: u64) -> Result<Vec<Log>, ChainError> {
+        let filter =
+            json!({ "address": of, "fromBlock": U64::from(first), "toBlock": U64::from(last) });
+        self.agreed("events", "eth_getLogs", json!([filter]))
+    }
+
+    /// In wei. The highest counts, so that no endpoint can make our transactions hang.
+    pub fn gas_price(&self) -> Result<u128, ChainError> {
+        let prices = self.ask_all::<U128>("eth_gasPrice", json!([]));
+        let prices = prices.map(|price| Ok(price?.to()));
+        let prices = prices.collect::<Result<Vec<u128>, _>>()?;
+        let affordable = prices.into_iter().filter(|&price| price <= GAS_PRICE_MAX);
+        affordable.max().ok_or(ChainError::GasTooDear)
+    }
+
+    /// Signs a transaction and hands it to all endpoints. Fails without any cost if it would revert.
+    ///
+    /// Its nonce follows the newest block. So while an earlier transaction of `key` is pending, at
+    /// most one of the two takes effect.
+    pub fn send(&self, key: &PaymentKey, to: TxKind, input: Bytes) -> Result<Sent, ChainError> {
+        let from = key.address();
+        let head = self.head()?;
+        let nonce = head.nonce(from)?;
+        let transaction = TxLegacy {
+            chain_id: Some(self.id),
+            nonce,
+            gas_price: self.gas_price()?,
+            gas_limit: self.gas_limit(from, to, &input)?,
+            to,
+            value: U256::ZERO,
+            input,
+        };
+        if head.coins(from)? < U256::from(transaction.gas_price * u128::from(transaction.gas_limit))
+        {
+            return Err(ChainError::NoGas(from));
+        }
+        let signature = key.sign(transaction.signature_hash());
+        let mut raw = Vec::new();
+        transaction.into_signed(signature).rlp_encode(&mut raw);
+        let sent = Sent {
+            hash: keccak256(&raw),
+            raw: raw.into(),
+            from,
+            nonce,
+        };
+        // An endpoint that reports a failure may have passed it on all the same, and may do so
+        // later. So from here on only `wait` can tell.
+        self.broadcast(&sent);
+        Ok(sent)
+    }
+
+    fn gas_limit(&self, from: Address, to: TxKind, input: &Bytes) -> Result<u64, ChainError> {
+        let call = json!([{ "from": from, "to": to.to(), "data": input }, "pending"]);
+        let estimates = self.ask_all::<U64>("eth_estimateGas", call);
+        let estimates = estimates
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(as_revert)?;
+        let highest: u64 = estimates.into_iter().max().unwrap_or_default().to();
+        // Other transactions may change the state before ours runs.
+        Ok(highest.saturating_add(highest / 2).min(GAS_MAX))
+    }
+
+    fn broadcast(&self, sent: &Sent) {
+        for answer in self.ask_all::<Value>("eth_sendRawTransaction", json!([sent.raw])) {
+            if let Err(error) = answer {
+                tracing::debug!(%error, transaction = %sent.hash, "a transaction was not taken");
+            }
+        }
+    }
+
+    /// Waits until a transaction is final, for at most two minutes.
+    pub fn wait(&self, sent: &Sent) -> Result<(), ChainError> {
+        for _ in 0..POLLS_MAX {
+            match self.final_receipt(sent) {
+                Ok(Some(receipt)) if receipt.status == U64::ONE => return Ok(()),
+                Ok(Some(_)) => {
+                    return Err(ChainError::Reverted(format!("{} has failed", sent.hash)));
+                }
+                Err(ChainError::Replaced) => return Err(ChainError::Replaced),
+                // Endpoints disagree for a moment whenever a block is new.
+                Ok(None) | Err(_) => {}
+            }
+            #[expect(clippy::disallowed_methods, reason = "JSON-RPC can only be polled")]
+            std::thread::sleep(POLL);
+        }
+        Err(ChainError::NotFinal(sent.hash))
+    }
+
+    fn final_receipt(&self, sent: &Sent) -> Result<Option<Receipt>, ChainError> {
+        let last_final = self.last_final()?;
+        let receipt: Option<Receipt> =
+            self.agreed("a receipt", "eth_getTransactionReceipt", json!([sent.hash]))?;
+        if receipt.is_none() {
+            if last_final.nonce(sent.from)? > sent.nonce {
+                return Err(ChainError::Replaced);
+            }
+            // A reorg may have dropped it.
+            self.broadcast(sent);
+        }
+        Ok(receipt.filter(|receipt| receipt.block_number <= last_final.header.number))
+    }
+
+    /// Gives an address one coin for gas. Only a devnet does that.
+    pub fn fund(&self, address: Address) -> Result<(), ChainError> {
+        let coin = U256::from(crate::Tokens::ONE.0);
+        self.agreed::<Value>("a balance", "anvil_setBalance", json!([address, coin]))
+            .map(drop)
+    }
+
+    fn agreed<T: DeserializeOwned + PartialEq>(
+        &self,
+        what: &'static str,
+        method: &str,
+        params: Value,
+    ) -> Result<T, ChainError> {
+        let mut answers = self.ask_all::<T>(method, params);
+        let first = answers.next().ok_or(ChainError::TooFewEndpoints)??;
+        for other in answers {
+            if other? != first {
+                return Err(ChainError::Disagree(what));
+            }
+        }
+        Ok(first)
+    }
+
+    fn ask_all<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        params: Value,
+    ) -> impl Iterator<Item = Result<T, ChainError>> {
+        (1..).zip(&self.endpoints).map(move |(number, endpoint)| {
+            let malformed = |_| RpcError::new(format!("its answer to {method} is malformed"));
+            endpoint
+                .request(method, params.clone())
+                .and_then(|result| serde_json::from_value(result).map_err(malformed))
+                .map_err(|error| ChainError::Endpoint(number, error))
+        })
+    }
+}
+
+/// Replaces an endpoint's error by the contract's reason, if it carries one.
+fn as_revert(error: ChainError) -> ChainError {
+    let ChainError::Endpoint(_, RpcError { data, .. }) = &error else {
+        return error;
+    };
+    let data = data.as_str().and_then(|text| text.parse::<Bytes>().ok());
+    data.and_then(|data| revert_reason(&data))
+        .map_or(error, ChainError::Reverted)
+}
+
+impl Block<'_> {
+    /// Calls a view of a contract.
+    pub fn call<C: SolCall>(&self, to: Address, call: C) -> Result<C::Return, ChainError> {
+        let call = json!({ "to": to, "data": Bytes::from(call.abi_encode()) });
+        let params = json!([call, self.header.number]);
+        let answer: Bytes = self
+            .chain
+            .agreed("a contract's state", "eth_call", params)?;
+        C::abi_decode_returns(&answer).map_err(|_| ChainError::NoContract(to))
+    }
+
+    /// The number of transactions that an address has sent.
+    pub fn nonce(&self, of: Address) -> Result<u64, ChainError> {
+        let params = json!([of, self.header.number]);
+        let nonce: U64 = self
+            .chain
+            .agreed("a nonce", "eth_getTransactionCount", params)?;
+        Ok(nonce.to())
+    }
+
+    /// What an address has of the chain's own coin, in wei.
+    pub fn coins(&self, of: Address) -> Result<U256, ChainError> {
+        self.chain.agreed(
+            "a balance",
+            "eth_getBalance",
+            json!([of, self.header.number]),
+        )
+    }
+}

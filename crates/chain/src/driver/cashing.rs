@@ -1,0 +1,132 @@
+//! Which vouchers to cash, and when. specs/chain.md §7.
+//!
+//! Nothing about a transaction is stored. The vault pays only what a voucher promises beyond what
+//! it has paid, so repeating one after a crash or a reorg costs gas at worst.
+
+use super::book::Held;
+use crate::Tokens;
+use crate::chain::{Block, Chain, ChainError, Sent};
+use crate::contracts::PaymentVault::{accountsCall, cashManyCall, lanesCall};
+use crate::folder::Settings;
+use crate::key::PaymentKey;
+use crate::vault::Vault;
+use crate::voucher::SignedVoucher;
+use alloy_primitives::Address;
+use alloy_sol_types::SolCall;
+use std::collections::{BTreeMap, btree_map::Entry};
+
+/// The gas for cashing one voucher alone, at most. Measured: tests/chain/gas.rs.
+const CASH_GAS: u128 = 110_000;
+/// A voucher is cashed at once when it is worth this many times its gas.
+const WORTH_FACTOR: u128 = 20;
+/// Otherwise it waits for this long, in seconds.
+const PATIENCE: u64 = 86_400;
+/// The most vouchers in one transaction.
+const BATCH_MAX: usize = 40;
+
+/// Vouchers that go into one transaction.
+#[derive(Debug, Default)]
+pub struct Batch {
+    /// Each with what it would pay, before fees.
+    pub vouchers: Vec<(SignedVoucher, Tokens)>,
+}
+
+/// What cashing one voucher costs, in tokens.
+pub fn gas_cost(chain: &Chain, settings: &Settings) -> Result<Tokens, ChainError> {
+    let wei = CASH_GAS * chain.gas_price()?;
+    Ok(Tokens((wei as f64 * settings.tokens_per_coin) as u128))
+}
+
+/// What a voucher would pay if it were the only one.
+fn cashable(held: &Held, vault: &Vault) -> Tokens {
+    let lane = held.signed.lane();
+    let free = vault.funds(lane.client).unwrap_or_default().free;
+    let funds = [free, vault.lane(lane).reserved].into_iter().sum();
+    vault.unpaid(&held.signed).min(funds)
+}
+
+/// The vouchers that are worth their gas, if one of them should not wait any longer.
+pub fn due<'a>(held: &'a [Held], vault: &Vault, gas: Tokens, now: u64) -> Vec<&'a SignedVoucher> {
+    // Otherwise a client could make us burn gas with dust, and a request to withdraw.
+    let worthwhile = held.iter().filter(|held| cashable(held, vault) > gas);
+    let (urgent, others): (Vec<_>, Vec<_>) = worthwhile.partition(|held| {
+        cashable(held, vault).0 >= WORTH_FACTOR.saturating_mul(gas.0)
+            || now >= held.since.saturating_add(PATIENCE)
+            || vault.is_thawing(held.signed.lane())
+    });
+    if urgent.is_empty() {
+        return Vec::new();
+    }
+    urgent
+        .into_iter()
+        .chain(others)
+        .map(|held| &held.signed)
+        .collect()
+}
+
+impl Batch {
+    /// Takes the first vouchers that would pay more than `least` after this block. It is the newest
+    /// one, because a tower or an earlier run of ours may just have cashed them.
+    pub fn of<'a>(
+        vouchers: impl IntoIterator<Item = &'a SignedVoucher>,
+        least: Tokens,
+        head: &Block<'_>,
+        vault: Address,
+    ) -> Result<Self, ChainError> {
+        let mut batch = Self::default();
+        let mut free_funds = BTreeMap::new();
+        for signed in vouchers {
+            let lane = signed.lane();
+            let free = match free_funds.entry(lane.client) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(new) => {
+                    let account = head.call(
+                        vault,
+                        accountsCall {
+                            client: lane.client,
+                        },
+                    )?;
+                    new.insert(account.free.to::<u128>())
+                }
+            };
+            let call = lanesCall {
+                client: lane.client,
+                payee: lane.payee,
+                lane: lane.number,
+            };
+            let state = head.call(vault, call)?;
+            let reserved: u128 = state.reserved.to();
+            let unpaid = signed.voucher.cumulative.saturating_sub(state.paid);
+            let amount = unpaid.min(reserved + *free);
+            if amount > least.0 {
+                *free -= amount.saturating_sub(reserved);
+                batch.vouchers.push((signed.clone(), Tokens(amount)));
+            }
+            if batch.vouchers.len() == BATCH_MAX {
+                break;
+            }
+        }
+        Ok(batch)
+    }
+
+    /// Sends the transaction. `None` if the batch is empty.
+    pub fn send(
+        &self,
+        chain: &Chain,
+        key: &PaymentKey,
+        vault: Address,
+    ) -> Result<Option<Sent>, ChainError> {
+        if self.vouchers.is_empty() {
+            return Ok(None);
+        }
+        let signed = self.vouchers.iter().map(|(signed, _)| signed.clone());
+        let (vouchers, signatures) = signed.map(|one| (one.voucher, one.signature)).unzip();
+        let call = cashManyCall {
+            vouchers,
+            signatures,
+        };
+        chain
+            .send(key, vault.into(), call.abi_encode().into())
+            .map(Some)
+    }
+}

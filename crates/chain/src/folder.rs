@@ -1,0 +1,226 @@
+//! The folder `chain` in a peer's data folder. specs/chain.md §9.
+//!
+//! It belongs to one vault permanently: the peer's journal books what was paid there, and another
+//! vault would pay all of it again.
+
+use crate::binding::Binding;
+use crate::chain::{Chain, ChainError, MAINNET, TESTNET};
+use crate::contracts::Contracts;
+use crate::events::Events;
+use crate::key::PaymentKey;
+use crate::rpc::{Endpoint, Http};
+use crate::voucher::Domain;
+use alloy_primitives::{B256, hex};
+use pocketmesh_types::PeerId;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::{
+    fs::{self, DirBuilder, File},
+    io::{self, Write},
+    os::unix::fs::DirBuilderExt,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+use tempfile::NamedTempFile;
+use zeroize::Zeroizing;
+
+const KEY: &str = "payment.key";
+const SETTINGS: &str = "settings.toml";
+const BINDING: &str = "binding.json";
+const EVENTS: &str = "events.json";
+/// Written by the daemon alone.
+pub(crate) const VOUCHERS: &str = "vouchers.json";
+
+/// What the owner has chosen.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Settings {
+    pub chain_id: u64,
+    /// URLs of JSON-RPC.
+    pub endpoints: Vec<String>,
+    /// What the chain's own coin is worth in tokens. It decides when cashing is worth its gas.
+    pub tokens_per_coin: f64,
+    /// Peers that get a copy of each voucher for us, to cash it while we are away.
+    pub towers: Vec<PeerId>,
+    /// Peers whose vouchers we cash, at our cost.
+    pub watch_for: Vec<PeerId>,
+    /// Whether packages and positions can be bought and sold on the main chain.
+    pub accept_regulated_features: bool,
+    pub contracts: Contracts,
+}
+
+impl Settings {
+    /// Where our signatures count.
+    pub fn domain(&self) -> Domain {
+        Domain {
+            chain_id: self.chain_id,
+            vault: self.contracts.vault,
+        }
+    }
+
+    /// Asks nothing yet.
+    pub fn chain(&self) -> Result<Chain, ChainError> {
+        Chain::new(self.chain_id, endpoints(&self.endpoints))
+    }
+
+    /// Where anybody can look up transactions and addresses. A devnet has no such site.
+    pub fn explorer(&self) -> Option<&'static str> {
+        match self.chain_id {
+            MAINNET => Some("https://bscscan.com"),
+            TESTNET => Some("https://testnet.bscscan.com"),
+            _ => None,
+        }
+    }
+}
+
+/// The endpoints at these URLs.
+pub fn endpoints(urls: &[String]) -> Vec<Arc<dyn Endpoint>> {
+    urls.iter()
+        .map(|url| Arc::new(Http::new(url)) as _)
+        .collect()
+}
+
+/// Why the folder cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum FolderError {
+    #[error("this peer has joined no chain: see `pocketmesh chain --help`")]
+    NotJoined,
+    #[error(
+        "this peer settles in the vault {} on chain {}, and another would pay its debts again: use \
+         a new data folder",
+        .0.vault,
+        .0.chain_id
+    )]
+    OtherVault(Domain),
+    #[error("failed to use {}: {source}", path.display())]
+    Io { path: PathBuf, source: io::Error },
+}
+
+/// The folder, which need not exist.
+#[derive(Debug, Clone)]
+pub struct Folder(PathBuf);
+
+impl Folder {
+    /// The one in this data folder.
+    pub fn of(data_dir: &Path) -> Self {
+        Self(data_dir.join("chain"))
+    }
+
+    /// The file that has the payment key, as 64 hexadecimal digits.
+    pub fn key_file(&self) -> PathBuf {
+        self.0.join(KEY)
+    }
+
+    /// The payment key. The first call creates it, unless this peer has joined with a lost one.
+    pub fn key(&self) -> Result<PaymentKey, FolderError> {
+        let load = || {
+            if !fs::exists(self.key_file())? && !fs::exists(self.0.join(SETTINGS))? {
+                let digits = Zeroizing::new(hex::encode(*PaymentKey::generate()?.secret()));
+                // Another command may have been faster. Its key may have tokens already.
+                let _ = self
+                    .temporary(digits.as_bytes())?
+                    .persist_noclobber(self.key_file());
+                File::open(&self.0)?.sync_all()?;
+            }
+            let digits = Zeroizing::new(fs::read_to_string(self.key_file())?);
+            let secret = digits.trim().parse::<B256>().ok();
+            let key = secret.and_then(|secret| PaymentKey::from_secret(&secret.0));
+            key.ok_or_else(|| io::Error::other("it is not a key: restore it from your backup"))
+        };
+        load().map_err(self.failed(KEY))
+    }
+
+    /// Binds the peer with this seed to the payment key, and saves the settings. Joining the same
+    /// vault again only changes the settings.
+    pub fn join(&self, seed: &[u8; 32], settings: &Settings) -> Result<(), FolderError> {
+        match self.settings().map(|joined| joined.domain()) {
+            Ok(joined) if joined != settings.domain() => {
+                return Err(FolderError::OtherVault(joined));
+            }
+            Ok(_) | Err(FolderError::NotJoined) => {}
+            Err(error) => return Err(error),
+        }
+        self.save(
+            BINDING,
+            &Binding::new(seed, &self.key()?, settings.domain()),
+        )?;
+        self.save_settings(settings)
+    }
+
+    /// Fails with [`FolderError::NotJoined`] if there are none.
+    pub fn settings(&self) -> Result<Settings, FolderError> {
+        let settings = match fs::read_to_string(self.0.join(SETTINGS)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(FolderError::NotJoined);
+            }
+            text => text.and_then(|text| {
+                toml::from_str(&text).map_err(|error| io::Error::other(error.message()))
+            }),
+        };
+        settings.map_err(self.failed(SETTINGS))
+    }
+
+    /// A running daemon notices the change.
+    pub fn save_settings(&self, settings: &Settings) -> Result<(), FolderError> {
+        let text = toml::to_string(settings).map_err(io::Error::other);
+        text.and_then(|text| self.replace(SETTINGS, text.as_bytes()))
+            .map_err(self.failed(SETTINGS))
+    }
+
+    /// What this peer shows to others.
+    pub fn binding(&self) -> Result<Binding, FolderError> {
+        self.load(BINDING)?.ok_or(FolderError::NotJoined)
+    }
+
+    /// The saved events. Those that are damaged or missing are read from the chain again.
+    pub fn events(&self) -> Events {
+        self.load(EVENTS).ok().flatten().unwrap_or_default()
+    }
+
+    /// A failure only costs time later, so it is logged.
+    pub fn save_events(&self, events: &Events) {
+        if let Err(error) = self.save(EVENTS, events) {
+            tracing::debug!(%error, "failed to keep the events of the chain");
+        }
+    }
+
+    pub(crate) fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, FolderError> {
+        let loaded = match fs::read(self.0.join(name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            bytes => bytes.and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)),
+        };
+        loaded.map(Some).map_err(self.failed(name))
+    }
+
+    /// After a crash, the file has its old contents or the new ones.
+    pub(crate) fn save(&self, name: &str, value: &impl Serialize) -> Result<(), FolderError> {
+        let bytes = serde_json::to_vec(value).map_err(io::Error::from);
+        bytes
+            .and_then(|bytes| self.replace(name, &bytes))
+            .map_err(self.failed(name))
+    }
+
+    fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        self.temporary(bytes)?.persist(self.0.join(name))?;
+        File::open(&self.0)?.sync_all()
+    }
+
+    /// A synced file that only the owner can read.
+    fn temporary(&self, bytes: &[u8]) -> io::Result<NamedTempFile> {
+        if !fs::exists(&self.0)? {
+            DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(&self.0)?;
+            File::open(self.0.join(".."))?.sync_all()?;
+        }
+        let mut file = NamedTempFile::new_in(&self.0)?;
+        file.write_all(bytes)?;
+        file.as_file().sync_all()?;
+        Ok(file)
+    }
+
+    fn failed(&self, name: &str) -> impl FnOnce(io::Error) -> FolderError {
+        let path = self.0.join(name);
+        |source| FolderError::Io { path, source }
+    }
+}

@@ -145,7 +145,8 @@ impl Series {
     }
 
     fn row(&self, figure: &'static str, others_max: f64) -> Row {
-        // The other systems start no command and write no result folder, so they have only one latency.
+        // The other systems start no command and write no result folder, so they have only one
+        // latency.
         let their_figure = figure
             .trim_start_matches("folder_")
             .trim_start_matches("ended_");

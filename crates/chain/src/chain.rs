@@ -25,8 +25,10 @@ const CONFIRMATIONS: u64 = 15;
 /// How far an endpoint may be behind the others: half a minute on BNB Smart Chain. Otherwise one
 /// could hide a client's withdrawal by standing still.
 const LAG_BLOCKS_MAX: u64 = 64;
-/// The highest price that we pay for gas, in wei: 100 times that of BNB Smart Chain in 2026.
-const GAS_PRICE_MAX: u128 = 5_000_000_000;
+/// The price of gas on BNB Smart Chain in 2026, in wei.
+pub const USUAL_GAS_PRICE: u128 = 50_000_000;
+/// The highest that we pay.
+const GAS_PRICE_MAX: u128 = 100 * USUAL_GAS_PRICE;
 /// The most gas for one transaction. Creating the largest contract takes a third of it.
 const GAS_MAX: u64 = 8_000_000;
 /// The pause between two looks at a transaction, and how many looks there are.
@@ -78,7 +80,7 @@ pub struct Sent {
     pub hash: B256,
     raw: Bytes,
     from: Address,
-    nonce: u64,
+    pub nonce: u64,
 }
 
 impl Chain {
@@ -131,10 +133,15 @@ impl Chain {
 
     /// The block with this number.
     pub fn block(&self, number: u64) -> Result<Block<'_>, ChainError> {
-        let params = json!([U64::from(number), false]);
+        let number = U64::from(number);
+        let header: Header =
+            self.agreed("a block", "eth_getBlockByNumber", json!([number, false]))?;
+        if header.number != number {
+            return Err(ChainError::Disagree("a block"));
+        }
         Ok(Block {
             chain: self,
-            header: self.agreed("a block", "eth_getBlockByNumber", params)?,
+            header,
         })
     }
 
@@ -159,16 +166,22 @@ impl Chain {
         self.agreed("events", "eth_getLogs", json!([filter]))
     }
 
-    /// In wei. The highest counts, so that no endpoint can make our transactions hang.
+    /// In wei. The highest counts, but only up to twice the lowest. So one endpoint can neither
+    /// make our transactions hang, nor make them dear.
     pub fn gas_price(&self) -> Result<u128, ChainError> {
         let prices = self.ask_all::<U128>("eth_gasPrice", json!([]));
         let prices = prices.map(|price| Ok(price?.to()));
         let prices = prices.collect::<Result<Vec<u128>, _>>()?;
-        let affordable = prices.into_iter().filter(|&price| price <= GAS_PRICE_MAX);
-        affordable.max().ok_or(ChainError::GasTooDear)
+        let lowest = prices.iter().copied().min().unwrap_or_default();
+        let highest = prices.into_iter().max().unwrap_or_default();
+        let price = highest.min(lowest.max(USUAL_GAS_PRICE).saturating_mul(2));
+        (price <= GAS_PRICE_MAX)
+            .then_some(price)
+            .ok_or(ChainError::GasTooDear)
     }
 
-    /// Signs a transaction and hands it to all endpoints. Fails without any cost if it would revert.
+    /// Signs a transaction and hands it to all endpoints. Fails without any cost if it would
+    /// revert.
     ///
     /// Its nonce follows the newest block. So while an earlier transaction of `key` is pending, at
     /// most one of the two takes effect.

@@ -1,6 +1,6 @@
 //! The contracts in `contracts/`, as their committed artifacts declare them. specs/chain.md §1.
 
-use crate::chain::{Block, Chain, ChainError, MAINNET, TESTNET};
+use crate::chain::{Chain, ChainError, MAINNET, TESTNET};
 use crate::key::PaymentKey;
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, keccak256};
 use alloy_sol_types::{SolConstructor, sol};
@@ -63,8 +63,14 @@ pub struct Contracts {
 
 impl Contracts {
     /// Finds the others from the vault.
-    pub fn of_vault(block: &Block<'_>, vault: Address) -> Result<Self, ChainError> {
+    pub fn of_vault(chain: &Chain, vault: Address) -> Result<Self, ChainError> {
+        let block = chain.last_final()?;
         let splitter = block.call(vault, PaymentVault::splitterCall)?;
+        // Many public endpoints serve no events, or no old ones. Better to learn that now.
+        let first = block
+            .call(vault, PaymentVault::firstBlockCall)?
+            .saturating_to();
+        chain.logs(&[vault], first, first)?;
         Ok(Self {
             token: block.call(vault, PaymentVault::tokenCall)?,
             vault,
@@ -75,11 +81,12 @@ impl Contracts {
         })
     }
 
-    /// Deploys a new set. `key` becomes the treasury, and on the main chain gets the whole supply.
-    pub fn deploy(chain: &Chain, key: &PaymentKey) -> Result<Self, ChainError> {
+    /// Deploys a new set. `treasury` may spend the commons, and on the main chain gets the whole
+    /// supply. `key` keeps no right.
+    pub fn deploy(chain: &Chain, key: &PaymentKey, treasury: Address) -> Result<Self, ChainError> {
         let nonce = chain.head()?.nonce(key.address())?;
         let contracts = Self::created_by(key.address(), nonce);
-        for code in contracts.creation_codes(chain.id(), key.address()) {
+        for code in contracts.creation_codes(chain.id(), treasury) {
             chain.wait(&chain.send(key, TxKind::Create, code)?)?;
         }
         Ok(contracts)

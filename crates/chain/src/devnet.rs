@@ -3,6 +3,7 @@
 
 pub mod machine;
 
+use crate::chain::USUAL_GAS_PRICE;
 use crate::rpc::{Endpoint, Header, Log, Receipt, RpcError};
 use crate::unix_seconds;
 use alloy_consensus::{Signed, TxLegacy};
@@ -15,8 +16,6 @@ use serde_json::{Value, json};
 use std::{collections::VecDeque, io, sync::Arc};
 use tokio::net::TcpListener;
 
-/// As on BNB Smart Chain in 2026, in wei.
-const GAS_PRICE: u128 = 50_000_000;
 /// The newest blocks whose state can be read, as on a node without an archive.
 const STATES_KEPT: usize = 128;
 
@@ -102,7 +101,7 @@ impl Endpoint for Devnet {
         let chain = &mut *self.0.lock();
         match method {
             "eth_chainId" => reply(U64::from(chain.newest().chain_id)),
-            "eth_gasPrice" => reply(U128::from(GAS_PRICE)),
+            "eth_gasPrice" => reply(U128::from(USUAL_GAS_PRICE)),
             "eth_getBlockByNumber" => {
                 let block = chain.blocks.get(chain.number(&params[0])? as usize);
                 reply(block.map(|block| block.header))

@@ -6,7 +6,6 @@
 use crate::binding::Binding;
 use crate::chain::{Chain, ChainError, MAINNET, TESTNET};
 use crate::contracts::Contracts;
-use crate::events::Events;
 use crate::key::PaymentKey;
 use crate::rpc::{Endpoint, Http};
 use crate::voucher::Domain;
@@ -26,8 +25,9 @@ use zeroize::Zeroizing;
 const KEY: &str = "payment.key";
 const SETTINGS: &str = "settings.toml";
 const BINDING: &str = "binding.json";
-const EVENTS: &str = "events.json";
-/// Written by the daemon alone.
+pub(crate) const EVENTS: &str = "events.json";
+/// Written by the daemon alone, like the next one.
+pub(crate) const VAULT: &str = "vault.json";
 pub(crate) const VOUCHERS: &str = "vouchers.json";
 
 /// What the owner has chosen.
@@ -171,15 +171,15 @@ impl Folder {
         self.load(BINDING)?.ok_or(FolderError::NotJoined)
     }
 
-    /// The saved events. Those that are damaged or missing are read from the chain again.
-    pub fn events(&self) -> Events {
-        self.load(EVENTS).ok().flatten().unwrap_or_default()
+    /// A file that can be read from the chain again. If it is damaged or missing, that happens.
+    pub(crate) fn cache<T: DeserializeOwned + Default>(&self, name: &str) -> T {
+        self.load(name).ok().flatten().unwrap_or_default()
     }
 
     /// A failure only costs time later, so it is logged.
-    pub fn save_events(&self, events: &Events) {
-        if let Err(error) = self.save(EVENTS, events) {
-            tracing::debug!(%error, "failed to keep the events of the chain");
+    pub(crate) fn save_cache(&self, name: &str, value: &impl Serialize) {
+        if let Err(error) = self.save(name, value) {
+            tracing::debug!(%error, "failed to keep what was read from the chain");
         }
     }
 

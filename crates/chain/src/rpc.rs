@@ -9,8 +9,8 @@ use ureq::{Agent, tls::TlsConfig};
 
 /// Time for one request and its answer.
 const REQUEST_WITHIN: Duration = Duration::from_secs(20);
-/// The longest answer: some 20,000 events.
-const ANSWER_BYTES_MAX: u64 = 16 << 20;
+/// The longest answer: twice a block of 100 million gas that is full of events.
+const ANSWER_BYTES_MAX: u64 = 64 << 20;
 /// How much of an endpoint's error is repeated to people.
 const MESSAGE_CHARS_MAX: usize = 200;
 

@@ -16,12 +16,11 @@ pub struct Tokens(pub u128);
 
 /// A text that is not an amount.
 #[derive(Debug, thiserror::Error)]
-#[error("write tokens with at most 18 decimals, such as 25 or 0.001; there are a billion in all")]
+#[error("write tokens with at most 18 decimals, such as 25 or 0.001")]
 pub struct NotAnAmount;
 
 impl Tokens {
     pub const ONE: Self = Self(UNIT * UNIT);
-    const SUPPLY: Self = Self(Self::ONE.0 * 1_000_000_000);
 
     /// From the unit of fees.
     pub fn of_units(units: u64) -> Self {
@@ -84,10 +83,7 @@ impl FromStr for Tokens {
         if whole.is_empty() || part.len() > DECIMALS || !is_plain {
             return Err(NotAnAmount);
         }
-        let amount = digits.parse().map(Self).ok();
-        amount
-            .filter(|&amount| amount <= Self::SUPPLY)
-            .ok_or(NotAnAmount)
+        digits.parse().map(Self).map_err(|_| NotAnAmount)
     }
 }
 
@@ -126,7 +122,7 @@ mod tests {
             "1e3",
             "1,5",
             "0.0000000000000000001",
-            "1000000001",
+            "999999999999999999999",
         ] {
             assert!(text.parse::<Tokens>().is_err(), "{text}");
         }

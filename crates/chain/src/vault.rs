@@ -3,21 +3,32 @@
 
 use crate::Tokens;
 use crate::contracts::PaymentVault::PaymentVaultEvents as Event;
-use crate::events::Events;
+use crate::rpc::Log;
 use crate::voucher::{Lane, SignedVoucher};
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolEventInterface;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
 
 /// The funds of all clients after the last final block.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Vault {
     accounts: BTreeMap<Address, Funds>,
+    #[serde(serialize_with = "as_list", deserialize_with = "from_list")]
     lanes: BTreeMap<Lane, LaneState>,
 }
 
+/// The keys of a JSON object can only be texts.
+fn as_list<S: Serializer>(lanes: &BTreeMap<Lane, LaneState>, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(lanes)
+}
+
+fn from_list<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<Lane, LaneState>, D::Error> {
+    Ok(Vec::deserialize(from)?.into_iter().collect())
+}
+
 /// The part of a deposit that is not reserved.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Funds {
     pub free: Tokens,
     /// The part that the client has asked for, and when it can have that.
@@ -25,7 +36,7 @@ pub struct Funds {
 }
 
 /// What the vault knows about a lane.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LaneState {
     /// Before fees.
     pub paid: Tokens,
@@ -37,15 +48,13 @@ pub struct LaneState {
 }
 
 impl Vault {
-    /// Replays the events of the vault at this address.
-    pub fn of(events: &Events, address: Address) -> Self {
-        let mut vault = Self::default();
-        for log in events.logs().iter().filter(|log| log.address == address) {
+    /// Takes the next events of the vault.
+    pub fn replay<'a>(&mut self, logs: impl IntoIterator<Item = &'a Log>) {
+        for log in logs {
             if let Ok(event) = Event::decode_raw_log(&log.topics, &log.data) {
-                vault.apply(event, log.transaction_hash);
+                self.apply(event, log.transaction_hash);
             }
         }
-        vault
     }
 
     fn apply(&mut self, event: Event, transaction: B256) {
@@ -125,6 +134,14 @@ impl Vault {
                 .cumulative
                 .saturating_sub(self.lane(voucher.lane()).paid.0),
         )
+    }
+
+    /// What a voucher would pay if it were the only one.
+    pub fn cashable(&self, voucher: &SignedVoucher) -> Tokens {
+        let lane = voucher.lane();
+        let free = self.funds(lane.client).unwrap_or_default().free;
+        self.unpaid(voucher)
+            .min([free, self.lane(lane).reserved].into_iter().sum())
     }
 
     /// Whether the client has asked for funds from which this lane could be paid.

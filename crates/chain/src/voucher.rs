@@ -28,15 +28,15 @@ impl Domain {
 }
 
 /// What the vault keeps a running total for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Lane {
     pub client: Address,
     pub payee: Address,
     pub number: u64,
 }
 
-/// The number of the lane on which one peer pays another. It keeps their totals apart even if
-/// several devices share an address.
+/// The number of the lane on which one peer pays another. It keeps their totals apart if a
+/// payment key moves to another peer.
 pub fn lane_number(client: &PeerId, payee: &PeerId) -> u64 {
     let hash = Hash::of_parts("pocketmesh chain lane 1", &[&client.0, &payee.0]);
     u64::from_be_bytes(*hash.0.first_chunk().expect("a hash has 32 bytes"))

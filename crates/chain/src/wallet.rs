@@ -13,7 +13,7 @@ use crate::chain::{Block, Chain, ChainError, MAINNET};
 use crate::contracts::{Contracts, Token, hash_of};
 use crate::driver::book::Book;
 use crate::events::Events;
-use crate::folder::{Folder, FolderError, Settings};
+use crate::folder::{EVENTS, Folder, FolderError, Settings};
 use crate::key::PaymentKey;
 use crate::vault::Vault;
 use crate::{Tokens, unix_seconds};
@@ -21,6 +21,9 @@ use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolCall;
 use pocketmesh_types::PeerId;
 use serde::{Deserialize, Serialize};
+
+/// While it catches up, a wallet saves the events after this many blocks.
+const SAVE_AFTER_BLOCKS: u64 = 100_000;
 
 /// The owner's account, as of the last final block when it was opened.
 pub struct Wallet {
@@ -148,20 +151,33 @@ impl Wallet {
         chain: Chain,
         mut on_progress: impl FnMut(u64),
     ) -> Result<Self, WalletError> {
-        let mut events = folder.events();
+        let mut events: Events = folder.cache(EVENTS);
+        let mut saved = events.cursor.block();
         let known = events.logs().len();
         while !events.advance(&chain, &settings.contracts)? {
-            folder.save_events(&events);
-            on_progress(events.last().map_or(0, |header| header.number.to()));
+            on_progress(events.cursor.block());
+            if events.cursor.block().abs_diff(saved) >= SAVE_AFTER_BLOCKS {
+                folder.save_cache(EVENTS, &events);
+                saved = events.cursor.block();
+            }
         }
-        if events.logs().len() != known {
-            folder.save_events(&events);
+        if events.logs().len() != known
+            || events.cursor.block().abs_diff(saved) >= SAVE_AFTER_BLOCKS / 20
+        {
+            folder.save_cache(EVENTS, &events);
         }
+        let mut vault = Vault::default();
+        vault.replay(
+            events
+                .logs()
+                .iter()
+                .filter(|log| log.address == settings.contracts.vault),
+        );
         Ok(Self {
             key: folder.key()?,
             me: folder.binding()?.peer,
             book: Book::load(folder)?,
-            vault: Vault::of(&events, settings.contracts.vault),
+            vault,
             settings,
             chain,
             events,
@@ -228,7 +244,11 @@ impl Wallet {
 
     /// The time of the next block, as far as it can be told. A devnet makes none while it is idle.
     fn now(&self) -> u64 {
-        let last = self.events.last().map_or(0, |header| header.timestamp.to());
+        let last = self
+            .events
+            .cursor
+            .last
+            .map_or(0, |header| header.timestamp.to());
         unix_seconds().max(last)
     }
 

@@ -19,6 +19,12 @@ pub trait SettlementDriver {
     /// that the accounts accept.
     fn on_voucher(&mut self, voucher: &Voucher) -> Result<(), Declined>;
 
+    /// The part of our debt to `peer` that it can collect elsewhere, whatever the accounts set off
+    /// against it. It covers no work for that peer.
+    fn signed_away(&self, _peer: &PeerId, _standing: &Standing) -> Credits {
+        Credits::default()
+    }
+
     /// The credit that orders service for `peer`.
     fn credit(&self, peer: &PeerId, standing: &Standing) -> Credit {
         Credit {
@@ -80,6 +86,16 @@ impl SettlementDriver for WithVault {
             .unwrap_or_default()
     }
 
+    fn signed_away(&self, peer: &PeerId, standing: &Standing) -> Credits {
+        let backing = self.backings.get(peer).copied().unwrap_or_default();
+        let ours = backing
+            .signed_by_us
+            .0
+            .saturating_sub(standing.settled_by_us.0);
+        let theirs = backing.paid_to_us.0.saturating_sub(standing.settled.0);
+        Credits(ours.saturating_sub(theirs))
+    }
+
     /// The voucher for the vault follows this one. Until it does, little counts as secured.
     fn on_voucher(&mut self, _: &Voucher) -> Result<(), Declined> {
         Ok(())
@@ -99,6 +115,8 @@ pub struct Dealings {
 pub struct Backing {
     /// What we can rely on being paid.
     pub secured: Credits,
+    /// The highest total of our vouchers that the peer can cash, or has cashed.
+    pub signed_by_us: Credits,
     /// Everything that the vault has paid from the peer to us, before fees.
     pub paid_to_us: Credits,
     /// The same from us to the peer.

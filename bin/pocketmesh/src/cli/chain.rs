@@ -47,8 +47,15 @@ pub enum Chain {
         #[command(flatten)]
         terms: Terms,
     },
-    /// Deploy new contracts with this peer's payment key as their treasury, and join their vault
-    Deploy(Terms),
+    /// Deploy new contracts, and join their vault
+    Deploy {
+        /// Who may spend the commons, and on chain 56 gets all tokens; best a key that is kept
+        /// offline [default: this peer's payment key]
+        #[arg(long, value_name = "ADDRESS", value_parser = checksummed)]
+        treasury: Option<Address>,
+        #[command(flatten)]
+        terms: Terms,
+    },
     /// Send a copy of each voucher to these peers, which cash it for you while you are away
     Towers {
         /// Their ids; without any, there are no towers

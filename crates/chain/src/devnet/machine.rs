@@ -9,7 +9,7 @@ use revm::{
     },
     database::{InMemoryDB, WrapDatabaseRef},
     primitives::hardfork::SpecId,
-    state::AccountInfo,
+    state::{AccountInfo, Bytecode},
 };
 
 /// The most gas for a call.
@@ -89,6 +89,12 @@ impl Machine {
             balance,
             ..self.account(address)
         };
+        self.state.insert_account_info(address, account);
+    }
+
+    /// Turns an address into a contract.
+    pub fn set_code(&mut self, address: Address, code: Bytes) {
+        let account = self.account(address).with_code(Bytecode::new_legacy(code));
         self.state.insert_account_info(address, account);
     }
 

@@ -8,7 +8,8 @@ use crate::voucher::{Lane, SignedVoucher};
 use alloy_primitives::Address;
 use pocketmesh_types::PeerId;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most peers with an address, and the most vouchers. The file is written as a whole.
 const PEERS_MAX: usize = 4_096;
@@ -27,9 +28,9 @@ pub struct Book {
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Bound {
     address: Address,
-    /// Whether a voucher names the address. The vault counts by address, so with a new one a payee
-    /// could be paid for everything again.
-    is_fixed: bool,
+    /// The highest total that we have signed for it. Once there is one, the address stays: the
+    /// vault counts by address, so with a new one the peer could be paid for everything again.
+    signed: Tokens,
 }
 
 /// A voucher, and how long it has waited.
@@ -69,28 +70,42 @@ impl Book {
             .map(|(&peer, bound)| (peer, bound.address))
     }
 
-    /// Notes the address of a peer, unless it has a fixed one. If the book is full, a peer whose
-    /// address is not fixed makes room.
-    pub fn bind(&mut self, peer: PeerId, address: Address) {
-        match self.peers.get(&peer) {
-            Some(bound) if bound.is_fixed || bound.address == address => return,
-            None if self.peers.len() >= PEERS_MAX => {
-                let mut loose = self.peers.extract_if(.., |_, bound| !bound.is_fixed);
-                if loose.next().is_none() {
-                    return;
-                }
-            }
-            _ => {}
+    /// Notes the address of a peer, unless it must keep another. If the book is full, a peer that
+    /// is not connected, and for which we have signed nothing, makes room.
+    pub fn bind(&mut self, peer: PeerId, address: Address, connected: &BTreeSet<PeerId>) {
+        // Two peers with one address could choose ids with the same lane, and share one payment.
+        let is_taken = self.peers.values().any(|bound| bound.address == address);
+        if is_taken || self.signed(&peer) > Tokens(0) {
+            return;
         }
-        let is_fixed = false;
-        self.peers.insert(peer, Bound { address, is_fixed });
+        if self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&peer) {
+            let may_go =
+                |peer: &PeerId, bound: &mut Bound| bound.signed.0 == 0 && !connected.contains(peer);
+            if self.peers.extract_if(.., may_go).next().is_none() {
+                return;
+            }
+        }
+        let signed = Tokens(0);
+        self.peers.insert(peer, Bound { address, signed });
         self.is_changed = true;
     }
 
-    /// From now on the peer keeps its address.
-    pub fn fix(&mut self, peer: &PeerId) {
-        if let Some(bound) = self.peers.get_mut(peer).filter(|bound| !bound.is_fixed) {
-            bound.is_fixed = true;
+    /// The highest total that we have signed for a peer.
+    pub fn signed(&self, peer: &PeerId) -> Tokens {
+        self.peers
+            .get(peer)
+            .map(|bound| bound.signed)
+            .unwrap_or_default()
+    }
+
+    /// We sign a voucher for a peer. Save the book before it leaves.
+    pub fn on_signed(&mut self, peer: &PeerId, total: Tokens) {
+        if let Some(bound) = self
+            .peers
+            .get_mut(peer)
+            .filter(|bound| bound.signed < total)
+        {
+            bound.signed = total;
             self.is_changed = true;
         }
     }
@@ -106,20 +121,28 @@ impl Book {
         vouchers.find(|signed| signed.lane() == lane)
     }
 
-    /// Keeps a valid voucher, if it is the highest of its lane and not paid yet.
+    /// Keeps a valid voucher, if it is the highest of its lane and not paid yet. Between two
+    /// addresses there is one at a time. If the book is full, the least valuable one goes.
     pub fn hold(&mut self, signed: SignedVoucher, vault: &Vault, now: u64) {
-        let has_room = self.vouchers.len() < VOUCHERS_MAX;
-        let known = (self.vouchers.iter_mut()).find(|held| held.signed.lane() == signed.lane());
-        match known {
-            Some(held) if held.signed.voucher.cumulative < signed.voucher.cumulative => {
-                held.signed = signed;
-            }
-            None if has_room && vault.unpaid(&signed) > Tokens(0) => self.vouchers.push(Held {
-                paid: vault.lane(signed.lane()).paid,
+        let lane = signed.lane();
+        let has_same_ends = |held: &&mut Held| {
+            held.signed.voucher.client == lane.client && held.signed.voucher.payee == lane.payee
+        };
+        match self.vouchers.iter_mut().find(has_same_ends) {
+            Some(held) if held.signed.lane() != lane => return,
+            Some(held) if held.signed.voucher.cumulative >= signed.voucher.cumulative => return,
+            Some(held) => held.signed = signed,
+            None if vault.unpaid(&signed) == Tokens(0) => return,
+            None => self.vouchers.push(Held {
                 signed,
                 since: now,
+                paid: vault.lane(lane).paid,
             }),
-            _ => return,
+        }
+        if self.vouchers.len() > VOUCHERS_MAX {
+            self.vouchers
+                .sort_by_cached_key(|held| Reverse(vault.cashable(&held.signed)));
+            self.vouchers.pop();
         }
         self.is_changed = true;
     }

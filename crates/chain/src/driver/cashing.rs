@@ -13,13 +13,17 @@ use crate::vault::Vault;
 use crate::voucher::SignedVoucher;
 use alloy_primitives::Address;
 use alloy_sol_types::SolCall;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, btree_map::Entry};
 
 /// The gas for cashing one voucher alone, at most. Measured: tests/chain/gas.rs.
 const CASH_GAS: u128 = 110_000;
 /// A voucher is cashed at once when it is worth this many times its gas.
 const WORTH_FACTOR: u128 = 20;
-/// Otherwise it waits for this long, in seconds.
+/// Below this many times its gas, it is never cashed: the fee and a first payment cost more. So no
+/// client can make us burn gas with dust.
+const LEAST_FACTOR: u128 = 2;
+/// In between, it waits for this long, in seconds.
 const PATIENCE: u64 = 86_400;
 /// The most vouchers in one transaction.
 const BATCH_MAX: usize = 40;
@@ -37,23 +41,28 @@ pub fn gas_cost(chain: &Chain, settings: &Settings) -> Result<Tokens, ChainError
     Ok(Tokens((wei as f64 * settings.tokens_per_coin) as u128))
 }
 
-/// What a voucher would pay if it were the only one.
-fn cashable(held: &Held, vault: &Vault) -> Tokens {
-    let lane = held.signed.lane();
-    let free = vault.funds(lane.client).unwrap_or_default().free;
-    let funds = [free, vault.lane(lane).reserved].into_iter().sum();
-    vault.unpaid(&held.signed).min(funds)
-}
-
-/// The vouchers that are worth their gas, if one of them should not wait any longer.
-pub fn due<'a>(held: &'a [Held], vault: &Vault, gas: Tokens, now: u64) -> Vec<&'a SignedVoucher> {
-    // Otherwise a client could make us burn gas with dust, and a request to withdraw.
-    let worthwhile = held.iter().filter(|held| cashable(held, vault) > gas);
-    let (urgent, others): (Vec<_>, Vec<_>) = worthwhile.partition(|held| {
-        cashable(held, vault).0 >= WORTH_FACTOR.saturating_mul(gas.0)
-            || now >= held.since.saturating_add(PATIENCE)
-            || vault.is_thawing(held.signed.lane())
-    });
+/// The vouchers that are worth their gas, if one of them should not wait any longer. The urgent
+/// ones come first. `thaw` is the vault's, in seconds.
+pub fn due<'a>(
+    held: &'a [Held],
+    vault: &Vault,
+    gas: Tokens,
+    thaw: u64,
+    now: u64,
+) -> Vec<&'a SignedVoucher> {
+    let least = Tokens(LEAST_FACTOR.saturating_mul(gas.0));
+    let (urgent, others): (Vec<_>, Vec<_>) =
+        worth_more_than(least, held, vault).partition(|held| {
+            // A request to withdraw can stay open for ever. It must not cost us gas for each
+            // voucher.
+            let patience = if vault.is_thawing(held.signed.lane()) {
+                thaw / 8
+            } else {
+                PATIENCE
+            };
+            vault.cashable(&held.signed).0 >= WORTH_FACTOR.saturating_mul(gas.0)
+                || now.abs_diff(held.since) >= patience
+        });
     if urgent.is_empty() {
         return Vec::new();
     }
@@ -64,9 +73,23 @@ pub fn due<'a>(held: &'a [Held], vault: &Vault, gas: Tokens, now: u64) -> Vec<&'
         .collect()
 }
 
+/// The vouchers that would pay more than `least`, the most valuable first.
+pub fn worth_more_than<'a>(
+    least: Tokens,
+    held: &'a [Held],
+    vault: &Vault,
+) -> impl Iterator<Item = &'a Held> + use<'a> {
+    let mut worthwhile: Vec<_> = held
+        .iter()
+        .filter(|held| vault.cashable(&held.signed) > least)
+        .collect();
+    worthwhile.sort_by_cached_key(|held| Reverse(vault.cashable(&held.signed)));
+    worthwhile.into_iter()
+}
+
 impl Batch {
-    /// Takes the first vouchers that would pay more than `least` after this block. It is the newest
-    /// one, because a tower or an earlier run of ours may just have cashed them.
+    /// Of the first vouchers, takes those that would pay more than `least` after this block. It is
+    /// the newest one, because a tower or an earlier run of ours may just have cashed them.
     pub fn of<'a>(
         vouchers: impl IntoIterator<Item = &'a SignedVoucher>,
         least: Tokens,
@@ -75,7 +98,7 @@ impl Batch {
     ) -> Result<Self, ChainError> {
         let mut batch = Self::default();
         let mut free_funds = BTreeMap::new();
-        for signed in vouchers {
+        for signed in vouchers.into_iter().take(BATCH_MAX) {
             let lane = signed.lane();
             let free = match free_funds.entry(lane.client) {
                 Entry::Occupied(known) => known.into_mut(),
@@ -101,9 +124,6 @@ impl Batch {
             if amount > least.0 {
                 *free -= amount.saturating_sub(reserved);
                 batch.vouchers.push((signed.clone(), Tokens(amount)));
-            }
-            if batch.vouchers.len() == BATCH_MAX {
-                break;
             }
         }
         Ok(batch)

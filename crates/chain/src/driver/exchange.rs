@@ -6,7 +6,8 @@ use pocketmesh_types::PeerId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// No message is acknowledged. So a voucher is sent again after this many seconds, until it is paid.
+/// No message is acknowledged. So a voucher is sent again after this many seconds, until it is
+/// paid.
 const RESEND_VOUCHER: u64 = 30;
 /// A peer without an address is greeted again after this many seconds. Most have no chain.
 const GREET_AGAIN: u64 = 600;

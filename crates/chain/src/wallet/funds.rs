@@ -8,12 +8,14 @@ use crate::driver::cashing::{self, Batch};
 use crate::voucher::{Lane, lane_number};
 use alloy_primitives::{Address, U256};
 use pocketmesh_types::{PeerId, text};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use std::time::Duration;
 
 /// Where the owner's tokens are. Times are in seconds since 1970.
 #[derive(Debug, Clone, Serialize)]
 pub struct Funds {
+    /// Written with its checksum (EIP-55), because people copy it.
+    #[serde(serialize_with = "with_checksum")]
     pub address: Address,
     pub chain_id: u64,
     /// The chain's own coin, which pays for gas.
@@ -27,6 +29,10 @@ pub struct Funds {
     pub withdraw_at: Option<u64>,
     pub reserves: Vec<Reserve>,
     pub vouchers: Vec<Unpaid>,
+}
+
+fn with_checksum<S: Serializer>(address: &Address, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(address)
 }
 
 /// Tokens of the owner that only one payee can cash.
@@ -103,7 +109,8 @@ impl Wallet {
     }
 
     fn batch(&self) -> Result<Batch, ChainError> {
-        let vouchers = self.book.vouchers().iter().map(|held| &held.signed);
+        let held = cashing::worth_more_than(Tokens(0), self.book.vouchers(), &self.vault);
+        let vouchers = held.map(|held| &held.signed);
         Batch::of(
             vouchers,
             Tokens(0),

@@ -109,7 +109,7 @@ pub(super) fn sell(
         },
     )?;
     Ok(format!(
-        "position {position} is for sale, from {price} tokens"
+        "position {position} is for sale, from {price} tokens; it is no longer linked"
     ))
 }
 

@@ -271,7 +271,8 @@ impl WorkerLease {
         self.results.claim_again();
     }
 
-    /// The requester has accepted these tasks. Returns the outcomes that it had not accepted before.
+    /// The requester has accepted these tasks. Returns the outcomes that it had not accepted
+    /// before.
     pub fn settle(&mut self, tasks: &[TaskIndex]) -> Vec<Outcome> {
         self.results.settle(tasks)
     }

@@ -243,7 +243,8 @@ impl Job {
 
     /// Decides whether the job ends now, and how. The caller stores the end.
     pub fn take_end(&mut self, context: &mut Context) -> Option<End> {
-        // The journal keeps the order of records, so the end can share a sync with the last results.
+        // The journal keeps the order of records, so the end can share a sync with the last
+        // results.
         if self.tasks.is_complete() {
             self.life.end(match self.counts.unresolved {
                 0 => End::Complete,

@@ -134,7 +134,8 @@ impl<D: SettlementDriver + ?Sized> Bookkeeper<D> {
     /// Books what a vault has paid between us and a peer, unless that is done already.
     pub(super) fn book(&mut self, peer: PeerId, backing: &Backing) {
         // A payment that is being written comes first in the journal, but is applied later here. It
-        // may set off the debt, and a replay would then refuse this record. The chain reports again.
+        // may set off the debt, and a replay would then refuse this record. The chain reports
+        // again.
         if self.is_paying(&peer) || self.is_receiving(&peer) {
             return;
         }
@@ -149,9 +150,12 @@ impl<D: SettlementDriver + ?Sized> Bookkeeper<D> {
         }
     }
 
-    /// The peer's balance and its credit.
+    /// The peer's balance and its credit, as far as they decide on service.
     pub(super) fn standing_and_credit(&self, peer: &PeerId) -> (Standing, Credit) {
-        let standing = self.accounts.standing(peer);
+        let mut standing = self.accounts.standing(peer);
+        // Otherwise a peer could order work for what we owe it, and cash that debt too.
+        let signed_away = self.driver.signed_away(peer, &standing);
+        standing.reserved_by_us.0 = standing.reserved_by_us.0.saturating_add(signed_away.0);
         (standing, self.driver.credit(peer, &standing))
     }
 

@@ -31,7 +31,7 @@ pub async fn devnet(context: &Context, port: u16) -> Outcome {
     let treasury = PaymentKey::generate().map_err(Error::failed)?;
     let deployed = Chain::new(DEVNET, vec![devnet.clone()]).and_then(|chain| {
         chain.fund(treasury.address())?;
-        Contracts::deploy(&chain, &treasury)
+        Contracts::deploy(&chain, &treasury, treasury.address())
     });
     let vault = deployed.map_err(Error::failed)?.vault;
     if context.json {
@@ -53,8 +53,10 @@ pub async fn devnet(context: &Context, port: u16) -> Outcome {
 pub fn dispatch(context: &Context, command: cli::Chain) -> Outcome {
     let folder = Folder::of(&context.dir);
     let settings = match command {
-        cli::Chain::Join { vault, terms } => return join(context, Some(vault), terms),
-        cli::Chain::Deploy(terms) => return join(context, None, terms),
+        cli::Chain::Join { vault, terms } => return join(context, Source::Vault(vault), terms),
+        cli::Chain::Deploy { treasury, terms } => {
+            return join(context, Source::New { treasury }, terms);
+        }
         cli::Chain::Towers { peers } => folder.settings().map(|old| Settings {
             towers: peers,
             ..old
@@ -77,15 +79,21 @@ pub fn dispatch(context: &Context, command: cli::Chain) -> Outcome {
     })
 }
 
-/// Joins a vault, or deploys one.
-fn join(context: &Context, vault: Option<Address>, terms: Terms) -> Outcome {
+/// The contracts to join.
+#[derive(Clone, Copy)]
+enum Source {
+    Vault(Address),
+    New { treasury: Option<Address> },
+}
+
+fn join(context: &Context, source: Source, terms: Terms) -> Outcome {
     let seed = context.home()?.seed().map_err(Error::failed)?;
     let folder = Folder::of(&context.dir);
     let old = match folder.settings() {
         Err(FolderError::NotJoined) => None,
         settings => Some(settings.map_err(Error::failed)?),
     };
-    if let (Some(old), None) = (&old, vault) {
+    if let (Some(old), Source::New { .. }) = (&old, source) {
         return Err(Error::failed(FolderError::OtherVault(old.domain())));
     }
     let activity = Activity::new(context, &[]);
@@ -100,7 +108,7 @@ fn join(context: &Context, vault: Option<Address>, terms: Terms) -> Outcome {
     let key = folder.key().map_err(Error::failed)?;
     let settings = Settings {
         chain_id: chain.id(),
-        contracts: contracts(&chain, &key, vault).map_err(Error::failed)?,
+        contracts: contracts(&chain, &key, source).map_err(Error::failed)?,
         endpoints: terms.rpc,
         tokens_per_coin: terms.coin_price.share_of(Tokens::ONE).unwrap_or_default(),
         accept_regulated_features: terms.accept_regulated_features,
@@ -113,6 +121,7 @@ fn join(context: &Context, vault: Option<Address>, terms: Terms) -> Outcome {
     drop(activity);
     context.note(format!(
         "back up {}: it holds the only key to your tokens\n\
+         the vault's code is not checked: a false one can keep what you deposit\n\
          after `wallet deposit`, peers can cash what you owe them, even older debts",
         folder.key_file().with_file_name("").display()
     ));
@@ -127,16 +136,14 @@ fn join(context: &Context, vault: Option<Address>, terms: Terms) -> Outcome {
     })
 }
 
-fn contracts(
-    chain: &Chain,
-    key: &PaymentKey,
-    vault: Option<Address>,
-) -> Result<Contracts, ChainError> {
+fn contracts(chain: &Chain, key: &PaymentKey, source: Source) -> Result<Contracts, ChainError> {
     if chain.id() == DEVNET {
         chain.fund(key.address())?;
     }
-    match vault {
-        Some(vault) => Contracts::of_vault(&chain.last_final()?, vault),
-        None => Contracts::deploy(chain, key),
+    match source {
+        Source::Vault(vault) => Contracts::of_vault(chain, vault),
+        Source::New { treasury } => {
+            Contracts::deploy(chain, key, treasury.unwrap_or(key.address()))
+        }
     }
 }

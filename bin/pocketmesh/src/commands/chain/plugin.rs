@@ -135,14 +135,7 @@ impl Settlement {
         }
         let connected = daemon.connected().await?;
         let dealings = daemon.dealings(driver.peers()).await?;
-        let round = match driver.round(&connected, &dealings, now) {
-            Ok(round) => round,
-            Err(error) => {
-                // Vouchers that cannot be saved secure nothing.
-                daemon.report(BTreeMap::new()).await?;
-                return Some(Some(error.to_string()));
-            }
-        };
+        let round = driver.round(connected, &dealings, now);
         for (to, bytes) in round.messages {
             daemon.send(to, bytes);
         }

@@ -159,7 +159,8 @@ impl Results {
             .extend(mem::take(&mut self.claims).into_values().flatten());
     }
 
-    /// The requester has accepted these tasks. Returns the outcomes that it had not accepted before.
+    /// The requester has accepted these tasks. Returns the outcomes that it had not accepted
+    /// before.
     pub fn settle(&mut self, tasks: &[TaskIndex]) -> Vec<Outcome> {
         let mut settled = Vec::new();
         for &task in tasks {

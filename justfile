@@ -25,7 +25,7 @@ tidy:
 # Formatting and lints, as CI asks for them.
 lint:
     cargo fmt --all --check
-    cargo clippy --release --locked --workspace --all-targets --features parts -- -D warnings
+    cargo clippy --release --locked --workspace --all-targets --features parts,chain -- -D warnings
 
 # All that CI runs, in its order.
 ci:
@@ -162,6 +162,21 @@ rules:
 # Daemons killed two hundred times while they work and are paid: some minutes.
 kills:
     POCKETMESH_KILLS=200 cargo test --release --locked --workspace --test processes -- killed_again
+
+# Compile the contracts into their artifacts, and let Slither read them. Needs Node.js and Python.
+contracts:
+    cd crates/chain/contracts && npm ci && node compile.js
+    crates/chain/contracts/analyse --fail-none
+
+# The contracts beside their model for a million steps, and 100,000 wash trades: some minutes.
+invariants:
+    cargo test --release --locked --workspace --test chain -- --ignored --nocapture
+
+# Daemons that settle a job on our devnet and on anvil, and the dashboard's pages about it.
+settlement:
+    crates/chain/contracts/check
+    cargo test --release --locked --workspace --features chain --test vault -- --nocapture
+    crates/api/dashboard/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh" chain
 
 # Static binaries, tar files and Debian packages: bin/pocketmesh/dist/README.md says what it needs.
 dist *args:

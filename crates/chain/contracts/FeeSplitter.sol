@@ -28,8 +28,8 @@ contract FeeSplitter {
         uint32 due;
     }
 
-    /// Together they are half of a fee. So a party that pays itself loses the other half, whichever
-    /// roles it holds.
+    /// Together they are half of a fee. So a party that pays itself loses the other half, unless
+    /// the treasury grants it back.
     uint256 public constant INVESTOR_BPS = 3000;
     uint256 public constant REFERRAL_BPS = 2000;
     uint256 public constant GRANT_DELAY = 7 days;

@@ -107,17 +107,22 @@ contract ReferralRegistry is ERC721 {
         bytes memory weights = WEIGHTS;
         uint64 left = pending;
         uint32 above = source.parent;
-        for (uint256 level = 0; level < LEVELS && above != 0; level++) {
-            Position storage position = positions[above];
-            uint256 share = pending * _weight(weights, level) / MILLION;
-            uint64 units = Math.min(share, position.headroom).toUint64();
-            if (units > 0 && today < position.activeUntil) {
-                position.headroom -= units;
-                position.unclaimed += units;
-                left -= units;
-                emit Credited(above, units, today);
+        // Nothing overflows: the weights add up to a million, and the token's supply fits 64 bits
+        // in units. Without checks between them, the writes to a position become one.
+        unchecked {
+            for (uint256 level = 0; level < LEVELS && above != 0; level++) {
+                Position storage position = positions[above];
+                uint32 parent = position.parent;
+                uint64 share = uint64(pending * _weight(weights, level) / MILLION);
+                uint64 units = share < position.headroom ? share : position.headroom;
+                if (units > 0 && today < position.activeUntil) {
+                    position.headroom -= units;
+                    position.unclaimed += units;
+                    left -= units;
+                    emit Credited(above, units, today);
+                }
+                above = parent;
             }
-            above = position.parent;
         }
         if (left > 0) splitter.forfeitReferral(left);
     }
@@ -149,9 +154,11 @@ contract ReferralRegistry is ERC721 {
     }
 
     function _weight(bytes memory weights, uint256 level) private pure returns (uint256) {
-        uint256 high = uint8(weights[3 * level]);
-        uint256 middle = uint8(weights[3 * level + 1]);
-        return (high << 16) | (middle << 8) | uint8(weights[3 * level + 2]);
+        unchecked {
+            uint256 high = uint8(weights[3 * level]);
+            uint256 middle = uint8(weights[3 * level + 1]);
+            return (high << 16) | (middle << 8) | uint8(weights[3 * level + 2]);
+        }
     }
 
     function _today() private view returns (uint16) {

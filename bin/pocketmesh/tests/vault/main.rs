@@ -1,0 +1,215 @@
+//! Real daemons settle a real job on a chain: on our devnet, and on anvil.
+
+#[expect(dead_code, reason = "the tests of the default build use the rest")]
+#[path = "../mesh/rig.rs"]
+mod rig;
+
+use pocketmesh_chain::Tokens;
+use rig::{Killed, Testnet, guest};
+use serde_json::Value;
+use std::{
+    io::{BufRead, BufReader},
+    path::Path,
+    process::{Command, Stdio},
+};
+
+const CLIENT: usize = 0;
+const LIAR: usize = 10;
+const HONEST: std::ops::Range<usize> = 1..LIAR;
+
+/// Starts a chain. Returns it with the rest of the first line that contains `marker`.
+fn start(command: &mut Command, marker: &str) -> (Killed, String) {
+    let mut chain = Killed(command.stdout(Stdio::piped()).spawn().expect("a chain"));
+    let mut lines = BufReader::new(chain.0.stdout.take().expect("its output")).lines();
+    let mut read = lines.by_ref().map_while(Result::ok);
+    let rest = read.find_map(|line| Some(line.split_once(marker)?.1.to_owned()));
+    std::thread::spawn(move || lines.for_each(drop));
+    (chain, rest.expect("it is ready"))
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().expect("a text")
+}
+
+fn tokens(value: &Value) -> u128 {
+    text(value).parse::<Tokens>().expect("tokens").0
+}
+
+fn credits(value: &Value) -> u128 {
+    text(value).parse().expect("atto-credits")
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().expect("a list")
+}
+
+/// The account in the journal of `of` with a peer, or null.
+fn account(net: &Testnet, of: usize, with: &str) -> Value {
+    let wallet = net.json(of, &["wallet", "balance"]);
+    let found = list(&wallet["accounts"])
+        .iter()
+        .find(|account| account["peer"] == with);
+    found.cloned().unwrap_or_default()
+}
+
+/// The client is also the tower of all workers, so that one transaction pays them.
+fn join(net: &Testnet, rpc: &str, ids: &[&str]) {
+    // Gas is so dear that no daemon cashes by itself.
+    let terms = ["--rpc", rpc, "--coin-price", "1000000"];
+    let deployed = net.json(CLIENT, &[&["chain", "deploy"][..], &terms].concat());
+    net.ok(CLIENT, &[&["chain", "watch-for"], ids].concat());
+    for worker in 1..=LIAR {
+        net.ok(
+            worker,
+            &[&["chain", "join", text(&deployed["vault"])][..], &terms].concat(),
+        );
+        net.ok(worker, &["chain", "towers", ids[CLIENT]]);
+    }
+    net.ok(CLIENT, &["wallet", "faucet"]);
+    net.ok(CLIENT, &["wallet", "deposit", "5"]);
+}
+
+fn run_job(net: &Testnet, liar: &str) {
+    let program = guest("primes");
+    let job = [
+        &program,
+        "--range",
+        "0..400",
+        "--replicas",
+        "2",
+        "--",
+        "{index}",
+        "2000000",
+        "4000",
+    ];
+    // The auction may pass the liar over.
+    net.wait_until("the liar is refuted", || {
+        net.ok(CLIENT, &[&["run"][..], &job].concat());
+        let seen = net.json(CLIENT, &["reputation", "list"]);
+        list(&seen)
+            .iter()
+            .any(|peer| peer["peer"] == liar && peer["refuted"].as_u64() > Some(0))
+    });
+    net.wait_until("the tower holds a voucher for every debt", || {
+        let wallet = net.json(CLIENT, &["wallet", "balance"]);
+        let is_paid = list(&wallet["accounts"])
+            .iter()
+            .all(|one| credits(&one["reserved_for_it"]) == 0);
+        let held = net.json(CLIENT, &["wallet", "cash", "--dry-run"]);
+        let held: u128 = list(&held["vouchers"])
+            .iter()
+            .map(|one| tokens(&one["amount"]))
+            .sum();
+        is_paid && held == credits(&wallet["owed_by_us"])
+    });
+}
+
+fn settle(rpc: &str) {
+    let net = Testnet::start(LIAR + 1);
+    net.kill(LIAR);
+    let mut lying = net.daemon_beside(LIAR, CLIENT);
+    lying.arg("--sabotage");
+    let _liar = Testnet::started(lying);
+    let statuses: Vec<_> = (0..=LIAR).map(|peer| net.json(peer, &["status"])).collect();
+    let ids: Vec<_> = statuses
+        .iter()
+        .map(|status| text(&status["peer"]))
+        .collect();
+    join(&net, rpc, &ids);
+    run_job(&net, ids[LIAR]);
+
+    let cashed = net.json(CLIENT, &["wallet", "cash"]);
+    let [transaction] = list(&cashed["transactions"]) else {
+        panic!("one batch: {cashed}")
+    };
+    net.wait_until("the client has booked it", || {
+        credits(&net.json(CLIENT, &["wallet", "balance"])["owed_by_us"]) == 0
+    });
+    let history = net.json(CLIENT, &["wallet", "history", "--chain"]);
+    let paid: Vec<_> = list(&history)
+        .iter()
+        .filter(|one| one["what"] == "paid")
+        .collect();
+    assert!(paid.len() >= 2, "{history}");
+    let mut total = 0;
+    for worker in HONEST {
+        let Some(payment) = paid
+            .iter()
+            .find(|one| one["voucher"]["peer"] == ids[worker])
+        else {
+            assert_eq!(account(&net, worker, ids[CLIENT]), Value::Null);
+            continue;
+        };
+        assert_eq!(payment["transaction"], *transaction);
+        check_payment(&net, worker, &ids, payment);
+        total += tokens(&payment["amount"]);
+    }
+    let funds = net.json(CLIENT, &["wallet", "funds"]);
+    assert_eq!(tokens(&funds["deposited"]), 5 * Tokens::ONE.0 - total);
+    assert_eq!(net.json(LIAR, &["wallet", "funds"])["balance"], "0");
+    assert_eq!(
+        tokens(&net.json(LIAR, &["economy", "report"])["settled"]),
+        total
+    );
+    (0..=LIAR).for_each(|peer| drop(net.ok(peer, &["ledger", "audit"])));
+    println!(
+        "one transaction has paid {} tokens to {} workers",
+        Tokens(total),
+        paid.len()
+    );
+}
+
+/// The chain, both journals and the receipts say the same, to the last unit.
+fn check_payment(net: &Testnet, worker: usize, ids: &[&str], payment: &Value) {
+    let gross = tokens(&payment["amount"]);
+    net.wait_until("the worker has booked it", || {
+        credits(&account(net, worker, ids[CLIENT])["settled"]) == gross
+    });
+    assert_eq!(
+        credits(&account(net, worker, ids[CLIENT])["done_by_us"]),
+        gross
+    );
+    assert_eq!(
+        credits(&account(net, CLIENT, ids[worker])["done_for_us"]),
+        gross
+    );
+    let balance = tokens(&net.json(worker, &["wallet", "funds"])["balance"]);
+    assert_eq!(balance + tokens(&payment["voucher"]["fee"]), gross);
+
+    let mut receipts = pocketmesh_types::merkle::Frontier::default();
+    let rows = net.json(worker, &["wallet", "export"]);
+    for row in list(&rows).iter().filter(|row| row["what"] == "received") {
+        receipts.push(text(&row["receipt"]).parse().expect("an id"));
+    }
+    assert_eq!(
+        payment["voucher"]["receipts_root"],
+        format!("0x{}", receipts.root())
+    );
+}
+
+#[test]
+fn ten_workers_with_a_liar_are_settled_in_one_batch_on_the_devnet() {
+    let (_devnet, rpc) = start(
+        rig::command().args(["chain", "devnet", "--port", "0"]),
+        "--rpc ",
+    );
+    settle(&rpc);
+}
+
+#[test]
+fn the_same_on_anvil() {
+    let contracts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates/chain/contracts");
+    // The package `anvil` only starts the one for this platform, and would not pass a signal on.
+    let packages = std::fs::read_dir(contracts.join("node_modules/@foundry-rs"));
+    let mut binaries = packages
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|one| one.path().join("bin/anvil"));
+    let Some(anvil) = binaries.find(|binary| binary.is_file()) else {
+        assert!(std::env::var_os("CI").is_none(), "anvil is missing");
+        return eprintln!("SKIPPED: run `npm ci` in crates/chain/contracts");
+    };
+    let (_anvil, address) = start(Command::new(anvil).args(["--port", "0"]), "Listening on ");
+    settle(&format!("http://{address}"));
+}

@@ -1,0 +1,12 @@
+//! Tests of the contracts on revm, and of drivers on a devnet.
+
+mod artifacts;
+mod attacks;
+mod crashes;
+mod drivers;
+mod gas;
+mod invariants;
+mod mesh;
+mod model;
+mod steps;
+mod world;

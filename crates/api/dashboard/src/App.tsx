@@ -1,17 +1,22 @@
 // The frame around all pages: navigation, the state of the daemon, and its warnings.
 
 import { answer, api, LoggedOut } from "./api";
+import { Chain, loadView, useSender } from "./chain";
 import { count, shortPeer, span } from "./format";
 import { Daemon, OFTEN_MS, SELDOM_MS, usePoll, useRoute } from "./hooks";
 import { Chat } from "./pages/Chat";
 import { Credit } from "./pages/Credit";
 import { Device } from "./pages/Device";
+import { Investing } from "./pages/Investing";
 import { Job } from "./pages/Job";
 import { Jobs } from "./pages/Jobs";
 import { Market } from "./pages/Market";
 import { Mesh } from "./pages/Mesh";
+import { Positions } from "./pages/Positions";
+import { Referral } from "./pages/Referral";
 import { Submit } from "./pages/Submit";
 import { Trust } from "./pages/Trust";
+import { Wallet } from "./pages/Wallet";
 import type { Status } from "./schema";
 import { Icon } from "./ui/Icon";
 import { Problem } from "./ui/text";
@@ -27,14 +32,26 @@ const PAGES = [
   { path: "chat", title: "Chat", View: Chat },
 ] as const;
 
+/** Only for a peer that has joined a chain. */
+const CHAIN_PAGES = [
+  { path: "wallet", title: "Wallet", View: Wallet },
+  { path: "investing", title: "Investing", View: Investing },
+  { path: "referral", title: "Referral", View: Referral },
+  { path: "positions", title: "Positions", View: Positions },
+] as const;
+
 export function App() {
   const [path, id] = useRoute();
   const { data: status, error } = usePoll(() => answer(api.GET("/v1/status")), OFTEN_MS);
   const { data: fleet } = usePoll(() => answer(api.GET("/v1/fleet")), SELDOM_MS);
+  // We ask once, and again only if we lose or regain the daemon.
+  const { data: about } = usePoll(() => loadView("about"), Infinity, [!error]);
+  const sender = useSender();
   if (error instanceof LoggedOut) return <Login />;
   if (!status) return <Problem text={error?.message} />;
 
-  const current = PAGES.find((page) => page.path === path) ?? PAGES[0];
+  const pages = about ? [...PAGES, ...CHAIN_PAGES] : PAGES;
+  const current = pages.find((page) => page.path === path) ?? PAGES[0];
   return (
     <Daemon.Provider value={{ status, fleet }}>
       <header class="sidebar">
@@ -42,7 +59,7 @@ export function App() {
           <img src="/icon.svg" alt="" /> pocketmesh
         </p>
         <nav aria-label="Pages">
-          {PAGES.map((page) => (
+          {pages.map((page) => (
             <a href={`#/${page.path}`} aria-current={page === current ? "page" : undefined}>
               <Icon name={page.path} />
               {page.title}
@@ -62,7 +79,9 @@ export function App() {
         {warnings(status).map((text) => (
           <Problem text={text} />
         ))}
-        {path === "jobs" && id ? <Job key={id} id={id} /> : <current.View />}
+        <Chain.Provider value={{ about, ...sender }}>
+          {path === "jobs" && id ? <Job key={id} id={id} /> : <current.View />}
+        </Chain.Provider>
       </main>
     </Daemon.Provider>
   );

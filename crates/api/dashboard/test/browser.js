@@ -4,6 +4,7 @@ import axe from "axe-core";
 import assert from "node:assert/strict";
 import { execSync } from "node:child_process";
 import { join } from "node:path";
+import { test } from "node:test";
 import { chromium } from "playwright-core";
 
 /** Only ends a test that would hang. Every wait is for an event. */
@@ -33,6 +34,37 @@ export async function openTab() {
     if (!/^(blob:)?http:\/\/127\.0\.0\.1:/.test(request.url())) faults.push(request.url());
   });
   return { browser, page, faults };
+}
+
+/** The moves of one person in this tab. */
+export function visitor(page, faults) {
+  const button = (name) => page.getByRole("button", { name }).first();
+  const card = (name) => page.getByRole("region", { name });
+  const see = (text, within = page) => within.getByText(text).first().waitFor();
+
+  async function visit(name) {
+    await page.getByRole("navigation").getByRole("link", { name }).press("Enter");
+    await page.getByRole("heading", { name, level: 1 }).waitFor();
+  }
+
+  let hasFailed = false;
+
+  /** After a failure, prints the page and skips the other steps, which would only time out. */
+  function step(name, body) {
+    test(name, async (context) => {
+      if (hasFailed) return context.skip();
+      try {
+        await body(context);
+        assert.deepEqual(faults, []);
+      } catch (error) {
+        hasFailed = true;
+        console.error(faults, await page.locator("body").innerText());
+        throw error;
+      }
+    });
+  }
+
+  return { button, card, see, visit, step };
 }
 
 /** Checks that the page fits the screen and passes axe-core, in every look. */

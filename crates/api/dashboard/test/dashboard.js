@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { after, test } from "node:test";
-import { download, drop, frames, inspect, openTab } from "./browser.js";
+import { after } from "node:test";
+import { download, drop, frames, inspect, openTab, visitor } from "./browser.js";
 import { guest, startTestnet } from "./testnet.js";
 
 const { browser, page, faults } = await openTab();
@@ -14,35 +14,11 @@ const neighbour = others[0];
 const saboteur = others.at(-1);
 after(() => Promise.all([browser.close(), testnet.stop()]));
 
-const button = (name) => page.getByRole("button", { name }).first();
-const card = (name) => page.getByRole("region", { name });
-const see = (text, within = page) => within.getByText(text).first().waitFor();
+const { button, card, see, visit, step } = visitor(page, faults);
 const seeState = (state) => see(state, page.getByRole("status"));
 const dropFile = (name, content) => drop(page.getByText("Drop a .wasm"), name, content);
 const setPrice = (peer, price) => peer.cli("config", "set", "provide.price", price);
 const openJob = (id) => page.goto(new URL(`#/jobs/${id}`, page.url()).href);
-
-async function visit(name) {
-  await page.getByRole("navigation").getByRole("link", { name }).press("Enter");
-  await page.getByRole("heading", { name, level: 1 }).waitFor();
-}
-
-let hasFailed = false;
-
-/** After a failure, prints the page and skips the other steps, which would only time out. */
-function step(name, body) {
-  test(name, async (context) => {
-    if (hasFailed) return context.skip();
-    try {
-      await body(context);
-      assert.deepEqual(faults, []);
-    } catch (error) {
-      hasFailed = true;
-      console.error(faults, await page.locator("body").innerText());
-      throw error;
-    }
-  });
-}
 
 step("only a login link opens the dashboard", async () => {
   const link = await me.cli("open", "--no-browser");

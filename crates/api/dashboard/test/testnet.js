@@ -10,24 +10,60 @@ import { promisify } from "node:util";
 
 const BINARY = process.env.POCKETMESH;
 
+/** Only ends a test that would hang. */
+const VOUCHER_WITHIN_MS = 120_000;
+
 /** The path of a program that we ship. */
 export const guest = (name) => join(import.meta.dirname, `../../../guests/wasm/${name}.wasm`);
 
-/** Starts `count` peers, of which the last returns wrong results. */
-export async function startTestnet(count) {
+/** Runs a command until `stop`. `ready` is the line of JSON that it prints first. */
+async function serve(...args) {
+  const child = spawn(BINARY, ["--json", ...args], { stdio: ["ignore", "pipe", "inherit"] });
+  const exited = once(child, "exit");
+  process.on("exit", () => child.kill());
+  const [line] = await once(createInterface(child.stdout), "line");
+  return {
+    ready: JSON.parse(line),
+    async stop() {
+      child.kill();
+      await exited;
+    },
+  };
+}
+
+/** Starts `count` peers, of which the last `saboteurs` return wrong results. */
+export async function startTestnet(count, saboteurs = 1) {
   const dir = await mkdtemp(join(tmpdir(), "dashboard-"));
-  const args = ["testnet", "--json", "--peers", count, "--saboteurs", 1, "--dir", dir];
-  const testnet = spawn(BINARY, args, { stdio: ["ignore", "pipe", "inherit"] });
-  const exited = once(testnet, "exit");
-  process.on("exit", () => testnet.kill());
-  const [line] = await once(createInterface(testnet.stdout), "line");
+  const testnet = await serve("testnet", "--peers", count, "--saboteurs", saboteurs, "--dir", dir);
   return {
     dir,
-    peers: JSON.parse(line).peers.map(asPeer),
+    peers: testnet.ready.peers.map(asPeer),
     async stop() {
-      testnet.kill();
-      await exited;
+      await testnet.stop();
       await rm(dir, { recursive: true });
+    },
+  };
+}
+
+/** Starts a chain with the contracts. The binary needs the feature `chain`. */
+export async function startDevnet() {
+  const { ready, stop } = await serve("chain", "devnet", "--port", 0);
+  async function call(method, ...params) {
+    const response = await fetch(ready.rpc, {
+      method: "POST",
+      headers: { "Content-Type": "application/json" },
+      body: JSON.stringify({ jsonrpc: "2.0", id: 1, method, params }),
+    });
+    const { error } = await response.json();
+    if (error) throw new Error(error.message);
+  }
+  return {
+    ...ready,
+    stop,
+    /** Moves the chain's clock forward. */
+    async skip(seconds) {
+      await call("evm_increaseTime", seconds);
+      await call("evm_mine");
     },
   };
 }
@@ -44,6 +80,13 @@ function asPeer({ peer, data_dir }) {
     name: peer.slice(-8),
     cli,
     status: async () => JSON.parse(await cli("status", "--json")),
+    /** Waits until this peer holds a voucher. No event announces one, so it asks repeatedly. */
+    async holdsVoucher() {
+      const deadline = AbortSignal.timeout(VOUCHER_WITHIN_MS);
+      while (JSON.parse(await cli("wallet", "funds", "--json")).vouchers.length === 0) {
+        deadline.throwIfAborted();
+      }
+    },
     /** Adds a model with random weights. `cargo test` builds the example that makes it. */
     async addModel(name) {
       const dir = dirname(data_dir);

@@ -1,6 +1,7 @@
 // Balances now and over time, and what was paid for what.
 
 import { answer, api } from "../api";
+import { useChain } from "../chain";
 import { ago, count, credits, nano, signed } from "../format";
 import { SELDOM_MS, usePoll } from "../hooks";
 import type { Account, PaymentSum, Wallet } from "../schema";
@@ -11,11 +12,11 @@ import { BalanceChart } from "./credit/BalanceChart";
 
 export function Credit() {
   const wallet = usePoll(() => answer(api.GET("/v1/wallet")), SELDOM_MS);
+  const worth = useChain().about
+    ? "Peers in your vault can cash what you owe them from your deposit: one token pays one credit."
+    : "It is not money.";
   return (
-    <Page
-      title="Credit"
-      about="What peers owe each other for work, in nano-credits. It is not money."
-    >
+    <Page title="Credit" about={`What peers owe each other for work, in nano-credits. ${worth}`}>
       <Loaded from={wallet}>{(wallet) => <Balances wallet={wallet} />}</Loaded>
     </Page>
   );

@@ -16,7 +16,7 @@ export function Foreign({ text }: { text: string }) {
 /** A message of the daemon, with a capital letter, a full stop, and its `commands` set as code. */
 export function Sentence({ text }: { text: string }) {
   const sentence = printable(text)
-    .replace(/^[a-z](?=[a-z]*[ :,])/, (first) => first.toUpperCase())
+    .replace(/^[a-z](?=[a-z]*[ :;,])/, (first) => first.toUpperCase())
     .replace(/[^.?…]$/, "$&.");
   return <>{sentence.split("`").map((part, at) => (at % 2 ? <code>{part}</code> : part))}</>;
 }

@@ -409,6 +409,24 @@ mod tests {
     }
 
     #[test]
+    fn a_release_is_noted_only_if_outputs_can_go_missing() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let results = Results::new(folder.path().into());
+        let job = JobId::default();
+        let short = batch::tests::printed(0, b"short");
+        let long = FinalTask {
+            task: 1,
+            stdout: None,
+            ..short.clone()
+        };
+        for (task, is_noted) in [(short, false), (long, true)] {
+            results.put(&job, &[task]).expect("put");
+            results.release_blobs(&job).expect("released");
+            assert_eq!(results.is_released(&job), is_noted);
+        }
+    }
+
+    #[test]
     fn held_results_are_hidden_from_readers_of_final_ones() {
         let folder = tempfile::tempdir().expect("a folder");
         let results = Results::new(folder.path().join("results"));

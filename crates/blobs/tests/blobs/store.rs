@@ -476,3 +476,22 @@ fn an_excerpt_of_two_sources_outlives_either() {
         assert_eq!(store.get(id, 4).unwrap(), b"same");
     }
 }
+
+#[test]
+fn a_discarded_blob_goes_after_a_few_more_unless_anybody_else_needs_it() {
+    let (home, store) = open(PLENTY);
+    let put = |byte| store.put(&vec![byte; 1 << 20]).unwrap();
+    let [alone, pinned, put_twice, asked_for_later] = [0, 1, 2, 3].map(put);
+    store.pin(pinned, Hash::of(b"a job"));
+    put(2);
+    for id in [alone, pinned, put_twice, asked_for_later] {
+        store.discard(id).unwrap();
+    }
+    assert!(store.contains(alone));
+    store.reuse(asked_for_later).unwrap();
+    (4..14).for_each(|byte| store.discard(put(byte)).unwrap());
+    assert!(!store.contains(alone) && !path_of(&home, alone).exists());
+    for id in [pinned, put_twice, asked_for_later] {
+        assert!(store.contains(id));
+    }
+}

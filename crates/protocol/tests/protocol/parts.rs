@@ -4,6 +4,7 @@
 use crate::world::{World, audited, id_of, job, millis, model::Behaviour, seconds};
 use pocketmesh_protocol::{End, Event, Inputs, Item};
 use pocketmesh_types::{Auditors, BlobId, JobSpec, Target, TaskInput};
+use std::collections::BTreeSet;
 
 fn blobs(tasks: u32) -> Vec<TaskInput> {
     (0..tasks)
@@ -39,6 +40,26 @@ fn only_the_inputs_of_tasks_in_work_are_held() {
         world.node(requester).items.len() <= 3,
         "program, files, nothing else"
     );
+}
+
+#[test]
+fn a_worker_discards_the_inputs_that_it_has_read_and_the_outputs_that_were_accepted() {
+    let (mut world, requester, workers) = World::mesh(42, 3);
+    world.node_mut(workers[0]).behaviour = Behaviour::KeepsOutputs;
+    let (job, inputs) = cut(&mut world, job("large", 60, 1));
+    let id = world.submit(requester, &job, inputs);
+    assert_eq!(world.finish(requester, id, seconds(300)), End::Complete);
+    world.run_for(seconds(5));
+    let inputs: BTreeSet<_> = (0..60u32)
+        .map(|task| Item::Blob(BlobId::of(&task.to_le_bytes())))
+        .collect();
+    for worker in workers.iter().map(|&worker| world.node(worker)) {
+        let read = worker.discarded.intersection(&inputs).count();
+        assert!(read > 0 && read == worker.ran.len());
+        assert_eq!((worker.discarded.len() - read) as u64, worker.accepted);
+    }
+    assert_eq!(world.node(workers[0]).accepted, 0);
+    assert!(world.node(requester).discarded.is_empty());
 }
 
 #[test]

@@ -4,11 +4,12 @@
 use crate::world::{Crash, World, audited, fuel, id_of, job, millis, model::Behaviour, seconds};
 use pocketmesh_ledger::{
     Audit,
+    driver::Backing,
     record::{Content, Payment},
     service::Unpaid,
     slices::Terms,
 };
-use pocketmesh_protocol::{Command, End, Event, Inputs, effect::LeaseEnded};
+use pocketmesh_protocol::{Command, End, Event, Input, Inputs, effect::LeaseEnded};
 use pocketmesh_types::{
     Auditors, BlobId, Credits, Fuel, JobId, JobSpec, PeerId, PerGib, Price, RangeSet, Receipt,
     Signed, Statement, Target, TaskInput, job::TaskLimits, limits,
@@ -371,6 +372,30 @@ fn a_worker_that_demands_credit_accepts_no_work_from_strangers() {
         standing.received.0 > 0 && standing.owes_us.0 == 0,
         "{standing:?}"
     );
+}
+
+#[test]
+fn what_a_vault_has_paid_is_booked_once_however_often_it_is_reported() {
+    let (mut world, requester, workers) = World::mesh(77, 2);
+    let id = world.submit(requester, &job("count", 40, 2), Inputs::None);
+    assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+    settled(&mut world, requester, &workers);
+    let worker = workers[0];
+    let owed = world.paid(requester, worker).1;
+    let backing = Backing {
+        paid_to_us: Credits(owed / 2),
+        ..Backing::default()
+    };
+    for _ in 0..3 {
+        world.tell(worker, Input::Backings([(requester, backing)].into()));
+        world.tell(worker, Input::Backings([(requester, backing)].into()));
+        world.run_for(seconds(1));
+        let accounts = world.peer(worker).settlement().accounts();
+        assert_eq!(accounts.standing(&requester).settled, Credits(owed / 2));
+        assert_eq!(accounts.standing(&requester).owes_us.0, owed - owed / 2);
+        world.restart(worker, seconds(1));
+        world.run_for(seconds(2));
+    }
 }
 
 #[test]

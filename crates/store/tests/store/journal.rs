@@ -71,6 +71,21 @@ fn records_are_read_back_in_order_and_more_can_be_appended() {
 }
 
 #[test]
+fn records_that_are_appended_together_share_a_sync() {
+    let home = tempfile::tempdir().unwrap();
+    let (mut opened, _) = open(home.path()).unwrap();
+    let together = opened.journal.together();
+    for token in 1..=3 {
+        opened.journal.append(b"record".to_vec(), token).unwrap();
+        // Time enough for a writer that does not wait.
+        std::thread::sleep(std::time::Duration::from_millis(10));
+    }
+    drop(together);
+    let stored = opened.events.blocking_recv();
+    assert_eq!(stored, Some(Event::Stored(vec![1, 2, 3])));
+}
+
+#[test]
 fn a_torn_tail_is_cut_off_once_and_more_can_be_appended() {
     let home = written(false);
     let path = home.path().join(FILE_NAME);

@@ -130,6 +130,8 @@ pub struct Node {
     pub memory_max: u64,
     pub prefix: Option<Prefix>,
     pub items: BTreeSet<Item>,
+    /// The items that it no longer needs. They stay, as they may in a real store.
+    pub discarded: BTreeSet<Item>,
     pub disk: Vec<Record>,
     pub unpaid: Unpaid,
     /// The seed of the key with which its owner signs the list of a fleet.
@@ -379,6 +381,7 @@ impl World {
             memory_max: 1 << 30,
             prefix: None,
             items: BTreeSet::new(),
+            discarded: BTreeSet::new(),
             disk: Vec::new(),
             unpaid: Unpaid::Idle,
             fleet_key: None,
@@ -810,7 +813,8 @@ impl World {
                 Effect::Resume(run) => self.resume(id, run),
                 Effect::Cancel(run) => self.cancel(id, run),
                 Effect::Fetch { item, from, .. } => self.fetch(id, item, &from),
-                Effect::ExtendRelay { .. } | Effect::Discard { .. } => {}
+                Effect::Discard { item, .. } => drop(self.node_mut(id).discarded.insert(item)),
+                Effect::ExtendRelay { .. } => {}
                 Effect::KeepClaim { claim, .. } => drop(self.node_mut(id).claims.insert(claim)),
                 Effect::ReadParts { job, tasks, .. } => self.read_parts(id, job, &tasks),
                 Effect::ReadChecks { job, checks, .. } => self.read_checks(id, job, &checks),

@@ -69,7 +69,7 @@ fn join(net: &Testnet, rpc: &str, ids: &[&str]) {
     net.ok(CLIENT, &["wallet", "deposit", "5"]);
 }
 
-fn run_job(net: &Testnet, liar: &str) {
+fn run_job(net: &Testnet, ids: &[&str]) {
     let program = guest("primes");
     let job = [
         &program,
@@ -82,13 +82,18 @@ fn run_job(net: &Testnet, liar: &str) {
         "2000000",
         "4000",
     ];
-    // The auction may pass the liar over.
-    net.wait_until("the liar is refuted", || {
+    // An auction passes a third of the bidders over.
+    net.wait_until("all have worked, and the liar is refuted", || {
         net.ok(CLIENT, &[&["run"][..], &job].concat());
         let seen = net.json(CLIENT, &["reputation", "list"]);
-        list(&seen)
+        let is_refuted = list(&seen)
             .iter()
-            .any(|peer| peer["peer"] == liar && peer["refuted"].as_u64() > Some(0))
+            .any(|peer| peer["peer"] == ids[LIAR] && peer["refuted"].as_u64() > Some(0));
+        let has_worked = |worker: &&str| {
+            let done = &account(net, CLIENT, worker)["done_for_us"];
+            !done.is_null() && credits(done) > 0
+        };
+        is_refuted && ids[HONEST].iter().all(has_worked)
     });
     net.wait_until("the tower holds a voucher for every debt", || {
         let wallet = net.json(CLIENT, &["wallet", "balance"]);
@@ -116,7 +121,7 @@ fn settle(rpc: &str) {
         .map(|status| text(&status["peer"]))
         .collect();
     join(&net, rpc, &ids);
-    run_job(&net, ids[LIAR]);
+    run_job(&net, &ids);
 
     let cashed = net.json(CLIENT, &["wallet", "cash"]);
     let [transaction] = list(&cashed["transactions"]) else {
@@ -130,16 +135,12 @@ fn settle(rpc: &str) {
         .iter()
         .filter(|one| one["what"] == "paid")
         .collect();
-    assert!(paid.len() >= 2, "{history}");
+    assert_eq!(paid.len(), HONEST.len(), "{history}");
     let mut total = 0;
     for worker in HONEST {
-        let Some(payment) = paid
-            .iter()
+        let payment = (paid.iter())
             .find(|one| one["voucher"]["peer"] == ids[worker])
-        else {
-            assert_eq!(account(&net, worker, ids[CLIENT]), Value::Null);
-            continue;
-        };
+            .expect("its payment");
         assert_eq!(payment["transaction"], *transaction);
         check_payment(&net, worker, &ids, payment);
         total += tokens(&payment["amount"]);

@@ -98,11 +98,11 @@ fn only_a_reserve_for_us_is_secured_and_only_as_far_as_the_client_has_signed() {
 #[test]
 fn a_client_that_promises_ten_times_its_deposit_costs_each_payee_at_most_its_line() {
     let line = milli(9);
-    let mut mesh = Mesh::new(DEVNET, 11, milli(10));
-    (1..=10).for_each(|payee| mesh.reserve(payee, milli(1)));
+    let mut mesh = Mesh::new(DEVNET, 101, milli(100));
+    (1..=100).for_each(|payee| mesh.reserve(payee, milli(1)));
     for _ in 0..12 {
         mesh.run(1);
-        for payee in 1..=10 {
+        for payee in 1..=100 {
             let secured = Credits(mesh.secured(payee).0 + line.0);
             let credit = Credit {
                 secured,
@@ -114,7 +114,7 @@ fn a_client_that_promises_ten_times_its_deposit_costs_each_payee_at_most_its_lin
         }
     }
     mesh.run(3);
-    for payee in 1..=10 {
+    for payee in 1..=100 {
         let standing = mesh.standing(payee, 0);
         assert_eq!(
             (standing.received.0, standing.owes_us.0),

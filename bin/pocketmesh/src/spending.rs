@@ -1,5 +1,4 @@
-//! Describes what a job costs its owner. All amounts are credit between peers, which is not money
-//! and cannot be redeemed.
+//! Describes what a job costs its owner. All amounts are credit between peers.
 
 use crate::quantity::{nano, nano_roughly};
 use pocketmesh_api::Spending;
@@ -8,13 +7,20 @@ use pocketmesh_types::Credits;
 /// How long a typical core takes for a gigafuel. The default price assumes this.
 pub const TYPICAL_SECONDS: f64 = 1.0 / 3.0;
 
+/// Said beside amounts, so that nobody mistakes what they are worth.
+pub const REDEEMABLE: &str = if cfg!(feature = "chain") {
+    "redeemable only in a vault"
+} else {
+    "not redeemable"
+};
+
 /// The cost of everything that was accepted. `None` if nobody is owed anything.
 pub fn total(spending: &Spending) -> Option<String> {
     let Spending { owed, levels, .. } = spending;
     let total = owed.checked_add(*levels).unwrap_or(*owed);
     (total > Credits::default()).then(|| {
         let total = nano_roughly(total);
-        format!("{total} nano-credits: credit between peers, not redeemable")
+        format!("{total} nano-credits: credit between peers, {REDEEMABLE}")
     })
 }
 
@@ -40,7 +46,7 @@ pub fn line(spending: &Spending) -> String {
     if let Some(budget) = spending.budget {
         text += &format!("; at most {}", nano(budget));
     }
-    text + "; between peers, not redeemable"
+    text + "; between peers, " + REDEEMABLE
 }
 
 #[cfg(test)]
@@ -63,8 +69,8 @@ mod tests {
         };
         let expected = "credit: 20.000 nano-credits for results and fees, 15.000 of it paid; \
                         2.000 per verified result; about 40.000 expected in total; at most \
-                        100.000; between peers, not redeemable";
-        assert_eq!(line(&half), expected);
+                        100.000; between peers";
+        assert_eq!(line(&half), format!("{expected}, {REDEEMABLE}"));
         let whole = Spending {
             expected: Some(nano(20)),
             budget: None,
@@ -72,8 +78,8 @@ mod tests {
             ..half
         };
         assert!(line(&whole).contains("; 7.000 more for its reduction; "));
-        let expected = "27 nano-credits: credit between peers, not redeemable";
-        assert_eq!(total(&whole).as_deref(), Some(expected));
+        let expected = format!("27 nano-credits: credit between peers, {REDEEMABLE}");
+        assert_eq!(total(&whole), Some(expected));
         assert!(!line(&whole).contains("expected") && !line(&whole).contains("at most"));
     }
 }

@@ -39,7 +39,7 @@ const POLLS_MAX: u32 = 240;
 #[derive(Debug, thiserror::Error)]
 pub enum ChainError {
     /// The number counts from 1. The URL is not shown, because it may contain a secret.
-    #[error("endpoint {0} of the chain failed: {1}")]
+    #[error("endpoint {0} of the chain failed: {1}; `chain join` with --rpc sets others")]
     Endpoint(usize, RpcError),
     #[error("the endpoints of the chain disagree on {0}: if this lasts, replace the wrong one")]
     Disagree(&'static str),
@@ -49,7 +49,7 @@ pub enum ChainError {
     TooFewEndpoints,
     #[error("{0} is not the contract that was expected: check the vault's address")]
     NoContract(Address),
-    #[error("the contract refuses: {0}")]
+    #[error("the contract refuses: {0}{advice}", advice = advice(.0))]
     Reverted(String),
     #[error("{0} lacks the chain's own coin, which pays for gas: send it some")]
     NoGas(Address),
@@ -59,6 +59,18 @@ pub enum ChainError {
     Replaced,
     #[error("transaction {0} is not final yet, and may still be: look it up before you repeat it")]
     NotFinal(B256),
+}
+
+/// What to do about a contract's reason, which names no figures.
+fn advice(reason: &str) -> &'static str {
+    match reason {
+        "not enough free funds" | "still thawing" => "; see `wallet funds`",
+        "not requested" => "; ask for an amount first",
+        "still locked" | "not your package" => "; see `invest list`",
+        "bid too low" | "auction has not ended" | "auction is not open" => "; see `positions list`",
+        "invalid approver" | "not your position" => "; `refer tree` shows your positions",
+        _ => "",
+    }
 }
 
 /// The endpoints of one chain. Clones share them.

@@ -56,7 +56,7 @@ fn act(context: &Context, wallet: Wallet, action: Action) -> Outcome {
     show(context, done, |done| {
         let lines = done.transactions.iter().map(|hash| match explorer {
             Some(site) => format!("\n{site}/tx/{hash}"),
-            None => format!("\n{hash}"),
+            None => format!("\ntransaction {hash}"),
         });
         done.text.clone() + &lines.collect::<String>()
     })

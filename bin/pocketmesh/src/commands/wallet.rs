@@ -1,9 +1,9 @@
-//! `wallet`: who owes whom. All amounts are credit between peers, which is not money and cannot be
-//! redeemed.
+//! `wallet`: who owes whom. All amounts are credit between peers.
 
 use crate::cli::Wallet;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
+use crate::spending::REDEEMABLE;
 use crate::table::{self, Table};
 use crate::terminal::one_line;
 use crate::{output, quantity, wait};
@@ -14,7 +14,7 @@ use pocketmesh_types::Relayed;
 use std::collections::VecDeque;
 
 /// Printed below every table of amounts.
-const ABOUT_CREDIT: &str = "amounts are in nano-credits: credit between peers, not redeemable";
+const ABOUT_CREDIT: &str = "amounts are in nano-credits: credit between peers";
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Wallet) -> Outcome {
@@ -112,7 +112,7 @@ pub fn balance_text(accounts: &Accounts) -> String {
             sum,
         ];
         table.row(cells);
-        text += &format!("{table}{ABOUT_CREDIT}\n");
+        text += &format!("{table}{ABOUT_CREDIT}, {REDEEMABLE}\n");
     }
     if accounts.relayed != Relayed::default() {
         text += &format!(
@@ -185,7 +185,7 @@ fn show_history(context: &Context, last: usize) -> Outcome {
             quantity::signed(row.owes_us, row.owed_by_us),
         ]);
     }
-    output::page(format!("{table}{ABOUT_CREDIT}"))?;
+    output::page(format!("{table}{ABOUT_CREDIT}, {REDEEMABLE}"))?;
     Ok(Exit::Complete)
 }
 
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn the_balance_shows_debts_and_says_that_credit_is_not_redeemable() {
+    fn the_balance_shows_debts_and_says_whether_credit_is_redeemable() {
         let none = Credits(0);
         let account = |number, owes_us, owed_by_us| Account {
             peer: PeerId([number; 32]),
@@ -307,7 +307,7 @@ mod tests {
             "5.000",
             "-2.000",
             "+3.000",
-            "not redeemable",
+            REDEEMABLE,
             "PAYMENTS ARE STOPPED: the disk is gone",
         ] {
             assert!(text.contains(part), "{part}:\n{text}");

@@ -3,6 +3,7 @@
 
 use super::Mesh;
 use crate::quantity::{nano, signed};
+use crate::spending::REDEEMABLE;
 use crate::table::Table;
 use pocketmesh_api::Wallet;
 use pocketmesh_types::Credits;
@@ -143,7 +144,7 @@ impl Books {
             (0, false) => "the books do not agree yet: a payment is still under way",
             _ => "some peers did not answer",
         };
-        format!("{table}{verdict}; nano-credits with peers, not redeemable")
+        format!("{table}{verdict}; nano-credits with peers, {REDEEMABLE}")
     }
 
     /// Lists the peers that this one owes.

@@ -48,7 +48,7 @@ fn a_folder_that_another_build_wrote_opens_with_its_balances() {
     let elsewhere = Place::new();
     let named = elsewhere.run(&["ledger", "audit", &place.home().display().to_string()]);
     assert!(
-        named.succeeds().contains("good: ") && named.stdout.contains("not redeemable"),
+        named.succeeds().contains("good: ") && named.stdout.contains("redeemable"),
         "{named:?}"
     );
     let before = fs::read(fixture("folder-2").join("journal")).expect("read");
@@ -102,7 +102,7 @@ fn receipts_can_be_verified_without_a_data_folder() {
     );
     let good = place.run(&["receipts", "verify", &file]);
     assert!(
-        good.succeeds().contains("good: every signature") && good.stdout.contains("not redeemable"),
+        good.succeeds().contains("good: every signature") && good.stdout.contains("redeemable"),
         "{good:?}"
     );
     assert_eq!(

@@ -148,10 +148,10 @@ fn settle(rpc: &str) {
     let funds = net.json(CLIENT, &["wallet", "funds"]);
     assert_eq!(tokens(&funds["deposited"]), 5 * Tokens::ONE.0 - total);
     assert_eq!(net.json(LIAR, &["wallet", "funds"])["balance"], "0");
-    assert_eq!(
-        tokens(&net.json(LIAR, &["economy", "report"])["settled"]),
-        total
-    );
+    let report = net.json(LIAR, &["economy", "report"]);
+    assert_eq!(tokens(&report["settled"]), total);
+    let pools = tokens(&report["waiting"]) + tokens(&report["commons"]);
+    assert_eq!(pools, tokens(&report["fees"]));
     (0..=LIAR).for_each(|peer| drop(net.ok(peer, &["ledger", "audit"])));
     println!(
         "one transaction has paid {} tokens to {} workers",

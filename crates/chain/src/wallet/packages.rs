@@ -87,17 +87,17 @@ pub(super) fn buy(
     it.pay(it.wallet.contracts().packages, amount, call)?;
     let term = pocketmesh_types::text::count(years.into(), "year");
     Ok(format!(
-        "locked {amount} tokens for {term}; their share of fees may be zero"
+        "locked {amount} tokens for {term}; their share of fees may be zero\n\
+         `invest list` shows the package"
     ))
 }
 
 pub(super) fn claim(it: &mut Acting<'_>, id: u32) -> Result<String, WalletError> {
     let at = it.wallet.contracts().packages;
-    let units = it
-        .wallet
-        .block()?
-        .call(at, contract::claimableCall { id })?;
-    if units == 0 {
+    let block = it.wallet.block()?;
+    let units = block.call(at, contract::claimableCall { id })?;
+    let owner = block.call(at, contract::packagesCall { id })?.owner;
+    if units == 0 && owner == it.wallet.address() {
         return Ok(format!("package {id} has nothing to claim"));
     }
     it.call(at, contract::claimCall { id })?;

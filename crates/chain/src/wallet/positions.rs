@@ -30,6 +30,8 @@ pub struct Auction {
     pub position: Position,
     pub seller: Address,
     pub bidder: Option<Address>,
+    /// Whether the owner is that bidder.
+    pub is_leading: bool,
     pub lowest_bid: Tokens,
     /// In seconds since 1970.
     pub end: u64,
@@ -66,6 +68,7 @@ impl Wallet {
                 position: self.position(&block, position)?,
                 seller,
                 bidder: (!state.bidder.is_zero()).then_some(state.bidder),
+                is_leading: state.bidder == self.address(),
                 lowest_bid: block.call(at, contract::lowestBidCall { id })?.into(),
                 end: state.end.into(),
                 has_ended: self.now() >= state.end.into(),
@@ -109,7 +112,8 @@ pub(super) fn sell(
         },
     )?;
     Ok(format!(
-        "position {position} is for sale, from {price} tokens; it is no longer linked"
+        "position {position} is for sale, from {price} tokens; it is no longer linked\n\
+         `positions list` shows the auction"
     ))
 }
 

@@ -30,6 +30,8 @@ pub struct Report {
     pub positions: u32,
     /// The share of the positions that have never received anything.
     pub positions_without_income: Option<f64>,
+    /// Fees in the pools that no package has claimed, and no position was credited with.
+    pub waiting: Tokens,
     /// What the treasury can still spend.
     pub commons: Tokens,
 }
@@ -68,6 +70,13 @@ impl Wallet {
         let with_income: BTreeSet<u32> = credits().map(|credit| credit.id).collect();
         let positions = block.call(contracts.registry, ReferralRegistry::countCall)?;
         let pools = block.call(contracts.splitter, FeeSplitter::poolsCall)?;
+        let paid_to_packages = claims.map(|claim| Tokens::of_units(claim.units)).sum();
+        let paid_to_positions = credits().map(|credit| Tokens::of_units(credit.units)).sum();
+        let commons = Tokens::of_units(pools.commons);
+        let grants = self.events.of::<FeeSplitter::GrantPaid>(contracts.splitter);
+        let handed_out: Tokens = (grants.map(|grant| Tokens::of_units(grant.units)))
+            .chain([paid_to_packages, paid_to_positions, commons])
+            .sum();
         Ok(Report {
             settled: cashed().map(|event| event.gross.into()).sum(),
             fees,
@@ -79,12 +88,13 @@ impl Wallet {
                 .unwrap_or_default()
                 .share_of(fees),
             principal: Tokens::of_units(principal),
-            paid_to_packages: claims.map(|claim| Tokens::of_units(claim.units)).sum(),
-            paid_to_positions: credits().map(|credit| Tokens::of_units(credit.units)).sum(),
+            paid_to_packages,
+            paid_to_positions,
             positions,
             positions_without_income: (positions > 0)
                 .then(|| 1.0 - with_income.len() as f64 / f64::from(positions)),
-            commons: Tokens::of_units(pools.commons),
+            waiting: Tokens(fees.0.saturating_sub(handed_out.0)),
+            commons,
         })
     }
 }

@@ -38,7 +38,8 @@ pub async fn devnet(context: &Context, port: u16) -> Outcome {
         crate::output::json_line(&json!({ "rpc": url, "vault": vault }))?;
     } else {
         crate::output::text(format!(
-            "a devnet runs until you stop it; its tokens have no value. Let each peer join it:\n\
+            "this devnet is gone when you stop it, and its tokens have no value\n\
+             a data folder can join only one vault, ever, so use folders that you can spare:\n\
              pocketmesh chain join {vault} --rpc {url}"
         ))?;
     }

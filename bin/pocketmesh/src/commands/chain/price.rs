@@ -46,13 +46,15 @@ fn text(index: &Index, has_price: bool) -> String {
             or_dash(row.tokens.map(|tokens| tokens.to_string())),
             or_dash(row.usd.map(|usd| format!("{usd:.6}"))),
             row.cloud.usd.to_string(),
-            or_dash(row.ratio.map(|ratio| format!("{ratio:.1}"))),
+            or_dash(row.ratio.map(|ratio| format!("{ratio:.2}"))),
         ]);
         let cloud = &row.cloud;
         sources += &format!("{}\n  {}, {}\n", cloud.offer, cloud.source, cloud.date);
     }
+    let is_dearer = index.rows[0].ratio.is_some_and(|ratio| ratio < 1.0);
     let verdict = match (index.is_claim_true, has_price) {
         (true, _) => "at your price of a token, a CPU hour is 5–20 × cheaper than in this cloud\n",
+        (false, true) if is_dearer => "at your price of a token, a CPU hour is dearer here\n",
         (false, true) => "",
         (false, false) => "the token has no known price: --token-usd compares at one of yours\n",
     };

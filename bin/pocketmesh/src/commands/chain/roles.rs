@@ -193,6 +193,9 @@ fn auctions_text(all: &Auctions) -> String {
     } else {
         format!("{table}a bought position receives no more than your own work under it earns\n")
     };
+    for auction in all.auctions.iter().filter(|auction| auction.is_leading) {
+        text += &format!("your bid is the highest in auction {}\n", auction.id);
+    }
     if all.refund > Tokens(0) {
         text += &format!("`positions settle` fetches your {} tokens", all.refund);
     }
@@ -226,6 +229,10 @@ fn report_text(report: &Report) -> String {
         (
             "positions that received nothing",
             percent(report.positions_without_income),
+        ),
+        (
+            "fees not yet handed out",
+            format!("{} tokens", report.waiting),
         ),
         ("commons", format!("{} tokens", report.commons)),
     ];

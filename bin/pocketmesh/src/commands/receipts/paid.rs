@@ -2,6 +2,7 @@
 
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
+use crate::spending::REDEEMABLE;
 use crate::table::{self, Table};
 use crate::{output, quantity};
 use pocketmesh_node::credit;
@@ -99,7 +100,7 @@ fn text(account: &PaymentSummary) -> String {
     let total = quantity::nano(account.total);
     format!(
         "{head}\n{table}{total} nano-credits in total; {vouchers}, {signatures}; credit between \
-         peers, not redeemable"
+         peers, {REDEEMABLE}"
     )
 }
 

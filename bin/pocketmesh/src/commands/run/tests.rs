@@ -2,6 +2,7 @@
 
 use super::ending;
 use super::forecast::{Forecast, opening};
+use crate::spending::REDEEMABLE;
 use pocketmesh_api::{CheckedBy, Estimate, JobState, JobSummary, Promise, Spending};
 use pocketmesh_types::{Auditors, Credits, JobId, PerGib, Price, Regime, UnixTime};
 use std::path::Path;
@@ -173,7 +174,7 @@ fn a_middle_job_runs_every_task_of_strangers_twice() {
     let after = [
         "done    2400 tasks in 1 min 15 s; runs: 480 here, 3840 elsewhere",
         "errors  up to 0.42 % on average if 20 % of workers cheat",
-        "cost    771k nano-credits: credit between peers, not redeemable",
+        &format!("cost    771k nano-credits: credit between peers, {REDEEMABLE}"),
         "result  in ./out/",
     ];
     let paid = spending(None, None, 771_234);
@@ -204,7 +205,7 @@ fn a_large_job_is_audited() {
     let after = [
         "done    1000000 tasks in 1 min 15 s; runs: 9709 here, 998291 elsewhere, 7 void",
         "errors  1 claim refuted; up to 0.1 % on average if 20 % of workers cheat",
-        "cost    19M nano-credits: credit between peers, not redeemable",
+        &format!("cost    19M nano-credits: credit between peers, {REDEEMABLE}"),
         "result  in ./out/",
     ];
     let paid = spending(None, None, 19_500_000);

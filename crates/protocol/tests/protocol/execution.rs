@@ -1174,13 +1174,13 @@ fn the_last_twenty_thousand_claimed_results_are_remembered() {
         "before the requester has it"
     );
     assert_eq!(
-        (lease.settle(&[0]), lease.settle(&[0])),
+        (lease.settle(&[0]).len(), lease.settle(&[0]).len()),
         (1, 0),
         "accepted once"
     );
     for task in 1..last {
         work(&mut lease, task..task + 1, "right");
-        assert_eq!(lease.settle(&[task]), 1);
+        assert_eq!(lease.settle(&[task]).len(), 1);
     }
     assert!(lease.results().claimed(0).is_some());
     work(&mut lease, last..last + 1, "right");

@@ -228,6 +228,13 @@ impl Driver {
         self.perform(effects).await
     }
 
+    /// Saves what is only counted in memory, before the daemon stops.
+    pub fn save_counts(&mut self) {
+        self.high_water_mark.save();
+        self.device.count(self.network.traffic());
+        self.device.save_count();
+    }
+
     async fn perform(&mut self, effects: Vec<Effect>) -> Result<(), LoopError> {
         for effect in effects {
             match effect {
@@ -279,12 +286,7 @@ impl Driver {
                 Effect::Discard { item, len } => self.discard(item, len),
                 Effect::ReadParts { job, table, tasks } => self.read_parts(job, table, tasks),
                 Effect::ReadChecks { job, table, checks } => self.read_checks(job, table, checks),
-                Effect::ReleaseParts { job, blobs } => {
-                    let owner = parts::owner(&job);
-                    blobs
-                        .into_iter()
-                        .for_each(|blob| self.store.unpin(blob, owner));
-                }
+                Effect::ReleaseParts { job, blobs } => self.release_parts(job, blobs),
                 Effect::Gather { job, from, fan_in } => self.gather(job, from, fan_in),
                 Effect::Store { id, record } => self.store_record(id, record),
                 Effect::Pay {
@@ -353,31 +355,7 @@ impl Driver {
                 self.exchange.on_disconnected(&peer);
                 self.tell(Input::PeerDisconnected { peer }).await
             }
-            Event::Message { from, bytes } => match gossip::open_direct(from, &bytes) {
-                Ok(message) => {
-                    let signatures = gossip::further_signatures(&message.content);
-                    self.observer
-                        .on_received(&self.peer, from, &message.content);
-                    if let Message::Piece(piece) = &message.content {
-                        self.transcripts.on_piece(self.peer.jobs(), from, piece);
-                    }
-                    self.claims.begin(&message, bytes);
-                    let result = self.tell(Input::MessageReceived { from, message }).await;
-                    self.claims.end();
-                    result?;
-                    self.network
-                        .record_work(from, signatures, self.peer.done_with(&from));
-                    Ok(())
-                }
-                Err(OpenError::Kind) => {
-                    tracing::debug!(%from, "ignored a message of an unknown kind");
-                    Ok(())
-                }
-                Err(error) => {
-                    self.ban(from, gossip::fault_of(&error)).await;
-                    Ok(())
-                }
-            },
+            Event::Message { from, bytes } => self.on_message(from, bytes).await,
             Event::Gossip {
                 token,
                 source,
@@ -428,6 +406,34 @@ impl Driver {
                 // The device may have left its Wi-Fi.
                 self.device.read(&self.home.config().rules);
                 self.report_mesh().await
+            }
+        }
+    }
+
+    async fn on_message(&mut self, from: PeerId, bytes: Vec<u8>) -> Result<(), LoopError> {
+        match gossip::open_direct(from, &bytes) {
+            Ok(message) => {
+                let signatures = gossip::further_signatures(&message.content);
+                self.observer
+                    .on_received(&self.peer, from, &message.content);
+                if let Message::Piece(piece) = &message.content {
+                    self.transcripts.on_piece(self.peer.jobs(), from, piece);
+                }
+                self.claims.begin(&message, bytes);
+                let result = self.tell(Input::MessageReceived { from, message }).await;
+                self.claims.end();
+                result?;
+                self.network
+                    .record_work(from, signatures, self.peer.done_with(&from));
+                Ok(())
+            }
+            Err(OpenError::Kind) => {
+                tracing::debug!(%from, "ignored a message of an unknown kind");
+                Ok(())
+            }
+            Err(error) => {
+                self.ban(from, gossip::fault_of(&error)).await;
+                Ok(())
             }
         }
     }

@@ -156,9 +156,7 @@ pub async fn run(
     ));
     on_ready(&ready);
     let outcome = driver.run(&mut sources, stop.boxed()).await;
-    driver.high_water_mark.save();
-    driver.device.count(network.traffic());
-    driver.device.save_count();
+    driver.save_counts();
     loopback::withdraw(&options.home);
     drop(end_serving);
     peers::save(network.clone(), index).await;

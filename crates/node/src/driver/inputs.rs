@@ -6,12 +6,19 @@ use crate::{
     results::ResultFilter,
 };
 use pocketmesh_protocol::{Check, Input};
-use pocketmesh_types::{JobId, Output, TaskIndex};
+use pocketmesh_types::{BlobId, JobId, Output, TaskIndex};
 
 impl Driver {
     pub(super) fn read_parts(&self, job: JobId, table: Output, tasks: Vec<TaskIndex>) {
         let reader = self.input_reader.clone();
         self.read_inputs(job, move || reader.read(parts::owner(&job), table, &tasks));
+    }
+
+    pub(super) fn release_parts(&self, job: JobId, blobs: Vec<BlobId>) {
+        let owner = parts::owner(&job);
+        for blob in blobs {
+            self.store.unpin(blob, owner);
+        }
     }
 
     pub(super) fn read_checks(&self, job: JobId, table: Output, checks: Vec<Check>) {

@@ -77,7 +77,10 @@ fn records_that_are_appended_together_share_a_sync() {
     let together = opened.journal.together();
     for token in 1..=3 {
         opened.journal.append(b"record".to_vec(), token).unwrap();
-        // Time enough for a writer that does not wait.
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "a writer that does not wait needs time"
+        )]
         std::thread::sleep(std::time::Duration::from_millis(10));
     }
     drop(together);

@@ -34,10 +34,13 @@ pub fn new(data_dir: &Path) -> Arc<dyn Plugin> {
     })
 }
 
+/// A sender, and its bytes.
+type Message = (PeerId, Vec<u8>);
+
 #[derive(Clone)]
 struct Settlement {
     folder: Folder,
-    waiting: Arc<Mutex<Vec<(PeerId, Vec<u8>)>>>,
+    waiting: Arc<Mutex<Vec<Message>>>,
 }
 
 impl Plugin for Settlement {

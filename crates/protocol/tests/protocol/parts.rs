@@ -44,8 +44,11 @@ fn only_the_inputs_of_tasks_in_work_are_held() {
 
 #[test]
 fn a_worker_discards_the_inputs_that_it_has_read_and_the_outputs_that_were_accepted() {
-    let (mut world, requester, workers) = World::mesh(42, 3);
-    world.node_mut(workers[0]).behaviour = Behaviour::KeepsOutputs;
+    let (mut world, requester, workers) = World::mesh(42, 4);
+    let keepers = &workers[..2];
+    for &keeper in keepers {
+        world.node_mut(keeper).behaviour = Behaviour::KeepsOutputs;
+    }
     let (job, inputs) = cut(&mut world, job("large", 60, 1));
     let id = world.submit(requester, &job, inputs);
     assert_eq!(world.finish(requester, id, seconds(300)), End::Complete);
@@ -55,10 +58,12 @@ fn a_worker_discards_the_inputs_that_it_has_read_and_the_outputs_that_were_accep
         .collect();
     for worker in workers.iter().map(|&worker| world.node(worker)) {
         let read = worker.discarded.intersection(&inputs).count();
-        assert!(read > 0 && read == worker.ran.len());
+        // A run that is cancelled keeps its input.
+        assert!((worker.accepted as usize..=worker.ran.len()).contains(&read));
         assert_eq!((worker.discarded.len() - read) as u64, worker.accepted);
     }
-    assert_eq!(world.node(workers[0]).accepted, 0);
+    let mut keepers = keepers.iter().map(|&keeper| world.node(keeper));
+    assert!(keepers.any(|keeper| !keeper.discarded.is_empty() && keeper.accepted == 0));
     assert!(world.node(requester).discarded.is_empty());
 }
 

@@ -108,7 +108,14 @@ pub struct Events {
 impl Events {
     /// Reads further final blocks. Returns whether it has reached the newest of them.
     pub fn advance(&mut self, chain: &Chain, at: &Contracts) -> Result<bool, ChainError> {
-        let sources = [at.token, at.vault, at.packages, at.registry, at.auction];
+        let sources = [
+            at.token,
+            at.vault,
+            at.splitter,
+            at.packages,
+            at.registry,
+            at.auction,
+        ];
         let news = self.cursor.step(chain, at.vault, &sources)?;
         if news.is_restart {
             self.logs.clear();

@@ -1,9 +1,11 @@
 //! What drivers sign, count as secured and cash, also when clients and endpoints cheat.
 
 use crate::mesh::{Mesh, Played, milli, mine};
+use alloy_sol_types::SolCall;
 use pocketmesh_chain::Tokens;
 use pocketmesh_chain::binding::Binding;
 use pocketmesh_chain::chain::{Chain, ChainError, DEVNET, MAINNET, TESTNET};
+use pocketmesh_chain::contracts::FeeSplitter::{announceGrantCall, payGrantCall};
 use pocketmesh_chain::contracts::{PACKAGES_DISCLOSURE, hash_of};
 use pocketmesh_chain::devnet::Devnet;
 use pocketmesh_chain::driver::ADVANCE;
@@ -122,6 +124,34 @@ fn a_client_that_promises_ten_times_its_deposit_costs_each_payee_at_most_its_lin
         );
         assert_eq!(mesh.earned(payee), milli(1));
     }
+}
+
+#[test]
+fn a_grant_leaves_the_commons_and_no_other_row_of_the_report() {
+    let mut mesh = Mesh::new(DEVNET, 2, milli(100));
+    mesh.work(0, 1, milli(10));
+    mesh.run(3);
+    let before = mesh.wallet(0).report().expect("a report");
+
+    let chain = Chain::new(DEVNET, vec![mesh.devnet.clone()]).expect("a chain");
+    let splitter = mesh.wallet(0).settings().contracts.splitter;
+    let as_treasury = |input: Vec<u8>| {
+        let sent = chain.send(crate::world::key(0), splitter.into(), input.into());
+        chain.wait(&sent.expect("sent")).expect("final");
+    };
+    let purpose = hash_of("a purpose");
+    let to = mesh.peers[1].address;
+    let units = before.commons.units();
+    as_treasury(announceGrantCall { purpose, to, units }.abi_encode());
+    (mesh
+        .devnet
+        .request("evm_increaseTime", json!([7 * 86_400 + 1])))
+    .expect("a week later");
+    as_treasury(payGrantCall { purpose }.abi_encode());
+
+    let after = mesh.wallet(0).report().expect("a report");
+    assert!(units > 0);
+    assert_eq!((after.commons, after.waiting), (Tokens(0), before.waiting));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use alloy_primitives::{Address, Bytes, Log, TxKind, U256};
 use revm::{
-    Context, Database, DatabaseCommit, DatabaseRef, ExecuteEvm, MainBuilder, MainContext,
+    Context, DatabaseCommit, DatabaseRef, ExecuteEvm, MainBuilder, MainContext,
     context::{
         TxEnv,
         result::{ExecResultAndState, ExecutionResult},
@@ -100,22 +100,18 @@ impl Machine {
 
     /// Runs a message, and keeps its effects.
     pub fn commit(&mut self, message: Message) -> Result<Execution, Invalid> {
-        let ran = self.run(WrapDatabaseRef(&self.state), message, self.time)?;
+        let ran = self.run(message, self.time)?;
         self.state.commit(ran.state);
         Ok(ran.result.into())
     }
 
     /// Runs a message at this time, and forgets its effects.
     pub fn simulate(&self, message: Message, time: u64) -> Result<Execution, Invalid> {
-        Ok(self
-            .run(WrapDatabaseRef(&self.state), message, time)?
-            .result
-            .into())
+        Ok(self.run(message, time)?.result.into())
     }
 
     fn run(
         &self,
-        state: impl Database,
         message: Message,
         time: u64,
     ) -> Result<ExecResultAndState<ExecutionResult>, Invalid> {
@@ -131,7 +127,7 @@ impl Machine {
             ..TxEnv::default()
         };
         Context::mainnet()
-            .with_db(state)
+            .with_db(WrapDatabaseRef(&self.state))
             .modify_cfg_chained(|config| {
                 config.set_spec_and_mainnet_gas_params(SpecId::CANCUN);
                 config.chain_id = self.chain_id;

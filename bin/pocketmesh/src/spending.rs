@@ -80,6 +80,8 @@ mod tests {
         assert!(line(&whole).contains("; 7.000 more for its reduction; "));
         let expected = format!("27 nano-credits: credit between peers, {REDEEMABLE}");
         assert_eq!(total(&whole), Some(expected));
+        #[cfg(not(feature = "chain"))]
+        assert_eq!(REDEEMABLE, "not redeemable");
         assert!(!line(&whole).contains("expected") && !line(&whole).contains("at most"));
     }
 }

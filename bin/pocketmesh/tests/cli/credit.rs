@@ -7,6 +7,12 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+const REDEEMABLE: &str = if cfg!(feature = "chain") {
+    "redeemable only in a vault"
+} else {
+    "not redeemable"
+};
+
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/fixtures")
@@ -48,7 +54,7 @@ fn a_folder_that_another_build_wrote_opens_with_its_balances() {
     let elsewhere = Place::new();
     let named = elsewhere.run(&["ledger", "audit", &place.home().display().to_string()]);
     assert!(
-        named.succeeds().contains("good: ") && named.stdout.contains("redeemable"),
+        named.succeeds().contains("good: ") && named.stdout.contains(REDEEMABLE),
         "{named:?}"
     );
     let before = fs::read(fixture("folder-2").join("journal")).expect("read");
@@ -102,7 +108,7 @@ fn receipts_can_be_verified_without_a_data_folder() {
     );
     let good = place.run(&["receipts", "verify", &file]);
     assert!(
-        good.succeeds().contains("good: every signature") && good.stdout.contains("redeemable"),
+        good.succeeds().contains("good: every signature") && good.stdout.contains(REDEEMABLE),
         "{good:?}"
     );
     assert_eq!(

@@ -34,6 +34,9 @@ const GAS_MAX: u64 = 8_000_000;
 /// The pause between two looks at a transaction, and how many looks there are.
 const POLL: Duration = Duration::from_millis(500);
 const POLLS_MAX: u32 = 240;
+/// How often a transaction's nonce must be found used without its receipt, before we give it up. A
+/// node updates its state before it stores the receipts.
+const POLLS_UNTIL_REPLACED: u32 = 20;
 
 /// Why the chain could not be read or changed.
 #[derive(Debug, thiserror::Error)]
@@ -55,8 +58,10 @@ pub enum ChainError {
     NoGas(Address),
     #[error("gas costs more than 5 gwei: try again later")]
     GasTooDear,
-    #[error("another transaction of this key took its place: repeat the command")]
-    Replaced,
+    #[error(
+        "another transaction of this key seems to have replaced {0}: look it up before you repeat it"
+    )]
+    Replaced(B256),
     #[error("transaction {0} is not final yet, and may still be: look it up before you repeat it")]
     NotFinal(B256),
 }
@@ -250,13 +255,19 @@ impl Chain {
 
     /// Waits until a transaction is final, for at most two minutes.
     pub fn wait(&self, sent: &Sent) -> Result<(), ChainError> {
+        let mut polls_replaced = 0;
         for _ in 0..POLLS_MAX {
             match self.final_receipt(sent) {
                 Ok(Some(receipt)) if receipt.status == U64::ONE => return Ok(()),
                 Ok(Some(_)) => {
                     return Err(ChainError::Reverted(format!("{} has failed", sent.hash)));
                 }
-                Err(ChainError::Replaced) => return Err(ChainError::Replaced),
+                Err(replaced @ ChainError::Replaced(_)) => {
+                    polls_replaced += 1;
+                    if polls_replaced == POLLS_UNTIL_REPLACED {
+                        return Err(replaced);
+                    }
+                }
                 // Endpoints disagree for a moment whenever a block is new.
                 Ok(None) | Err(_) => {}
             }
@@ -272,7 +283,7 @@ impl Chain {
             self.agreed("a receipt", "eth_getTransactionReceipt", json!([sent.hash]))?;
         if receipt.is_none() {
             if last_final.nonce(sent.from)? > sent.nonce {
-                return Err(ChainError::Replaced);
+                return Err(ChainError::Replaced(sent.hash));
             }
             // A reorg may have dropped it.
             self.broadcast(sent);

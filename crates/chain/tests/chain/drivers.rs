@@ -18,6 +18,7 @@ use pocketmesh_ledger::service::{Credit, is_covered};
 use pocketmesh_types::Credits;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 /// Worth four times its gas, so it waits for a reason to be cashed.
 const SMALL: Tokens = Tokens(22_000_000_000_000);
@@ -375,6 +376,38 @@ fn a_payee_without_gas_or_tower_counts_nothing_as_secured() {
             .as_ref()
             .is_some_and(|problem| problem.contains("pays for gas"))
     );
+}
+
+#[test]
+fn a_transaction_whose_receipt_is_late_is_not_taken_for_replaced() {
+    let (devnet, asked) = (Devnet::new(DEVNET), AtomicU32::new(0));
+    let slow = Played(move |method: &str, params| match method {
+        "eth_getTransactionReceipt" if asked.fetch_add(1, Relaxed) < 3 => Ok(Value::Null),
+        _ => devnet.request(method, params),
+    });
+    let chain = Chain::new(DEVNET, vec![Arc::new(slow)]).expect("a chain");
+    let key = crate::world::key(0);
+    chain.fund(key.address()).expect("funded");
+    let sent = chain.send(key, key.address().into(), Default::default());
+    chain.wait(&sent.expect("sent")).expect("final");
+}
+
+#[test]
+fn a_transaction_whose_nonce_another_has_used_is_reported_as_replaced() {
+    let devnet = Arc::new(Devnet::new(DEVNET));
+    let chain = Chain::new(DEVNET, vec![devnet.clone()]).expect("a chain");
+    let losing = Played(move |method: &str, params| match method {
+        "eth_sendRawTransaction" => Ok(Value::Null),
+        _ => devnet.request(method, params),
+    });
+    let losing = Chain::new(DEVNET, vec![Arc::new(losing)]).expect("a chain");
+    let key = crate::world::key(0);
+    chain.fund(key.address()).expect("funded");
+    let [lost, _] = [(&losing, 1), (&chain, 2)].map(|(via, byte)| {
+        via.send(key, key.address().into(), [byte].into())
+            .expect("sent")
+    });
+    assert!(matches!(chain.wait(&lost), Err(ChainError::Replaced(hash)) if hash == lost.hash));
 }
 
 #[test]

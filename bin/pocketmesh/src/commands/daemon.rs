@@ -23,7 +23,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
-use tracing_subscriber::{EnvFilter, fmt, layer::SubscriberExt, util::SubscriberInitExt};
+use tracing_subscriber::{filter::Targets, fmt, layer::SubscriberExt, util::SubscriberInitExt};
 
 /// Generous, because a stopping daemon closes its journal, perhaps on a slow disk.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -209,7 +209,11 @@ fn log(context: &Context, home: &Home) -> Result<(), Error> {
         }
         _ => "debug",
     };
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(level));
+    // `EnvFilter` would link Unicode tables, whose relocation slows the start of every command.
+    let chosen = std::env::var("RUST_LOG").ok();
+    let chosen: Option<Targets> = chosen.and_then(|targets| targets.parse().ok());
+    let shows_targets = context.verbose > 0 || chosen.is_some();
+    let filter = chosen.unwrap_or_else(|| level.parse().expect("these are valid"));
     // If the log cannot be written, perhaps because its disk is full, the lines are dropped:
     // reporting that error would panic.
     let is_coloured = std::io::stderr().is_terminal()
@@ -218,7 +222,7 @@ fn log(context: &Context, home: &Home) -> Result<(), Error> {
     let to_file = fmt::layer().with_ansi(false).with_writer(file);
     let to_stderr = fmt::layer()
         .with_ansi(is_coloured)
-        .with_target(context.verbose > 0 || std::env::var_os(EnvFilter::DEFAULT_ENV).is_some())
+        .with_target(shows_targets)
         .with_writer(std::io::stderr);
     let logging = tracing_subscriber::registry()
         .with(filter)

@@ -129,6 +129,8 @@ pub enum WalletError {
     Chain(#[from] ChainError),
     #[error(transparent)]
     Folder(#[from] FolderError),
+    #[error("0 tokens would only cost gas: name a higher amount")]
+    NoAmount,
     #[error("this takes {needed} tokens, and the wallet has {balance}")]
     TooFewTokens { needed: Tokens, balance: Tokens },
     #[error("the address of {0} is not known: let both daemons connect, and both join this vault")]
@@ -287,6 +289,9 @@ impl Acting<'_> {
 
     /// Lets a contract take exactly this amount, and calls it.
     fn pay(&mut self, to: Address, needed: Tokens, call: impl SolCall) -> Result<(), WalletError> {
+        if needed == Tokens(0) {
+            return Err(WalletError::NoAmount);
+        }
         let balance = self.wallet.balance()?;
         if balance < needed {
             return Err(WalletError::TooFewTokens { needed, balance });

@@ -57,15 +57,20 @@ pub enum Chain {
         terms: Terms,
     },
     /// Send a copy of each voucher to these peers, which cash it for you while you are away
-    Towers {
-        /// Their ids; without any, there are no towers
-        peers: Vec<PeerId>,
-    },
+    Towers(Peers),
     /// Be the tower of these peers: cash their vouchers for them, at your cost
-    WatchFor {
-        /// Their ids; without any, this peer is no tower
-        peers: Vec<PeerId>,
-    },
+    WatchFor(Peers),
+}
+
+/// A list of peers that replaces the one before.
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub struct Peers {
+    /// Their ids, which replace the ones before
+    pub peers: Vec<PeerId>,
+    /// Empty the list
+    #[arg(long)]
+    none: bool,
 }
 
 /// How to use a chain.

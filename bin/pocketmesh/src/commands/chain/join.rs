@@ -58,12 +58,12 @@ pub fn dispatch(context: &Context, command: cli::Chain) -> Outcome {
         cli::Chain::Deploy { treasury, terms } => {
             return join(context, Source::New { treasury }, terms);
         }
-        cli::Chain::Towers { peers } => folder.settings().map(|old| Settings {
-            towers: peers,
+        cli::Chain::Towers(list) => folder.settings().map(|old| Settings {
+            towers: list.peers,
             ..old
         }),
-        cli::Chain::WatchFor { peers } => folder.settings().map(|old| Settings {
-            watch_for: peers,
+        cli::Chain::WatchFor(list) => folder.settings().map(|old| Settings {
+            watch_for: list.peers,
             ..old
         }),
         cli::Chain::Devnet { .. } => unreachable!("the caller runs a devnet"),

@@ -109,6 +109,7 @@ export interface Report {
   paid_to_positions: Tokens;
   positions: number;
   positions_without_income: number | null;
+  waiting: Tokens;
   commons: Tokens;
 }
 

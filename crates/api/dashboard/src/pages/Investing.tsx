@@ -63,6 +63,7 @@ function Economy(report: Report) {
             "Credited to positions": `${report.paid_to_positions} tokens`,
             Positions: number(report.positions),
             "Positions that received nothing": share(report.positions_without_income),
+            "Not yet handed out": `${report.waiting} tokens`,
             Commons: `${report.commons} tokens`,
           }}
         />

@@ -1,4 +1,4 @@
-//! Credit with other peers: who owes what to whom. Credit is not money, and nobody redeems it.
+//! Credit with other peers: who owes what to whom. Only a vault on a chain can redeem it.
 
 use crate::JobEvent;
 use pocketmesh_types::{Credits, PeerId, PerGib, Price, Relayed};

@@ -211,12 +211,12 @@ impl Results {
     /// The same, unless all outputs are part of their results and so cannot go missing. That spares
     /// a small job four syncs.
     pub fn release_blobs(&self, job: &JobId) -> io::Result<()> {
-        let is_needed = match self.with_blobs(job) {
-            Some(tasks) => !tasks.is_empty(),
+        let is_inline = match self.with_blobs(job) {
+            Some(tasks) => tasks.is_empty(),
             None => (self.filtered(ResultFilter::all()).of_job(job))
-                .any(|result| !result.is_ok_and(|result| !has_blobs(&result))),
+                .all(|result| result.is_ok_and(|result| !has_blobs(&result))),
         };
-        if is_needed { self.release(job) } else { Ok(()) }
+        if is_inline { Ok(()) } else { self.release(job) }
     }
 
     /// Whether the outputs of a job need not be kept any more.

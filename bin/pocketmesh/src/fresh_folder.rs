@@ -63,17 +63,16 @@ impl FreshFolder {
                 "cannot put the result into {shown}: {error}; name another folder"
             ))
         };
-        let is_new = match fs::create_dir(dir) {
-            // Only this shows that a folder with this name can be made here.
-            Ok(()) => fs::remove_dir(dir).map(|()| true).map_err(cannot)?,
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => false,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(Error::usage(format!(
-                    "cannot create {shown}: create its parent folder first"
-                )));
-            }
+        let is_new = match fs::symlink_metadata(dir) {
+            Ok(_) => false,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => true,
             Err(error) => return Err(cannot(error)),
         };
+        if is_new && !parent(dir).exists() {
+            return Err(Error::usage(format!(
+                "cannot create {shown}: create its parent folder first"
+            )));
+        }
         if !is_new && let Some(name) = first_name_in(dir).map_err(cannot)? {
             return Err(Error::usage(format!(
                 "the folder {shown} is not empty, it contains {}: empty it or name a new one",
@@ -85,6 +84,11 @@ impl FreshFolder {
             .prefix(PARTIAL)
             .tempdir_in(place)
             .map_err(cannot)?;
+        if is_new {
+            // Only this shows that the file system accepts the name.
+            fs::rename(partial.path(), dir).map_err(cannot)?;
+            fs::rename(dir, partial.path()).map_err(cannot)?;
+        }
         let lock = File::open(partial.path()).map_err(cannot)?;
         // Where the file system has no locks, no folder counts as abandoned.
         let _ = lock.try_lock();
@@ -156,11 +160,14 @@ impl FreshFolder {
     fn sync(&self) -> Result<(), Error> {
         let mut files = self.unsynced.take();
         let share = files.len().div_ceil(SYNC_THREADS).max(1);
+        let sync_all = |files: &mut [NewFile]| files.iter_mut().try_for_each(NewFile::sync);
         thread::scope(|scope| {
-            let threads: Vec<_> = files
-                .chunks_mut(share)
-                .map(|files| scope.spawn(|| files.iter_mut().try_for_each(NewFile::sync)))
+            let mut shares = files.chunks_mut(share);
+            let own = shares.next().unwrap_or_default();
+            let threads: Vec<_> = shares
+                .map(|files| scope.spawn(move || sync_all(files)))
                 .collect();
+            sync_all(own)?;
             threads
                 .into_iter()
                 .try_for_each(|thread| thread.join().expect("a sync does not panic"))

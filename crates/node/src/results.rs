@@ -31,10 +31,20 @@ use std::{
 #[derive(Debug, Clone)]
 pub struct Results {
     folder: Arc<Path>,
+    /// The first batch of a job waits here, if it is short, for another one or for the job's
+    /// compaction. Creating the files would take longer than a small job. Locked before `writers`.
+    unwritten: Arc<Mutex<BTreeMap<JobId, Batch>>>,
     /// The open files of jobs that have added results lately.
     writers: Arc<Mutex<BTreeMap<JobId, Batches>>>,
     /// The jobs whose files lack a batch, because it could not be written.
     incomplete: Arc<Mutex<BTreeSet<JobId>>>,
+}
+
+/// Encoded results, and the range in which their tasks lie.
+#[derive(Debug, Clone)]
+struct Batch {
+    tasks: Range<TaskIndex>,
+    bytes: Vec<u8>,
 }
 
 /// Selects the results of a job that a reader accepts.
@@ -82,6 +92,9 @@ pub struct FilteredResults {
 const PIECE_BYTES: usize = 64 << 10;
 /// The most jobs whose files stay open. *Guess*: few owners run more at once.
 const WRITERS_MAX: usize = 8;
+/// The longest batch that waits in memory, and the most that do: 4 MiB in all.
+const UNWRITTEN_BYTES_MAX: usize = 4 << 10;
+const UNWRITTEN_MAX: usize = 1_024;
 /// The file whose presence says that a job's outputs need not be kept.
 const RELEASED: &str = "released";
 /// The file with the receipts of a large job.
@@ -103,6 +116,7 @@ impl Results {
     pub fn new(folder: PathBuf) -> Self {
         Self {
             folder: folder.into(),
+            unwritten: Arc::default(),
             writers: Arc::default(),
             incomplete: Arc::default(),
         }
@@ -125,6 +139,32 @@ impl Results {
         let Some((first, last)) = numbers.clone().min().zip(numbers.max()) else {
             return Ok(());
         };
+        let batch = Batch {
+            tasks: first..last + 1,
+            bytes: batch::encode(tasks),
+        };
+        self.flush(job)?;
+        let mut unwritten = self.unwritten.lock();
+        if batch.bytes.len() <= UNWRITTEN_BYTES_MAX
+            && unwritten.len() < UNWRITTEN_MAX
+            && !self.folder_of(job).try_exists()?
+        {
+            unwritten.insert(*job, batch);
+            return Ok(());
+        }
+        self.write_batch(job, &batch)
+    }
+
+    /// Writes the batch that waits in memory, if the job has one.
+    fn flush(&self, job: &JobId) -> io::Result<()> {
+        if let Entry::Occupied(waiting) = self.unwritten.lock().entry(*job) {
+            self.write_batch(job, waiting.get())?;
+            waiting.remove();
+        }
+        Ok(())
+    }
+
+    fn write_batch(&self, job: &JobId, batch: &Batch) -> io::Result<()> {
         let mut writers = self.writers.lock();
         if writers.len() == WRITERS_MAX && !writers.contains_key(job) {
             writers.clear();
@@ -133,7 +173,7 @@ impl Results {
             Entry::Occupied(open) => open.into_mut(),
             Entry::Vacant(free) => free.insert(Batches::create(&self.folder_of(job))?),
         };
-        writer.append(first..last + 1, &batch::encode(tasks))
+        writer.append(batch.tasks.clone(), &batch.bytes)
     }
 
     /// Opens the files of a job for reading. `None` if it has none.
@@ -149,8 +189,8 @@ impl Results {
     /// Makes the results of an ended job durable, and returns their size in bytes. Reads each of
     /// `finals` back, and fails if one is missing: the journal is about to drop its own copy.
     pub fn sync(&self, job: &JobId, finals: &RangeSet) -> io::Result<u64> {
-        let folder = self.folder_of(job);
-        let batches = Batches::create(&folder)?;
+        self.flush(job)?;
+        let batches = Batches::create(&self.folder_of(job))?;
         let mut with_blobs = Vec::new();
         for result in self.filtered(ResultFilter::finals(finals)).of_job(job) {
             let result = result?;
@@ -243,7 +283,7 @@ impl Results {
 
     /// Removes everything about a job.
     pub fn forget(&self, job: &JobId) -> io::Result<()> {
-        self.writers.lock().remove(job);
+        self.close(job);
         match fs::remove_dir_all(self.folder_of(job)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,
@@ -252,7 +292,7 @@ impl Results {
 
     /// Removes the results of a job. A note on its release remains.
     pub fn clear(&self, job: &JobId) -> io::Result<()> {
-        self.writers.lock().remove(job);
+        self.close(job);
         let files = fs::read_dir(self.folder_of(job))
             .into_iter()
             .flatten()
@@ -260,6 +300,12 @@ impl Results {
         files
             .filter(|file| file.file_name() != RELEASED)
             .try_for_each(|file| fs::remove_file(file.path()))
+    }
+
+    /// Drops what is in memory of a job.
+    fn close(&self, job: &JobId) {
+        self.unwritten.lock().remove(job);
+        self.writers.lock().remove(job);
     }
 
     /// Hides the results that `filter` does not accept.
@@ -393,6 +439,7 @@ pub fn pin_outputs(store: &Store, job: &JobId, tasks: &[FinalTask]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pocketmesh_types::Hash;
 
     #[test]
     fn a_result_whose_correction_was_not_written_is_neither_read_nor_synced() {
@@ -401,11 +448,41 @@ mod tests {
         let job = JobId::default();
         let put = |stdout| results.put(&job, &[batch::tests::printed(0, stdout)]);
         put(b"wrong").expect("put");
+        results.flush(&job).expect("written");
         let read_only = results.open(&job).expect("opened").expect("files");
         results.writers.lock().insert(job, read_only);
         put(b"right").expect_err("not written");
         assert!(results.filtered(ResultFilter::all()).get(&job, 0).is_err());
         assert!(results.sync(&job, &RangeSet::from_iter([0])).is_err());
+    }
+
+    #[test]
+    fn a_short_first_batch_waits_in_memory_for_a_second_one_or_a_sync() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let results = Results::new(folder.path().into());
+        let [corrected, synced, removed] = [1, 2, 3].map(|byte| JobId(Hash([byte; 32])));
+        let [first, second] = [b"one", b"two"].map(|stdout| batch::tests::printed(0, stdout));
+        let read = |from: &Results, job| from.filtered(ResultFilter::all()).get(&job, 0).ok()?;
+        for job in [corrected, synced, removed] {
+            results
+                .put(&job, std::slice::from_ref(&first))
+                .expect("put");
+            assert_eq!(read(&results, job).as_ref(), Some(&first));
+        }
+        assert_eq!(results.jobs().count(), 0);
+
+        results
+            .put(&corrected, std::slice::from_ref(&second))
+            .expect("put");
+        results
+            .sync(&synced, &RangeSet::from_iter([0]))
+            .expect("synced");
+        results.clear(&removed).expect("removed");
+        for from in [&results, &Results::new(folder.path().into())] {
+            assert_eq!(read(from, corrected).as_ref(), Some(&second));
+            assert_eq!(read(from, synced).as_ref(), Some(&first));
+            assert_eq!(read(from, removed), None);
+        }
     }
 
     #[test]

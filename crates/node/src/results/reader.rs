@@ -86,7 +86,13 @@ impl Reader {
             ..Block::default()
         };
         let mut written_end = 0;
-        if let Some(mut batches) = self.results.open(&self.job)? {
+        // In this order, because a batch leaves memory only when it is in the files.
+        let unwritten = self.results.unwritten.lock().get(&self.job).cloned();
+        let files = self.results.open(&self.job)?;
+        if let Some(batch) = unwritten {
+            self.block.add(0, &batch.bytes)?;
+            written_end = batch.tasks.end;
+        } else if let Some(mut batches) = files {
             let tasks = self.block.tasks.clone();
             written_end = batches.scan(tasks, |offset, batch| self.block.add(offset, batch))?;
             self.block.batches = Some(batches);
@@ -135,13 +141,12 @@ impl Block {
 
     fn read(&self, task: TaskIndex) -> io::Result<Option<FinalTask>> {
         let place = self.places.get((task - self.tasks.start) as usize);
-        let (Some(batches), Some(Some(place))) = (&self.batches, place) else {
+        let Some(Some(place)) = place else {
             return Ok(None);
         };
-        let row = if place.is_cached {
-            &self.cached[place.offset as usize..][..place.len]
-        } else {
-            &batches.read(place.offset, place.len)?
+        let row = match &self.batches {
+            Some(batches) if !place.is_cached => &batches.read(place.offset, place.len)?,
+            _ => &self.cached[place.offset as usize..][..place.len],
         };
         place.head.decode(row).map(Some)
     }

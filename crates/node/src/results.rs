@@ -144,8 +144,8 @@ impl Results {
             bytes: batch::encode(tasks),
         };
         self.flush(job)?;
-        let mut unwritten = self.unwritten.lock();
         if batch.bytes.len() <= UNWRITTEN_BYTES_MAX
+            && let mut unwritten = self.unwritten.lock()
             && unwritten.len() < UNWRITTEN_MAX
             && !self.folder_of(job).try_exists()?
         {

@@ -73,13 +73,12 @@ fn expected_profiles() -> Vec<(String, Value)> {
     let release = [
         ("debug", Value::Integer(0)),
         ("lto", Value::Boolean(false)),
-        ("codegen-units", Value::Integer(16)),
+        ("codegen-units", Value::Integer(1)),
         ("overflow-checks", Value::Boolean(true)),
     ];
     let dist = [
         ("inherits", Value::from("release")),
         ("lto", Value::from("thin")),
-        ("codegen-units", Value::Integer(1)),
         ("strip", Value::from("symbols")),
     ];
     let release = release.map(|(key, value)| (format!("profile.release.{key}"), value));

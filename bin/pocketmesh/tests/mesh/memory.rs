@@ -1,4 +1,4 @@
-//! The memory of daemons, as the operating system reports it, while they handle hostile programs.
+//! The memory of daemons, as the operating system reports it, at rest and under hostile programs.
 
 use crate::hostile::programs;
 use crate::rig::{Testnet, guest};
@@ -6,6 +6,9 @@ use std::fs;
 
 /// How much a daemon's memory may grow, whatever it has to run or to forward.
 const GROWTH_BYTES_MAX: u64 = 24 << 20;
+/// What a new daemon may hold besides mapped files. It needs 5 MiB, and 20 more if sled's empty
+/// histograms are cleared byte by byte, as they are if sled is optimised for size.
+const START_BYTES_MAX: u64 = 16 << 20;
 const PEERS: usize = 3;
 
 /// A mesh that has finished one job, with the memory that each daemon used until then.
@@ -48,6 +51,15 @@ impl Measured {
     fn growths(&self) -> Vec<u64> {
         let grown = |&(pid, start): &(u32, u64)| peak(pid).expect("it lives").saturating_sub(start);
         self.start.iter().map(grown).collect()
+    }
+}
+
+#[test]
+fn a_daemon_starts_small() {
+    let mesh = Testnet::start(2);
+    match bytes_in_status(mesh.pid(0), "RssAnon:") {
+        Some(bytes) => assert!(bytes <= START_BYTES_MAX, "{bytes} bytes"),
+        None => println!("skipped: this system does not say how much memory its processes have"),
     }
 }
 
@@ -135,10 +147,12 @@ pub fn restart_peak(pid: u32) -> Option<u64> {
 
 /// The peak resident memory of a process, in bytes.
 pub fn peak(pid: u32) -> Option<u64> {
+    bytes_in_status(pid, "VmHWM:")
+}
+
+fn bytes_in_status(pid: u32, field: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmHWM:"))?;
+    let line = status.lines().find_map(|line| line.strip_prefix(field))?;
     line.trim()
         .strip_suffix(" kB")?
         .parse::<u64>()

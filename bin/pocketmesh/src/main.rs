@@ -5,6 +5,8 @@
 //! one of six exit codes.
 
 mod activity;
+#[cfg(any(target_env = "musl", all(test, target_os = "linux")))]
+mod allocator;
 mod cli;
 mod commands;
 mod context;

@@ -66,6 +66,7 @@ use crate::{
     effect::{Effect, LeaseEnded, Reply},
     input::{CommandId, Executed, Gathered, Item, NoOutcome, RecordId, RunId, Submission},
     record::ReduceError,
+    timers::Timer,
 };
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use decisions::Decisions;
@@ -191,13 +192,26 @@ impl Jobs {
         self.get(id).filter(|_| !self.releases.is_removed(id))
     }
 
-    /// The owner submits a job. It begins once it is on disk.
+    /// The owner submits a job. This device begins at once; hiring waits until the job is on disk.
     pub fn submit(&mut self, context: &mut Context, command: CommandId, job: Submission) {
         let origin = Origin::Command(command);
-        if let Err(reason) = self.submissions.store(context, &self.table, job, origin) {
-            let reply = Reply::Refused(reason);
-            context.emit(Effect::Reply { command, reply });
-        }
+        let reduce = job.reduce.clone();
+        let id = match self
+            .submissions
+            .store(context, &mut self.table, job, origin)
+        {
+            Ok(id) => id,
+            Err(reason) => {
+                let reply = Reply::Refused(reason);
+                return context.emit(Effect::Reply { command, reply });
+            }
+        };
+        // Results of an earlier job are on their way to the disk before any task is handed out.
+        self.table
+            .with(&id, |job| self.decisions.store_finals(context, id, job));
+        self.reductions.insert(id, reduce);
+        self.table.begin(context, id);
+        self.after(context);
     }
 
     /// The owner stops a job. If only its reduction is still running, that is what stops.
@@ -239,7 +253,7 @@ impl Jobs {
     /// A record is on disk. The machine that has stored it may rely on it now.
     pub fn on_stored(&mut self, context: &mut Context, record: RecordId) {
         if let Some(submitted) = self.submissions.on_stored(record) {
-            self.begin(context, submitted);
+            self.on_submitted(context, submitted);
         }
         if let Some(ended) = self.decisions.on_stored(context, &mut self.table, record) {
             let reduced = self.parent_of(&ended).unwrap_or(ended);
@@ -250,25 +264,22 @@ impl Jobs {
         self.after(context);
     }
 
-    /// Begins a job that is on disk.
-    fn begin(&mut self, context: &mut Context, submitted: Submitted) {
-        let mut job = submitted.job;
-        let id = JobView::of(&job).id();
-        // Results of an earlier job are on their way to the disk before any task is handed out.
-        self.decisions.store_finals(context, id, &mut job);
-        self.reductions.insert(id, submitted.reduce);
-        match submitted.origin {
-            Origin::Command(command) => {
+    /// A job is on disk, so others may learn of it.
+    fn on_submitted(&mut self, context: &mut Context, submitted: Submitted) {
+        match submitted {
+            Submitted::Command(command, id) => {
                 let reply = Reply::Submitted(id);
                 context.emit(Effect::Reply { command, reply });
+                context.timers.set(Timer::OfferAgain(id), context.now);
             }
-            Origin::LevelOf(parent) => {
-                let level = JobView::of(&job);
-                self.reductions.on_level_stored(context, parent, level);
+            Submitted::LevelOf(parent, level) => {
+                let view = JobView::of(&level);
+                let id = view.id();
+                self.reductions.on_level_stored(context, parent, view);
+                self.table.insert(*level);
+                self.table.begin(context, id);
             }
         }
-        self.table.insert(job);
-        self.table.begin(context, id);
     }
 
     /// The driver has gathered outputs for a reduction.
@@ -287,7 +298,9 @@ impl Jobs {
     fn submit_level(&mut self, context: &mut Context, id: JobId) {
         let origin = Origin::LevelOf(id);
         if let Some(level) = self.reductions.take_level(context, &self.table, id)
-            && let Err(reason) = self.submissions.store(context, &self.table, level, origin)
+            && let Err(reason) = self
+                .submissions
+                .store(context, &mut self.table, level, origin)
         {
             let failed = Err(ReduceError::Failed(reason));
             self.reductions.store_result(context, id, failed);
@@ -448,13 +461,17 @@ impl Jobs {
 
     /// A job may look for workers again.
     pub fn on_offer_again(&mut self, context: &mut Context, job: JobId) {
-        self.table.change(context, job, Job::find_workers);
-        self.after(context);
+        if !self.submissions.contains(job) {
+            self.table.change(context, job, Job::find_workers);
+            self.after(context);
+        }
     }
 
     /// Members of our fleet may be free. Those that are get leases of the jobs that have work.
     pub fn hire_members(&mut self, context: &mut Context) {
-        self.table.change_open(context, Job::hire_members);
+        self.table.change_open(context, |job, context| {
+            !self.submissions.contains(JobView::of(job).id()) && job.hire_members(context)
+        });
         self.after(context);
     }
 

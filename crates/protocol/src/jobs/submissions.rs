@@ -7,23 +7,25 @@ use super::{
 use crate::{
     context::Context,
     input::{CommandId, RecordId, Submission},
-    options::{Inputs, ReduceSpec},
+    options::Inputs,
     record::Record,
 };
-use alloc::{collections::BTreeMap, format, string::String};
+use alloc::{boxed::Box, collections::BTreeMap, format, string::String};
 use pocketmesh_types::{JobId, JobSpec};
 use pocketmesh_wire::envelope;
 
-/// The jobs that are on their way to the disk. A job exists only when it is there.
+/// The jobs that are on their way to the disk.
 #[derive(Debug, Default)]
 pub struct Submissions(BTreeMap<RecordId, Submitted>);
 
 /// A job that this peer has accepted.
 #[derive(Debug)]
-pub struct Submitted {
-    pub(super) job: Job,
-    pub(super) reduce: Option<ReduceSpec>,
-    pub(super) origin: Origin,
+pub enum Submitted {
+    /// A job of the owner. It is in the table already, so that this device runs its first tasks
+    /// during the sync.
+    Command(CommandId, JobId),
+    /// The next level in the reduction of this job. It exists only when it is on disk.
+    LevelOf(JobId, Box<Job>),
 }
 
 /// Who has submitted a job.
@@ -35,15 +37,24 @@ pub enum Origin {
     LevelOf(JobId),
 }
 
+impl Submitted {
+    fn id(&self) -> JobId {
+        match self {
+            Self::Command(_, id) => *id,
+            Self::LevelOf(_, level) => JobView::of(level).id(),
+        }
+    }
+}
+
 impl Submissions {
     /// Writes a new job to the journal. An error says why this peer refuses it.
     pub fn store(
         &mut self,
         context: &mut Context,
-        table: &Table,
+        table: &mut Table,
         submission: Submission,
         origin: Origin,
-    ) -> Result<(), String> {
+    ) -> Result<JobId, String> {
         let Submission {
             job,
             inputs,
@@ -53,8 +64,7 @@ impl Submissions {
             blobs,
         } = submission;
         let id = JobId(envelope::id(&job.clone().into()));
-        let is_same = |other: &Submitted| JobView::of(&other.job).id() == id;
-        if table.get(&id).is_some() || self.0.values().any(is_same) {
+        if table.get(&id).is_some() || self.contains(id) {
             return Err("the job was submitted before".into());
         }
         if let Some(reason) = refusal_of(context, &job, inputs) {
@@ -68,7 +78,7 @@ impl Submissions {
             fleet_only: options.fleet_only,
             deadline: options.deadline,
             at,
-            reduce: reduce.clone(),
+            reduce,
             level_of: match origin {
                 Origin::Command(_) => None,
                 Origin::LevelOf(parent) => Some(parent),
@@ -77,16 +87,23 @@ impl Submissions {
         });
         let mut job = Job::new(id, job, inputs, options, at);
         job.finals().adopt(results);
-        let submitted = Submitted {
-            job,
-            reduce,
-            origin,
+        let submitted = match origin {
+            Origin::Command(command) => {
+                table.insert(job);
+                Submitted::Command(command, id)
+            }
+            Origin::LevelOf(parent) => Submitted::LevelOf(parent, Box::new(job)),
         };
         self.0.insert(record, submitted);
-        Ok(())
+        Ok(id)
     }
 
-    /// A record is on disk. Returns the job that may begin now, if it was a submission.
+    /// Whether this job is still on its way to the disk.
+    pub fn contains(&self, id: JobId) -> bool {
+        self.0.values().any(|submitted| submitted.id() == id)
+    }
+
+    /// A record is on disk. Returns the job, if it was a submission.
     pub fn on_stored(&mut self, record: RecordId) -> Option<Submitted> {
         self.0.remove(&record)
     }

@@ -47,7 +47,7 @@ impl Table {
         self.open().find(which).map(JobView::id)
     }
 
-    /// Adds a job that is on disk. It does nothing before it [begins](Self::begin).
+    /// Adds a job. It does nothing before it [begins](Self::begin).
     pub fn insert(&mut self, job: Job) {
         self.jobs.insert(JobView::of(&job).id(), job);
     }

@@ -100,6 +100,27 @@ fn members_share_a_job_without_auctions_audits_and_credit() {
 }
 
 #[test]
+fn only_this_device_knows_of_a_job_that_is_not_on_disk() {
+    for own_slots in [0, 2] {
+        let (mut world, Devices { owner, members, .. }) = devices(2, 1);
+        world.node_mut(owner).replies.clear();
+        world.submit_here(owner, &checked("count", 50), Inputs::None, own_slots);
+        // A change in the fleet makes jobs hire, as their timers do.
+        world.disconnect(owner, members[1]);
+        world.run_for(millis(2));
+        assert_eq!(runs_at(&world, owner), u32::from(own_slots));
+        assert_eq!(world.node(owner).replies, []);
+        assert_eq!(leased(&world, owner, members[0]), 0);
+        world.run_for(millis(2));
+        assert!(matches!(
+            world.node(owner).replies[..],
+            [Reply::Submitted(_)]
+        ));
+        assert_eq!(leased(&world, owner, members[0]), 1);
+    }
+}
+
+#[test]
 fn a_member_works_for_a_device_that_runs_no_tasks_itself() {
     let (mut world, devices) = devices(1, 1);
     let job = job("count", 100, 2);

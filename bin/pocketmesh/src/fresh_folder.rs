@@ -23,6 +23,8 @@ use tempfile::TempDir;
 const OF_FILE_SYSTEM: &str = "lost+found";
 /// How the name of a temporary folder begins.
 const PARTIAL: &str = ".pocketmesh-";
+/// A longer name would not fit into that of a temporary folder.
+const TRIED_NAME_BYTES_MAX: usize = 100;
 /// The most files that wait for their sync. macOS lets a process open 256.
 const UNSYNCED_MAX: usize = 128;
 /// Syncs that run at once share the disk's flushes. *Guess*.
@@ -80,15 +82,15 @@ impl FreshFolder {
             )));
         }
         let place = if is_new { parent(dir) } else { dir };
+        // As a part of the temporary name, the new one shows that the file system accepts it.
+        let name = dir
+            .file_name()
+            .filter(|name| is_new && name.len() <= TRIED_NAME_BYTES_MAX);
         let partial = tempfile::Builder::new()
             .prefix(PARTIAL)
+            .suffix(name.unwrap_or_default())
             .tempdir_in(place)
             .map_err(cannot)?;
-        if is_new {
-            // Only this shows that the file system accepts the name.
-            fs::rename(partial.path(), dir).map_err(cannot)?;
-            fs::rename(dir, partial.path()).map_err(cannot)?;
-        }
         let lock = File::open(partial.path()).map_err(cannot)?;
         // Where the file system has no locks, no folder counts as abandoned.
         let _ = lock.try_lock();
@@ -178,8 +180,9 @@ impl FreshFolder {
     pub fn finish(self) -> Result<(), Error> {
         self.sync()?;
         if self.is_new {
-            return fs::rename(self.partial.path(), &self.dir)
-                .map_err(|error| cannot(&self.dir, &error));
+            // Without a `.` at its end.
+            let dir: PathBuf = self.dir.components().collect();
+            return fs::rename(self.partial.path(), &dir).map_err(|error| cannot(&dir, &error));
         }
         for entry in fs::read_dir(self.partial.path()).map_err(|error| cannot(&self.dir, &error))? {
             let from = entry.map_err(|error| cannot(&self.dir, &error))?;
@@ -314,6 +317,20 @@ mod tests {
             assert_eq!(error.exit, crate::exit::Exit::Usage, "{bad}");
         }
         assert_eq!(fs::read_dir(root.path()).expect("listed").count(), 4);
+    }
+
+    #[test]
+    fn of_two_folders_with_one_name_the_first_that_is_finished_stays() {
+        let root = tempfile::tempdir().expect("a folder");
+        let dir = root.path().join("new/.");
+        let [first, second] = ["first", "second"].map(|name| {
+            let folder = FreshFolder::begin(&dir).expect(name);
+            folder.create("", name).expect(name);
+            folder
+        });
+        first.finish().expect("in its place");
+        second.finish().expect_err("the place is taken");
+        assert!(dir.join("first").exists() && !dir.join("second").exists());
     }
 
     #[test]

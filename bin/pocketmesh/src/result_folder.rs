@@ -5,8 +5,11 @@ mod stdout;
 
 use crate::exit::Error;
 use crate::fresh_folder::{FreshFolder, NewFile};
-use futures::{Stream, StreamExt};
-use pocketmesh_api::{Chunk, Chunks, Client, Report, ResultScope, TaskFiles, TaskStream};
+use futures::{Stream, StreamExt, stream};
+use pocketmesh_api::{
+    Attached, Chunk, Chunks, Client, ClientError, Report, ResultScope, RunResult, TaskFiles,
+    TaskStream,
+};
 use std::io;
 use std::path::Path;
 use stdout::Stdout;
@@ -58,28 +61,36 @@ impl ResultFolder {
         Ok(())
     }
 
-    /// Fetches what is missing of a job's result, and puts the folder into its place.
+    /// Fetches what is missing of a job's result, and puts the folder into its place. `sent` is
+    /// what the daemon has sent with the job's end.
     pub async fn write(
         self,
         client: &Client,
         id: &str,
         which: ResultScope,
+        sent: Option<RunResult>,
     ) -> Result<Report, Error> {
         let Self { fresh, live } = self;
+        let (report, output, receipts) = sent
+            .map(|sent| (Some(sent.report), sent.stdout, sent.receipts))
+            .unwrap_or_default();
         // Requested first: the daemon answers when the last payments are made, so the report then
         // includes them.
-        let receipts = client.job_receipts(id).await?;
-        let (mut report, _) = tokio::try_join!(
-            async { Ok(client.job_report(id, which).await?) },
-            save(receipts, fresh.create("", RECEIPTS)?, &fresh),
-        )?;
+        let receipts = unless_sent(receipts, client.job_receipts(id)).await?;
+        let report = async {
+            match report {
+                Some(report) => Ok(report),
+                None => Ok(client.job_report(id, which).await?),
+            }
+        };
+        let receipts = save(receipts, fresh.create("", RECEIPTS)?, &fresh);
+        let (mut report, _) = tokio::try_join!(report, receipts)?;
         let mut stdout = match live {
             Some(live) => live.await.map_err(Error::failed)?,
             None => Stdout::new(fresh.create("", STDOUT)?),
         };
-        stdout
-            .complete(report.stdout, client.job_stdout(id, which))
-            .await?;
+        let output = unless_sent(output, client.job_stdout(id, which));
+        stdout.complete(report.stdout, output).await?;
         if which != ResultScope::SoFar && stdout.written() != report.stdout {
             return Err(Error::failed(
                 "the standard output does not have the hash in the report",
@@ -101,6 +112,17 @@ impl ResultFolder {
         fresh.close(file)?;
         fresh.finish()?;
         Ok(report)
+    }
+}
+
+/// The bytes that were sent, or else those of a download.
+async fn unless_sent(
+    sent: Option<Attached>,
+    download: impl Future<Output = Result<Chunks, ClientError>>,
+) -> Result<Chunks, ClientError> {
+    match sent {
+        Some(Attached(bytes)) => Ok(stream::iter([Ok(bytes.into())]).boxed()),
+        None => download.await,
     }
 }
 

@@ -25,6 +25,10 @@ pub struct RunJob {
     /// Whether the answer ends with the result.
     #[serde(default)]
     pub with_result: bool,
+    /// Whether the result waits for the last payments, and includes the receipts. Then only a job
+    /// of at most 100 tasks has one in its answer.
+    #[serde(default)]
+    pub with_receipts: bool,
 }
 
 /// Whether a job was submitted.
@@ -45,6 +49,8 @@ pub struct RunResult {
     pub report: Report,
     /// Absent if it is too long to be attached.
     pub stdout: Option<Attached>,
+    /// Absent unless they were asked for, and are short enough.
+    pub receipts: Option<Attached>,
 }
 
 /// A line of the answer: one start, then the updates, then at most one result.

@@ -28,12 +28,15 @@ use pocketmesh_types::{JobId, text::quoted};
 use std::fmt::Display;
 use std::path::Path;
 use std::time::Duration;
+use tokio::time::sleep;
 
 /// How many digits of a job id are shown in messages. Unique in practice, and accepted wherever an
 /// id is.
 const ID_DIGITS: usize = 12;
 /// How many failed tasks are shown at the end.
 const FAILED_SHOWN: usize = 5;
+/// The output of a job that lasts longer goes to its folder meanwhile. *Guess*.
+const STREAM_AFTER: Duration = Duration::from_millis(50);
 
 /// Submits the job; unless told to detach, waits for it and fetches its result.
 pub async fn run(context: &Context, args: Run) -> Outcome {
@@ -70,11 +73,12 @@ pub async fn run(context: &Context, args: Run) -> Outcome {
     } else {
         Then::Attend(which, folder)
     };
-    let with_result = matches!(then, Then::Attend(ResultScope::Final, None));
+    let with_result = matches!(then, Then::Attend(ResultScope::Final, _));
     let submitting = async {
         let request = RunJob {
             agreed: yes,
             with_result,
+            with_receipts: args.output.is_some(),
             ..plan.upload(&activity, &context.client()).await?
         };
         drop(activity);
@@ -210,12 +214,19 @@ async fn finish(
     mut folder: Option<ResultFolder>,
     mut running: Option<Running>,
 ) -> Outcome {
-    if let Some(folder) = &mut folder
-        && which == ResultScope::Final
-    {
-        folder.follow(client.clone(), id.into())?;
-    }
-    let (last, told) = follow::follow(context, client, id, which, &mut running).await?;
+    let streaming = async {
+        sleep(STREAM_AFTER).await;
+        if let Some(folder) = &mut folder
+            && which == ResultScope::Final
+        {
+            folder.follow(client.clone(), id.into())?;
+        }
+        std::future::pending().await
+    };
+    let (last, told) = tokio::select! {
+        ended = follow::follow(context, client, id, which, &mut running) => ended?,
+        failed = streaming => return failed,
+    };
     if last.state == JobState::Failed {
         let get = command(context, "job get", id);
         let advice = format!("`{get} -o DIR` fetches the outputs of the tasks, unmerged");
@@ -255,10 +266,10 @@ pub async fn fetch(
     let way_back = |error| still_there(context, id, error);
     let sent = OptionFuture::from(running.map(Running::result));
     let (report, stdout) = match (folder, sent.await.flatten()) {
-        (Some(folder), _) => (
-            folder.write(client, id, which).await.map_err(way_back)?,
-            None,
-        ),
+        (Some(folder), sent) => {
+            let written = folder.write(client, id, which, sent).await;
+            (written.map_err(way_back)?, None)
+        }
         (None, Some(result)) => (result.report, result.stdout),
         (None, None) => (
             client

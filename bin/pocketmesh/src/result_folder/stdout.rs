@@ -43,7 +43,9 @@ impl Stdout {
         if !self.is_broken && self.written() == expected {
             return Ok(());
         }
-        self.file.clear()?;
+        if self.is_broken || self.file.len() > 0 {
+            self.file.clear()?;
+        }
         self.hasher.reset();
         self.append(download.await?).await
     }

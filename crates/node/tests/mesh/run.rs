@@ -3,9 +3,10 @@
 use crate::rig::{self, Mesh, guest};
 use futures::StreamExt;
 use pocketmesh_api::{
-    ATTACHED_BYTES_MAX, Attached, Input, JobState, RunJob, Source, Split, Start, Update,
+    ATTACHED_BYTES_MAX, Attached, ClientError, Input, JobState, RunJob, Source, Split, Start,
+    Update,
 };
-use pocketmesh_types::{BlobId, Policy};
+use pocketmesh_types::{BlobId, Credits, Policy};
 
 const TEXT: &[u8] = b"word word\n";
 
@@ -26,7 +27,12 @@ fn request() -> RunJob {
         only_if_compiled: false,
         agreed: false,
         with_result: true,
+        with_receipts: false,
     }
+}
+
+async fn is_last(update: Result<Update, ClientError>) -> bool {
+    matches!(update, Ok(Update::Progress(job)) if job.state.is_final())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -46,16 +52,29 @@ async fn one_request_brings_the_result_once_the_program_is_compiled() {
         .await
         .expect("compiled");
     let (_, mut running) = client.run(&request).await.expect("an answer");
-    let is_last =
-        async |update| matches!(update, Ok(Update::Progress(job)) if job.state.is_final());
     assert!(running.updates().any(is_last).await);
     let result = running.result().await.expect("a result");
     let stdout = result.stdout.expect("a short output").0;
     assert!(String::from_utf8_lossy(&stdout).contains("word"));
     assert_eq!(BlobId::of(&stdout), result.report.stdout.id);
+    assert_eq!(result.receipts, None);
 
     request.source = Some(Attached(vec![0; ATTACHED_BYTES_MAX as usize + 1]));
     assert!(client.run(&request).await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_result_with_receipts_comes_when_its_worker_is_paid() {
+    let mesh = Mesh::start(2).await;
+    mesh.upload(0, &guest("wordcount")).await;
+    let mut request = request();
+    request.job.verification = Policy::Replicas(1);
+    request.with_receipts = true;
+    let (_, mut running) = mesh.client(0).run(&request).await.expect("an answer");
+    assert!(running.updates().any(is_last).await);
+    let result = running.result().await.expect("a result");
+    assert!(result.report.spending.paid > Credits(0));
+    assert!(result.receipts.is_some_and(|file| !file.0.is_empty()));
 }
 
 #[tokio::test(flavor = "multi_thread")]

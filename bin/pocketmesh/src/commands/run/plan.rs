@@ -187,6 +187,7 @@ impl Plan {
             only_if_compiled: fits,
             agreed: false,
             with_result: false,
+            with_receipts: false,
         })
     }
 

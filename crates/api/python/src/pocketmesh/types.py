@@ -1174,6 +1174,7 @@ class RunLine2(TypedDict):
 
 
 class RunResult(TypedDict):
+    receipts: Attached | None
     report: Report
     stdout: Attached | None
 
@@ -1277,6 +1278,7 @@ class RunJob(TypedDict):
     job: SubmitJob
     only_if_compiled: NotRequired[bool]
     source: NotRequired[Attached | None]
+    with_receipts: NotRequired[bool]
     with_result: NotRequired[bool]
 
 

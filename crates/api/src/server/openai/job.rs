@@ -92,6 +92,7 @@ impl Draft {
                 only_if_compiled: false,
                 agreed,
                 with_result: false,
+                with_receipts: false,
             })
             .await
     }

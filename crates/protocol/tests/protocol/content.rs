@@ -96,12 +96,15 @@ fn a_reconnected_worker_is_asked_for_the_same_outputs_as_before() {
             world.run_for(millis(300));
             world.connect(requester, gone);
         });
-        let who: BTreeSet<TaskIndex> = world.brought.keys().map(|&(_, task)| task).collect();
-        assert_eq!(
-            (world.brought.len(), who.len()),
-            (600, 600),
-            "nobody else was asked for it"
-        );
+        let executions = world.executions("wordy");
+        for task in 0..600 {
+            let senders = world.brought.keys().filter(|key| key.1 == task).count();
+            // A seat beyond the replicas may attach the outputs too.
+            let hedges = executions[&task] as usize - usize::from(replicas);
+            assert!((1..=1 + hedges).contains(&senders), "task {task}");
+        }
+        let hedged = executions.values().filter(|&&runs| runs > replicas.into());
+        assert!(hedged.count() <= 12, "98 % have exactly one sender");
     }
 }
 

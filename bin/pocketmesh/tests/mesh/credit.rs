@@ -253,7 +253,10 @@ fn repeated_kills_neither_lose_nor_duplicate_payments() {
         mesh.kill(victim);
         drop(running[victim].take());
         audit(&mesh, victim);
-        running[victim] = Some(mesh.restart_beside(victim, (victim + 1) % 3));
+        // Both addresses: the next victim may die before it has told this peer of the third.
+        let mut daemon = mesh.daemon_beside(victim, (victim + 1) % 3);
+        daemon.args(["--bootstrap", &mesh.address((victim + 2) % 3)]);
+        running[victim] = Some(Testnet::started(daemon));
         let now = balances(&mesh, &all);
         assert_none_fell(&before, &now);
         before = now;

@@ -277,13 +277,16 @@ impl Testnet {
 
     /// The command that restarts a killed peer with the address of another one.
     pub fn daemon_beside(&self, peer: usize, other: usize) -> Command {
-        let addresses = self.json(other, &["status"])["addresses"].clone();
         let mut command = self.daemon(peer);
-        command.args([
-            "--bootstrap",
-            addresses[0].as_str().expect("it listens somewhere"),
-        ]);
+        command.args(["--bootstrap", &self.address(other)]);
         command
+    }
+
+    /// Where a peer listens now. That changes with each restart.
+    pub fn address(&self, peer: usize) -> String {
+        let status = self.json(peer, &["status"]);
+        let first = status["addresses"][0].as_str();
+        first.expect("it listens somewhere").to_owned()
     }
 
     fn daemon(&self, peer: usize) -> Command {

@@ -23,7 +23,7 @@ use tempfile::TempDir;
 const OF_FILE_SYSTEM: &str = "lost+found";
 /// How the name of a temporary folder begins.
 const PARTIAL: &str = ".pocketmesh-";
-/// A longer name would not fit into that of a temporary folder.
+/// A longer name might not fit into that of a temporary folder, and is first tried at the end.
 const TRIED_NAME_BYTES_MAX: usize = 100;
 /// The most files that wait for their sync. macOS lets a process open 256.
 const UNSYNCED_MAX: usize = 128;

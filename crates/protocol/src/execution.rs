@@ -33,8 +33,8 @@ use pocketmesh_wire::message::{
 use sharing::{Lost, Sharing};
 use slots::SandboxRun;
 
-/// The longest that finished results wait for a full batch. The next task may be a long one. A batch
-/// costs both sides some 2 ms, so this keeps it at 1 % of the work.
+/// The longest that finished results wait for a full batch. The next task may be a long one.
+/// *Guess*: a batch costs both sides together some 2 ms, so it should cover far more work.
 const FLUSH_AFTER: Duration = Duration::from_millis(200);
 
 /// The working side of a peer.

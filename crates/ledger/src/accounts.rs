@@ -497,9 +497,9 @@ impl Accounts {
             _ => return Err(Wrong::Parties),
         };
         let mut distinct = RangeSet::default();
-        let are_ranges = tasks
-            .iter()
-            .all(|&(start, end)| start < end && distinct.insert_range(start..end));
+        let are_ranges = tasks.iter().all(|&(start, end)| {
+            start < end && end <= limits::TASKS_PER_JOB_MAX && distinct.insert_range(start..end)
+        });
         if !are_ranges || self.seats.check(other, job, payee, tasks).is_err() {
             return Err(Wrong::Forfeit);
         }

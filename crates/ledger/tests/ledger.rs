@@ -554,7 +554,9 @@ fn forfeited_seats_and_those_of_an_ended_job_are_never_paid() {
         tasks: tasks.to_vec(),
     };
     payer.apply(&forfeited(&[(3, 6), (8, 9)])).unwrap();
-    assert_eq!(payer.apply(&forfeited(&[(8, 9)])), Err(Wrong::Forfeit));
+    for wrong in [(8, 9), (9, u32::MAX)] {
+        assert_eq!(payer.apply(&forfeited(&[wrong])), Err(Wrong::Forfeit));
+    }
     let late = payment(&payer, vec![receipt(1, 2, 0, vec![(0, 4)], 100)]);
     assert!(matches!(
         payer.apply(&Entry::Paid(late)),

@@ -76,8 +76,7 @@ impl ResultFilter {
 
     /// One more than the last final task. `None` if it selects whatever results there are.
     fn end(&self) -> Option<TaskIndex> {
-        let last = self.0.as_ref()?.ranges().last();
-        Some(last.map_or(0, |(_, end)| end))
+        self.0.as_deref().map(RangeSet::end)
     }
 }
 

@@ -17,13 +17,14 @@ use crate::{Finding, Outline};
 pub const PURE: [&str; 4] = ["types", "wire", "ledger", "protocol"];
 
 /// The libraries that pure crates may use. They only compute on memory that the caller owns.
-pub const LIBRARIES: [&str; 13] = [
+pub const LIBRARIES: [&str; 14] = [
     "blake3",
     "bs58",
     "ed25519-dalek",
     "hex",
     "libm",
     "rand_chacha",
+    "roaring",
     "schemars",
     "serde",
     "serde_bytes",

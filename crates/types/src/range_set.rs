@@ -1,12 +1,19 @@
-//! A set of task indices, stored as ranges: ten million finished tasks are usually one entry.
+//! A set of task indices that is read and written as ranges.
+//!
+//! The tasks of an audited job are shuffled, so a set in use has tens of thousands of short ranges.
+//! A compressed bitmap holds them in a bit for each task, and finds one without a search.
 
-use alloc::{collections::BTreeMap, vec::Vec};
-use core::ops::Range;
+use alloc::vec::Vec;
+use core::{iter, ops::Range};
+use roaring::RoaringBitmap;
 
-/// A set of `u32`, stored as disjoint half-open ranges. Neighbouring ranges are merged.
+/// A set of `u32` below `u32::MAX`. Ranges are half-open.
+///
+/// Unlike a list of ranges, it grows with the span of its values: bound those of a stranger first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RangeSet {
-    ranges: BTreeMap<u32, u32>,
+    values: RoaringBitmap,
+    /// The bitmap would add up its parts for each call.
     len: u32,
 }
 
@@ -32,116 +39,74 @@ impl RangeSet {
 
     /// Whether `value` is in the set.
     pub fn contains(&self, value: u32) -> bool {
-        self.ranges
-            .range(..=value)
-            .next_back()
-            .is_some_and(|(_, &end)| value < end)
+        self.values.contains(value)
     }
 
-    /// Adds `value`, which must be below `u32::MAX`. Returns whether it was new.
+    /// Adds `value`. Returns whether it was new.
     pub fn insert(&mut self, value: u32) -> bool {
-        if self.contains(value) {
-            return false;
-        }
-        let start = match self.ranges.range(..value).next_back() {
-            Some((&start, &end)) if end == value => start,
-            _ => value,
-        };
-        let end = self.ranges.remove(&(value + 1)).unwrap_or(value + 1);
-        self.ranges.insert(start, end);
-        self.len += 1;
-        true
+        let is_new = self.values.insert(value);
+        self.len += u32::from(is_new);
+        is_new
     }
 
-    /// Adds a half-open range if it is disjoint from the set. Returns whether it was added; an
-    /// empty range counts as added.
+    /// Adds a range if it is disjoint from the set. Returns whether it was added; an empty range
+    /// counts as added.
     pub fn insert_range(&mut self, range: Range<u32>) -> bool {
-        if range.is_empty() || !self.is_disjoint(range.clone()) {
-            return range.is_empty();
+        if range.len() == 1 {
+            return self.insert(range.start);
         }
-        let Range { start, end } = range;
-        let first = match self.ranges.range(..start).next_back() {
-            Some((&first, &before)) if before == start => first,
-            _ => start,
-        };
-        let last = self.ranges.remove(&end).unwrap_or(end);
-        self.ranges.insert(first, last);
-        self.len += end - start;
-        true
+        let is_free = self.is_disjoint(range.clone());
+        if is_free {
+            self.len += self.values.insert_range(range) as u32;
+        }
+        is_free
     }
 
-    /// Whether the set contains no value of a half-open range.
+    /// Whether the set contains no value of a range.
     pub fn is_disjoint(&self, range: Range<u32>) -> bool {
-        let Range { start, end } = range;
-        start >= end
-            || self
-                .ranges
-                .range(..end)
-                .next_back()
-                .is_none_or(|(_, &before)| before <= start)
+        match range.len() {
+            0 => true,
+            1 => !self.contains(range.start),
+            _ => self.values.range(range).next().is_none(),
+        }
     }
 
     /// Removes `value`. Returns whether it was in the set.
     pub fn remove(&mut self, value: u32) -> bool {
-        let Some((&start, &end)) = self
-            .ranges
-            .range(..=value)
-            .next_back()
-            .filter(|(_, end)| value < **end)
-        else {
-            return false;
-        };
-        self.ranges.remove(&start);
-        for (start, end) in [(start, value), (value + 1, end)] {
-            if start < end {
-                self.ranges.insert(start, end);
-            }
-        }
-        self.len -= 1;
-        true
+        let was_there = self.values.remove(value);
+        self.len -= u32::from(was_there);
+        was_there
     }
 
     /// All values in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
-        self.ranges().flat_map(|(start, end)| start..end)
+        self.values.iter()
     }
 
-    /// The values at these positions of the ascending order. The positions must ascend too; those
-    /// past the end are skipped.
+    /// The values at these positions of the ascending order. Those past the end are skipped.
     pub fn at(&self, positions: impl IntoIterator<Item = u32>) -> Vec<u32> {
-        let mut ranges = self.ranges().scan(0, |before, (start, end)| {
-            let first = *before;
-            *before += end - start;
-            Some((first..*before, start))
-        });
-        let mut current = ranges.next();
-        let mut found = Vec::new();
-        for position in positions {
-            while current
-                .as_ref()
-                .is_some_and(|(positions, _)| positions.end <= position)
-            {
-                current = ranges.next();
-            }
-            let Some((positions, start)) = &current else {
-                break;
-            };
-            found.push(start + (position - positions.start));
-        }
-        found
+        let value_at = |position| self.values.select(position);
+        positions.into_iter().filter_map(value_at).collect()
     }
 
-    /// The ranges in ascending order, as half-open (start, end).
+    /// The longest possible ranges in ascending order, as (start, end).
     pub fn ranges(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
-        self.ranges.iter().map(|(&start, &end)| (start, end))
+        let mut values = self.values.iter();
+        iter::from_fn(move || values.next_range()).map(|range| (*range.start(), range.end() + 1))
+    }
+
+    /// One more than the largest value. Zero if the set is empty.
+    pub fn end(&self) -> u32 {
+        self.values.max().map_or(0, |last| last + 1)
     }
 
     /// The smallest value that is at least `from` and not in the set.
     pub fn first_gap(&self, from: u32) -> u32 {
-        match self.ranges.range(..=from).next_back() {
-            Some((_, &end)) if from < end => end,
-            _ => from,
+        if !self.contains(from) {
+            return from;
         }
+        let range = self.values.range(from..).next_range();
+        range.map_or(from, |range| range.end() + 1)
     }
 }
 
@@ -160,64 +125,57 @@ mod tests {
     use super::*;
     use alloc::collections::BTreeSet;
 
-    #[test]
-    fn agrees_with_a_btree_set_in_any_order() {
-        let mut ranges = RangeSet::default();
-        let mut plain = BTreeSet::new();
-        let mut value: u32 = 1;
-        for _ in 0..500 {
-            value = value.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-            assert_eq!(ranges.insert(value % 300), plain.insert(value % 300));
-            assert_eq!(ranges.len() as usize, plain.len());
-        }
-        for probe in 0..310 {
-            assert_eq!(ranges.contains(probe), plain.contains(&probe));
-            assert_eq!(
-                ranges.first_gap(probe),
-                (probe..).find(|n| !plain.contains(n)).expect("a gap")
-            );
-        }
-    }
+    /// The bitmap has a part for each 65,536 values, whose form depends on what it holds.
+    const PART: u32 = 1 << 16;
 
     #[test]
-    fn ranges_can_be_added_and_single_values_removed() {
-        let mut ranges = RangeSet::default();
-        let mut plain = BTreeSet::new();
-        let mut value: u32 = 7;
-        for _ in 0..2_000 {
-            value = value.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-            let start = (value >> 8) % 300;
-            let len = (value >> 20) % 9;
-            if value & 1 == 0 {
-                let free = (start..start + len).all(|n| !plain.contains(&n));
-                assert_eq!(ranges.insert_range(start..start + len), free);
-                plain.extend((start..start + len).filter(|_| free));
-            } else {
-                assert_eq!(ranges.remove(start), plain.remove(&start));
+    fn agrees_with_a_btree_set_whether_sparse_or_dense() {
+        for (span, len_max, steps) in [(300, 9, 2_000), (40_000, 3, 60_000), (3 * PART, 999, 900)] {
+            let first = PART.saturating_sub(span / 2);
+            let mut set = RangeSet::default();
+            let mut plain = BTreeSet::new();
+            let mut state: u32 = 7;
+            let mut below = |bound: u32| {
+                state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+                (state >> 8) % bound
+            };
+            for step in 0..=steps {
+                let start = first + below(span);
+                let range = start..start + below(len_max);
+                let is_free = plain.range(range.clone()).next().is_none();
+                assert_eq!(set.is_disjoint(range.clone()), is_free);
+                let gap = (start..).find(|value| !plain.contains(value));
+                assert_eq!(Some(set.first_gap(start)), gap);
+                match below(3) {
+                    0 => assert_eq!(set.remove(start), plain.remove(&start)),
+                    1 => assert_eq!(set.insert(start), plain.insert(start)),
+                    _ => {
+                        assert_eq!(set.insert_range(range.clone()), is_free);
+                        plain.extend(range.filter(|_| is_free));
+                    }
+                }
+                if step % (steps / 20) == 0 {
+                    assert_same(&set, &plain);
+                }
             }
-            assert_eq!(ranges.len() as usize, plain.len());
-            assert!(ranges.iter().eq(plain.iter().copied()));
-            let places: Vec<u32> = (0..310).filter(|place| place % 7 == value % 7).collect();
-            let expected = places
-                .iter()
-                .filter_map(|&place| plain.iter().nth(place as usize).copied());
-            assert_eq!(
-                ranges.at(places.iter().copied()),
-                expected.collect::<Vec<_>>()
-            );
         }
-        assert_eq!(
-            ranges
-                .ranges()
-                .zip(ranges.ranges().skip(1))
-                .find(|(one, next)| one.1 >= next.0),
-            None
-        );
+    }
+
+    fn assert_same(set: &RangeSet, plain: &BTreeSet<u32>) {
+        assert_eq!(set.len() as usize, plain.len());
+        assert_eq!(set.end(), plain.last().map_or(0, |last| last + 1));
+        assert!(set.iter().eq(plain.iter().copied()));
+        let sevenths = set.at((0..set.len() + 9).step_by(7));
+        assert!(sevenths.iter().eq(plain.iter().step_by(7)));
+        let ranges: Vec<_> = set.ranges().collect();
+        assert!(ranges.is_sorted_by(|one, next| one.1 < next.0));
+        assert_eq!(RangeSet::from_ranges(&ranges), *set);
     }
 
     #[test]
-    fn a_thousand_neighbours_are_one_range() {
-        let set: RangeSet = (0..1000).rev().collect();
-        assert_eq!(set.ranges().collect::<Vec<_>>(), [(0, 1000)]);
+    fn neighbours_are_one_range() {
+        let set: RangeSet = (5..2 * PART + 9).rev().collect();
+        assert_eq!(set.ranges().collect::<Vec<_>>(), [(5, 2 * PART + 9)]);
+        assert_eq!(set.first_gap(PART - 1), 2 * PART + 9);
     }
 }

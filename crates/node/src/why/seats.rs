@@ -5,14 +5,14 @@ use crate::clock::wall;
 use pocketmesh_api::{SeatRow, SeatVerdict, TaskSeats, TaskStage};
 use pocketmesh_protocol::{FinalTask, jobs::view::JobView};
 use pocketmesh_types::{JobId, Outcome, PeerId, TaskIndex, limits};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 
 /// The tasks that are kept, of all jobs together. With two seats each, they take under 2 MiB.
 const TASKS_MAX: usize = 4096;
 /// The seats that are kept of one task: its replicas, and a few that replace or check them.
 const SEATS_MAX: usize = limits::REPLICAS_MAX as usize + 4;
 
-/// A task of one of our jobs. Its number comes first, because that is quicker to compare.
+/// A task of one of our jobs.
 type Key = (TaskIndex, JobId);
 
 /// The seats of the tasks that were handed out last.
@@ -20,7 +20,7 @@ type Key = (TaskIndex, JobId);
 /// Only this peer adds a seat. A worker can fill in its own, once.
 #[derive(Debug, Default)]
 pub struct Seats {
-    tasks: BTreeMap<Key, Vec<SeatRow>>,
+    tasks: HashMap<Key, Vec<SeatRow>>,
     /// The oldest first.
     order: VecDeque<Key>,
 }

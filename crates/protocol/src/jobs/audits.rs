@@ -15,7 +15,7 @@ use crate::{
         windows::{Window, WindowId, Windows},
     },
 };
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 use pocketmesh_ledger::slices::Row;
 use pocketmesh_types::{ClaimId, LeaseId, Outcome, PeerId, TaskIndex, limits};
 
@@ -123,7 +123,8 @@ pub struct Draw {
 pub struct Audits {
     plan: AuditPlan,
     windows: Windows,
-    held: BTreeMap<TaskIndex, Held>,
+    /// Boxed, because a tree moves its values, and results come in random order.
+    held: BTreeMap<TaskIndex, Box<Held>>,
     delivered: Vec<Delivery>,
     paces: Paces,
     /// Audits that have agreed, for the journal.
@@ -160,13 +161,13 @@ impl Audits {
     }
 
     /// The results in windows.
-    pub fn held(&self) -> &BTreeMap<TaskIndex, Held> {
+    pub fn held(&self) -> &BTreeMap<TaskIndex, Box<Held>> {
         &self.held
     }
 
     /// The held result of a task.
     pub fn get(&self, task: TaskIndex) -> Option<&Held> {
-        self.held.get(&task)
+        self.held.get(&task).map(Box::as_ref)
     }
 
     /// Whether no result is held, or on its way into a window.
@@ -212,7 +213,7 @@ impl Audits {
             outcome,
             input_len: delivery.result.input_len,
         };
-        self.held.insert(task, held);
+        self.held.insert(task, Box::new(held));
         Some(held)
     }
 
@@ -243,7 +244,7 @@ impl Audits {
     /// Takes the result of a task whose window has ended. `None` if our own run has corrected it
     /// meanwhile.
     pub fn take(&mut self, task: TaskIndex) -> Option<Held> {
-        self.held.remove(&task)
+        self.held.remove(&task).map(|held| *held)
     }
 
     /// Whether all audits so far of the windows that still fill have agreed.
@@ -448,7 +449,7 @@ impl Audits {
         self.windows.restore(held.window, worker);
         let is_held = self.windows.deliver(held.window, task..task + 1);
         if is_held {
-            self.held.insert(task, held);
+            self.held.insert(task, Box::new(held));
         }
         is_held
     }

@@ -4,7 +4,8 @@
 use super::terms::LeaseTerms;
 use crate::{context::Context, input::Executed};
 use alloc::{
-    collections::{BTreeMap, BTreeSet},
+    boxed::Box,
+    collections::{BTreeMap, BTreeSet, VecDeque},
     vec::Vec,
 };
 use core::mem;
@@ -69,14 +70,16 @@ pub struct ClaimedResult {
 /// only the [`ClaimedResult`] remains, as a defence against a wrong void.
 #[derive(Debug, Default)]
 pub struct Results {
-    /// Results that the requester may not have yet.
-    undelivered: BTreeMap<TaskIndex, Done>,
+    /// Results that the requester may not have yet. Boxed, because a tree moves its values.
+    undelivered: BTreeMap<TaskIndex, Box<Done>>,
     to_commit: BTreeSet<TaskIndex>,
     to_claim: BTreeSet<TaskIndex>,
     /// Claims without an acknowledgement.
     claims: BTreeMap<ClaimId, Vec<TaskIndex>>,
     /// The latest results that the requester has.
-    delivered: BTreeMap<TaskIndex, ClaimedResult>,
+    delivered: BTreeMap<TaskIndex, Box<ClaimedResult>>,
+    /// Their tasks, the oldest first. The number of a task says nothing about its age.
+    by_age: VecDeque<TaskIndex>,
 }
 
 impl Results {
@@ -94,7 +97,7 @@ impl Results {
     pub fn claimed(&self, task: TaskIndex) -> Option<ClaimedResult> {
         match self.undelivered.get(&task) {
             Some(done) => Some(done.claimed_result()),
-            None => self.delivered.get(&task).copied(),
+            None => self.delivered.get(&task).map(|claimed| **claimed),
         }
     }
 
@@ -120,7 +123,7 @@ impl Results {
             input,
             digest_only: false,
         };
-        self.undelivered.insert(task, done);
+        self.undelivered.insert(task, Box::new(done));
         self.announce(terms, task);
     }
 
@@ -179,11 +182,18 @@ impl Results {
 
     /// Forgets the outputs of a result that the requester has, and keeps only what was claimed.
     fn drop_output(&mut self, task: TaskIndex) {
-        if let Some(done) = self.undelivered.remove(&task) {
-            self.delivered.insert(task, done.claimed_result());
-            while self.delivered.len() > CLAIMED_RESULTS_MAX {
-                self.delivered.pop_first();
-            }
+        let Some(done) = self.undelivered.remove(&task) else {
+            return;
+        };
+        let claimed = Box::new(done.claimed_result());
+        if self.delivered.insert(task, claimed).is_some() {
+            self.by_age.retain(|&other| other != task);
+        }
+        self.by_age.push_back(task);
+        if self.by_age.len() > CLAIMED_RESULTS_MAX
+            && let Some(oldest) = self.by_age.pop_front()
+        {
+            self.delivered.remove(&oldest);
         }
     }
 
@@ -198,14 +208,14 @@ impl Results {
         while commits.len() < BATCH_TASKS_MAX
             && let Some(task) = self.to_commit.pop_first()
         {
-            if let Some(Done { executed, .. }) = self.undelivered.get(&task) {
+            if let Some(done) = self.undelivered.get(&task) {
                 let salt = salt(context, &terms.job_id(), &id, task);
                 let commitment = commitment(
                     &salt,
                     &terms.job_id(),
                     &context.config.me,
                     task,
-                    &executed.outcome,
+                    &done.executed.outcome,
                 );
                 commits.push(Committed { task, commitment });
             }
@@ -232,22 +242,17 @@ impl Results {
             && bytes < limits::MESSAGE_BYTES_TARGET
             && let Some(task) = self.to_claim.pop_first()
         {
-            if let Some(Done {
-                executed,
-                input,
-                digest_only,
-            }) = self.undelivered.get(&task)
-            {
+            if let Some(done) = self.undelivered.get(&task) {
                 let salt = terms
                     .commit_first()
                     .then(|| salt(context, &terms.job_id(), &id, task));
                 results.push(Claimed {
                     task,
-                    input: input.id,
-                    outcome: executed.outcome,
+                    input: done.input.id,
+                    outcome: done.executed.outcome,
                     salt,
                 });
-                let inline = executed.inline.iter().filter(|_| !digest_only);
+                let inline = done.executed.inline.iter().filter(|_| !done.digest_only);
                 bytes += inline.clone().map(|blob| blob.len()).sum::<usize>();
                 attached.extend(inline.cloned());
             }
@@ -280,4 +285,45 @@ fn salt(context: &Context, job: &JobId, lease: &LeaseId, task: TaskIndex) -> Has
         &task.to_le_bytes(),
     ];
     Hash::of_parts("pocketmesh commitment salt 1", &parts)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use core::time::Duration;
+    use pocketmesh_types::{Exit, Fuel, Output};
+
+    fn deliver(results: &mut Results, task: TaskIndex) {
+        let outcome = Outcome {
+            exit: Exit::Code(0),
+            stdout: Output::of(b"out"),
+            stderr: Output::of(b""),
+            files: Output::of(b""),
+            files_bytes: 0,
+            fuel: Fuel(1),
+        };
+        let done = Done {
+            executed: Executed {
+                outcome,
+                inline: Vec::new(),
+                took: Duration::ZERO,
+            },
+            input: InputRef { id: None, len: 0 },
+            digest_only: false,
+        };
+        results.undelivered.insert(task, Box::new(done));
+        results.drop_output(task);
+    }
+
+    #[test]
+    fn the_oldest_result_is_forgotten_whatever_its_number() {
+        let mut results = Results::default();
+        let highest = CLAIMED_RESULTS_MAX as TaskIndex;
+        for task in (1..=highest).rev().chain([highest, 0]) {
+            deliver(&mut results, task);
+        }
+        assert_eq!(results.settle(&[0, highest]).len(), 2);
+        assert_eq!(results.claimed(highest - 1), None);
+        assert_eq!(results.delivered.len(), CLAIMED_RESULTS_MAX);
+    }
 }

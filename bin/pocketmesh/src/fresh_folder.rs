@@ -23,8 +23,6 @@ use tempfile::TempDir;
 const OF_FILE_SYSTEM: &str = "lost+found";
 /// How the name of a temporary folder begins.
 const PARTIAL: &str = ".pocketmesh-";
-/// A longer name might not fit into that of a temporary folder, and is first tried at the end.
-const TRIED_NAME_BYTES_MAX: usize = 100;
 /// The most files that wait for their sync. macOS lets a process open 256.
 const UNSYNCED_MAX: usize = 128;
 /// Syncs that run at once share the disk's flushes. *Guess*.
@@ -83,14 +81,16 @@ impl FreshFolder {
         }
         let place = if is_new { parent(dir) } else { dir };
         // As a part of the temporary name, the new one shows that the file system accepts it.
-        let name = dir
-            .file_name()
-            .filter(|name| is_new && name.len() <= TRIED_NAME_BYTES_MAX);
-        let partial = tempfile::Builder::new()
-            .prefix(PARTIAL)
-            .suffix(name.unwrap_or_default())
-            .tempdir_in(place)
-            .map_err(cannot)?;
+        let name = dir.file_name().filter(|_| is_new).unwrap_or_default();
+        let mut builder = tempfile::Builder::new();
+        let partial = match builder.prefix(PARTIAL).suffix(name).tempdir_in(place) {
+            // Only both together are too long, or the look-up above would have failed.
+            Err(error) if error.kind() == io::ErrorKind::InvalidFilename => {
+                builder.suffix("").tempdir_in(place)
+            }
+            made => made,
+        };
+        let partial = partial.map_err(cannot)?;
         let lock = File::open(partial.path()).map_err(cannot)?;
         // Where the file system has no locks, no folder counts as abandoned.
         let _ = lock.try_lock();

@@ -78,6 +78,25 @@ async fn a_result_with_receipts_comes_when_its_worker_is_paid() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn only_a_job_of_up_to_100_tasks_gets_its_result_with_receipts() {
+    let mesh = Mesh::start(1).await;
+    mesh.upload(0, &guest("wordcount")).await;
+    for (tasks, has_result) in [(100, true), (101, false)] {
+        let mut request = request();
+        request.job.mesh = false;
+        request.job.input = Input::Range {
+            start: 0,
+            end: tasks,
+        };
+        request.source = None;
+        request.with_receipts = true;
+        let (_, mut running) = mesh.client(0).run(&request).await.expect("an answer");
+        assert!(running.updates().any(is_last).await);
+        assert_eq!(running.result().await.is_some(), has_result, "{tasks}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_attached_input_survives_the_loss_of_its_unsynced_files() {
     let mut mesh = Mesh::start(1).await;
     let program = mesh.upload(0, &guest("wordcount")).await;

@@ -11,7 +11,9 @@ use crate::{
     },
 };
 use pocketmesh_protocol::{End, Event, Input, Inputs, admission::Admission};
-use pocketmesh_types::{Auditors, JobSpec, Policy, Regime, TaskIndex, job::Invalid, limits};
+use pocketmesh_types::{
+    Auditors, JobSpec, Policy, Regime, TaskIndex, TaskInput, job::Invalid, limits,
+};
 
 const BIG: TaskIndex = 4_000;
 
@@ -93,6 +95,20 @@ fn lies_about_output_fuel_and_checks_are_all_refuted() {
         for row in view.workers().iter().filter(|row| !row.excluded) {
             assert!(row.accepted >= row.done, "{liar:?} left {row:?} unpaid");
         }
+    }
+}
+
+/// Such a task may have another result, and no input here, when its turn to run here comes.
+#[test]
+fn the_queued_audit_of_a_void_result_holds_up_no_others() {
+    for seed in 0..20 {
+        let (mut world, requester, workers) = fast_mesh(seed, 4, &[(1, Behaviour::Wrong)]);
+        world.node_mut(requester).speed *= 2 + seed as u32;
+        let parts = (0..200).map(|task| TaskInput::Inline(vec![task].into()));
+        let (job, inputs) = world.cut(checked("small", 200), parts.collect());
+        let id = world.submit(requester, &job, inputs);
+        assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+        assert_eq!(refuted(&world, requester), [workers[1]].into());
     }
 }
 

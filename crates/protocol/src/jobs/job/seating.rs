@@ -244,6 +244,11 @@ impl Seating<'_> {
                     tasks.push((task, input.clone()));
                 }
                 let is_under_way = self.tally.contains(task) || self.trials.contains(task);
+                if request.is_own && !is_under_way {
+                    // Its run was queued for a result that is void by now. Without its input, it
+                    // would never leave the queue.
+                    self.own_runs.withdraw(task);
+                }
                 self.parts.keep(task, input, request.is_own, is_under_way);
             } else {
                 is_any_gone = true;

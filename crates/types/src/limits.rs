@@ -26,7 +26,7 @@ pub const PROGRAM_BYTES_MAX: u64 = 64 << 20;
 pub const BLOB_BYTES_MAX: u64 = 1 << 30;
 /// The nesting depth of CBOR. Our deepest message has 7 levels.
 pub const CBOR_DEPTH_MAX: usize = 16;
-/// Tasks of one job. They are stored as ranges, not as single rows.
+/// Tasks of one job. Sets of them are bitmaps, not single rows.
 pub const TASKS_PER_JOB_MAX: u32 = 10_000_000;
 /// Source blobs of one job's inputs. They are named in one request, and their list is read as a
 /// whole.

@@ -1,7 +1,7 @@
 //! A set of task indices that is read and written as ranges.
 //!
 //! The tasks of an audited job are shuffled, so a set in use has tens of thousands of short ranges.
-//! A compressed bitmap holds them in a bit for each task, and finds one without a search.
+//! A compressed bitmap holds them in about a bit for each task, and is quicker to search.
 
 use alloc::vec::Vec;
 use core::{iter, ops::Range};
@@ -144,6 +144,7 @@ mod tests {
                 let range = start..start + below(len_max);
                 let is_free = plain.range(range.clone()).next().is_none();
                 assert_eq!(set.is_disjoint(range.clone()), is_free);
+                assert_eq!(set.contains(start), plain.contains(&start));
                 let gap = (start..).find(|value| !plain.contains(value));
                 assert_eq!(Some(set.first_gap(start)), gap);
                 match below(3) {
@@ -154,19 +155,20 @@ mod tests {
                         plain.extend(range.filter(|_| is_free));
                     }
                 }
-                if step % (steps / 20) == 0 {
-                    assert_same(&set, &plain);
+                assert_eq!(set.len() as usize, plain.len());
+                if span < 1_000 || step % (steps / 20) == 0 {
+                    assert_same(&set, &plain, step % 7);
                 }
             }
         }
     }
 
-    fn assert_same(set: &RangeSet, plain: &BTreeSet<u32>) {
-        assert_eq!(set.len() as usize, plain.len());
+    fn assert_same(set: &RangeSet, plain: &BTreeSet<u32>, first: u32) {
         assert_eq!(set.end(), plain.last().map_or(0, |last| last + 1));
         assert!(set.iter().eq(plain.iter().copied()));
-        let sevenths = set.at((0..set.len() + 9).step_by(7));
-        assert!(sevenths.iter().eq(plain.iter().step_by(7)));
+        let sevenths = set.at((first..set.len() + 9).step_by(7));
+        let expected = plain.iter().skip(first as usize).step_by(7);
+        assert!(sevenths.iter().eq(expected));
         let ranges: Vec<_> = set.ranges().collect();
         assert!(ranges.is_sorted_by(|one, next| one.1 < next.0));
         assert_eq!(RangeSet::from_ranges(&ranges), *set);

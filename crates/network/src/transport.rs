@@ -3,8 +3,9 @@
 use crate::{
     address,
     config::HANDSHAKE_TIMEOUT,
-    corked::CorkedYamux,
     identity,
+    muxer::Yamux,
+    tls::Tls,
     traffic::{Metered, Meters},
 };
 use futures::{AsyncRead, AsyncWrite, FutureExt, future::BoxFuture, io::BufReader};
@@ -16,7 +17,8 @@ use libp2p::{
         upgrade::Version,
     },
     identity::Keypair,
-    noise, quic, relay, tcp,
+    quic, relay, tcp,
+    tls::certificate::GenError,
 };
 use std::{
     io,
@@ -35,8 +37,8 @@ const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(25);
 const QUIC_IDLE_MS: u32 = 40_000;
 /// Bytes that a peer may send on a QUIC stream before we read them: 20 MiB/s at 50 ms.
 const QUIC_STREAM_WINDOW: u32 = 1 << 20;
-/// How much is read from a TCP socket at a time: one message of Noise, which itself reads 8 KiB.
-const TCP_READ_BYTES: usize = 64 << 10;
+/// How much is read from a TCP socket at a time. TLS itself reads as little as 4 KiB.
+const TCP_READ_BYTES: usize = 128 << 10;
 
 type Connections = Boxed<(PeerId, StreamMuxerBox)>;
 
@@ -45,7 +47,8 @@ pub(crate) fn build(
     key: &Keypair,
     circuits: relay::client::Transport,
     meters: Arc<Meters>,
-) -> Result<Connections, noise::Error> {
+) -> Result<Connections, GenError> {
+    let tls = Tls::new(key)?;
     let mut config = quic::Config::new(key);
     config.handshake_timeout = CONNECT_TIMEOUT;
     config.keep_alive_interval = QUIC_KEEP_ALIVE;
@@ -55,9 +58,9 @@ pub(crate) fn build(
     let quic = quic::tokio::Transport::new(config)
         .map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)));
     let tcp = Tcp::default().map(|socket, _| BufReader::with_capacity(TCP_READ_BYTES, socket));
-    let direct = secure(tcp.boxed(), key)?.or_transport(quic);
+    let direct = secure(tcp.boxed(), tls.clone()).or_transport(quic);
     let direct = direct.map(|either, _| either.into_inner());
-    let all = secure(circuits.boxed(), key)?.or_transport(direct);
+    let all = secure(circuits.boxed(), tls).or_transport(direct);
     let metered = all.map(move |either, endpoint| {
         let (id, connection) = either.into_inner();
         // The gate refuses other keys before any stream is opened.
@@ -80,16 +83,16 @@ pub(crate) fn build(
 }
 
 /// Adds encryption and multiplexing, which QUIC has built in.
-fn secure<S>(plain: Boxed<S>, key: &Keypair) -> Result<Connections, noise::Error>
+fn secure<S>(plain: Boxed<S>, tls: Tls) -> Connections
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    Ok(plain
+    plain
         .upgrade(Version::V1Lazy)
-        .authenticate(noise::Config::new(key)?)
-        .multiplex(CorkedYamux::default())
+        .authenticate(tls)
+        .multiplex(Yamux)
         .timeout(HANDSHAKE_TIMEOUT)
-        .boxed())
+        .boxed()
 }
 
 /// TCP that dials only public addresses from the port on which it listens.

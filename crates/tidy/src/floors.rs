@@ -67,11 +67,6 @@ const FLOORS: &[Floor] = &[
         why: "RUSTSEC-2022-0093: oracle on the public key",
     },
     Floor {
-        package: "snow",
-        version: "0.9.5",
-        why: "RUSTSEC-2024-0011: nonce overflow",
-    },
-    Floor {
         package: "serde_cbor",
         version: "0.11.2",
         why: "RUSTSEC-2019-0025: stack overflow",

@@ -9,9 +9,8 @@ use libp2p::{
     Multiaddr, PeerId, StreamProtocol, Swarm, SwarmBuilder,
     identity::Keypair,
     kad::{self, KBucketKey, store::MemoryStore},
-    noise,
     swarm::{NetworkBehaviour, SwarmEvent},
-    tcp, yamux,
+    tcp, tls, yamux,
 };
 use std::{collections::HashSet, iter::repeat_with, time::Duration};
 use tokio::{sync::mpsc, time::timeout};
@@ -30,7 +29,7 @@ fn listening<B: NetworkBehaviour>(
         .with_tokio()
         .with_tcp(
             tcp::Config::default(),
-            noise::Config::new,
+            tls::Config::new,
             yamux::Config::default,
         )
         .unwrap()

@@ -5,9 +5,8 @@ use futures::StreamExt;
 use libp2p::{
     Multiaddr, PeerId, StreamProtocol, Swarm, SwarmBuilder, identify,
     kad::{self, store::MemoryStore},
-    noise,
     swarm::{NetworkBehaviour, SwarmEvent},
-    tcp, yamux,
+    tcp, tls, yamux,
 };
 use std::time::Duration;
 
@@ -35,7 +34,7 @@ pub fn swarm(network: &str) -> Swarm<Behaviour> {
         .with_tokio()
         .with_tcp(
             tcp::Config::default().nodelay(true),
-            noise::Config::new,
+            tls::Config::new,
             yamux::Config::default,
         )
         .expect("a transport")

@@ -5,9 +5,9 @@ use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
 use libp2p::{
     Multiaddr, PeerId, StreamProtocol, Swarm, SwarmBuilder, identify,
     identity::Keypair,
-    noise, ping,
+    ping,
     swarm::{NetworkBehaviour, SwarmEvent},
-    tcp, yamux,
+    tcp, tls, yamux,
 };
 use libp2p_stream::IncomingStreams;
 use pocketmesh_network::{Event, Misbehaviour, SendError};
@@ -69,7 +69,7 @@ fn swarm(key: &Keypair) -> Swarm<Behaviour> {
         .with_tokio()
         .with_tcp(
             tcp::Config::default(),
-            noise::Config::new,
+            tls::Config::new,
             yamux::Config::default,
         )
         .expect("a transport")
@@ -226,7 +226,7 @@ async fn a_peer_that_does_not_identify_itself_is_disconnected() {
         .with_tokio()
         .with_tcp(
             tcp::Config::default(),
-            noise::Config::new,
+            tls::Config::new,
             yamux::Config::default,
         )
         .expect("a transport")

@@ -187,6 +187,10 @@ pub async fn lock_folder(dir: &Path) -> Result<FolderLock, LockError> {
 fn loader(store: &Store) -> Loader {
     let store = store.clone();
     Arc::new(move |id| {
+        if let Ok((file, len)) = store.open_file(id) {
+            return Ok(Blob::of_file(len, file));
+        }
+        // The file of an excerpt has other bytes too, which no runner may see.
         let reader = store.reader(id).map_err(std::io::Error::other)?;
         Ok(Blob::new(reader.limit(), reader))
     })

@@ -79,7 +79,7 @@ impl TaskRunner {
             TaskInput::None => Some(Stdin::default()),
             TaskInput::Inline(bytes) => Some(bytes.to_vec().into()),
             &TaskInput::Blob(blob, len) if len <= STDIN_HELD_BYTES => {
-                self.store.get(blob, len).ok().map(Stdin::Inline)
+                self.store.get(blob, len).ok().map(Stdin::from)
             }
             &TaskInput::Blob(id, len) => Some(Stdin::Blob(Output { id, len })),
         };

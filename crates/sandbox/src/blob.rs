@@ -1,6 +1,7 @@
 //! Bytes that are read piece by piece, so that a large blob is never in memory as a whole.
 
 use std::fmt;
+use std::fs::File;
 use std::io::{self, Read};
 
 /// A program or a file that is read once, front to back.
@@ -8,7 +9,21 @@ use std::io::{self, Read};
 /// The reader may hold more than `len` bytes; only the first `len` count.
 pub struct Blob {
     len: u64,
-    from: Box<dyn Read + Send>,
+    from: Source,
+}
+
+enum Source {
+    File(File),
+    Other(Box<dyn Read + Send>),
+}
+
+impl Read for Source {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Self::File(file) => file.read(into),
+            Self::Other(other) => other.read(into),
+        }
+    }
 }
 
 impl Blob {
@@ -16,7 +31,16 @@ impl Blob {
     pub fn new(len: u64, from: impl Read + Send + 'static) -> Self {
         Self {
             len,
-            from: Box::new(from),
+            from: Source::Other(Box::new(from)),
+        }
+    }
+
+    /// A blob that is a whole file of `len` bytes, which never changes. It must be open at its
+    /// start and for reading only: a runner may get the descriptor.
+    pub fn of_file(len: u64, file: File) -> Self {
+        Self {
+            len,
+            from: Source::File(file),
         }
     }
 
@@ -37,6 +61,15 @@ impl Blob {
 
 #[cfg(unix)]
 impl Blob {
+    /// The file of a blob that was made [from one](Self::of_file), unless it is empty and so cannot
+    /// be mapped. Otherwise the blob again.
+    pub(crate) fn into_file(self) -> Result<File, Self> {
+        match self.from {
+            Source::File(file) if self.len > 0 => Ok(file),
+            _ => Err(self),
+        }
+    }
+
     /// A reader of the same bytes that checks their hash.
     pub(crate) fn checked(self, hasher: blake3::Hasher, expected: [u8; 32]) -> Checked<impl Read> {
         Checked::new(self.len, self.from, hasher, expected)

@@ -8,7 +8,7 @@ use crate::program::{self, Program, ProgramError};
 use crate::run::Run;
 use crate::shape;
 use crate::snapshot::{self, Snapshot};
-use crate::task::{Executed, Failure, Task};
+use crate::task::{Ended, Executed, Failure, Task};
 use crate::wasi::{self, Host};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, ProfileId};
@@ -204,6 +204,17 @@ impl Engine {
         files: Contents,
         stop: &StopFlag,
     ) -> Result<Executed, Failure> {
+        self.run_unhashed(program, task, files, stop)
+            .map(Ended::hash)
+    }
+
+    pub(crate) fn run_unhashed(
+        &self,
+        program: &Program,
+        task: Task,
+        files: Contents,
+        stop: &StopFlag,
+    ) -> Result<Ended, Failure> {
         program
             .check_limits(&task.limits)
             .map_err(LoadError::Program)?;

@@ -54,6 +54,7 @@ pub use profile::{Backend, ENGINE_VERSION, id as profile_id};
 pub use program::{Program, ProgramError};
 pub use proposal::Proposal;
 pub use run::processor_time;
+pub use shared_bytes::SharedBytes;
 pub use tap::Tap;
 pub use task::{CollectedFile, Content, Executed, Failure, OutputData, Stdin, Task, Written};
 pub use wasi::input_bytes;

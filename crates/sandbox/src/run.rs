@@ -6,7 +6,7 @@ use crate::deadline::{StopFlag, Watchdog, is_time_up};
 use crate::engine::LoadError;
 use crate::program::{Program, ProgramError};
 use crate::snapshot::{self, Snapshot};
-use crate::task::{Executed, Failure, Task};
+use crate::task::{Ended, Failure, Task};
 use crate::trap;
 use crate::wasi::{self, Host};
 use pocketmesh_types::job::TaskLimits;
@@ -73,7 +73,7 @@ impl<'a> Run<'a> {
         &self,
         task: Task,
         snapshots: &MemoryCache<Snapshot>,
-    ) -> Result<Executed, Failure> {
+    ) -> Result<Ended, Failure> {
         if !self.program.has_warm_up() {
             return self.start(task, None);
         }
@@ -97,7 +97,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn start(&self, task: Task, snapshot: Option<&Snapshot>) -> Result<Executed, Failure> {
+    fn start(&self, task: Task, snapshot: Option<&Snapshot>) -> Result<Ended, Failure> {
         let limits = task.limits;
         let mut store = self.store(task, snapshot.map_or(limits.fuel, Snapshot::fuel_left))?;
         let result = self.call(&mut store, &limits, |store, instance| {
@@ -168,13 +168,13 @@ impl Drop for UnmapOnDrop<'_> {
     }
 }
 
-/// Makes the outcome of a program that has ended.
+/// Collects what a program has left at its end.
 fn finish(
     mut store: Store<Host>,
     result: wasmtime::Result<()>,
     limits: &TaskLimits,
     started: Duration,
-) -> Result<Executed, Failure> {
+) -> Result<Ended, Failure> {
     let limit = limits.fuel;
     let trap_line = result.as_ref().err().and_then(trap::describe);
     let exit = classify(result)?;
@@ -202,13 +202,13 @@ fn finish(
         }
         None => fuel,
     };
-    Ok(Executed::new(
+    let ended = Ended {
         exit,
         fuel,
         written,
-        limits.output,
-        processor_time().saturating_sub(started),
-    ))
+        took: processor_time().saturating_sub(started),
+    };
+    Ok(ended.limited_to(limits.output))
 }
 
 /// Processor time of this thread. Unlike the wall clock, it does not advance while other programs

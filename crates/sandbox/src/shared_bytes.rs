@@ -12,7 +12,7 @@ pub(crate) type Fill<'a> = &'a dyn Fn(&mut dyn Write) -> io::Result<()>;
 
 /// Immutable bytes. Clones and slices share them.
 #[derive(Clone, Default)]
-pub(crate) struct SharedBytes {
+pub struct SharedBytes {
     storage: Storage,
     range: Range<usize>,
 }
@@ -42,15 +42,21 @@ impl SharedBytes {
         let mut bytes = Vec::new();
         bytes.try_reserve_exact(len)?;
         fill(&mut bytes)?;
-        Ok(Self {
-            range: 0..bytes.len(),
-            storage: Storage::Heap(Arc::new(bytes)),
-        })
+        Ok(bytes.into())
     }
 
     /// The `len` bytes of a file that [`file::immutable`] made, in this process or in the daemon.
     #[cfg(unix)]
     pub(crate) fn of_file(file: std::fs::File, len: usize) -> io::Result<Self> {
+        #[cfg(target_os = "linux")]
+        file::prefer_huge_pages(&file, len);
+        Self::map(file, len)
+    }
+
+    /// The `len` bytes of a file that never changes. If it is on a disk and that fails, reading
+    /// them ends the process, so only runners map such files.
+    #[cfg(unix)]
+    pub(crate) fn map(file: std::fs::File, len: usize) -> io::Result<Self> {
         Ok(Self {
             storage: Storage::File(Arc::new(file::MappedFile::new(file, len)?)),
             range: 0..len,
@@ -80,6 +86,23 @@ impl SharedBytes {
         }
     }
 }
+
+impl From<Vec<u8>> for SharedBytes {
+    fn from(bytes: Vec<u8>) -> Self {
+        Self {
+            range: 0..bytes.len(),
+            storage: Storage::Heap(Arc::new(bytes)),
+        }
+    }
+}
+
+impl PartialEq for SharedBytes {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
+}
+
+impl Eq for SharedBytes {}
 
 impl Deref for SharedBytes {
     type Target = [u8];

@@ -1,6 +1,6 @@
 //! The input and the result of an execution.
 
-use crate::{LoadError, Tap};
+use crate::{LoadError, SharedBytes, Tap};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::tree::{File, Tree, TreeError};
 use pocketmesh_types::{BlobId, Exit, Fuel, Outcome, Output, UnixTime};
@@ -35,7 +35,7 @@ pub struct Task {
 /// Standard input of a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stdin {
-    Inline(Vec<u8>),
+    Inline(SharedBytes),
     /// Too large to hold in memory. The executor's [`Loader`](crate::Loader) opens it when the task
     /// starts.
     Blob(Output),
@@ -43,13 +43,13 @@ pub enum Stdin {
 
 impl Default for Stdin {
     fn default() -> Self {
-        Self::Inline(Vec::new())
+        Self::Inline(SharedBytes::default())
     }
 }
 
 impl From<Vec<u8>> for Stdin {
     fn from(bytes: Vec<u8>) -> Self {
-        Self::Inline(bytes)
+        Self::Inline(bytes.into())
     }
 }
 
@@ -72,11 +72,18 @@ impl Stdin {
 pub trait Content {
     /// Their hash and length.
     fn output(&self) -> Output;
+
+    /// Their length.
+    fn bytes(&self) -> u64;
 }
 
 impl Content for Vec<u8> {
     fn output(&self) -> Output {
         Output::of(self)
+    }
+
+    fn bytes(&self) -> u64 {
+        self.len() as u64
     }
 }
 
@@ -93,6 +100,13 @@ impl Content for OutputData {
         match self {
             Self::Inline(bytes) => bytes.output(),
             Self::Stored(output) => *output,
+        }
+    }
+
+    fn bytes(&self) -> u64 {
+        match self {
+            Self::Inline(bytes) => bytes.bytes(),
+            Self::Stored(output) => output.len,
         }
     }
 }
@@ -132,47 +146,49 @@ impl<C: PartialEq> PartialEq for Executed<C> {
     }
 }
 
-impl<C: Content> Executed<C> {
-    /// Builds the outcome from everything that the task wrote.
-    ///
+/// A task that ended, before its output is hashed. A runner sends this, because its parent could
+/// not trust the hashes anyway.
+#[derive(Debug, Clone)]
+pub(crate) struct Ended<C = Vec<u8>> {
+    pub(crate) exit: Exit,
+    pub(crate) fuel: Fuel,
+    pub(crate) written: Written<C>,
+    pub(crate) took: Duration,
+}
+
+impl<C: Content> Ended<C> {
     /// If the files do not form a valid tree or exceed the output limit together with the streams,
     /// they are dropped and the exit becomes [`Exit::OutputLimit`]. The host rejects invalid names
     /// earlier, so the only reason left is that there are too many or too large files.
-    pub(crate) fn new(
-        exit: Exit,
-        fuel: Fuel,
-        mut written: Written<C>,
-        output_max: u64,
-        took: Duration,
-    ) -> Self {
-        let stdout = written.stdout.output();
-        let stderr = written.stderr.output();
-        let streams = stdout.len.saturating_add(stderr.len);
-        let fits = |tree: &Tree| tree.bytes().saturating_add(streams) <= output_max;
-        let tree = written.tree().ok().filter(fits);
-        let exit = if tree.is_some() {
-            exit
-        } else {
-            Exit::OutputLimit
-        };
-        let list = tree.unwrap_or_else(|| {
-            written.files.clear();
-            Tree::default()
+    pub(crate) fn limited_to(mut self, output_max: u64) -> Self {
+        let Written { stdout, stderr, .. } = &self.written;
+        let streams = stdout.bytes().saturating_add(stderr.bytes());
+        let tree = self.written.tree_of(|content| Output {
+            id: BlobId::default(),
+            len: content.bytes(),
         });
-        let files = Output::of(list.to_text().as_bytes());
-        let files_bytes = list.bytes();
+        if !tree.is_ok_and(|tree| tree.bytes().saturating_add(streams) <= output_max) {
+            self.exit = Exit::OutputLimit;
+            self.written.files.clear();
+        }
+        self
+    }
+
+    /// Builds the outcome, after [`limited_to`](Self::limited_to).
+    pub(crate) fn hash(self) -> Executed<C> {
+        let tree = self.written.tree().expect("invalid files were dropped");
         let outcome = Outcome {
-            exit,
-            fuel,
-            stdout,
-            stderr,
-            files,
-            files_bytes,
+            exit: self.exit,
+            fuel: self.fuel,
+            stdout: self.written.stdout.output(),
+            stderr: self.written.stderr.output(),
+            files: Output::of(tree.to_text().as_bytes()),
+            files_bytes: tree.bytes(),
         };
-        Self {
+        Executed {
             outcome,
-            written,
-            took,
+            written: self.written,
+            took: self.took,
         }
     }
 }
@@ -239,9 +255,13 @@ impl Executed<OutputData> {
 impl<C: Content> Written<C> {
     /// The tree of the files, whose list [`Outcome::files`] names.
     pub fn tree(&self) -> Result<Tree, TreeError> {
+        self.tree_of(C::output)
+    }
+
+    fn tree_of(&self, describe: fn(&C) -> Output) -> Result<Tree, TreeError> {
         let file = |file: &CollectedFile<C>| File {
             path: file.path.clone(),
-            content: file.bytes.output(),
+            content: describe(&file.bytes),
         };
         Tree::new(self.files.iter().map(file).collect())
     }

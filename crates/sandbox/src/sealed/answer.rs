@@ -10,7 +10,7 @@ use crate::cache::{Fingerprint, Needs};
 use crate::engine::LoadError;
 use crate::program::ProgramError;
 use crate::proposal::Proposal;
-use crate::task::{CollectedFile, Executed, Failure, OutputData, Written};
+use crate::task::{CollectedFile, Ended, Executed, Failure, OutputData, Written};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{Exit, Fuel, Hash, ProfileId, limits};
 use std::time::Duration;
@@ -151,12 +151,9 @@ pub(super) fn decode_unfit(mut fields: Fields<'_>) -> Result<ProgramError, Malfo
 pub(super) fn push_result<'a>(
     to: &mut Outgoing,
     sequence: u64,
-    result: &'a Result<Executed, Failure>,
+    result: &'a Result<Ended, Failure>,
 ) -> Vec<&'a [u8]> {
-    let failure = match result
-        .as_ref()
-        .map(|executed| push_done(to, sequence, executed))
-    {
+    let failure = match result.as_ref().map(|ended| push_done(to, sequence, ended)) {
         Ok(Ok(rest)) => return rest,
         Ok(Err(error)) => &Failure::Host(format!("failed to return its output: {error}")),
         Err(failure) => failure,
@@ -168,11 +165,10 @@ pub(super) fn push_result<'a>(
 fn push_done<'a>(
     to: &mut Outgoing,
     sequence: u64,
-    executed: &'a Executed,
+    ended: &'a Ended,
 ) -> Result<Vec<&'a [u8]>, TooLarge> {
-    let outcome = &executed.outcome;
-    let written = &executed.written;
-    let (tag, code) = match outcome.exit {
+    let written = &ended.written;
+    let (tag, code) = match ended.exit {
         Exit::Code(code) => (0, code),
         Exit::Trap => (1, 0),
         Exit::OutOfFuel => (2, 0),
@@ -182,8 +178,8 @@ fn push_done<'a>(
         .u64(sequence)
         .u8(tag)
         .u32(code.cast_unsigned())
-        .u64(outcome.fuel.0);
-    head = head.u64(u64::try_from(executed.took.as_nanos()).unwrap_or(u64::MAX));
+        .u64(ended.fuel.0);
+    head = head.u64(u64::try_from(ended.took.as_nanos()).unwrap_or(u64::MAX));
     head = head
         .u64(written.stdout.len() as u64)
         .u64(written.stderr.len() as u64)
@@ -371,7 +367,13 @@ impl Done {
             stderr,
             files,
         };
-        let executed = Executed::new(self.exit, self.fuel, written, limits.output, self.took);
+        let ended = Ended {
+            exit: self.exit,
+            fuel: self.fuel,
+            written,
+            took: self.took,
+        };
+        let executed = ended.limited_to(limits.output).hash();
         // An honest runner has applied the same rules and arrived at the same exit.
         if executed.outcome.exit == self.exit {
             Ok(executed)
@@ -393,7 +395,7 @@ mod tests {
         wall_ms: 0,
     };
 
-    fn executed(exit: Exit, fuel: u64, stdout: &[u8], files: &[&str]) -> Executed {
+    fn ended(exit: Exit, fuel: u64, stdout: &[u8], files: &[&str]) -> Ended {
         let files = files
             .iter()
             .map(|path| CollectedFile {
@@ -406,13 +408,15 @@ mod tests {
             stderr: b"e".to_vec(),
             files,
         };
-        Executed::new(exit, Fuel(fuel), written, u64::MAX, Duration::from_nanos(3))
+        Ended {
+            exit,
+            fuel: Fuel(fuel),
+            written,
+            took: Duration::from_nanos(3),
+        }
     }
 
-    fn round_trip(
-        result: &Result<Executed, Failure>,
-        expected: u64,
-    ) -> Result<Executed, Malformed> {
+    fn round_trip(result: &Result<Ended, Failure>, expected: u64) -> Result<Executed, Malformed> {
         let mut outgoing = Outgoing::default();
         push_result(&mut outgoing, 5, result);
         let header = Header::decode(*outgoing.0.first_chunk().expect("a header"), 1 << 20)?;
@@ -431,37 +435,37 @@ mod tests {
     #[test]
     fn an_outcome_survives_the_round_trip() {
         for exit in [Exit::Code(-3), Exit::Trap, Exit::OutputLimit] {
-            let sent = executed(exit, 7, b"out", &["a", "b/c"]);
+            let sent = ended(exit, 7, b"out", &["a", "b/c"]);
             let came = round_trip(&Ok(sent.clone()), 5).expect("an outcome");
-            assert_eq!((came.took, &came), (sent.took, &sent));
+            assert_eq!((came.took, came), (sent.took, sent.hash()));
         }
     }
 
     #[test]
     fn impossible_results_are_malformed() {
-        let honest = || executed(Exit::Code(0), 7, b"out", &[]);
+        let honest = || ended(Exit::Code(0), 7, b"out", &[]);
         assert_eq!(
             round_trip(&Ok(honest()), 6),
             Err(Malformed),
             "another task's"
         );
         assert_eq!(
-            round_trip(&Ok(executed(Exit::Code(0), 101, b"", &[])), 5),
+            round_trip(&Ok(ended(Exit::Code(0), 101, b"", &[])), 5),
             Err(Malformed),
             "more fuel than it had"
         );
         assert_eq!(
-            round_trip(&Ok(executed(Exit::OutOfFuel, 99, b"", &[])), 5),
+            round_trip(&Ok(ended(Exit::OutOfFuel, 99, b"", &[])), 5),
             Err(Malformed),
             "fuel was left"
         );
         assert_eq!(
-            round_trip(&Ok(executed(Exit::Code(0), 1, &[0; 10], &[])), 5),
+            round_trip(&Ok(ended(Exit::Code(0), 1, &[0; 10], &[])), 5),
             Err(Malformed),
             "too much output"
         );
         assert_eq!(
-            round_trip(&Ok(executed(Exit::Code(0), 1, b"", &["b", "a"])), 5),
+            round_trip(&Ok(ended(Exit::Code(0), 1, b"", &["b", "a"])), 5),
             Err(Malformed),
             "not sorted"
         );

@@ -23,6 +23,7 @@ pub(super) mod kind {
     pub(in crate::sealed) const TASK: u8 = 7;
     pub(in crate::sealed) const RUN: u8 = 8;
     pub(in crate::sealed) const CHECK: u8 = 9;
+    pub(in crate::sealed) const INPUT: u8 = 10;
 }
 
 /// More than a task's numeric fields take.
@@ -141,6 +142,11 @@ pub(super) fn encode_task(sequence: u64, program: u64, tree: u64, task: &Task) -
         .u8(u8::from(task.tap.is_some()))
 }
 
+/// The head of the last task's standard input, if that comes as the descriptor of a file.
+pub(super) fn encode_input(len: u64) -> Head {
+    Head::default().u64(len)
+}
+
 /// Whether a task fits into a frame.
 pub(super) fn can_carry(task: &Task) -> bool {
     let args = task.args.iter().map(String::len);
@@ -178,6 +184,8 @@ pub(super) enum Request {
     },
     Forget(u64),
     Task(Box<Assigned>),
+    /// The length of a file that replaces the last task's standard input.
+    Input(usize),
     Run,
 }
 
@@ -226,6 +234,7 @@ impl Request {
                 }
             }
             kind::FORGET => Self::Forget(fields.u64()?),
+            kind::INPUT => Self::Input(fields.u64()?.try_into().map_err(|_| Malformed)?),
             kind::RUN => Self::Run,
             _ => return Err(Malformed),
         };
@@ -326,6 +335,7 @@ mod tests {
             panic!("a task");
         };
         assert_eq!((got.sequence, got.program, got.tree), (7, 8, 9));
+        assert_eq!(got.task.stdin, sent.stdin);
         assert_eq!(format!("{:?}", got.task), format!("{sent:?}"));
     }
 

@@ -33,6 +33,14 @@ pub(crate) fn immutable(fill: Fill<'_>) -> io::Result<File> {
 /// Asks the system to move a file to huge pages, unless it is there already. Each task then maps
 /// and unmaps it faster. Measured: specs/memory.md §4.
 #[cfg(target_os = "linux")]
+pub(super) fn prefer_huge_pages(file: &File, len: usize) {
+    if len >= 4 * HUGE_PAGE {
+        // Without them, tasks are only slower.
+        let _ = use_huge_pages(file, len);
+    }
+}
+
+#[cfg(target_os = "linux")]
 fn use_huge_pages(file: &File, len: usize) -> io::Result<()> {
     // libc defines it only for glibc.
     const MADV_COLLAPSE: libc::c_int = 25;
@@ -65,7 +73,7 @@ fn use_huge_pages(file: &File, len: usize) -> io::Result<()> {
     }
 }
 
-/// An [`immutable`] file, mapped for reading.
+/// A file that never changes, mapped for reading.
 pub(super) struct MappedFile {
     file: File,
     start: *mut c_void,
@@ -79,11 +87,6 @@ unsafe impl Sync for MappedFile {}
 
 impl MappedFile {
     pub(super) fn new(file: File, len: usize) -> io::Result<Self> {
-        #[cfg(target_os = "linux")]
-        if len >= 4 * HUGE_PAGE {
-            // Without them, tasks are only slower.
-            let _ = use_huge_pages(&file, len);
-        }
         let anywhere = std::ptr::null_mut();
         // SAFETY: the system chooses unused addresses.
         let start = unsafe { mmap(anywhere, len, ProtFlags::READ, MapFlags::PRIVATE, &file, 0)? };

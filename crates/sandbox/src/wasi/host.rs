@@ -11,7 +11,6 @@ use crate::mappings::Mappings;
 use crate::program::ProgramError;
 use crate::task::{Failure, Stdin, Task, Written};
 use pocketmesh_types::Fuel;
-use std::sync::Arc;
 use wasmtime::{Instance, Memory, Store};
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
@@ -60,7 +59,6 @@ impl Host {
                 "the task's standard input has not been loaded".into(),
             ));
         };
-        let stdin = Arc::new(stdin);
         let inputs =
             Inputs::new(&task.files, contents, &task.input_name, &stdin).ok_or_else(|| {
                 Failure::Host("the loaded files are not those of the task's tree".into())

@@ -4,8 +4,14 @@ use super::errno::Errno;
 use super::guest::{BYTE_FUEL, CallError, CallResult, Guest};
 use super::vectors::Vectors;
 use crate::run::Termination;
+use crate::shared_bytes::SharedBytes;
 use crate::tap::Tap;
-use std::sync::Arc;
+
+/// An output of this length gets room for [`LEAP_BYTES`] at once, so that it is not copied again
+/// and again as it grows. Pages that it does not reach cost nothing.
+const LONG_BYTES: usize = 64 << 10;
+/// The largest block that the allocator of the static binary uses again.
+const LEAP_BYTES: usize = 4 << 20;
 
 /// A standard stream. Its value is its descriptor number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,12 +24,12 @@ pub(super) enum Stream {
 /// Standard input, and the position in it.
 #[derive(Debug)]
 pub(super) struct Input {
-    bytes: Arc<Vec<u8>>,
+    bytes: SharedBytes,
     at: usize,
 }
 
 impl Input {
-    pub(super) fn new(bytes: Arc<Vec<u8>>) -> Self {
+    pub(super) fn new(bytes: SharedBytes) -> Self {
         Self { bytes, at: 0 }
     }
 
@@ -70,6 +76,11 @@ impl Written {
         } else {
             &mut self.stdout
         };
+        let len = written.len() + fits;
+        if (LONG_BYTES..LEAP_BYTES).contains(&len) {
+            let most = written.len() as u64 + self.left;
+            written.reserve_exact(most.min(LEAP_BYTES as u64) as usize - written.len());
+        }
         written.extend_from_slice(&bytes[..fits]);
         self.left -= fits as u64;
         if fits < bytes.len() {

@@ -6,8 +6,10 @@ use crate::rig::{ENGINE, command, guest, load, with_args};
 use crate::watch::{
     ENDLESS, ROOM, TIMEOUT, children, honest, next, start, submission, submit, task_of,
 };
+use pocketmesh_sandbox::sealed::Sealed;
 use pocketmesh_sandbox::{
-    Contents, Executed, Executor as _, Failure, OutputData, Priority, Stdin, Submission, Task,
+    Blob, Contents, Executed, Executor as _, Failure, Loader, OutputData, Priority, Stdin,
+    Submission, Task,
 };
 use pocketmesh_types::tree::File;
 use pocketmesh_types::{BlobId, Exit, Fuel, Output, Tree};
@@ -36,6 +38,10 @@ pub const CLAIMS: &[Claim] = &[
     (
         "large_inputs_and_outputs_pass",
         large_inputs_and_outputs_pass,
+    ),
+    (
+        "each_task_gets_the_file_of_its_own_input",
+        each_task_gets_the_file_of_its_own_input,
     ),
     (
         "blob_inputs_arrive_and_a_missing_one_fails_only_its_task",
@@ -252,6 +258,32 @@ fn large_inputs_and_outputs_pass() {
     );
     submit(&sealed, task, &done);
     assert_eq!(next(&ends).expect("an outcome"), inside);
+}
+
+fn each_task_gets_the_file_of_its_own_input() {
+    let wasm = guest("wordcount");
+    let inputs = [b"to be or not\n".repeat(9_999), Vec::new(), b"be".to_vec()];
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = folder.path().to_owned();
+    for bytes in inputs.iter().chain([&wasm]) {
+        std::fs::write(path.join(BlobId::of(bytes).to_string()), bytes).expect("written");
+    }
+    let loader: Loader = Arc::new(move |id| {
+        let file = std::fs::File::open(path.join(id.to_string()))?;
+        Ok(Blob::of_file(file.metadata()?.len(), file))
+    });
+    let sealed = Sealed::start(honest(1), loader, None).expect("threads");
+    let (done, ends) = sync_channel(ROOM);
+    for input in inputs.iter().cycle().take(6) {
+        let with = |stdin| Task {
+            stdin,
+            ..task_of(&wasm)
+        };
+        submit(&sealed, with(Stdin::Blob(Output::of(input))), &done);
+        let from_file = next(&ends).expect("an outcome");
+        submit(&sealed, with(input.clone().into()), &done);
+        assert_eq!(from_file, next(&ends).expect("an outcome"));
+    }
 }
 
 fn blob_inputs_arrive_and_a_missing_one_fails_only_its_task() {

@@ -10,12 +10,13 @@ use super::Outbox;
 use super::inbox::Inbox;
 use crate::cache::Artifact;
 use crate::contents::{self, Contents};
+use crate::deadline::StopFlag;
 use crate::engine::Engine;
 use crate::executor::catch_panic;
 use crate::program::Program;
 use crate::shared_bytes::SharedBytes;
 use crate::tap::Tap;
-use crate::task::{Executed, Failure};
+use crate::task::{Ended, Failure, Stdin};
 use pocketmesh_types::Tree;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader};
@@ -83,6 +84,7 @@ impl Runner<'_> {
                 self.batch.push(*task);
                 Ok(())
             }
+            Request::Input(len) => self.map_input(len),
             Request::Run => self.run_batch(),
             Request::Start(_) | Request::Check(_) | Request::Compile(_) => {
                 Err(io::Error::other("this is a runner"))
@@ -98,6 +100,13 @@ impl Runner<'_> {
         };
         let tree = Arc::new(tree);
         self.trees.insert(number, Files { tree, contents });
+        Ok(())
+    }
+
+    fn map_input(&mut self, len: usize) -> io::Result<()> {
+        let both = self.inbox.get_mut().take_file().zip(self.batch.last_mut());
+        let (file, last) = both.ok_or_else(|| io::Error::other("the input has not arrived"))?;
+        last.task.stdin = Stdin::Inline(SharedBytes::map(file, len)?);
         Ok(())
     }
 
@@ -134,7 +143,7 @@ impl Runner<'_> {
         })
     }
 
-    fn run(&self, assigned: Assigned) -> Result<Executed, Failure> {
+    fn run(&self, assigned: Assigned) -> Result<Ended, Failure> {
         let Assigned {
             program,
             tree,
@@ -153,6 +162,7 @@ impl Runner<'_> {
         task.program = program.id();
         task.tap = is_tapped.then(|| self.tap());
         task.files = Arc::clone(&files.tree);
-        catch_panic(|| self.engine.run(program, task, files.contents.clone()))
+        let (contents, never) = (files.contents.clone(), StopFlag::default());
+        catch_panic(|| self.engine.run_unhashed(program, task, contents, &never))
     }
 }

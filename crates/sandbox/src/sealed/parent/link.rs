@@ -9,6 +9,7 @@ use super::task_clock::ProcessClock;
 use super::throttle::{SLICE, Throttle};
 use super::waker::Waker;
 use crate::sealed::frame::{Fields, HEADER_BYTES, Head, Header, Malformed, Outgoing};
+use rustix::buffer::spare_capacity;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, ioctl_fionbio};
 use rustix::process::{Pid, Signal, kill_process};
@@ -370,6 +371,21 @@ impl Link {
         Ok(self.take(most.min(self.incoming.len() - self.used)))
     }
 
+    /// Like [`receive_piece`](Self::receive_piece), but spares a long piece the copy. Returns its
+    /// length.
+    pub(super) fn receive_into(
+        &mut self,
+        into: &mut [u8],
+        wait: &Wait<'_>,
+    ) -> Result<usize, LinkError> {
+        if self.used == self.incoming.len() && into.len() >= PIECE_BYTES {
+            return self.read_with(wait, |link| rustix::io::read(&link.stdout, &mut *into));
+        }
+        let piece = self.receive_piece(into.len(), wait)?;
+        into[..piece.len()].copy_from_slice(piece);
+        Ok(piece.len())
+    }
+
     fn wait_for_bytes(&mut self, count: usize, wait: &Wait<'_>) -> Result<(), LinkError> {
         while self.incoming.len() - self.used < count {
             self.read(count, wait)?;
@@ -393,14 +409,22 @@ impl Link {
         // A header can claim any length. The buffer therefore grows only with the bytes that
         // actually arrive, at most to twice their number.
         self.incoming.reserve(READ_BYTES);
+        let read =
+            |link: &mut Self| rustix::io::read(&link.stdout, spare_capacity(&mut link.incoming));
+        self.read_with(wait, read).map(drop)
+    }
+
+    /// Calls `read` until it yields bytes, and returns their number.
+    fn read_with(
+        &mut self,
+        wait: &Wait<'_>,
+        mut read: impl FnMut(&mut Self) -> Result<usize, Errno>,
+    ) -> Result<usize, LinkError> {
         loop {
             self.keep_to_share(wait)?;
-            match rustix::io::read(
-                &self.stdout,
-                rustix::buffer::spare_capacity(&mut self.incoming),
-            ) {
+            match read(self) {
                 Ok(0) => return Err(LinkError::Died("it ended".into())),
-                Ok(_) => return Ok(()),
+                Ok(count) => return Ok(count),
                 Err(Errno::AGAIN) => {
                     let polled = wait.poll(self.stdout.as_fd(), PollFlags::IN);
                     // A child that is about to be killed has used processor time too.

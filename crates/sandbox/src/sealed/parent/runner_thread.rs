@@ -351,12 +351,9 @@ impl<'a> RunnerThread<'a> {
                 (Stdin::Inline(bytes), _) => {
                     runner.link.push(request::kind::TASK, &head, bytes, &wait)?
                 }
-                (Stdin::Blob(output), blob) => {
-                    let blob =
-                        blob.ok_or_else(|| LinkError::ReadFailed(io::ErrorKind::NotFound.into()))?;
-                    runner
-                        .link
-                        .push_from(request::kind::TASK, &head, output.len, blob, &wait)?;
+                (Stdin::Blob(_), Some(blob)) => runner.push_with_blob(&head, blob, &wait)?,
+                (Stdin::Blob(_), None) => {
+                    return Err(LinkError::ReadFailed(io::ErrorKind::NotFound.into()));
                 }
             }
         }
@@ -464,6 +461,28 @@ impl<'a> RunnerThread<'a> {
 }
 
 impl Runner {
+    /// Queues a task with its standard input. The runner maps a file, and receives anything else.
+    fn push_with_blob(
+        &mut self,
+        task: &Head,
+        blob: Blob,
+        wait: &Wait<'_>,
+    ) -> Result<(), LinkError> {
+        let len = blob.len();
+        let file = match blob.into_file() {
+            Ok(file) => file,
+            Err(blob) => {
+                return self
+                    .link
+                    .push_from(request::kind::TASK, task, len, blob, wait);
+            }
+        };
+        self.link.attach(Some(file));
+        self.link.push(request::kind::TASK, task, &[], wait)?;
+        let input = request::encode_input(len);
+        self.link.push(request::kind::INPUT, &input, &[], wait)
+    }
+
     fn send_program(
         &mut self,
         shared: &Shared,

@@ -91,11 +91,10 @@ impl Read for Part<'_> {
         if most == 0 {
             return Ok(0);
         }
-        match self.link.receive_piece(most, self.wait) {
-            Ok(bytes) => {
-                into[..bytes.len()].copy_from_slice(bytes);
-                self.left -= bytes.len() as u64;
-                Ok(bytes.len())
+        match self.link.receive_into(&mut into[..most], self.wait) {
+            Ok(len) => {
+                self.left -= len as u64;
+                Ok(len)
             }
             Err(error) => {
                 self.error = Some(match error {

@@ -3,6 +3,7 @@
 use super::node::{Content, Directory, Ino};
 use super::{IN, NODE_BYTES, Nodes};
 use crate::contents::Contents;
+use crate::shared_bytes::SharedBytes;
 use pocketmesh_types::tree::Tree;
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ pub(in crate::wasi) struct Inputs {
     tree: Arc<Tree>,
     contents: Contents,
     /// Name and content of the task's input, if it has a name.
-    named: Option<(String, Arc<Vec<u8>>)>,
+    named: Option<(String, SharedBytes)>,
 }
 
 impl Inputs {
@@ -22,9 +23,9 @@ impl Inputs {
         tree: &Arc<Tree>,
         contents: &Contents,
         name: &str,
-        stdin: &Arc<Vec<u8>>,
+        stdin: &SharedBytes,
     ) -> Option<Self> {
-        let named = (!name.is_empty()).then(|| (name.to_owned(), Arc::clone(stdin)));
+        let named = (!name.is_empty()).then(|| (name.to_owned(), stdin.clone()));
         let inputs = Self {
             tree: Arc::clone(tree),
             contents: contents.clone(),
@@ -74,7 +75,7 @@ impl Inputs {
             before = &file.path;
         }
         if let Some((name, bytes)) = &self.named {
-            add(nodes, IN, name, Content::Stdin(Arc::clone(bytes)));
+            add(nodes, IN, name, Content::Stdin(bytes.clone()));
         }
     }
 

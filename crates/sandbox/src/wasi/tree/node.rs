@@ -5,7 +5,6 @@ use crate::mappings::Mappings;
 use crate::shared_bytes::SharedBytes;
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::Arc;
 
 /// An inode number.
 pub(in crate::wasi) type Ino = u64;
@@ -34,7 +33,7 @@ pub(in crate::wasi) enum Content {
     /// A file of the task's tree. All running tasks of the job share it.
     Input(SharedBytes),
     /// The task's input, which standard input shares.
-    Stdin(Arc<Vec<u8>>),
+    Stdin(SharedBytes),
     /// A file that the program writes.
     Written(Chunks),
 }

@@ -226,10 +226,9 @@ impl Store {
     ) -> Result<BlobId, PutError> {
         let mut writer = self.writer(max_bytes)?;
         // Whole parts, however the reader cuts its bytes: aligned writes and hashes are cheaper.
-        let mut part = Vec::with_capacity(max_bytes.min(PART_BYTES) as usize);
-        while reader.take(PART_BYTES).read_to_end(&mut part)? > 0 {
-            writer.write(&part)?;
-            part.clear();
+        let mut part = self.buffers().take(PART_BYTES as usize);
+        while let len @ 1.. = fill(reader, &mut part)? {
+            writer.write(&part[..len])?;
         }
         writer.finish(durability)
     }
@@ -397,4 +396,18 @@ impl Store {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Reads until `buffer` is full or `reader` ends, and returns the number of bytes.
+fn fill(reader: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {
+    let mut filled = 0;
+    while filled < buffer.len() {
+        match reader.read(&mut buffer[filled..]) {
+            Ok(0) => break,
+            Ok(count) => filled += count,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(filled)
 }

@@ -57,6 +57,12 @@ pub trait Sink<'a> {
     fn leaf(&mut self, at: u64, bytes: &'a [u8]);
 }
 
+impl Sink<'_> for () {
+    fn pair(&mut self, _: u64, _: &[u8; PAIR_BYTES]) {}
+
+    fn leaf(&mut self, _: u64, _: &[u8]) {}
+}
+
 /// The number of groups in a blob of `len` bytes. An empty blob has one, which is empty.
 pub fn groups_of(len: u64) -> u32 {
     u32::try_from(len.div_ceil(GROUP_BYTES).max(1)).unwrap_or(u32::MAX)
@@ -91,7 +97,7 @@ pub fn encoded_bytes(len: u64, groups: &Range<u32>) -> usize {
         .sum()
 }
 
-/// Encodes a range of groups with the hashes that link it to the root, and verifies it on the way.
+/// Encodes a range of groups with the hashes that link it to the root, and verifies it.
 ///
 /// Data is read directly into `encoded`, which must have the length [`encoded_bytes`]. After an
 /// error its contents are undefined.
@@ -101,58 +107,35 @@ pub fn encode(
     groups: &Range<u32>,
     data: impl ReadAt,
     outboard: impl ReadAt,
-    mut encoded: &mut [u8],
+    encoded: &mut [u8],
 ) -> Result<(), EncodeError> {
+    encode_unverified(len, groups, data, outboard, encoded)?;
+    check(id, len, groups, encoded, &mut ()).map_err(EncodeError::Mismatch)
+}
+
+/// Like [`encode`], for data that is known to be right.
+pub fn encode_unverified(
+    len: u64,
+    groups: &Range<u32>,
+    data: impl ReadAt,
+    outboard: impl ReadAt,
+    mut encoded: &mut [u8],
+) -> io::Result<()> {
     let tree = shape(len);
     let ranges = ranges_of(len, groups);
-    // Nodes come in pre-order. Each parent pushes the hashes that its children must have, and the
-    // next node pops one.
-    let mut expected = vec![hash_of(id)];
+    let mut next = |size| {
+        encoded
+            .split_off_mut(..size)
+            .expect("there is room for all")
+    };
     for item in tree.ranges_pre_order_chunks_iter_ref(&ranges, GROUP_CHUNKS_LOG) {
-        let wanted = expected
-            .pop()
-            .expect("every node has a parent or is the root");
         match item {
-            BaoChunk::Parent {
-                node,
-                is_root,
-                left,
-                right,
-                ..
-            } => {
-                let (pair, rest) = encoded
-                    .split_first_chunk_mut::<PAIR_BYTES>()
-                    .expect("there is room for all");
-                encoded = rest;
-                outboard.read_exact_at(outboard_offset(&tree, node), pair)?;
-                let (one, other) = children(pair);
-                if merge(&one, &other, is_root) != wanted {
-                    return Err(EncodeError::Mismatch(Mismatch {
-                        group: first_group(node).max(groups.start),
-                    }));
-                }
-                expected.extend(
-                    right
-                        .then_some(other)
-                        .into_iter()
-                        .chain(left.then_some(one)),
-                );
+            BaoChunk::Parent { node, .. } => {
+                outboard.read_exact_at(outboard_offset(&tree, node), next(PAIR_BYTES))?;
             }
             BaoChunk::Leaf {
-                start_chunk,
-                size,
-                is_root,
-                ..
-            } => {
-                let (bytes, rest) = encoded.split_at_mut(size);
-                encoded = rest;
-                data.read_exact_at(start_chunk.to_bytes(), bytes)?;
-                if hash_group(start_chunk, bytes, is_root) != wanted {
-                    return Err(EncodeError::Mismatch(Mismatch {
-                        group: group_at(start_chunk),
-                    }));
-                }
-            }
+                start_chunk, size, ..
+            } => data.read_exact_at(start_chunk.to_bytes(), next(size))?,
         }
     }
     assert!(
@@ -173,7 +156,8 @@ pub fn check<'a>(
 ) -> Result<(), Mismatch> {
     let tree = shape(len);
     let ranges = ranges_of(len, groups);
-    // As in `encode`, parents push the hashes that their children must have.
+    // Nodes come in pre-order. Each parent pushes the hashes that its children must have, and the
+    // next node pops one.
     let mut expected = vec![hash_of(id)];
     for item in tree.ranges_pre_order_chunks_iter_ref(&ranges, GROUP_CHUNKS_LOG) {
         let wanted = expected

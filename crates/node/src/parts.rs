@@ -252,6 +252,9 @@ impl InputReader {
         }
         // Pinned first, so that the store cannot forget the excerpt before its task has run.
         self.store.pin(part.id, owner);
+        if self.store.has_fresh_excerpt(part.id, source.id) {
+            return Ok(input);
+        }
         let error = match self.store.excerpt(source.id, inside, part.len) {
             Ok(id) if id == part.id => return Ok(input),
             Ok(_) => PartError::Changed(source.id),

@@ -8,10 +8,15 @@ use pocketmesh_blobs::{
 };
 use pocketmesh_types::parts::{InvalidTable, Part, ROW_BYTES, SOURCE_BYTES, Sources};
 use pocketmesh_types::{BlobId, Hash, Output, TaskIndex, limits};
-use std::io::{self, Read};
+use std::{
+    io::{self, Read},
+    thread,
+};
 
 /// The size of the pieces in which an input is read and hashed.
 const PIECE_BYTES: usize = 256 << 10;
+/// The most threads that hash one input. *Guess*: more would wait for the disk.
+const THREADS_MAX: usize = 4;
 /// The size of the batches in which rows are written.
 const ROWS_BYTES: usize = 64 << 10;
 /// The largest table, with as many tasks and source blobs as there can be.
@@ -68,7 +73,7 @@ impl From<GetError> for SplitError {
     }
 }
 
-/// Splits all sources, in order. Memory use does not depend on their size. The table is not synced:
+/// Splits all sources, in order. Memory use hardly depends on their size. The table is not synced:
 /// see [`crate::job_blobs`].
 pub fn split(store: &Store, sources: &[Source], how: Split) -> Result<SplitInput, SplitError> {
     let blob = |source: &Source| {
@@ -98,6 +103,12 @@ pub fn split(store: &Store, sources: &[Source], how: Split) -> Result<SplitInput
                 start: table.next,
                 len: blob.len,
             })?,
+            Split::Bytes(size) if (PIECE_BYTES as u64..blob.len).contains(&size) => {
+                for Output { id, len } in cut_in_parallel(store, *blob, size)? {
+                    let start = table.next;
+                    table.add(Part { id, start, len })?;
+                }
+            }
             Split::Lines(_) | Split::Bytes(_) => {
                 let (mut file, _) = store.open_file(blob.id)?;
                 cut(&mut file, how, &mut table)?;
@@ -217,6 +228,31 @@ impl PartBuilder {
         self.lines = 0;
         Ok(())
     }
+}
+
+/// Splits one source into long parts of `size` bytes, which become excerpts. Their places are known
+/// in advance, so each thread can take a run of them. No task starts until all are hashed.
+fn cut_in_parallel(store: &Store, source: Output, size: u64) -> Result<Vec<Output>, SplitError> {
+    let part = |number: &u64| {
+        let start = number * size;
+        let len = size.min(source.len - start);
+        let id = store.excerpt(source.id, start, len)?;
+        Ok(Output { id, len })
+    };
+    let numbers: Vec<u64> = (0..source.len.div_ceil(size)).collect();
+    let threads = thread::available_parallelism().map_or(1, |cores| cores.get().min(THREADS_MAX));
+    thread::scope(|scope| {
+        let mut runs = Vec::new();
+        for run in numbers.chunks(numbers.len().div_ceil(threads)) {
+            let cut = move || run.iter().map(part).collect::<Result<Vec<_>, SplitError>>();
+            runs.push(thread::Builder::new().spawn_scoped(scope, cut)?);
+        }
+        let mut parts = Vec::new();
+        for run in runs {
+            parts.extend(run.join().expect("hashing does not panic")?);
+        }
+        Ok(parts)
+    })
 }
 
 /// Splits one source. A part of lines includes their line ends; the last line may have none.
@@ -339,7 +375,14 @@ mod tests {
     #[test]
     fn bytes_are_cut_evenly_and_large_parts_become_blobs() {
         let text: Vec<u8> = (0..600_000u32).map(|n| (n % 251) as u8).collect();
-        for size in [10_000, PIECE_BYTES, PIECE_BYTES + 1] {
+        for size in [
+            10_000,
+            PIECE_BYTES,
+            PIECE_BYTES + 1,
+            300_000,
+            599_999,
+            usize::MAX,
+        ] {
             let parts = parts_of(&[&text], Split::Bytes(size as u64)).expect("parts");
             assert!(
                 parts[..parts.len() - 1]

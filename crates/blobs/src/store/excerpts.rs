@@ -14,6 +14,7 @@ use std::{
     io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Take},
     ops::Range,
     sync::{Arc, MutexGuard, PoisonError},
+    time::{Duration, Instant, SystemTime},
 };
 
 /// Beyond this much memory, excerpts without a pin are forgotten. It suffices for 1 GiB in large
@@ -24,26 +25,46 @@ const ENTRY_BYTES: usize = 256;
 /// How many old excerpts each new one may look at to make room. All of them may be pinned.
 const EVICTION_TRIES: usize = 8;
 
+/// For this long after bytes were hashed, we assume that they are read from the kernel's cache,
+/// where a failing disk cannot change them. *Guess*.
+const FRESH_FOR: Duration = Duration::from_secs(10);
+
+/// Where an excerpt starts in a source, and when it was found there.
+#[derive(Debug, Clone, Copy)]
+struct Place {
+    start: u64,
+    hashed: Instant,
+    /// When the file of the source had last been changed.
+    modified: Option<SystemTime>,
+}
+
+impl Place {
+    /// Whether the bytes need not be hashed again, if their file was last changed at `modified`.
+    fn is_fresh(&self, modified: Option<SystemTime>, now: Instant) -> bool {
+        modified.is_some() && modified == self.modified && now < self.hashed + FRESH_FOR
+    }
+}
+
 /// An excerpt in one source.
 #[derive(Debug)]
 pub(super) struct Excerpt {
     source: BlobId,
-    start: u64,
+    place: Place,
     pub(super) len: u64,
     tree: Arc<[u8]>,
 }
 
 #[derive(Debug)]
 struct Entry {
-    /// Where the bytes start in each source. Any one of the sources may be removed.
-    starts: BTreeMap<BlobId, u64>,
+    /// Where the bytes are in each source. Any one of the sources may be removed.
+    places: BTreeMap<BlobId, Place>,
     len: u64,
     tree: Arc<[u8]>,
 }
 
 impl Entry {
     fn memory_bytes(&self) -> usize {
-        self.starts.len() * ENTRY_BYTES + self.tree.len()
+        self.places.len() * ENTRY_BYTES + self.tree.len()
     }
 }
 
@@ -72,12 +93,12 @@ impl Excerpts {
             self.order.push_back(id);
             self.memory_bytes += excerpt.tree.len();
             Entry {
-                starts: BTreeMap::new(),
+                places: BTreeMap::new(),
                 len: excerpt.len,
                 tree: excerpt.tree,
             }
         });
-        if entry.starts.insert(excerpt.source, excerpt.start).is_none() {
+        if entry.places.insert(excerpt.source, excerpt.place).is_none() {
             self.memory_bytes += ENTRY_BYTES;
         }
     }
@@ -91,6 +112,11 @@ impl Store {
     /// store does not [contain](Self::contains) it, and a put or a fetch of the same bytes makes a
     /// blob of them.
     pub fn excerpt(&self, source: BlobId, start: u64, len: u64) -> Result<BlobId, GetError> {
+        let place = Place {
+            start,
+            hashed: Instant::now(),
+            modified: self.0.files.modified(source),
+        };
         let mut bytes = BufReader::with_capacity(CHUNK_BYTES, self.open_range(source, start, len)?);
         let mut builder = Builder::new();
         while let count @ 1.. = bytes.fill_buf()?.len() {
@@ -101,7 +127,7 @@ impl Store {
         let tree = builder.take_pairs().into();
         let excerpt = Excerpt {
             source,
-            start,
+            place,
             len,
             tree,
         };
@@ -109,10 +135,18 @@ impl Store {
         Ok(id)
     }
 
+    /// Whether `id` was made an [excerpt](Self::excerpt) of `source` so recently that hashing it
+    /// again would show nothing new.
+    pub fn has_fresh_excerpt(&self, id: BlobId, source: BlobId) -> bool {
+        let entry = |excerpts: &Excerpts| excerpts.by_id.get(&id)?.places.get(&source).copied();
+        let place = entry(&self.excerpts());
+        place.is_some_and(|place| place.is_fresh(self.0.files.modified(source), Instant::now()))
+    }
+
     /// Opens a blob or an excerpt. The limit of the reader is its length.
     pub fn reader(&self, id: BlobId) -> Result<Take<File>, GetError> {
         match self.find_excerpt(id) {
-            Some(excerpt) => self.open_range(excerpt.source, excerpt.start, excerpt.len),
+            Some(excerpt) => self.open_range(excerpt.source, excerpt.place.start, excerpt.len),
             None => self.open_file(id).map(|(file, len)| file.take(len)),
         }
     }
@@ -131,10 +165,10 @@ impl Store {
     pub(super) fn find_excerpt(&self, id: BlobId) -> Option<Excerpt> {
         let excerpts = self.excerpts();
         let entry = excerpts.by_id.get(&id).filter(|_| !self.contains(id))?;
-        let (&source, &start) = entry.starts.iter().find(|(id, _)| self.contains(**id))?;
+        let (&source, &place) = entry.places.iter().find(|(id, _)| self.contains(**id))?;
         Some(Excerpt {
             source,
-            start,
+            place,
             len: entry.len,
             tree: Arc::clone(&entry.tree),
         })
@@ -148,23 +182,19 @@ impl Store {
         groups: &Range<u32>,
     ) -> Result<Buffer, GetError> {
         let (file, _) = self.open_file(excerpt.source)?;
+        let Excerpt { place, len, .. } = *excerpt;
+        let is_fresh = place.is_fresh(file.metadata()?.modified().ok(), Instant::now());
         let data = Shifted {
             file,
-            by: excerpt.start,
+            by: place.start,
         };
-        let mut encoded = self
-            .buffers()
-            .take(tree::encoded_bytes(excerpt.len, groups));
-        tree::encode(
-            id,
-            excerpt.len,
-            groups,
-            data,
-            &excerpt.tree[..],
-            &mut encoded,
-        )
-        .map_err(|_| GetError::Missing(id))?;
-        Ok(encoded)
+        let mut encoded = self.buffers().take(tree::encoded_bytes(len, groups));
+        let read = tree::encode_unverified(len, groups, data, &excerpt.tree[..], &mut encoded);
+        if read.is_ok() && (is_fresh || tree::check(id, len, groups, &encoded, &mut ()).is_ok()) {
+            Ok(encoded)
+        } else {
+            Err(GetError::Missing(id))
+        }
     }
 
     fn excerpts(&self) -> MutexGuard<'_, Excerpts> {
@@ -191,6 +221,27 @@ impl ReadAt for Shifted {
 mod tests {
     use super::*;
 
+    fn place() -> Place {
+        Place {
+            start: 0,
+            hashed: Instant::now(),
+            modified: Some(SystemTime::UNIX_EPOCH),
+        }
+    }
+
+    #[test]
+    fn a_hash_is_fresh_until_it_is_old_or_its_file_changes() {
+        let place = place();
+        assert!(place.is_fresh(place.modified, place.hashed + FRESH_FOR / 2));
+        assert!(!place.is_fresh(place.modified, place.hashed + FRESH_FOR));
+        assert!(!place.is_fresh(Some(SystemTime::now()), place.hashed));
+        let unknown = Place {
+            modified: None,
+            ..place
+        };
+        assert!(!unknown.is_fresh(None, place.hashed));
+    }
+
     #[test]
     fn the_oldest_excerpts_without_a_pin_are_forgotten() {
         let id = |number: u8| BlobId::of(&[number]);
@@ -199,7 +250,7 @@ mod tests {
             let tree = vec![0; MEMORY_BYTES_MAX / 3].into();
             let excerpt = Excerpt {
                 source: id(99),
-                start: 0,
+                place: place(),
                 len: 0,
                 tree,
             };

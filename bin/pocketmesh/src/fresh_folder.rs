@@ -211,6 +211,17 @@ impl NewFile {
         self.write_back.advance(&self.file, self.len)
     }
 
+    /// A descriptor with which another process can append.
+    pub fn share(&self) -> io::Result<File> {
+        self.file.try_clone()
+    }
+
+    /// Takes note of what that process has appended.
+    pub fn catch_up(&mut self) -> io::Result<()> {
+        self.len = self.file.metadata()?.len();
+        self.write_back.advance(&self.file, self.len)
+    }
+
     /// Reads written bytes back.
     pub fn read(&self, offset: u64, len: u64) -> Result<Vec<u8>, Error> {
         let mut bytes = vec![0; len.min(self.len) as usize];

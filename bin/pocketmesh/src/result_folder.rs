@@ -50,14 +50,8 @@ impl ResultFolder {
     /// Writes the standard output of a running job in the background. [`write`](Self::write) then
     /// waits for the job's end, so call this only if the final result is wanted.
     pub fn follow(&mut self, client: Client, id: String) -> Result<(), Error> {
-        let mut stdout = Stdout::new(self.fresh.create("", STDOUT)?);
-        self.live = Some(tokio::spawn(async move {
-            // If this fails, as when the daemon restarts, `write` fetches the output again.
-            if let Ok(chunks) = client.job_live_stdout(&id).await {
-                let _ = stdout.append(chunks).await;
-            }
-            stdout
-        }));
+        let stdout = Stdout::new(self.fresh.create("", STDOUT)?);
+        self.live = Some(tokio::spawn(stdout.follow(client, id)));
         Ok(())
     }
 
@@ -90,8 +84,9 @@ impl ResultFolder {
             None => Stdout::new(fresh.create("", STDOUT)?),
         };
         let output = unless_sent(output, client.job_stdout(id, which));
-        stdout.complete(report.stdout, output).await?;
-        if which != ResultScope::SoFar && stdout.written() != report.stdout {
+        let written = stdout.complete(report.stdout, output).await?;
+        let stdout = stdout.into_file();
+        if which != ResultScope::SoFar && written != report.stdout {
             return Err(Error::failed(
                 "the standard output does not have the hash in the report",
             ));
@@ -99,12 +94,14 @@ impl ResultFolder {
         if report.files > 0 || which == ResultScope::SoFar {
             write_files(client, id, which, &fresh).await?;
         }
-        write_outputs(client, id, &report, &stdout, &fresh).await?;
+        // The report says where to cut, unless a running job has got further results since.
+        let joined = (written == report.stdout).then_some(&stdout);
+        write_outputs(client, id, &report, joined, &fresh).await?;
         if which == ResultScope::SoFar {
             // More tasks may have become final since the report was requested.
-            report.stdout = stdout.written();
+            report.stdout = written;
         }
-        fresh.close(stdout.into_file())?;
+        fresh.close(stdout)?;
         let text = serde_json::to_string_pretty(&report)
             .map_err(|error| Error::failed(format!("{REPORT}: {error}")))?;
         let mut file = fresh.create("", REPORT)?;
@@ -156,7 +153,7 @@ async fn write_outputs(
     client: &Client,
     id: &str,
     report: &Report,
-    joined: &Stdout,
+    joined: Option<&NewFile>,
     fresh: &FreshFolder,
 ) -> Result<(), Error> {
     let write = async |index: u64, stream: TaskStream, known: Option<&[u8]>| {
@@ -173,11 +170,9 @@ async fn write_outputs(
     if !report.outputs_apart {
         return Ok(());
     }
-    // The report says where to cut, unless a running job has got further results since.
-    let can_cut = joined.written() == report.stdout;
     let mut offset = 0;
     for task in report.results.iter().filter(|task| task.stdout > 0) {
-        let cut = can_cut.then(|| joined.file().read(offset, task.stdout));
+        let cut = joined.map(|joined| joined.read(offset, task.stdout));
         write(task.index, TaskStream::Stdout, cut.transpose()?.as_deref()).await?;
         offset += task.stdout;
     }

@@ -85,8 +85,8 @@ pub trait TaskControl: Send + Sync + 'static {
     /// Streams the standard output of a job's tasks in task order, each as soon as it is final,
     /// until the job ends. The stream of a job with a reduce program is empty.
     ///
-    /// A result may be corrected after it was sent, and nothing behind a task without a result is
-    /// sent. So the bytes are the job's result only if they have the hash in its report.
+    /// It ends with an error if a result was corrected after it was sent. Nothing behind a task
+    /// without a result is sent, so the bytes are complete only if they have the report's length.
     fn job_live_stdout(&self, id: JobId) -> impl Future<Output = Answer<Chunks>> + Send;
 
     /// Streams the standard output of a job with [`stream`](crate::SubmitJob::stream) from its

@@ -247,7 +247,8 @@ impl Control for ControlServer {
         };
         let (results, (report, lister, is_released)) = self.with_result(id, scope, look).await?;
         let store = self.store.clone();
-        let complete = move || lister.complete(report, &results, &store);
+        let followed = self.followed.lock().clone();
+        let complete = move || lister.complete(report, &results, &store, followed);
         let completed = tokio::task::spawn_blocking(complete).await;
         completed.map_err(Failure::internal)?.map_err(|error| {
             if is_released {

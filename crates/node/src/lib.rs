@@ -16,6 +16,7 @@ mod detail;
 mod device;
 mod driver;
 mod estimate;
+mod followed;
 mod gossip;
 pub mod home;
 mod housekeeping;

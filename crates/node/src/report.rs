@@ -5,6 +5,7 @@
 
 use crate::{
     driver::Driver,
+    followed::Prefix,
     input_names::InputParts,
     pins,
     results::{FilteredResults, ResultFilter, stderr_end, stdout_of},
@@ -73,17 +74,25 @@ impl TaskLister {
     }
 
     /// Adds to a report what has to be read from the results: every task, the fuel, the number of
-    /// files, and the hash of the standard output.
+    /// files, and the hash of the standard output. `hashed` may spare reading the beginning of that.
     pub fn complete(
         &self,
         mut report: Report,
         results: &FilteredResults,
         store: &Store,
+        hashed: Prefix,
     ) -> Result<Report, String> {
         let mut listing = self.listing(store);
         let mut joined = JoinedOutput::default();
+        let mut skipped = 0;
+        // The lines of a shorter output have to be counted.
+        let is_long = hashed.bytes.count() > APART_BYTES_MAX;
+        if is_long && hashed.begins(results, &self.job).map_err(text)? {
+            joined.hasher = hashed.bytes;
+            skipped = hashed.tasks;
+        }
         let mut fuel = 0u64;
-        for result in results.of_job(&self.job) {
+        for (number, result) in results.of_job(&self.job).enumerate() {
             let result = result.map_err(text)?;
             let state = self.state_of(&result);
             let input = listing.add(result.task, state, result.outcome);
@@ -92,8 +101,11 @@ impl TaskLister {
                 let files = trees::read(store, outcome.files).map_err(text)?;
                 report.files += files.files().len() as u64;
                 if !self.is_reduced {
+                    // Opened in any case, to notice if it is gone.
                     let stdout = stdout_of(&result, store).map_err(text)?;
-                    joined.add(stdout).map_err(text)?;
+                    if number >= skipped {
+                        joined.add(stdout).map_err(text)?;
+                    }
                 }
             }
             if state == TaskState::Failed && report.failed.len() < FAILED_MAX {
@@ -262,7 +274,6 @@ impl Listing<'_> {
 #[derive(Default)]
 struct JoinedOutput {
     hasher: blake3::Hasher,
-    len: u64,
     /// The number of tasks that wrote exactly one line.
     single_lines: u32,
 }
@@ -280,7 +291,6 @@ impl JoinedOutput {
             lines += memchr::memchr_iter(b'\n', piece).count();
             self.hasher.update(piece);
             let len = piece.len();
-            self.len += len as u64;
             from.consume(len);
         }
         self.single_lines += u32::from(is_whole && lines == 1);
@@ -292,13 +302,13 @@ impl JoinedOutput {
     fn is_unclear(&self, tasks: TaskIndex) -> bool {
         self.single_lines < tasks
             && (2..=APART_TASKS_MAX).contains(&tasks)
-            && (1..=APART_BYTES_MAX).contains(&self.len)
+            && (1..=APART_BYTES_MAX).contains(&self.hasher.count())
     }
 
     fn finish(self) -> Output {
         Output {
             id: BlobId(Hash(*self.hasher.finalize().as_bytes())),
-            len: self.len,
+            len: self.hasher.count(),
         }
     }
 }

@@ -336,12 +336,15 @@ impl FilteredResults {
 
     /// Reads the standard output of these results, one after the other.
     pub fn stdout(&self, job: &JobId, store: Store) -> impl Read + Send + use<> {
-        Joined {
-            current: Box::new(io::empty()),
-            rest: self
-                .of_job(job)
-                .map(move |task| stdout_of(&task?, &store).map_err(io::Error::other)),
-        }
+        join(self.of_job(job), store)
+    }
+}
+
+/// Reads the standard output of these results, one after the other.
+pub fn join(results: impl Iterator<Item = io::Result<FinalTask>>, store: Store) -> impl Read {
+    Joined {
+        current: Box::new(io::empty()),
+        rest: results.map(move |task| stdout_of(&task?, &store).map_err(io::Error::other)),
     }
 }
 
@@ -453,6 +456,29 @@ mod tests {
         put(b"right").expect_err("not written");
         assert!(results.filtered(ResultFilter::all()).get(&job, 0).is_err());
         assert!(results.sync(&job, &RangeSet::from_iter([0])).is_err());
+    }
+
+    #[test]
+    fn a_follower_hashes_the_joined_output_and_notices_a_correction() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let store = Store::open(folder.path().join("blobs"), 1 << 20).expect("a store");
+        let results = Results::new(folder.path().join("results"));
+        let job = JobId::default();
+        let put = |task, stdout| results.put(&job, &[batch::tests::printed(task, stdout)]);
+        let follower = crate::followed::Follower::default();
+        for (task, stdout) in [(0, b"one"), (1, b"two")] {
+            put(task, stdout).expect("put");
+            let next = results.filtered(ResultFilter::finals(&RangeSet::from_iter([task])));
+            let read = io::read_to_string(follower.read(&next, &job, store.clone()));
+            follower.hash(read.expect("read").as_bytes());
+        }
+        let sent = follower.prefix();
+        assert_eq!(sent.bytes.finalize(), blake3::hash(b"onetwo"));
+        let all = results.filtered(ResultFilter::all());
+        put(2, b"six").expect("put");
+        assert!(sent.begins(&all, &job).expect("read"));
+        put(1, b"ten").expect("put");
+        assert!(!sent.begins(&all, &job).expect("read"));
     }
 
     #[test]

@@ -1,18 +1,22 @@
-//! The joined standard output of a job, in a file whose hash is known at all times.
+//! The file with the joined standard output of a job.
 
 use super::copy;
 use crate::exit::Error;
 use crate::fresh_folder::NewFile;
 use futures::TryStreamExt;
-use pocketmesh_api::{Chunks, ClientError};
+use pocketmesh_api::{Chunks, Client, ClientError};
 use pocketmesh_types::{BlobId, Hash, Output};
+use std::pin::pin;
+use std::time::Duration;
 
-/// The file, and the hash of what was written to it.
+/// How often we look how far the daemon has written, to send that to the disk.
+const TICK: Duration = Duration::from_millis(50);
+
+/// The file. It has a beginning of the job's output, unless it is broken.
 #[derive(Debug)]
 pub struct Stdout {
     file: NewFile,
-    hasher: blake3::Hasher,
-    /// Whether a download or a write has failed. Then the file may contain anything.
+    /// Whether following has failed. Then the file may contain anything.
     is_broken: bool,
 }
 
@@ -21,49 +25,54 @@ impl Stdout {
     pub fn new(file: NewFile) -> Self {
         Self {
             file,
-            hasher: blake3::Hasher::new(),
             is_broken: false,
         }
     }
 
-    /// Appends a download.
-    pub async fn append(&mut self, chunks: Chunks) -> Result<(), Error> {
-        let hashed = chunks.inspect_ok(|chunk| _ = self.hasher.update(chunk));
-        let copied = copy(hashed, &mut self.file).await;
-        copied.inspect_err(|_| self.is_broken = true)
+    /// Lets the daemon write the output of a running job, until that ends. This fails if the daemon
+    /// restarts, or corrects a result that it has written; [`complete`](Self::complete) mends that.
+    pub async fn follow(mut self, client: Client, id: String) -> Self {
+        self.is_broken = self.try_follow(&client, &id).await.is_none();
+        self
     }
 
-    /// Replaces the contents by a download, unless they are the `expected` ones. They are not if
-    /// a result was corrected after it was written.
+    async fn try_follow(&mut self, client: &Client, id: &str) -> Option<()> {
+        let passed = self.file.share().ok()?;
+        let mut following = pin!(client.job_live_stdout_to(id, &passed));
+        let mut is_synced = true;
+        loop {
+            let ended = tokio::time::timeout(TICK, &mut following).await;
+            // We wait for the end even after an error, because the daemon still writes.
+            is_synced &= self.file.catch_up().is_ok();
+            if let Ok(ended) = ended {
+                return ended.ok()?.ok().filter(|()| is_synced);
+            }
+        }
+    }
+
+    /// Replaces the contents by a download, unless they are the `expected` ones. Returns their hash
+    /// and length.
     pub async fn complete(
         &mut self,
         expected: Output,
         download: impl Future<Output = Result<Chunks, ClientError>>,
-    ) -> Result<(), Error> {
-        if !self.is_broken && self.written() == expected {
-            return Ok(());
+    ) -> Result<Output, Error> {
+        if !self.is_broken && self.file.len() == expected.len {
+            return Ok(expected);
         }
         if self.is_broken || self.file.len() > 0 {
             self.file.clear()?;
         }
-        self.hasher.reset();
-        self.append(download.await?).await
-    }
-
-    /// The hash and the length of the contents.
-    pub fn written(&self) -> Output {
-        Output {
-            id: BlobId(Hash(*self.hasher.finalize().as_bytes())),
+        let mut hasher = blake3::Hasher::new();
+        let hashed = download.await?.inspect_ok(|chunk| _ = hasher.update(chunk));
+        copy(hashed, &mut self.file).await?;
+        Ok(Output {
+            id: BlobId(Hash(*hasher.finalize().as_bytes())),
             len: self.file.len(),
-        }
+        })
     }
 
-    /// The file, for reading.
-    pub fn file(&self) -> &NewFile {
-        &self.file
-    }
-
-    /// The file, for closing.
+    /// The file, for reading and closing.
     pub fn into_file(self) -> NewFile {
         self.file
     }
@@ -74,33 +83,35 @@ mod tests {
     use super::*;
     use crate::fresh_folder::FreshFolder;
     use futures::{StreamExt, stream};
-
-    fn chunks(text: &'static str) -> Chunks {
-        stream::iter([Ok(text.into())]).boxed()
-    }
+    use std::io::Write;
 
     #[tokio::test]
-    async fn only_an_output_that_differs_from_the_report_is_fetched_again() {
-        for (live, downloads) in [("right", 0), ("wrong", 1), ("rig", 1), ("too long", 1)] {
+    async fn only_an_output_that_is_broken_or_has_another_length_is_fetched_again() {
+        for (live, is_broken, downloads) in [
+            ("right", false, 0),
+            ("wrong", true, 1),
+            ("rig", false, 1),
+            ("too long", false, 1),
+        ] {
             let folder = tempfile::tempdir().expect("a folder");
             let fresh = FreshFolder::begin(folder.path()).expect("begun");
-            let mut stdout = Stdout::new(fresh.create("", "stdout").expect("made"));
-            stdout.append(chunks(live)).await.expect("written");
+            let mut file = fresh.create("", "stdout").expect("made");
+            write!(file.share().expect("shared"), "{live}").expect("written");
+            file.catch_up().expect("seen");
             let mut count = 0;
             let download = async {
                 count += 1;
-                Ok(chunks("right"))
+                Ok(stream::iter([Ok("right".into())]).boxed())
             };
-            stdout
-                .complete(Output::of(b"right"), download)
-                .await
-                .expect("written");
+            let expected = Output::of(b"right");
+            let mut stdout = Stdout { file, is_broken };
+            let written = stdout.complete(expected, download).await.expect("written");
             fresh.finish().expect("in place");
             assert_eq!(
                 std::fs::read(folder.path().join("stdout")).expect("read"),
                 b"right"
             );
-            assert_eq!(count, downloads);
+            assert_eq!((written, count), (expected, downloads));
         }
     }
 }

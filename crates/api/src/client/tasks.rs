@@ -3,6 +3,7 @@
 use super::{COMPILE, Client, QUICK, Reply, job_path};
 use crate::{Chunks, JobTask, RerunJob, Submitted, TaskStream};
 use axum::body::Body;
+use std::{fs::File, io};
 
 impl Client {
     /// Returns one task of a job. `index` is the value of `{index}` in the task.
@@ -16,10 +17,16 @@ impl Client {
         self.download(&job_path(id, &rest)?).await
     }
 
-    /// Streams the standard output of a job while it runs. Compare it with the hash in the report:
-    /// see [`TaskControl::job_live_stdout`](crate::TaskControl::job_live_stdout).
+    /// Streams the standard output of a job while it runs: see
+    /// [`TaskControl::job_live_stdout`](crate::TaskControl::job_live_stdout).
     pub async fn job_live_stdout(&self, id: &str) -> Reply<Chunks> {
         self.download(&job_path(id, "/stdout/live")?).await
+    }
+
+    /// Has the daemon write the same to a regular file, at its offset. The inner error says why the
+    /// contents cannot be used.
+    pub async fn job_live_stdout_to(&self, id: &str, file: &File) -> Reply<io::Result<()>> {
+        self.download_to(&job_path(id, "/stdout/live")?, file).await
     }
 
     /// Streams the output of a job with [`stream`](crate::SubmitJob::stream) as its task writes it.

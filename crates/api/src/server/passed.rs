@@ -104,10 +104,20 @@ fn read_from(file: Arc<File>) -> Body {
 
 /// Returns the body that the caller gets instead: `null`, or the reason of a failure.
 async fn write_to(file: Arc<File>, body: Body) -> serde_json::Result<Chunk> {
-    let chunks = body.into_data_stream().map_err(io::Error::other);
-    let written = chunks.try_fold(file, |file, chunk| async {
-        spawn_blocking(move || (&*file).write_all(&chunk).map(|()| file)).await?
-    });
-    let reason = written.await.err().map(|error| error.to_string());
+    let reason = copy(body, file).await.err().map(|error| error.to_string());
     serde_json::to_vec(&reason).map(Chunk::from)
+}
+
+/// Nothing is written after this has returned, not even after an error.
+async fn copy(body: Body, file: Arc<File>) -> io::Result<()> {
+    let mut chunks = body.into_data_stream().map_err(io::Error::other);
+    let mut next = chunks.try_next().await;
+    while let Some(chunk) = next? {
+        let file = Arc::clone(&file);
+        let writing = spawn_blocking(move || (&*file).write_all(&chunk));
+        // The next chunk is read while this one is written.
+        next = chunks.try_next().await;
+        writing.await??;
+    }
+    Ok(())
 }

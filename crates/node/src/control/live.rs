@@ -1,15 +1,15 @@
 //! Streams the events and the standard output of a job while it runs. specs/api.md.
 
 use super::{
-    joined,
+    pieces,
     server::{ControlServer, ask},
 };
-use crate::{detail, driver::Driver, results::ResultFilter};
-use futures::{Stream, StreamExt, stream};
+use crate::{detail, driver::Driver, followed::Follower, results::ResultFilter};
+use futures::{Stream, StreamExt, TryStreamExt, future, stream};
 use pocketmesh_api::{Answer, Chunks, Code, Failure, Update, Updates};
 use pocketmesh_types::{JobId, RangeSet};
-use std::{sync::Arc, time::Duration};
-use tokio::sync::OwnedSemaphorePermit;
+use std::{io, sync::Arc, time::Duration};
+use tokio::{sync::OwnedSemaphorePermit, task::spawn_blocking};
 
 /// The most streams of output. Each keeps one of the few connections of the API until its job ends.
 /// *Guess*.
@@ -54,7 +54,7 @@ pub(super) fn permit(server: &ControlServer) -> Answer<OwnedSemaphorePermit> {
 }
 
 /// Streams the output of each task once it and all tasks before it are final. The stream is empty
-/// if a reduce program writes the job's output.
+/// if a reduce program writes the job's output. It ends with an error if it has sent a wrong result.
 pub(super) fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> {
     let permit = permit(server)?;
     let mut next = 0;
@@ -68,18 +68,46 @@ pub(super) fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> {
             is_last: job.is_over(),
         })
     };
+    let follower = Follower::default();
+    let end = confirm(server, id, follower.clone());
     let results = server.results.clone();
     let store = server.store.clone();
+    let followed = Arc::clone(&server.followed);
     let read = move |tasks| {
         // The stream owns this closure, and so holds the permit until it is dropped.
         let _held = &permit;
-        joined(
-            results.filtered(ResultFilter::finals(&tasks)),
-            store.clone(),
-            id,
-        )
+        *followed.lock() = follower.prefix();
+        let results = results.filtered(ResultFilter::finals(&tasks));
+        let output = follower.read(&results, &id, store.clone());
+        let follower = follower.clone();
+        pieces(Box::new(move || Ok(Box::new(output)))).inspect_ok(move |piece| follower.hash(piece))
     };
-    Ok(watch(server, look).flat_map(read).boxed())
+    let failure = stream::once(end).filter_map(|end| future::ready(end.err().map(Err)));
+    Ok(watch(server, look).flat_map(read).chain(failure).boxed())
+}
+
+/// Fails unless what was sent is the beginning of the job's output, and will remain so.
+fn confirm(
+    server: &ControlServer,
+    id: JobId,
+    follower: Follower,
+) -> impl Future<Output = io::Result<()>> + use<> {
+    let requests = server.requests.clone();
+    let results = server.results.filtered(ResultFilter::all());
+    async move {
+        let sent = follower.prefix();
+        if sent.tasks == 0 {
+            return Ok(());
+        }
+        let is_over = move |driver: &Driver| driver.peer.jobs().get(&id).map(|job| job.is_over());
+        if ask(&requests, is_over).await != Some(Some(true)) {
+            return Err(io::Error::other("the job cannot be followed to its end"));
+        }
+        if !spawn_blocking(move || sent.begins(&results, &id)).await?? {
+            return Err(io::Error::other("a result was corrected after it was sent"));
+        }
+        Ok(())
+    }
 }
 
 /// Calls `look` in the event loop again and again, and streams what it finds. The stream ends after

@@ -5,6 +5,7 @@ use crate::{
     chain::{Daemon, Plugin},
     detail,
     driver::{Driver, Request},
+    followed::Prefix,
     home::Home,
     models::Models,
     proofs::ProofStore,
@@ -26,8 +27,9 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 /// How many jobs the status names as the largest.
 const LARGEST_JOBS: usize = 5;
-/// The size of the pieces in which a blob crosses the socket.
-pub const PIECE_BYTES: usize = 128 << 10;
+/// The size of the pieces in which a blob crosses the socket. With shorter ones, a busy daemon
+/// spends so long changing threads that the output falls behind its job.
+pub const PIECE_BYTES: usize = 1 << 20;
 
 /// Answers the control API.
 ///
@@ -54,6 +56,8 @@ pub struct ControlServer {
     pub ends: watch::Receiver<u64>,
     /// Each stream of a running job's output holds a permit.
     pub live_streams: Arc<Semaphore>,
+    /// What such a stream has hashed last. A report checks whether it is of its job.
+    pub followed: Arc<Mutex<Prefix>>,
 }
 
 /// The failure of a request that comes while the daemon stops.

@@ -143,6 +143,7 @@ fn server_of(
         chain: driver.chain.as_ref().map(|inbox| Arc::clone(&inbox.plugin)),
         ends: driver.ends.subscribe(),
         live_streams: Arc::new(Semaphore::new(LIVE_STREAMS_MAX)),
+        followed: Arc::default(),
     }
 }
 

@@ -14,8 +14,10 @@ use std::sync::atomic::{AtomicPtr, Ordering};
 const LARGE_BYTES: usize = 32 << 10;
 /// Large blocks are rounded up to this many powers of two, so up to 4 MiB.
 const CLASSES: usize = 8;
-/// The free blocks that are kept of each class: 16 MiB at most. *Guess*.
-const SPARES: usize = 2;
+/// The free blocks that are kept of each class: 23 MiB at most. A transfer has many frames of 64
+/// KiB under way, and several parts of just over 256 KiB. *Guess*.
+const SPARES: [usize; CLASSES] = [2, SPARES_MAX, 2, 2, 8, 2, 2, 2];
+const SPARES_MAX: usize = 64;
 /// The alignment of the blocks of a class.
 const ALIGN: usize = 16;
 
@@ -23,21 +25,25 @@ const ALIGN: usize = 16;
 static ALLOCATOR: Recycling = Recycling::new();
 
 /// Uses large blocks again, and lets the system provide pages of zeros when they are first used.
-struct Recycling([[AtomicPtr<u8>; SPARES]; CLASSES]);
+struct Recycling([[AtomicPtr<u8>; SPARES_MAX]; CLASSES]);
 
 impl Recycling {
     const fn new() -> Self {
-        Self([const { [const { AtomicPtr::new(ptr::null_mut()) }; SPARES] }; CLASSES])
+        Self([const { [const { AtomicPtr::new(ptr::null_mut()) }; SPARES_MAX] }; CLASSES])
     }
 
     /// The places for free blocks of this layout. A block that has no class has none.
     fn spares(&self, layout: Layout) -> &[AtomicPtr<u8>] {
-        class(layout).map_or(&[], |class| &self.0[class])
+        class(layout).map_or(&[], |class| &self.0[class][..SPARES[class]])
     }
 
     fn take_spare(&self, layout: Layout) -> Option<*mut u8> {
         let take = |spare: &AtomicPtr<u8>| spare.swap(ptr::null_mut(), Ordering::Acquire);
-        let mut blocks = self.spares(layout).iter().map(take);
+        let mut blocks = self
+            .spares(layout)
+            .iter()
+            .filter(|spare| !is_empty(spare))
+            .map(take);
         blocks.find(|block| !block.is_null())
     }
 }
@@ -55,7 +61,8 @@ unsafe impl GlobalAlloc for Recycling {
         let keep = |spare: &AtomicPtr<u8>| {
             spare.compare_exchange(ptr::null_mut(), block, Ordering::Release, Ordering::Relaxed)
         };
-        if self.spares(layout).iter().all(|spare| keep(spare).is_err()) {
+        let mut places = self.spares(layout).iter().filter(|spare| is_empty(spare));
+        if places.all(|spare| keep(spare).is_err()) {
             // SAFETY: see above.
             unsafe { System.dealloc(block, rounded(layout)) }
         }
@@ -96,6 +103,11 @@ unsafe impl GlobalAlloc for Recycling {
             block
         }
     }
+}
+
+/// Only a hint, but cheaper than trying to exchange the block.
+fn is_empty(spare: &AtomicPtr<u8>) -> bool {
+    spare.load(Ordering::Relaxed).is_null()
 }
 
 /// The class of a block. `None` if it is too small, too large or too strictly aligned to be kept.
@@ -175,13 +187,13 @@ mod tests {
         let allocator = Recycling::new();
         let layout = Layout::new::<[u8; 3 * LARGE_BYTES]>();
         // SAFETY: the layout is not empty.
-        let blocks = [(); SPARES + 1].map(|()| unsafe { allocator.alloc(layout) });
+        let blocks = [(); SPARES[2] + 1].map(|()| unsafe { allocator.alloc(layout) });
         for block in blocks {
             // SAFETY: each block is freed once.
             unsafe { allocator.dealloc(block, layout) };
         }
         let kept = std::iter::from_fn(|| allocator.take_spare(layout));
-        assert_eq!(kept.collect::<Vec<_>>(), blocks[..SPARES]);
+        assert_eq!(kept.collect::<Vec<_>>(), blocks[..SPARES[2]]);
     }
 
     #[test]

@@ -20,6 +20,7 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     thread,
+    time::{Duration, Instant},
 };
 pub use tree::{Tree, UseError};
 
@@ -33,6 +34,10 @@ pub const OPENER_THREAD: &str = "index-open";
 /// Damaged indexes kept for inspection. Older ones are removed.
 const DAMAGED_KEPT: u32 = 3;
 const FOLDER_NAME: &str = "index";
+/// How long an opening waits for sled's lock. A dropped index keeps it until sled's background
+/// threads let go of the file, and so does a child process between fork and exec. *Guess*.
+const LOCK_WAIT: Duration = Duration::from_secs(10);
+const LOCK_RETRY_EVERY: Duration = Duration::from_millis(10);
 
 /// An open index. Get the maps in it with [`tree`](Self::tree).
 #[derive(Debug)]
@@ -219,13 +224,30 @@ fn try_open(path: &Path, cache_bytes: u64) -> Result<Guarded, OpenFailure> {
         .flush_every_ms(Some(RECLAIM_EVERY_MS));
     let opener = thread::Builder::new().name(OPENER_THREAD.into());
     let opener = opener
-        .spawn(move || config.open().and_then(read_all))
+        .spawn(move || open_when_unlocked(&config).and_then(read_all))
         .map_err(OpenFailure::Environment)?;
     match opener.join() {
         Ok(Ok(db)) => Guarded::new(db, path).map_err(OpenFailure::Environment),
         Ok(Err(error)) => Err(classify(error)),
         Err(panic) => Err(OpenFailure::Damaged(panic_text(&*panic))),
     }
+}
+
+fn open_when_unlocked(config: &sled::Config) -> sled::Result<sled::Db> {
+    let deadline = Instant::now() + LOCK_WAIT;
+    loop {
+        match config.open() {
+            Err(sled::Error::Io(error)) if is_locked(&error) && Instant::now() < deadline => {
+                thread::sleep(LOCK_RETRY_EVERY);
+            }
+            opened => return opened,
+        }
+    }
+}
+
+/// sled's lock error can be recognised only by its text.
+fn is_locked(error: &io::Error) -> bool {
+    error.to_string().contains("could not acquire lock")
 }
 
 /// Reads every page. sled verifies a page only when it is first read, so this finds damage now,
@@ -253,11 +275,9 @@ fn classify(error: sled::Error) -> OpenFailure {
                     | ErrorKind::ReadOnlyFilesystem
                     | ErrorKind::OutOfMemory
             );
-            // EMFILE and ENFILE have no `ErrorKind`, and sled's lock error can be recognised only
-            // by its text.
+            // EMFILE and ENFILE have no `ErrorKind`.
             let no_files = matches!(error.raw_os_error(), Some(23 | 24));
-            let locked = error.to_string().contains("could not acquire lock");
-            if environment || no_files || locked {
+            if environment || no_files || is_locked(&error) {
                 OpenFailure::Environment(error)
             } else {
                 OpenFailure::Damaged(error.to_string())

@@ -4,7 +4,7 @@ use pocketmesh_store::{
     FolderLock, Index,
     index::{CACHE_BYTES_DEFAULT, Condition, UseError},
 };
-use std::{fs, path::Path};
+use std::{fs, path::Path, thread, time::Duration};
 
 fn open(folder: &Path) -> (Index, Condition) {
     Index::open(&FolderLock::acquire(folder).unwrap(), CACHE_BYTES_DEFAULT).unwrap()
@@ -93,6 +93,17 @@ fn an_index_is_kept_across_openings() {
     let (index, condition) = open(home.path());
     assert_eq!(condition, Condition::Kept);
     assert_eq!(pairs(&index, b""), 5000);
+}
+
+#[test]
+fn an_opening_waits_for_the_last_one_to_let_go() {
+    let home = tempfile::tempdir().unwrap();
+    let (last, _) = open(home.path());
+    thread::spawn(move || {
+        thread::sleep(Duration::from_millis(100));
+        drop(last);
+    });
+    assert_eq!(open(home.path()).1, Condition::Kept);
 }
 
 /// Opens the index whatever is in the folder, writes to it and opens it again.

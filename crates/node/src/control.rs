@@ -5,6 +5,7 @@ mod config;
 mod documents;
 mod files;
 mod fleet;
+mod follower;
 mod live;
 mod models;
 mod programs;

@@ -459,29 +459,6 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_hashes_the_joined_output_and_notices_a_correction() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let store = Store::open(folder.path().join("blobs"), 1 << 20).expect("a store");
-        let results = Results::new(folder.path().join("results"));
-        let job = JobId::default();
-        let put = |task, stdout| results.put(&job, &[batch::tests::printed(task, stdout)]);
-        let follower = crate::followed::Follower::default();
-        for (task, stdout) in [(0, b"one"), (1, b"two")] {
-            put(task, stdout).expect("put");
-            let next = results.filtered(ResultFilter::finals(&RangeSet::from_iter([task])));
-            let read = io::read_to_string(follower.read(&next, &job, store.clone()));
-            follower.hash(read.expect("read").as_bytes());
-        }
-        let sent = follower.prefix();
-        assert_eq!(sent.bytes.finalize(), blake3::hash(b"onetwo"));
-        let all = results.filtered(ResultFilter::all());
-        put(2, b"six").expect("put");
-        assert!(sent.begins(&all, &job).expect("read"));
-        put(1, b"ten").expect("put");
-        assert!(!sent.begins(&all, &job).expect("read"));
-    }
-
-    #[test]
     fn a_short_first_batch_waits_in_memory_for_a_second_one_or_a_sync() {
         let folder = tempfile::tempdir().expect("a folder");
         let results = Results::new(folder.path().into());

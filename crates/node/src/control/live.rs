@@ -1,15 +1,15 @@
 //! Streams the events and the standard output of a job while it runs. specs/api.md.
 
 use super::{
-    pieces,
+    follower::{Follower, Step},
     server::{ControlServer, ask},
 };
-use crate::{detail, driver::Driver, followed::Follower, results::ResultFilter};
-use futures::{Stream, StreamExt, TryStreamExt, future, stream};
+use crate::{detail, driver::Driver};
+use futures::{Stream, StreamExt, stream};
 use pocketmesh_api::{Answer, Chunks, Code, Failure, Update, Updates};
-use pocketmesh_types::{JobId, RangeSet};
-use std::{io, sync::Arc, time::Duration};
-use tokio::{sync::OwnedSemaphorePermit, task::spawn_blocking};
+use pocketmesh_types::JobId;
+use std::{sync::Arc, time::Duration};
+use tokio::sync::OwnedSemaphorePermit;
 
 /// The most streams of output. Each keeps one of the few connections of the API until its job ends.
 /// *Guess*.
@@ -62,52 +62,26 @@ pub(super) fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> {
         let jobs = driver.peer.jobs();
         let job = jobs.get(&id).filter(|_| jobs.reduction(&id).is_none())?;
         let first = std::mem::replace(&mut next, job.finals().first_gap(0));
-        let fresh = (first < next).then(|| RangeSet::from_ranges(&[(first, next)]));
+        let is_last = job.is_over();
+        let fresh = (first < next).then_some(Step::Finals(first..next));
+        let items = fresh.into_iter().chain(is_last.then_some(Step::End));
         Some(News {
-            items: Vec::from_iter(fresh),
-            is_last: job.is_over(),
+            items: items.collect(),
+            is_last,
         })
     };
-    let follower = Follower::default();
-    let end = confirm(server, id, follower.clone());
-    let results = server.results.clone();
-    let store = server.store.clone();
-    let followed = Arc::clone(&server.followed);
-    let read = move |tasks| {
-        // The stream owns this closure, and so holds the permit until it is dropped.
-        let _held = &permit;
-        *followed.lock() = follower.prefix();
-        let results = results.filtered(ResultFilter::finals(&tasks));
-        let output = follower.read(&results, &id, store.clone());
-        let follower = follower.clone();
-        pieces(Box::new(move || Ok(Box::new(output)))).inspect_ok(move |piece| follower.hash(piece))
+    let follower = Follower {
+        job: id,
+        results: server.results.clone(),
+        store: server.store.clone(),
+        sent: Arc::default(),
+        followed: Arc::clone(&server.followed),
     };
-    let failure = stream::once(end).filter_map(|end| future::ready(end.err().map(Err)));
-    Ok(watch(server, look).flat_map(read).chain(failure).boxed())
-}
-
-/// Fails unless what was sent is the beginning of the job's output, and will remain so.
-fn confirm(
-    server: &ControlServer,
-    id: JobId,
-    follower: Follower,
-) -> impl Future<Output = io::Result<()>> + use<> {
-    let requests = server.requests.clone();
-    let results = server.results.filtered(ResultFilter::all());
-    async move {
-        let sent = follower.prefix();
-        if sent.tasks == 0 {
-            return Ok(());
-        }
-        let is_over = move |driver: &Driver| driver.peer.jobs().get(&id).map(|job| job.is_over());
-        if ask(&requests, is_over).await != Some(Some(true)) {
-            return Err(io::Error::other("the job cannot be followed to its end"));
-        }
-        if !spawn_blocking(move || sent.begins(&results, &id)).await?? {
-            return Err(io::Error::other("a result was corrected after it was sent"));
-        }
-        Ok(())
-    }
+    // The stream owns this closure, and so holds the permit until it is dropped.
+    let hold = move |_: &_| {
+        let _held = &permit;
+    };
+    Ok(follower.stream(watch(server, look)).inspect(hold).boxed())
 }
 
 /// Calls `look` in the event loop again and again, and streams what it finds. The stream ends after

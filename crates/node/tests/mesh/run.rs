@@ -3,10 +3,10 @@
 use crate::rig::{self, Mesh, guest};
 use futures::StreamExt;
 use pocketmesh_api::{
-    ATTACHED_BYTES_MAX, Attached, ClientError, Input, JobState, RunJob, Source, Split, Start,
-    Update,
+    ATTACHED_BYTES_MAX, Attached, ClientError, Input, JobState, ResultScope, RunJob, Source, Split,
+    Start, Update,
 };
-use pocketmesh_types::{BlobId, Credits, Policy};
+use pocketmesh_types::{BlobId, Credits, Output, Policy};
 
 const TEXT: &[u8] = b"word word\n";
 
@@ -33,6 +33,32 @@ fn request() -> RunJob {
 
 async fn is_last(update: Result<Update, ClientError>) -> bool {
     matches!(update, Ok(Update::Progress(job)) if job.state.is_final())
+}
+
+/// The report of so long an output takes its hash from the stream that has followed it.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_report_has_the_hash_of_a_long_followed_output() {
+    let mesh = Mesh::start(1).await;
+    let bytes: Vec<u8> = (0..68 << 20).map(|at: u32| (at % 251) as u8).collect();
+    let source = Source {
+        name: "bytes".into(),
+        blob: mesh.upload(0, &bytes).await,
+        len: bytes.len() as u64,
+    };
+    let input = Input::Split {
+        sources: vec![source],
+        split: Split::Bytes(4 << 20),
+        header: false,
+    };
+    let mut job = rig::job(mesh.upload(0, &guest("kernels")).await, input, &["data"]);
+    job.mesh = false;
+    let (job, stdout) = mesh.run(0, job).await;
+    assert_eq!(stdout.len(), bytes.len());
+    let client = mesh.client(0);
+    let report = client
+        .job_report(&job.id.to_string(), ResultScope::Final)
+        .await;
+    assert_eq!(report.expect("a report").stdout, Output::of(&stdout));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,10 +1,7 @@
 //! Files that a caller passes over the socket in place of a body. specs/api.md §1.
 
 use super::{HEAD_TIMEOUT, serve_connection};
-use crate::{
-    Chunk, Code, Failure,
-    blob::{CHUNK_BYTES, PASSED_FILE},
-};
+use crate::{Chunk, Code, Failure, blob::PASSED_FILE};
 use axum::{
     Router,
     body::Body,
@@ -14,11 +11,14 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use futures::{TryStreamExt, stream};
-use rustix::io::{FdFlags, fcntl_setfd};
+use rustix::{
+    buffer::spare_capacity,
+    io::{FdFlags, fcntl_setfd},
+};
 use sendfd::RecvWithFd;
 use std::{
     fs::File,
-    io::{self, Read, Write},
+    io::{self, Write},
     os::fd::FromRawFd,
     sync::Arc,
 };
@@ -26,6 +26,9 @@ use tokio::{io::AsyncReadExt, net::UnixStream, task::spawn_blocking, time::timeo
 
 /// How much is read together with the descriptor: the whole of most requests.
 const FIRST_BYTES: usize = 2 << 10;
+/// The pieces in which a file is read. Each wakes several threads; with 256 KiB, storing a long file
+/// took half as long again.
+const READ_BYTES: usize = 4 << 20;
 
 /// The file that came with the first bytes of a connection.
 #[derive(Clone)]
@@ -93,9 +96,8 @@ pub(super) async fn redirect(request: Request, next: Next) -> Response {
 fn read_from(file: Arc<File>) -> Body {
     Body::from_stream(stream::try_unfold(file, |file| async {
         let read = spawn_blocking(move || {
-            let mut chunk = vec![0; CHUNK_BYTES];
-            let len = (&*file).read(&mut chunk)?;
-            chunk.truncate(len);
+            let mut chunk = Vec::with_capacity(READ_BYTES);
+            let len = rustix::io::read(&*file, spare_capacity(&mut chunk))?;
             io::Result::Ok((len > 0).then_some((chunk, file)))
         });
         read.await?

@@ -5,8 +5,8 @@ use indicatif::ProgressBar;
 use pocketmesh_api::Chunks;
 use std::{fs::File, io::Seek, pin::pin, time::Duration};
 
-/// How often the offset of a passed file is read.
-const TICK: Duration = Duration::from_millis(100);
+/// How often we look how far the daemon has got with a passed file.
+const TICK: Duration = Duration::from_millis(50);
 
 /// Passes chunks through and counts their bytes.
 pub fn watch(bar: &ProgressBar, chunks: Chunks) -> Chunks {
@@ -23,10 +23,16 @@ pub async fn watch_file<T>(
     transfer: impl Future<Output = T>,
 ) -> T {
     let before = bar.position();
+    let look = || bar.set_position(before + file.stream_position().unwrap_or(0));
+    looking(transfer, look).await
+}
+
+/// Waits for a transfer. Calls `look` regularly meanwhile, and once at its end.
+pub async fn looking<T>(transfer: impl Future<Output = T>, mut look: impl FnMut()) -> T {
     let mut transfer = pin!(transfer);
     loop {
         let ended = tokio::time::timeout(TICK, &mut transfer).await;
-        bar.set_position(before + file.stream_position().unwrap_or(0));
+        look();
         if let Ok(ended) = ended {
             return ended;
         }

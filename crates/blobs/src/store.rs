@@ -227,7 +227,7 @@ impl Store {
         let mut writer = self.writer(max_bytes)?;
         // Whole parts, however the reader cuts its bytes: aligned writes and hashes are cheaper.
         let mut part = self.buffers().take(PART_BYTES as usize);
-        while let len @ 1.. = fill(reader, &mut part)? {
+        while let len @ 1.. = read_up_to(reader, &mut part)? {
             writer.write(&part[..len])?;
         }
         writer.finish(durability)
@@ -399,7 +399,7 @@ impl Store {
 }
 
 /// Reads until `buffer` is full or `reader` ends, and returns the number of bytes.
-fn fill(reader: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {
+pub fn read_up_to(reader: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {
     let mut filled = 0;
     while filled < buffer.len() {
         match reader.read(&mut buffer[filled..]) {

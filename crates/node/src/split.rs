@@ -98,15 +98,10 @@ pub fn split(store: &Store, sources: &[Source], how: Split) -> Result<SplitInput
     for blob in sources.blobs() {
         match how {
             // The part is the whole blob, whose hash is known.
-            Split::File => table.add(Part {
-                id: blob.id,
-                start: table.next,
-                len: blob.len,
-            })?,
+            Split::File => table.add(blob.id, blob.len)?,
             Split::Bytes(size) if (PIECE_BYTES as u64..blob.len).contains(&size) => {
-                for Output { id, len } in cut_in_parallel(store, *blob, size)? {
-                    let start = table.next;
-                    table.add(Part { id, start, len })?;
+                for part in cut_in_parallel(store, *blob, size)? {
+                    table.add(part.id, part.len)?;
                 }
             }
             Split::Lines(_) | Split::Bytes(_) => {
@@ -127,11 +122,7 @@ pub fn tabulate(
 ) -> Result<SplitInput, SplitError> {
     let mut table = Table::new(store, sources)?;
     for (id, len) in parts {
-        table.add(Part {
-            id,
-            start: table.next,
-            len,
-        })?;
+        table.add(id, len)?;
     }
     table.finish(Durability::Durable)
 }
@@ -161,21 +152,23 @@ impl Table {
         })
     }
 
-    fn add(&mut self, part: Part) -> Result<(), SplitError> {
+    /// Adds the part that follows the last one.
+    fn add(&mut self, id: BlobId, len: u64) -> Result<(), SplitError> {
         if self.tasks == limits::TASKS_PER_JOB_MAX {
             return Err(SplitError::TooMany);
         }
-        if part.len > limits::BLOB_BYTES_MAX {
+        if len > limits::BLOB_BYTES_MAX {
             return Err(SplitError::TooLarge);
         }
-        self.rows.extend(part.to_bytes());
+        let start = self.next;
+        self.rows.extend(Part { id, start, len }.to_bytes());
         if self.rows.len() >= ROWS_BYTES {
             self.writer.write(&self.rows)?;
             self.rows.clear();
         }
         self.tasks += 1;
-        self.longest = self.longest.max(part.len);
-        self.next = part.start + part.len;
+        self.longest = self.longest.max(len);
+        self.next += len;
         Ok(())
     }
 
@@ -218,11 +211,7 @@ impl PartBuilder {
 
     fn end(&mut self, table: &mut Table) -> Result<(), SplitError> {
         let id = BlobId(Hash(*self.hasher.finalize().as_bytes()));
-        table.add(Part {
-            id,
-            start: table.next,
-            len: self.len,
-        })?;
+        table.add(id, self.len)?;
         self.hasher.reset();
         self.len = 0;
         self.lines = 0;

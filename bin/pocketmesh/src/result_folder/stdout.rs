@@ -3,14 +3,10 @@
 use super::copy;
 use crate::exit::Error;
 use crate::fresh_folder::NewFile;
+use crate::transfer;
 use futures::TryStreamExt;
 use pocketmesh_api::{Chunks, Client, ClientError};
 use pocketmesh_types::{BlobId, Hash, Output};
-use std::pin::pin;
-use std::time::Duration;
-
-/// How often we look how far the daemon has written, to send that to the disk.
-const TICK: Duration = Duration::from_millis(50);
 
 /// The file. It has a beginning of the job's output, unless it is broken.
 #[derive(Debug)]
@@ -38,16 +34,11 @@ impl Stdout {
 
     async fn try_follow(&mut self, client: &Client, id: &str) -> Option<()> {
         let passed = self.file.share().ok()?;
-        let mut following = pin!(client.job_live_stdout_to(id, &passed));
         let mut is_synced = true;
-        loop {
-            let ended = tokio::time::timeout(TICK, &mut following).await;
-            // We wait for the end even after an error, because the daemon still writes.
-            is_synced &= self.file.catch_up().is_ok();
-            if let Ok(ended) = ended {
-                return ended.ok()?.ok().filter(|()| is_synced);
-            }
-        }
+        // We wait for the end even after an error, because the daemon still writes.
+        let catch_up = || is_synced &= self.file.catch_up().is_ok();
+        let ended = transfer::looking(client.job_live_stdout_to(id, &passed), catch_up).await;
+        ended.ok()?.ok().filter(|()| is_synced)
     }
 
     /// Replaces the contents by a download, unless they are the `expected` ones. Returns their hash

@@ -592,7 +592,10 @@ async fn an_excerpt_is_served_like_a_blob_until_its_source_is_damaged() {
 
     let id = holder.store.excerpt(source, 9, PART).unwrap();
     for file in files(holder.home.path()) {
-        fs::write(file, vec![0; bytes.len()]).unwrap();
+        fs::write(&file, vec![0; bytes.len()]).unwrap();
+        // A coarse clock might leave the time unchanged, and the excerpt fresh.
+        let file = fs::File::open(file).unwrap();
+        file.set_modified(std::time::UNIX_EPOCH).unwrap();
     }
     let Err(FetchError::NotHere { faults, .. }) = fetcher.fetch(wanted(id, PART), &[1]).await
     else {

@@ -2,11 +2,12 @@
 //! the same form. Only their owner can read the files, and the bytes are wiped from memory after
 //! use.
 
+use pocketmesh_blobs::store::read_up_to;
 use pocketmesh_store::atomic_file::{self, Access};
 use pocketmesh_types::PeerId;
 use pocketmesh_wire::{Key, Signer};
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
@@ -83,7 +84,7 @@ impl Seed {
         }
         // One byte more than a key has, because a longer file is damaged too.
         let mut bytes = Zeroizing::new([0; SEED_BYTES + 1]);
-        let read = read_up_to(file, &mut *bytes).map_err(io_error)?;
+        let read = read_up_to(&mut &file, &mut *bytes).map_err(io_error)?;
         match bytes.first_chunk::<SEED_BYTES>() {
             Some(seed) if read == SEED_BYTES => Ok(Self(Zeroizing::new(*seed))),
             _ => Err(KeyError::Damaged(path.into())),
@@ -103,19 +104,6 @@ pub(super) fn write_secret(path: &Path, secret: &[u8]) -> Result<(), KeyError> {
         io::ErrorKind::AlreadyExists => KeyError::Exists(path.into()),
         _ => KeyError::Io(path.into(), error),
     })
-}
-
-fn read_up_to(mut file: File, buffer: &mut [u8]) -> io::Result<usize> {
-    let mut filled = 0;
-    while filled < buffer.len() {
-        match file.read(&mut buffer[filled..]) {
-            Ok(0) => break,
-            Ok(read) => filled += read,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(filled)
 }
 
 #[cfg(test)]

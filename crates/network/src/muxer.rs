@@ -1,24 +1,26 @@
-//! Yamux with long frames. The other peer sees plain Yamux. specs/network.md §1.
+//! Yamux with long frames, in a task of its own. The other peer sees plain Yamux.
+//! specs/network.md §1.
 //!
 //! libp2p's own adapter fixes frames at 16 KiB. Each frame costs a system call and two changes of
-//! tasks, which at that size take longer than its encryption.
+//! tasks, which at that size take longer than its encryption. It also runs in the task of the
+//! connection, where each frame makes libp2p poll the handlers of all protocols.
 
 use futures::{
-    AsyncRead, AsyncWrite,
+    AsyncRead, AsyncWrite, StreamExt,
+    channel::mpsc::{self, Receiver, Sender},
     future::{self, Ready},
-    task::AtomicWaker,
 };
 use libp2p::core::{
     muxing::{StreamMuxer, StreamMuxerEvent},
     upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo},
 };
 use std::{
-    collections::VecDeque,
     convert::Infallible,
     io::{self, IoSlice},
     pin::Pin,
     task::{Context, Poll, ready},
 };
+use tokio::task::JoinSet;
 use yamux::{Config, Connection, ConnectionError, Mode, Stream};
 
 /// The longest body of a frame that we send.
@@ -42,84 +44,109 @@ impl UpgradeInfo for Yamux {
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> InboundConnectionUpgrade<S> for Yamux {
-    type Output = Muxer<S>;
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> InboundConnectionUpgrade<S> for Yamux {
+    type Output = Muxer;
     type Error = Infallible;
-    type Future = Ready<Result<Muxer<S>, Infallible>>;
+    type Future = Ready<Result<Muxer, Infallible>>;
 
     fn upgrade_inbound(self, socket: S, _: Self::Info) -> Self::Future {
         future::ok(Muxer::new(socket, Mode::Server))
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<S> for Yamux {
-    type Output = Muxer<S>;
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> OutboundConnectionUpgrade<S> for Yamux {
+    type Output = Muxer;
     type Error = Infallible;
-    type Future = Ready<Result<Muxer<S>, Infallible>>;
+    type Future = Ready<Result<Muxer, Infallible>>;
 
     fn upgrade_outbound(self, socket: S, _: Self::Info) -> Self::Future {
         future::ok(Muxer::new(socket, Mode::Client))
     }
 }
 
-/// A connection that carries streams.
-pub(crate) struct Muxer<S> {
-    connection: Connection<Joined<S>>,
-    /// Yamux moves bytes only while it is asked for inbound streams, whether or not one is wanted.
-    backlog: VecDeque<Stream>,
-    acceptor: AtomicWaker,
+/// A connection that carries streams. Dropping it closes the socket.
+pub(crate) struct Muxer {
+    inbound: Receiver<Stream>,
+    /// Has one stream ready. The peer learns of it only when it is used.
+    outbound: Receiver<Stream>,
+    /// The task that moves the frames.
+    driver: JoinSet<Result<(), ConnectionError>>,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Muxer<S> {
-    fn new(socket: S, mode: Mode) -> Self {
+impl Muxer {
+    fn new(socket: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, mode: Mode) -> Self {
         let mut config = Config::default();
         config.set_split_send_size(FRAME_BYTES);
+        let connection = Connection::new(Joined::new(socket), config, mode);
+        // Each channel has room for one more than it is asked for.
+        let (accepted, inbound) = mpsc::channel(BACKLOG_MAX - 1);
+        let (opened, outbound) = mpsc::channel(0);
+        let mut driver = JoinSet::new();
+        driver.spawn(drive(connection, accepted, opened));
         Self {
-            connection: Connection::new(Joined::new(socket), config, mode),
-            backlog: VecDeque::new(),
-            acceptor: AtomicWaker::new(),
+            inbound,
+            outbound,
+            driver,
         }
     }
 
-    fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Stream>> {
-        let next = ready!(self.connection.poll_next_inbound(cx));
-        Poll::Ready(next.unwrap_or(Err(ConnectionError::Closed)).map_err(to_io))
+    fn poll_end(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let ended = ready!(self.driver.poll_join_next(cx)).unwrap_or(Ok(Ok(())));
+        Poll::Ready(ended?.map_err(to_io))
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<S> {
+impl StreamMuxer for Muxer {
     type Substream = Stream;
     type Error = io::Error;
 
     fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<Stream>> {
-        if let Some(stream) = self.backlog.pop_front() {
-            return Poll::Ready(Ok(stream));
-        }
-        let next = self.poll_next(cx);
-        if next.is_pending() {
-            self.acceptor.register(cx.waker());
-        }
-        next
+        let next = self.inbound.poll_next_unpin(cx);
+        next.map(|stream| stream.ok_or_else(closed))
     }
 
     fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<Stream>> {
-        self.connection.poll_new_outbound(cx).map_err(to_io)
+        let next = self.outbound.poll_next_unpin(cx);
+        next.map(|stream| stream.ok_or_else(closed))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.connection.poll_close(cx).map_err(to_io)
+        self.outbound.close();
+        self.poll_end(cx)
     }
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<StreamMuxerEvent>> {
-        let stream = ready!(self.poll_next(cx))?;
-        if self.backlog.len() < BACKLOG_MAX {
-            self.backlog.push_back(stream);
-            self.acceptor.wake();
+        self.poll_end(cx).map(|ended| ended.and(Err(closed())))
+    }
+}
+
+/// Moves the frames of a connection until it fails. Closes it when `opened` is closed.
+async fn drive<S: AsyncRead + AsyncWrite + Unpin>(
+    mut connection: Connection<S>,
+    mut accepted: Sender<Stream>,
+    mut opened: Sender<Stream>,
+) -> Result<(), ConnectionError> {
+    future::poll_fn(|cx| {
+        while let Poll::Ready(room) = opened.poll_ready(cx) {
+            if room.is_err() {
+                return connection.poll_close(cx);
+            }
+            match connection.poll_new_outbound(cx)? {
+                Poll::Ready(stream) => _ = opened.start_send(stream),
+                Poll::Pending => break,
+            }
         }
+        let next = ready!(connection.poll_next_inbound(cx));
+        let _ = accepted.try_send(next.ok_or(ConnectionError::Closed)??);
         // Yields, so that a peer which opens streams without end cannot keep the thread.
         cx.waker().wake_by_ref();
         Poll::Pending
-    }
+    })
+    .await
+}
+
+fn closed() -> io::Error {
+    to_io(ConnectionError::Closed)
 }
 
 fn to_io(error: ConnectionError) -> io::Error {
@@ -203,7 +230,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Joined<S> {
 mod tests {
     use super::*;
     use futures::{AsyncWriteExt, executor::block_on};
-    use std::{io::Read, iter, mem, task::Waker};
+    use std::{collections::VecDeque, io::Read, iter, mem, task::Waker};
 
     /// Takes at most `most` bytes at a time, and is not ready at every other call.
     struct Socket {
@@ -300,8 +327,8 @@ mod tests {
         }
     }
 
-    #[test]
-    fn streams_that_nobody_accepts_are_bounded() {
+    #[tokio::test]
+    async fn streams_that_nobody_accepts_are_bounded() {
         // Window updates with the flag SYN. The streams of a client have odd numbers.
         let open = |number: u32| [[0, 1, 0, 1], (2 * number + 1).to_be_bytes(), [0; 4]].concat();
         let opened = BACKLOG_MAX as u32 + 10;
@@ -312,8 +339,9 @@ mod tests {
         let mut muxer = Muxer::new(socket, Mode::Server);
         let mut cx = Context::from_waker(Waker::noop());
         for _ in 0..10 * opened {
-            assert!(Pin::new(&mut muxer).poll(&mut cx).is_pending());
+            tokio::task::yield_now().await;
         }
+        assert!(Pin::new(&mut muxer).poll(&mut cx).is_pending());
         let accept = || Pin::new(&mut muxer).poll_inbound(&mut cx);
         let accepted =
             iter::repeat_with(accept).take_while(|next| matches!(next, Poll::Ready(Ok(_))));

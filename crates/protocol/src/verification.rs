@@ -41,6 +41,9 @@ use windows::WindowId;
 pub struct Ballot {
     /// The workers that have the task, by lease.
     pub seats: BTreeMap<LeaseId, Seat>,
+    /// The lease whose result went into a window, and its outcome. It has no seat any more, but may
+    /// be a witness against a slower worker.
+    pub delivered: Option<(LeaseId, Outcome)>,
     /// The outcome of our own run, if there was one.
     pub own: Option<Outcome>,
     /// The outcome of the task, once it is decided.

@@ -98,6 +98,19 @@ fn lies_about_output_fuel_and_checks_are_all_refuted() {
     }
 }
 
+/// Its claims arrive when the job is over, and no worker is left to be summoned as a witness.
+#[test]
+fn a_slow_liar_is_convicted_by_the_worker_that_overtook_it() {
+    let (mut world, requester, workers) = fast_mesh(11, 4, &[(3, Behaviour::Wrong)]);
+    world.node_mut(workers[3]).speed = seconds(1);
+    let job = audited(checked("late", 17), target(Auditors::Auto));
+    let (id, at_the_end) = run(&mut world, requester, &job);
+    assert_eq!(at_the_end.refuted, 0);
+    world.run_for(seconds(40));
+    let view = world.peer(requester).jobs().get(&id).unwrap();
+    assert_eq!((view.counts().refuted, view.counts().convicted), (1, 1));
+}
+
 /// Such a task may have another result, and no input here, when its turn to run here comes.
 #[test]
 fn the_queued_audit_of_a_void_result_holds_up_no_others() {

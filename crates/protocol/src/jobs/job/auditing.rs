@@ -101,6 +101,9 @@ impl Auditing<'_> {
             self.roster.leave(task, [lease]);
             self.tally.leave(task, &lease);
         }
+        if let Some(ballot) = self.tally.get_mut(task) {
+            ballot.delivered = Some((held.lease, outcome));
+        }
         Some(held.window)
     }
 

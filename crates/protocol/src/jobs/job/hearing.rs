@@ -121,10 +121,13 @@ impl Hearing<'_> {
     /// A worker that had a seat in the task, agrees with our own run, and may be a witness.
     fn witness_among_seats(&self, task: TaskIndex) -> Option<PeerId> {
         let outcome = self.trials.unconfirmed(task)?;
-        let agreeing = self.tally.get(task)?.agreeing(&outcome);
-        agreeing
-            .iter()
-            .filter_map(|(lease, _)| self.roster.get(lease).and_then(stranger))
+        let ballot = self.tally.get(task)?;
+        let seated = ballot.agreeing(&outcome).into_iter();
+        let delivered = ballot.delivered.filter(|(_, said)| *said == outcome);
+        seated
+            .map(|(lease, _)| lease)
+            .chain(delivered.map(|(lease, _)| lease))
+            .filter_map(|lease| self.roster.get(&lease).and_then(stranger))
             .find(|party| self.trials.accepts(task, party))
             .map(|party| party.worker)
     }

@@ -27,8 +27,8 @@ use tokio::{io::AsyncReadExt, net::UnixStream, task::spawn_blocking, time::timeo
 /// How much is read together with the descriptor: the whole of most requests.
 const FIRST_BYTES: usize = 2 << 10;
 /// The pieces in which a file is read. Each wakes several threads; with 256 KiB, storing a long file
-/// took half as long again.
-const READ_BYTES: usize = 4 << 20;
+/// took 1.4 times as long. Longer pieces stay in the allocator's arena of each thread.
+const READ_BYTES: usize = 1 << 20;
 
 /// The file that came with the first bytes of a connection.
 #[derive(Clone)]

@@ -233,6 +233,10 @@ fn try_open(path: &Path, cache_bytes: u64) -> Result<Guarded, OpenFailure> {
     }
 }
 
+#[expect(
+    clippy::disallowed_methods,
+    reason = "flock cannot wait with a time limit"
+)]
 fn open_when_unlocked(config: &sled::Config) -> sled::Result<sled::Db> {
     let deadline = Instant::now() + LOCK_WAIT;
     loop {

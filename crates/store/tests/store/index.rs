@@ -96,6 +96,10 @@ fn an_index_is_kept_across_openings() {
 }
 
 #[test]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "nothing shows that an opening has begun to wait"
+)]
 fn an_opening_waits_for_the_last_one_to_let_go() {
     let home = tempfile::tempdir().unwrap();
     let (last, _) = open(home.path());

@@ -4,7 +4,7 @@
 use pocketmesh_api::{Source, Split};
 use pocketmesh_blobs::{
     Durability, Store,
-    store::{GetError, PutError, Writer},
+    store::{GetError, PutError, Writer, read_up_to},
 };
 use pocketmesh_types::parts::{InvalidTable, Part, ROW_BYTES, SOURCE_BYTES, Sources};
 use pocketmesh_types::{BlobId, Hash, Output, TaskIndex, limits};
@@ -248,13 +248,7 @@ fn cut_in_parallel(store: &Store, source: Output, size: u64) -> Result<Vec<Outpu
 fn cut(from: &mut impl Read, how: Split, table: &mut Table) -> Result<(), SplitError> {
     let mut piece = vec![0; PIECE_BYTES];
     let mut part = PartBuilder::new();
-    loop {
-        let read = match from.read(&mut piece) {
-            Ok(0) => break,
-            Ok(read) => read,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            Err(error) => return Err(error.into()),
-        };
+    while let read @ 1.. = read_up_to(from, &mut piece)? {
         let mut rest = &piece[..read];
         while !rest.is_empty() {
             let (taken, is_whole) = next(rest, how, &mut part);

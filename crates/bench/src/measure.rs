@@ -22,6 +22,8 @@ use tokio::time::timeout;
 const SCALE: u32 = 100;
 const PRIMES: Program = Program::Primes(140_000);
 const PRIMES_FINE: Program = Program::Primes(140_000 / SCALE);
+/// Runs of the baseline of `growth`. One takes a third of a second, and says little.
+const SHORT_RUNS: usize = 9;
 /// When a worker fails, as a share of the undisturbed makespan.
 const FAULT_AT: f64 = 0.4;
 /// A job that takes longer hangs. Measured: the longest takes four minutes on two cores.
@@ -205,7 +207,7 @@ impl Bench<'_> {
     }
 
     async fn growth(&mut self, tasks: u32) -> Result<Value> {
-        let small = self.run(Program::Noop, tasks, None).await?;
+        let small = self.median_run(Program::Noop, tasks).await?;
         let before = meter::disk_bytes(self.requester_dir) as f64;
         let mut large = self.run(Program::Noop, tasks * SCALE, None).await?;
         let grown = meter::disk_bytes(self.requester_dir) as f64 - before;
@@ -219,6 +221,19 @@ impl Bench<'_> {
         large.figures["write_ratio"] = (large.write_s / large.job_s).into();
         large.figures["rate_ratio"] = (f64::from(SCALE) * small.job_s / large.job_s).into();
         Ok(large.with_baseline(small))
+    }
+
+    /// The run with the median `job_s`. It is right only if all runs were.
+    async fn median_run(&mut self, program: Program, tasks: u32) -> Result<Run> {
+        let mut runs = Vec::new();
+        for _ in 0..SHORT_RUNS {
+            runs.push(self.run(program, tasks, None).await?);
+        }
+        let right = runs.iter().all(|run| run.figures["right"] == true);
+        runs.sort_by(|a, b| a.job_s.total_cmp(&b.job_s));
+        let mut median = runs.swap_remove(SHORT_RUNS / 2);
+        median.figures["right"] = right.into();
+        Ok(median)
     }
 
     async fn run(&mut self, program: Program, tasks: u32, fault: Option<Fault>) -> Result<Run> {

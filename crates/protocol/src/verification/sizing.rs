@@ -84,12 +84,8 @@ pub fn audits_of_fast(n: u32, target: Target, delivered: Ppm, by: AuditedBy) -> 
     let share = delivered.share();
     let keeps = |k| {
         Worst {
-            n,
-            k,
-            f,
             share,
-            by,
-            seats: 1,
+            ..Worst::new(n, k, f, by)
         }
         .find(n)
         .1 <= target.error.share()
@@ -123,12 +119,8 @@ pub fn wrong_at_least(n: u32, target: Target, delivered: Ppm) -> f64 {
     let f = target.saboteurs.share();
     let share = delivered.share();
     Worst {
-        n,
-        k: n,
-        f,
         share,
-        by: AuditedBy::Workers,
-        seats: 1,
+        ..Worst::new(n, n, f, AuditedBy::Workers)
     }
     .find(n)
     .1 * f64::from(n)
@@ -149,15 +141,7 @@ pub fn error(n: u32, k: u32, saboteurs: Ppm, by: AuditedBy) -> f64 {
 pub fn worst_cheat(n: u32, k: u32, saboteurs: Ppm, by: AuditedBy) -> (u32, f64) {
     let n = n.min(limits::TASKS_PER_JOB_MAX);
     let f = saboteurs.share();
-    Worst {
-        n,
-        k: k.min(n),
-        f,
-        share: f,
-        by,
-        seats: 1,
-    }
-    .find(n)
+    Worst::new(n, k.min(n), f, by).find(n)
 }
 
 /// The largest share of accepted results that can be wrong, if each task needs `replicas` agreeing
@@ -182,12 +166,8 @@ pub fn replicas_bound(replicas: u8, n: u32, k: u32, saboteurs: Ppm, by: AuditedB
     // vote alone.
     let most = libm::ceil(f64::from(n) * others) as u32;
     let worst = Worst {
-        n,
-        k: k.min(n),
-        f,
-        share: f,
-        by,
         seats: replicas.max(1),
+        ..Worst::new(n, k.min(n), f, by)
     };
     worst.find(most.clamp(1.min(n), n)).1.min(f * others)
 }
@@ -202,9 +182,24 @@ struct Worst {
     share: f64,
     by: AuditedBy,
     seats: u8,
+    /// The logarithm of the number of possible draws. Every step of the search needs it.
+    ln_draws: f64,
 }
 
 impl Worst {
+    /// For tasks with one seat, and saboteurs that are as fast as the others.
+    fn new(n: u32, k: u32, f: f64, by: AuditedBy) -> Self {
+        Self {
+            n,
+            k,
+            f,
+            share: f,
+            by,
+            seats: 1,
+            ln_draws: ln_choose(n, k),
+        }
+    }
+
     /// The best count up to `most`, and its error.
     ///
     /// The error first rises with c, then falls, so a binary search finds its maximum. Proof: ln h
@@ -249,8 +244,7 @@ impl Worst {
         if by == AuditedBy::Requester && least > 0 {
             return f64::NEG_INFINITY;
         }
-        let ln_all = ln_choose(n, k);
-        let first = ln_choose(c, least) + ln_choose(n - c, k - least) - ln_all;
+        let first = ln_choose(c, least) + ln_choose(n - c, k - least) - self.ln_draws;
         if by == AuditedBy::Requester {
             return first;
         }
@@ -285,6 +279,9 @@ impl Worst {
 }
 
 fn ln_choose(n: u32, k: u32) -> f64 {
+    if k == 0 {
+        return 0.0;
+    }
     let ln_factorial = |m: u32| libm::lgamma(f64::from(m) + 1.0);
     ln_factorial(n) - ln_factorial(k) - ln_factorial(n - k)
 }
@@ -574,14 +571,7 @@ mod tests {
             for f in [0.001, 0.05, 0.3, 0.49, 0.9] {
                 for n in [1, 2, 3, 10, 41, 130] {
                     for k in 0..=n {
-                        let worst = Worst {
-                            n,
-                            k,
-                            f,
-                            share: f,
-                            by,
-                            seats: 1,
-                        };
+                        let worst = Worst::new(n, k, f, by);
                         let all = (1..=n)
                             .map(|c| libm::exp(worst.ln_error(c)))
                             .fold(0.0, f64::max);
@@ -599,45 +589,15 @@ mod tests {
     #[test]
     fn probabilities_match_those_found_by_counting() {
         // Two wrong among four, two drawn: C(2,i)·C(2,2−i)/6 = 1/6, 4/6, 1/6.
-        let of = |by, f| {
-            libm::exp(
-                Worst {
-                    n: 4,
-                    k: 2,
-                    f,
-                    share: f,
-                    by,
-                    seats: 1,
-                }
-                .ln_unexposed(2),
-            )
-        };
+        let of = |by, f| libm::exp(Worst::new(4, 2, f, by).ln_unexposed(2));
         assert!((of(AuditedBy::Requester, 0.5) - 1.0 / 6.0).abs() < 1e-12);
         assert!((of(AuditedBy::Workers, 0.5) - (1.0 + 4.0 * 0.5 + 0.25) / 6.0).abs() < 1e-12);
         // Three wrong among four, two drawn: at least one is.
-        let three = libm::exp(
-            Worst {
-                n: 4,
-                k: 2,
-                f: 0.5,
-                share: 0.5,
-                by: AuditedBy::Workers,
-                seats: 1,
-            }
-            .ln_unexposed(3),
-        );
+        let three = libm::exp(Worst::new(4, 2, 0.5, AuditedBy::Workers).ln_unexposed(3));
         assert!((three - (0.5 * 0.5 + 0.5 * 0.25)).abs() < 1e-12);
         // Half of a million wrong, ten thousand drawn: nearly (1 − (1 − f)/2)^k, and e^6400 times
         // the first term.
-        let many = Worst {
-            n: 1_000_000,
-            k: 10_000,
-            f: 0.9,
-            share: 0.9,
-            by: AuditedBy::Workers,
-            seats: 1,
-        }
-        .ln_unexposed(500_000);
+        let many = Worst::new(1_000_000, 10_000, 0.9, AuditedBy::Workers).ln_unexposed(500_000);
         assert!((many - 10_000.0 * libm::log(0.95)).abs() < 0.2, "{many}");
     }
 

@@ -6,8 +6,11 @@
 //! connection, where each frame makes libp2p poll the handlers of all protocols.
 
 use futures::{
-    AsyncRead, AsyncWrite, StreamExt,
-    channel::mpsc::{self, Receiver, Sender},
+    AsyncRead, AsyncWrite, FutureExt, StreamExt,
+    channel::{
+        mpsc::{self, Receiver, Sender},
+        oneshot,
+    },
     future::{self, Ready},
 };
 use libp2p::core::{
@@ -69,6 +72,8 @@ pub(crate) struct Muxer {
     inbound: Receiver<Stream>,
     /// Has one stream ready. The peer learns of it only when it is used.
     outbound: Receiver<Stream>,
+    /// Dropped to close the connection.
+    open: Option<oneshot::Sender<Infallible>>,
     /// The task that moves the frames.
     driver: JoinSet<Result<(), ConnectionError>>,
 }
@@ -81,11 +86,13 @@ impl Muxer {
         // Each channel has room for one more than it is asked for.
         let (accepted, inbound) = mpsc::channel(BACKLOG_MAX - 1);
         let (opened, outbound) = mpsc::channel(0);
+        let (open, closing) = oneshot::channel();
         let mut driver = JoinSet::new();
-        driver.spawn(drive(connection, accepted, opened));
+        driver.spawn(drive(connection, accepted, opened, closing));
         Self {
             inbound,
             outbound,
+            open: Some(open),
             driver,
         }
     }
@@ -111,7 +118,7 @@ impl StreamMuxer for Muxer {
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.outbound.close();
+        self.open = None;
         self.poll_end(cx)
     }
 
@@ -120,17 +127,18 @@ impl StreamMuxer for Muxer {
     }
 }
 
-/// Moves the frames of a connection until it fails. Closes it when `opened` is closed.
+/// Moves the frames of a connection until it fails or is closed.
 async fn drive<S: AsyncRead + AsyncWrite + Unpin>(
     mut connection: Connection<S>,
     mut accepted: Sender<Stream>,
     mut opened: Sender<Stream>,
+    mut closing: oneshot::Receiver<Infallible>,
 ) -> Result<(), ConnectionError> {
     future::poll_fn(|cx| {
-        while let Poll::Ready(room) = opened.poll_ready(cx) {
-            if room.is_err() {
-                return connection.poll_close(cx);
-            }
+        if closing.poll_unpin(cx).is_ready() {
+            return connection.poll_close(cx);
+        }
+        while let Poll::Ready(Ok(())) = opened.poll_ready(cx) {
             match connection.poll_new_outbound(cx)? {
                 Poll::Ready(stream) => _ = opened.start_send(stream),
                 Poll::Pending => break,
@@ -327,6 +335,26 @@ mod tests {
         }
     }
 
+    /// Lets the task of the muxer run until it has nothing to do.
+    async fn settle() {
+        for _ in 0..20 * BACKLOG_MAX {
+            tokio::task::yield_now().await;
+        }
+    }
+
+    #[tokio::test]
+    async fn a_connection_closes_while_the_peer_acknowledges_no_stream() {
+        let mut muxer = Muxer::new(Socket::new(usize::MAX), Mode::Client);
+        let _streams: Vec<_> = muxer.outbound.by_ref().take(BACKLOG_MAX).collect().await;
+        settle().await;
+        let mut cx = Context::from_waker(Waker::noop());
+        assert!(Pin::new(&mut muxer).poll_outbound(&mut cx).is_pending());
+        assert!(Pin::new(&mut muxer).poll_close(&mut cx).is_pending());
+        settle().await;
+        let closed = Pin::new(&mut muxer).poll_close(&mut cx);
+        assert!(matches!(closed, Poll::Ready(Ok(()))), "{closed:?}");
+    }
+
     #[tokio::test]
     async fn streams_that_nobody_accepts_are_bounded() {
         // Window updates with the flag SYN. The streams of a client have odd numbers.
@@ -338,9 +366,7 @@ mod tests {
         };
         let mut muxer = Muxer::new(socket, Mode::Server);
         let mut cx = Context::from_waker(Waker::noop());
-        for _ in 0..10 * opened {
-            tokio::task::yield_now().await;
-        }
+        settle().await;
         assert!(Pin::new(&mut muxer).poll(&mut cx).is_pending());
         let accept = || Pin::new(&mut muxer).poll_inbound(&mut cx);
         let accepted =

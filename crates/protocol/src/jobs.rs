@@ -430,6 +430,18 @@ impl Jobs {
         self.after(context);
     }
 
+    /// A peer may have acknowledged a payment. If it is a worker, that makes room for more tasks.
+    pub fn on_payment(&mut self, context: &mut Context, from: PeerId) {
+        let leases = self.table.open();
+        let leases = leases.filter_map(|job| Some((job.id(), job.roster().lease_of(&from)?)));
+        for (id, lease) in leases.collect::<Vec<_>>() {
+            self.table.change(context, id, |job, context| {
+                job.seating().fill(context, lease);
+            });
+        }
+        self.after(context);
+    }
+
     /// The disk has room again. Jobs look for workers and give them tasks.
     pub fn go_on(&mut self, context: &mut Context) {
         self.table.change_open(context, |job, context| {

@@ -468,6 +468,7 @@ impl Peer {
                 context
                     .settlement
                     .on_statements(from, payment.statements, context.now, &open);
+                self.jobs.on_payment(context, from);
             }
             Message::RelayBill(bill) => context.settlement.on_relay_bill(from, bill),
             Message::FleetJoin(join) => self.fleet.on_join(context, from, join),

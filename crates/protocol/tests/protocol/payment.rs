@@ -286,6 +286,46 @@ fn an_unpaid_worker_stops_at_its_limit_and_gives_the_lease_up() {
     assert!(paid > 0);
 }
 
+/// Fast workers reach their limits of unpaid and of open tasks all the time. Whatever makes room
+/// must also fill it.
+#[test]
+fn fast_workers_never_wait_for_a_timer() {
+    let by = |by| Target {
+        by,
+        ..Target::default()
+    };
+    // Expensive bytes keep the slices small.
+    let plain = |replicas| JobSpec {
+        per_gib: PerGib(1 << 40),
+        ..job("count", 6_000, replicas)
+    };
+    let cases = [
+        ("one replica", 1, plain(1)),
+        ("two replicas", 2, plain(2)),
+        ("own audits", 2, audited(plain(1), by(Auditors::Own))),
+        ("audits by others", 4, audited(plain(1), by(Auditors::Mesh))),
+    ];
+    for (name, count, job) in cases {
+        let (mut world, requester, workers) = World::mesh(5, count);
+        world.node_mut(requester).speed = millis(1);
+        for worker in workers {
+            let node = world.node_mut(worker);
+            (node.speed, node.slots) = (millis(1), 16);
+            world.restart(worker, millis(1));
+        }
+        world.run_for(seconds(1));
+        world.keep_log = true;
+        let id = world.submit(requester, &job, Inputs::None);
+        assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+        let assigns = world.log.iter().filter(|(.., kind, _)| *kind == "assign");
+        let times: Vec<_> = assigns.map(|(at, ..)| *at).collect();
+        let pauses = times.windows(2).map(|pair| pair[1].since(pair[0]));
+        let longest = pauses.max().expect("several assignments");
+        // Three delays of a message and some writes, but less than half of the period of a sweep.
+        assert!(longest < millis(100), "{name}: {longest:?}");
+    }
+}
+
 #[test]
 fn a_refuted_worker_forfeits_unpaid_results() {
     let (mut world, requester, workers) = World::mesh(4, 4);

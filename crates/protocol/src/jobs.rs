@@ -436,7 +436,7 @@ impl Jobs {
         let leases = leases.filter_map(|job| Some((job.id(), job.roster().lease_of(&from)?)));
         for (id, lease) in leases.collect::<Vec<_>>() {
             self.table.change(context, id, |job, context| {
-                job.seating().fill(context, lease);
+                job.seating().fill_paid(context, lease);
             });
         }
         self.after(context);

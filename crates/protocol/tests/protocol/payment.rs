@@ -289,14 +289,14 @@ fn an_unpaid_worker_stops_at_its_limit_and_gives_the_lease_up() {
 /// Fast workers reach their limits of unpaid and of open tasks all the time. Whatever makes room
 /// must also fill it.
 #[test]
-fn fast_workers_never_wait_for_a_timer() {
+fn workers_with_short_tasks_never_wait_for_a_timer() {
     let by = |by| Target {
         by,
         ..Target::default()
     };
-    // Expensive bytes keep the slices small.
+    // At three times the usual fuel, tasks are still short, and a slice has only 333.
     let plain = |replicas| JobSpec {
-        per_gib: PerGib(1 << 40),
+        args: vec!["{index}".into(), "3".into()],
         ..job("count", 6_000, replicas)
     };
     let cases = [
@@ -321,7 +321,7 @@ fn fast_workers_never_wait_for_a_timer() {
         let times: Vec<_> = assigns.map(|(at, ..)| *at).collect();
         let pauses = times.windows(2).map(|pair| pair[1].since(pair[0]));
         let longest = pauses.max().expect("several assignments");
-        // Three delays of a message and some writes, but less than half of the period of a sweep.
+        // Three delays of a message and some writes, but well below the period of a sweep.
         assert!(longest < millis(100), "{name}: {longest:?}");
     }
 }

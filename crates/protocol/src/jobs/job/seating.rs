@@ -86,6 +86,15 @@ impl Seating<'_> {
         self.give(context, lease, &tasks);
     }
 
+    /// A worker has acknowledged a payment. With short tasks, it gets more at once. With others it
+    /// waits for the next sweep, which slows down a clique that is implausibly fast.
+    pub fn fill_paid(&mut self, context: &mut Context, lease: LeaseId) {
+        let terms = budget::terms();
+        if terms.slice(context.settlement.costliest(&lease)) > terms.slice(None) {
+            self.fill(context, lease);
+        }
+    }
+
     /// Hedges against slow workers: gives tasks that run longer than most to a second worker that
     /// has room. specs/jobs.md §5.
     pub fn hedge(&mut self, context: &mut Context) {

@@ -5,7 +5,7 @@ use super::terms::LeaseTerms;
 use crate::{context::Context, input::Executed};
 use alloc::{
     boxed::Box,
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     vec::Vec,
 };
 use core::mem;
@@ -76,42 +76,10 @@ pub struct Results {
     to_claim: BTreeSet<TaskIndex>,
     /// Claims without an acknowledgement.
     claims: BTreeMap<ClaimId, Vec<TaskIndex>>,
-    delivered: Delivered,
-}
-
-/// The latest results that the requester has, in a ring that overwrites the oldest.
-#[derive(Debug, Default)]
-struct Delivered {
-    ring: Vec<(TaskIndex, ClaimedResult)>,
-    /// Where in the ring the latest result of a task is.
-    places: BTreeMap<TaskIndex, usize>,
-    /// Where the next result goes.
-    next: usize,
-}
-
-impl Delivered {
-    fn get(&self, task: TaskIndex) -> Option<ClaimedResult> {
-        Some(self.ring[*self.places.get(&task)?].1)
-    }
-
-    fn get_mut(&mut self, task: TaskIndex) -> Option<&mut ClaimedResult> {
-        Some(&mut self.ring[*self.places.get(&task)?].1)
-    }
-
-    fn push(&mut self, task: TaskIndex, claimed: ClaimedResult) {
-        let place = self.next;
-        self.next = (place + 1) % CLAIMED_RESULTS_MAX;
-        if let Some(slot) = self.ring.get_mut(place) {
-            let (oldest, _) = mem::replace(slot, (task, claimed));
-            // A task that was delivered again has a newer place.
-            if self.places.get(&oldest) == Some(&place) {
-                self.places.remove(&oldest);
-            }
-        } else {
-            self.ring.push((task, claimed));
-        }
-        self.places.insert(task, place);
-    }
+    /// The latest results that the requester has.
+    delivered: BTreeMap<TaskIndex, Box<ClaimedResult>>,
+    /// Their tasks, the oldest first. The number of a task says nothing about its age.
+    by_age: VecDeque<TaskIndex>,
 }
 
 impl Results {
@@ -129,7 +97,7 @@ impl Results {
     pub fn claimed(&self, task: TaskIndex) -> Option<ClaimedResult> {
         match self.undelivered.get(&task) {
             Some(done) => Some(done.claimed_result()),
-            None => self.delivered.get(task),
+            None => self.delivered.get(&task).map(|claimed| **claimed),
         }
     }
 
@@ -202,7 +170,7 @@ impl Results {
             self.drop_output(task);
             if let Some(claimed) = self
                 .delivered
-                .get_mut(task)
+                .get_mut(&task)
                 .filter(|claimed| !claimed.accepted)
             {
                 claimed.accepted = true;
@@ -214,8 +182,18 @@ impl Results {
 
     /// Forgets the outputs of a result that the requester has, and keeps only what was claimed.
     fn drop_output(&mut self, task: TaskIndex) {
-        if let Some(done) = self.undelivered.remove(&task) {
-            self.delivered.push(task, done.claimed_result());
+        let Some(done) = self.undelivered.remove(&task) else {
+            return;
+        };
+        let claimed = Box::new(done.claimed_result());
+        if self.delivered.insert(task, claimed).is_some() {
+            self.by_age.retain(|&other| other != task);
+        }
+        self.by_age.push_back(task);
+        if self.by_age.len() > CLAIMED_RESULTS_MAX
+            && let Some(oldest) = self.by_age.pop_front()
+        {
+            self.delivered.remove(&oldest);
         }
     }
 
@@ -346,11 +324,11 @@ mod tests {
         }
         assert_eq!(results.settle(&[0, highest]).len(), 2);
         assert_eq!(results.claimed(highest - 1), None);
-        assert_eq!(results.delivered.places.len(), CLAIMED_RESULTS_MAX);
+        assert_eq!(results.delivered.len(), CLAIMED_RESULTS_MAX);
     }
 
     #[test]
-    fn a_result_that_was_delivered_again_outlives_its_first_place() {
+    fn a_result_that_was_delivered_again_is_forgotten_only_once() {
         let mut results = Results::default();
         let most = CLAIMED_RESULTS_MAX as TaskIndex;
         for task in [0, 0].into_iter().chain(1..most) {

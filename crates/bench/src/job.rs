@@ -7,7 +7,6 @@ use crate::meter;
 use anyhow::Result;
 use sha2::{Digest, Sha512};
 use shake::{Shake128, digest::ExtendableOutput};
-use std::collections::hash_map::{Entry, HashMap};
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
 use std::ops::Range;
@@ -19,7 +18,7 @@ pub const DATA_BYTES: usize = 4 << 20;
 const PRIMES_FROM: u32 = 20_000_000;
 
 /// A WebAssembly program with its arguments.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Program {
     Noop,
     /// Each task tests this many numbers.
@@ -65,6 +64,17 @@ impl Program {
         }
     }
 
+    /// Computes a job natively. The speed of a machine drifts, so each run needs its own reference.
+    pub fn reference(self, tasks: u32) -> Result<Reference> {
+        let before = meter::own_cpu_s()?;
+        let mut output = Vec::new();
+        for index in 0..tasks {
+            output.extend(self.output(index));
+        }
+        let cpu_s = meter::own_cpu_s()? - before;
+        Ok(Reference { output, cpu_s })
+    }
+
     /// Writes the program and its input to `folder`. Returns the arguments for a `run` there.
     pub fn prepare(self, tasks: Range<u32>, folder: &Path) -> Result<String> {
         fs::write(folder.join("bench.wasm"), self.module())?;
@@ -91,25 +101,4 @@ pub struct Reference {
     /// The outputs of all tasks, joined in task order.
     pub output: Vec<u8>,
     pub cpu_s: f64,
-}
-
-/// The right outputs of jobs. Keep it between measurements: each entry takes seconds to compute.
-#[derive(Debug, Default)]
-pub struct References(HashMap<(Program, u32), Reference>);
-
-impl References {
-    pub(crate) fn get(&mut self, program: Program, tasks: u32) -> Result<&Reference> {
-        Ok(match self.0.entry((program, tasks)) {
-            Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => {
-                let before = meter::own_cpu_s()?;
-                let mut output = Vec::new();
-                for index in 0..tasks {
-                    output.extend(program.output(index));
-                }
-                let cpu_s = meter::own_cpu_s()? - before;
-                entry.insert(Reference { output, cpu_s })
-            }
-        })
-    }
 }

@@ -12,7 +12,6 @@ mod meter;
 mod timeline;
 mod work;
 
-pub use job::References;
 pub use measure::Bench;
 pub use timeline::LOG_FILTER;
 pub use work::{Policy, Sizes, Work};

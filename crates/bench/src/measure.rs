@@ -1,6 +1,6 @@
 //! Runs one work on a mesh, checks its outputs, and computes its figures.
 
-use crate::job::{DATA_BYTES, Program, References};
+use crate::job::{DATA_BYTES, Program, Reference};
 use crate::meter::{self, Meter, Usage};
 use crate::timeline::{Span, Timeline};
 use crate::{Policy, Sizes, Work, idle, median};
@@ -47,7 +47,6 @@ pub struct Bench<'a> {
     /// Each worker runs one task at a time.
     pub worker_pids: &'a [u32],
     pub policy: Policy,
-    pub references: &'a mut References,
 }
 
 /// The part of `report.json` that becomes figures. Times are Unix milliseconds.
@@ -177,20 +176,21 @@ impl Bench<'_> {
     }
 
     /// Runs jobs of no-ops. Returns when each ran, and whether all outputs were right.
-    async fn one_by_one(&mut self, jobs: u32, tasks: u32) -> Result<(Vec<Span>, bool)> {
+    async fn one_by_one(&self, jobs: u32, tasks: u32) -> Result<(Vec<Span>, bool)> {
         let mut spans = Vec::new();
         let mut right = true;
+        let expected = Program::Noop.reference(tasks)?.output;
         for _ in 0..jobs {
             let start = UNIX_EPOCH.elapsed()?;
             let output = finish(self.command(Program::Noop, 0..tasks, &[])?).await?;
-            right &= output == self.references.get(Program::Noop, tasks)?.output;
+            right &= output == expected;
             tokio::time::sleep(PAUSE_PER_WORKER * self.worker_pids.len() as u32).await;
             spans.push(start..UNIX_EPOCH.elapsed()?);
         }
         Ok((spans, right))
     }
 
-    async fn disturb(&mut self, tasks: u32, signal: Signal) -> Result<Value> {
+    async fn disturb(&self, tasks: u32, signal: Signal) -> Result<Value> {
         let calm = self.run(PRIMES, tasks, None).await?;
         let after = Duration::from_secs_f64(FAULT_AT * calm.usage.s);
         let mut run = self
@@ -206,16 +206,12 @@ impl Bench<'_> {
         Ok(run.with_baseline(calm))
     }
 
-    async fn growth(&mut self, tasks: u32) -> Result<Value> {
+    async fn growth(&self, tasks: u32) -> Result<Value> {
         let small = self.median_run(Program::Noop, tasks).await?;
         let before = meter::disk_bytes(self.requester_dir) as f64;
         let mut large = self.run(Program::Noop, tasks * SCALE, None).await?;
         let grown = meter::disk_bytes(self.requester_dir) as f64 - before;
-        let outputs = self
-            .references
-            .get(Program::Noop, tasks * SCALE)?
-            .output
-            .len() as f64;
+        let outputs = Program::Noop.output(0).len() as f64 * f64::from(tasks * SCALE);
         large.figures["rss_MiB"] = meter::peak_rss_mib(self.requester_pid)?.into();
         large.figures["disk_MB"] = ((grown - outputs) / 1e6).into();
         large.figures["write_ratio"] = (large.write_s / large.job_s).into();
@@ -224,7 +220,7 @@ impl Bench<'_> {
     }
 
     /// The run with the median `job_s`. It is right only if all runs were.
-    async fn median_run(&mut self, program: Program, tasks: u32) -> Result<Run> {
+    async fn median_run(&self, program: Program, tasks: u32) -> Result<Run> {
         let mut runs = Vec::new();
         for _ in 0..SHORT_RUNS {
             runs.push(self.run(program, tasks, None).await?);
@@ -236,7 +232,7 @@ impl Bench<'_> {
         Ok(median)
     }
 
-    async fn run(&mut self, program: Program, tasks: u32, fault: Option<Fault>) -> Result<Run> {
+    async fn run(&self, program: Program, tasks: u32, fault: Option<Fault>) -> Result<Run> {
         let command = self.command(program, 0..tasks, &["-o", RESULT])?;
         let meter = Meter::start()?;
         tokio::select! {
@@ -249,12 +245,15 @@ impl Bench<'_> {
         let job_s = (report.finished - report.created) / 1e3;
         let write_s = ended_s - report.finished / 1e3;
 
-        let mut figures = self.rates(program, tasks, &usage)?;
-        let expected = &self.references.get(program, tasks)?.output;
+        let Reference {
+            output: expected,
+            cpu_s: native_s,
+        } = program.reference(tasks)?;
+        let mut figures = self.rates(program, tasks, &usage, native_s)?;
         let size = expected.len() / tasks as usize;
         let pairs = output.chunks(size).zip(expected.chunks(size));
         figures["wrong"] = (tasks as usize - pairs.filter(|(a, b)| a == b).count()).into();
-        figures["right"] = (output == *expected).into();
+        figures["right"] = (output == expected).into();
         figures["sha256"] = hex::encode(Sha256::digest(&output)).into();
         figures["tasks"] = tasks.into();
         figures["job_s"] = job_s.into();
@@ -271,7 +270,7 @@ impl Bench<'_> {
     }
 
     /// The figures of `usage`, and the rates that suit the program.
-    fn rates(&mut self, program: Program, tasks: u32, usage: &Usage) -> Result<Value> {
+    fn rates(&self, program: Program, tasks: u32, usage: &Usage, native_s: f64) -> Result<Value> {
         let mut figures = usage.figures();
         let tasks_per_s = f64::from(tasks) / usage.s;
         match program {
@@ -283,7 +282,6 @@ impl Bench<'_> {
                 figures["MB_per_s"] = (2.0 * DATA_BYTES as f64 * tasks_per_s / 1e6).into();
             }
             Program::Primes(_) | Program::Mandel | Program::MandelScalar => {
-                let native_s = self.references.get(program, tasks)?.cpu_s;
                 let useful_s = native_s * self.policy.redundancy();
                 let cores = self
                     .worker_pids

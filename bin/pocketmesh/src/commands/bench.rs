@@ -8,7 +8,7 @@ use crate::mesh::{Child, Mesh, Plan};
 use crate::table::Table;
 use crate::{output, wait};
 use pocketmesh_bench::compare::{Row, Series, policies, run_script};
-use pocketmesh_bench::{Bench, LOG_FILTER, Policy, References, Work};
+use pocketmesh_bench::{Bench, LOG_FILTER, Policy, Work};
 use serde_json::{Value, json};
 
 /// Runs a benchmark or a comparison. An interruption stops the daemons and removes their folders.
@@ -42,11 +42,10 @@ async fn alone(context: &Context, args: &cli::Bench) -> Outcome {
         "workers": load.workers,
         "policy": policy.to_string(),
     });
-    let mut references = References::default();
     let mut right = true;
     for &work in &load.works {
         context.note(format!("measuring {work}…"));
-        let figures = measure(work, policy, load, &mut references).await?;
+        let figures = measure(work, policy, load).await?;
         right &= figures["right"] == true;
         line[work.to_string()] = figures;
     }
@@ -61,7 +60,6 @@ async fn compare(context: &Context, args: &Compare) -> Outcome {
     std::fs::metadata(&args.script)
         .map_err(|error| Error::unreadable("the script", &args.script, &error))?;
     let load = &args.load;
-    let mut references = References::default();
     let mut rows = Vec::new();
     for &work in &load.works {
         let mut all: Vec<_> = policies(work)
@@ -74,7 +72,7 @@ async fn compare(context: &Context, args: &Compare) -> Outcome {
                 .map_err(|error| failed(work, error))?;
             context.note(format!("{work}, round {round}, theirs: {theirs}"));
             for series in &mut all {
-                let ours = measure(work, series.policy, load, &mut references).await?;
+                let ours = measure(work, series.policy, load).await?;
                 context.note(format!("{work}, round {round}, {}: {ours}", series.policy));
                 series
                     .add(ours, theirs.clone())
@@ -96,12 +94,7 @@ async fn compare(context: &Context, args: &Compare) -> Outcome {
 }
 
 /// Measures on a fresh mesh, so that no work inherits the debts, bans or memory of another.
-async fn measure(
-    work: Work,
-    policy: Policy,
-    load: &Load,
-    references: &mut References,
-) -> Result<Value, Error> {
+async fn measure(work: Work, policy: Policy, load: &Load) -> Result<Value, Error> {
     let workers = work.workers(load.workers);
     let plan = Plan::new(1 + workers, &Cheats::default(), work.saboteurs(), None)?
         .with_setting("provide.cores", 1)
@@ -123,7 +116,6 @@ async fn measure(
         requester_pid: pids[0],
         worker_pids: &pids[1..],
         policy,
-        references,
     };
     let figures = bench.measure(work, load.sizes()).await;
     mesh.stop().await;

@@ -14,8 +14,10 @@ use tokio::sync::OwnedSemaphorePermit;
 /// The most streams of output. Each keeps one of the few connections of the API until its job ends.
 /// *Guess*.
 pub const LIVE_STREAMS_MAX: usize = 8;
-/// The shortest time between two looks at a job. The end of a job is sent at once.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The time between two looks for new output. The end of a job is sent at once.
+const OUTPUT_EVERY: Duration = Duration::from_millis(50);
+/// The same for progress. People read it, and each snapshot wakes the daemon and its client.
+const PROGRESS_EVERY: Duration = Duration::from_millis(250);
 
 /// What one look at a job has found since the one before.
 struct News<T> {
@@ -42,7 +44,7 @@ pub(super) fn updates(server: &ControlServer, id: JobId) -> Updates {
         items.push(Update::Progress(summary));
         Some(News { items, is_last })
     };
-    watch(server, look).boxed()
+    watch(server, PROGRESS_EVERY, look).boxed()
 }
 
 /// The right to follow one output. Without a limit, readers could take every connection.
@@ -81,12 +83,19 @@ pub(super) fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> {
     let hold = move |_: &_| {
         let _held = &permit;
     };
-    Ok(follower.stream(watch(server, look)).inspect(hold).boxed())
+    Ok(follower
+        .stream(watch(server, OUTPUT_EVERY, look))
+        .inspect(hold)
+        .boxed())
 }
 
-/// Calls `look` in the event loop again and again, and streams what it finds. The stream ends after
-/// the last news, or when `look` returns `None`.
-fn watch<T, L>(server: &ControlServer, look: L) -> impl Stream<Item = T> + use<T, L>
+/// Calls `look` in the event loop after each `pause`, and streams what it finds. The stream ends
+/// after the last news, or when `look` returns `None`.
+fn watch<T, L>(
+    server: &ControlServer,
+    pause: Duration,
+    look: L,
+) -> impl Stream<Item = T> + use<T, L>
 where
     T: Send + 'static,
     L: FnMut(&Driver) -> Option<News<T>> + Send + 'static,
@@ -95,10 +104,10 @@ where
     // The first look does not wait.
     ends.mark_changed();
     let state = Some((server.requests.clone(), ends, look));
-    let found = stream::unfold(state, |state| async move {
+    let found = stream::unfold(state, move |state| async move {
         let (requests, mut ends, mut look) = state?;
         // A job has ended, or the time is up. Both mean to look again.
-        let _ = tokio::time::timeout(LOOK_EVERY, ends.changed()).await;
+        let _ = tokio::time::timeout(pause, ends.changed()).await;
         let (news, look) = ask(&requests, move |driver| (look(driver), look)).await?;
         let News { items, is_last } = news?;
         Some((items, (!is_last).then_some((requests, ends, look))))

@@ -33,10 +33,6 @@ use pocketmesh_wire::message::{
 use sharing::{Lost, Sharing};
 use slots::SandboxRun;
 
-/// The longest that finished results wait for a full batch. The next task may be a long one.
-/// *Guess*: a batch costs both sides together some 2 ms, so it should cover far more work.
-const FLUSH_AFTER: Duration = Duration::from_millis(200);
-
 /// The working side of a peer.
 ///
 /// A lease begins with [`on_lease`](Self::on_lease), which starts fetching its program. Tasks
@@ -247,7 +243,7 @@ impl Execution {
         lease.take_tasks(assign.tasks);
         context
             .timers
-            .set_sooner(Timer::Flush(assign.lease), context.now + FLUSH_AFTER);
+            .set_sooner(Timer::Flush(assign.lease), context.now + limits::BATCH_WAIT);
         self.start_runs(context);
     }
 
@@ -368,7 +364,7 @@ impl Execution {
                 } else {
                     context
                         .timers
-                        .set_sooner(Timer::Flush(id), context.now + FLUSH_AFTER);
+                        .set_sooner(Timer::Flush(id), context.now + limits::BATCH_WAIT);
                 }
                 if let Some(input) = input {
                     spent::discard_input(context, &self.leases, &input);

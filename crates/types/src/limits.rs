@@ -164,6 +164,9 @@ pub const FLEET_INVITATIONS_MAX: usize = 16;
 pub const CLOCK_SKEW: Duration = Duration::from_secs(120);
 /// The lifetime of our offers: each must cross the mesh, and its lease must be answered.
 pub const OFFER_LIFE: Duration = Duration::from_secs(60);
+/// The longest that finished results wait for a full batch. The next task may be a long one.
+/// *Guess*: a batch costs both sides together some 2 ms, so it should cover far more work.
+pub const BATCH_WAIT: Duration = Duration::from_millis(200);
 /// The number of heartbeats that a peer may miss.
 pub const HEARTBEATS_MISSED_MAX: u32 = 3;
 /// The period over which the offers of a requester are counted.

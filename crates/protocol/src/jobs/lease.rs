@@ -38,13 +38,14 @@ const QUOTA_MAX: usize = limits::TASKS_PER_MESSAGE_MAX / 2;
 /// An assignment has at least one task for this many that the worker holds already.
 const RUNNING_PER_REFILL: usize = 4;
 /// A quota has as many tasks as its worker finishes in this time. That outlasts a round trip, and
-/// little is lost when the worker leaves.
-const AHEAD: Duration = Duration::from_millis(500);
+/// little is lost when the worker leaves. A quarter of it is a batch of results, so it sets how
+/// often both sides sign. *Measured* with tasks of 60 ms: half this time costs 2 % of the speed.
+const AHEAD: Duration = Duration::from_secs(1);
 /// How long a worker's pace is measured before its quota follows it.
 const PACE_MEASURED: Duration = Duration::from_millis(250);
 /// Open seats of a worker, finished or not, for each task of its quota: how far it may run ahead of
 /// the others. This bounds what both sides remember, and what is at risk.
-const OPEN_PER_QUOTA: usize = 4;
+const OPEN_PER_QUOTA: usize = 3;
 /// The least of these, so that a worker with a small quota does not wait for a slow partner at
 /// once.
 const OPEN_MIN: usize = 64;
@@ -470,7 +471,7 @@ mod tests {
         let mut lease = lease(4);
         assert_eq!(lease.quota(), 8);
         lease.add_done(at(250), 100);
-        assert_eq!(lease.quota(), 200, "half a second's work");
+        assert_eq!(lease.quota(), 400, "a second's work");
         lease.add_done(at(10_250), 1);
         assert_eq!(lease.quota(), 8);
     }

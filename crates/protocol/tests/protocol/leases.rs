@@ -713,6 +713,18 @@ fn repeated_messages_change_nothing() {
     }
 }
 
+/// At the end of a job, some workers are idle while others still fill their last batch.
+#[test]
+fn equally_fast_workers_cause_no_hedge() {
+    for seed in 40..50 {
+        let (mut world, requester, _) = World::mesh(seed, 3);
+        let id = world.submit(requester, &job("count", 200, 1), Inputs::None);
+        assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+        let executions: u32 = world.executions("count").values().sum();
+        assert_eq!(executions, 200, "seed {seed}");
+    }
+}
+
 #[test]
 fn no_task_waits_at_one_worker_while_another_is_idle() {
     let (mut world, requester, workers) = World::mesh(1, 2);

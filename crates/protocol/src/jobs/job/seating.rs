@@ -102,7 +102,8 @@ impl Seating<'_> {
         let Some(slow) = slow else {
             return;
         };
-        let mut overdue = self.tally.overdue(context.now, slow);
+        // The task may be done, and its result only waits for a batch.
+        let mut overdue = self.tally.overdue(context.now, slow + limits::BATCH_WAIT);
         for lease in self.roster.live_ids() {
             let mut tasks = Vec::new();
             let mut room = self

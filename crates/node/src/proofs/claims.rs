@@ -8,11 +8,13 @@
 
 use pocketmesh_protocol::jobs::Jobs;
 use pocketmesh_store::index::Tree;
-use pocketmesh_types::{ClaimId, Hash, JobId};
+use pocketmesh_types::{ClaimId, Hash, JobId, PeerId};
 use pocketmesh_wire::{Envelope, Message, Verified};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
+    ops::Range,
+    os::unix::fs::FileExt,
     path::PathBuf,
 };
 
@@ -22,8 +24,13 @@ pub const TREE: &str = "claims";
 /// but not proved to others. At some 300 bytes per result, this is enough for the held results of
 /// two jobs.
 const CLAIMS_BYTES_MAX: usize = 256 << 20;
-/// A longer claim gets a file of its own, because sled does not free the space of large values.
+/// A longer claim goes into a file, because sled does not free the space of large values.
 const IN_INDEX_BYTES_MAX: usize = 4 << 10;
+/// A file of this length takes no further claims. *Measured* on ext4: with a file for each claim,
+/// creating them took a sixth of the requester's time in a long job.
+const SEGMENT_BYTES: usize = 256 << 10;
+/// In a file, each claim follows its id and its length, as four bytes in little-endian order.
+const HEADER_BYTES: usize = 32 + 4;
 
 type Name = (JobId, ClaimId);
 
@@ -33,32 +40,64 @@ pub struct Claims {
     tree: Tree,
     /// The folder of the long claims.
     folder: PathBuf,
-    kept: BTreeMap<Name, usize>,
+    kept: BTreeMap<Name, Place>,
+    /// Each is named after its first claim.
+    segments: BTreeMap<Name, Segment>,
+    /// The length of all segments, and of the claims in the index.
     bytes: usize,
-    /// The claim that is being handled, as it was received.
-    current: Option<(ClaimId, Vec<u8>)>,
+    current: Option<Current>,
+}
+
+#[derive(Debug)]
+enum Place {
+    Index { len: usize },
+    Segment { name: Name, range: Range<usize> },
+}
+
+/// A file with claims of one worker in one job. These become stale at about the same time.
+#[derive(Debug)]
+struct Segment {
+    /// Whose claims are appended. `None` after a restart, when the file may end in a torn claim.
+    worker: Option<PeerId>,
+    len: usize,
+}
+
+/// The claim that is being handled.
+#[derive(Debug)]
+struct Current {
+    id: ClaimId,
+    worker: PeerId,
+    /// As it was received.
+    sealed: Vec<u8>,
 }
 
 impl Claims {
     /// Opens the claims in this tree and in this folder, which need not exist.
     pub fn open(tree: Tree, folder: PathBuf) -> Self {
-        let mut kept: BTreeMap<Name, usize> = BTreeMap::new();
-        let short = tree.scan_prefix(b"").filter_map(Result::ok);
-        kept.extend(short.filter_map(|(key, value)| Some((name(&key)?, value.len()))));
-        let files = fs::read_dir(&folder)
-            .into_iter()
-            .flatten()
-            .filter_map(Result::ok);
-        kept.extend(
-            files.filter_map(|file| {
-                Some((name_of_file(file.file_name().to_str()?)?, len_of(&file)))
-            }),
-        );
-        let bytes = kept.values().sum();
+        let (mut kept, mut segments, mut bytes) = (BTreeMap::new(), BTreeMap::new(), 0);
+        for (key, value) in tree.scan_prefix(b"").filter_map(Result::ok) {
+            if let Some(name) = name(&key) {
+                kept.insert(name, Place::Index { len: value.len() });
+                bytes += value.len();
+            }
+        }
+        for file in fs::read_dir(&folder).into_iter().flatten().flatten() {
+            let Some(name) = file.file_name().to_str().and_then(name_of_file) else {
+                continue;
+            };
+            let content = fs::read(file.path()).unwrap_or_default();
+            for (claim, range) in claims_in(&content) {
+                kept.insert((name.0, claim), Place::Segment { name, range });
+            }
+            let len = content.len();
+            segments.insert(name, Segment { worker: None, len });
+            bytes += len;
+        }
         Self {
             tree,
             folder,
             kept,
+            segments,
             bytes,
             current: None,
         }
@@ -67,7 +106,11 @@ impl Claims {
     /// Remembers a message while it is handled, if it is a claim.
     pub fn begin(&mut self, message: &Verified<Message>, sealed: Vec<u8>) {
         let is_claim = matches!(message.content, Message::Claim(_));
-        self.current = is_claim.then_some((ClaimId(message.id), sealed));
+        self.current = is_claim.then_some(Current {
+            id: ClaimId(message.id),
+            worker: message.signer,
+            sealed,
+        });
     }
 
     /// Forgets the message, which was handled.
@@ -75,71 +118,73 @@ impl Claims {
         self.current = None;
     }
 
-    /// Keeps a claim, if there is room for it.
+    /// Keeps the claim that is being handled, if there is room for it.
     pub fn keep(&mut self, job: JobId, claim: ClaimId) {
         let name = (job, claim);
-        let Some(envelope) = self
-            .get(job, claim)
-            .filter(|_| !self.kept.contains_key(&name))
-        else {
+        if self.kept.contains_key(&name) {
+            return;
+        }
+        let Some((current, envelope)) = self.current.as_ref().zip(self.get(job, claim)) else {
             return;
         };
         // Only the proof is lost: the protocol can still refute the claim.
-        if self.bytes + envelope.len() > CLAIMS_BYTES_MAX {
+        if self.bytes + HEADER_BYTES + envelope.len() > CLAIMS_BYTES_MAX {
             return;
         }
-        match self.write(&name, &envelope) {
-            Ok(()) => {
-                self.bytes += envelope.len();
-                self.kept.insert(name, envelope.len());
-            }
+        let written = match envelope.len() {
+            ..=IN_INDEX_BYTES_MAX => self.put(name, &envelope),
+            _ => self.append(name, current.worker, &envelope),
+        };
+        match written {
+            Ok(place) => _ = self.kept.insert(name, place),
             Err(error) => tracing::warn!(%error, "failed to keep a claim"),
         }
     }
 
-    fn write(&self, name: &Name, envelope: &[u8]) -> io::Result<()> {
-        if envelope.len() <= IN_INDEX_BYTES_MAX {
-            return self
-                .tree
-                .put(&key(name), envelope)
-                .map_err(io::Error::other);
-        }
+    fn put(&mut self, name: Name, envelope: &[u8]) -> io::Result<Place> {
+        let len = envelope.len();
+        self.tree
+            .put(&key(&name), envelope)
+            .map_err(io::Error::other)?;
+        self.bytes += len;
+        Ok(Place::Index { len })
+    }
+
+    /// The file is not synced. A power cut may damage it, and then it proves nothing.
+    fn append(&mut self, (job, claim): Name, worker: PeerId, envelope: &[u8]) -> io::Result<Place> {
+        let worker = Some(worker);
+        let growing = self.segments.iter().find(|(name, segment)| {
+            name.0 == job && segment.worker == worker && segment.len < SEGMENT_BYTES
+        });
+        let name = growing.map_or((job, claim), |(name, _)| *name);
         fs::create_dir_all(&self.folder)?;
-        let path = self.file(name);
-        // The file is not synced. A power cut may damage it, and then it proves nothing.
-        fs::write(&path, envelope).inspect_err(|_| drop(fs::remove_file(&path)))
+        let mut options = fs::File::options();
+        let file = options.write(true).create(true).open(self.file(&name))?;
+        let new = Segment { worker, len: 0 };
+        let segment = self.segments.entry(name).or_insert(new);
+        let len = u32::try_from(envelope.len()).map_err(io::Error::other)?;
+        let record = [&claim.as_bytes()[..], &len.to_le_bytes(), envelope].concat();
+        // What a failed write leaves behind is overwritten by the next one.
+        file.write_all_at(&record, segment.len as u64)?;
+        segment.len += record.len();
+        self.bytes += record.len();
+        let range = segment.len - envelope.len()..segment.len;
+        Ok(Place::Segment { name, range })
     }
 
     /// The envelope of a claim, without attachments.
     pub fn get(&self, job: JobId, claim: ClaimId) -> Option<Vec<u8>> {
-        if let Some((_, sealed)) = self.current.as_ref().filter(|(id, _)| *id == claim) {
-            return Some(
-                Envelope::decode(sealed)
-                    .ok()?
-                    .without_attachments()
-                    .encode(),
-            );
+        if let Some(current) = self.current.as_ref().filter(|current| current.id == claim) {
+            let envelope = Envelope::decode(&current.sealed).ok()?;
+            return Some(envelope.without_attachments().encode());
         }
-        let name = (job, claim);
-        match *self.kept.get(&name)? {
-            ..=IN_INDEX_BYTES_MAX => self.tree.get(&key(&name)).ok().flatten(),
-            _ => fs::read(self.file(&name))
-                .ok()
-                .filter(|bytes| Envelope::decode(bytes).is_ok()),
-        }
-    }
-
-    fn drop(&mut self, name: &Name) {
-        let Some(len) = self.kept.remove(name) else {
-            return;
-        };
-        self.bytes -= len;
-        let dropped = match len {
-            ..=IN_INDEX_BYTES_MAX => self.tree.remove(&key(name)).map_err(io::Error::other),
-            _ => fs::remove_file(self.file(name)),
-        };
-        if let Err(error) = dropped {
-            tracing::debug!(%error, "failed to remove a claim");
+        match self.kept.get(&(job, claim))? {
+            Place::Index { .. } => self.tree.get(&key(&(job, claim))).ok().flatten(),
+            Place::Segment { name, range } => {
+                let content = fs::read(self.file(name)).ok()?;
+                let bytes = content.get(range.clone())?;
+                Envelope::decode(bytes).is_ok().then(|| bytes.to_vec())
+            }
         }
     }
 
@@ -155,7 +200,29 @@ impl Claims {
                 .unwrap_or_default();
             stale.retain(|(job, claim)| *job != id || !open.contains(claim));
         }
-        stale.iter().for_each(|name| self.drop(name));
+        self.remove(&stale);
+    }
+
+    /// Removes these claims, and the segments that have no others.
+    fn remove(&mut self, stale: &[Name]) {
+        let failed = |error: io::Error| tracing::debug!(%error, "failed to remove a claim");
+        for name in stale {
+            if let Some(Place::Index { len }) = self.kept.remove(name) {
+                self.bytes -= len;
+                let removed = self.tree.remove(&key(name));
+                removed.map_err(io::Error::other).unwrap_or_else(failed);
+            }
+        }
+        let mut unused: BTreeSet<Name> = self.segments.keys().copied().collect();
+        for place in self.kept.values() {
+            if let Place::Segment { name, .. } = place {
+                unused.remove(name);
+            }
+        }
+        for name in unused {
+            self.bytes -= self.segments.remove(&name).map_or(0, |segment| segment.len);
+            fs::remove_file(self.file(&name)).unwrap_or_else(failed);
+        }
     }
 
     fn file(&self, (job, claim): &Name) -> PathBuf {
@@ -163,12 +230,16 @@ impl Claims {
     }
 }
 
-fn len_of(file: &fs::DirEntry) -> usize {
-    let len = file.metadata().map_or(0, |about| {
-        usize::try_from(about.len()).unwrap_or(usize::MAX)
-    });
-    // A truncated file still counts as a file, and must not be looked for in the index.
-    len.max(IN_INDEX_BYTES_MAX + 1)
+/// The claims of a segment and where they lie, up to the first one that is cut short.
+fn claims_in(segment: &[u8]) -> impl Iterator<Item = (ClaimId, Range<usize>)> {
+    let mut end = 0;
+    std::iter::from_fn(move || {
+        let (id, rest) = segment[end..].split_first_chunk()?;
+        let (len, rest) = rest.split_first_chunk()?;
+        let envelope = rest.get(..u32::from_le_bytes(*len) as usize)?;
+        end += HEADER_BYTES + envelope.len();
+        Some((ClaimId(Hash(*id)), end - envelope.len()..end))
+    })
 }
 
 fn name_of_file(text: &str) -> Option<Name> {
@@ -221,6 +292,18 @@ mod tests {
     /// Handles a claim with this number of results and an attachment. Returns its id, and the bytes
     /// that are kept.
     fn receive(claims: &mut Claims, rows: u32) -> (ClaimId, Vec<u8>) {
+        receive_from(claims, 1, rows)
+    }
+
+    /// Handles and keeps a claim.
+    fn keep_from(claims: &mut Claims, worker: u8, rows: u32) -> (Name, Vec<u8>) {
+        let (claim, bytes) = receive_from(claims, worker, rows);
+        claims.keep(JobId::default(), claim);
+        claims.end();
+        ((JobId::default(), claim), bytes)
+    }
+
+    fn receive_from(claims: &mut Claims, worker: u8, rows: u32) -> (ClaimId, Vec<u8>) {
         let empty = Output::of(b"");
         let exit = Exit::Code(0);
         let fuel = Fuel(1);
@@ -243,7 +326,7 @@ mod tests {
         let job = JobId::default();
         let lease = LeaseId::default();
         let profile = ProfileId::default();
-        let key = Key::from_seed(&[1; 32]);
+        let key = Key::from_seed(&[worker; 32]);
         let message = Claim {
             job,
             lease,
@@ -277,7 +360,7 @@ mod tests {
         let mut again = folder.open();
         assert_eq!(
             again.bytes,
-            kept.iter().map(|(_, bytes)| bytes.len()).sum::<usize>()
+            kept.iter().map(|(_, bytes)| bytes.len()).sum::<usize>() + HEADER_BYTES
         );
         kept.iter()
             .for_each(|(claim, bytes)| assert_eq!(again.get(job, *claim).as_ref(), Some(bytes)));
@@ -285,6 +368,48 @@ mod tests {
         kept.iter()
             .for_each(|(claim, _)| assert_eq!(again.get(job, *claim), None));
         assert_eq!((again.bytes, folder.files()), (0, 0));
+    }
+
+    #[test]
+    fn the_claims_of_a_worker_share_files_that_go_with_their_last_claim() {
+        let folder = Folder::new();
+        let mut claims = folder.open();
+        let (slow, _) = keep_from(&mut claims, 2, 400);
+        let mut fast = Vec::new();
+        for rows in 100.. {
+            fast.push(keep_from(&mut claims, 1, rows));
+            if folder.files() == 3 {
+                break;
+            }
+            assert!(claims.bytes < 2 * SEGMENT_BYTES);
+        }
+        assert!(fast.len() > 4);
+        for ((job, claim), bytes) in &fast {
+            assert_eq!(claims.get(*job, *claim).as_ref(), Some(bytes));
+        }
+        let names: Vec<Name> = fast.iter().map(|(name, _)| *name).collect();
+        claims.remove(&names[..1]);
+        assert_eq!(folder.files(), 3);
+        claims.remove(&names);
+        assert_eq!(folder.files(), 1, "a slow worker keeps only its own file");
+        claims.remove(&[slow]);
+        assert_eq!((claims.bytes, folder.files()), (0, 0));
+    }
+
+    #[test]
+    fn a_torn_claim_costs_neither_earlier_nor_later_ones() {
+        for left in [1, HEADER_BYTES - 1, HEADER_BYTES, HEADER_BYTES + 100] {
+            let folder = Folder::new();
+            let mut claims = folder.open();
+            let [earlier, torn] = [100, 101].map(|rows| keep_from(&mut claims, 1, rows));
+            let path = claims.file(&earlier.0);
+            let content = fs::read(&path).expect("a segment");
+            fs::write(&path, &content[..HEADER_BYTES + earlier.1.len() + left]).expect("written");
+            let later = keep_from(&mut folder.open(), 1, 102);
+            let again = folder.open();
+            let found = [&earlier, &torn, &later].map(|((job, claim), _)| again.get(*job, *claim));
+            assert_eq!(found, [Some(earlier.1), None, Some(later.1)], "{left}");
+        }
     }
 
     #[test]
@@ -313,7 +438,7 @@ mod tests {
         let job = JobId::default();
         let mut claims = folder.open();
         let (claim, bytes) = receive(&mut claims, 400);
-        claims.bytes = CLAIMS_BYTES_MAX - bytes.len() + 1;
+        claims.bytes = CLAIMS_BYTES_MAX - HEADER_BYTES - bytes.len() + 1;
         claims.keep(job, claim);
         assert_eq!(folder.files(), 0);
         claims.bytes -= 1;

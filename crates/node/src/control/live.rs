@@ -16,7 +16,8 @@ use tokio::sync::OwnedSemaphorePermit;
 pub const LIVE_STREAMS_MAX: usize = 8;
 /// The time between two looks for new output. The end of a job is sent at once.
 const OUTPUT_EVERY: Duration = Duration::from_millis(50);
-/// The same for progress. People read it, and each snapshot wakes the daemon and its client.
+/// The same for progress: each snapshot wakes the daemon and its client. `run --provisional` ends
+/// with a snapshot, and so up to this much later than it could.
 const PROGRESS_EVERY: Duration = Duration::from_millis(250);
 
 /// What one look at a job has found since the one before.

@@ -43,7 +43,7 @@ use terms::LeaseTerms;
 /// requester has answered with new ones.
 const BACKLOG_PER_RESULT: usize = 3;
 /// The most tasks kept under one lease, finished or not, however many the requester sends. This is
-/// twice what a fair requester leaves open.
+/// more than twice what a fair requester leaves open.
 const TASKS_KEPT_MAX: usize = 4 * limits::TASKS_PER_MESSAGE_MAX;
 
 /// One lease as its worker sees it.

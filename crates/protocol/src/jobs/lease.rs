@@ -38,8 +38,8 @@ const QUOTA_MAX: usize = limits::TASKS_PER_MESSAGE_MAX / 2;
 /// An assignment has at least one task for this many that the worker holds already.
 const RUNNING_PER_REFILL: usize = 4;
 /// A quota has as many tasks as its worker finishes in this time. That outlasts a round trip, and
-/// little is lost when the worker leaves. A quarter of it is a batch of results, so it sets how
-/// often both sides sign. *Measured* with tasks of 60 ms: half this time costs 2 % of the speed.
+/// little is lost when the worker leaves. A batch of results is at most a quarter of it, and both
+/// sides sign for each. *Measured* with tasks of 60 ms: half this time costs 2 % of the speed.
 const AHEAD: Duration = Duration::from_secs(1);
 /// How long a worker's pace is measured before its quota follows it.
 const PACE_MEASURED: Duration = Duration::from_millis(250);

@@ -1,6 +1,7 @@
 # Copies and fills long blocks with the processor's string instructions. Zig's C library moves 16
 # bytes at a time, which took a fifth of a transfer's processor time. It keeps the short blocks,
-# for which these instructions start too slowly. `build` links with `--wrap` for both functions.
+# for which these instructions start too slowly. It also compares one byte at a time, and most keys
+# of our maps are hashes of 32 bytes. `build` links with `--wrap` for these functions.
 
         .intel_syntax noprefix
         .set LONG_BYTES, 1024
@@ -24,6 +25,25 @@ __wrap_memset:                  # rdi: to, esi: byte, rdx: length. Returns `to`.
         mov rcx, rdx
         rep stosb
         mov rax, r8
+        ret
+
+        .globl __wrap_memcmp, __wrap_bcmp
+__wrap_bcmp:
+__wrap_memcmp:                  # rdi, rsi: the blocks, rdx: length. Returns the sign of rdi - rsi.
+        cmp rdx, 8
+        jb __real_memcmp
+        mov rax, [rdi]
+        mov rcx, [rsi]
+        add rdi, 8
+        add rsi, 8
+        sub rdx, 8
+        cmp rax, rcx
+        je __wrap_memcmp
+        bswap rax               # The first byte that differs decides.
+        bswap rcx
+        cmp rax, rcx
+        sbb eax, eax
+        or eax, 1
         ret
 
         .section .note.GNU-stack, "", @progbits

@@ -87,8 +87,8 @@ impl Seating<'_> {
     }
 
     /// A worker has acknowledged a payment. With short tasks, it gets more at once. With others it
-    /// waits for its next result or the next sweep: a fast clique whose windows are voided delays a
-    /// job less that way (`instant-names`). It is no defence, since a repeated claim also refills.
+    /// waits for its next result or the next sweep. *Measured*: fewer jobs of `instant-names` are
+    /// slow that way. It is no defence against a clique, since a repeated claim also refills.
     pub fn fill_paid(&mut self, context: &mut Context, lease: LeaseId) {
         let terms = budget::terms();
         if terms.slice(context.settlement.costliest(&lease)) > terms.slice(None) {

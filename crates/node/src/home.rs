@@ -9,6 +9,7 @@ mod config;
 mod create;
 mod edit;
 mod export;
+mod folder;
 mod key;
 mod manual;
 mod profile;
@@ -20,6 +21,7 @@ pub use config::{
 };
 pub use create::{InitError, InitOptions};
 pub use edit::EditError;
+pub use folder::{LAYOUT, OLDEST_LAYOUT, OpenError};
 pub use key::{KeyError, Seed};
 pub use pocketmesh_protocol::admission::List;
 pub use pocketmesh_types::size::{ParseError as SizeError, Size};
@@ -27,29 +29,11 @@ pub use pocketmesh_types::span::{ParseError as SpanError, Span};
 pub use profile::{Profile, Setting};
 pub use socket::PlaceError;
 
+use folder::{CONFIG, FLEET_KEY, Folder, KEY, NETWORK, VERSION};
 use pocketmesh_store::{FolderLock, atomic_file};
 use pocketmesh_types::text::quoted;
-use std::fs;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
-
-const KEY: &str = "identity.key";
-/// Signs the list of the fleet. Only the device that began the fleet has it.
-const FLEET_KEY: &str = "fleet.key";
-const CONFIG: &str = "config.toml";
-/// Holds the name of the network for which the folder was created. The configuration cannot change
-/// it.
-const NETWORK: &str = "network";
-/// Holds the version of the folder's layout, on one line.
-const VERSION: &str = "version";
-/// The version that this release writes.
-pub const LAYOUT: u32 = 4;
-/// The oldest version that it opens. The daemon [upgrades](crate::upgrade) older folders.
-pub const OLDEST_LAYOUT: u32 = 2;
-/// What every data folder has.
-const ESSENTIAL: [&str; 4] = [KEY, CONFIG, NETWORK, VERSION];
-/// What a daemon makes in it.
-const MADE_BY_DAEMON: [&str; 4] = ["journal", "index", "blobs", FLEET_KEY];
 
 /// An initialised data folder.
 #[derive(Debug, Clone)]
@@ -59,60 +43,6 @@ pub struct Home {
     /// Compiled programs.
     cache: PathBuf,
     layout: u32,
-}
-
-/// Why a folder cannot be opened.
-#[derive(Debug, thiserror::Error)]
-pub enum OpenError {
-    #[error(
-        "{dir} is not initialised: run `pocketmesh init --data-dir {word}` first",
-        dir = .0.display(),
-        word = word(.0)
-    )]
-    NotInitialised(PathBuf),
-    /// Files are missing without which the folder cannot be used.
-    #[error(
-        "the data folder {dir} is damaged, because it lacks {missing}: restore that from a backup, \
-         or choose another folder with --data-dir for a new peer",
-        dir = .dir.display()
-    )]
-    Damaged {
-        dir: PathBuf,
-        /// The names of these files.
-        missing: String,
-    },
-    #[error(
-        "the data folder {dir} belongs to the network `{actual}`, not to `{wanted}`: use another \
-         --data-dir for that one",
-        dir = .dir.display()
-    )]
-    OtherNetwork {
-        dir: PathBuf,
-        /// The network for which the folder was created.
-        actual: String,
-        /// The network that the command line or the configuration names.
-        wanted: String,
-    },
-    #[error(
-        "the data folder {dir} has version {version}, and this release opens {OLDEST_LAYOUT} to \
-         {LAYOUT}: use the release that made it, or another --data-dir; nothing in it was changed",
-        dir = .dir.display()
-    )]
-    OtherVersion {
-        dir: PathBuf,
-        /// The version in the folder's file.
-        version: String,
-    },
-    #[error(
-        "{path}: {error}; correct it with `pocketmesh config edit`",
-        path = .0.display(),
-        error = .1
-    )]
-    Config(PathBuf, #[source] ConfigError),
-    #[error(transparent)]
-    Key(#[from] KeyError),
-    #[error("failed to read {path}: {error}", path = .0.display(), error = .1)]
-    Io(PathBuf, #[source] io::Error),
 }
 
 impl Home {
@@ -136,12 +66,12 @@ impl Home {
 
     /// Whether `dir` is a peer's data folder.
     pub fn is_initialised(dir: &Path) -> bool {
-        dir.join(KEY).exists()
+        Folder(dir).has(KEY)
     }
 
     /// The same for an arbitrary folder, where another program's key may have the name of ours.
     pub fn is_data_folder(dir: &Path) -> bool {
-        has(dir, KEY) && has(dir, NETWORK)
+        Self::is_initialised(dir) && Folder(dir).has(NETWORK)
     }
 
     /// Whether a process uses the data folder `dir`, such as a daemon that has not stopped yet.
@@ -162,22 +92,8 @@ impl Home {
     /// Opens the data folder `dir`.
     pub fn open(dir: impl Into<PathBuf>) -> Result<Self, OpenError> {
         let dir = dir.into();
-        let is_peer = Self::is_initialised(&dir);
-        // The layout comes first, because a later release may also write its configuration
-        // differently, or have none.
-        let layout = if is_peer && has(&dir, VERSION) {
-            read_layout(&dir)?
-        } else {
-            LAYOUT
-        };
-        let missing = missing_files(&dir);
-        if !missing.is_empty() {
-            return Err(OpenError::damaged(&dir, &missing));
-        }
-        if !is_peer {
-            return Err(OpenError::NotInitialised(dir));
-        }
-        let config = parse(&dir, &read_text(&dir.join(CONFIG))?)?;
+        let layout = Folder(&dir).check()?;
+        let config = Folder(&dir).config()?;
         let home = Self {
             layout,
             ..Self::new(dir, config)
@@ -188,21 +104,11 @@ impl Home {
 
     /// Fails unless the folder was created for the network `wanted`.
     pub fn require_network(&self, wanted: &str) -> Result<(), OpenError> {
-        let actual = read_text(&self.dir.join(NETWORK))?;
-        if actual == wanted {
-            Ok(())
-        } else {
-            let actual = actual
-                .chars()
-                .take(64)
-                .flat_map(char::escape_debug)
-                .collect();
-            Err(OpenError::OtherNetwork {
-                dir: self.dir.clone(),
-                actual,
-                wanted: wanted.into(),
-            })
-        }
+        self.folder().require_network(wanted)
+    }
+
+    fn folder(&self) -> Folder<'_> {
+        Folder(&self.dir)
     }
 
     pub fn dir(&self) -> &Path {
@@ -240,12 +146,12 @@ impl Home {
 
     /// Reads the text of the configuration.
     pub(crate) fn config_text(&self) -> Result<String, OpenError> {
-        read_text(&self.config_path())
+        self.folder().read(CONFIG)
     }
 
     /// Takes `text` as the configuration. If it is invalid, the old one stays.
     pub(crate) fn load_config(&mut self, text: &str) -> Result<(), OpenError> {
-        let config = parse(&self.dir, text)?;
+        let config = self.folder().parse(text)?;
         self.require_network(&config.network)?;
         self.config = config;
         Ok(())
@@ -344,65 +250,13 @@ fn word(path: &Path) -> String {
     quoted(&path.to_string_lossy())
 }
 
-impl OpenError {
-    fn damaged(dir: &Path, missing: &[&str]) -> Self {
-        Self::Damaged {
-            dir: dir.into(),
-            missing: missing.join(", "),
-        }
-    }
-}
-
-fn has(dir: &Path, name: &str) -> bool {
-    dir.join(name).exists()
-}
-
-/// The essential files that a peer's data folder has lost. Empty if it has all of them, or if the
-/// folder is not a peer's.
-fn missing_files(dir: &Path) -> Vec<&'static str> {
-    // A single name could belong to anybody's folder.
-    let is_used = MADE_BY_DAEMON.iter().any(|name| has(dir, name));
-    let parts = MADE_BY_DAEMON.iter().chain(&ESSENTIAL);
-    let is_peer = has(dir, KEY) || is_used && parts.filter(|name| has(dir, name)).count() > 1;
-    let missing = ESSENTIAL.into_iter().filter(|name| !has(dir, name));
-    missing.filter(|_| is_peer).collect()
-}
-
-fn read_layout(dir: &Path) -> Result<u32, OpenError> {
-    let text = read_text(&dir.join(VERSION))?;
-    if let Ok(layout @ OLDEST_LAYOUT..=LAYOUT) = text.trim_end().parse() {
-        return Ok(layout);
-    }
-    let version = text
-        .trim_end()
-        .chars()
-        .take(20)
-        .flat_map(char::escape_debug)
-        .collect();
-    Err(OpenError::OtherVersion {
-        dir: dir.into(),
-        version,
-    })
-}
-
-fn parse(dir: &Path, text: &str) -> Result<Config, OpenError> {
-    Config::parse(text).map_err(|error| OpenError::Config(dir.join(CONFIG), error))
-}
-
-fn read_text(path: &Path) -> Result<String, OpenError> {
-    let mut text = String::new();
-    let read = fs::File::open(path)
-        .and_then(|file| file.take(config::FILE_BYTES_MAX).read_to_string(&mut text));
-    read.map(|_| text)
-        .map_err(|error| OpenError::Io(path.into(), error))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
     use std::os::unix::fs::{PermissionsExt, symlink};
 
-    fn fresh() -> (tempfile::TempDir, Home) {
+    pub(super) fn fresh() -> (tempfile::TempDir, Home) {
         let root = tempfile::tempdir().expect("a folder");
         let home = Home::init(root.path().join("a/peer"), InitOptions::default()).expect("made");
         (root, home)
@@ -511,82 +365,6 @@ mod tests {
         );
         assert!(matches!(bad, Err(InitError::Config(_))));
         assert!(!dir.exists());
-    }
-
-    #[test]
-    fn a_folder_belongs_to_one_network_permanently() {
-        let (_root, home) = fresh();
-        home.require_network("main").expect("its own");
-        let error = home
-            .require_network("lab")
-            .expect_err("another")
-            .to_string();
-        assert!(
-            error.contains("belongs to the network `main`, not to `lab`"),
-            "{error}"
-        );
-        let edited = fs::read_to_string(home.config_path())
-            .expect("read")
-            .replace("\"main\"", "\"lab\"");
-        fs::write(home.config_path(), edited).expect("written");
-        assert!(matches!(
-            Home::open(home.dir()),
-            Err(OpenError::OtherNetwork { .. })
-        ));
-    }
-
-    #[test]
-    fn a_folder_of_another_version_is_refused() {
-        let (_root, home) = fresh();
-        let version = home.dir().join(VERSION);
-        fs::write(&version, "7\n").expect("written");
-        fs::write(home.config_path(), "[what a later release may write]").expect("written");
-        let error = Home::open(home.dir()).expect_err("later").to_string();
-        assert!(
-            error.contains(
-                "has version 7, and this release opens 2 to 4: use the release that made it"
-            ),
-            "{error}"
-        );
-    }
-
-    #[test]
-    fn a_damaged_folder_names_what_it_lacks() {
-        for lost in ESSENTIAL {
-            let (_root, home) = fresh();
-            fs::write(home.journal(), "").expect("written");
-            fs::remove_file(home.dir().join(lost)).expect("removed");
-            let error = Home::open(home.dir()).expect_err(lost).to_string();
-            assert!(error.contains(&format!("lacks {lost}: ")), "{error}");
-            let again = Home::init(home.dir(), InitOptions::default());
-            assert!(again.is_err(), "{lost} is not replaced");
-        }
-        let (_root, home) = fresh();
-        fs::create_dir(home.blobs()).expect("made");
-        for lost in [KEY, CONFIG] {
-            fs::remove_file(home.dir().join(lost)).expect("removed");
-        }
-        let error = Home::init(home.dir(), InitOptions::default()).expect_err("damaged");
-        assert!(
-            error
-                .to_string()
-                .contains("lacks identity.key, config.toml"),
-            "{error}"
-        );
-    }
-
-    #[test]
-    fn a_folder_with_a_name_like_ours_is_not_taken_for_a_peer() {
-        let root = tempfile::tempdir().expect("a folder");
-        fs::create_dir(root.path().join("index")).expect("made");
-        assert!(matches!(
-            Home::init(root.path(), InitOptions::default()),
-            Err(InitError::NotEmpty(_))
-        ));
-        assert!(matches!(
-            Home::open(root.path()),
-            Err(OpenError::NotInitialised(_))
-        ));
     }
 
     #[test]

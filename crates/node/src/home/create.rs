@@ -5,8 +5,8 @@
 //! alone.
 
 use super::config::{self, Config, ConfigError, DEFAULT_NETWORK};
-use super::{CONFIG, Home, KEY, KeyError, LAYOUT, NETWORK, OpenError, Seed, VERSION};
-use super::{has, key, missing_files, parse, read_text};
+use super::folder::{CONFIG, Folder, KEY, LAYOUT, NETWORK, OpenError, VERSION};
+use super::{Home, KeyError, Seed, key};
 use pocketmesh_store::atomic_file::{self, Access};
 use pocketmesh_store::{FolderLock, LockError};
 use std::ffi::{OsStr, OsString};
@@ -74,10 +74,7 @@ impl Home {
         if Self::is_initialised(dir) {
             return Err(InitError::Already(dir.into()));
         }
-        let missing = missing_files(dir);
-        if !missing.is_empty() {
-            return Err(OpenError::damaged(dir, &missing).into());
-        }
+        Folder(dir).require_undamaged()?;
         let names = names_in(dir).map_err(|error| InitError::Io(dir.into(), error))?;
         let is_known = |name: &OsString| {
             is_half_written(name) || LEFT_BY_INIT.iter().any(|known| name == known)
@@ -154,10 +151,10 @@ fn remove_half_written(dir: &Path) -> io::Result<()> {
 /// mounted file. `None` if there is none. One with a mistake, or for another network, is an error:
 /// it must not be replaced, because its owner has written it.
 fn prepared_config(dir: &Path, network: Option<&str>) -> Result<Option<Config>, OpenError> {
-    if !has(dir, CONFIG) {
+    if !Folder(dir).has(CONFIG) {
         return Ok(None);
     }
-    let config = parse(dir, &read_text(&dir.join(CONFIG))?)?;
+    let config = Folder(dir).config()?;
     match network {
         Some(wanted) if wanted != config.network => Err(OpenError::OtherNetwork {
             dir: dir.into(),

@@ -1,6 +1,6 @@
 //! Changes the configuration file of a data folder: single settings, profiles and bootstrap peers.
 
-use super::{Config, Home, OpenError, Profile, address, config, manual, parse, read_text};
+use super::{Config, Home, OpenError, Profile, address, config, manual};
 use pocketmesh_api::Setting;
 use pocketmesh_store::atomic_file;
 use std::{io, path::PathBuf};
@@ -98,12 +98,12 @@ impl Home {
 
     /// Reads the configuration again, because a person may have edited it meanwhile.
     fn reread(&self) -> Result<Config, OpenError> {
-        parse(&self.dir, &read_text(&self.config_path())?)
+        self.folder().config()
     }
 
     fn save_bootstrap(&mut self, addresses: &[String]) -> Result<(), EditError> {
         let path = self.config_path();
-        let text = config::with_bootstrap(&read_text(&path)?, addresses)
+        let text = config::with_bootstrap(&self.config_text()?, addresses)
             .map_err(|error| OpenError::Config(path.clone(), error))?;
         atomic_file::edit(&path, text.as_bytes()).map_err(|error| EditError::Io(path, error))?;
         self.config.bootstrap = addresses.to_vec();
@@ -113,7 +113,7 @@ impl Home {
     /// Reads the file. Checking it first keeps an older mistake from being blamed on a change.
     fn valid_config(&self) -> Result<Document<String>, OpenError> {
         let text = self.config_text()?;
-        parse(&self.dir, &text)?;
+        self.folder().parse(&text)?;
         Document::parse(text).map_err(|error| OpenError::Config(self.config_path(), error.into()))
     }
 }

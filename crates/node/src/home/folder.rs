@@ -1,0 +1,243 @@
+//! Tells whether a folder is a peer's, is complete, and can be opened by this release.
+
+use super::{Config, ConfigError, KeyError, config::FILE_BYTES_MAX, word};
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+pub(super) const KEY: &str = "identity.key";
+/// Signs the list of the fleet. Only the device that began the fleet has it.
+pub(super) const FLEET_KEY: &str = "fleet.key";
+pub(super) const CONFIG: &str = "config.toml";
+/// Holds the name of the network for which the folder was created. The configuration cannot change
+/// it.
+pub(super) const NETWORK: &str = "network";
+/// Holds the version of the folder's layout, on one line.
+pub(super) const VERSION: &str = "version";
+/// The version that this release writes.
+pub const LAYOUT: u32 = 4;
+/// The oldest version that it opens. The daemon [upgrades](crate::upgrade) older folders.
+pub const OLDEST_LAYOUT: u32 = 2;
+/// What every data folder has.
+const ESSENTIAL: [&str; 4] = [KEY, CONFIG, NETWORK, VERSION];
+/// What a daemon makes in it.
+const MADE_BY_DAEMON: [&str; 4] = ["journal", "index", "blobs", FLEET_KEY];
+
+/// Why a folder cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    #[error(
+        "{dir} is not initialised: run `pocketmesh init --data-dir {word}` first",
+        dir = .0.display(),
+        word = word(.0)
+    )]
+    NotInitialised(PathBuf),
+    /// Files are missing without which the folder cannot be used.
+    #[error(
+        "the data folder {dir} is damaged, because it lacks {missing}: restore that from a backup, \
+         or choose another folder with --data-dir for a new peer",
+        dir = .dir.display()
+    )]
+    Damaged {
+        dir: PathBuf,
+        /// The names of these files.
+        missing: String,
+    },
+    #[error(
+        "the data folder {dir} belongs to the network `{actual}`, not to `{wanted}`: use another \
+         --data-dir for that one",
+        dir = .dir.display()
+    )]
+    OtherNetwork {
+        dir: PathBuf,
+        /// The network for which the folder was created.
+        actual: String,
+        /// The network that the command line or the configuration names.
+        wanted: String,
+    },
+    #[error(
+        "the data folder {dir} has version {version}, and this release opens {OLDEST_LAYOUT} to \
+         {LAYOUT}: use the release that made it, or another --data-dir; nothing in it was changed",
+        dir = .dir.display()
+    )]
+    OtherVersion {
+        dir: PathBuf,
+        /// The version in the folder's file.
+        version: String,
+    },
+    #[error(
+        "{path}: {error}; correct it with `pocketmesh config edit`",
+        path = .0.display(),
+        error = .1
+    )]
+    Config(PathBuf, #[source] ConfigError),
+    #[error(transparent)]
+    Key(#[from] KeyError),
+    #[error("failed to read {path}: {error}", path = .0.display(), error = .1)]
+    Io(PathBuf, #[source] io::Error),
+}
+
+/// A folder that may be a peer's, or anybody's, or not there at all.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Folder<'a>(pub &'a Path);
+
+impl Folder<'_> {
+    pub(super) fn has(self, name: &str) -> bool {
+        self.0.join(name).exists()
+    }
+
+    /// Fails unless this is a peer's folder that this release opens. Returns its layout.
+    pub(super) fn check(self) -> Result<u32, OpenError> {
+        // The layout comes first, because a later release may also write its configuration
+        // differently, or have none.
+        let layout = (self.has(KEY) && self.has(VERSION)).then(|| self.layout());
+        let layout = layout.transpose()?;
+        self.require_undamaged()?;
+        layout.ok_or_else(|| OpenError::NotInitialised(self.0.into()))
+    }
+
+    /// Fails if this is a peer's folder that has lost essential files.
+    pub(super) fn require_undamaged(self) -> Result<(), OpenError> {
+        // A single name could belong to anybody's folder.
+        let is_used = MADE_BY_DAEMON.iter().any(|name| self.has(name));
+        let parts = MADE_BY_DAEMON.iter().chain(&ESSENTIAL);
+        let is_peer = self.has(KEY) || is_used && parts.filter(|name| self.has(name)).count() > 1;
+        let missing = Vec::from_iter(ESSENTIAL.into_iter().filter(|name| !self.has(name)));
+        if !is_peer || missing.is_empty() {
+            return Ok(());
+        }
+        Err(OpenError::Damaged {
+            dir: self.0.into(),
+            missing: missing.join(", "),
+        })
+    }
+
+    /// Fails unless the folder was created for the network `wanted`.
+    pub(super) fn require_network(self, wanted: &str) -> Result<(), OpenError> {
+        let actual = self.read(NETWORK)?;
+        if actual == wanted {
+            return Ok(());
+        }
+        Err(OpenError::OtherNetwork {
+            dir: self.0.into(),
+            actual: excerpt(&actual, 64),
+            wanted: wanted.into(),
+        })
+    }
+
+    fn layout(self) -> Result<u32, OpenError> {
+        let text = self.read(VERSION)?;
+        match text.trim_end().parse() {
+            Ok(layout @ OLDEST_LAYOUT..=LAYOUT) => Ok(layout),
+            _ => Err(OpenError::OtherVersion {
+                dir: self.0.into(),
+                version: excerpt(text.trim_end(), 20),
+            }),
+        }
+    }
+
+    pub(super) fn config(self) -> Result<Config, OpenError> {
+        self.parse(&self.read(CONFIG)?)
+    }
+
+    /// Parses a text as this folder's configuration, so that an error names its file.
+    pub(super) fn parse(self, text: &str) -> Result<Config, OpenError> {
+        Config::parse(text).map_err(|error| OpenError::Config(self.0.join(CONFIG), error))
+    }
+
+    pub(super) fn read(self, name: &str) -> Result<String, OpenError> {
+        let path = self.0.join(name);
+        File::open(&path)
+            .and_then(|file| io::read_to_string(file.take(FILE_BYTES_MAX)))
+            .map_err(|error| OpenError::Io(path, error))
+    }
+}
+
+/// The first characters of a damaged file, fit for a terminal.
+fn excerpt(text: &str, chars_max: usize) -> String {
+    let start = text.chars().take(chars_max);
+    start.flat_map(char::escape_debug).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::home::{Home, InitError, InitOptions, tests::fresh};
+    use std::fs;
+
+    #[test]
+    fn a_folder_belongs_to_one_network_permanently() {
+        let (_root, home) = fresh();
+        home.require_network("main").expect("its own");
+        let error = home
+            .require_network("lab")
+            .expect_err("another")
+            .to_string();
+        assert!(
+            error.contains("belongs to the network `main`, not to `lab`"),
+            "{error}"
+        );
+        let edited = fs::read_to_string(home.config_path())
+            .expect("read")
+            .replace("\"main\"", "\"lab\"");
+        fs::write(home.config_path(), edited).expect("written");
+        assert!(matches!(
+            Home::open(home.dir()),
+            Err(OpenError::OtherNetwork { .. })
+        ));
+    }
+
+    #[test]
+    fn a_folder_of_another_version_is_refused() {
+        let (_root, home) = fresh();
+        let version = home.dir().join(VERSION);
+        fs::write(&version, "7\n").expect("written");
+        fs::write(home.config_path(), "[what a later release may write]").expect("written");
+        let error = Home::open(home.dir()).expect_err("later").to_string();
+        assert!(
+            error.contains(
+                "has version 7, and this release opens 2 to 4: use the release that made it"
+            ),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn a_damaged_folder_names_what_it_lacks() {
+        for lost in ESSENTIAL {
+            let (_root, home) = fresh();
+            fs::write(home.journal(), "").expect("written");
+            fs::remove_file(home.dir().join(lost)).expect("removed");
+            let error = Home::open(home.dir()).expect_err(lost).to_string();
+            assert!(error.contains(&format!("lacks {lost}: ")), "{error}");
+            let again = Home::init(home.dir(), InitOptions::default());
+            assert!(again.is_err(), "{lost} is not replaced");
+        }
+        let (_root, home) = fresh();
+        fs::create_dir(home.blobs()).expect("made");
+        for lost in [KEY, CONFIG] {
+            fs::remove_file(home.dir().join(lost)).expect("removed");
+        }
+        let error = Home::init(home.dir(), InitOptions::default()).expect_err("damaged");
+        assert!(
+            error
+                .to_string()
+                .contains("lacks identity.key, config.toml"),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn a_folder_with_a_name_like_ours_is_not_taken_for_a_peer() {
+        let root = tempfile::tempdir().expect("a folder");
+        fs::create_dir(root.path().join("index")).expect("made");
+        assert!(matches!(
+            Home::init(root.path(), InitOptions::default()),
+            Err(InitError::NotEmpty(_))
+        ));
+        assert!(matches!(
+            Home::open(root.path()),
+            Err(OpenError::NotInitialised(_))
+        ));
+    }
+}

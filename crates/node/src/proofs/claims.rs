@@ -15,7 +15,7 @@ use std::{
     fs, io,
     ops::Range,
     os::unix::fs::FileExt,
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 /// The name of the tree in the index.
@@ -85,11 +85,10 @@ impl Claims {
             let Some(name) = file.file_name().to_str().and_then(name_of_file) else {
                 continue;
             };
-            let content = fs::read(file.path()).unwrap_or_default();
-            for (claim, range) in claims_in(&content) {
+            let len = file.metadata().map_or(0, |file| file.len() as usize);
+            for (claim, range) in claims_in(&file.path(), len) {
                 kept.insert((name.0, claim), Place::Segment { name, range });
             }
-            let len = content.len();
             segments.insert(name, Segment { worker: None, len });
             bytes += len;
         }
@@ -230,15 +229,17 @@ impl Claims {
     }
 }
 
-/// The claims of a segment and where they lie, up to the first one that is cut short.
-fn claims_in(segment: &[u8]) -> impl Iterator<Item = (ClaimId, Range<usize>)> {
+/// The claims in a segment of `len` bytes and where they lie, up to the first one that is cut
+/// short. Reads only their headers.
+fn claims_in(segment: &Path, len: usize) -> impl Iterator<Item = (ClaimId, Range<usize>)> {
+    let file = fs::File::open(segment).ok();
     let mut end = 0;
     std::iter::from_fn(move || {
-        let (id, rest) = segment[end..].split_first_chunk()?;
-        let (len, rest) = rest.split_first_chunk()?;
-        let envelope = rest.get(..u32::from_le_bytes(*len) as usize)?;
-        end += HEADER_BYTES + envelope.len();
-        Some((ClaimId(Hash(*id)), end - envelope.len()..end))
+        let mut header = [0; HEADER_BYTES];
+        file.as_ref()?.read_exact_at(&mut header, end as u64).ok()?;
+        let start = end + HEADER_BYTES;
+        end = start.checked_add(u32::from_le_bytes(*header.last_chunk()?) as usize)?;
+        (end <= len).then_some((ClaimId(Hash(*header.first_chunk()?)), start..end))
     })
 }
 

@@ -8,8 +8,9 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
-/// The `RUST_LOG` with which a daemon logs these steps.
-pub const LOG_FILTER: &str = "pocketmesh_node::why::timeline";
+/// The `RUST_LOG` with which a daemon logs these steps. Without the level, every `trace!` of every
+/// library would consult the filter.
+pub const LOG_FILTER: &str = "pocketmesh_node::why::timeline=debug";
 
 /// The Unix times between which a job had the mesh to itself.
 pub type Span = Range<Duration>;

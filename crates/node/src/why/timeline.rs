@@ -27,7 +27,7 @@ pub fn on_event(event: &Event) {
 }
 
 fn log(step: &str) {
-    tracing::trace!(
+    tracing::debug!(
         "{step} {}",
         UNIX_EPOCH.elapsed().unwrap_or_default().as_micros()
     );

@@ -6,6 +6,7 @@ use crate::{
     gate,
     gossip::{self, Gossip},
     identity, kademlia,
+    lazy::Lazy,
     names::Names,
     nat::{
         autonat, circuits,
@@ -42,17 +43,17 @@ pub(crate) struct Behaviour {
     pub(crate) gate: gate::Behaviour,
     limits: libp2p_connection_limits::Behaviour,
     memory: libp2p_memory_connection_limits::Behaviour,
-    pub(crate) identify: identify::Behaviour,
-    ping: ping::Behaviour,
-    pub(crate) kademlia: kademlia::Behaviour,
+    pub(crate) identify: Lazy<identify::Behaviour>,
+    ping: Lazy<ping::Behaviour>,
+    pub(crate) kademlia: Lazy<kademlia::Behaviour>,
     pub(crate) gossip: Gossip,
     mdns: Toggle<mdns::tokio::Behaviour>,
     pub(crate) streams: streams::Behaviour,
-    pub(crate) autonat: autonat::Behaviour,
-    pub(crate) dial_back: PublicOnly<libp2p::autonat::v2::server::Behaviour>,
-    pub(crate) relay: relay::Behaviour,
-    circuits: circuits::Behaviour,
-    pub(crate) hole_punching: PublicOnly<dcutr::Behaviour>,
+    pub(crate) autonat: Lazy<autonat::Behaviour>,
+    pub(crate) dial_back: Lazy<PublicOnly<libp2p::autonat::v2::server::Behaviour>>,
+    pub(crate) relay: Lazy<relay::Behaviour>,
+    circuits: Lazy<circuits::Behaviour>,
+    pub(crate) hole_punching: Lazy<PublicOnly<dcutr::Behaviour>>,
 }
 
 impl Behaviour {
@@ -81,17 +82,19 @@ impl Behaviour {
             memory: libp2p_memory_connection_limits::Behaviour::with_max_percentage(
                 MEMORY_SHARE_MAX,
             ),
-            identify: identify::Behaviour::new(identify),
-            ping: ping::Behaviour::new(ping::Config::new().with_interval(PING_INTERVAL)),
-            kademlia: kademlia::Behaviour::new(me, names.kademlia(), true),
+            identify: Lazy(identify::Behaviour::new(identify)),
+            ping: Lazy(ping::Behaviour::new(
+                ping::Config::new().with_interval(PING_INTERVAL),
+            )),
+            kademlia: Lazy(kademlia::Behaviour::new(me, names.kademlia(), true)),
             gossip: gossip::build(names, me, config.frugal)?,
             mdns: config.mdns.then(|| multicast(me)).flatten().into(),
             streams: streams::Behaviour::new(accepted),
-            autonat: autonat::Behaviour::default(),
-            dial_back: PublicOnly::new(Default::default()),
-            relay: relay::Behaviour::new(me, config.limits.connections),
-            circuits,
-            hole_punching: PublicOnly::new(dcutr::Behaviour::new(me)),
+            autonat: Lazy(autonat::Behaviour::default()),
+            dial_back: Lazy(PublicOnly::new(Default::default())),
+            relay: Lazy(relay::Behaviour::new(me, config.limits.connections)),
+            circuits: Lazy(circuits),
+            hole_punching: Lazy(PublicOnly::new(dcutr::Behaviour::new(me))),
         })
     }
 }

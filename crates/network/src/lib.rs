@@ -42,6 +42,7 @@ mod gossip;
 mod handle;
 mod identity;
 mod kademlia;
+mod lazy;
 mod muxer;
 mod names;
 mod nat;

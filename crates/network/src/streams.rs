@@ -192,7 +192,7 @@ impl ConnectionHandler for Handler {
     type OutboundOpenInfo = Reply;
 
     fn listen_protocol(&self) -> SubstreamProtocol<AnyOf> {
-        SubstreamProtocol::new(AnyOf(self.accepted.to_vec()), ())
+        SubstreamProtocol::new(AnyOf(self.accepted.clone()), ())
     }
 
     fn poll(
@@ -253,14 +253,14 @@ fn open_error(error: &StreamUpgradeError<Infallible>) -> OpenError {
 }
 
 /// Accepts a stream of any listed protocol, and reports which it was.
-pub(crate) struct AnyOf(Vec<StreamProtocol>);
+pub(crate) struct AnyOf(Arc<[StreamProtocol]>);
 
 impl UpgradeInfo for AnyOf {
     type Info = StreamProtocol;
-    type InfoIter = std::vec::IntoIter<StreamProtocol>;
+    type InfoIter = Vec<StreamProtocol>;
 
     fn protocol_info(&self) -> Self::InfoIter {
-        self.0.clone().into_iter()
+        self.0.to_vec()
     }
 }
 

@@ -167,7 +167,12 @@ impl<H: ConnectionHandler> ConnectionHandler for Handler<H> {
             return Poll::Pending;
         }
         let waker = Waker::from(Arc::clone(&self.signal));
-        let event = self.inner.poll(&mut Context::from_waker(&waker));
+        let cx = &mut Context::from_waker(&waker);
+        let event = match self.inner.poll(cx) {
+            // Having answered a ping, libp2p-ping 0.48 waits for the next only if polled again.
+            Poll::Pending => self.inner.poll(cx),
+            event => event,
+        };
         self.is_active = event.is_ready();
         event
     }
@@ -252,16 +257,16 @@ mod tests {
     }
 
     #[test]
-    fn a_handler_is_polled_after_each_event_until_it_is_pending() {
+    fn a_handler_is_polled_after_each_event_until_it_is_pending_twice() {
         let mut handler = Handler::new(Counter::default());
-        assert_eq!([poll(&mut handler).0, poll(&mut handler).0], [1, 0]);
+        assert_eq!([poll(&mut handler).0, poll(&mut handler).0], [2, 0]);
         handler.on_behaviour_event(3);
-        assert_eq!(poll(&mut handler).0, 4);
+        assert_eq!(poll(&mut handler).0, 3 + 2);
         let new_address = &Multiaddr::empty();
         handler.on_connection_event(ConnectionEvent::AddressChange(AddressChange {
             new_address,
         }));
-        assert_eq!(poll(&mut handler).0, 1);
+        assert_eq!(poll(&mut handler).0, 2);
     }
 
     #[test]
@@ -270,6 +275,6 @@ mod tests {
         let tasks = [poll(&mut handler).1, poll(&mut handler).1];
         handler.inner.waker.take().expect("it waits").wake();
         let woken = tasks.map(|task| task.is_woken.load(Ordering::Acquire));
-        assert_eq!((woken, poll(&mut handler).0), ([false, true], 1));
+        assert_eq!((woken, poll(&mut handler).0), ([false, true], 2));
     }
 }

@@ -52,7 +52,9 @@ pub(crate) struct Behaviour {
     pub(crate) autonat: Lazy<autonat::Behaviour>,
     pub(crate) dial_back: Lazy<PublicOnly<libp2p::autonat::v2::server::Behaviour>>,
     pub(crate) relay: Lazy<relay::Behaviour>,
-    circuits: Lazy<circuits::Behaviour>,
+    /// Not lazy: its handler passes on one inbound circuit per poll, and may leave no waker for
+    /// the others.
+    circuits: circuits::Behaviour,
     pub(crate) hole_punching: Lazy<PublicOnly<dcutr::Behaviour>>,
 }
 
@@ -93,7 +95,7 @@ impl Behaviour {
             autonat: Lazy(autonat::Behaviour::default()),
             dial_back: Lazy(PublicOnly::new(Default::default())),
             relay: Lazy(relay::Behaviour::new(me, config.limits.connections)),
-            circuits: Lazy(circuits),
+            circuits,
             hole_punching: Lazy(PublicOnly::new(dcutr::Behaviour::new(me))),
         })
     }

@@ -3,6 +3,8 @@
 //! libp2p runs the handlers of all protocols of a connection in one task, and polls each whenever
 //! any is woken. Most of them wait for minutes, while gossip wakes the task for every copy of every
 //! offer.
+//!
+//! Before you wrap a handler, check that it registers a waker for all work that it leaves pending.
 
 use futures::task::AtomicWaker;
 use libp2p::{
@@ -111,7 +113,7 @@ impl<B: NetworkBehaviour> NetworkBehaviour for Lazy<B> {
 /// The handler `H`, with a waker of its own.
 pub(crate) struct Handler<H> {
     inner: H,
-    /// Whether `inner` has received or returned an event since it was last pending.
+    /// Whether `inner` is new, or has received or returned an event since it was last pending.
     is_active: bool,
     signal: Arc<Signal>,
 }

@@ -163,8 +163,10 @@ impl Claims {
         let segment = self.segments.entry(name).or_insert(new);
         let len = u32::try_from(envelope.len()).map_err(io::Error::other)?;
         let record = [&claim.as_bytes()[..], &len.to_le_bytes(), envelope].concat();
-        // What a failed write leaves behind is overwritten by the next one.
-        file.write_all_at(&record, segment.len as u64)?;
+        let end = segment.len as u64;
+        // After a restart, the remains of a failed write could pass for a header.
+        file.write_all_at(&record, end)
+            .inspect_err(|_| _ = file.set_len(end))?;
         segment.len += record.len();
         self.bytes += record.len();
         let range = segment.len - envelope.len()..segment.len;
@@ -239,7 +241,8 @@ fn claims_in(segment: &Path, len: usize) -> impl Iterator<Item = (ClaimId, Range
         file.as_ref()?.read_exact_at(&mut header, end as u64).ok()?;
         let start = end + HEADER_BYTES;
         end = start.checked_add(u32::from_le_bytes(*header.last_chunk()?) as usize)?;
-        (end <= len).then_some((ClaimId(Hash(*header.first_chunk()?)), start..end))
+        // A power cut may leave zeros.
+        (start < end && end <= len).then_some((ClaimId(Hash(*header.first_chunk()?)), start..end))
     })
 }
 
@@ -411,6 +414,15 @@ mod tests {
             let found = [&earlier, &torn, &later].map(|((job, claim), _)| again.get(*job, *claim));
             assert_eq!(found, [Some(earlier.1), None, Some(later.1)], "{left}");
         }
+    }
+
+    #[test]
+    fn zeros_are_no_claims() {
+        let folder = Folder::new();
+        let mut claims = folder.open();
+        let (name, _) = keep_from(&mut claims, 1, 100);
+        fs::write(claims.file(&name), [0; 1000]).expect("written");
+        assert!(folder.open().kept.is_empty());
     }
 
     #[test]

@@ -1,7 +1,9 @@
 # Copies and fills long blocks with the processor's string instructions. Zig's C library moves 16
-# bytes at a time, which took a fifth of a transfer's processor time. It keeps the short blocks,
-# for which these instructions start too slowly. It also compares one byte at a time, and most keys
-# of our maps are hashes of 32 bytes. `build` links with `--wrap` for these functions.
+# bytes at a time, which took a fifth of a transfer's processor time. Short blocks still go to the
+# library, because these instructions start too slowly.
+#
+# Compares eight bytes at a time. The library compares one, and most keys of our maps are hashes of
+# 32 bytes. `build` links with `--wrap` for all these functions.
 
         .intel_syntax noprefix
         .set LONG_BYTES, 1024
@@ -29,7 +31,7 @@ __wrap_memset:                  # rdi: to, esi: byte, rdx: length. Returns `to`.
 
         .globl __wrap_memcmp, __wrap_bcmp
 __wrap_bcmp:
-__wrap_memcmp:                  # rdi, rsi: the blocks, rdx: length. Returns the sign of rdi - rsi.
+__wrap_memcmp:                  # rdi, rsi: the blocks, rdx: length. Returns their order, as a sign.
         cmp rdx, 8
         jb __real_memcmp
         mov rax, [rdi]

@@ -8,9 +8,9 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
-/// The `RUST_LOG` with which a daemon logs these steps. Without the level, every `trace!` of every
+/// The `RUST_LOG` with which a daemon logs these steps. Without the level, each `log::trace!` in a
 /// library would consult the filter.
-pub const LOG_FILTER: &str = "pocketmesh_node::why::timeline=debug";
+pub const LOG_FILTER: &str = "timeline=debug";
 
 /// The Unix times between which a job had the mesh to itself.
 pub type Span = Range<Duration>;

@@ -1,6 +1,6 @@
 //! Logs each step from an offer to a lease, with its Unix time in microseconds.
 //!
-//! `pocketmesh bench` selects these lines by the name of this module, and reads their last two
+//! `pocketmesh bench` selects these lines by their target, and reads their last two
 //! words. They are short, so that writing them hardly delays what they measure.
 
 use pocketmesh_protocol::Event;
@@ -28,6 +28,7 @@ pub fn on_event(event: &Event) {
 
 fn log(step: &str) {
     tracing::debug!(
+        target: "timeline",
         "{step} {}",
         UNIX_EPOCH.elapsed().unwrap_or_default().as_micros()
     );

@@ -1,7 +1,7 @@
 //! Logs each step from an offer to a lease, with its Unix time in microseconds.
 //!
-//! `pocketmesh bench` selects these lines by their target, and reads their last two
-//! words. They are short, so that writing them hardly delays what they measure.
+//! `pocketmesh bench` selects these lines by their target, and reads their last two words. They are
+//! short, so that writing them hardly delays what they measure.
 
 use pocketmesh_protocol::Event;
 use pocketmesh_wire::Message;

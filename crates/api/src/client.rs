@@ -20,7 +20,7 @@ use crate::{
 };
 use axum::body::Body;
 use futures::stream::BoxStream;
-use pocketmesh_types::BlobId;
+use pocketmesh_types::{BlobId, text::excerpt};
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
@@ -302,7 +302,7 @@ fn result_path(id: &str, rest: &str, scope: ResultScope) -> Answer<String> {
 /// hexadecimal is refused here, so that it cannot change the path.
 fn job_path(id: &str, rest: &str) -> Answer<String> {
     if id.is_empty() || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        let shown: String = id.chars().take(80).flat_map(char::escape_debug).collect();
+        let shown = excerpt(id, 80);
         let message = format!("`{shown}` is not a job id: `pocketmesh job list` shows them");
         return Err(Failure::new(crate::Code::Invalid, message));
     }

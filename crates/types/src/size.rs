@@ -1,5 +1,6 @@
 //! Sizes in bytes as people write them: `64 MiB`, `10GB`, `4096`.
 
+use crate::text::excerpt;
 use alloc::string::{String, ToString};
 use core::{fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
@@ -58,9 +59,7 @@ impl FromStr for Size {
             .ok()
             .zip(factor)
             .and_then(|(number, factor)| number.checked_mul(factor));
-        bytes
-            .map(Self)
-            .ok_or_else(|| ParseError(text.chars().take(40).flat_map(char::escape_debug).collect()))
+        bytes.map(Self).ok_or_else(|| ParseError(excerpt(text, 40)))
     }
 }
 

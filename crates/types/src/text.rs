@@ -25,6 +25,12 @@ pub fn quoted(word: &str) -> String {
     }
 }
 
+/// The first characters of unchecked text, escaped so that an error can show them in a terminal.
+pub fn excerpt(text: &str, chars_max: usize) -> String {
+    let start = text.chars().take(chars_max);
+    start.flat_map(char::escape_debug).collect()
+}
+
 /// Formats a share as a percentage: `20 %`, `0.1 %`, `0.00001 %`.
 ///
 /// Below 10 %, two digits count. So a small share is not rounded to zero.

@@ -2,7 +2,7 @@
 //!
 //! specs/discovery.md §1 lists the forms that the network can dial.
 
-use pocketmesh_types::PeerId;
+use pocketmesh_types::{PeerId, text::excerpt};
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// The longest address. A host name has at most 253 characters.
@@ -22,11 +22,7 @@ pub struct AddressError {
 /// Checks an address to dial or to listen on.
 pub fn check(text: &str) -> Result<(), AddressError> {
     check_shape(text).map_err(|why| AddressError {
-        text: text
-            .chars()
-            .take(120)
-            .flat_map(char::escape_debug)
-            .collect(),
+        text: excerpt(text, 120),
         why,
     })
 }

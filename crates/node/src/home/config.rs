@@ -10,7 +10,7 @@ use pocketmesh_protocol::{
     Terms,
     admission::{Admission, List},
 };
-use pocketmesh_types::{PerGib, Price, limits};
+use pocketmesh_types::{PerGib, Price, limits, text::excerpt};
 use serde::Deserialize;
 use std::num::NonZeroUsize;
 use std::sync::LazyLock;
@@ -409,8 +409,7 @@ impl Config {
 
 /// Checks a network's name.
 pub(super) fn check_network(name: &str) -> Result<(), ConfigError> {
-    let shown = || name.chars().take(64).flat_map(char::escape_debug).collect();
-    check_network_name(name).map_err(|_| ConfigError::Network(shown()))
+    check_network_name(name).map_err(|_| ConfigError::Network(excerpt(name, 64)))
 }
 
 /// Replaces the bootstrap list in `text`. Everything else stays as it was, including comments.

@@ -3,6 +3,7 @@
 use super::{Config, Home, OpenError, Profile, address, config, manual};
 use pocketmesh_api::Setting;
 use pocketmesh_store::atomic_file;
+use pocketmesh_types::text::excerpt;
 use std::{io, path::PathBuf};
 use toml_edit::Document;
 
@@ -36,7 +37,7 @@ impl EditError {
         if !meant.is_empty() {
             return Self::Section(meant);
         }
-        Self::NoSetting(key.chars().take(64).flat_map(char::escape_debug).collect())
+        Self::NoSetting(excerpt(key, 64))
     }
 }
 
@@ -85,13 +86,7 @@ impl Home {
         let before = addresses.len();
         addresses.retain(|known| known != address);
         if addresses.len() == before {
-            return Err(EditError::NotThere(
-                address
-                    .chars()
-                    .take(200)
-                    .flat_map(char::escape_debug)
-                    .collect(),
-            ));
+            return Err(EditError::NotThere(excerpt(address, 200)));
         }
         self.save_bootstrap(&addresses)
     }

@@ -1,6 +1,7 @@
 //! Tells whether a folder is a peer's, is complete, and can be opened by this release.
 
 use super::{Config, ConfigError, KeyError, config::FILE_BYTES_MAX, word};
+use pocketmesh_types::text::excerpt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -151,12 +152,6 @@ impl Folder<'_> {
             .and_then(|file| io::read_to_string(file.take(FILE_BYTES_MAX)))
             .map_err(|error| OpenError::Io(path, error))
     }
-}
-
-/// The first characters of a damaged file, fit for a terminal.
-fn excerpt(text: &str, chars_max: usize) -> String {
-    let start = text.chars().take(chars_max);
-    start.flat_map(char::escape_debug).collect()
 }
 
 #[cfg(test)]

@@ -6,7 +6,10 @@ use super::{
     recent, retention_notice,
     rig::{Books, job, other, spoil},
 };
-use crate::journal::condense::{Condenser, condense};
+use crate::journal::{
+    Entry,
+    condense::{Condenser, condense},
+};
 use pocketmesh_store::{
     FolderLock, Journal,
     journal::{BoxError, Condense, REPLACED_MAX, Records, Visitor, segments},
@@ -231,7 +234,7 @@ fn a_checkpoint_follows_from_the_records_before_it_and_says_the_same() {
     assert!(retention_notice(begins).is_some_and(|text| text.contains("no longer kept")));
 }
 
-/// Signs a checkpoint that leaves out the last payment.
+/// Signs a checkpoint that leaves out the last credit record.
 struct Liar(Condenser);
 
 impl Condense for Liar {
@@ -245,9 +248,12 @@ impl Condense for Liar {
         records: &mut Records<'_>,
         put: &mut dyn FnMut(&[u8]) -> Result<(), BoxError>,
     ) -> Result<(), BoxError> {
+        // A batch may end at any record, and a checkpoint is the same without one of another kind.
         let mut last = 0;
-        records(&mut |sequence, _| {
-            last = sequence;
+        records(&mut |sequence, payload| {
+            if Entry::is_credit(payload) {
+                last = sequence;
+            }
             Ok(())
         })?;
         let mut others = |look: &mut Visitor<'_>| -> Result<(), BoxError> {
@@ -294,9 +300,7 @@ fn a_start_after_a_million_records_reads_a_few_thousand() {
     let mut accounts = pocketmesh_ledger::Accounts::new(books.me());
     let lock = FolderLock::acquire(books.home.dir()).expect("a lock");
     let opened = Journal::open(&lock, books.context(), |_, payload| {
-        if let crate::journal::Entry::Credit { record, .. } =
-            crate::journal::Entry::decode(payload)?
-        {
+        if let Entry::Credit { record, .. } = Entry::decode(payload)? {
             accounts.apply(&record.open(&super::open_sealed)?)?;
         }
         Ok(())

@@ -96,6 +96,11 @@ fn results_outlive_their_records_and_a_loss_is_noticed() {
     let folder = Folder(scratch.path().join("peer"));
     let mut daemon = folder.start();
     let small = folder.run_texts(10);
+    // Otherwise the checkpoint that the large job causes may keep the results of the small one.
+    poll(LIMIT, "the small job is compacted", || {
+        let journal = fs::read(folder.0.join("journal")).expect("read");
+        journal.windows(9).any(|name| name == b"Compacted")
+    });
     let large = folder.run_texts(5_000);
     folder.wait_for_compaction();
     let stdout = folder.stdout_of(&large);

@@ -131,12 +131,16 @@ fn history_has_a_row_for_each_receipt_and_the_balance_after_it() {
     assert_eq!((rows[3].at.0, rows[3].tasks), (3000, Some(20)));
 }
 
+/// The payments of a long history in each direction: enough for one checkpoint, and for more than
+/// a batch after it, since a checkpoint waits for the end of a batch.
+const PAYMENTS: u64 = REPLACED_MAX / 2 + 1000;
+
 /// A folder with more payments than a start reads.
 fn long_history() -> Books {
     let mut books = Books::new();
     let worker = other(1);
     let client = other(2);
-    for task in 0..(REPLACED_MAX as u32 / 2 + 50) {
+    for task in 0..PAYMENTS as u32 {
         books.pay(&worker, &[(job("a"), (task, task + 1))], task % 100 == 0);
         books.earn(&client, &[(job("b"), (task, task + 1))]);
     }
@@ -150,7 +154,7 @@ fn recent_payments_are_bounded_and_lose_nothing_at_a_checkpoint() {
     books.write_with(books.condenser());
     let recent = recent::read(&books.home).expect("read");
 
-    let paid = u64::from(REPLACED_MAX as u32 / 2 + 50);
+    let paid = PAYMENTS;
     let earned = paid + 7;
     let worth = |tasks: u64| Credits(u128::from(tasks) * GIGAFUEL);
     let items = recent.items.iter();
@@ -182,7 +186,7 @@ fn a_checkpoint_follows_from_the_records_before_it_and_says_the_same() {
     let mut kept = segments(books.home.dir(), books.context()).expect("a journal");
     assert_eq!(kept.len(), 2, "a checkpoint was taken");
     let report = audit(&books.home).expect("good");
-    let paid = u128::from(REPLACED_MAX / 2 + 50) * GIGAFUEL;
+    let paid = u128::from(PAYMENTS) * GIGAFUEL;
     let owed = |report: &super::audit::Report| {
         let sums = report
             .standings
@@ -198,7 +202,7 @@ fn a_checkpoint_follows_from_the_records_before_it_and_says_the_same() {
     let listed = |what| rows.iter().filter(|row: &&Row| row.what == what).count() as u64;
     assert_eq!(
         (listed(RowKind::Paid), listed(RowKind::Received)),
-        (REPLACED_MAX / 2 + 50, REPLACED_MAX / 2 + 50)
+        (PAYMENTS, PAYMENTS)
     );
     assert_eq!((begins, retention_notice(begins)), (0, None));
 
@@ -231,6 +235,7 @@ fn a_checkpoint_follows_from_the_records_before_it_and_says_the_same() {
     let mut count = 0;
     let begins = visit(&books.home, |_| count += 1).expect("read");
     assert!(count < rows.len() && begins == left.begins);
+    assert!(rows.last().is_some_and(|row| row.record > begins));
     assert!(retention_notice(begins).is_some_and(|text| text.contains("no longer kept")));
 }
 

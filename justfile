@@ -70,7 +70,7 @@ real *args:
 generated:
     cargo test --release --locked -p pocketmesh-sandbox --test sandbox -- --ignored generated
 
-# Generated functions with floats, under lazy and eager canonicalisation: 2 ms for each.
+# Generated functions with floats, under lazy and eager canonicalisation, and as many modules: 10 ms for each.
 floats cases="1000000":
     POCKETMESH_CASES="$1" cargo test --release --locked --workspace --test sandbox -- --ignored --nocapture floats::further
 

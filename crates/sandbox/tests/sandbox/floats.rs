@@ -5,7 +5,7 @@
 mod generator;
 
 use crate::rig::{ENGINE, engine, load, outcome, task, wat};
-use generator::{CASES, RUN_BYTES, RUNS};
+use generator::{RUN_BYTES, RUNS};
 use pocketmesh_floats::{Error, canonicalise};
 use pocketmesh_sandbox::{Backend, Config, Contents, Deadline, Engine};
 use pocketmesh_types::Exit;
@@ -14,6 +14,9 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::{env, fs};
 use wasmtime::{Func, Instance, Module, OptLevel, RegallocAlgorithm, Store};
+
+/// The cases in a module that goes through both backends, whose cost for each module is high.
+const CASES: usize = 50;
 
 /// Both backends, configured as in a runner.
 static BACKENDS: LazyLock<[Engine; 2]> = LazyLock::new(|| {
@@ -26,21 +29,32 @@ static BACKENDS: LazyLock<[Engine; 2]> = LazyLock::new(|| {
     })
 });
 
-static EAGER: LazyLock<wasmtime::Engine> = LazyLock::new(|| {
+static EAGER: LazyLock<wasmtime::Engine> = LazyLock::new(|| quick_engine(true));
+/// Leaves NaNs as the processor makes them.
+static RAW: LazyLock<wasmtime::Engine> = LazyLock::new(|| quick_engine(false));
+
+/// An engine that compiles as quickly as it can.
+fn quick_engine(is_eager: bool) -> wasmtime::Engine {
     let mut config = wasmtime::Config::new();
     config
-        .cranelift_nan_canonicalization(true)
+        .cranelift_nan_canonicalization(is_eager)
+        .parallel_compilation(false)
         .cranelift_opt_level(OptLevel::None)
         .cranelift_regalloc_algorithm(RegallocAlgorithm::SinglePass)
         .wasm_exceptions(true);
     wasmtime::Engine::new(&config).expect("an engine")
-});
+}
 
-/// The output of a command under eager canonicalisation. It must write one buffer, listed at 0.
+/// The output of a command under eager canonicalisation.
 fn eager(wasm: &[u8]) -> wasmtime::Result<Vec<u8>> {
-    let mut store = Store::new(&EAGER, ());
+    output(&EAGER, wasm)
+}
+
+/// The output of a command. It must write one buffer, listed at 0.
+fn output(engine: &wasmtime::Engine, wasm: &[u8]) -> wasmtime::Result<Vec<u8>> {
+    let mut store = Store::new(engine, ());
     let write = Func::wrap(&mut store, |_: u32, _: u32, _: u32, _: u32| 0);
-    let instance = Instance::new(&mut store, &Module::new(&EAGER, wasm)?, &[write.into()])?;
+    let instance = Instance::new(&mut store, &Module::new(engine, wasm)?, &[write.into()])?;
     let start = instance.get_typed_func::<(), ()>(&mut store, "_start")?;
     start.call(&mut store, ())?;
     let memory = instance.get_memory(&mut store, "memory").expect("a memory");
@@ -63,7 +77,7 @@ fn lazy(wasm: &[u8], name: &str) -> Vec<u8> {
 
 fn compare(seeds: Range<u64>) {
     for seed in seeds {
-        let text = generator::module(seed);
+        let text = generator::module(seed, CASES);
         let wasm = wat(&text);
         let expected = eager(&wasm).expect("nothing traps");
         let found = lazy(&wasm, &format!("seed {seed}"));
@@ -78,16 +92,49 @@ fn compare(seeds: Range<u64>) {
 
 /// The seeds of the modules that `cargo test` runs.
 const SEEDS: Range<u64> = 0..10_000 / CASES as u64;
+/// The same for modules of one case.
+const SEEDS_ALONE: Range<u64> = 0..10_000;
 
 #[test]
 fn ten_thousand_cases_see_the_bits_of_eager_canonicalisation() {
     compare(SEEDS);
 }
 
-/// As many further seeds as the command asks for.
+/// Compares a module of one case. The rewritten one runs without the optimiser and without fuel.
+fn compare_alone(seed: u64) {
+    let text = generator::module(seed, 1);
+    let wasm = wat(&text);
+    let rewritten = canonicalise(&wasm).expect("a valid module");
+    let expected = eager(&wasm).expect("nothing traps");
+    let found = output(&RAW, &rewritten).expect("nothing traps");
+    assert_eq!(found.len(), RUNS * RUN_BYTES);
+    assert!(found == expected, "seed {seed}: other bits in {text}");
+}
+
+#[test]
+fn ten_thousand_modules_see_the_bits_of_eager_canonicalisation() {
+    SEEDS_ALONE.for_each(compare_alone);
+}
+
+/// How many further cases the command asks for.
+fn further_count() -> u64 {
+    let cases = env::var("POCKETMESH_CASES").map_or(Ok(10_000), |cases| cases.parse());
+    cases.expect("a number")
+}
+
 fn further_seeds() -> Range<u64> {
-    let cases = env::var("POCKETMESH_CASES").map_or(Ok(10_000), |cases| cases.parse::<u64>());
-    SEEDS.end..SEEDS.end + cases.expect("a number").div_ceil(CASES as u64)
+    SEEDS.end..SEEDS.end + further_count().div_ceil(CASES as u64)
+}
+
+#[test]
+#[ignore = "as long as you like: `just floats CASES`"]
+fn further_modules() {
+    for count in 1..=further_count() {
+        compare_alone(SEEDS_ALONE.end + count);
+        if count % 5_000 == 0 {
+            eprintln!("{count} modules agree");
+        }
+    }
 }
 
 #[test]
@@ -107,7 +154,7 @@ fn write_programs() {
     let folder = env::var("POCKETMESH_PROGRAMS").expect("a folder to write to");
     let vectors = vectors().map(|vector| (vector.name.replace(' ', "-"), program(vector.body)));
     let modules =
-        further_seeds().map(|seed| (format!("seed-{seed}"), wat(&generator::module(seed))));
+        further_seeds().map(|seed| (format!("seed-{seed}"), wat(&generator::module(seed, CASES))));
     for (name, wasm) in vectors.chain(modules) {
         fs::write(Path::new(&folder).join(name + ".wasm"), wasm).expect("a writable folder");
     }
@@ -186,7 +233,7 @@ fn the_vectors_have_their_fixes_and_their_results() {
 #[test]
 fn the_output_changes_only_with_the_version() {
     let mut hasher = blake3::Hasher::new();
-    let generated = (0..20).map(|seed| wat(&generator::module(seed)));
+    let generated = (0..20).map(|seed| wat(&generator::module(seed, CASES)));
     // The limit on steps lies between the first and the last of these.
     for wasm in generated.chain((50..=150).map(crowded)) {
         hasher.update(&canonicalise(&wasm).expect("a valid module"));

@@ -6,9 +6,7 @@
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-/// The functions of one module. Each is a case of its own.
-pub const CASES: usize = 50;
-/// How often each runs, with other inputs and along other branches.
+/// How often each case runs, with other inputs and along other branches.
 pub const RUNS: usize = 32;
 /// What one run writes: its results, the globals, and the places for its stores.
 pub const RUN_BYTES: usize = 256;
@@ -95,8 +93,9 @@ const THROWS: &[&str] = &[
     "(if <if> (then <do> [(throw $plain)|(throw_ref (global.get $exception))]))",
 ];
 
-/// A command that runs [`CASES`] functions in turn, [`RUNS`] times, and writes what they show.
-pub fn module(seed: u64) -> String {
+/// A command that runs `count` cases in turn, [`RUNS`] times, and writes what they show. Its memory
+/// has room for 50.
+pub fn module(seed: u64, count: usize) -> String {
     let mut generator = Generator {
         random: ChaCha8Rng::seed_from_u64(seed),
         ty: "",
@@ -104,8 +103,8 @@ pub fn module(seed: u64) -> String {
         labels: 0,
         stores: 0,
     };
-    let cases: String = (0..CASES).map(|case| generator.case(case)).collect();
-    let calls: String = (0..CASES)
+    let cases: String = (0..count).map(|case| generator.case(case)).collect();
+    let calls: String = (0..count)
         .map(|case| format!("(call $show (call $case{case} (call $inputs)))"))
         .collect();
     let inputs: String = (0..4 * RUNS + 16)

@@ -3,7 +3,7 @@
 # library, because these instructions start too slowly.
 #
 # Compares eight bytes at a time. The library compares one, and most keys of our maps are hashes of
-# 32 bytes. `build` links with `--wrap` for all these functions.
+# 32 bytes. `build` links with `--wrap` for all these functions, and `check` tests them.
 
         .intel_syntax noprefix
         .set LONG_BYTES, 1024

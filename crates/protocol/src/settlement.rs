@@ -339,8 +339,8 @@ impl<D: SettlementDriver + 'static> State<D> {
     /// Registers a result that was delivered and belongs to an audit window. Its record reaches the
     /// disk before the payment for it.
     pub fn on_delivered(&mut self, lease: &LeaseId, window: WindowId, row: Row) {
-        let deliver = |payer: &mut Payer| payer.deliver(window, row);
-        self.granted.take_row(&self.bookkeeper, lease, row, deliver);
+        self.granted
+            .on_delivered(&self.bookkeeper, lease, window, row);
     }
 
     /// Registers a result that is final, or an audit that has agreed. It is due at once.

@@ -872,6 +872,32 @@ fn only_the_oldest_open_window_is_paid_across_a_workers_leases() {
 }
 
 #[test]
+fn a_paid_window_holds_back_the_next_until_it_is_final_also_after_a_checkpoint() {
+    let (old, job) = names(1);
+    for new in [old, names(2).0] {
+        let mut world = World::new(2);
+        let replay = |world: &mut World| {
+            for (lease, window, tasks) in [(old, 0, 0..3), (new, 1, 3..6)] {
+                let client = world.client();
+                client.on_granted(lease, job, WORKER, TARIFF, Credits(0), TERMS);
+                tasks.for_each(|task| client.on_delivered(&lease, window, row(task)));
+                client.on_drawn(job, WORKER, window, &[], true);
+            }
+            world.settle();
+            world.client().paid_for(&job)
+        };
+        assert_eq!(replay(&mut world), cost(0..3));
+        // A checkpoint states the paid seats before the results that they belong to.
+        let client = world.nodes.get_mut(&CLIENT).unwrap();
+        client.crash_after_checkpoint();
+        assert_eq!(replay(&mut world), cost(0..3));
+        world.client().on_final(job, WORKER, 0);
+        world.settle();
+        assert_eq!(world.client().paid_for(&job), cost(0..6));
+    }
+}
+
+#[test]
 fn payments_for_unknown_leases_do_not_fill_the_journal() {
     let mut world = World::new(3);
     let (lease, job) = names(1);

@@ -115,6 +115,15 @@ impl Payer {
         is_new
     }
 
+    /// Opens `window`, if it is newer than all others. Until it is final it holds back later
+    /// windows, even if none of its results is owed.
+    pub fn open(&mut self, window: WindowId) {
+        let is_next = self.windows.back().is_none_or(|newest| newest.id < window);
+        if is_next && self.windows.len() < WINDOWS_MAX {
+            self.windows.push_back(Window::new(window));
+        }
+    }
+
     /// Takes a result into `window`, which must be the newest window or the one after it. The
     /// result may still turn out to be wrong.
     ///
@@ -123,14 +132,7 @@ impl Payer {
         if !row.is_possible() || self.has(row.task) {
             return false;
         }
-        // Windows arrive in order, so a number above the newest one opens the next window.
-        let newest = self.windows.back().map(|window| window.id);
-        if newest.is_none_or(|newest| newest < window) {
-            if self.windows.len() >= WINDOWS_MAX {
-                return false;
-            }
-            self.windows.push_back(Window::new(window));
-        }
+        self.open(window);
         let is_taken = match self.windows.back_mut() {
             Some(last) if last.takes(window) => {
                 last.unpaid.push_back((last.draws, row));

@@ -72,6 +72,20 @@ impl Granted {
         self.leases.entry(lease).or_insert_with(paying);
     }
 
+    pub(super) fn on_delivered(
+        &mut self,
+        bookkeeper: &Bookkeeper,
+        lease: &LeaseId,
+        window: WindowId,
+        row: Row,
+    ) {
+        // The window counts even if the seat is paid. After a checkpoint, all its seats may be.
+        if let Some(paying) = self.leases.get_mut(lease) {
+            paying.payer.open(window);
+        }
+        self.take_row(bookkeeper, lease, row, |payer| payer.deliver(window, row));
+    }
+
     /// Registers a result unless its seat is already known. So a seat is paid once, even if its
     /// result is accepted in two ways or under two leases.
     pub(super) fn take_row(

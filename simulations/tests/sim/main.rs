@@ -1,6 +1,7 @@
 //! Tests of the simulator: runs repeat exactly, checkers find planted bugs, and scenarios pass.
 
 mod figures;
+mod grid;
 mod planted;
 mod repeats;
 

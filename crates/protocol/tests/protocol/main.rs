@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 mod admission;
+mod auction;
 mod auditing;
 mod bidding;
 mod checking;
@@ -13,6 +14,7 @@ mod given;
 mod jobs;
 mod leases;
 mod local;
+mod lottery;
 mod members;
 mod offers;
 mod parts;
@@ -20,6 +22,7 @@ mod payment;
 mod peer;
 mod reduction;
 mod releasing;
+mod settlement;
 mod sharing;
 mod standing;
 mod verification;

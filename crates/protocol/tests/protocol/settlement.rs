@@ -1,10 +1,7 @@
 //! Both halves of settlement together, over a network that loses, repeats and reorders messages,
 //! with slow disks and crashes. specs/settlement.md.
-#![expect(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
-#[path = "protocol/world/sealing.rs"]
-mod sealing;
-
+use crate::world::sealing::{open, seal};
 use pocketmesh_ledger::{
     Audit, Record,
     accounts::Standing,
@@ -20,7 +17,6 @@ use pocketmesh_types::{
     Bytes, Credits, Fuel, Hash, Instant, JobId, Lane, LeaseId, PeerId, PerGib, Prefix, Price,
     Relayed, Statement, Tariff, Voucher, limits, merkle::Frontier,
 };
-use sealing::{open, seal};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,

@@ -16,7 +16,7 @@ test *args:
 # The Python client, its notebook and Schemathesis, against real daemons. Needs Python 3.11.
 python *args:
     cargo build --release --locked --workspace --bin pocketmesh --example made
-    crates/api/python/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh" "$@"
+    crates/python/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh" "$@"
 
 # Architecture and style alone.
 tidy:
@@ -33,16 +33,16 @@ ci:
 
 # Build the dashboard into the binary, and use it in a browser. Needs Node.js and Chromium.
 dashboard:
-    cd crates/api/dashboard && npm ci && npm run format && npm run build
+    cd crates/dashboard && npm ci && npm run format && npm run build
     cargo build --release --locked --workspace --bin pocketmesh --example made
-    crates/api/dashboard/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh"
+    crates/dashboard/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh"
 
 # The same, with pictures of every page in target/screenshots. Renews those of the README.
 screenshots:
     SCREENSHOTS="$PWD/target/screenshots" just dashboard
-    cp target/screenshots/large-1280-light.png crates/api/dashboard/screenshots/job.png
-    cp target/screenshots/mesh-1280-dark.png crates/api/dashboard/screenshots/mesh.png
-    cp target/screenshots/device-390-light.png crates/api/dashboard/screenshots/phone.png
+    cp target/screenshots/large-1280-light.png crates/dashboard/screenshots/job.png
+    cp target/screenshots/mesh-1280-dark.png crates/dashboard/screenshots/mesh.png
+    cp target/screenshots/device-390-light.png crates/dashboard/screenshots/phone.png
 
 # The documentation as a site. Needs `cargo install --locked mdbook`.
 site dir="target/site":
@@ -176,7 +176,7 @@ invariants:
 settlement:
     crates/chain/contracts/check
     cargo test --release --locked --workspace --features chain --test vault -- --nocapture
-    crates/api/dashboard/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh" chain
+    crates/dashboard/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh" chain
 
 # Static binaries, tar files and Debian packages: bin/pocketmesh/dist/README.md says what it needs.
 dist *args:

@@ -12,27 +12,27 @@ const FILES: [(&str, &str, &str); 5] = [
     (
         "/",
         "text/html",
-        include_str!("../../dashboard/dist/index.html"),
+        include_str!("../../../dashboard/dist/index.html"),
     ),
     (
         "/dashboard.js",
         "text/javascript",
-        include_str!("../../dashboard/dist/dashboard.js"),
+        include_str!("../../../dashboard/dist/dashboard.js"),
     ),
     (
         "/dashboard.css",
         "text/css",
-        include_str!("../../dashboard/dist/dashboard.css"),
+        include_str!("../../../dashboard/dist/dashboard.css"),
     ),
     (
         "/icon.svg",
         "image/svg+xml",
-        include_str!("../../dashboard/dist/icon.svg"),
+        include_str!("../../../dashboard/dist/icon.svg"),
     ),
     (
         "/licenses.txt",
         "text/plain",
-        include_str!("../../dashboard/dist/licenses.txt"),
+        include_str!("../../../dashboard/dist/licenses.txt"),
     ),
 ];
 

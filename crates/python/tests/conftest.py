@@ -13,7 +13,7 @@ from pocketmesh import Client
 
 BINARY = os.environ["POCKETMESH"]
 PROJECT = Path(__file__).parents[1]
-GUESTS = PROJECT / "../../guests/wasm"
+GUESTS = PROJECT / "../guests/wasm"
 
 
 @contextmanager

@@ -14,7 +14,7 @@ const BINARY = process.env.POCKETMESH;
 const VOUCHER_WITHIN_MS = 120_000;
 
 /** The path of a program that we ship. */
-export const guest = (name) => join(import.meta.dirname, `../../../guests/wasm/${name}.wasm`);
+export const guest = (name) => join(import.meta.dirname, `../../guests/wasm/${name}.wasm`);
 
 /** Runs a command until `stop`. `ready` is the line of JSON that it prints first. */
 async function serve(...args) {

@@ -1,4 +1,4 @@
-"""The blocking client. Generated from `_.py`."""
+"""The blocking client. Generated from `_async.py`."""
 
 import os
 from collections.abc import Iterator, Mapping, Sequence

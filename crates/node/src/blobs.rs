@@ -14,11 +14,11 @@ mod room_tests;
 mod search;
 mod slots;
 mod streams;
+pub mod trees;
 
 pub use holders::Holders;
 pub use streams::PROTOCOL;
 
-use crate::trees;
 use access::AccessControl;
 use announcements::{ANNOUNCED_BYTES_MIN, Announcements};
 use fault::ItemFault;

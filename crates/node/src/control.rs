@@ -5,8 +5,10 @@ mod config;
 mod documents;
 mod files;
 mod fleet;
+pub mod followed;
 mod follower;
 mod live;
+pub mod loopback;
 mod models;
 mod programs;
 mod provisional;
@@ -26,14 +28,9 @@ pub use server::{ControlServer, ask};
 pub use submit::DEFAULT_CEILING;
 
 use crate::{
-    detail,
+    compute::{pins, results::FilteredResults},
     driver::{Driver, Request},
-    pins,
-    report::TaskLister,
-    reputation,
-    results::FilteredResults,
-    wallet,
-    why::earning,
+    views::{detail, report::TaskLister, reputation, wallet, why::earning},
 };
 use futures::{FutureExt, StreamExt, stream};
 use pocketmesh_api::{

@@ -14,8 +14,8 @@ mod rig;
 mod tests;
 
 use crate::{
+    disk::journal::Entry,
     home::{Home, KeyError},
-    journal::Entry,
 };
 use pocketmesh_ledger::Record;
 use pocketmesh_store::journal::{self, BoxError, OpenError};
@@ -86,7 +86,7 @@ fn scan_last(
     if matches!(fs::exists(home.journal()), Ok(false)) {
         return Ok(0);
     }
-    let context = crate::journal::context(&home.config().network, &owner(home)?);
+    let context = crate::disk::journal::context(&home.config().network, &owner(home)?);
     let mut segments = journal::segments(home.dir(), context)?;
     segments.drain(..segments.len().saturating_sub(count));
     for found in &mut segments {

@@ -1,6 +1,7 @@
 //! Keeps the owner's rules up to date: reads the sensors when they are due, counts traffic, and
 //! saves what a restart must not lose. `driver/rules.rs` acts on the verdict. specs/device.md.
 
+pub mod settings;
 pub mod words;
 
 use crate::{
@@ -28,7 +29,7 @@ const READ_IDLE: Duration = Duration::from_secs(60);
 pub const LINGER: Duration = Duration::from_secs(6);
 /// Each direction needs at least this long for the rest of the daily limit: two checks. So both
 /// together cannot overshoot it between one check and the next.
-const REST_SECONDS: u64 = 2 * crate::space::CHECK_EVERY.as_secs();
+const REST_SECONDS: u64 = 2 * crate::disk::space::CHECK_EVERY.as_secs();
 /// The rate for the very last bytes, which would otherwise take forever. *Guess*.
 const REST_BYTES_PER_SECOND_MIN: u64 = 128 << 10;
 

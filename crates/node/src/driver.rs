@@ -4,6 +4,7 @@
 mod assemble;
 mod checkpoint;
 mod disk;
+mod gossip;
 mod inputs;
 mod mesh;
 mod payment_log;
@@ -20,26 +21,32 @@ pub use requests::Request;
 
 use crate::{
     blobs::{Exchange, FetchEnded, Holders, access::bytes_announced},
-    chain,
     clock::{Clock, wall},
-    device::Device,
-    gossip::{self, GossipFilter, PendingGossip, RawGossip},
+    compute::{
+        parts::{self, InputReader, InputsRead},
+        pins,
+        proofs::{Claims, ProofStore},
+        provisional::{PieceSender, Transcripts},
+        results::Results,
+        runner::{Finished, TaskRunner},
+    },
+    device::{Device, settings::Settings},
+    disk::{
+        housekeeping::Housekeeper,
+        journal::{Appender, HighWaterMark, Stored, condense::Forgotten},
+        peers,
+        space::DiskMonitor,
+    },
     home::Home,
-    housekeeping::Housekeeper,
-    job_notes::{NotesTable, describe},
-    journal::{Appender, HighWaterMark, Stored, condense::Forgotten},
-    owner_log::OwnerLog,
-    parts::{self, InputReader, InputsRead},
-    peers, pins,
-    proofs::{Claims, ProofStore},
-    provisional::{PieceSender, Transcripts},
-    results::Results,
-    runner::{Finished, TaskRunner},
-    settings::Settings,
-    space::DiskMonitor,
-    why::Observer,
+    services::chain,
+    views::{
+        job_notes::{NotesTable, describe},
+        owner_log::OwnerLog,
+        why::Observer,
+    },
 };
 use futures::future::BoxFuture;
+use gossip::{GossipFilter, PendingGossip, RawGossip};
 use payment_log::PaymentLog;
 use pocketmesh_blobs::Store;
 use pocketmesh_network::{DisconnectReason, Event, Events, Handle};

@@ -5,18 +5,19 @@ pub mod error;
 pub use error::RunError;
 
 use crate::{
-    blobs, chain, credit,
+    blobs,
+    compute::{
+        models::Models,
+        runner::{QUEUE_LEN, not_stored},
+        sandbox,
+    },
+    control::loopback,
+    credit,
     device::Device,
+    disk::{peers, recover::recover, space::DiskMonitor, upgrade},
     driver::{Opened, assemble},
     home::Home,
-    loopback,
-    models::Models,
-    peers,
-    recover::recover,
-    runner::{QUEUE_LEN, not_stored},
-    sandbox,
-    space::DiskMonitor,
-    upgrade,
+    services::chain,
 };
 use futures::FutureExt;
 use pocketmesh_api::Listener;

@@ -1,7 +1,7 @@
 //! Why a blob or a tree of files could not be fetched, and what the log says about it.
 
 use super::Holders;
-use crate::trees;
+use crate::blobs::trees;
 use pocketmesh_types::{BlobId, Output, PeerId, limits};
 
 /// Why a blob or a tree of files was not fetched.

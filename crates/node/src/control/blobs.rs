@@ -1,7 +1,7 @@
 //! The owner's view of the blobs on this peer, and the fetches that the owner requests.
 
 use super::server::ControlServer;
-use crate::pins;
+use crate::compute::pins;
 use futures::{StreamExt, stream};
 use pocketmesh_api::{
     Answer, BlobControl, Code, CollectBlobs, CollectedBlobs, Failure, FetchBlob, FetchUpdate,

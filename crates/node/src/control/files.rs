@@ -5,7 +5,10 @@
 //! which path.
 
 use super::server::put_failure;
-use crate::{checks, results::FilteredResults, trees};
+use crate::{
+    blobs::trees,
+    compute::{checks, results::FilteredResults},
+};
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::{Answer, Failure, FileLists, InputFile, OutputFile, Refusal, TaskFiles};
 use pocketmesh_blobs::Store;

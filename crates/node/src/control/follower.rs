@@ -5,8 +5,8 @@
 
 use super::pieces;
 use crate::{
-    followed::Prefix,
-    results::{self, ResultFilter, Results},
+    compute::results::{self, ResultFilter, Results},
+    control::followed::Prefix,
 };
 use futures::{Stream, StreamExt, TryStreamExt, future, stream};
 use parking_lot::Mutex;
@@ -89,7 +89,7 @@ impl Follower {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::results::batch::tests::printed;
+    use crate::compute::results::batch::tests::printed;
 
     /// Follows two results, and stores a further one after both were sent. Returns how the stream
     /// ends.

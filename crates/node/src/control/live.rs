@@ -4,7 +4,7 @@ use super::{
     follower::{Follower, Step},
     server::{ControlServer, ask},
 };
-use crate::{detail, driver::Driver};
+use crate::{driver::Driver, views::detail};
 use futures::{Stream, StreamExt, stream};
 use pocketmesh_api::{Answer, Chunks, Code, Failure, Update, Updates};
 use pocketmesh_types::JobId;

@@ -1,7 +1,7 @@
 //! Requests that list, add and remove named models.
 
 use super::ControlServer;
-use crate::models::Models;
+use crate::compute::models::Models;
 use pocketmesh_api::{AddModel, Answer, Failure, Model, ModelControl};
 use std::sync::Arc;
 

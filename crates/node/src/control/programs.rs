@@ -2,7 +2,7 @@
 //! so that a program that cannot run is refused at once.
 
 use super::server::{ControlServer, put_failure, stopping};
-use crate::checks::program_refusal;
+use crate::compute::checks::program_refusal;
 use pocketmesh_api::{Answer, Builtin, CheckedPrograms, Code, Failure, JobPrograms, Refusal};
 use pocketmesh_sandbox::{self as sandbox, LoadError};
 use pocketmesh_types::{BlobId, job::TaskLimits};

@@ -5,8 +5,8 @@ use super::{
     server::{ControlServer, ask, stopping},
 };
 use crate::{
+    compute::results::{FilteredResults, ResultFilter, stdout_of},
     driver::Driver,
-    results::{FilteredResults, ResultFilter, stdout_of},
 };
 use futures::{
     StreamExt, TryStreamExt,

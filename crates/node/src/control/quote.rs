@@ -2,7 +2,11 @@
 
 use super::ControlServer;
 use super::submit::{self, PreparedJob};
-use crate::{parts::InputReader, promise, runner::task_of, trees};
+use crate::{
+    blobs::trees,
+    compute::{parts::InputReader, runner::task_of},
+    views::promise,
+};
 use pocketmesh_api::{Answer, Promise, Quote, SubmitJob, Trial};
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::{Inputs, Run, RunId};

@@ -5,11 +5,13 @@ use super::{
     submit::{self, PreparedJob},
 };
 use crate::{
-    checks, clock,
+    blobs::trees,
+    clock,
+    compute::{
+        checks, parts,
+        results::{FilteredResults, ResultFilter, has_outputs},
+    },
     driver::Driver,
-    parts,
-    results::{FilteredResults, ResultFilter, has_outputs},
-    trees,
 };
 use pocketmesh_api::{Answer, Code, Failure, JobPrograms, Limits, RerunJob, Submitted};
 use pocketmesh_blobs::Store;

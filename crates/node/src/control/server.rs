@@ -2,14 +2,16 @@
 
 use crate::{
     blobs::Exchange,
-    chain::{Daemon, Plugin},
-    detail,
+    compute::{
+        models::Models,
+        proofs::ProofStore,
+        results::{FilteredResults, ResultFilter, Results},
+    },
+    control::followed::Prefix,
     driver::{Driver, Request},
-    followed::Prefix,
     home::Home,
-    models::Models,
-    proofs::ProofStore,
-    results::{FilteredResults, ResultFilter, Results},
+    services::chain::{Daemon, Plugin},
+    views::detail,
 };
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;

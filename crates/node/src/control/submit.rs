@@ -8,9 +8,12 @@ use super::{
 };
 use crate::{
     clock::wall,
-    input_names, job_blobs, pins, promise,
-    results::pin_outputs,
-    split::{self, SplitError, SplitInput},
+    compute::{
+        input_names, job_blobs, pins,
+        results::pin_outputs,
+        split::{self, SplitError, SplitInput},
+    },
+    views::promise,
 };
 use pocketmesh_api::{
     Answer, Attached, Code, Failure, Input, JobPrograms, Refusal, RunJob, Start, SubmitJob,
@@ -249,7 +252,7 @@ async fn submitted(server: &ControlServer, id: JobId, tasks: u32) -> Answer<Subm
         let view = driver.peer.jobs().get(&id)?;
         Some((
             promise::promise(driver, view),
-            crate::wallet::spending(driver, view),
+            crate::views::wallet::spending(driver, view),
         ))
     };
     let (promise, spending) = server

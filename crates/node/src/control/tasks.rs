@@ -3,9 +3,11 @@
 
 use super::{live, pieces, provisional, rerun, server::ControlServer};
 use crate::{
+    compute::{
+        parts::InputReader,
+        results::{ResultFilter, stderr_end, stdout_of},
+    },
     driver::Driver,
-    parts::InputReader,
-    results::{ResultFilter, stderr_end, stdout_of},
 };
 use pocketmesh_api::{
     Answer, Chunks, Code, Failure, JobTask, RerunJob, Submitted, TaskControl, TaskStream,

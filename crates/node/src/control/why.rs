@@ -3,14 +3,16 @@
 use super::server::{ControlServer, stopping};
 use crate::{
     clock::wall,
-    detail,
+    compute::results::ResultFilter,
     driver::{Driver, Request},
-    reasons::{
-        Fate,
-        requester::{self, Neighbour},
+    views::{
+        detail,
+        reasons::{
+            Fate,
+            requester::{self, Neighbour},
+        },
+        why::grid,
     },
-    results::ResultFilter,
-    why::grid,
 };
 use futures::future::try_join_all;
 use pocketmesh_api::{

@@ -2,8 +2,8 @@
 
 use super::{ReadError, open_sealed, owner};
 use crate::{
+    disk::journal::{Entry, checkpoint::Content, condense::condense},
     home::Home,
-    journal::{Entry, checkpoint::Content, condense::condense},
 };
 use pocketmesh_ledger::{
     Audit, Record,
@@ -67,7 +67,7 @@ pub fn audit(home: &Home) -> Result<Report, AuditError> {
     if matches!(fs::exists(home.journal()), Ok(false)) {
         return Ok(report);
     }
-    let context = crate::journal::context(&home.config().network, &peer);
+    let context = crate::disk::journal::context(&home.config().network, &peer);
     let mut segments = journal::segments(home.dir(), context).map_err(ReadError::from)?;
     report.begins = segments.first().map_or(0, |first| first.first_sequence);
     let mut before = None;

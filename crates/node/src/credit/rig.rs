@@ -2,11 +2,11 @@
 
 use super::open_sealed;
 use crate::{
-    home::{Home, InitOptions},
-    journal::{
+    disk::journal::{
         Appender, Stored,
         condense::{Condenser, Forgotten},
     },
+    home::{Home, InitOptions},
 };
 use pocketmesh_ledger::{
     Accounts, Record,
@@ -202,7 +202,7 @@ impl Books {
     }
 
     pub fn context(&self) -> Hash {
-        crate::journal::context(&self.home.config().network, &self.me())
+        crate::disk::journal::context(&self.home.config().network, &self.me())
     }
 
     fn append(

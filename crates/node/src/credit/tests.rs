@@ -6,7 +6,7 @@ use super::{
     recent, retention_notice,
     rig::{Books, job, other, spoil},
 };
-use crate::journal::{
+use crate::disk::journal::{
     Entry,
     condense::{Condenser, condense},
 };

@@ -3,23 +3,21 @@
 use super::{Driver, EventSources, PARTS_MAX, PaymentLog, REQUESTS_MAX, Request};
 use crate::{
     blobs::Exchange,
-    chain::{Inbox, Plugin},
     clock::Clock,
+    compute::{
+        models::Models,
+        parts::InputReader,
+        proofs::ProofStore,
+        provisional::{PieceSender, Transcripts},
+        runner::TaskRunner,
+    },
     control::{ControlServer, LIVE_STREAMS_MAX},
-    device::Device,
-    gossip::{GossipFilter, PendingGossip},
+    device::{Device, settings::Settings},
+    disk::{housekeeping::Housekeeper, recover::Recovered, space::DiskMonitor},
+    driver::gossip::{GossipFilter, PendingGossip},
     home::{Home, Size},
-    housekeeping::Housekeeper,
-    models::Models,
-    owner_log::OwnerLog,
-    parts::InputReader,
-    proofs::ProofStore,
-    provisional::{PieceSender, Transcripts},
-    recover::Recovered,
-    runner::TaskRunner,
-    settings::Settings,
-    space::DiskMonitor,
-    why::Observer,
+    services::chain::{Inbox, Plugin},
+    views::{owner_log::OwnerLog, why::Observer},
 };
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Rates, Store, Strangers, Uplink};

@@ -1,7 +1,7 @@
 //! Forgets the jobs that a checkpoint of the journal has dropped.
 
 use super::Driver;
-use crate::pins;
+use crate::compute::pins;
 use pocketmesh_types::JobId;
 
 impl Driver {

@@ -1,7 +1,7 @@
 //! Stops work when the disk is full, and resumes it when there is space again. specs/journal.md §7.
 
 use super::{Driver, LoopError};
-use crate::{housekeeping, space::Budget};
+use crate::disk::{housekeeping, space::Budget};
 use pocketmesh_protocol::Input;
 use std::sync::Arc;
 

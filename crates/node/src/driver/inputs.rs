@@ -1,7 +1,7 @@
 //! Reads the inputs of our own tasks and checks, on other threads than the event loop's.
 
 use super::{Driver, LoopError, PartsRead};
-use crate::{
+use crate::compute::{
     parts::{self, InputsRead},
     results::ResultFilter,
 };

@@ -1,7 +1,7 @@
 //! Writes a fraud proof when a claim was refuted. specs/proofs.md.
 
 use super::Driver;
-use crate::proofs::Parts;
+use crate::compute::proofs::Parts;
 use pocketmesh_types::PeerId;
 use pocketmesh_wire::message::Void;
 

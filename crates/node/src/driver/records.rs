@@ -4,9 +4,11 @@
 use super::{Driver, LoopError};
 use crate::{
     clock::wall,
-    pins,
-    results::{ResultFilter, Results, pin_outputs},
-    retention,
+    compute::{
+        pins,
+        results::{ResultFilter, Results, pin_outputs},
+        retention,
+    },
 };
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::{Command, CommandId, Input, Record, RecordId};

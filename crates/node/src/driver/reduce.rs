@@ -1,7 +1,7 @@
 //! Carries out the protocol's effects on reductions, and unpins the blobs that they no longer need.
 
 use super::Driver;
-use crate::{pins, reduce, results::ResultFilter};
+use crate::compute::{pins, reduce, results::ResultFilter};
 use pocketmesh_protocol::FanIn;
 use pocketmesh_types::JobId;
 

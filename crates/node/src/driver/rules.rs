@@ -2,7 +2,7 @@
 //! the sandbox and the network. specs/device.md §5.
 
 use super::{Driver, LoopError};
-use crate::space;
+use crate::disk::space;
 use pocketmesh_api::{self as api, Answer, Failure, SetMode};
 use pocketmesh_device::Reason;
 use pocketmesh_protocol::{Effect, Input};

@@ -2,7 +2,10 @@
 //! no room has not failed: it runs again when there is room. specs/jobs.md §10.
 
 use super::{Driver, LoopError};
-use crate::{pins, runner::Finished, trees};
+use crate::{
+    blobs::trees,
+    compute::{pins, runner::Finished},
+};
 use pocketmesh_ledger::service::Unpaid;
 use pocketmesh_protocol::{Executed, Input, Item, NoOutcome, Run, RunId};
 use pocketmesh_sandbox::{Failure, LoadError, Priority, Tap};

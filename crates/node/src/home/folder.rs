@@ -17,7 +17,7 @@ pub(super) const NETWORK: &str = "network";
 pub(super) const VERSION: &str = "version";
 /// The version that this release writes.
 pub const LAYOUT: u32 = 4;
-/// The oldest version that it opens. The daemon [upgrades](crate::upgrade) older folders.
+/// The oldest version that it opens. The daemon [upgrades](crate::disk::upgrade) older folders.
 pub const OLDEST_LAYOUT: u32 = 2;
 /// What every data folder has.
 const ESSENTIAL: [&str; 4] = [KEY, CONFIG, NETWORK, VERSION];

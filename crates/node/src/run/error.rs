@@ -1,9 +1,9 @@
 //! Why a daemon did not start, or stopped by itself.
 
 use crate::{
+    compute::sandbox,
     driver::LoopError,
     home::{KeyError, PlaceError},
-    sandbox,
 };
 use pocketmesh_api::BindError;
 use pocketmesh_network::StartError;

@@ -8,9 +8,9 @@ use super::{
     tail::{Event, SinceSubmission},
 };
 use crate::{
+    compute::results::Results,
     credit::{ReadError, open_unchecked, owner, scan},
     home::Home,
-    results::Results,
 };
 use pocketmesh_ledger::{
     accounts::Opening,

@@ -1,0 +1,558 @@
+//! Runs one task on this machine, without a daemon or a data folder. Authors use it to try a
+//! program before they submit a job.
+//!
+//! The task runs under the profile of the mesh, within the limits of a job, on the executor that a
+//! daemon would use. Its epoch and its seed are fixed. So a task has the same outcome at any time
+//! and on any machine. specs/local.md.
+
+use crate::{
+    compute::{
+        checks::{memory_left, program_refusal},
+        runner::task_of,
+        sandbox::{self, ExecutorOptions, StartError},
+    },
+    home::Sandbox,
+};
+use pocketmesh_api::Refusal;
+use pocketmesh_protocol::{Run, RunId};
+use pocketmesh_sandbox::{Failure, LoadError, Priority, Stdin, Submission, Task, sealed::Sealed};
+use pocketmesh_types::{
+    BlobId, Fuel, Hash, JobId, JobSpec, Outcome, Output, PerGib, Policy, Price, ProfileId,
+    TaskIndex, TaskInput, UnixTime,
+    job::TaskLimits,
+    limits,
+    tree::{File, Tree},
+};
+use std::{
+    collections::BTreeMap,
+    io,
+    num::NonZeroUsize,
+    path::PathBuf,
+    sync::{Arc, mpsc},
+    time::{Duration, Instant},
+};
+
+pub use pocketmesh_sandbox::sealed::Seal;
+
+/// The time that the task's clock shows at the start: 2026-01-01, 00:00 UTC.
+pub const EPOCH: UnixTime = UnixTime(1_767_225_600_000);
+
+/// A file of the task.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LocalFile {
+    /// The path relative to `/in` or `/out`.
+    pub path: String,
+    pub bytes: Vec<u8>,
+}
+
+/// The task to run.
+#[derive(Debug, Clone, Default)]
+pub struct LocalTask {
+    pub program: Vec<u8>,
+    /// The program's name, which is its argument 0.
+    pub name: String,
+    /// The arguments after the program's name, in which `{index}` and `{input}` are not yet
+    /// replaced.
+    pub args: Vec<String>,
+    pub env: Vec<(String, String)>,
+    /// The value of `{index}`. The seed depends on it as well.
+    pub index: u64,
+    pub stdin: Vec<u8>,
+    /// The files under `/in`.
+    pub files: Vec<LocalFile>,
+    /// The name under which the task also finds its standard input in `/in`. If it is empty, there
+    /// is no such file.
+    pub input_name: String,
+    pub limits: TaskLimits,
+}
+
+/// A task of a job, with everything that it read.
+#[derive(Debug, Clone)]
+pub struct RepeatedTask {
+    pub job: JobId,
+    /// The job as it was signed, except for changes that its owner wants to try.
+    pub spec: JobSpec,
+    /// The task's position in the job, from 0.
+    pub task: TaskIndex,
+    pub program: Vec<u8>,
+    pub stdin: Vec<u8>,
+    /// The files under `/in`.
+    pub files: Vec<LocalFile>,
+}
+
+/// The result of a task.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LocalRun {
+    /// The outcome that any peer would claim.
+    pub outcome: Outcome,
+    /// Whether the exit code is 0, or one that counts as success in the task's job.
+    pub has_succeeded: bool,
+    /// The execution profile under which the outcome holds.
+    pub profile: ProfileId,
+    pub stdout: Vec<u8>,
+    pub stderr: Vec<u8>,
+    /// The files that the task left under `/out`, sorted by path.
+    pub files: Vec<LocalFile>,
+    /// The time the task took, after its program was compiled and loaded.
+    pub ran_in: Duration,
+    /// The part of that in which it had a core.
+    pub processor_time: Duration,
+}
+
+/// What is being done for a task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    Check,
+    /// Left out if the program is compiled already.
+    Compile,
+    Run,
+}
+
+/// How a task runs.
+#[derive(Clone)]
+pub struct Options<'a> {
+    pub sandbox: Sandbox,
+    /// The folder for compiled programs, if they are to be kept.
+    pub cache_dir: Option<PathBuf>,
+    /// Called at the beginning of each step.
+    pub on_step: &'a dyn Fn(Step),
+}
+
+impl From<Sandbox> for Options<'_> {
+    fn from(sandbox: Sandbox) -> Self {
+        Self {
+            sandbox,
+            cache_dir: None,
+            on_step: &|_| (),
+        }
+    }
+}
+
+/// Why there is no outcome.
+#[derive(Debug, thiserror::Error)]
+pub enum LocalError {
+    /// A daemon would refuse this as a job, too.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    #[error(transparent)]
+    Sandbox(#[from] StartError),
+    /// The task ended without an outcome, so no peer could claim one.
+    #[error("no outcome: {0}")]
+    NoOutcome(#[from] Failure),
+    #[error("the task needs another execution profile than this version's, {0}")]
+    OtherProfile(ProfileId),
+    #[error("the sandbox stopped")]
+    Gone,
+}
+
+/// Runs a task, and waits for it.
+pub fn run<'a>(local: LocalTask, options: impl Into<Options<'a>>) -> Result<LocalRun, LocalError> {
+    let (task, blobs) = prepare(local)?;
+    execute(task, blobs, options.into(), None)
+}
+
+/// Runs a task of a job again, and waits for it. With the same program and limits, it has the
+/// outcome that it has on the mesh.
+pub fn repeat(repeated: RepeatedTask, options: Options<'_>) -> Result<LocalRun, LocalError> {
+    let mut blobs = Blobs::default();
+    let tree = tree_of(repeated.files, &mut blobs)?;
+    let program = blobs.keep(repeated.program);
+    let spec = JobSpec {
+        program: program.id,
+        program_len: program.len,
+        ..repeated.spec
+    };
+    spec.check().map_err(Refusal::Bounds)?;
+    let input = TaskInput::None;
+    let run = Run::of_task(RunId(0), &spec, &repeated.job, repeated.task, input);
+    let task = task_of(run, repeated.stdin.into(), Arc::new(tree));
+    let ran = execute(task, blobs, options, Some(spec.profile))?;
+    Ok(LocalRun {
+        has_succeeded: spec.is_success(ran.outcome.exit),
+        ..ran
+    })
+}
+
+/// Runs a task that may come from a job, and waits for it. Fails if `profile` is given and is not
+/// this version's.
+pub(crate) fn execute(
+    task: Task,
+    blobs: Blobs,
+    options: Options<'_>,
+    profile: Option<ProfileId>,
+) -> Result<LocalRun, LocalError> {
+    let memory = task.limits.memory;
+    let input_len = task.stdin.len();
+    let left = memory_left(&task.files, memory, &task.input_name, input_len)?;
+    let left = TaskLimits {
+        memory: left,
+        ..task.limits
+    };
+    let on_step = options.on_step;
+    let executor = sandbox::start(
+        ExecutorOptions {
+            cache_dir: options.cache_dir,
+            ..plan(options.sandbox, memory)
+        },
+        Arc::new(move |id| Ok(blobs.get(id)?.into())),
+        None,
+    )?;
+    if profile.is_some_and(|profile| profile != executor.profile()) {
+        return Err(LocalError::OtherProfile(executor.profile()));
+    }
+    on_step(Step::Check);
+    let checked = executor.check(task.program, &left);
+    let is_compiled = checked.map_err(|error| why_not_loaded(error.into()))?;
+    if !is_compiled {
+        on_step(Step::Compile);
+        let compiled = wait(|on_prepared| {
+            executor
+                .prepare(task.program, on_prepared)
+                .map_err(|_| LocalError::Gone)
+        })?;
+        compiled.map_err(why_not_loaded)?;
+    }
+    on_step(Step::Run);
+    let submit = |task: Task| {
+        wait(|on_done| {
+            executor
+                .submit(Submission {
+                    task,
+                    priority: Priority::Normal,
+                    on_done,
+                })
+                .map(drop)
+                .map_err(|_| LocalError::Gone)
+        })
+    };
+    // The first run ends at once, but loads everything. So the second run is measured as it would
+    // be on the mesh. If the first one fails, the second fails too, so its outcome does not matter.
+    drop(submit(warm_up(&task))?);
+    let began = Instant::now();
+    let executed = submit(task)??.into_inline().ok_or(LocalError::Gone)?;
+    let ran_in = began.elapsed();
+    let written = executed.written;
+    let files = written.files.into_iter().map(|file| LocalFile {
+        path: file.path,
+        bytes: file.bytes,
+    });
+    Ok(LocalRun {
+        has_succeeded: executed.outcome.is_success(),
+        outcome: executed.outcome,
+        profile: executor.profile(),
+        stdout: written.stdout,
+        stderr: written.stderr,
+        files: files.collect(),
+        ran_in,
+        processor_time: executed.took,
+    })
+}
+
+fn why_not_loaded(failure: Failure) -> LocalError {
+    match failure {
+        Failure::Load(LoadError::Program(error)) => program_refusal("the program", error).into(),
+        other => other.into(),
+    }
+}
+
+/// The same program with hardly any fuel and without input.
+fn warm_up(task: &Task) -> Task {
+    Task {
+        program: task.program,
+        name: task.name.clone(),
+        args: task.args.clone(),
+        env: task.env.clone(),
+        stdin: Stdin::default(),
+        files: Arc::default(),
+        input_name: String::new(),
+        tap: None,
+        limits: TaskLimits {
+            fuel: Fuel(1),
+            ..task.limits
+        },
+        epoch: task.epoch,
+        seed: task.seed,
+    }
+}
+
+/// Returns the protections that this machine's kernel puts around a sealed process.
+pub fn seal(settings: Sandbox) -> Result<Seal, StartError> {
+    let loader = Arc::new(|_| Err(io::ErrorKind::NotFound.into()));
+    let config = sandbox::sealed(plan(settings, limits::DEFAULT_TASK_MEMORY_BYTES))?;
+    Ok(Sealed::start(config, loader, None)?.seal()?)
+}
+
+/// Options for one task at a time, without a cache.
+fn plan(settings: Sandbox, memory: u64) -> ExecutorOptions {
+    let executors = NonZeroUsize::MIN;
+    ExecutorOptions {
+        settings,
+        executors,
+        queue: executors.get() + 1,
+        cache_dir: None,
+        memory,
+        compile_memory: None,
+    }
+}
+
+/// Calls `start` with a callback, and waits for the callback's value.
+fn wait<T: Send + 'static>(
+    start: impl FnOnce(Box<dyn FnOnce(T) + Send>) -> Result<(), LocalError>,
+) -> Result<T, LocalError> {
+    let (sender, receiver) = mpsc::sync_channel(1);
+    // The channel has room for the one value, and the receiver waits for it below.
+    start(Box::new(move |value| drop(sender.send(value))))?;
+    receiver.recv().map_err(|_| LocalError::Gone)
+}
+
+/// The task's program and files, by their hashes.
+#[derive(Default)]
+pub(crate) struct Blobs(BTreeMap<BlobId, Vec<u8>>);
+
+impl Blobs {
+    /// Adds a blob, and returns its hash and length.
+    pub(crate) fn keep(&mut self, bytes: Vec<u8>) -> Output {
+        let content = Output::of(&bytes);
+        self.0.insert(content.id, bytes);
+        content
+    }
+
+    /// The blob with this hash.
+    pub(crate) fn find(&self, id: BlobId) -> Option<&[u8]> {
+        self.0.get(&id).map(Vec::as_slice)
+    }
+
+    fn get(&self, id: BlobId) -> io::Result<Vec<u8>> {
+        self.find(id)
+            .map(<[u8]>::to_vec)
+            .ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+}
+
+fn tree_of(files: Vec<LocalFile>, blobs: &mut Blobs) -> Result<Tree, Refusal> {
+    let file = |file: LocalFile| File {
+        path: file.path,
+        content: blobs.keep(file.bytes),
+    };
+    Ok(Tree::new(files.into_iter().map(file).collect())?)
+}
+
+/// Checks the task as a job of one task would be, and returns it with its blobs.
+fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
+    let mut blobs = Blobs::default();
+    let tree = tree_of(local.files, &mut blobs)?;
+    let program = blobs.keep(local.program);
+    let job = JobSpec {
+        program: program.id,
+        program_len: program.len,
+        name: local.name,
+        args: local.args,
+        env: local.env,
+        files: Output::of(tree.to_text().as_bytes()),
+        inputs: Output::default(),
+        input_name: local.input_name,
+        tasks: 1,
+        first_index: local.index,
+        check: None,
+        stream: false,
+        ok_codes: Vec::new(),
+        limits: local.limits,
+        policy: Policy::Replicas(1),
+        max_price: Price::default(),
+        per_gib: PerGib::default(),
+        budget: None,
+        profile: ProfileId::default(),
+        epoch: EPOCH,
+        nonce: [0; 16],
+    };
+    job.check()?;
+    let len = local.stdin.len() as u64;
+    let max = limits::BLOB_BYTES_MAX;
+    if len > max {
+        return Err(Refusal::PartTooLarge { len, max });
+    }
+    let task = Task {
+        args: job.args_of(0),
+        program: job.program,
+        name: job.name,
+        env: job.env,
+        stdin: local.stdin.into(),
+        files: Arc::new(tree),
+        input_name: job.input_name,
+        tap: None,
+        limits: job.limits,
+        epoch: job.epoch,
+        seed: Hash::of_parts("pocketmesh exec seed 1", &[&local.index.to_le_bytes()]).0,
+    };
+    Ok((task, blobs))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::home::{SandboxBackend, SandboxExecutor};
+    use pocketmesh_types::Exit;
+
+    fn task(name: &str, args: &[&str]) -> LocalTask {
+        let path = format!("{}/../guests/wasm/{name}.wasm", env!("CARGO_MANIFEST_DIR"));
+        LocalTask {
+            program: std::fs::read(path).expect("a guest"),
+            name: name.into(),
+            args: args.iter().map(|arg| (*arg).into()).collect(),
+            ..LocalTask::default()
+        }
+    }
+
+    fn in_process(backend: SandboxBackend) -> Sandbox {
+        Sandbox {
+            executor: SandboxExecutor::InProcess,
+            backend,
+        }
+    }
+
+    #[test]
+    fn a_task_has_the_same_outcome_on_every_backend() {
+        let task = LocalTask {
+            index: 7,
+            ..task("textgen", &["{index}", "2000"])
+        };
+        let outcome = |backend| {
+            run(task.clone(), in_process(backend))
+                .expect("an outcome")
+                .outcome
+        };
+        let first = outcome(SandboxBackend::Compiled);
+        assert_eq!(first.exit, Exit::Code(0));
+        assert_eq!(first.digest(), outcome(SandboxBackend::Compiled).digest());
+        assert_eq!(
+            first.digest(),
+            outcome(SandboxBackend::Interpreted).digest()
+        );
+        let other = run(
+            LocalTask { index: 8, ..task },
+            in_process(SandboxBackend::Compiled),
+        )
+        .expect("an outcome");
+        assert_ne!(
+            first.stdout, other.outcome.stdout,
+            "`{{index}}` was filled in"
+        );
+    }
+
+    #[test]
+    fn a_task_of_a_job_sees_the_number_and_the_seed_that_it_had() {
+        let local = task("textgen", &["{index}", "2000"]);
+        let spec = JobSpec {
+            tasks: 20,
+            first_index: 100,
+            args: local.args.clone(),
+            profile: run(local.clone(), in_process(SandboxBackend::Compiled))
+                .expect("an outcome")
+                .profile,
+            ..crate::compute::pins::tests::job(0)
+        };
+        let repeated = RepeatedTask {
+            job: JobId::default(),
+            spec,
+            task: 7,
+            program: local.program.clone(),
+            stdin: Vec::new(),
+            files: Vec::new(),
+        };
+        let options = || Options::from(in_process(SandboxBackend::Compiled));
+        let first = repeat(repeated.clone(), options()).expect("an outcome");
+        let again = repeat(repeated, options()).expect("an outcome");
+        assert_eq!(first.outcome, again.outcome);
+        let alone = LocalTask {
+            index: 107,
+            ..local
+        };
+        let alone = run(alone, options()).expect("an outcome");
+        assert_eq!(first.stdout, alone.stdout, "its number is 107");
+    }
+
+    #[test]
+    fn standard_input_goes_in_and_both_streams_come_out() {
+        let task = LocalTask {
+            stdin: [[1; 32], [3; 32]].concat(),
+            ..task("noop", &[])
+        };
+        let ran = run(task, in_process(SandboxBackend::Compiled)).expect("an outcome");
+        assert_eq!((ran.stdout, ran.stderr), (vec![2; 32], Vec::new()));
+        let failed = run(
+            super::tests::task("noop", &["x"]),
+            in_process(SandboxBackend::Compiled),
+        )
+        .expect("an outcome");
+        assert_eq!(failed.outcome.exit, Exit::Code(2));
+        assert!(failed.stderr.starts_with(b"usage: noop"));
+    }
+
+    #[test]
+    fn tasks_that_no_job_may_have_are_refused() {
+        let file = |path: &str, len: usize| LocalFile {
+            path: path.into(),
+            bytes: vec![0; len],
+        };
+        let small = TaskLimits {
+            memory: 4 << 20,
+            ..TaskLimits::default()
+        };
+        let cases = [
+            (
+                LocalTask {
+                    program: b"\0asm\x01\0\0\0".to_vec(),
+                    ..LocalTask::default()
+                },
+                "no `_start`",
+            ),
+            (
+                LocalTask {
+                    files: vec![file("../x", 1)],
+                    ..task("noop", &[])
+                },
+                "is not a valid path",
+            ),
+            (
+                LocalTask {
+                    files: vec![file("x", 5 << 20)],
+                    limits: small,
+                    ..task("noop", &[])
+                },
+                "raise the memory",
+            ),
+            (
+                LocalTask {
+                    files: vec![file("x", 4 << 20)],
+                    limits: small,
+                    ..task("noop", &[])
+                },
+                "raise the memory",
+            ),
+            (
+                LocalTask {
+                    input_name: "a/b".into(),
+                    ..task("noop", &[])
+                },
+                "is not a valid file name",
+            ),
+            (
+                LocalTask {
+                    limits: TaskLimits {
+                        fuel: Fuel(0),
+                        ..small
+                    },
+                    ..task("noop", &[])
+                },
+                "the fuel limit is out of range",
+            ),
+        ];
+        for (task, reason) in cases {
+            let error = run(task, in_process(SandboxBackend::Compiled)).expect_err(reason);
+            assert!(
+                matches!(error, LocalError::Refused(_)) && error.to_string().contains(reason),
+                "{error}"
+            );
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! A file with which anybody can replay an accepted result. specs/proofs.md §5.
+
+use super::{
+    PROOF_BYTES_MAX, READ_BYTES_MAX,
+    replay::{self, ReplayError},
+};
+use crate::{
+    compute::local::{LocalRun, RepeatedTask},
+    home::Sandbox,
+};
+use pocketmesh_types::{
+    BlobId, Bytes, JobId, JobSpec, Outcome, Output, TaskIndex, Tree,
+    tree::{File, TreeError},
+};
+use pocketmesh_wire::{cbor, envelope};
+use serde::{Deserialize, Serialize};
+
+/// The version of the format.
+const VERSION: u8 = 1;
+
+/// States that a task has an outcome. It needs no signature, because a replay decides.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TaskReceipt {
+    v: u8,
+    pub job: JobSpec,
+    pub task: TaskIndex,
+    pub input: BlobId,
+    pub outcome: Outcome,
+    /// What the task reads, except for large files.
+    blobs: Vec<Bytes>,
+}
+
+impl TaskReceipt {
+    /// The receipt for a task with this outcome.
+    pub fn new(task: RepeatedTask, outcome: Outcome) -> Result<Self, TreeError> {
+        let files = task.files.iter().map(|file| File {
+            path: file.path.clone(),
+            content: Output::of(&file.bytes),
+        });
+        let list = Tree::new(files.collect())?.to_text();
+        let input = BlobId::of(&task.stdin);
+        let mut blobs = vec![Bytes(task.program), Bytes(list.into_bytes())];
+        let mut room = READ_BYTES_MAX;
+        let files = task.files.into_iter().map(|file| file.bytes);
+        for bytes in [task.stdin].into_iter().chain(files) {
+            if let Some(left) = room.checked_sub(bytes.len() as u64) {
+                room = left;
+                blobs.push(Bytes(bytes));
+            }
+        }
+        Ok(Self {
+            v: VERSION,
+            job: task.spec,
+            task: task.task,
+            input,
+            outcome,
+            blobs,
+        })
+    }
+
+    /// The bytes of the receipt's file.
+    pub fn encode(&self) -> Vec<u8> {
+        cbor::encode(self)
+    }
+
+    /// Reads a file. `None` if it is not the receipt of a task.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let receipt: Self = cbor::decode(bytes, PROOF_BYTES_MAX).ok()?;
+        let is_valid = receipt.job.check().is_ok() && receipt.task < receipt.job.tasks;
+        (receipt.v == VERSION && is_valid).then_some(receipt)
+    }
+
+    /// The id of the job, which the receipts of its payments name too.
+    pub fn job_id(&self) -> JobId {
+        JobId(envelope::id(&self.job.clone().into()))
+    }
+
+    /// The input or the list of files with this hash, if the receipt contains it and it is text.
+    pub fn text(&self, id: BlobId) -> Option<&str> {
+        let bytes = self.blobs.iter().find(|bytes| BlobId::of(bytes) == id)?;
+        str::from_utf8(bytes).ok()
+    }
+
+    /// Runs the task, and waits for it. `with` has the contents of the files that were left out.
+    pub fn replay(&self, with: Vec<Vec<u8>>, settings: Sandbox) -> Result<LocalRun, ReplayError> {
+        let supplied = self.blobs.iter().map(|bytes| bytes.to_vec()).chain(with);
+        replay::run(&self.job, self.task, Some(self.input), supplied, settings)
+    }
+}

@@ -1,0 +1,86 @@
+//! What a reduction does with bytes: it gathers outputs, and keeps the merged one. The protocol
+//! decides when. specs/jobs.md §9.
+
+mod gather;
+
+use crate::compute::{pins, results::FilteredResults};
+use gather::Outputs;
+use pocketmesh_blobs::{Durability, Store, store::PutError};
+use pocketmesh_protocol::{Executed, FanIn, Gathered, Groups, Inputs};
+use pocketmesh_sandbox::{self as sandbox, OutputData};
+use pocketmesh_types::{BlobId, Bytes, JobId, Output, TaskInput, limits};
+use std::io::{self, Read as _, Seek as _, SeekFrom};
+
+/// Gathers the outputs of the job `from` for the reduction of `job`. Those that are copied are
+/// pinned for that reduction.
+pub async fn gather(
+    store: Store,
+    results: FilteredResults,
+    job: JobId,
+    from: JobId,
+    fan_in: FanIn,
+) -> Result<Gathered, String> {
+    let gathered = tokio::task::spawn_blocking(move || {
+        let outputs = Outputs {
+            store: &store,
+            results,
+            job: from,
+        };
+        outputs
+            .gather(fan_in, from != job, pins::gathered_for(&job))
+            .map_err(|error| error.to_string())
+    });
+    Ok(match gathered.await.map_err(|error| error.to_string())?? {
+        gather::Gathered::Reduced(outcome) => Gathered::Single(outcome),
+        gather::Gathered::Joined(None) => Gathered::Joined(TaskInput::None),
+        gather::Gathered::Joined(Some(Output { id, len })) => {
+            Gathered::Joined(TaskInput::Blob(id, len))
+        }
+        gather::Gathered::Level(cut) => Gathered::Groups(Groups {
+            table: cut.table,
+            tasks: cut.tasks,
+            inputs: Inputs::Cut {
+                bytes: cut.sources.bytes(),
+                longest: cut.longest,
+                names: Output::default(),
+            },
+        }),
+    })
+}
+
+/// Keeps what is needed of a reduce program that ran on this device: its standard output, synced,
+/// and the end of its standard error.
+pub fn keep(store: &Store, executed: sandbox::Executed<OutputData>) -> Result<Executed, PutError> {
+    make_durable(store, executed.written.stdout)?;
+    Ok(Executed {
+        outcome: executed.outcome,
+        inline: vec![Bytes(end_of(store, executed.written.stderr)?)],
+        took: executed.took,
+    })
+}
+
+fn make_durable(store: &Store, kept: OutputData) -> Result<BlobId, PutError> {
+    match kept {
+        OutputData::Inline(bytes) => store.put_durable(&bytes),
+        OutputData::Stored(output) => {
+            let (mut file, len) = store.open_file(output.id).map_err(io::Error::other)?;
+            store.put_reader(&mut file, len, Durability::Durable)
+        }
+    }
+}
+
+/// Reads the end of an output, or all of it if it is short.
+fn end_of(store: &Store, kept: OutputData) -> io::Result<Vec<u8>> {
+    match kept {
+        OutputData::Inline(bytes) => Ok(bytes),
+        OutputData::Stored(output) => {
+            let (mut file, len) = store.open_file(output.id).map_err(io::Error::other)?;
+            file.seek(SeekFrom::Start(
+                len.saturating_sub(limits::INLINE_BYTES_MAX as u64),
+            ))?;
+            let mut end = Vec::new();
+            file.read_to_end(&mut end)?;
+            Ok(end)
+        }
+    }
+}

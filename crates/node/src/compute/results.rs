@@ -1,0 +1,560 @@
+//! Results by job and task, with a folder for each job. specs/housekeeping.md §1.
+//!
+//! There are final and held results. Each reader says which of them it accepts. Until a job is
+//! compacted, the journal has them too, and a start restores what a crash has lost here.
+
+pub mod batch;
+mod reader;
+
+use crate::blobs::trees;
+use parking_lot::Mutex;
+use pocketmesh_blobs::{Store, store::GetError};
+use pocketmesh_protocol::FinalTask;
+use pocketmesh_store::{
+    atomic_file::{self, Access},
+    batches::Batches,
+};
+use pocketmesh_types::{BlobId, JobId, RangeSet, TaskIndex};
+use pocketmesh_wire::cbor;
+use reader::Reader;
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    fs,
+    io::{self, BufRead, BufReader, Cursor, Read, Seek as _, SeekFrom},
+    ops::Range,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+/// The results of all jobs.
+#[derive(Debug, Clone)]
+pub struct Results {
+    folder: Arc<Path>,
+    /// The first batch of a job waits here, if it is short, for another one or for the job's
+    /// compaction. Creating the files would take longer than a small job. Locked before `writers`.
+    unwritten: Arc<Mutex<BTreeMap<JobId, Batch>>>,
+    /// The open files of jobs that have added results lately.
+    writers: Arc<Mutex<BTreeMap<JobId, Batches>>>,
+    /// The jobs whose files lack a batch, because it could not be written.
+    incomplete: Arc<Mutex<BTreeSet<JobId>>>,
+}
+
+/// Encoded results, and the range in which their tasks lie.
+#[derive(Debug, Clone)]
+struct Batch {
+    tasks: Range<TaskIndex>,
+    bytes: Vec<u8>,
+}
+
+/// Selects the results of a job that a reader accepts.
+#[derive(Debug, Clone)]
+pub struct ResultFilter(Option<Arc<RangeSet>>);
+
+impl ResultFilter {
+    /// Final results only.
+    pub fn finals(finals: &RangeSet) -> Self {
+        Self(Some(Arc::new(finals.clone())))
+    }
+
+    /// All results, including those that are held until their audits agree. The reader has to mark
+    /// them as provisional.
+    pub fn all() -> Self {
+        Self(None)
+    }
+
+    /// Whether it selects the result of this task, if there is one.
+    pub fn has(&self, task: TaskIndex) -> bool {
+        self.0.as_ref().is_none_or(|finals| finals.contains(task))
+    }
+
+    /// No task before this one is selected.
+    fn start(&self) -> TaskIndex {
+        let first = self.0.as_ref().and_then(|finals| finals.iter().next());
+        first.unwrap_or(0)
+    }
+
+    /// One more than the last final task. `None` if it selects whatever results there are.
+    fn end(&self) -> Option<TaskIndex> {
+        self.0.as_deref().map(RangeSet::end)
+    }
+}
+
+/// The results of all jobs, as far as a reader accepts them.
+#[derive(Debug, Clone)]
+pub struct FilteredResults {
+    results: Results,
+    filter: ResultFilter,
+}
+
+/// The size of the pieces in which a long output is read. BLAKE3 is slower on short ones.
+const PIECE_BYTES: usize = 64 << 10;
+/// The most jobs whose files stay open. *Guess*: few owners run more at once.
+const WRITERS_MAX: usize = 8;
+/// The longest batch that waits in memory, and the most that do: 4 MiB in all.
+const UNWRITTEN_BYTES_MAX: usize = 4 << 10;
+const UNWRITTEN_MAX: usize = 1_024;
+/// The file whose presence says that a job's outputs need not be kept.
+const RELEASED: &str = "released";
+/// The file with the receipts of a large job.
+const RECEIPTS: &str = "receipts";
+/// The file with the job's [`Manifest`].
+const MANIFEST: &str = "manifest";
+
+/// Written when all results of a job are on disk. It spares a start from reading them.
+#[derive(Debug, Serialize, Deserialize)]
+struct Manifest {
+    /// The size of the batches. If it has changed since, the manifest does not count.
+    bytes: u64,
+    /// The tasks that have outputs in the blob store.
+    with_blobs: Vec<TaskIndex>,
+}
+
+impl Results {
+    /// The results in this folder, which need not exist.
+    pub fn new(folder: PathBuf) -> Self {
+        Self {
+            folder: folder.into(),
+            unwritten: Arc::default(),
+            writers: Arc::default(),
+            incomplete: Arc::default(),
+        }
+    }
+
+    /// Where the files of a job are.
+    pub fn folder_of(&self, job: &JobId) -> PathBuf {
+        self.folder.join(job.to_string())
+    }
+
+    /// Adds results, or replaces them. If that fails, a wrong result may have missed its
+    /// correction. So none of the job's results can be read or synced until a start restores them.
+    pub fn put(&self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
+        self.append(job, tasks)
+            .inspect_err(|_| _ = self.incomplete.lock().insert(*job))
+    }
+
+    fn append(&self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
+        let numbers = tasks.iter().map(|result| result.task);
+        let Some((first, last)) = numbers.clone().min().zip(numbers.max()) else {
+            return Ok(());
+        };
+        let batch = Batch {
+            tasks: first..last + 1,
+            bytes: batch::encode(tasks),
+        };
+        self.flush(job)?;
+        if batch.bytes.len() <= UNWRITTEN_BYTES_MAX
+            && let mut unwritten = self.unwritten.lock()
+            && unwritten.len() < UNWRITTEN_MAX
+            && !self.folder_of(job).try_exists()?
+        {
+            unwritten.insert(*job, batch);
+            return Ok(());
+        }
+        self.write_batch(job, &batch)
+    }
+
+    /// Writes the batch that waits in memory, if the job has one.
+    fn flush(&self, job: &JobId) -> io::Result<()> {
+        if let Entry::Occupied(waiting) = self.unwritten.lock().entry(*job) {
+            self.write_batch(job, waiting.get())?;
+            waiting.remove();
+        }
+        Ok(())
+    }
+
+    fn write_batch(&self, job: &JobId, batch: &Batch) -> io::Result<()> {
+        let mut writers = self.writers.lock();
+        if writers.len() == WRITERS_MAX && !writers.contains_key(job) {
+            writers.clear();
+        }
+        let writer = match writers.entry(*job) {
+            Entry::Occupied(open) => open.into_mut(),
+            Entry::Vacant(free) => free.insert(Batches::create(&self.folder_of(job))?),
+        };
+        writer.append(batch.tasks.clone(), &batch.bytes)
+    }
+
+    /// Opens the files of a job for reading. `None` if it has none.
+    fn open(&self, job: &JobId) -> io::Result<Option<Batches>> {
+        if self.incomplete.lock().contains(job) {
+            return Err(io::Error::other(
+                "some results could not be written; the daemon restores them when the disk has room",
+            ));
+        }
+        Batches::open(&self.folder_of(job))
+    }
+
+    /// Makes the results of an ended job durable, and returns their size in bytes. Reads each of
+    /// `finals` back, and fails if one is missing: the journal is about to drop its own copy.
+    pub fn sync(&self, job: &JobId, finals: &RangeSet) -> io::Result<u64> {
+        self.flush(job)?;
+        let batches = Batches::create(&self.folder_of(job))?;
+        let mut with_blobs = Vec::new();
+        for result in self.filtered(ResultFilter::finals(finals)).of_job(job) {
+            let result = result?;
+            if has_blobs(&result) {
+                with_blobs.push(result.task);
+            }
+        }
+        batches.sync()?;
+        let bytes = batches.bytes()?;
+        self.write(
+            job,
+            MANIFEST,
+            &cbor::encode(&Manifest { bytes, with_blobs }),
+        )?;
+        Ok(bytes)
+    }
+
+    /// Whether a job's results were synced, and are undamaged. Reads all of them.
+    pub fn is_intact(&self, job: &JobId) -> bool {
+        let Ok(Some(mut batches)) = self.open(job) else {
+            return false;
+        };
+        self.with_blobs(job).is_some() && batches.scan(0..TaskIndex::MAX, |_, _| Ok(())).is_ok()
+    }
+
+    /// The tasks that have outputs in the blob store. `None` unless the job's results are as
+    /// [`sync`](Self::sync) has left them.
+    pub fn with_blobs(&self, job: &JobId) -> Option<Vec<TaskIndex>> {
+        let folder = self.folder_of(job);
+        let manifest = fs::read(folder.join(MANIFEST)).ok()?;
+        let manifest: Manifest = cbor::decode(&manifest, manifest.len()).ok()?;
+        let bytes = Batches::open(&folder).ok()??.bytes().ok()?;
+        (bytes == manifest.bytes).then_some(manifest.with_blobs)
+    }
+
+    /// Keeps the receipts of a paid job for as long as its results.
+    pub fn save_receipts(&self, job: &JobId, file: &[u8]) -> io::Result<()> {
+        self.write(job, RECEIPTS, file)
+    }
+
+    /// The receipts of a job, if they were saved.
+    pub fn receipts(&self, job: &JobId) -> Option<Vec<u8>> {
+        fs::read(self.folder_of(job).join(RECEIPTS)).ok()
+    }
+
+    /// Notes on disk that the outputs of a job need not be kept any more.
+    ///
+    /// The journal says the same, but only behind the results. A start has to know it before it
+    /// reads them: it would take missing outputs for lost ones. So call this before any output
+    /// goes.
+    pub fn release(&self, job: &JobId) -> io::Result<()> {
+        if self.is_released(job) {
+            return Ok(());
+        }
+        self.write(job, RELEASED, &[])
+    }
+
+    /// The same, unless all outputs are part of their results and so cannot go missing. That spares
+    /// a small job four syncs.
+    pub fn release_blobs(&self, job: &JobId) -> io::Result<()> {
+        let is_inline = match self.with_blobs(job) {
+            Some(tasks) => tasks.is_empty(),
+            None => (self.filtered(ResultFilter::all()).of_job(job))
+                .all(|result| result.is_ok_and(|result| !has_blobs(&result))),
+        };
+        if is_inline { Ok(()) } else { self.release(job) }
+    }
+
+    /// Whether the outputs of a job need not be kept any more.
+    pub fn is_released(&self, job: &JobId) -> bool {
+        self.folder_of(job).join(RELEASED).exists()
+    }
+
+    /// Writes a file of a job durably, with the folders that lead to it.
+    fn write(&self, job: &JobId, name: &str, bytes: &[u8]) -> io::Result<()> {
+        let folder = self.folder_of(job);
+        fs::create_dir_all(&folder)?;
+        atomic_file::replace(&folder.join(name), bytes, Access::Owner)?;
+        self.folder
+            .ancestors()
+            .take(2)
+            .try_for_each(atomic_file::sync_folder)
+    }
+
+    /// The jobs that have a folder here.
+    pub fn jobs(&self) -> impl Iterator<Item = JobId> {
+        let folders = fs::read_dir(&self.folder).into_iter().flatten().flatten();
+        folders.filter_map(|folder| Some(JobId(folder.file_name().to_str()?.parse().ok()?)))
+    }
+
+    /// Removes everything about a job.
+    pub fn forget(&self, job: &JobId) -> io::Result<()> {
+        self.close(job);
+        match fs::remove_dir_all(self.folder_of(job)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
+    }
+
+    /// Removes the results of a job. A note on its release remains.
+    pub fn clear(&self, job: &JobId) -> io::Result<()> {
+        self.close(job);
+        let files = fs::read_dir(self.folder_of(job))
+            .into_iter()
+            .flatten()
+            .flatten();
+        files
+            .filter(|file| file.file_name() != RELEASED)
+            .try_for_each(|file| fs::remove_file(file.path()))
+    }
+
+    /// Drops what is in memory of a job.
+    fn close(&self, job: &JobId) {
+        self.unwritten.lock().remove(job);
+        self.writers.lock().remove(job);
+    }
+
+    /// Hides the results that `filter` does not accept.
+    pub fn filtered(&self, filter: ResultFilter) -> FilteredResults {
+        FilteredResults {
+            results: self.clone(),
+            filter,
+        }
+    }
+}
+
+impl FilteredResults {
+    /// Returns the result of one task, if it is accepted. This searches the batches, so do not call
+    /// it for each task of a job.
+    pub fn get(&self, job: &JobId, task: TaskIndex) -> io::Result<Option<FinalTask>> {
+        self.of_tasks(job, task..task.saturating_add(1))
+            .next()
+            .transpose()
+    }
+
+    /// Returns the accepted results of a job, in task order.
+    pub fn of_job(&self, job: &JobId) -> Reader {
+        self.of_tasks(job, self.filter.start()..TaskIndex::MAX)
+    }
+
+    fn of_tasks(&self, job: &JobId, tasks: Range<TaskIndex>) -> Reader {
+        Reader::new(self.results.clone(), *job, self.filter.clone(), tasks)
+    }
+
+    /// Reads the standard output of these results, one after the other.
+    pub fn stdout(&self, job: &JobId, store: Store) -> impl Read + Send + use<> {
+        join(self.of_job(job), store)
+    }
+}
+
+/// Reads the standard output of these results, one after the other.
+pub fn join(results: impl Iterator<Item = io::Result<FinalTask>>, store: Store) -> impl Read {
+    Joined {
+        current: Box::new(io::empty()),
+        rest: results.map(move |task| stdout_of(&task?, &store).map_err(io::Error::other)),
+    }
+}
+
+/// Many readers as one. Each is opened when the one before has ended.
+struct Joined<I> {
+    current: Box<dyn BufRead + Send>,
+    rest: I,
+}
+
+impl<I: Iterator<Item = io::Result<Box<dyn BufRead + Send>>>> Read for Joined<I> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let len = self.current.read(bytes)?;
+            if len > 0 || bytes.is_empty() {
+                return Ok(len);
+            }
+            match self.rest.next() {
+                Some(next) => self.current = next?,
+                None => return Ok(0),
+            }
+        }
+    }
+}
+
+/// Whether any output of a task is in the blob store.
+fn has_blobs(task: &FinalTask) -> bool {
+    let has_files = task.outcome.is_some_and(|outcome| outcome.files.len > 0);
+    has_files || stream_blobs(task).next().is_some()
+}
+
+/// The standard streams of a task that are too long to be part of its result.
+fn stream_blobs(task: &FinalTask) -> impl Iterator<Item = BlobId> {
+    let streams = task.outcome.map(|outcome| {
+        [
+            (outcome.stdout, &task.stdout),
+            (outcome.stderr, &task.stderr),
+        ]
+    });
+    streams
+        .into_iter()
+        .flatten()
+        .filter(|(output, inline)| output.len > 0 && inline.is_none())
+        .map(|(output, _)| output.id)
+}
+
+/// Opens the standard output of a task. It is empty if the task has none.
+pub fn stdout_of(task: &FinalTask, store: &Store) -> Result<Box<dyn BufRead + Send>, GetError> {
+    Ok(match (&task.stdout, task.outcome) {
+        (Some(bytes), _) => Box::new(Cursor::new(bytes.to_vec())),
+        (None, Some(outcome)) if outcome.stdout.len > 0 => {
+            let (file, _) = store.open_file(outcome.stdout.id)?;
+            Box::new(BufReader::with_capacity(PIECE_BYTES, file))
+        }
+        _ => Box::new(io::empty()),
+    })
+}
+
+/// The last `max` bytes that a task wrote to standard error.
+pub fn stderr_end(task: &FinalTask, store: &Store, max: u64) -> Result<Vec<u8>, GetError> {
+    match (&task.stderr, task.outcome) {
+        (Some(bytes), _) => {
+            let max = usize::try_from(max).unwrap_or(usize::MAX);
+            Ok(bytes[bytes.len().saturating_sub(max)..].to_vec())
+        }
+        (None, Some(outcome)) if outcome.stderr.len > 0 => {
+            let (mut file, len) = store.open_file(outcome.stderr.id)?;
+            file.seek(SeekFrom::Start(len.saturating_sub(max)))?;
+            let mut end = Vec::new();
+            file.read_to_end(&mut end)?;
+            Ok(end)
+        }
+        _ => Ok(Vec::new()),
+    }
+}
+
+/// Whether everything that a task wrote is here.
+pub fn has_outputs(task: &FinalTask, store: &Store) -> bool {
+    stream_blobs(task).all(|blob| store.contains(blob))
+        && task
+            .outcome
+            .is_none_or(|outcome| trees::is_whole(store, outcome.files))
+}
+
+/// Pins the outputs of these tasks for as long as their job is known.
+pub fn pin_outputs(store: &Store, job: &JobId, tasks: &[FinalTask]) {
+    for blob in tasks.iter().flat_map(stream_blobs) {
+        store.pin(blob, job.0);
+    }
+    for outcome in tasks.iter().filter_map(|task| task.outcome) {
+        trees::pin(store, outcome.files, job.0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pocketmesh_types::Hash;
+
+    #[test]
+    fn a_result_whose_correction_was_not_written_is_neither_read_nor_synced() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let results = Results::new(folder.path().into());
+        let job = JobId::default();
+        let put = |stdout| results.put(&job, &[batch::tests::printed(0, stdout)]);
+        put(b"wrong").expect("put");
+        results.flush(&job).expect("written");
+        let read_only = results.open(&job).expect("opened").expect("files");
+        results.writers.lock().insert(job, read_only);
+        put(b"right").expect_err("not written");
+        assert!(results.filtered(ResultFilter::all()).get(&job, 0).is_err());
+        assert!(results.sync(&job, &RangeSet::from_iter([0])).is_err());
+    }
+
+    #[test]
+    fn a_short_first_batch_waits_in_memory_for_a_second_one_or_a_sync() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let results = Results::new(folder.path().into());
+        let [corrected, synced, removed] = [1, 2, 3].map(|byte| JobId(Hash([byte; 32])));
+        let [first, second] = [b"one", b"two"].map(|stdout| batch::tests::printed(0, stdout));
+        let read = |from: &Results, job| from.filtered(ResultFilter::all()).get(&job, 0).ok()?;
+        for job in [corrected, synced, removed] {
+            results
+                .put(&job, std::slice::from_ref(&first))
+                .expect("put");
+            assert_eq!(read(&results, job).as_ref(), Some(&first));
+        }
+        assert_eq!(results.jobs().count(), 0);
+
+        results
+            .put(&corrected, std::slice::from_ref(&second))
+            .expect("put");
+        results
+            .sync(&synced, &RangeSet::from_iter([0]))
+            .expect("synced");
+        results.clear(&removed).expect("removed");
+        for from in [&results, &Results::new(folder.path().into())] {
+            assert_eq!(read(from, corrected).as_ref(), Some(&second));
+            assert_eq!(read(from, synced).as_ref(), Some(&first));
+            assert_eq!(read(from, removed), None);
+        }
+    }
+
+    #[test]
+    fn a_release_is_noted_only_if_outputs_can_go_missing() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let results = Results::new(folder.path().into());
+        let job = JobId::default();
+        let short = batch::tests::printed(0, b"short");
+        let long = FinalTask {
+            task: 1,
+            stdout: None,
+            ..short.clone()
+        };
+        for (task, is_noted) in [(short, false), (long, true)] {
+            results.put(&job, &[task]).expect("put");
+            results.release_blobs(&job).expect("released");
+            assert_eq!(results.is_released(&job), is_noted);
+        }
+    }
+
+    #[test]
+    fn held_results_are_hidden_from_readers_of_final_ones() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let results = Results::new(folder.path().join("results"));
+        let job = JobId::default();
+        let task = |task| FinalTask {
+            task,
+            outcome: None,
+            stdout: None,
+            stderr: None,
+            workers: vec![],
+            input_len: 0,
+        };
+        results
+            .put(&job, &[task(0), task(1), task(2)])
+            .expect("put");
+        let mut finals = RangeSet::default();
+        finals.insert(1);
+        let finals = results.filtered(ResultFilter::finals(&finals));
+        let all = results.filtered(ResultFilter::all());
+        let tasks = |results: &FilteredResults| -> Vec<TaskIndex> {
+            results
+                .of_job(&job)
+                .map(|task| task.expect("a result").task)
+                .collect()
+        };
+        assert_eq!(tasks(&finals), [1]);
+        assert_eq!(tasks(&all), [0, 1, 2]);
+        assert_eq!(finals.get(&job, 0).expect("read"), None);
+        assert_eq!(all.get(&job, 0).expect("read"), Some(task(0)));
+
+        let mut ended = RangeSet::default();
+        ended.insert_range(0..4);
+        assert!(
+            results.sync(&job, &ended).is_err(),
+            "the last result is missing"
+        );
+        results.put(&job, &[task(3)]).expect("put");
+        results.sync(&job, &ended).expect("synced");
+        assert!(results.is_intact(&job));
+        assert_eq!(results.with_blobs(&job), Some(vec![]));
+        results.put(&job, &[task(3)]).expect("put");
+        assert_eq!(results.with_blobs(&job), None, "a row is not synced");
+
+        assert!(!all.results.is_released(&job));
+        all.results.release(&job).expect("noted");
+        assert_eq!(tasks(&all), [0, 1, 2, 3]);
+        all.results.clear(&job).expect("removed");
+        assert!(tasks(&all).is_empty() && all.results.is_released(&job));
+        all.results.forget(&job).expect("forgotten");
+        assert!(!all.results.is_released(&job));
+    }
+}

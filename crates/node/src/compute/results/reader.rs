@@ -1,0 +1,178 @@
+//! Reads the results of a job in task order, although they were written in any order.
+
+use super::{
+    ResultFilter, Results,
+    batch::{self, Head},
+};
+use pocketmesh_protocol::FinalTask;
+use pocketmesh_store::batches::Batches;
+use pocketmesh_types::{JobId, TaskIndex};
+use std::{io, ops::Range, sync::Arc};
+
+/// The number of tasks whose rows are located at once, in 2 MiB. As many are shuffled together
+/// when they are assigned, so most batches are scanned only once.
+const BLOCK_TASKS: TaskIndex = 1 << 16;
+/// This many bytes of a block's batches stay in memory: all of them if outputs are short. Other
+/// rows are read again one by one, which costs little beside their length.
+const CACHED_BYTES_MAX: usize = 4 << 20;
+
+/// Iterates over results, and ends after the first error. It blocks on the disk.
+#[derive(Debug)]
+pub struct Reader {
+    results: Results,
+    job: JobId,
+    filter: ResultFilter,
+    /// The tasks that are still to be read.
+    tasks: Range<TaskIndex>,
+    block: Block,
+}
+
+/// The latest rows of consecutive tasks.
+#[derive(Debug, Default)]
+struct Block {
+    tasks: Range<TaskIndex>,
+    batches: Option<Batches>,
+    /// One for each task, up to the last that has a row.
+    places: Vec<Option<Place>>,
+    cached: Vec<u8>,
+}
+
+#[derive(Debug, Clone)]
+struct Place {
+    head: Arc<Head>,
+    /// Whether `offset` is in the block's cached bytes. Otherwise it is in the file.
+    is_cached: bool,
+    offset: u64,
+    len: usize,
+}
+
+impl Reader {
+    pub(super) fn new(
+        results: Results,
+        job: JobId,
+        filter: ResultFilter,
+        tasks: Range<TaskIndex>,
+    ) -> Self {
+        Self {
+            results,
+            job,
+            tasks: tasks.start..tasks.end.min(filter.end().unwrap_or(TaskIndex::MAX)),
+            filter,
+            block: Block::default(),
+        }
+    }
+
+    fn read(&mut self, task: TaskIndex) -> io::Result<Option<FinalTask>> {
+        if !self.filter.has(task) {
+            return Ok(None);
+        }
+        if !self.block.tasks.contains(&task) {
+            self.locate(task)?;
+        }
+        match self.block.read(task)? {
+            // An output with a gap must not pass for a whole one.
+            None if self.filter.end().is_some() => {
+                Err(io::Error::other("the disk has lost a result"))
+            }
+            result => Ok(result),
+        }
+    }
+
+    /// Finds the rows from `first` to the end of its block.
+    fn locate(&mut self, first: TaskIndex) -> io::Result<()> {
+        let end = first.saturating_add(BLOCK_TASKS - first % BLOCK_TASKS);
+        self.block = Block {
+            tasks: first..end.min(self.tasks.end),
+            ..Block::default()
+        };
+        let mut written_end = 0;
+        // In this order, because a batch leaves memory only when it is in the files.
+        let unwritten = self.results.unwritten.lock().get(&self.job).cloned();
+        let files = self.results.open(&self.job)?;
+        if let Some(batch) = unwritten {
+            self.block.add(0, &batch.bytes)?;
+            written_end = batch.tasks.end;
+        } else if let Some(mut batches) = files {
+            let tasks = self.block.tasks.clone();
+            written_end = batches.scan(tasks, |offset, batch| self.block.add(offset, batch))?;
+            self.block.batches = Some(batches);
+        }
+        self.tasks.end = self.tasks.end.min(self.filter.end().unwrap_or(written_end));
+        Ok(())
+    }
+}
+
+impl Iterator for Reader {
+    type Item = io::Result<FinalTask>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            let task = self.tasks.next()?;
+            let read = self.read(task).inspect_err(|_| self.tasks.end = 0);
+            if let Some(result) = read.transpose() {
+                return Some(result);
+            }
+        }
+    }
+}
+
+impl Block {
+    /// Notes the rows of a batch. They replace those of earlier batches.
+    fn add(&mut self, mut offset: u64, batch: &[u8]) -> io::Result<()> {
+        let (head, spans) = batch::split(batch)?;
+        let head = Arc::new(head);
+        let is_cached = self.cached.len() + batch.len() <= CACHED_BYTES_MAX;
+        if is_cached {
+            offset = self.cached.len() as u64;
+            self.cached.extend_from_slice(batch);
+        }
+        for span in spans.iter().filter(|span| self.tasks.contains(&span.task)) {
+            let at = (span.task - self.tasks.start) as usize;
+            self.places.resize(self.places.len().max(at + 1), None);
+            self.places[at] = Some(Place {
+                head: Arc::clone(&head),
+                is_cached,
+                offset: offset + span.bytes.start as u64,
+                len: span.bytes.len(),
+            });
+        }
+        Ok(())
+    }
+
+    fn read(&self, task: TaskIndex) -> io::Result<Option<FinalTask>> {
+        let place = self.places.get((task - self.tasks.start) as usize);
+        let Some(Some(place)) = place else {
+            return Ok(None);
+        };
+        let row = match &self.batches {
+            Some(batches) if !place.is_cached => &batches.read(place.offset, place.len)?,
+            _ => &self.cached[place.offset as usize..][..place.len],
+        };
+        place.head.decode(row).map(Some)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::compute::results::batch::tests::printed;
+
+    #[test]
+    fn the_latest_results_come_in_task_order_across_blocks() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let results = Results::new(folder.path().into());
+        let job = JobId::default();
+        let right =
+            [0, BLOCK_TASKS - 1, BLOCK_TASKS, 3 * BLOCK_TASKS].map(|task| printed(task, b"right"));
+        let [a, b, c, d] = right.clone();
+        // Only the second batch is short enough to be cached.
+        let wrong = printed(c.task, &vec![0; CACHED_BYTES_MAX]);
+        for batch in [vec![d, wrong, a], vec![c, b]] {
+            results.put(&job, &batch).expect("put");
+        }
+        let all = results.filtered(ResultFilter::all());
+        let read: io::Result<Vec<_>> = all.of_job(&job).collect();
+        assert_eq!(read.expect("read"), right);
+        assert_eq!(all.get(&job, 1).expect("read"), None);
+    }
+}

@@ -1,0 +1,276 @@
+//! Runs the protocol's tasks on the executor, and stores their outputs.
+
+use crate::{blobs::trees, compute::reduce};
+use parking_lot::Mutex;
+use pocketmesh_blobs::{Store, store::PutError};
+use pocketmesh_protocol::{Executed, Run, RunId};
+use pocketmesh_sandbox::{
+    self as sandbox, Executor, Failure, OutputData, Priority, Stdin, Submission, Tap, Task, Ticket,
+};
+use pocketmesh_types::{BlobId, Bytes, Output, TaskInput, Tree, limits};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
+use tokio::{runtime::Handle, sync::mpsc};
+
+/// Finished tasks that wait for the event loop: as many as may run or wait, so that an executor's
+/// thread never blocks on this queue.
+pub const QUEUE_LEN: usize = 4096;
+
+/// Standard input up to this length is read here, so that an executor can get many tasks at once.
+/// Longer input is streamed, one task at a time.
+const STDIN_HELD_BYTES: u64 = 64 << 10;
+
+/// The end of an execution.
+pub type Finished = (RunId, Result<Executed, Failure>);
+
+/// A tree of files, and the id of its list.
+type NamedTree = (BlobId, Arc<Tree>);
+
+/// Runs tasks for the protocol.
+///
+/// [`execute`](Self::execute) starts a task. Its end arrives through the channel that
+/// [`new`](Self::new) returned, exactly once for each task, also for a cancelled one. Clones share
+/// all state, so that a task can take one along to other threads.
+#[derive(Clone)]
+pub struct TaskRunner {
+    executor: Arc<dyn Executor>,
+    store: Store,
+    finished: mpsc::Sender<Finished>,
+    tickets: Arc<Mutex<BTreeMap<RunId, Ticket>>>,
+    last_tree: Arc<Mutex<Option<NamedTree>>>,
+}
+
+impl TaskRunner {
+    /// Creates a runner on `executor`. Large outputs go to `store`.
+    pub fn new(executor: Arc<dyn Executor>, store: Store) -> (Self, mpsc::Receiver<Finished>) {
+        let (finished, receiver) = mpsc::channel(QUEUE_LEN);
+        (
+            Self {
+                executor,
+                store,
+                finished,
+                tickets: Arc::default(),
+                last_tree: Arc::default(),
+            },
+            receiver,
+        )
+    }
+
+    /// Starts a task. Its end arrives through the channel.
+    pub fn execute(&self, run: Run, priority: Priority, tap: Option<Tap>) {
+        // A task that needs nothing from the disk starts at once. All others wait for it on another
+        // thread.
+        match (&run.stdin, self.known_tree(run.files)) {
+            (TaskInput::Inline(bytes), Some(files)) => {
+                let stdin = bytes.to_vec().into();
+                self.submit(run, priority, tap, stdin, files);
+            }
+            (TaskInput::None, Some(files)) => {
+                self.submit(run, priority, tap, Stdin::default(), files)
+            }
+            _ => {
+                let this = self.clone();
+                tokio::task::spawn_blocking(move || this.read_and_submit(run, priority, tap));
+            }
+        }
+    }
+
+    fn read_and_submit(&self, run: Run, priority: Priority, tap: Option<Tap>) {
+        let stdin = match &run.stdin {
+            TaskInput::None => Some(Stdin::default()),
+            TaskInput::Inline(bytes) => Some(bytes.to_vec().into()),
+            &TaskInput::Blob(blob, len) if len <= STDIN_HELD_BYTES => {
+                self.store.get(blob, len).ok().map(Stdin::from)
+            }
+            &TaskInput::Blob(id, len) => Some(Stdin::Blob(Output { id, len })),
+        };
+        match stdin.zip(self.read_tree(run.files)) {
+            Some((stdin, files)) => self.submit(run, priority, tap, stdin, files),
+            None => self.finish(run.run, Err(Failure::Host("its input is gone".into()))),
+        }
+    }
+
+    /// Returns the tree of a list that is empty or was the last to be read. All tasks of a job have
+    /// the same list.
+    fn known_tree(&self, list: Output) -> Option<Arc<Tree>> {
+        if list.len == 0 {
+            return Some(Arc::default());
+        }
+        let last = self.last_tree.lock();
+        last.as_ref()
+            .filter(|(id, _)| *id == list.id)
+            .map(|(_, tree)| Arc::clone(tree))
+    }
+
+    fn read_tree(&self, list: Output) -> Option<Arc<Tree>> {
+        if let Some(tree) = self.known_tree(list) {
+            return Some(tree);
+        }
+        let read = trees::read(&self.store, list)
+            .inspect_err(|error| tracing::warn!(%error, "failed to read a task's input files"));
+        let tree = Arc::new(read.ok()?);
+        *self.last_tree.lock() = Some((list.id, Arc::clone(&tree)));
+        Some(tree)
+    }
+
+    /// Stops a task. Its end is still reported.
+    pub fn cancel(&self, run: RunId) {
+        let ticket = self.tickets.lock().remove(&run);
+        if let Some(ticket) = ticket {
+            ticket.stop();
+        }
+    }
+
+    /// Suspends a running task, so that others can run in its place.
+    pub fn suspend(&self, run: RunId) {
+        self.with_ticket(run, Ticket::suspend);
+    }
+
+    /// Resumes a suspended task.
+    pub fn resume(&self, run: RunId) {
+        self.with_ticket(run, Ticket::resume);
+    }
+
+    /// The processor time that each running task has received so far.
+    pub fn processor_times(&self) -> Vec<(RunId, Duration)> {
+        let tickets = self.tickets.lock();
+        let times = tickets.iter();
+        times
+            .filter_map(|(&run, ticket)| Some((run, ticket.processor_time()?)))
+            .collect()
+    }
+
+    fn with_ticket(&self, run: RunId, act: impl FnOnce(&Ticket)) {
+        let ticket = self.tickets.lock().get(&run).cloned();
+        if let Some(ticket) = &ticket {
+            act(ticket);
+        }
+    }
+
+    fn submit(
+        &self,
+        run: Run,
+        priority: Priority,
+        tap: Option<Tap>,
+        stdin: Stdin,
+        files: Arc<Tree>,
+    ) {
+        let id = run.run;
+        // Syncing a large output would block the executor's thread for too long.
+        let runtime = run.is_reduction.then(Handle::current);
+        let task = Task {
+            tap,
+            ..task_of(run, stdin, files)
+        };
+        let done = self.clone();
+        let on_done = Box::new(move |result| match runtime {
+            None => done.on_done(id, result, |executed| done.keep_outputs(executed)),
+            Some(runtime) => drop(runtime.spawn_blocking(move || {
+                done.on_done(id, result, |executed| reduce::keep(&done.store, executed));
+            })),
+        });
+        // `on_done` takes the same lock. So the ticket of a task that ends at once cannot be
+        // inserted after its removal.
+        let mut tickets = self.tickets.lock();
+        let submission = Submission {
+            task,
+            priority,
+            on_done,
+        };
+        match self.executor.submit(submission) {
+            Ok(ticket) => drop(tickets.insert(id, ticket)),
+            Err(_) => {
+                drop(tickets);
+                self.finish(id, Err(Failure::Host("too many tasks wait".into())));
+            }
+        }
+    }
+
+    fn on_done(
+        &self,
+        run: RunId,
+        result: Result<sandbox::Executed<OutputData>, Failure>,
+        keep: impl FnOnce(sandbox::Executed<OutputData>) -> Result<Executed, PutError>,
+    ) {
+        self.tickets.lock().remove(&run);
+        let result = result.and_then(|executed| {
+            keep(executed).map_err(|error| Failure::NotStored(not_stored(error)))
+        });
+        self.finish(run, result);
+    }
+
+    /// Returns the short outputs, which travel in the claim. Long outputs, and files with their
+    /// list, go to the store, from which others can fetch them.
+    fn keep_outputs(&self, executed: sandbox::Executed<OutputData>) -> Result<Executed, PutError> {
+        let sandbox::Executed {
+            outcome,
+            written,
+            took,
+        } = executed;
+        let list = written
+            .tree()
+            .map(|tree| tree.to_text())
+            .unwrap_or_default();
+        let mut inline = Vec::new();
+        for kept in [written.stdout, written.stderr] {
+            match kept {
+                OutputData::Inline(bytes) if bytes.is_empty() => {}
+                OutputData::Inline(bytes) if bytes.len() <= limits::INLINE_BYTES_MAX => {
+                    inline.push(Bytes(bytes))
+                }
+                kept => self.keep(&kept)?,
+            }
+        }
+        if !list.is_empty() {
+            self.store.put(list.as_bytes())?;
+            written
+                .files
+                .iter()
+                .try_for_each(|file| self.keep(&file.bytes))?;
+        }
+        Ok(Executed {
+            outcome,
+            inline,
+            took,
+        })
+    }
+
+    fn keep(&self, kept: &OutputData) -> Result<(), PutError> {
+        match kept {
+            OutputData::Inline(bytes) => self.store.put(bytes).map(drop),
+            OutputData::Stored(_) => Ok(()),
+        }
+    }
+
+    fn finish(&self, run: RunId, result: Result<Executed, Failure>) {
+        // The channel holds as many results as the executor accepts tasks, and its receiver lives
+        // as long as the daemon.
+        if self.finished.try_send((run, result)).is_err() {
+            tracing::error!("lost a finished task: the queue to the event loop is full");
+        }
+    }
+}
+
+/// Converts an error of the store for the sandbox. Its kind says whether the quota is full.
+pub fn not_stored(error: PutError) -> io::Error {
+    match error {
+        PutError::QuotaExceeded { .. } => io::Error::new(io::ErrorKind::QuotaExceeded, error),
+        _ => io::Error::other(error),
+    }
+}
+
+/// Converts a run of the protocol into a task of the sandbox.
+pub fn task_of(run: Run, stdin: Stdin, files: Arc<Tree>) -> Task {
+    Task {
+        program: run.program,
+        name: run.name,
+        args: run.args,
+        env: run.env,
+        stdin,
+        files,
+        input_name: run.input_name,
+        tap: None,
+        limits: run.limits,
+        epoch: run.epoch,
+        seed: run.seed,
+    }
+}

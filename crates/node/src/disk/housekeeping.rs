@@ -1,0 +1,131 @@
+//! Chores on the data folder that are too slow for the event loop. specs/housekeeping.md.
+
+use crate::{compute::results::Results, credit::receipts, home::Home};
+use futures::FutureExt;
+use pocketmesh_protocol::Peer;
+use pocketmesh_store::journal::{self, BoxError};
+use pocketmesh_types::{JobId, RangeSet, limits};
+use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt, path::Path};
+use tokio::task::JoinHandle;
+
+/// Old segments of the journal get a tenth of the quota. At 830 bytes per payment, a tenth of the
+/// default holds more than a million payments.
+const ARCHIVE_PARTS: u64 = 10;
+/// They get at least this much while the folder has room.
+const ARCHIVE_BYTES_MIN: u64 = 256 << 20;
+/// If the results of a job take more than a quarter of that space, they may soon push its receipts
+/// out. *Guess*.
+const LARGE_JOB_PARTS: u64 = 4;
+
+/// Runs one round of chores at a time, on another thread.
+#[derive(Debug, Default)]
+pub struct Housekeeper {
+    running: Option<JoinHandle<Round>>,
+    /// Jobs whose results a round was asked to sync. If that failed, only a restart can mend them.
+    tried: BTreeSet<JobId>,
+}
+
+/// What one round has done.
+#[derive(Debug)]
+pub struct Round {
+    /// Jobs whose results are safe outside the journal now, and their size in bytes.
+    pub synced: Vec<(JobId, u64)>,
+    /// The space that everything but the blobs takes in the data folder.
+    pub records_bytes: u64,
+}
+
+impl Housekeeper {
+    /// Whether a round should not wait for its usual time, because jobs write or have ended.
+    pub fn is_needed(&self, peer: &Peer) -> bool {
+        let jobs = peer.jobs();
+        jobs.iter().any(|job| job.is_running())
+            || jobs
+                .compactable(peer.settlement())
+                .any(|job| !self.tried.contains(&job.id()))
+    }
+
+    /// Begins a round, unless the last one has not been taken yet.
+    pub fn begin(&mut self, home: &Home, peer: &Peer, results: &Results, is_crowded: bool) {
+        if self.running.is_some() {
+            return;
+        }
+        let jobs = peer.jobs();
+        self.tried.retain(|job| jobs.get(job).is_some());
+        let ended = jobs
+            .compactable(peer.settlement())
+            .filter(|job| self.tried.insert(job.id()))
+            .filter(|job| !jobs.releases().is_removed(&job.id()))
+            .map(|job| (job.id(), job.finals().clone()))
+            .collect();
+        let floor = if is_crowded { 0 } else { ARCHIVE_BYTES_MIN };
+        let archive_max = floor.max(home.config().storage.quota.0 / ARCHIVE_PARTS);
+        let home = home.clone();
+        let results = results.clone();
+        self.running = Some(tokio::task::spawn_blocking(move || {
+            round(&home, &results, ended, archive_max)
+        }));
+    }
+
+    /// Takes the round that has finished, if there is one.
+    pub fn take(&mut self) -> Option<Round> {
+        let finished = self.running.as_mut()?.now_or_never()?;
+        self.running = None;
+        finished.ok()
+    }
+}
+
+/// The removed jobs whose results are still in the journal, and their size at most. Nothing has to
+/// be synced before they are compacted.
+pub fn removed(peer: &Peer) -> Vec<(JobId, u64)> {
+    let jobs = peer.jobs();
+    jobs.compactable(peer.settlement())
+        .filter(|job| jobs.releases().is_removed(&job.id()))
+        .map(|job| {
+            (
+                job.id(),
+                u64::from(job.finals().len()) * limits::INLINE_BYTES_MAX as u64,
+            )
+        })
+        .collect()
+}
+
+fn round(home: &Home, results: &Results, ended: Vec<(JobId, RangeSet)>, archive_max: u64) -> Round {
+    let mut synced = Vec::new();
+    for (job, finals) in ended {
+        match results.sync(&job, &finals) {
+            Ok(bytes) => synced.push((job, bytes)),
+            Err(error) => tracing::info!(job = %job.short(), %error, "results stay in the journal"),
+        }
+    }
+    for &(job, bytes) in &synced {
+        if bytes > archive_max / LARGE_JOB_PARTS
+            && let Err(error) = save_receipts(home, results, job)
+        {
+            tracing::warn!(job = %job.short(), %error, "failed to save the receipts of a job");
+        }
+    }
+    if let Err(error) = journal::trim_archive(home.dir(), archive_max) {
+        tracing::warn!(%error, "failed to remove old segments of the journal");
+    }
+    Round {
+        synced,
+        records_bytes: space_of(home.dir(), &home.blobs()),
+    }
+}
+
+fn save_receipts(home: &Home, results: &Results, job: JobId) -> Result<(), BoxError> {
+    Ok(results.save_receipts(&job, &receipts::gather(home, job)?)?)
+}
+
+/// The bytes that a folder takes on the disk, as `du` counts them. Files may vanish meanwhile.
+fn space_of(folder: &Path, except: &Path) -> u64 {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let sizes = entries
+        .filter(|entry| entry.path() != except)
+        .filter_map(|entry| {
+            let metadata = entry.metadata().ok()?;
+            let inside = metadata.is_dir().then(|| space_of(&entry.path(), except));
+            Some(metadata.blocks() * 512 + inside.unwrap_or(0))
+        });
+    sizes.sum()
+}

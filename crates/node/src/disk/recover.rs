@@ -1,0 +1,310 @@
+//! Restores the state of the previous run: reads the journal into a peer, and brings the results
+//! and the pins up to date.
+
+mod results;
+
+use crate::{
+    compute::{
+        job_blobs, pins,
+        proofs::{Claims, ProofStore, claims},
+        results::Results,
+    },
+    disk::journal::{
+        Appender, Entry, HighWaterMark,
+        checkpoint::Content,
+        condense::{Condenser, Forgotten},
+    },
+    home::Home,
+    run::error::RunError,
+    views::job_notes::NotesTable,
+};
+use pocketmesh_blobs::Store;
+use pocketmesh_ledger::journal::ReadError;
+use pocketmesh_protocol::{Config, Peer, Record};
+use pocketmesh_store::{
+    FolderLock, Index, Journal,
+    journal::{self, BoxError},
+};
+use pocketmesh_types::{Bytes, JobId, RangeSet};
+use pocketmesh_wire::Key;
+use results::Restorer;
+use std::{io, sync::Arc};
+
+/// The state that was restored from disk.
+pub struct Recovered {
+    /// The peer, with its jobs and its accounts.
+    pub peer: Peer,
+    /// The notes on its jobs.
+    pub job_notes: NotesTable,
+    /// Results, final and held.
+    pub results: Results,
+    /// Claims that may still be refuted.
+    pub claims: Claims,
+    pub journal: Appender,
+    /// The journal's position, as the next start will compare it.
+    pub high_water_mark: HighWaterMark,
+    /// The journal's events. `None` if the journal is damaged.
+    pub events: Option<journal::Events>,
+    pub index: Arc<Index>,
+    /// Receives the jobs that later checkpoints drop.
+    pub forgotten: Forgotten,
+    /// Why payments are stopped, if they are.
+    pub damage: Option<String>,
+    /// Why results of the journal could not be written to their files.
+    pub unwritten: Option<io::Error>,
+}
+
+/// The state into which the journal's records are replayed.
+struct Replay<'a> {
+    peer: Peer,
+    job_notes: NotesTable,
+    restorer: Restorer<'a>,
+    store: &'a Store,
+    proof_store: ProofStore,
+    /// The blobs in the records of submissions.
+    blobs: Vec<(JobId, Vec<Bytes>)>,
+    records: u64,
+    /// The content of the checkpoint at the journal's beginning, while it is being read.
+    checkpoint: Option<Content>,
+    /// Why results could not be restored.
+    unwritten: Option<io::Error>,
+    damage: Option<String>,
+}
+
+/// Reads the journal.
+///
+/// The daemon also starts with a damaged journal. It then knows no jobs, accepts none, works for
+/// nobody and makes no payments. But it still serves its blobs, and tells its owner what is wrong.
+pub fn recover(
+    home: &Home,
+    lock: &FolderLock,
+    index: Index,
+    config: Config,
+    store: &Store,
+) -> Result<Recovered, RunError> {
+    let results = Results::new(home.results());
+    let mut claims = Claims::open(index.tree(claims::TREE)?, home.claims());
+    let marks = index.tree(HighWaterMark::TREE)?;
+    let context = crate::disk::journal::context(&home.config().network, &config.me);
+    let proof_store = ProofStore::new(Home::proofs_of(home.dir()));
+    let mut replay = Replay::new(config.clone(), &results, store, proof_store);
+    let forgotten = Forgotten::default();
+    let condenser = Condenser {
+        key: Key::from_seed(home.seed()?.bytes()),
+        forgotten: forgotten.clone(),
+        is_only_copy: replay.restorer.is_only_copy(),
+    };
+    let look = |sequence, payload: &[u8]| replay.take(sequence, payload);
+    let opened = Journal::open_with_checkpoints(lock, context, look, condenser);
+    replay.restore_blobs();
+    let Replay {
+        mut peer,
+        mut job_notes,
+        mut damage,
+        unwritten,
+        restorer,
+        ..
+    } = replay;
+    let (journal, events, high_water_mark) = match opened {
+        Ok(opened) => {
+            warn_of_truncation(opened.recovered.truncated_bytes);
+            let (high_water_mark, behind) = HighWaterMark::check(marks, &opened.recovered)?;
+            let advice = "if there is no newer one, remove the folder `index`: payments then \
+                          continue from this one";
+            damage = damage.or_else(|| Some(format!("{}; {advice}", behind?)));
+            claims.sweep(peer.jobs());
+            restorer.finish(peer.jobs(), damage.is_none());
+            (
+                Appender::new(opened.journal),
+                Some(opened.events),
+                high_water_mark,
+            )
+        }
+        Err(
+            error @ journal::OpenError::Unreadable {
+                source: ReadError::Damage(_),
+                ..
+            },
+        ) => {
+            peer = Peer::new(config);
+            job_notes = NotesTable::default();
+            damage = Some(error.to_string());
+            (Appender::broken(), None, HighWaterMark::disabled(marks))
+        }
+        Err(error) => return Err(error.into()),
+    };
+    if let Some(reason) = &damage {
+        tracing::error!("PAYMENTS ARE STOPPED: {reason}");
+    }
+    if let Some(seed) = home.fleet_key()? {
+        peer.own_fleet(Key::from_seed(seed.bytes()));
+    }
+    let index = Arc::new(index);
+    Ok(Recovered {
+        peer,
+        job_notes,
+        results,
+        claims,
+        journal,
+        high_water_mark,
+        forgotten,
+        events,
+        index,
+        damage,
+        unwritten,
+    })
+}
+
+fn warn_of_truncation(bytes: u64) {
+    if bytes > 0 {
+        tracing::warn!(
+            bytes,
+            "removed an incomplete batch from the journal's end; nothing relied on it"
+        );
+    }
+}
+
+impl<'a> Replay<'a> {
+    fn new(
+        config: Config,
+        results: &'a Results,
+        store: &'a Store,
+        proof_store: ProofStore,
+    ) -> Self {
+        Self {
+            peer: Peer::new(config),
+            job_notes: NotesTable::default(),
+            restorer: Restorer::new(results, store),
+            store,
+            proof_store,
+            blobs: Vec::new(),
+            records: 0,
+            checkpoint: None,
+            unwritten: None,
+            damage: None,
+        }
+    }
+
+    /// Call this after the last record: only then is it known which jobs continue.
+    fn restore_blobs(&mut self) {
+        let jobs = self.peer.jobs();
+        for (id, blobs) in &self.blobs {
+            if let Some(job) = jobs.get(id)
+                && (!job.is_over() || jobs.is_reducing(id))
+                && let Err(error) = job_blobs::restore(self.store, job, blobs)
+            {
+                tracing::warn!(%error, "failed to restore the input of a job");
+            }
+        }
+    }
+
+    fn take(&mut self, sequence: u64, payload: &[u8]) -> Result<(), BoxError> {
+        let entry = Entry::decode(payload)?;
+        if let Entry::Checkpoint(end) = &entry {
+            let content = self.checkpoint.take().unwrap_or_default();
+            if !end.is_of(&self.peer.settlement().accounts().me(), content) {
+                let advice = "restore the journal from a backup";
+                self.damage = Some(format!(
+                    "the checkpoint in record {sequence} is not signed by this peer; {advice}"
+                ));
+            }
+            return Ok(());
+        }
+        if sequence > 0 && self.records == 0 {
+            self.checkpoint = Some(Content::default());
+        }
+        self.records += 1;
+        if let Some(content) = &mut self.checkpoint {
+            content.add(payload);
+        }
+        self.take_entry(sequence, entry)
+    }
+
+    fn take_entry(&mut self, sequence: u64, entry: Entry) -> Result<(), BoxError> {
+        match entry {
+            Entry::Protocol(mut record) => {
+                if let Record::Refuted {
+                    job, task, worker, ..
+                } = &*record
+                {
+                    let place = self.proof_store.place(job, *task, worker);
+                    self.job_notes.of_mut(*job).refute(*worker, *task, place);
+                }
+                if let Record::Submitted {
+                    job, inputs, blobs, ..
+                } = &*record
+                {
+                    let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
+                    self.job_notes.of_mut(id).inputs = *inputs;
+                    self.blobs.push((id, blobs.clone()));
+                }
+                if let Err(error) = keep(&mut record, &mut self.restorer, self.store) {
+                    // Later errors may only follow from the first one.
+                    self.unwritten.get_or_insert(error);
+                }
+                self.peer.restore(*record);
+            }
+            // After the first bad record, no other credit record is trusted.
+            Entry::Credit { record, .. } if self.damage.is_none() => {
+                match self.peer.restore_credit(&record) {
+                    Ok(()) => {}
+                    Err(why) => {
+                        let advice = "`pocketmesh ledger audit` says more; restore the journal \
+                                      from a backup";
+                        self.damage = Some(format!(
+                            "record {sequence} of the journal is bad: {why}; {advice}"
+                        ));
+                    }
+                }
+            }
+            Entry::Credit { .. } | Entry::Checkpoint(_) => {}
+        }
+        Ok(())
+    }
+}
+
+/// Restores the pins and the results of a record. Removes results whose outputs are lost, so
+/// that their tasks run again.
+fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::Result<()> {
+    match record {
+        Record::Submitted {
+            job,
+            inputs,
+            reduce,
+            ..
+        } => {
+            let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
+            pins::pin_inputs(store, job, &id);
+            store.pin(inputs.names().id, id.0);
+            if let Some(reduce) = reduce {
+                store.pin(reduce.program, pins::inputs_of(&id));
+            }
+        }
+        Record::Reduced { job, outcome } => {
+            if let Ok(outcome) = outcome {
+                pins::pin_outcome(store, outcome, job);
+            }
+        }
+        Record::Final { job, tasks } | Record::Delivered { job, tasks, .. } => {
+            restorer.on_results(job, tasks)?;
+        }
+        Record::Compacted { job, finals, .. } => {
+            let stated = RangeSet::from_ranges(finals);
+            restorer.on_compacted(job, &stated)?;
+            *finals = restorer.surviving(job, stated).ranges().collect();
+        }
+        Record::Released { job, removed, .. } => restorer.on_released(job, *removed)?,
+        Record::Granted { .. }
+        | Record::Drawn { .. }
+        | Record::Agreed { .. }
+        | Record::WindowFinal { .. }
+        | Record::Refuted { .. }
+        | Record::BrokeOff { .. }
+        | Record::Convicted { .. }
+        | Record::Contested { .. }
+        | Record::Fleet { .. }
+        | Record::Reputation { .. }
+        | Record::Closed { .. } => {}
+    }
+    Ok(())
+}

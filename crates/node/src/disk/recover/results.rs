@@ -1,0 +1,204 @@
+//! Makes the files of results, and the pins of their outputs, agree with the journal.
+//! specs/housekeeping.md §1, §2.
+
+use crate::{
+    compute::{
+        pins,
+        results::{ResultFilter, Results, has_outputs, pin_outputs},
+    },
+    disk::upgrade,
+};
+use pocketmesh_blobs::Store;
+use pocketmesh_protocol::{FinalTask, jobs::Jobs};
+use pocketmesh_types::{JobId, RangeSet};
+use std::{
+    collections::BTreeSet,
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+/// Receives the records about results while the journal is replayed.
+pub struct Restorer<'a> {
+    results: &'a Results,
+    store: &'a Store,
+    /// The jobs whose results the journal lists.
+    listed: BTreeSet<JobId>,
+    /// Those of them whose files are written again.
+    rewritten: BTreeSet<JobId>,
+    is_only_copy: Arc<AtomicBool>,
+}
+
+impl<'a> Restorer<'a> {
+    /// A restorer that has seen no record yet.
+    pub fn new(results: &'a Results, store: &'a Store) -> Self {
+        Self {
+            results,
+            store,
+            listed: BTreeSet::new(),
+            rewritten: BTreeSet::new(),
+            is_only_copy: Arc::default(),
+        }
+    }
+
+    /// Restores the results of a record. Removes those from it whose outputs are lost.
+    pub fn on_results(&mut self, job: &JobId, tasks: &mut Vec<FinalTask>) -> io::Result<()> {
+        let written = self.write(job, tasks);
+        // The outputs of a released job may be gone. Its results count all the same.
+        if !self.results.is_released(job) {
+            // A power cut may have lost blobs that were not synced. Then the result must not
+            // count as final.
+            tasks.retain(|task| has_outputs(task, self.store));
+            pin_outputs(self.store, job, tasks);
+        }
+        written
+    }
+
+    fn write(&mut self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
+        // Files that were not synced may be torn, or ahead of the journal.
+        if self.listed.insert(*job)
+            && (upgrade::has_old_rows(&self.results.folder_of(job)) || !self.results.is_intact(job))
+        {
+            self.rewritten.insert(*job);
+            self.results.clear(job)?;
+        }
+        if self.rewritten.contains(job) {
+            self.results.put(job, tasks)?;
+        }
+        Ok(())
+    }
+
+    /// The owner has fetched a job's result, or has removed the job.
+    pub fn on_released(&mut self, job: &JobId, is_removed: bool) -> io::Result<()> {
+        self.store.unpin_all(job.0);
+        self.results.release_blobs(job)?;
+        if is_removed {
+            self.rewritten.remove(job);
+            self.results.clear(job)?;
+        }
+        Ok(())
+    }
+
+    /// A job was compacted, so the next checkpoint drops its results. Syncs its files if this start
+    /// has written them.
+    pub fn on_compacted(&self, job: &JobId, finals: &RangeSet) -> io::Result<()> {
+        if self.rewritten.contains(job) {
+            let synced = self.results.sync(job, finals);
+            synced.inspect_err(|_| self.is_only_copy.store(true, Ordering::Relaxed))?;
+        }
+        Ok(())
+    }
+
+    /// Becomes true if that fails.
+    pub fn is_only_copy(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.is_only_copy)
+    }
+
+    /// Pins the outputs of a compacted job. Returns those of its final tasks that the disk still
+    /// has.
+    pub fn surviving(&self, job: &JobId, mut finals: RangeSet) -> RangeSet {
+        // Truncated files count as lost altogether: a missing batch may have replaced a wrong
+        // result in an earlier one.
+        let Some(with_blobs) = self.results.with_blobs(job) else {
+            return RangeSet::default();
+        };
+        if self.results.is_released(job) {
+            return finals;
+        }
+        let doubtful = with_blobs.into_iter().filter(|&task| finals.remove(task));
+        let doubtful = self
+            .results
+            .filtered(ResultFilter::finals(&doubtful.collect()));
+        for result in doubtful.of_job(job).flatten() {
+            if has_outputs(&result, self.store) {
+                finals.insert(result.task);
+                pin_outputs(self.store, job, &[result]);
+            }
+        }
+        finals
+    }
+
+    /// Removes the results and pins that the restored jobs do not need. Unless the journal
+    /// `is_sound`, all results stay: a newer copy of it may know them.
+    pub fn finish(self, jobs: &Jobs, is_sound: bool) {
+        for id in self.results.jobs().filter(|_| is_sound) {
+            let removed = match jobs.get(&id) {
+                // A checkpoint dropped the job just before the daemon stopped.
+                None => self.results.forget(&id),
+                // The daemon stopped before the job's first results were in the journal.
+                Some(job) if job.is_running() && !self.listed.contains(&id) => {
+                    self.results.clear(&id)
+                }
+                Some(_) => upgrade::remove_old_rows(&self.results.folder_of(&id)),
+            };
+            if let Err(error) = removed {
+                tracing::warn!(%error, "failed to remove left-over results");
+            }
+        }
+        for job in jobs.iter() {
+            pins::release(self.store, jobs, &job.id());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::compute::results::batch::tests::printed;
+    use std::fs;
+
+    #[test]
+    fn the_journal_keeps_results_that_a_start_cannot_write() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let store = Store::open(folder.path(), 1 << 20).expect("a store");
+        let results = Results::new("/dev/null".into());
+        let job = JobId::default();
+        let mut restorer = Restorer::new(&results, &store);
+        assert!(
+            restorer
+                .on_results(&job, &mut vec![printed(0, b"")])
+                .is_err()
+        );
+        assert!(
+            restorer
+                .on_compacted(&job, &RangeSet::from_iter([0]))
+                .is_err()
+        );
+        assert!(restorer.is_only_copy().load(Ordering::Relaxed));
+    }
+
+    #[test]
+    fn files_that_differ_from_the_journal_are_never_read() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let store = Store::open(folder.path().join("blobs"), 1 << 20).expect("a store");
+        let results = Results::new(folder.path().into());
+        let job = JobId::default();
+        let finals = RangeSet::from_iter([0]);
+        let ranges = folder.path().join(job.to_string()).join("ranges");
+        results
+            .put(&job, &[printed(1, b"not in the journal")])
+            .expect("put");
+
+        let mut restorer = Restorer::new(&results, &store);
+        for stdout in [b"wrong", b"right"] {
+            restorer
+                .on_results(&job, &mut vec![printed(0, stdout)])
+                .expect("restored");
+        }
+        restorer.on_compacted(&job, &finals).expect("synced");
+        assert_eq!(restorer.surviving(&job, finals.clone()), finals);
+        let all = results.filtered(ResultFilter::all()).of_job(&job);
+        assert_eq!(all.flatten().collect::<Vec<_>>(), [printed(0, b"right")]);
+
+        // The journal has dropped the results, and the disk loses the correction.
+        let both = fs::read(&ranges).expect("read");
+        fs::write(&ranges, &both[..both.len() / 2]).expect("truncated");
+        assert!(
+            Restorer::new(&results, &store)
+                .surviving(&job, finals)
+                .is_empty()
+        );
+    }
+}

@@ -1,0 +1,134 @@
+//! Migrates the data folder of an earlier release. specs/housekeeping.md §4.
+//!
+//! A step can be repeated, and the version changes after it. So a crash only makes the next start
+//! take the step again.
+
+pub mod jobs;
+
+use crate::{
+    compute::results::Results,
+    home::{Home, LAYOUT, OLDEST_LAYOUT},
+};
+use pocketmesh_protocol::FinalTask;
+use pocketmesh_store::{Index, journal::BoxError};
+use pocketmesh_types::{Hash, JobId, RangeSet};
+use pocketmesh_wire::cbor;
+use std::{
+    fs::{self, File},
+    io,
+    os::unix::fs::FileExt,
+    path::Path,
+};
+
+/// In version 3, the file `slots` has this many bytes for each task: the offset, length and
+/// checksum of its CBOR in the file `rows`.
+const SLOT_BYTES: usize = 16;
+/// The number of such rows that become one batch.
+const ROWS_PER_BATCH: usize = 256;
+
+/// The migration from one version to the next.
+#[derive(Debug)]
+pub struct Step {
+    /// What changes, for people.
+    pub change: &'static str,
+    run: fn(&Home, &Index) -> Result<(), BoxError>,
+}
+
+/// The length makes a new version without a migration an error of compilation.
+static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
+    Step {
+        change: "the results of jobs move from the index into the folder `results`",
+        run: move_results,
+    },
+    Step {
+        change: "the results of jobs get a shorter encoding",
+        run: encode_batches,
+    },
+];
+
+/// The steps that the next start takes in this folder, in their order.
+pub fn pending(home: &Home) -> &'static [Step] {
+    &STEPS[(home.layout() - OLDEST_LAYOUT) as usize..]
+}
+
+/// Takes these steps. The caller holds the folder's lock.
+pub(crate) fn migrate(home: &mut Home, index: &Index) -> Result<(), BoxError> {
+    for step in pending(home) {
+        tracing::warn!("upgrading the data folder: {}", step.change);
+        (step.run)(home, index)?;
+        home.raise_layout()?;
+    }
+    Ok(())
+}
+
+/// The start reads the results themselves from the journal. Only the notes on releases must move.
+fn move_results(home: &Home, index: &Index) -> Result<(), BoxError> {
+    let results = Results::new(home.results());
+    for entry in index.tree("results")?.scan_prefix(b"released ") {
+        if let Some(&job) = entry?.0.last_chunk() {
+            results.release(&JobId(Hash(job)))?;
+        }
+    }
+    Ok(index.drop_tree("results")?)
+}
+
+/// Converts the results that have a manifest. The start reads all others from the journal.
+/// The old files stay for now, so that the old release can still open the folder if this fails.
+fn encode_batches(home: &Home, _: &Index) -> Result<(), BoxError> {
+    let results = Results::new(home.results());
+    for job in results.jobs() {
+        let folder = results.folder_of(&job);
+        let [slots, rows, manifest] = ["slots", "rows", "manifest"].map(|name| folder.join(name));
+        if slots.exists() && rows.exists() && manifest.exists() {
+            // An earlier attempt may have left a torn batch.
+            remove(&folder, ["ranges", "batches"])?;
+            let rows = File::open(rows)?;
+            let mut tasks = RangeSet::default();
+            for slots in fs::read(slots)?.as_chunks().0.chunks(ROWS_PER_BATCH) {
+                let read = slots
+                    .iter()
+                    .filter_map(|slot| read_row(&rows, slot).transpose());
+                let batch = read.collect::<io::Result<Vec<_>>>()?;
+                results.put(&job, &batch)?;
+                for result in batch {
+                    tasks.insert(result.task);
+                }
+            }
+            results.sync(&job, &tasks)?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether a job's results were converted just now. Damaged rows are missing among them.
+pub(crate) fn has_old_rows(folder: &Path) -> bool {
+    folder.join("rows").exists()
+}
+
+/// Removes a job's files of version 3, once a start has read the journal.
+pub(crate) fn remove_old_rows(folder: &Path) -> io::Result<()> {
+    remove(folder, ["slots", "rows"])
+}
+
+/// The result in a slot of version 3. `None` if there is none, or if it is damaged.
+fn read_row(rows: &File, slot: &[u8; SLOT_BYTES]) -> io::Result<Option<FinalTask>> {
+    let slot = u128::from_le_bytes(*slot);
+    let offset = slot as u64;
+    let len = (slot >> 64) as u16;
+    let checksum = (slot >> 96) as u32;
+    if offset.saturating_add(len.into()) > rows.metadata()?.len() {
+        return Ok(None);
+    }
+    let mut row = vec![0; len.into()];
+    rows.read_exact_at(&mut row, offset)?;
+    let [a, b, c, d, ..] = Hash::of(&row).0;
+    let result = cbor::decode::<FinalTask>(&row, row.len()).ok();
+    Ok(result.filter(|result| u32::from_le_bytes([a, b, c, d]) ^ result.task == checksum))
+}
+
+fn remove(folder: &Path, names: [&str; 2]) -> io::Result<()> {
+    let paths = names.iter().map(|name| folder.join(name));
+    paths
+        .filter(|path| path.exists())
+        .try_for_each(fs::remove_file)
+}

@@ -1,0 +1,35 @@
+//! Finds the jobs that an upgrade stops.
+
+use crate::{
+    credit::ReadError,
+    disk::journal::{Entry, context},
+    home::Home,
+};
+use pocketmesh_protocol::Record;
+use pocketmesh_store::journal;
+use pocketmesh_types::JobId;
+use pocketmesh_wire::envelope;
+use std::collections::BTreeSet;
+
+/// The running jobs whose execution profile is not that of this release. It only reads the journal.
+pub fn outdated(home: &Home) -> Result<BTreeSet<JobId>, ReadError> {
+    let mut jobs = BTreeSet::new();
+    if !home.journal().exists() {
+        return Ok(jobs);
+    }
+    let profile = pocketmesh_sandbox::profile_id();
+    let context = context(&home.config().network, &home.seed()?.peer());
+    journal::scan(home.dir(), context, |_, payload| {
+        if let Entry::Protocol(record) = Entry::decode(payload)? {
+            match *record {
+                Record::Submitted { job, .. } if job.profile != profile => {
+                    jobs.insert(JobId(envelope::id(&job.into())));
+                }
+                Record::Closed { job, .. } => _ = jobs.remove(&job),
+                _ => {}
+            }
+        }
+        Ok(())
+    })?;
+    Ok(jobs)
+}

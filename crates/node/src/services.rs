@@ -1,0 +1,3 @@
+//! The services of the daemon beside batch computing.
+
+pub mod chain;

@@ -1,0 +1,12 @@
+//! What the owner is shown: jobs, balances, reasons and the log. A view decides nothing.
+
+pub mod detail;
+pub mod estimate;
+pub mod job_notes;
+pub mod owner_log;
+pub mod promise;
+pub mod reasons;
+pub mod report;
+pub mod reputation;
+pub mod wallet;
+pub mod why;

@@ -1,0 +1,365 @@
+//! Describes jobs for the control API, from the protocol's state and the daemon's notes.
+
+use crate::{
+    clock::wall,
+    driver::Driver,
+    views::{estimate::estimate, promise, reasons, wallet},
+};
+use pocketmesh_api::{
+    Finding, JobDetail, JobState, JobSummary, OfferRow, Report, ResultRow, WorkerRow, WorkerState,
+};
+use pocketmesh_protocol::{
+    End, ReduceError,
+    jobs::{reduction::Reduction, view::JobView},
+    status::{Phase, WaitReason, WorkerView},
+};
+use pocketmesh_types::{Credits, Fuel, JobId, TaskIndex, outcome::Output, text};
+use std::time::Duration;
+
+/// How long nobody works on a job that has workers, before its owner is told why.
+const PAUSE: Duration = Duration::from_secs(5);
+/// The most tasks of a job whose results are listed one by one.
+const LISTED_MAX: TaskIndex = 1000;
+
+/// Converts a count, which the API limits to 32 bits.
+fn count(number: impl TryInto<u32>) -> u32 {
+    number.try_into().unwrap_or(u32::MAX)
+}
+
+/// Returns the state of a job. `None` if there is no such job, or if its owner has removed it.
+pub fn state(driver: &Driver, id: &JobId) -> Option<JobState> {
+    let jobs = driver.peer.jobs();
+    let view = jobs.shown(id)?;
+    Some(state_of(view, jobs.reduction(id)))
+}
+
+/// Returns a job's row in the list of jobs. `None` if there is no such job, or if its owner has
+/// removed it.
+pub fn summary(driver: &Driver, id: &JobId) -> Option<JobSummary> {
+    let jobs = driver.peer.jobs();
+    let view = jobs.shown(id)?;
+    let reduction = driver.peer.jobs().reduction(id);
+    let progress = view.progress();
+    let state = state_of(view, reduction);
+    let wait = wait_of(driver, current(driver, view));
+    Some(JobSummary {
+        id: *id,
+        name: view.spec().name.clone(),
+        state,
+        tasks: view.spec().tasks,
+        first_index: view.spec().first_index,
+        done: progress.done,
+        held: progress.held,
+        running: count(progress.running),
+        voided: count(progress.counts.refuted + progress.counts.dropped),
+        failed_tasks: progress.counts.unsuccessful + progress.counts.unresolved,
+        executions: progress.counts.executions,
+        own_runs: progress.counts.own_runs,
+        owed: wallet::owed(driver, view),
+        regime: promise::regime_of(view),
+        created: view.submitted_at(),
+        finished: view.closed_at().filter(|_| state.is_final()),
+        message: message_of(driver, view, reduction, state, wait.as_ref()),
+        disk: None,
+        waits_for: wait.map(|wait| wait.code),
+        estimate: estimate(driver, view),
+    })
+}
+
+fn state_of(view: JobView<'_>, reduction: Option<&Reduction>) -> JobState {
+    match view.phase() {
+        Phase::Over(End::Stopped) => JobState::Stopped,
+        Phase::Over(end) => match reduction.map(Reduction::outcome) {
+            Some(None) => JobState::Reducing,
+            // The outputs are not merged, and so they are the result.
+            Some(Some(Err(ReduceError::TasksFailed(_)))) => JobState::Partial,
+            Some(Some(Err(_))) => JobState::Failed,
+            // The disk has lost outputs since the job ended.
+            None if view.finals().len() < view.spec().tasks => JobState::Partial,
+            _ if end == End::Complete && view.counts().unsuccessful == 0 => JobState::Complete,
+            _ => JobState::Partial,
+        },
+        _ if view.live().next().is_none()
+            && view.finals().is_empty()
+            && view.held() == 0
+            && !view.takes_part() =>
+        {
+            JobState::Waiting
+        }
+        _ => JobState::Running,
+    }
+}
+
+/// The job, or the level of its reduction that runs now.
+pub fn current<'a>(driver: &'a Driver, view: JobView<'a>) -> JobView<'a> {
+    current_level(driver, driver.peer.jobs().reduction(&view.id())).unwrap_or(view)
+}
+
+/// What a job waits for. `None` if somebody works on it, or did a moment ago.
+pub fn wait_of(driver: &Driver, view: JobView<'_>) -> Option<Finding> {
+    if view.is_running() && driver.lacks_room(&view.id()) {
+        return Some(reasons::of_quota(&driver.store.usage()));
+    }
+    let wait = driver.peer.wait_of(&view.id())?;
+    let has_nobody = view.progress().workers == 0 && !view.takes_part();
+    (has_nobody || wait.lasts >= PAUSE).then(|| explain(driver, view, &wait.reason))
+}
+
+fn message_of(
+    driver: &Driver,
+    view: JobView<'_>,
+    reduction: Option<&Reduction>,
+    state: JobState,
+    wait: Option<&Finding>,
+) -> String {
+    match state {
+        JobState::Waiting | JobState::Running => match wait {
+            Some(wait) => reasons::line(wait),
+            None => standing(view),
+        },
+        JobState::Reducing => reducing(driver, reduction, wait),
+        JobState::Complete => "every task has a verified result".into(),
+        JobState::Partial => partial(driver, view, reduction),
+        JobState::Failed => match reduction.and_then(Reduction::outcome) {
+            Some(Err(error)) => format!("the reduce program failed: {error}"),
+            _ => "failed".into(),
+        },
+        JobState::Stopped if view.spec().profile != pocketmesh_sandbox::profile_id() => format!(
+            "an upgrade has changed how programs run; `pocketmesh job rerun {} --failed` \
+             continues a job of up to {} tasks",
+            view.id().short(),
+            pocketmesh_types::limits::SOURCES_PER_JOB_MAX
+        ),
+        JobState::Stopped => "stopped by its owner".into(),
+    }
+}
+
+/// Why the last attempt to reach a peer failed.
+pub fn unreached(driver: &Driver) -> Option<String> {
+    driver.network.failure().map(|error| error.to_string())
+}
+
+/// Explains a reason to the job's owner.
+fn explain(driver: &Driver, view: JobView<'_>, reason: &WaitReason) -> Finding {
+    let mut finding = reasons::of_job(reason, &view.needs(wall()));
+    if let Some(error) = unreached(driver).filter(|_| *reason == WaitReason::NoPeers) {
+        finding.remedy += &format!("; the last attempt failed: {error}");
+    }
+    finding
+}
+
+/// Who works on a job.
+fn standing(view: JobView<'_>) -> String {
+    let workers = view.progress().workers;
+    let members = view.members();
+    let seats = view.seats();
+    if !view.is_running() {
+        "about to end".into()
+    } else if workers == 0 && !view.takes_part() && view.live().next().is_some() {
+        "the last workers finish what they have begun, and leave".into()
+    } else if workers == 0 {
+        "this device runs the tasks".into()
+    } else if workers == members {
+        let devices = members + usize::from(view.takes_part());
+        let devices = text::count(devices as u64, "device");
+        format!("the tasks run on {devices} of your fleet")
+    } else if members == 0 && workers < seats {
+        let few = WaitReason::FewWorkers {
+            workers,
+            seats,
+            refused: None,
+        };
+        reasons::of_job(&few, &view.needs(wall())).text
+    } else if view.held() > 0 {
+        format!(
+            "{}; {} results have arrived and are held until their audits agree",
+            text::count(workers as u64, "worker"),
+            view.held()
+        )
+    } else {
+        text::count(workers as u64, "worker")
+    }
+}
+
+fn partial(driver: &Driver, view: JobView<'_>, reduction: Option<&Reduction>) -> String {
+    let left = view.spec().tasks.saturating_sub(view.finals().len());
+    if view.phase() == Phase::Over(End::Expired) {
+        let notes = driver.job_notes.of(&view.id());
+        let why = if notes.is_some_and(|notes| notes.lacked_room) {
+            Some("; the storage quota of this device was full".into())
+        } else {
+            let reason = view.waited_for();
+            reason.map(|reason| format!("; {}", reasons::line(&explain(driver, view, &reason))))
+        };
+        return format!(
+            "{} without a final result when the deadline passed{}",
+            text::count(left.into(), "task"),
+            why.unwrap_or_default()
+        );
+    }
+    if view.phase() == Phase::Over(End::Complete) && left > 0 {
+        let lost = text::count(left.into(), "result");
+        return format!(
+            "the disk has lost {lost}: `pocketmesh job rerun --failed` makes up for it"
+        );
+    }
+    if view.spec().budget.is_some() && left > 0 {
+        return format!(
+            "the budget does not cover {left} tasks: raise it, or lower what a task may use \
+             (`--fuel`, `--output-limit`)"
+        );
+    }
+    let failed = u64::from(view.counts().unsuccessful + view.counts().unresolved);
+    let mut message = format!("{} failed", text::count(failed, "task"));
+    if let Some(Err(ReduceError::TasksFailed(_))) = reduction.and_then(Reduction::outcome) {
+        message += "; the outputs are not merged, because that would hide it: `--reduce-partial` \
+                    merges what there is";
+    }
+    message
+}
+
+fn reducing(driver: &Driver, reduction: Option<&Reduction>, wait: Option<&Finding>) -> String {
+    match current_level(driver, reduction) {
+        None if reduction.is_some_and(|reduction| reduction.ready().is_some()) => {
+            "all tasks are done; the reduce program runs when the last worker has stopped, because \
+             its pay counts against the budget"
+                .into()
+        }
+        None => "all tasks are done; the reduce program runs".into(),
+        Some(level) => {
+            let number = reduction.map_or(0, |reduction| reduction.levels().len());
+            let why = wait.map(|wait| format!("; {}", reasons::line(wait)));
+            format!(
+                "all tasks are done; level {number} of the reduce tree is job {}: {} of {} runs \
+                 are done{}",
+                level.id().short(),
+                level.progress().done,
+                level.spec().tasks,
+                why.unwrap_or_default()
+            )
+        }
+    }
+}
+
+/// The level of a reduction that is under way.
+fn current_level<'a>(driver: &'a Driver, reduction: Option<&'a Reduction>) -> Option<JobView<'a>> {
+    let level = reduction?.levels().last()?;
+    let level = driver.peer.jobs().get(level);
+    level.filter(|level| level.closed_at().is_none())
+}
+
+/// Returns everything about a job, except its final results and the number of its files.
+pub fn detail(driver: &Driver, id: &JobId) -> Option<JobDetail> {
+    let view = driver.peer.jobs().get(id)?;
+    let offers = (1..)
+        .zip(view.auctioned())
+        .map(|(attempt, auctioned)| OfferRow {
+            attempt,
+            bids: count(auctioned.bids),
+            leases: count(auctioned.leases),
+            waited_ms: u64::try_from(auctioned.open_for.as_millis()).unwrap_or(u64::MAX),
+        });
+    Some(JobDetail {
+        summary: summary(driver, id)?,
+        files: None,
+        promise: promise::promise(driver, view),
+        cost: promise::cost(driver, view),
+        spending: wallet::spending(driver, view),
+        workers: view.workers().into_iter().map(row_of).collect(),
+        results: (view.spec().tasks <= LISTED_MAX).then(|| {
+            let rows = view.delivered().into_iter();
+            rows.map(|(task, workers)| ResultRow {
+                task: view.spec().index_of(task),
+                is_final: false,
+                workers,
+            })
+            .collect()
+        }),
+        failed: Vec::new(),
+        offers: offers.collect(),
+        events: driver
+            .job_notes
+            .of(id)
+            .map(|notes| notes.events.iter().cloned().collect())
+            .unwrap_or_default(),
+    })
+}
+
+fn row_of(worker: WorkerView) -> WorkerRow {
+    let state = match (worker.voided > 0, worker.leased) {
+        (true, _) => WorkerState::Caught,
+        (false, true) => WorkerState::Active,
+        (false, false) if worker.excluded || (worker.accepted == 0 && worker.done > 0) => {
+            WorkerState::Gone
+        }
+        (false, false) => WorkerState::Finished,
+    };
+    let note = match state {
+        WorkerState::Caught => {
+            Some("returned wrong results, which our own execution refuted".to_owned())
+        }
+        WorkerState::Gone if worker.accepted > 0 => {
+            Some("gets no more tasks of this job".to_owned())
+        }
+        WorkerState::Gone => Some("left before it delivered a result".to_owned()),
+        WorkerState::Active | WorkerState::Finished => None,
+    };
+    WorkerRow {
+        peer: worker.worker,
+        price: worker.price,
+        // An execution as a witness is not among those delivered, but it is accepted and paid.
+        done: count(worker.done.max(worker.accepted)),
+        accepted: count(worker.accepted),
+        voided: count(worker.voided),
+        running: count(worker.running),
+        late: count(worker.late),
+        owed: worker.owed,
+        state,
+        note,
+    }
+}
+
+/// Returns the parts of a report that the event loop knows.
+/// [`TaskLister::complete`](crate::views::report::TaskLister::complete) adds the others.
+pub fn report(driver: &Driver, id: &JobId) -> Option<Report> {
+    let view = driver.peer.jobs().get(id)?;
+    let summary = summary(driver, id)?;
+    let reduction = driver.peer.jobs().reduction(id);
+    let workers: Vec<WorkerRow> = view.workers().into_iter().map(row_of).collect();
+    let owed = workers
+        .iter()
+        .try_fold(Credits::default(), |sum, row| sum.checked_add(row.owed));
+    Some(Report {
+        job: *id,
+        name: summary.name,
+        state: summary.state,
+        message: summary.message,
+        requester: driver.network.peer_id(),
+        program: view.spec().program,
+        args: view.spec().args.clone(),
+        reduce: reduction.map(|reduction| reduction.spec().program),
+        profile: view.spec().profile,
+        provisional: !summary.state.is_final(),
+        promise: promise::promise(driver, view),
+        cost: promise::cost(driver, view),
+        spending: wallet::spending(driver, view),
+        tasks: summary.tasks,
+        done: summary.done,
+        held: summary.held,
+        voided: summary.voided,
+        executions: summary.executions,
+        fuel: Fuel(0),
+        owed: owed.unwrap_or_default(),
+        created: summary.created,
+        finished: summary.finished.unwrap_or_else(wall),
+        stdout: match reduction.and_then(Reduction::outcome) {
+            Some(Ok(outcome)) => outcome.stdout,
+            _ => Output::default(),
+        },
+        files: 0,
+        workers,
+        failed: Vec::new(),
+        outputs_apart: false,
+        results: Vec::new(),
+    })
+}

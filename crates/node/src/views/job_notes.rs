@@ -1,0 +1,242 @@
+//! The daemon's notes on its jobs, beside the protocol's state: refuted claims, and recent events.
+
+use crate::{clock::wall, views::reasons};
+use pocketmesh_api::JobEvent;
+use pocketmesh_protocol::{End, Event, Inputs, ReduceError, jobs::Jobs};
+use pocketmesh_types::{JobId, PeerId, Price, TaskIndex, text::count};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    path::PathBuf,
+};
+
+/// The most events kept for a job.
+const EVENTS_MAX: usize = 256;
+/// The most refuted claims kept for a job.
+const REFUTED_MAX: usize = 1024;
+/// The most tasks of a job whose failures are kept.
+const FAILURES_MAX: usize = 1000;
+
+/// The notes on all jobs.
+#[derive(Debug, Default)]
+pub struct NotesTable {
+    jobs: BTreeMap<JobId, JobNotes>,
+}
+
+/// The notes on one job.
+#[derive(Debug, Default)]
+pub struct JobNotes {
+    /// The job's inputs, as they were submitted.
+    pub inputs: Inputs,
+    /// Refuted claims, oldest first, up to a limit.
+    pub refuted: Vec<Refuted>,
+    /// The latest events, oldest first.
+    pub events: VecDeque<JobEvent>,
+    /// The number of events that were dropped before them.
+    pub dropped: usize,
+    /// Why tasks had no outcome on this device, up to a limit.
+    pub failures: BTreeMap<TaskIndex, String>,
+    /// Whether an output waited for room when the job ended.
+    pub lacked_room: bool,
+}
+
+/// A claim that our own execution refuted.
+#[derive(Debug)]
+pub struct Refuted {
+    pub worker: PeerId,
+    pub task: TaskIndex,
+    /// The path of its proof, if one is written.
+    pub proof: Option<PathBuf>,
+}
+
+impl JobNotes {
+    /// Notes why a task had no outcome on this device.
+    pub fn fail(&mut self, task: TaskIndex, why: String) {
+        self.failures.insert(task, why);
+        // Reports describe the first failed tasks.
+        if self.failures.len() > FAILURES_MAX {
+            self.failures.pop_last();
+        }
+    }
+
+    /// Notes a refuted claim. Only the first one of each worker gets a proof, because further
+    /// proofs would add nothing. Returns the proof's path if there is one.
+    pub fn refute(&mut self, worker: PeerId, task: TaskIndex, place: PathBuf) -> Option<&PathBuf> {
+        let is_first = !self.refuted.iter().any(|refuted| refuted.worker == worker);
+        if self.refuted.len() >= REFUTED_MAX {
+            return None;
+        }
+        self.refuted.push(Refuted {
+            worker,
+            task,
+            proof: is_first.then_some(place),
+        });
+        self.refuted.last()?.proof.as_ref()
+    }
+}
+
+impl NotesTable {
+    /// The notes on a job.
+    pub fn of(&self, job: &JobId) -> Option<&JobNotes> {
+        self.jobs.get(job)
+    }
+
+    /// Forgets a job.
+    pub fn forget(&mut self, job: &JobId) {
+        self.jobs.remove(job);
+    }
+
+    /// The notes on a job, which are created if there are none.
+    pub fn of_mut(&mut self, job: JobId) -> &mut JobNotes {
+        self.jobs.entry(job).or_default()
+    }
+
+    /// Notes an event, unless the last one has the same text.
+    pub fn note_once(&mut self, job: JobId, text: String) {
+        if self
+            .of(&job)
+            .and_then(|notes| notes.events.back())
+            .is_none_or(|last| last.text != text)
+        {
+            self.note(job, text);
+        }
+    }
+
+    /// Notes an event, and logs it.
+    pub fn note(&mut self, job: JobId, text: String) {
+        tracing::info!(job = %job.short(), "{text}");
+        let notes = self.of_mut(job);
+        if notes.events.len() == EVENTS_MAX {
+            notes.events.pop_front();
+            notes.dropped += 1;
+        }
+        notes.events.push_back(JobEvent { time: wall(), text });
+    }
+}
+
+/// Describes an event of the protocol for the owner of the job, if it concerns a job of ours.
+pub fn describe(event: &Event, jobs: &Jobs) -> Option<(JobId, String)> {
+    let (job, text) = match event {
+        Event::Offered {
+            job, seats, peers, ..
+        } => (
+            job,
+            format!(
+                "offered to {} to find up to {}",
+                count(*peers as u64, "neighbour"),
+                count((*seats).into(), "worker")
+            ),
+        ),
+        Event::AuctionClosed { job, bids, leases } => (
+            job,
+            format!(
+                "auction closed: {}, {}",
+                count(*bids as u64, "bid"),
+                count(*leases as u64, "lease")
+            ),
+        ),
+        Event::Leased {
+            job,
+            worker,
+            price: Price(0),
+        } => (job, format!("{} works for nothing", worker.short())),
+        Event::Leased { job, worker, price } => (
+            job,
+            format!(
+                "{} works for {} nano-credits per gigafuel",
+                worker.short(),
+                price.0
+            ),
+        ),
+        Event::LeaseEnded {
+            job,
+            worker,
+            reason,
+        } => (
+            job,
+            format!("{} {}", worker.short(), reasons::of_end(*reason)),
+        ),
+        Event::Disputed { .. }
+        | Event::Refuted { .. }
+        | Event::Convicted { .. }
+        | Event::NotConvicted { .. }
+        | Event::NotDeterministic { .. } => return describe_task(event, jobs),
+        Event::BudgetSpent { job } => (
+            job,
+            "the rest of the budget may not cover another task".into(),
+        ),
+        Event::LevelSubmitted { .. } | Event::Reduced { .. } => return describe_reduction(event),
+        Event::JobClosed { job, end } => (job, describe_end(*end)),
+        _ => return None,
+    };
+    Some((*job, text))
+}
+
+fn describe_end(end: End) -> String {
+    match end {
+        End::Expired => {
+            "the deadline has passed: the job ends with the results that are final".into()
+        }
+        End::Complete => "all tasks have ended".into(),
+        End::Partial => "the job ends, and some tasks have no result".into(),
+        End::Stopped => "the job is stopped".into(),
+    }
+}
+
+/// The same for events about one task. It has the number that its program sees.
+fn describe_task(event: &Event, jobs: &Jobs) -> Option<(JobId, String)> {
+    let (job, task, text) = match event {
+        Event::Disputed { job, task } => {
+            let text = "claims differ, so it is executed here".to_owned();
+            (job, task, text)
+        }
+        Event::Refuted { job, task, worker } => {
+            let worker = worker.short();
+            let text = format!("the claim of {worker} is refuted and void");
+            (job, task, text)
+        }
+        Event::Convicted { job, task, worker } => {
+            let worker = worker.short();
+            let text = format!("a second execution and a witness agree: {worker} is convicted");
+            (job, task, text)
+        }
+        Event::NotConvicted { job, task, worker } => {
+            let worker = worker.short();
+            let text = format!("a witness disagrees, so {worker} is not convicted");
+            (job, task, text)
+        }
+        Event::NotDeterministic { job, task } => {
+            let text = "two executions here had different outcomes: nobody is to blame".to_owned();
+            (job, task, text)
+        }
+        _ => return None,
+    };
+    let number = jobs.get(job)?.spec().index_of(*task);
+    Some((*job, format!("task {number}: {text}")))
+}
+
+/// The same for the events of reductions.
+fn describe_reduction(event: &Event) -> Option<(JobId, String)> {
+    match event {
+        Event::LevelSubmitted {
+            job,
+            level,
+            number,
+            tasks,
+        } => {
+            let level = level.short();
+            let text = format!("level {number} of the reduce tree, {tasks} runs, is job {level}");
+            Some((*job, text))
+        }
+        Event::Reduced { job, failure } => {
+            let text = match failure {
+                None => "the reduce program is done".to_owned(),
+                Some(error @ ReduceError::TasksFailed(_)) => {
+                    format!("the outputs are not merged: {error}")
+                }
+                Some(error) => format!("the reduce program failed: {error}"),
+            };
+            Some((*job, text))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,157 @@
+//! Describes balances, and the cost of jobs, for the control API.
+
+use crate::{driver::Driver, views::estimate::estimate};
+use pocketmesh_api::{Account, JobEvent, Spending, Wallet};
+use pocketmesh_ledger::{Accounts, accounts::Standing};
+use pocketmesh_protocol::jobs::{reduction::Reduction, view::JobView};
+use pocketmesh_types::{Credits, PeerId, Price, Relayed, Work};
+
+/// Returns the balances with all peers, largest debts first, in either direction.
+pub fn wallet(driver: &Driver) -> Wallet {
+    let accounts = driver.peer.settlement().accounts();
+    let remarks = driver.payment_log.warnings.iter().map(|warning| JobEvent {
+        time: warning.time,
+        text: warning.text.clone(),
+    });
+    let rows = rows(accounts);
+    Wallet {
+        peer: accounts.me(),
+        owed_to_us: sum(rows.iter().map(|row| row.owes_us)),
+        owed_by_us: sum(rows.iter().map(|row| row.owed_by_us)),
+        accounts: rows,
+        relayed: driver.peer.settlement().relayed(),
+        stopped: driver.credit_stopped(),
+        remarks: remarks.collect(),
+    }
+}
+
+/// The same from a journal alone, for a folder without a running daemon.
+pub fn from_standings(me: PeerId, standings: &[(PeerId, Standing)]) -> Wallet {
+    let mut rows: Vec<Account> = standings
+        .iter()
+        .map(|(peer, standing)| row(peer, standing))
+        .collect();
+    sort(&mut rows);
+    Wallet {
+        peer: me,
+        owed_to_us: sum(rows.iter().map(|row| row.owes_us)),
+        owed_by_us: sum(rows.iter().map(|row| row.owed_by_us)),
+        accounts: rows,
+        relayed: Relayed::default(),
+        stopped: None,
+        remarks: Vec::new(),
+    }
+}
+
+fn rows(accounts: &Accounts) -> Vec<Account> {
+    let mut rows: Vec<Account> = accounts
+        .books()
+        .peers()
+        .map(|peer| row(peer, &accounts.standing(peer)))
+        .collect();
+    sort(&mut rows);
+    rows
+}
+
+fn sort(rows: &mut [Account]) {
+    rows.sort_by_key(|row| (std::cmp::Reverse(row.owes_us.max(row.owed_by_us)), row.peer));
+}
+
+fn row(peer: &PeerId, standing: &Standing) -> Account {
+    Account {
+        peer: *peer,
+        owes_us: standing.owes_us,
+        owed_by_us: standing.owed_by_us,
+        done_for_us: standing.given,
+        done_by_us: standing.received,
+        settled: standing.settled,
+        reserved_by_us: standing.reserved_by_us,
+        reserved_for_it: standing.reserved_for_it,
+    }
+}
+
+/// The accounts guarantee that no sum over all of them overflows.
+pub(crate) fn sum(amounts: impl Iterator<Item = Credits>) -> Credits {
+    amounts.fold(Credits::default(), |sum, amount| {
+        Credits(sum.0.saturating_add(amount.0))
+    })
+}
+
+/// The cost of a job so far, and its expected total.
+pub fn spending(driver: &Driver, view: JobView<'_>) -> Spending {
+    Spending {
+        max_price: view.spec().max_price,
+        per_gib: view.spec().per_gib,
+        budget: view.spec().budget,
+        owed: owed(driver, view),
+        paid: driver.peer.settlement().paid_for(&view.id()),
+        levels: owed_for_levels(driver, view),
+        per_result: per_result(driver, view),
+        expected: expected(driver, view),
+    }
+}
+
+/// The cost of everything that strangers are expected to run for a job.
+fn expected(driver: &Driver, view: JobView<'_>) -> Option<Credits> {
+    let estimate = estimate(driver, view)?;
+    let each = per_execution(view)?;
+    let micros = u128::from(estimate.strangers_ms) * 1000;
+    let executions = micros / u128::from(estimate.task_us.max(1));
+    Some(Credits(each.0.saturating_mul(executions)))
+}
+
+/// What strangers get for an execution: the average of those that were accepted. Before there is
+/// one, the price of the usual fuel and input. `None` if nobody is paid, or no fuel is known.
+fn per_execution(view: JobView<'_>) -> Option<Credits> {
+    let leases = view.leases().values();
+    let paid: Vec<_> = leases.filter(|granted| !granted.is_member()).collect();
+    let accepted: u64 = paid.iter().map(|granted| granted.service().accepted).sum();
+    if accepted > 0 {
+        let owed = sum(paid.iter().map(|granted| granted.service().owed));
+        return Some(Credits(owed.0 / u128::from(accepted)));
+    }
+    let prices = paid
+        .iter()
+        .filter_map(|granted| granted.price())
+        .map(|price| u128::from(price.0));
+    let price = prices.sum::<u128>().checked_div(paid.len() as u128)?;
+    let price = Price(u64::try_from(price).unwrap_or(u64::MAX));
+    let work = Work {
+        fuel: view.expected_fuel()?,
+        bytes: view.input_bytes() / u64::from(view.spec().tasks.max(1)),
+    };
+    Some(view.spec().tariff(price).cost(work))
+}
+
+/// The accepted work, plus the fees of the leases: those that are paid while the job runs, and all
+/// that will be paid once it has ended.
+pub fn owed(driver: &Driver, view: JobView<'_>) -> Credits {
+    let settlement = driver.peer.settlement();
+    let work = sum(view.workers().into_iter().map(|worker| worker.owed));
+    let so_far = work.max(settlement.paid_for(&view.id()));
+    if !view.is_over() {
+        return so_far;
+    }
+    // The first receipt of a lease pays its fee, so a lease without results costs nothing.
+    let leases = view.leases().iter();
+    let unused = leases.filter(|(_, granted)| granted.service().accepted == 0);
+    let saved = sum(unused.map(|(lease, _)| settlement.fee_due(lease)));
+    let in_all = settlement.cost_of(&view.id()).checked_sub(saved);
+    so_far.max(in_all.unwrap_or_default())
+}
+
+/// The cost of the levels of a job's reduction so far, in atto-credits.
+fn owed_for_levels(driver: &Driver, view: JobView<'_>) -> Credits {
+    let jobs = driver.peer.jobs();
+    let levels = jobs
+        .reduction(&view.id())
+        .map(Reduction::levels)
+        .unwrap_or_default();
+    let levels = levels.iter().filter_map(|level| jobs.get(level));
+    sum(levels.map(|level| owed(driver, level)))
+}
+
+fn per_result(driver: &Driver, view: JobView<'_>) -> Option<Credits> {
+    let finals = u128::from(view.progress().done);
+    (finals > 0).then(|| Credits(owed(driver, view).0 / finals))
+}

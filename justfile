@@ -80,12 +80,12 @@ floats-speed model:
     mkdir -p target/floats
     for simd in -simd128 +simd128; do \
         rustc --edition 2024 -O --crate-type cdylib --target wasm32-unknown-unknown -C target-feature=$simd \
-            crates/sandbox/examples/floats/guest.rs -o target/floats/guest$simd.wasm; done
-    cargo run --release --locked --example floats -- "$1" target/floats/*.wasm
+            crates/bench/examples/floats/guest.rs -o target/floats/guest$simd.wasm; done
+    cargo run --release --locked --features measure --example floats -- "$1" target/floats/*.wasm
 
 # Real models beside other programs: `embed`, `generate` or `classify`; or `exact`. See specs/inference.md.
 models script *args:
-    cargo build --release --locked --bin pocketmesh --example native
+    cargo build --release --locked --features measure --bin pocketmesh --example native
     python3 -m venv target/peers
     target/peers/bin/pip install -q -r crates/models/peers/requirements.txt
     shift; target/peers/bin/python crates/models/peers/{{script}}.py "$@"
@@ -94,7 +94,7 @@ models script *args:
 model-speed:
     rustup target add wasm32-wasip1
     rustc --edition 2024 -O --target wasm32-wasip1 crates/guests/examples/model.rs --out-dir target
-    cargo run --release --locked --example model -- target/model.wasm
+    cargo run --release --locked --features measure --example model -- target/model.wasm
 
 # Convicts workers that use a SMALLER quantisation of MODEL, use an OTHER model, or edit a token. All are GGUF files.
 model-fraud model smaller other:
@@ -175,7 +175,7 @@ invariants:
 # Daemons that settle a job on our devnet and on anvil, and the dashboard's pages about it.
 settlement:
     crates/chain/contracts/check
-    cargo test --release --locked --workspace --features chain --test vault -- --nocapture
+    cargo test --release --locked --workspace --features chain --test processes -- --nocapture vault::
     crates/dashboard/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh" chain
 
 # Static binaries, tar files and Debian packages: bin/pocketmesh/dist/README.md says what it needs.

@@ -134,7 +134,7 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        // Guesses. The swarm of crates/node/examples/blobs.rs runs with them.
+        // Guesses. The swarm of crates/bench/examples/blobs.rs runs with them.
         Self {
             patience: Duration::from_secs(20),
             silence: Duration::from_secs(5),

@@ -1,7 +1,7 @@
 //! Measures what determinism costs: our kernels natively and as WebAssembly, with and without fuel
 //! and canonical NaNs.
 //!
-//! `cargo run --release -p pocketmesh-sandbox --example fuel`
+//! `cargo run --release --features measure --example fuel`
 //!
 //! This example configures the engine itself, because the crate has no profile without fuel. Its
 //! host does the minimum for these two programs: it passes arguments and discards the output.

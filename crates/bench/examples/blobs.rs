@@ -2,8 +2,8 @@
 //! copies in the same run.
 //!
 //! ```sh
-//! cargo run --release -p pocketmesh-node --example blobs -- throughput [MIB] [ROUNDS]
-//! cargo run --release -p pocketmesh-node --example blobs -- swarm [MIB] [UPLINK_MIB_PER_SECOND]
+//! cargo run --release --features measure --example blobs -- throughput [MIB] [ROUNDS]
+//! cargo run --release --features measure --example blobs -- swarm [MIB] [UPLINK_MIB_PER_SECOND]
 //! ```
 //!
 //! All peers run in this process, so only the ratios within one run are meaningful.

@@ -1,6 +1,6 @@
 //! Measures what the sandbox costs on this machine.
 //!
-//! `cargo run --release -p pocketmesh-sandbox --example measure`
+//! `cargo run --release --features measure --example measure`
 //!
 //! Only the ratios within one run are meaningful, because other load on the machine slows all of
 //! them alike.

@@ -1,7 +1,4 @@
 //! Kills a process while it appends. Every acknowledged record must be there afterwards.
-//!
-//! This is a separate binary, because its children would briefly inherit the locks of other tests
-//! in the same process.
 #![expect(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use pocketmesh_store::{

@@ -1,7 +1,7 @@
 //! A requester whose disk fills up continues by itself when there is space again. specs/journal.md
 //! §7.
 
-use crate::{
+use super::{
     credit::{agree, audit, verify},
     primes_expected,
     rig::{Killed, Testnet, guest},

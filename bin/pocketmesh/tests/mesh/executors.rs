@@ -1,8 +1,8 @@
 //! Executor processes as the operating system sees them: they can be killed, are replaced, and hold
 //! no secrets.
 
+use super::{PRIMES, primes_expected};
 use crate::rig::{Testnet, guest};
-use crate::{PRIMES, primes_expected};
 use std::{
     fs::{self, File},
     io::{Read, Seek, SeekFrom},

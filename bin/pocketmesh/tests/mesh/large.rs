@@ -4,7 +4,7 @@
 //! The normal test uses a small text. This command uses 1 GiB: `cargo test --release --workspace
 //! --test processes -- --ignored --nocapture a_gibibyte`.
 
-use crate::memory::{peak, restart_peak};
+use super::memory::{peak, restart_peak};
 use crate::rig::{Testnet, guest};
 use std::collections::HashMap;
 use std::fs::{self, File};

@@ -1,6 +1,6 @@
 //! The memory of daemons, as the operating system reports it, at rest and under hostile programs.
 
-use crate::hostile::programs;
+use super::hostile::programs;
 use crate::rig::{Testnet, guest};
 use std::fs;
 

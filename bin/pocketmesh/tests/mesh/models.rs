@@ -1,6 +1,6 @@
 //! The commands for models, on real processes and with made models. specs/models.md.
 
-use crate::checks::{plant, write};
+use super::checks::{plant, write};
 use crate::rig::Testnet;
 use pocketmesh_models::embed::{self, Lines};
 use pocketmesh_models::made;

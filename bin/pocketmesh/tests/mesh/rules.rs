@@ -2,8 +2,8 @@
 
 mod figures;
 
+use super::sharing::endless;
 use crate::rig::{Killed, Testnet, guest};
-use crate::sharing::endless;
 use serde_json::{Value, json};
 use std::{fs, os::unix::fs::PermissionsExt, path::PathBuf};
 

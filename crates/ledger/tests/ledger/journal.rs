@@ -1,6 +1,5 @@
 //! The promises of specs/journal.md: the torn end of a crash is cut, and any other fault is an
 //! error that names its record.
-#![expect(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use pocketmesh_ledger::journal::{
     AppendError, BATCH_BYTES_MAX, Chain, Damage, End, FRAME_OVERHEAD_BYTES, Fault, HEADER_BYTES,

@@ -1,6 +1,5 @@
 //! The promises of specs/ledger.md: in whatever order entries arrive, no credit is created or lost,
 //! and no seat is paid twice.
-#![expect(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use pocketmesh_ledger::{
     Accounts, Entry,

@@ -11,31 +11,20 @@ mod fleet;
 mod hostile;
 mod housekeeping;
 mod idle;
-mod lab;
+pub mod lab;
 mod large;
 mod lost;
-#[path = "../../../../crates/sandbox/tests/zoo/made.rs"]
-#[expect(dead_code, reason = "the zoo of the sandbox uses the rest of it")]
-mod made;
 mod manners;
 mod memory;
 mod models;
 mod nat;
 mod open;
 mod outage;
-#[path = "../../../../crates/sandbox/tests/preview1/mod.rs"]
-mod preview1;
 mod readme;
 mod reasons;
-mod rig;
+pub mod rig;
 mod rules;
 mod sharing;
-#[expect(
-    dead_code,
-    reason = "shared with the hostile zoo, which uses all of it"
-)]
-#[path = "../../../../crates/sandbox/tests/zoo/text.rs"]
-mod text;
 mod why;
 mod words;
 

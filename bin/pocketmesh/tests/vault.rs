@@ -1,11 +1,7 @@
 //! Real daemons settle a real job on a chain: on our devnet, and on anvil.
 
-#[expect(dead_code, reason = "the tests of the default build use the rest")]
-#[path = "../mesh/rig.rs"]
-mod rig;
-
+use crate::rig::{self, Killed, Testnet, guest};
 use pocketmesh_chain::Tokens;
-use rig::{Killed, Testnet, guest};
 use serde_json::Value;
 use std::{
     io::{BufRead, BufReader},

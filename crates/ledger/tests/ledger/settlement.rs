@@ -1,6 +1,5 @@
 //! The promises of specs/settlement.md: how much each side can lose, and how much unpaid work a
 //! stranger gets.
-#![expect(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use pocketmesh_ledger::{
     accounts::Standing,

@@ -1,0 +1,19 @@
+//! Tests of the binary as a person uses it: its command line, whole meshes of its processes, and
+//! their settlement on a chain.
+
+mod cli;
+#[path = "../../../crates/sandbox/tests/zoo/made.rs"]
+#[expect(dead_code, reason = "the zoo of the sandbox uses the rest of it")]
+mod made;
+mod mesh;
+#[path = "../../../crates/sandbox/tests/preview1/mod.rs"]
+mod preview1;
+#[path = "../../../crates/sandbox/tests/zoo/text.rs"]
+#[expect(dead_code, reason = "the zoo of the sandbox uses the rest of it")]
+mod text;
+#[cfg(feature = "chain")]
+mod vault;
+
+// The rigs, which any test may use.
+use cli::{lone, program};
+use mesh::{lab, rig};

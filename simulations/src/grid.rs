@@ -14,7 +14,7 @@ pub mod tally;
 
 use crate::rng::SimRng;
 use cell::{Cell, Mechanism};
-use pocketmesh_protocol::verification::sizing;
+use pocketmesh_protocol::compute::verification::sizing;
 use row::Row;
 use std::{
     sync::{

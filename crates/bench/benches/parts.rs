@@ -3,7 +3,7 @@
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use pocketmesh_blobs::Store;
 use pocketmesh_ledger::books::{Account, Book, Books, Series, Transfer};
-use pocketmesh_protocol::{auction, verification::windows::Windows};
+use pocketmesh_protocol::compute::{auction, verification::windows::Windows};
 use pocketmesh_sandbox::{Config, Contents, Engine, Task};
 use pocketmesh_types::{
     BlobId, Credits, Exit, Fuel, Hash, JobId, LeaseId, Outcome, Output, PeerId, Price, ProfileId,

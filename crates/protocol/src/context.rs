@@ -4,16 +4,14 @@
 use crate::{
     admission::Admission,
     capacity::Capacity,
+    compute::{programs::Programs, standing::Awards, turns::Turns},
     effect::{Effect, Event},
     input::{Item, RecordId, RunId},
     mesh::Mesh,
-    programs::Programs,
     record::Record,
     reputation::Reputation,
     settlement::{self, SettlementConfig},
-    standing::Awards,
     timers::Timers,
-    turns::Turns,
 };
 use alloc::vec::Vec;
 use core::time::Duration;

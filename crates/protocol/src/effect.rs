@@ -4,8 +4,8 @@
 //! people read in the log.
 
 use crate::{
+    compute::options::FanIn,
     input::{CommandId, Item, RecordId, RunId},
-    options::FanIn,
     record::{Record, ReduceError},
     settlement::{self, StoreId},
 };

@@ -5,8 +5,8 @@
 
 use crate::{
     admission::Admission,
+    compute::options::{Inputs, JobOptions, ReduceSpec},
     context::Terms,
-    options::{Inputs, JobOptions, ReduceSpec},
     record::FinalTask,
     settlement::StoreId,
 };

@@ -10,42 +10,27 @@
 extern crate alloc;
 
 pub mod admission;
-pub mod auction;
-pub mod bidding;
 pub mod capacity;
 pub mod clocks;
+pub mod compute;
 pub mod context;
-mod deliveries;
 pub mod double;
 pub mod effect;
-pub mod execution;
 pub mod fleet;
-mod fuel_clock;
-pub mod fuel_mean;
 pub mod input;
-pub mod jobs;
-pub mod lottery;
 pub mod mesh;
-pub mod offers;
-pub mod options;
 pub mod peer;
-pub mod programs;
-pub mod queue_depth;
 pub mod record;
 pub mod reputation;
 pub mod settlement;
-pub mod standing;
-pub mod status;
 pub mod timers;
-pub mod turns;
-pub mod verification;
 
+pub use compute::options::{FanIn, Inputs, JobOptions, ReduceSpec};
 pub use context::{Config, Terms};
 pub use effect::{Check, Effect, Event, Reply, Run};
 pub use input::{
     Command, CommandId, Executed, FleetCommand, Gathered, Groups, Input, Item, NoOutcome, RecordId,
     RunId, Submission,
 };
-pub use options::{FanIn, Inputs, JobOptions, ReduceSpec};
 pub use peer::Peer;
 pub use record::{End, FinalTask, Record, ReduceError};

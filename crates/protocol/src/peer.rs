@@ -8,16 +8,13 @@ mod views;
 
 use crate::{
     admission::Admission,
-    bidding::Bidding,
     clocks::Clocks,
+    compute::{bidding::Bidding, execution::Execution, jobs::Jobs, offers::Gate},
     context::{Config, Context},
     double::Double,
     effect::Effect,
-    execution::Execution,
     fleet::Fleet,
     input::{Command, CommandId, Input},
-    jobs::Jobs,
-    offers::Gate,
     record::Record,
     settlement::Refusal,
     timers::Timer,

@@ -2,10 +2,12 @@
 //! in a table.
 
 use crate::{
-    options::{Inputs, ReduceSpec},
+    compute::{
+        options::{Inputs, ReduceSpec},
+        status::Counts,
+        verification::windows::WindowId,
+    },
     reputation::{Remembered, Windows},
-    status::Counts,
-    verification::windows::WindowId,
 };
 use alloc::{string::String, vec::Vec};
 use pocketmesh_types::{

@@ -1,9 +1,11 @@
 //! What this peer has observed of others. It decides in which order bids are ranked and whom this
 //! peer serves, but never whether a result is right.
 
-use crate::deliveries::Deliveries;
+pub(crate) mod deliveries;
+
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
+use deliveries::Deliveries;
 use pocketmesh_types::PeerId;
 use serde::{Deserialize, Serialize};
 

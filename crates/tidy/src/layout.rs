@@ -125,8 +125,8 @@ mod tests {
 
     fn found(page: &str, architecture: &str) -> usize {
         let sources = [
-            "crates/protocol/src/auction.rs",
-            "crates/protocol/src/verification/replicas.rs",
+            "crates/protocol/src/compute/auction.rs",
+            "crates/protocol/src/compute/verification/replicas.rs",
         ];
         check_pages(&[page.to_owned()], sources, architecture).len()
     }

@@ -6,7 +6,7 @@
 use crate::{Finding, Outline, outline::Struct};
 
 const PROTOCOL: &str = "crates/protocol/src/";
-const JOBS: &str = "crates/protocol/src/jobs";
+const JOBS: &str = "crates/protocol/src/compute/jobs";
 const FIELDS_MAX: usize = 16;
 /// The files that may contain methods of one struct.
 const FILES_MAX: usize = 2;

@@ -2,7 +2,7 @@
 
 use super::{Checker, Violations};
 use crate::{seen::Observation, truth::Truth};
-use pocketmesh_protocol::{Peer, jobs::view::JobView};
+use pocketmesh_protocol::{Peer, compute::jobs::view::JobView};
 use pocketmesh_types::limits;
 
 /// How many runs of its own a requester may have for one job, as when it confirms all results.

@@ -10,7 +10,7 @@ use crate::{
 };
 use pocketmesh_protocol::{
     Record,
-    verification::{sizing, windows::WindowId},
+    compute::verification::{sizing, windows::WindowId},
 };
 use pocketmesh_types::{JobId, PeerId, TaskIndex};
 use pocketmesh_wire::Message;

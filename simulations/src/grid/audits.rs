@@ -9,7 +9,7 @@ use super::{
     tally::Tally,
 };
 use crate::rng::SimRng;
-use pocketmesh_protocol::verification::{
+use pocketmesh_protocol::compute::verification::{
     sizing::{self, AuditedBy},
     windows::{WindowId, Windows},
 };

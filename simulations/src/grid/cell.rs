@@ -3,7 +3,7 @@
 //! The `Debug` form of a cell seeds its random numbers. Renaming anything in it changes the
 //! results.
 
-use pocketmesh_protocol::verification::sizing::{self, AuditedBy, Ppb, Ppm, Target};
+use pocketmesh_protocol::compute::verification::sizing::{self, AuditedBy, Ppb, Ppm, Target};
 
 /// What saboteurs do. All saboteurs of a cell behave alike, know each other, and agree on their
 /// lies.

@@ -8,7 +8,7 @@
 
 use crate::{blobs::trees, compute::parts};
 use pocketmesh_blobs::Store;
-use pocketmesh_protocol::jobs::{Jobs, reduction::Reduction, view::JobView};
+use pocketmesh_protocol::compute::jobs::{Jobs, reduction::Reduction, view::JobView};
 use pocketmesh_types::{Hash, JobId, JobSpec, Outcome};
 
 /// The owner under which a job pins its inputs and those of its reduction.

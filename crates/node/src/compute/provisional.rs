@@ -4,7 +4,7 @@
 
 use parking_lot::Mutex;
 use pocketmesh_network::Handle;
-use pocketmesh_protocol::jobs::{Jobs, view::JobView};
+use pocketmesh_protocol::compute::jobs::{Jobs, view::JobView};
 use pocketmesh_sandbox::Tap;
 use pocketmesh_types::{JobId, LeaseId, PeerId, limits};
 use pocketmesh_wire::{Envelope, Key, message::Piece};

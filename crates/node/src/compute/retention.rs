@@ -4,7 +4,7 @@
 //! decided.
 
 use crate::home::Storage;
-use pocketmesh_protocol::jobs::{Jobs, view::JobView};
+use pocketmesh_protocol::compute::jobs::{Jobs, view::JobView};
 use pocketmesh_types::{JobId, UnixTime};
 
 /// The jobs whose results were kept long enough. The levels of a reduction go with their job.

@@ -15,7 +15,9 @@ use crate::{
 };
 use pocketmesh_api::{Answer, Code, Failure, JobPrograms, Limits, RerunJob, Submitted};
 use pocketmesh_blobs::Store;
-use pocketmesh_protocol::{FinalTask, Inputs, JobOptions, ReduceSpec, jobs::reduction::Reduction};
+use pocketmesh_protocol::{
+    FinalTask, Inputs, JobOptions, ReduceSpec, compute::jobs::reduction::Reduction,
+};
 use pocketmesh_types::{JobId, JobSpec, TaskIndex, job::TaskLimits, limits};
 use std::io;
 

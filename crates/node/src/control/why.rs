@@ -19,7 +19,7 @@ use pocketmesh_api::{
     Answer, Code, Explanation, Failure, Finding, FleetControl, Grid, GridRange, Market, Neighbours,
     Ping, Pong, TaskSeats, WhyControl,
 };
-use pocketmesh_protocol::jobs::view::JobView;
+use pocketmesh_protocol::compute::jobs::view::JobView;
 use pocketmesh_types::{JobId, PeerId};
 use pocketmesh_wire::message::{Needs, ProbeReply, Standing};
 use std::{cmp::Reverse, time::Duration};

@@ -10,8 +10,10 @@ use pocketmesh_api::{
 };
 use pocketmesh_protocol::{
     End, ReduceError,
-    jobs::{reduction::Reduction, view::JobView},
-    status::{Phase, WaitReason, WorkerView},
+    compute::{
+        jobs::{reduction::Reduction, view::JobView},
+        status::{Phase, WaitReason, WorkerView},
+    },
 };
 use pocketmesh_types::{Credits, Fuel, JobId, TaskIndex, outcome::Output, text};
 use std::time::Duration;

@@ -5,7 +5,7 @@
 
 use crate::{clock::wall, driver::Driver};
 use pocketmesh_api::Estimate;
-use pocketmesh_protocol::jobs::view::JobView;
+use pocketmesh_protocol::compute::jobs::view::JobView;
 use pocketmesh_types::{Instant, Regime};
 use std::time::Duration;
 

@@ -5,12 +5,14 @@
 use crate::{clock::wall, driver::Driver};
 use pocketmesh_api::{CheckedBy, Cost, Promise, RefutedClaim};
 use pocketmesh_protocol::{
-    jobs::{
-        plan::{AuditPlan, BIG_TASKS_PER_WORKER, aim},
-        view::JobView,
+    compute::{
+        jobs::{
+            plan::{AuditPlan, BIG_TASKS_PER_WORKER, aim},
+            view::JobView,
+        },
+        verification::sizing::{self, AuditedBy, Ppm},
     },
     reputation::Windows,
-    verification::sizing::{self, AuditedBy, Ppm},
 };
 use pocketmesh_types::{Auditors, Policy, Regime, Target};
 

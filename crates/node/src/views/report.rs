@@ -15,7 +15,7 @@ use crate::{
 };
 use pocketmesh_api::{FailedTask, InputPart, JobDetail, Report, ResultRow, TaskResult, TaskState};
 use pocketmesh_blobs::Store;
-use pocketmesh_protocol::{FinalTask, jobs::reduction::Reduction};
+use pocketmesh_protocol::{FinalTask, compute::jobs::reduction::Reduction};
 use pocketmesh_types::{
     BlobId, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, TaskIndex, limits,
 };

@@ -3,7 +3,7 @@
 use crate::{driver::Driver, views::estimate::estimate};
 use pocketmesh_api::{Account, JobEvent, Spending, Wallet};
 use pocketmesh_ledger::{Accounts, accounts::Standing};
-use pocketmesh_protocol::jobs::{reduction::Reduction, view::JobView};
+use pocketmesh_protocol::compute::jobs::{reduction::Reduction, view::JobView};
 use pocketmesh_types::{Credits, PeerId, Price, Relayed, Work};
 
 /// Returns the balances with all peers, largest debts first, in either direction.

@@ -2,15 +2,16 @@
 
 use super::Peer;
 use crate::{
-    bidding,
     capacity::Capacity,
-    execution,
+    compute::{
+        bidding, execution,
+        jobs::Jobs,
+        status::{Wait, WaitReason},
+    },
     fleet::Fleet,
     input::{Item, RunId},
-    jobs::Jobs,
     reputation::Reputation,
     settlement,
-    status::{Wait, WaitReason},
 };
 use alloc::collections::{BTreeMap, BTreeSet};
 use pocketmesh_types::{JobId, LeaseId, NoBidReason, PeerId};

@@ -2,7 +2,7 @@
 //! prove. specs/auction.md.
 
 use core::time::Duration;
-use pocketmesh_protocol::auction::{
+use pocketmesh_protocol::compute::auction::{
     Book, Cheat, Checked, Clearing, PRICE_MAX, SealedBid, Seat, Terms, accepted_of, check, clear,
     co_fetchers, nonce_hash, price_of, score,
 };
@@ -412,7 +412,7 @@ type Results = (
 );
 
 fn by_bidder(bids: &[BidEntry], clearing: Clearing) -> Results {
-    let of = |(bid, outcome): (&BidEntry, &pocketmesh_protocol::auction::Outcome)| {
+    let of = |(bid, outcome): (&BidEntry, &pocketmesh_protocol::compute::auction::Outcome)| {
         (
             bid.bidder,
             (format!("{:?}", outcome.standing), outcome.price),

@@ -4,9 +4,9 @@
 use crate::world::{World, job, millis, model::Behaviour, seconds};
 use pocketmesh_protocol::{
     End, Event, Inputs,
+    compute::verification::{AskTerms, Ballot, Seat, Stage},
     effect::LeaseEnded,
     input::Item,
-    verification::{AskTerms, Ballot, Seat, Stage},
 };
 use pocketmesh_types::{
     BlobId, ClaimId, Exit, Fuel, Hash, Instant, LeaseId, Outcome, Output, PeerId, TaskIndex, limits,

@@ -5,13 +5,15 @@ use crate::world::{fuel, id_of, job, millis, profile, sealing::open, seconds};
 use pocketmesh_ledger::service::{Owner, Unpaid};
 use pocketmesh_protocol::{
     Config, Effect, Event, Executed, Item, NoOutcome, RunId,
-    context::Context,
-    execution::{
-        Counters, Execution,
-        earning::UNPAID_MAX,
-        lease::{WorkerLease, cost::Cost, terms::LeaseTerms},
+    compute::{
+        execution::{
+            Counters, Execution,
+            earning::UNPAID_MAX,
+            lease::{WorkerLease, cost::Cost, terms::LeaseTerms},
+        },
+        offers::{HeldOffer, Stage},
     },
-    offers::{HeldOffer, Stage},
+    context::Context,
     settlement::SettlementConfig,
 };
 use pocketmesh_types::{

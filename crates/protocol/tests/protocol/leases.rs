@@ -3,8 +3,9 @@
 
 use crate::world::{World, fuel, job, millis, model::Behaviour, seconds};
 use pocketmesh_protocol::{
-    Effect, End, Event, Input, Inputs, Peer, effect::LeaseEnded, jobs::view::JobView,
-    status::WorkerView,
+    Effect, End, Event, Input, Inputs, Peer,
+    compute::{jobs::view::JobView, status::WorkerView},
+    effect::LeaseEnded,
 };
 use pocketmesh_types::{Credits, JobId, LeaseId, PeerId, PerGib, Price, TaskInput};
 use pocketmesh_wire::{

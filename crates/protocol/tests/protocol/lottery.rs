@@ -1,6 +1,6 @@
 //! The bidding lottery. specs/lottery.md.
 
-use pocketmesh_protocol::lottery::{
+use pocketmesh_protocol::compute::lottery::{
     EVERYBODY, ROUND, Reach, Turnout, first_share, next_fraction, round_of, ticket, wait, window,
 };
 use pocketmesh_types::{Hash, OfferId, PeerId, Prefix};

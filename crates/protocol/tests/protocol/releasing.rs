@@ -8,7 +8,7 @@ use crate::world::{
 };
 use pocketmesh_protocol::{
     Command, End, Event, FanIn, FinalTask, Input, Inputs, Item, JobOptions, Record, ReduceError,
-    ReduceSpec, Reply, Submission, status::Release,
+    ReduceSpec, Reply, Submission, compute::status::Release,
 };
 use pocketmesh_types::{Exit, JobId, JobSpec, Outcome, PeerId, Target, UnixTime};
 

@@ -1,7 +1,7 @@
 //! Small jobs that go to the winners of an earlier auction. specs/leases.md §5.
 
 use crate::world::{World, audited, job, millis, model::Behaviour, seconds, with_files};
-use pocketmesh_protocol::jobs::budget;
+use pocketmesh_protocol::compute::jobs::budget;
 use pocketmesh_protocol::{End, Event, Input, Inputs, Terms};
 use pocketmesh_types::{JobSpec, PeerId, Price, Regime, Target};
 use pocketmesh_wire::Message;

@@ -4,11 +4,11 @@
 use crate::world::{World, job, millis, model::Behaviour, seconds, with_files};
 use pocketmesh_protocol::{
     End, Event, Inputs, Record,
-    effect::LeaseEnded,
-    verification::{
+    compute::verification::{
         AskTerms, Audit, Ballot, ClaimError, ClaimTerms, Committing, Rule, Seat, Stage, Step,
         checks::Method,
     },
+    effect::LeaseEnded,
 };
 use pocketmesh_types::{
     Bytes, ClaimId, Credits, Exit, Fuel, Hash, Instant, JobId, LeaseId, Outcome, Output, PeerId,
@@ -105,7 +105,8 @@ fn disagreement_voids_the_liar_and_only_the_liar() {
                 for &honest in workers.iter().filter(|&&worker| worker != workers[liar]) {
                     assert_eq!(voided(honest), 0);
                 }
-                let excluded = |view: &&pocketmesh_protocol::status::WorkerView| view.excluded;
+                let excluded =
+                    |view: &&pocketmesh_protocol::compute::status::WorkerView| view.excluded;
                 assert!(
                     seen.workers()
                         .iter()

@@ -8,9 +8,11 @@ use crate::{
 use pocketmesh_ledger::service::Unpaid;
 use pocketmesh_protocol::{
     End, Input, Inputs, JobOptions,
+    compute::{
+        jobs::market::Market,
+        status::{Refused, WaitReason},
+    },
     context::Context,
-    jobs::market::Market,
-    status::{Refused, WaitReason},
 };
 use pocketmesh_types::{JobId, JobSpec, NoBidReason, PeerId, PerGib, Price, limits};
 use std::collections::BTreeMap;

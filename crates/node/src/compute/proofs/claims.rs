@@ -6,7 +6,7 @@
 //! ([`Effect::KeepClaim`](pocketmesh_protocol::Effect::KeepClaim)). Until then, only the claim that
 //! is being handled is available.
 
-use pocketmesh_protocol::jobs::Jobs;
+use pocketmesh_protocol::compute::jobs::Jobs;
 use pocketmesh_store::index::Tree;
 use pocketmesh_types::{ClaimId, Hash, JobId, PeerId};
 use pocketmesh_wire::{Envelope, Message, Verified};

@@ -9,7 +9,7 @@ use crate::{
     disk::upgrade,
 };
 use pocketmesh_blobs::Store;
-use pocketmesh_protocol::{FinalTask, jobs::Jobs};
+use pocketmesh_protocol::{FinalTask, compute::jobs::Jobs};
 use pocketmesh_types::{JobId, RangeSet};
 use std::{
     collections::BTreeSet,

@@ -4,7 +4,7 @@
 //! with the job: final tasks come in ranges, and the waiting ones are the rest.
 
 use pocketmesh_api::{Grid, GridRange, TaskStage};
-use pocketmesh_protocol::{
+use pocketmesh_protocol::compute::{
     jobs::view::JobView,
     verification::{Ballot, Stage},
 };

@@ -3,7 +3,7 @@
 use super::grid;
 use crate::clock::wall;
 use pocketmesh_api::{SeatRow, SeatVerdict, TaskSeats, TaskStage};
-use pocketmesh_protocol::{FinalTask, jobs::view::JobView};
+use pocketmesh_protocol::{FinalTask, compute::jobs::view::JobView};
 use pocketmesh_types::{JobId, Outcome, PeerId, TaskIndex, limits};
 use std::collections::{HashMap, VecDeque};
 

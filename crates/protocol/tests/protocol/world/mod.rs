@@ -16,8 +16,8 @@ use pocketmesh_protocol::{
     Check, Command, CommandId, Config, Effect, End, Event, Executed, FinalTask, Gathered, Input,
     Inputs, Item, JobOptions, NoOutcome, Peer, Record, RecordId, ReduceSpec, Reply, Run, RunId,
     Submission,
+    compute::verification::windows::WindowId,
     settlement::{SettlementConfig, StoreId},
-    verification::windows::WindowId,
 };
 use pocketmesh_types::{
     Acceptance, Arch, BlobId, Bytes, ClaimId, Credits, Fuel, Hash, Instant, JobId, JobSpec,

@@ -1,0 +1,492 @@
+//! The results that wait for their audits. specs/verification.md §4.
+//!
+//! A result that one worker has delivered is on disk, but not final: it is *held*, in a window with
+//! others of the same worker. Some results of each window are drawn and run once more. The window
+//! is final when all of these audits have agreed, and void when one has not.
+
+use crate::{
+    compute::{
+        jobs::{pace::Paces, plan::AuditPlan},
+        status::Sample,
+        verification::{
+            Audit,
+            sizing::Ppm,
+            windows::{Window, WindowId, Windows},
+        },
+    },
+    record::FinalTask,
+    reputation::Windows as Seen,
+};
+use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+use pocketmesh_ledger::slices::Row;
+use pocketmesh_types::{ClaimId, LeaseId, Outcome, PeerId, TaskIndex, limits};
+
+/// New results of a worker of which at least one is audited: a quarter of what it may have unpaid.
+const PART_MIN: u32 = limits::SLICE_TASKS_DEFAULT / 4;
+/// Each part gets this many audits until as many have agreed with its worker. With one, a clique
+/// would confirm every fifth newcomer that computes nothing, and new names are free. With three, it
+/// confirms one in 125.
+const FIRST_AUDITS: u32 = 3;
+
+/// A result on its way into a window.
+#[derive(Debug)]
+pub struct Delivery {
+    pub(super) lease: LeaseId,
+    pub(super) worker: PeerId,
+    /// The claim that states it.
+    pub(super) claim: ClaimId,
+    pub(super) result: FinalTask,
+}
+
+/// Results that were delivered since the last call of `Job::take_delivered`.
+#[derive(Debug, Default)]
+pub struct Delivered {
+    /// The results that are held now, one batch for each record.
+    pub(super) batches: Vec<Batch>,
+    /// Whether tasks were reopened, because their workers were excluded meanwhile.
+    pub(super) has_reopened: bool,
+}
+
+/// Results of one window that one claim has delivered.
+#[derive(Debug)]
+pub struct Batch {
+    pub(super) window: WindowId,
+    pub(super) worker: PeerId,
+    pub(super) claim: ClaimId,
+    pub(super) tasks: Vec<FinalTask>,
+}
+
+/// A result in a window.
+#[derive(Debug, Clone, Copy)]
+pub struct Held {
+    pub(super) window: WindowId,
+    /// The lease under which it was delivered. The default if that was before a restart.
+    pub(super) lease: LeaseId,
+    /// The worker of a second seat that agreed with it, and its lease.
+    pub(super) beside: Option<(LeaseId, PeerId)>,
+    /// The claim that states it.
+    pub(super) claim: ClaimId,
+    pub(super) outcome: Outcome,
+    /// The length of the task's input, in bytes.
+    pub(super) input_len: u64,
+}
+
+impl Held {
+    /// The leases under which it was stated.
+    pub fn seats(&self) -> impl Iterator<Item = LeaseId> + use<> {
+        [Some(self.lease), self.beside.map(|(lease, _)| lease)]
+            .into_iter()
+            .flatten()
+    }
+
+    /// What each of them is owed for.
+    pub fn row(&self, task: TaskIndex) -> Row {
+        Row::of(task, &self.outcome, self.input_len)
+    }
+}
+
+/// What the audits of a job have to know about its workers, at one moment.
+#[derive(Debug)]
+pub struct Crew {
+    /// The workers with a live lease, without members of our fleet.
+    pub(super) workers: Vec<PeerId>,
+    /// How the windows of all jobs have ended so far.
+    pub(super) seen: Seen,
+    /// The number of tasks that no worker was given.
+    pub(super) untouched: u32,
+}
+
+/// Results that were drawn from a window. Their tasks run once more.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Draw {
+    pub(super) window: WindowId,
+    /// The worker that delivered the results.
+    pub(super) owner: PeerId,
+    pub(super) tasks: Vec<TaskIndex>,
+    /// Whether the requester runs them itself.
+    pub(super) is_own: bool,
+    /// Whether the window takes no more results.
+    pub(super) is_last: bool,
+}
+
+/// The windows of a job, and the results that they hold.
+///
+/// A result passes through these steps:
+///
+/// 1. [`deliver`](Self::deliver), when a claim has decided its task.
+/// 2. [`hold`](Self::hold), which puts it into its worker's window.
+/// 3. For some results, [`draw`](Self::draw), and [`agree`](Self::agree) when the audit confirms
+///    it.
+/// 4. [`take_passed`](Self::take_passed), when all audits of the window have agreed, or
+///    [`void`](Self::void), when a claim of the worker was refuted.
+///
+/// An audit is a ballot like any other, so that its worker cannot tell it from other work.
+#[derive(Debug)]
+pub struct Audits {
+    plan: AuditPlan,
+    windows: Windows,
+    /// Boxed, because a tree moves its values, and results come in random order.
+    held: BTreeMap<TaskIndex, Box<Held>>,
+    delivered: Vec<Delivery>,
+    paces: Paces,
+    /// Audits that have agreed, for the journal.
+    agreed: BTreeMap<WindowId, Vec<TaskIndex>>,
+    /// Windows with draws that are being written, and how many.
+    storing: BTreeMap<WindowId, u32>,
+    /// Windows that were drawn from before the restart, and whether we audit them ourselves.
+    restored: Vec<(WindowId, bool)>,
+}
+
+impl Audits {
+    /// The windows of a job without results.
+    pub fn new(plan: AuditPlan) -> Self {
+        Self {
+            plan,
+            windows: Windows::default(),
+            held: BTreeMap::new(),
+            delivered: Vec::new(),
+            paces: Paces::default(),
+            agreed: BTreeMap::new(),
+            storing: BTreeMap::new(),
+            restored: Vec::new(),
+        }
+    }
+
+    /// How the job is audited.
+    pub fn plan(&self) -> &AuditPlan {
+        &self.plan
+    }
+
+    /// How the job is audited.
+    pub fn plan_mut(&mut self) -> &mut AuditPlan {
+        &mut self.plan
+    }
+
+    /// The results in windows.
+    pub fn held(&self) -> &BTreeMap<TaskIndex, Box<Held>> {
+        &self.held
+    }
+
+    /// The held result of a task.
+    pub fn get(&self, task: TaskIndex) -> Option<&Held> {
+        self.held.get(&task).map(Box::as_ref)
+    }
+
+    /// Whether no result is held, or on its way into a window.
+    pub fn is_empty(&self) -> bool {
+        self.held.is_empty() && self.delivered.is_empty()
+    }
+
+    /// A claim delivers a result, which goes into a window with the others of this input.
+    pub fn deliver(&mut self, delivery: Delivery) {
+        self.delivered.push(delivery);
+    }
+
+    /// A result was decided in another way than by the claim that has just delivered it.
+    pub fn retract(&mut self, task: TaskIndex) {
+        self.delivered
+            .retain(|delivery| delivery.result.task != task);
+    }
+
+    /// Takes the results that are on their way into a window.
+    pub fn take_delivered(&mut self) -> Vec<Delivery> {
+        core::mem::take(&mut self.delivered)
+    }
+
+    /// Holds a result in its worker's window. `beside` names another seat that agrees with it.
+    /// `None` if the result is held already.
+    pub fn hold(
+        &mut self,
+        delivery: &Delivery,
+        outcome: Outcome,
+        beside: Option<(LeaseId, PeerId)>,
+    ) -> Option<Held> {
+        let task = delivery.result.task;
+        let window = self.windows.of(delivery.worker);
+        if !self.windows.deliver(window, task..task + 1) {
+            return None;
+        }
+        self.paces.on_delivered(delivery.worker, window);
+        let held = Held {
+            window,
+            lease: delivery.lease,
+            beside,
+            claim: delivery.claim,
+            outcome,
+            input_len: delivery.result.input_len,
+        };
+        self.held.insert(task, Box::new(held));
+        Some(held)
+    }
+
+    /// The window that a worker's next results go into.
+    pub fn window_of(&mut self, worker: PeerId) -> WindowId {
+        self.windows.of(worker)
+    }
+
+    /// The owner of a window that is neither final nor void.
+    pub fn owner(&self, window: WindowId) -> Option<PeerId> {
+        self.windows.get(window).map(Window::owner)
+    }
+
+    /// Whether a worker has a window that is neither final nor void.
+    pub fn has_window(&self, worker: &PeerId) -> bool {
+        self.windows
+            .iter()
+            .any(|(_, window)| window.owner() == *worker)
+    }
+
+    /// Removes a result from its window, because its task is decided in another way, or not at all.
+    pub fn release(&mut self, task: TaskIndex) {
+        if let Some(held) = self.held.remove(&task) {
+            self.windows.take_out(held.window, task);
+        }
+    }
+
+    /// Takes the result of a task whose window has ended. `None` if our own run has corrected it
+    /// meanwhile.
+    pub fn take(&mut self, task: TaskIndex) -> Option<Held> {
+        self.held.remove(&task).map(|held| *held)
+    }
+
+    /// Whether all audits so far of the windows that still fill have agreed.
+    ///
+    /// If a claim is refuted, other workers repeat the tasks of its worker. If the windows of these
+    /// workers are still open then, the new results go into them, and not into new windows that are
+    /// too small for cheap audits.
+    pub fn are_filling_right(&self) -> bool {
+        self.windows
+            .filling()
+            .all(|(_, window)| window.open_audits().next().is_none())
+    }
+
+    /// The windows to draw from, and whether each closes with this draw.
+    ///
+    /// A window closes when it has `full` results, or when `is_done` says that its worker has
+    /// nothing more to deliver. Before that, it is drawn from whenever it has another part.
+    /// `part_of` returns the length of a worker's part, which depends on how many results of the
+    /// worker may be unpaid. The first results of a worker are a part, however few there are. So a
+    /// worker that computes nothing is found before it has delivered thousands of results.
+    pub fn due(
+        &self,
+        full: u32,
+        is_done: impl Fn(&PeerId) -> bool,
+        part_of: impl Fn(&PeerId) -> u32,
+    ) -> Vec<(WindowId, bool)> {
+        let is_full = |window: &Window| {
+            let len = window.results().len();
+            len >= full || (len > 0 && is_done(&window.owner()))
+        };
+        let is_first = |window: &Window| {
+            window.fresh() > 0 && window.audits() == 0 && self.paces.agreed(&window.owner()) == 0
+        };
+        let has_part = |window: &Window| {
+            let is_long = || window.fresh() >= part_of(&window.owner());
+            is_first(window) || (window.fresh() >= PART_MIN && is_long())
+        };
+        self.windows
+            .filling()
+            .map(|(id, window)| (id, is_full(window), has_part(window)))
+            .filter(|&(_, is_full, has_part)| is_full || has_part)
+            .map(|(id, is_full, _)| (id, is_full))
+            .collect()
+    }
+
+    /// Draws results of a window, which closes if this draw `is_last`. `below(m)` is a random
+    /// number below m.
+    pub fn draw(
+        &mut self,
+        id: WindowId,
+        is_last: bool,
+        crew: &Crew,
+        mut below: impl FnMut(usize) -> usize,
+    ) -> Option<Draw> {
+        let target = self.plan.target()?;
+        let workers = crew.workers.len();
+        let usual = self
+            .plan
+            .window(u32::try_from(workers).unwrap_or(u32::MAX))
+            .usual;
+        let window = self.windows.get(id)?;
+        let owner = window.owner();
+        let len = window.results().len();
+        let fresh = window.fresh();
+        // A worker can foresee that its first results are audited. So these audits say nothing
+        // about the others, and do not count.
+        let drawn = window.audits().saturating_sub(FIRST_AUDITS);
+        let expected = if is_last { len } else { len.max(usual) };
+        let is_new = !is_last && self.paces.agreed(&owner) < FIRST_AUDITS;
+        // A few audits expose a newcomer that computes nothing. With more, the members of a clique
+        // would be paid for confirming it.
+        let pace = if is_new {
+            1.0
+        } else {
+            self.pace_of(id, &owner, crew)
+        };
+        let seen = self.seen(crew);
+        let mut sample = self.plan.sample_at(seen, workers, expected, target, pace);
+        if sample.is_own && is_last && self.plan.may_be_short(seen, workers, len, target, pace) {
+            sample = Sample {
+                count: len,
+                is_own: false,
+            };
+        }
+        // Each result is drawn with the same chance, whenever it was delivered. So the part's share
+        // is rounded at random.
+        let share = u64::from(sample.count) * u64::from(fresh) + below(expected as usize) as u64;
+        let share = u32::try_from(share / u64::from(expected)).expect("no more than the count");
+        // Audits by others are worth less than our own. So we audit as many results as if the
+        // others had audited none.
+        let is_anew = is_last && sample.is_own && self.plan.is_by_others(workers, target);
+        let share = if is_anew { 0 } else { share };
+        let before = if is_anew { 0 } else { drawn + share };
+        let least = match (is_last, is_new) {
+            (true, _) => 0,
+            (false, true) => FIRST_AUDITS,
+            (false, false) => 1,
+        };
+        let mut below = |bound: u32| u32::try_from(below(bound as usize)).expect("below a u32");
+        let mut tasks = self.windows.draw_fresh(id, share.max(least), &mut below);
+        if is_last {
+            let rest = sample.count.saturating_sub(before);
+            tasks.extend(self.windows.draw(id, rest, &mut below));
+            self.paces.on_closed(id);
+        }
+        *self.storing.entry(id).or_default() += 1;
+        Some(Draw {
+            window: id,
+            owner,
+            tasks,
+            is_own: sample.is_own,
+            is_last,
+        })
+    }
+
+    /// A draw is on disk.
+    pub fn on_draw_stored(&mut self, window: WindowId) {
+        match self.storing.get_mut(&window) {
+            Some(draws) if *draws > 1 => *draws -= 1,
+            _ => drop(self.storing.remove(&window)),
+        }
+    }
+
+    /// The drawn results of a window whose audits have not agreed.
+    pub fn open_audits(&self, window: WindowId) -> Vec<TaskIndex> {
+        self.windows
+            .get(window)
+            .map(|window| window.open_audits().collect())
+            .unwrap_or_default()
+    }
+
+    /// An audit has agreed with the result.
+    pub fn agree(&mut self, audit: &Audit, task: TaskIndex) {
+        self.windows.agree(audit.window, task);
+        self.paces.on_agreed(audit.owner);
+        self.agreed.entry(audit.window).or_default().push(task);
+    }
+
+    /// Takes the audits that have agreed since the last call.
+    pub fn take_agreed(&mut self) -> BTreeMap<WindowId, Vec<TaskIndex>> {
+        core::mem::take(&mut self.agreed)
+    }
+
+    /// Takes the windows whose audits have all agreed.
+    pub fn take_passed(&mut self) -> Vec<(WindowId, Window)> {
+        let passed: Vec<WindowId> = self
+            .windows
+            .iter()
+            .filter(|(id, window)| window.has_passed() && !self.storing.contains_key(id))
+            .map(|(id, _)| id)
+            .collect();
+        passed
+            .into_iter()
+            .map(|id| {
+                self.agreed.remove(&id);
+                (id, self.windows.take_passed(id).expect("it has passed"))
+            })
+            .collect()
+    }
+
+    /// Takes all windows of a worker whose claim was refuted.
+    pub fn void(&mut self, worker: &PeerId) -> Vec<(WindowId, Window)> {
+        self.windows.void(worker)
+    }
+
+    /// Forgets the pace and the audits of a void window.
+    pub fn on_void(&mut self, window: WindowId) {
+        self.paces.on_closed(window);
+        self.agreed.remove(&window);
+    }
+
+    /// How much a window that has ended counts among all windows. A window of a fast worker counts
+    /// for less, because this worker fills many windows while others fill one.
+    pub fn weight(&self, id: WindowId, window: &Window, crew: &Crew) -> u64 {
+        let pace = self.pace_of(id, &window.owner(), crew);
+        let full = self.plan.full_window(crew.workers.len(), crew.untouched);
+        (Seen::weight(window.results().len(), full) as f64 / pace) as u64
+    }
+
+    /// How many times as fast as the average of the others a worker has filled a window.
+    fn pace_of(&self, window: WindowId, owner: &PeerId, crew: &Crew) -> f64 {
+        let target = self.plan.target().unwrap_or_default();
+        self.paces
+            .of(owner, window, &crew.workers, Ppm(target.saboteurs_ppm))
+    }
+
+    /// How windows have ended so far. Windows that still fill count in part, by how full they are.
+    /// Otherwise the windows of saboteurs would be overrepresented, because they end first.
+    fn seen(&self, crew: &Crew) -> Seen {
+        let full = self.plan.full_window(crew.workers.len(), crew.untouched);
+        let filling = self
+            .windows
+            .iter()
+            .map(|(_, window)| Seen::weight(window.results().len(), full));
+        let mut seen = crew.seen;
+        seen.ended += filling.sum::<u64>();
+        seen
+    }
+
+    /// A result was delivered before the restart. Returns whether it is held now.
+    pub fn restore(&mut self, worker: PeerId, task: TaskIndex, held: Held) -> bool {
+        self.windows.restore(held.window, worker);
+        let is_held = self.windows.deliver(held.window, task..task + 1);
+        if is_held {
+            self.held.insert(task, Box::new(held));
+        }
+        is_held
+    }
+
+    /// Results were drawn before the restart.
+    pub fn restore_drawn(
+        &mut self,
+        window: WindowId,
+        tasks: &[TaskIndex],
+        is_own: bool,
+        is_last: bool,
+    ) {
+        self.windows.restore_drawn(window, tasks, is_last);
+        self.restored.push((window, is_own));
+    }
+
+    /// An audit has agreed before the restart.
+    pub fn restore_agreed(&mut self, window: WindowId, task: TaskIndex) {
+        self.windows.agree(window, task);
+    }
+
+    /// A window was final before the restart.
+    pub fn restore_passed(&mut self, window: WindowId) -> Option<Window> {
+        self.windows.remove(window)
+    }
+
+    /// Takes the windows that were drawn from before the restart.
+    pub fn take_restored(&mut self) -> Vec<(WindowId, bool)> {
+        core::mem::take(&mut self.restored)
+    }
+
+    /// Forgets every result: the job has ended.
+    pub fn clear(&mut self) {
+        self.windows = Windows::default();
+        self.paces = Paces::default();
+        self.held.clear();
+    }
+}

@@ -1,0 +1,63 @@
+//! When a requester gives up on a worker. specs/leases.md §2.
+
+use super::lease::GrantedLease;
+use crate::compute::verification::{Seat, Stage};
+use core::time::Duration;
+use pocketmesh_types::Instant;
+
+/// The time allowed for transport, in addition to twice a task's time limit: one task runs, and one
+/// waits behind it.
+const TRANSPORT: Duration = Duration::from_secs(60);
+/// A worker that reports progress may take this many times as long. By the clock, a sandbox allows
+/// a task this many times its limit (specs/execution.md §6). A worker that lies gains no more.
+const BUSY_MAX: u32 = 20;
+/// A worker has this long to reveal what it committed to. After that its commitment is void, and
+/// nobody waits for it. specs/verification.md §2.
+const REVEAL_WITHIN: Duration = Duration::from_secs(5);
+
+/// Why a lease ends before its job does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fault {
+    /// The worker disconnected, and did not return in time.
+    Gone,
+    /// It sends no heartbeats, or no results.
+    Silent,
+    /// Its tasks receive no processor time.
+    Stalled,
+    /// It does not reveal what it has committed to.
+    Withholds,
+    /// It takes no more tasks, and keeps the lease all the same.
+    Lingers,
+}
+
+/// What is wrong with a lease, if anything is. The worker has these `seats`. `limit` is the time
+/// limit of a task.
+pub fn fault_of<'a>(
+    now: Instant,
+    granted: &GrantedLease,
+    seats: impl Iterator<Item = &'a Seat>,
+    limit: Duration,
+) -> Option<Fault> {
+    if granted.is_lost(now) {
+        return Some(Fault::Gone);
+    }
+    if granted.is_silent(now) {
+        return Some(Fault::Silent);
+    }
+    if granted.lingers(now) {
+        return Some(Fault::Lingers);
+    }
+    let heartbeats = granted.heartbeats();
+    let patience = 2 * limit + TRANSPORT;
+    let is_overdue = |assigned: Instant| {
+        now.since(assigned.max(heartbeats.progressed())) > patience
+            || now.since(assigned) > patience * BUSY_MAX
+    };
+    let fault = |seat: &Seat| match seat.stage {
+        Stage::Running if heartbeats.stand_still() => Some(Fault::Stalled),
+        Stage::Running => is_overdue(seat.assigned).then_some(Fault::Silent),
+        Stage::Asked(_, since) => (now.since(since) > REVEAL_WITHIN).then_some(Fault::Withholds),
+        Stage::Committed(_) | Stage::Claimed(..) => None,
+    };
+    seats.filter_map(fault).max()
+}

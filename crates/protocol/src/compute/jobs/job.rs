@@ -1,0 +1,599 @@
+//! One job of ours, from its first task to its end. specs/jobs.md.
+//!
+//! A [`Job`] is composed of machines. Each is a file beside this one, owns its fields, and answers
+//! with values. They meet in the files of this folder:
+//!
+//! | file | decides |
+//! | --- | --- |
+//! | this one | how the job continues and ends, and when a lease ends |
+//! | [`judging`] | what follows from claims and from our own runs |
+//! | [`hiring`] | who gets a lease, and which workers are still there |
+//! | [`seating`] | which worker runs which task |
+//! | [`own_tasks`] | which tasks this device runs |
+//! | [`auditing`] | which tasks run once more, and what follows from the outcome |
+//! | [`checking`] | which audits run the checking program instead |
+//! | [`finals`] | which results are final, and who is paid for them |
+//! | [`hearing`] | who is convicted |
+//!
+//! All but the first two are parts that borrow some of the machines for one step. A part can change
+//! only what its fields list. Parts call neither each other nor the job: they return what the job
+//! has to do next.
+
+pub mod auditing;
+pub mod checking;
+pub mod finals;
+pub mod hearing;
+pub mod hiring;
+pub mod judging;
+pub mod own_tasks;
+pub mod seating;
+pub mod view;
+mod waiting;
+
+use crate::{
+    compute::{
+        jobs::{
+            audits::{Audits, Batch, Delivered, Draw},
+            budget::Budget,
+            faults::{Fault, fault_of},
+            lease::GrantedLease,
+            life::Life,
+            market::Market,
+            outputs::Outputs,
+            own_runs::OwnRuns,
+            parts::Parts,
+            plan::AuditPlan,
+            roster::Roster,
+            tally::Tally,
+            tasks::Tasks,
+            trials::Trials,
+        },
+        options::{Inputs, JobOptions},
+        status::Counts,
+        verification::{Seat, Stage, windows::WindowId},
+    },
+    context::Context,
+    effect::{Event, LeaseEnded},
+    input::RunId,
+    record::{End, Record},
+    timers::Timer,
+};
+use alloc::{collections::BTreeMap, vec::Vec};
+use auditing::Auditing;
+use core::time::Duration;
+use finals::Finals;
+use hearing::Hearing;
+use hiring::Hiring;
+use pocketmesh_types::{ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, TaskIndex, UnixTime};
+use pocketmesh_wire::message::{EndReason, LeaseEnd};
+use seating::Seating;
+
+/// The time between two checks of the leases.
+const SWEEP: Duration = Duration::from_millis(250);
+
+/// A job that this peer has submitted.
+///
+/// [`Jobs`](super::Jobs) calls a method for each input that concerns the job. Afterwards it takes
+/// the job's decisions, stores them, and reports back when the records are on disk. The job sends
+/// messages and sets timers through the [`Context`]. It never relies on a decision that is not on
+/// disk.
+#[derive(Debug)]
+pub struct Job {
+    id: JobId,
+    spec: JobSpec,
+    life: Life,
+    counts: Counts,
+    /// Which task is next, and which are final.
+    tasks: Tasks,
+    /// What workers say about the tasks under way.
+    tally: Tally,
+    /// The results that wait for their audits.
+    audits: Audits,
+    trials: Trials,
+    /// Workers whose claims were just refuted. [`Jobs`](super::Jobs) takes them after every call.
+    refuted: Vec<PeerId>,
+    /// Who works on the job, and who may not.
+    roster: Roster,
+    market: Market,
+    /// Whether the market is never asked.
+    fleet_only: bool,
+    parts: Parts,
+    outputs: Outputs,
+    own_runs: OwnRuns,
+    budget: Budget,
+}
+
+impl Job {
+    /// A job that was just submitted, or is restored from the journal.
+    pub fn new(
+        id: JobId,
+        spec: JobSpec,
+        inputs: Inputs,
+        options: JobOptions,
+        submitted_at: UnixTime,
+    ) -> Self {
+        let plan = AuditPlan::new(spec.tasks, spec.policy, spec.check.is_some());
+        Self {
+            id,
+            life: Life::new(submitted_at, options.deadline),
+            counts: Counts::default(),
+            tasks: Tasks::new(spec.tasks),
+            tally: Tally::new(plan.rule()),
+            audits: Audits::new(plan),
+            trials: Trials::default(),
+            refuted: Vec::new(),
+            roster: Roster::default(),
+            market: Market::new(id),
+            fleet_only: options.fleet_only,
+            parts: Parts::new(spec.has_inputs(), inputs.bytes()),
+            outputs: Outputs::default(),
+            own_runs: OwnRuns::new(options.own_slots),
+            budget: Budget::new(&spec, inputs.longest()),
+            spec,
+        }
+    }
+
+    /// The part that finds workers.
+    pub fn hiring(&mut self) -> Hiring<'_> {
+        Hiring {
+            job: self.id,
+            spec: &self.spec,
+            phase: self.life.phase(),
+            audits: &mut self.audits,
+            market: &mut self.market,
+            fleet_only: self.fleet_only,
+            own_runs: &self.own_runs,
+            parts: &self.parts,
+            roster: &mut self.roster,
+            tally: &mut self.tally,
+            tasks: &self.tasks,
+        }
+    }
+
+    /// The part that gives out tasks.
+    pub fn seating(&mut self) -> Seating<'_> {
+        Seating {
+            job: self.id,
+            spec: &self.spec,
+            phase: self.life.phase(),
+            audits: &self.audits,
+            budget: &self.budget,
+            own_runs: &mut self.own_runs,
+            parts: &mut self.parts,
+            roster: &mut self.roster,
+            tally: &mut self.tally,
+            tasks: &mut self.tasks,
+            trials: &mut self.trials,
+        }
+    }
+
+    /// The part that audits results.
+    pub fn auditing(&mut self) -> Auditing<'_> {
+        Auditing {
+            job: self.id,
+            spec: &self.spec,
+            audits: &mut self.audits,
+            counts: &mut self.counts,
+            own_runs: &mut self.own_runs,
+            parts: &mut self.parts,
+            roster: &mut self.roster,
+            tally: &mut self.tally,
+            tasks: &self.tasks,
+        }
+    }
+
+    /// The part that makes results final.
+    pub fn finals(&mut self) -> Finals<'_> {
+        Finals {
+            job: self.id,
+            spec: &self.spec,
+            phase: self.life.phase(),
+            audits: &mut self.audits,
+            counts: &mut self.counts,
+            outputs: &mut self.outputs,
+            parts: &mut self.parts,
+            roster: &mut self.roster,
+            tally: &mut self.tally,
+            tasks: &mut self.tasks,
+            trials: &self.trials,
+        }
+    }
+
+    /// The part that tries workers.
+    pub fn hearing(&mut self) -> Hearing<'_> {
+        Hearing {
+            job: self.id,
+            audits: &self.audits,
+            counts: &mut self.counts,
+            roster: &self.roster,
+            tally: &self.tally,
+            trials: &mut self.trials,
+        }
+    }
+
+    /// Sets the timers of a job that begins, or continues after a restart.
+    pub fn begin(&mut self, context: &mut Context) {
+        // The owner thinks in wall-clock time. From here on only the monotonic clock counts, so
+        // that a clock which is corrected does not end the job.
+        if let Some(left) = self.life.time_left(context.wall()) {
+            let at = context.now + left;
+            context.timers.set(Timer::Deadline(self.id), at);
+        }
+        // The audits from before a restart go on: the same ones, without those that had agreed.
+        for (window, is_own) in self.audits.take_restored() {
+            self.start_audits(context, window, is_own);
+        }
+        context.timers.set(Timer::OfferAgain(self.id), context.now);
+    }
+
+    /// The owner stops the job. Returns whether it was running.
+    pub fn stop(&mut self) -> bool {
+        self.life.end(End::Stopped)
+    }
+
+    /// The deadline has passed. The job ends with the results that are final.
+    pub fn expire(&mut self, context: &mut Context) {
+        let wait = waiting::wait_of(self, context);
+        self.life.expire(wait.map(|wait| wait.reason));
+    }
+
+    /// Notes whether anybody works on the job now.
+    pub fn note_idleness(&mut self, now: Instant) {
+        let is_busy = self.roster.is_working() || self.own_runs.running() > 0;
+        self.life.set_busy(now, is_busy);
+    }
+
+    /// Decides whether the job ends now, and how. The caller stores the end.
+    pub fn take_end(&mut self, context: &mut Context) -> Option<End> {
+        // The journal keeps the order of records, so the end can share a sync with the last
+        // results.
+        if self.tasks.is_complete() {
+            self.life.end(match self.counts.unresolved {
+                0 => End::Complete,
+                _ => End::Partial,
+            });
+        }
+        let end = self.life.take_end()?;
+        self.market.withdraw(context);
+        context.timers.cancel(Timer::Deadline(self.id));
+        Some(end)
+    }
+
+    /// Results are final now. Workers that have committed to one may reveal it.
+    pub fn on_finals_stored(&mut self, context: &mut Context, tasks: &[TaskIndex]) {
+        self.finals().on_stored(context, tasks);
+        self.steps(context, tasks);
+    }
+
+    /// The end is on disk.
+    pub fn on_end_stored(&mut self, context: &mut Context, end: End) {
+        self.life.close(end, context.wall());
+        self.market.forget_last();
+        context.notify(Event::JobClosed { job: self.id, end });
+        // A worker that has stalled keeps its lease for a while. Its receipts do not wait for that.
+        self.pay_all(context);
+        if matches!(end, End::Stopped | End::Expired) {
+            context.settlement.on_stopped(self.id);
+            self.tally.clear();
+            for lease in self.roster.live_ids() {
+                self.end_lease(context, lease, EndReason::JobStopped);
+            }
+        }
+    }
+
+    /// The job had ended before the restart.
+    pub fn restore_end(&mut self, end: End, at: UnixTime) {
+        self.life.close(end, at);
+    }
+
+    /// Whether the job has ended and expects no more messages. If so, it forgets everything that is
+    /// not needed for display.
+    pub fn is_finished(&mut self) -> bool {
+        let is_finished =
+            self.life.is_over() && self.roster.is_empty() && !self.trials.wait_for_runs();
+        if is_finished {
+            self.audits.clear();
+            self.outputs.clear();
+            self.own_runs.clear();
+            self.parts.clear();
+            self.roster.forget_durations();
+            self.tally.clear();
+            self.trials.clear();
+        }
+        is_finished
+    }
+
+    /// Ends the job with the results that are final, if its budget covers no further task and
+    /// nothing is under way.
+    fn end_if_broke(&mut self, context: &mut Context) {
+        let is_busy = self.roster.is_working()
+            || self.tally.is_any_asked()
+            || !(self.audits.is_empty() && self.tasks.is_settled() && self.own_runs.is_idle());
+        let ends = !is_busy && !self.own_runs.takes_part();
+        if self.life.is_running() && ends && self.seating().is_broke(context) {
+            context.notify(Event::BudgetSpent { job: self.id });
+            self.life.end(End::Partial);
+        }
+    }
+
+    /// Puts the results that were delivered into their workers' windows.
+    pub fn take_delivered(&mut self, context: &mut Context) -> Delivered {
+        let mut batches: BTreeMap<(WindowId, ClaimId), Batch> = BTreeMap::new();
+        let mut has_reopened = false;
+        for delivery in self.audits.take_delivered() {
+            let task = delivery.result.task;
+            if self.roster.is_excluded(&delivery.worker) {
+                self.reopen(context, task);
+                has_reopened = true;
+                continue;
+            }
+            let Some(window) = self.auditing().hold(context, &delivery) else {
+                continue;
+            };
+            // If a second worker still runs the task as a hedge, we wait for it, and pay it if it
+            // is right.
+            let ballot = self.tally.get(task);
+            if ballot.is_some_and(|ballot| ballot.seats.is_empty()) {
+                self.finals().forget(task);
+            }
+            let batch = batches
+                .entry((window, delivery.claim))
+                .or_insert_with(|| Batch {
+                    window,
+                    worker: delivery.worker,
+                    claim: delivery.claim,
+                    tasks: Vec::new(),
+                });
+            batch.tasks.push(delivery.result);
+        }
+        Delivered {
+            batches: batches.into_values().collect(),
+            has_reopened,
+        }
+    }
+
+    /// Draws results for audits, from the windows that are due.
+    pub fn take_draws(&mut self, context: &mut Context) -> Vec<Draw> {
+        if !self.life.is_running() || self.audits.plan().target().is_none() {
+            return Vec::new();
+        }
+        let is_handed_out = self.seating().is_handed_out(context);
+        self.auditing().draw(context, is_handed_out)
+    }
+
+    /// A draw is on disk. Its tasks may run once more now.
+    pub fn on_draw_stored(&mut self, context: &mut Context, window: WindowId, is_own: bool) {
+        self.audits.on_draw_stored(window);
+        self.start_audits(context, window, is_own);
+        self.seating().fill_all(context);
+        self.hiring().hurry(context);
+    }
+
+    fn start_audits(&mut self, context: &mut Context, window: WindowId, is_own: bool) {
+        let tasks = self.auditing().begin(context, window, is_own);
+        self.steps(context, &tasks);
+    }
+
+    /// Hires the members of our fleet, and strangers if that does not suffice.
+    pub fn find_workers(&mut self, context: &mut Context) {
+        self.hire_members(context);
+        if self.hiring().offer(context) {
+            self.seating().fill_all(context);
+            self.watch(context);
+        }
+    }
+
+    /// Hires the members of our fleet that are free, and gives them tasks. Returns whether there
+    /// were any.
+    pub fn hire_members(&mut self, context: &mut Context) -> bool {
+        let has_hired = self.hiring().hire_members(context);
+        if has_hired {
+            self.seating().fill_all(context);
+            self.watch(context);
+        }
+        has_hired
+    }
+
+    /// The auction's time is up, or it has enough bids. The winners get their first tasks.
+    pub fn close_auction(&mut self, context: &mut Context) {
+        if self.hiring().close(context) {
+            self.seating().fill_all(context);
+            self.watch(context);
+        }
+    }
+
+    /// A peer has connected. If it is a worker, we resend what it may have missed.
+    pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) {
+        for lease in self.hiring().on_connected(context, peer) {
+            self.seating().assign_again(context, lease);
+            self.seating().ask_again(context, lease);
+        }
+    }
+
+    /// Schedules the next check of the leases, if there are any.
+    fn watch(&self, context: &mut Context) {
+        if !self.roster.is_empty() {
+            let at = context.now + SWEEP;
+            context.timers.set(Timer::Overdue(self.id), at);
+        }
+    }
+
+    /// Checks all leases. Ends those of workers that are gone, silent or stalled, or that withhold
+    /// results, and gives slow tasks to a second worker.
+    pub fn on_overdue(&mut self, context: &mut Context) {
+        for lease in self.roster.live_ids() {
+            let Some(granted) = self.roster.get(&lease) else {
+                continue;
+            };
+            let seats = granted.seats().iter();
+            let seats = seats.filter_map(|&task| self.tally.seat(task, &lease));
+            match fault_of(context.now, granted, seats, self.spec.wall()) {
+                Some(Fault::Gone) => self.on_lease_ended(context, lease, LeaseEnded::Disconnected),
+                Some(Fault::Silent) => self.end_lease(context, lease, EndReason::Silent),
+                Some(Fault::Stalled | Fault::Withholds) => self.end_and_avoid(context, lease),
+                Some(Fault::Lingers) => self.end_lease(context, lease, EndReason::Unknown),
+                None => {}
+            }
+        }
+        self.roster.end_rests(context.now);
+        self.reconsider_size(context);
+        for (lease, task) in self.hearing().summon() {
+            self.seating().give(context, lease, &[task]);
+        }
+        self.auditing().take_over(context);
+        self.seating().fill_all(context);
+        self.seating().hedge(context);
+        if self.budget.is_pay_day(context.now) {
+            self.pay_all(context);
+        }
+        self.end_if_broke(context);
+        self.watch(context);
+    }
+
+    /// Pays for all final results, also where they are less than a slice.
+    fn pay_all(&self, context: &mut Context) {
+        for (lease, _) in self.roster.live() {
+            context.settlement.on_pause(lease);
+        }
+    }
+
+    /// Starts the next run of our own, if one may be started. All jobs together have `runs`.
+    pub fn start_run(&mut self, context: &mut Context, runs: usize) -> Option<(RunId, TaskIndex)> {
+        let started = self.seating().start_run(context, runs)?;
+        self.counts.own_runs += 1;
+        Some(started)
+    }
+
+    /// Ends the lease of a worker that withholds results or computes nothing, and avoids the worker
+    /// for a while.
+    fn end_and_avoid(&mut self, context: &mut Context, lease: LeaseId) {
+        if let Some(worker) = self.roster.get(&lease).map(GrantedLease::worker) {
+            self.roster.avoid(context.now, worker);
+        }
+        self.end_lease(context, lease, EndReason::Silent);
+    }
+
+    /// Ends a lease and tells its worker.
+    fn end_lease(&mut self, context: &mut Context, lease: LeaseId, reason: EndReason) {
+        if self.roster.is_live(&lease)
+            && let Some(granted) = self.roster.get(&lease)
+        {
+            context.send(granted.worker(), LeaseEnd { lease, reason });
+        }
+        self.on_lease_ended(context, lease, LeaseEnded::Ended(reason));
+    }
+
+    /// A lease has ended. Other workers get the tasks that its worker has not claimed. If a claim
+    /// of the worker was refuted, its other claims are dropped too, unless something final relies
+    /// on them.
+    pub fn on_lease_ended(&mut self, context: &mut Context, lease: LeaseId, why: LeaseEnded) {
+        if !self.hiring().end(context, lease, why) {
+            return;
+        }
+        context.settlement.on_pause(&lease);
+        self.tally.auditors_mut().release(&lease);
+        let is_refuted = why == LeaseEnded::Ended(EndReason::Refuted);
+        self.vacate_all(context, lease, is_refuted);
+    }
+
+    /// Removes the seats of a lease that has ended, and gives their tasks to others. Its claims
+    /// remain valid, unless `is_void` and nothing final relies on them.
+    fn vacate_all(&mut self, context: &mut Context, lease: LeaseId, is_void: bool) {
+        let granted = self.roster.get(&lease).into_iter();
+        let seats: Vec<TaskIndex> = granted.flat_map(GrantedLease::seats).copied().collect();
+        let vacated: Vec<TaskIndex> = seats
+            .into_iter()
+            .filter(|&task| self.vacate(task, &lease, is_void))
+            .collect();
+        self.steps(context, &vacated);
+        self.seating().fill_all(context);
+        self.hiring().hurry(context);
+    }
+
+    /// Removes a seat of a lease that has ended, unless its claim remains valid.
+    fn vacate(&mut self, task: TaskIndex, lease: &LeaseId, is_void: bool) -> bool {
+        let Some(ballot) = self.tally.get_mut(task) else {
+            return false;
+        };
+        let seat = ballot.seats.get(lease);
+        let has_claimed = seat.is_some_and(|seat| matches!(seat.stage, Stage::Claimed(..)));
+        if has_claimed && (!is_void || ballot.settled.is_some()) {
+            return false;
+        }
+        if has_claimed {
+            // The decision may rely on this claim, so the rule must decide again without it.
+            ballot.void_decision();
+            self.counts.dropped += 1;
+            // Nobody has refuted the claims of a member that was removed.
+            let granted = self.roster.get_mut(lease);
+            if let Some(granted) = granted.filter(|granted| !granted.is_member()) {
+                granted.add_voided();
+            }
+        }
+        self.unseat(task, lease);
+        true
+    }
+
+    /// Removes a worker's seat in a task.
+    fn unseat(&mut self, task: TaskIndex, lease: &LeaseId) -> Option<Seat> {
+        self.roster.leave(task, [*lease]);
+        self.tally.leave(task, lease)
+    }
+
+    /// We refuted a claim of this worker in another job. What it has delivered for this job is void
+    /// too, even if its lease has ended. Returns whether the job has changed.
+    pub fn on_refuted(&mut self, context: &mut Context, worker: PeerId) -> bool {
+        let has_left = self.roster.leases_of(&worker).is_empty();
+        if !self.life.is_running() || (has_left && !self.audits.has_window(&worker)) {
+            return false;
+        }
+        let job = self.id;
+        context.store(Record::BrokeOff { job, worker });
+        self.end_as_refuted(context, worker);
+        true
+    }
+
+    /// A worker is no longer a member of our fleet. It gets no further tasks of this job, and what
+    /// it has delivered does not count unless it is final. Returns whether it was hired.
+    pub fn on_removed(&mut self, context: &mut Context, worker: PeerId) -> bool {
+        let members = self.roster.of_members();
+        let leases: Vec<LeaseId> = members
+            .filter(|&(_, member)| member == worker)
+            .map(|(lease, _)| lease)
+            .collect();
+        if leases.is_empty() {
+            return false;
+        }
+        let job = self.id;
+        // Nothing waits for this record. If it is lost, the device is a stranger for the job after
+        // the restart, and its results are audited.
+        context.store(Record::BrokeOff { job, worker });
+        self.exclude(context, worker);
+        for lease in leases {
+            // It does not learn why.
+            self.end_lease(context, lease, EndReason::Unknown);
+            self.vacate_all(context, lease, true);
+        }
+        true
+    }
+
+    /// Ends the leases of a job that has ended, except those of workers that it still expects to
+    /// hear from. Returns whether there were any.
+    pub fn release_idle(&mut self, context: &mut Context) -> bool {
+        if !self.life.is_over() {
+            return false;
+        }
+        let mut idle = self.roster.live_ids();
+        let hearing = self.hearing();
+        idle.retain(|lease| !hearing.needs(context.now, lease));
+        for &lease in &idle {
+            self.end_lease(context, lease, EndReason::JobDone);
+        }
+        !idle.is_empty()
+    }
+
+    /// The workers whose claims were refuted since the last call.
+    pub fn take_refuted(&mut self) -> Vec<PeerId> {
+        core::mem::take(&mut self.refuted)
+    }
+}

@@ -1,0 +1,375 @@
+//! Audits after delivery: which results are drawn, who runs their tasks once more, and what becomes
+//! of their windows. specs/verification.md §4.
+
+use crate::{
+    compute::{
+        jobs::{
+            audits::{Audits, Crew, Delivery, Draw},
+            budget,
+            own_runs::OwnRuns,
+            parts::Parts,
+            roster::Roster,
+            tally::Tally,
+            tasks::Tasks,
+        },
+        status::Counts,
+        verification::{
+            Audit, Ballot,
+            checks::Method,
+            windows::{Window, WindowId},
+        },
+    },
+    context::Context,
+    effect::Effect,
+};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+use core::time::Duration;
+use pocketmesh_ledger::slices::Row;
+use pocketmesh_types::{Auditors, ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, TaskIndex};
+use pocketmesh_wire::message::Claim;
+
+/// How long an audit waits for a suitable worker, if the owner wants other workers to audit.
+const AUDITOR_WAIT: Duration = Duration::from_secs(30);
+/// An auditor is late if it takes this many times as long as 95 % of all tasks, and as its own
+/// tasks usually take. The requester then runs the task itself. Guess.
+const SLOW_AUDITOR: u32 = 4;
+/// The least time after which an auditor is late. Guess.
+const SLOW_AUDITOR_MIN: Duration = Duration::from_secs(10);
+/// The most late audits that wait to run here at the same time.
+const OWN_AUDITS_MAX: usize = 8;
+/// A part of a window is at least one slice divided by this number. So a worker with short tasks
+/// can continue while the part is audited.
+const PARTS_PER_SLICE: usize = 8;
+
+/// The part of a job that audits results, borrowed for one step.
+///
+/// It puts delivered results into windows, draws some of them, and records what the audits show. It
+/// returns the tasks that must run again, and the job sees to that.
+#[derive(Debug)]
+pub struct Auditing<'a> {
+    pub(super) job: JobId,
+    pub(super) spec: &'a JobSpec,
+    pub(super) audits: &'a mut Audits,
+    pub(super) counts: &'a mut Counts,
+    pub(super) own_runs: &'a mut OwnRuns,
+    pub(super) parts: &'a mut Parts,
+    pub(super) roster: &'a mut Roster,
+    pub(super) tally: &'a mut Tally,
+    pub(super) tasks: &'a Tasks,
+}
+
+impl Auditing<'_> {
+    /// Asks the driver to keep a claim that may still be refuted. The driver has the claim's bytes
+    /// only while this input is handled.
+    pub fn keep_claim(&mut self, context: &mut Context, id: ClaimId, claim: &Claim) {
+        let is_open = |task: TaskIndex| {
+            let held = self.audits.get(task);
+            let mut stated = self.tally.get(task).into_iter().flat_map(Ballot::claims);
+            held.is_some_and(|held| held.claim == id) || stated.any(|(_, claim, _)| claim == id)
+        };
+        if claim.results.iter().any(|row| is_open(row.task))
+            && let Some(granted) = self.roster.get_mut(&claim.lease)
+            && granted.keep_rows(claim.results.len())
+        {
+            let job = self.job;
+            context.emit(Effect::KeepClaim { job, claim: id });
+        }
+    }
+
+    /// Puts a delivered result into its worker's window, and removes the seats that claimed it.
+    /// `None` if the result is held already.
+    pub fn hold(&mut self, context: &mut Context, delivery: &Delivery) -> Option<WindowId> {
+        let task = delivery.result.task;
+        let outcome = delivery.result.outcome?;
+        let agreeing = self.tally.get(task).map(|ballot| ballot.agreeing(&outcome));
+        let beside = agreeing
+            .into_iter()
+            .flatten()
+            .find(|&(other, _)| other != delivery.lease);
+        let held = self.audits.hold(delivery, outcome, beside)?;
+        // Each worker is paid for the result with its own window.
+        let row = held.row(task);
+        context
+            .settlement
+            .on_delivered(&held.lease, held.window.0, row);
+        if let Some((lease, worker)) = beside {
+            let window = self.audits.window_of(worker);
+            context.settlement.on_delivered(&lease, window.0, row);
+        }
+        for lease in held.seats() {
+            self.roster.leave(task, [lease]);
+            self.tally.leave(task, &lease);
+        }
+        if let Some(ballot) = self.tally.get_mut(task) {
+            ballot.delivered = Some((held.lease, outcome));
+        }
+        Some(held.window)
+    }
+
+    /// Draws from the windows that are due. `is_handed_out` says whether workers get no more tasks,
+    /// so that their windows close when they have delivered everything.
+    pub fn draw(&mut self, context: &mut Context, is_handed_out: bool) -> Vec<Draw> {
+        let plan = self.audits.plan();
+        // The job may turn out too long for this device, and a draw cannot be taken back.
+        if plan.checks_all() && self.own_runs.waiting() > 0 {
+            return Vec::new();
+        }
+        // If every result is audited, waiting for more of them saves nothing.
+        let full = if plan.checks_all() {
+            1
+        } else {
+            plan.full_window(self.roster.strangers(), self.tasks.untouched())
+        };
+        let is_handed_out = is_handed_out && self.audits.are_filling_right();
+        let due = self.audits.due(
+            full,
+            |worker| is_handed_out && self.has_delivered(worker),
+            |worker| self.part_of(context, worker),
+        );
+        let mut draws = Vec::new();
+        if due.is_empty() {
+            return draws;
+        }
+        let crew = crew(context, self.roster, self.tasks);
+        for (window, is_last) in due {
+            let below = |bound| context.below(bound);
+            let Some(draw) = self.audits.draw(window, is_last, &crew, below) else {
+                continue;
+            };
+            self.counts.audits += draw.tasks.len() as u64;
+            context
+                .settlement
+                .on_drawn(self.job, draw.owner, window.0, &draw.tasks, is_last);
+            draws.push(draw);
+        }
+        draws
+    }
+
+    /// Whether every task of a worker has a first result.
+    fn has_delivered(&self, worker: &PeerId) -> bool {
+        let leases = self.roster.live();
+        leases
+            .filter(|(_, granted)| granted.worker() == *worker)
+            .flat_map(|(_, granted)| granted.seats())
+            .filter(|&&task| self.spec.checked_by(task).is_none())
+            .all(|&task| self.audits.get(task).is_some() || self.tasks.is_final(task))
+    }
+
+    /// The number of new results of a worker after which some are drawn.
+    fn part_of(&self, context: &Context, worker: &PeerId) -> u32 {
+        let lease = self.roster.lease_of(worker);
+        let costliest = lease.and_then(|lease| context.settlement.costliest(&lease));
+        u32::try_from(budget::terms().slice(costliest) / PARTS_PER_SLICE).unwrap_or(u32::MAX)
+    }
+
+    /// A draw is on disk. Opens an audit for each of its results. Returns their tasks or checks.
+    pub fn begin(
+        &mut self,
+        context: &mut Context,
+        window: WindowId,
+        is_own: bool,
+    ) -> Vec<TaskIndex> {
+        let Some(owner) = self.audits.owner(window) else {
+            return Vec::new();
+        };
+        let mut tasks = self.audits.open_audits(window);
+        // The audits of earlier draws are under way already.
+        tasks.retain(|&task| !self.is_audited(task, window));
+        for task in &mut tasks {
+            if let Some(outcome) = self.audits.get(*task).map(|held| held.outcome) {
+                let (number, method) = self
+                    .draw_check(context, *task, &outcome)
+                    .unwrap_or((*task, Method::Rerun));
+                self.tally.open(number).audit = Some(Audit {
+                    window,
+                    owner,
+                    outcome,
+                    own: is_own,
+                    method,
+                    failed_check: false,
+                    agreed: false,
+                    since: context.now,
+                });
+                *task = number;
+            }
+        }
+        tasks
+    }
+
+    fn is_audited(&self, task: TaskIndex, window: WindowId) -> bool {
+        let audit_of = |number| self.tally.get(number)?.audit;
+        let check = self.spec.check_of(task).and_then(audit_of);
+        audit_of(task).is_some() || check.is_some_and(|check| check.window == window)
+    }
+
+    /// An audit has confirmed a held result.
+    pub fn agree(&mut self, context: &mut Context, task: TaskIndex) {
+        let Some(ballot) = self.tally.get_mut(task) else {
+            return;
+        };
+        let Some(audit) = &mut ballot.audit else {
+            return;
+        };
+        audit.agreed = true;
+        let audit = *audit;
+        ballot.decided = Some(audit.outcome);
+        let row = Row::of(task, &audit.outcome, self.parts.len(task));
+        for (lease, _) in ballot.agreeing(&audit.outcome) {
+            // The auditor has finished the task. It must not get fewer tasks because this result
+            // waits for its window.
+            if let Some(granted) = self.roster.get_mut(&lease) {
+                granted.close_seat(task);
+            }
+            context.settlement.on_accepted(&lease, row);
+        }
+        self.confirm(context, &audit, task);
+    }
+
+    /// Counts an audit of a task's result as agreed, for its window and for its payment.
+    pub fn confirm(&mut self, context: &mut Context, audit: &Audit, task: TaskIndex) {
+        context
+            .settlement
+            .on_agreed(self.job, audit.owner, audit.window.0, task);
+        self.audits.agree(audit, task);
+    }
+
+    /// Takes the windows whose audits have all agreed.
+    pub fn take_passed(&mut self) -> Vec<(WindowId, Window)> {
+        self.audits.take_passed()
+    }
+
+    /// Takes the audits that have agreed, by their windows. A restart does not repeat them.
+    pub fn take_agreed(&mut self) -> BTreeMap<WindowId, Vec<TaskIndex>> {
+        self.audits.take_agreed()
+    }
+
+    /// Voids all results of a worker that are not final, because a claim of it was refuted or it
+    /// broke the protocol. Returns their tasks, which other workers must repeat.
+    pub fn void(&mut self, context: &mut Context, worker: &PeerId) -> Vec<TaskIndex> {
+        context.settlement.on_void(self.job, *worker);
+        let crew = crew(context, self.roster, self.tasks);
+        let mut tasks = Vec::new();
+        for (id, window) in self.audits.void(worker) {
+            let weight = self.audits.weight(id, &window, &crew);
+            self.audits.on_void(id);
+            if window.results().is_empty() {
+                continue;
+            }
+            self.counts.voided_windows += 1;
+            context.reputation.window_ended(*worker, true, weight);
+            for task in window.results().iter() {
+                let Some(held) = self.audits.take(task) else {
+                    continue;
+                };
+                self.counts.dropped += 1;
+                if let Some(granted) = self.roster.get_mut(&held.lease) {
+                    granted.add_voided();
+                }
+                tasks.push(task);
+            }
+        }
+        tasks
+    }
+
+    /// Runs audits here that no worker finishes in time.
+    ///
+    /// Asking another worker instead would favour saboteurs, which are always fast. A worker that
+    /// is late repeatedly, compared with its own tasks, gets no more audits.
+    pub fn take_over(&mut self, context: &Context) {
+        let target = self.audits.plan().target();
+        let patience = match target.map(|target| target.by) {
+            Some(Auditors::Mesh) => AUDITOR_WAIT,
+            _ => Duration::ZERO,
+        };
+        for task in self.tally.auditors().open() {
+            let audit = self.tally.open_audit(task);
+            if audit.is_some_and(|audit| context.now.since(audit.since) >= patience) {
+                self.run_here(task);
+            }
+        }
+        let Some(usual) = self.roster.slow() else {
+            return;
+        };
+        let tasks = self.tally.ballots().keys();
+        let late: Vec<(TaskIndex, LeaseId)> = tasks
+            .filter_map(|&task| Some((task, self.late_auditor(context.now, task, usual)?)))
+            .collect();
+        for (task, lease) in late {
+            let Some(granted) = self.roster.get_mut(&lease) else {
+                continue;
+            };
+            if granted.is_late_auditor() {
+                granted.leave(task);
+                self.tally.auditors_mut().release(&lease);
+                self.tally.leave(task, &lease);
+                self.tally.rate(task);
+            } else if self.own_runs.waiting() < OWN_AUDITS_MAX {
+                granted.add_late_audit();
+                self.run_here(task);
+            }
+        }
+    }
+
+    /// The worker that should have done an audit by now.
+    fn late_auditor(&self, now: Instant, task: TaskIndex, usual: Duration) -> Option<LeaseId> {
+        let audit = self.tally.open_audit(task)?;
+        let seated = || self.tally.get(task)?.seats.keys().next().copied();
+        let lease = self.tally.auditors().of(task).or_else(seated)?;
+        let own = self.roster.get(&lease)?.usual().unwrap_or_default();
+        let patience = (usual.max(own) * SLOW_AUDITOR).max(SLOW_AUDITOR_MIN);
+        (now.since(audit.since) > patience).then_some(lease)
+    }
+
+    /// Results were drawn before the restart.
+    pub fn restore_draw(
+        &mut self,
+        context: &mut Context,
+        window: WindowId,
+        tasks: &[TaskIndex],
+        is_own: bool,
+        is_last: bool,
+    ) {
+        if let Some(owner) = self.audits.owner(window) {
+            context
+                .settlement
+                .on_drawn(self.job, owner, window.0, tasks, is_last);
+        }
+        self.audits.restore_drawn(window, tasks, is_own, is_last);
+    }
+
+    /// An audit agreed before the restart.
+    pub fn restore_agreed(&mut self, context: &mut Context, window: WindowId, task: TaskIndex) {
+        if let Some(owner) = self.audits.owner(window) {
+            context
+                .settlement
+                .on_agreed(self.job, owner, window.0, task);
+        }
+        self.audits.restore_agreed(window, task);
+    }
+
+    fn run_here(&mut self, task: TaskIndex) {
+        let ballot = self.tally.get_mut(task);
+        if let Some(audit) = ballot.and_then(|ballot| ballot.audit.as_mut()) {
+            audit.own = true;
+        }
+        if self.tally.check(task) {
+            self.own_runs.request(task);
+        }
+        self.tally.rate(task);
+    }
+}
+
+/// What the audits have to know about the workers now. Members of our fleet have no windows.
+pub fn crew(context: &Context, roster: &Roster, tasks: &Tasks) -> Crew {
+    let strangers = roster.live().filter(|(_, granted)| !granted.is_member());
+    // A worker that leaves one lease may have another.
+    let workers: BTreeSet<PeerId> = strangers.map(|(_, granted)| granted.worker()).collect();
+    Crew {
+        workers: workers.into_iter().collect(),
+        seen: context.reputation.windows(),
+        untouched: tasks.untouched(),
+    }
+}

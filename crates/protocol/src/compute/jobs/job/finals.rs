@@ -1,0 +1,417 @@
+//! From decided to final: results go to disk, and their workers are paid. specs/jobs.md §2,
+//! specs/settlement.md §4.
+
+use super::auditing::crew;
+use crate::{
+    compute::{
+        jobs::{
+            audits::{Audits, Delivery, Held},
+            budget,
+            outputs::Outputs,
+            parts::Parts,
+            roster::Roster,
+            tally::Tally,
+            tasks::Tasks,
+            trials::Trials,
+        },
+        status::{Counts, Phase},
+        verification::windows::{Window, WindowId},
+    },
+    context::Context,
+    input::Item,
+    record::FinalTask,
+};
+use alloc::{collections::BTreeMap, vec::Vec};
+use pocketmesh_ledger::slices::Row;
+use pocketmesh_types::{
+    ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output, PeerId, Price, RangeSet,
+    TaskIndex, limits,
+};
+use pocketmesh_wire::message::Verdicts;
+
+/// The part of a job that makes results final, borrowed for one step.
+///
+/// First, the outputs of a decided task must be here. Then its result goes to disk, either as final
+/// or, if it may be audited, as part of a window. Once the result is final, we owe a payment to
+/// each worker that agrees with it, and tell it so. The task is forgotten when all of its workers
+/// have answered and are paid. This part never decides a task, and never ends a lease.
+#[derive(Debug)]
+pub struct Finals<'a> {
+    pub(super) job: JobId,
+    pub(super) spec: &'a JobSpec,
+    pub(super) phase: Phase,
+    pub(super) audits: &'a mut Audits,
+    pub(super) counts: &'a mut Counts,
+    pub(super) outputs: &'a mut Outputs,
+    pub(super) parts: &'a mut Parts,
+    pub(super) roster: &'a mut Roster,
+    pub(super) tally: &'a mut Tally,
+    pub(super) tasks: &'a mut Tasks,
+    pub(super) trials: &'a Trials,
+}
+
+impl Finals<'_> {
+    /// Settles a decided task whose outputs are here, and fetches the outputs of any other.
+    pub fn settle_or_fetch(&mut self, context: &mut Context, task: TaskIndex, outcome: &Outcome) {
+        let Some(ballot) = self.tally.get(task) else {
+            return;
+        };
+        let missing = self.outputs.missing(task, ballot, outcome);
+        if missing.is_empty() {
+            self.settle(task, outcome);
+            return;
+        }
+        let files_max = self.spec.limits.output;
+        for (item, output) in missing {
+            let holders = || ballot.holders(outcome, &item, output.len);
+            let Some(from) = self.outputs.want(task, item, holders) else {
+                continue;
+            };
+            match item {
+                Item::Blob(blob) => context.fetch(blob, output.len, from),
+                Item::Tree(_) => context.fetch_tree(output, files_max, from),
+            }
+        }
+    }
+
+    /// The outputs of a decided task are here. Its result goes to disk with the others that the
+    /// current input has decided. Only our own run can change a final result.
+    fn settle(&mut self, task: TaskIndex, outcome: &Outcome) {
+        // When a job has ended, its results are reported and merged. So no result is added then.
+        if self.phase != Phase::Running {
+            return;
+        }
+        let ballot = self.tally.get_mut(task);
+        let Some(ballot) = ballot.filter(|ballot| ballot.settled != Some(*outcome)) else {
+            return;
+        };
+        ballot.settled = Some(*outcome);
+        let inline = |output: &Output| ballot.inline.get(&output.id).cloned();
+        let workers = ballot.agreeing(outcome).into_iter();
+        let result = FinalTask {
+            task,
+            outcome: Some(*outcome),
+            stdout: inline(&outcome.stdout),
+            stderr: inline(&outcome.stderr),
+            workers: workers.map(|(_, worker)| worker).collect(),
+            input_len: self.parts.len(task),
+        };
+        match ballot.delivery(outcome) {
+            Some((lease, worker, claim)) if self.spec.policy.target().is_some() => {
+                self.audits.deliver(Delivery {
+                    lease,
+                    worker,
+                    claim,
+                    result,
+                });
+            }
+            _ => {
+                self.audits.retract(task);
+                self.tasks.decide(result);
+            }
+        }
+    }
+
+    /// Neither the workers nor we could decide this task. If it already has a final result, that
+    /// remains.
+    pub fn give_up(&mut self, task: TaskIndex) {
+        let ballot = self.tally.get(task);
+        let is_settled = ballot.is_some_and(|ballot| ballot.settled.is_some());
+        self.audits.release(task);
+        self.forget(task);
+        if !is_settled && self.phase == Phase::Running {
+            self.tasks.decide(FinalTask {
+                task,
+                outcome: None,
+                stdout: None,
+                stderr: None,
+                workers: Vec::new(),
+                input_len: 0,
+            });
+        }
+    }
+
+    /// Takes over results of an earlier job, whose owner trusts them already. No worker is named in
+    /// them, because that job pays for them.
+    pub fn adopt(&mut self, results: Vec<FinalTask>) {
+        self.tasks.adopt(results);
+    }
+
+    /// Takes the decided tasks, for their record.
+    pub fn take_decided(&mut self) -> Vec<FinalTask> {
+        let tasks = self.tasks.take_decided();
+        for task in &tasks {
+            self.count(task.task, task.outcome.as_ref());
+        }
+        tasks
+    }
+
+    /// Decided tasks are on disk.
+    pub fn on_stored(&mut self, context: &mut Context, tasks: &[TaskIndex]) {
+        for &task in tasks {
+            self.tasks.on_stored(task);
+        }
+        self.pay(context, tasks, false);
+    }
+
+    /// The record of a final window is on disk. Pays its worker, and the workers that audited it.
+    pub fn on_window_stored(&mut self, context: &mut Context, id: WindowId, window: &Window) {
+        let owner = window.owner();
+        context.settlement.on_final(self.job, owner, id.0);
+        let mut accepted: BTreeMap<LeaseId, Vec<Row>> = BTreeMap::new();
+        let results = self.make_final(window);
+        for (task, held) in &results {
+            for lease in held.seats() {
+                accepted.entry(lease).or_default().push(held.row(*task));
+            }
+        }
+        let crew = crew(context, self.roster, self.tasks);
+        let weight = self.audits.weight(id, window, &crew);
+        context.reputation.window_ended(owner, false, weight);
+        self.accept(context, accepted, false);
+        let audited: Vec<TaskIndex> = results
+            .iter()
+            .map(|(task, _)| *task)
+            .filter(|task| self.tally.contains(*task))
+            .collect();
+        self.pay(context, &audited, false);
+    }
+
+    fn make_final(&mut self, window: &Window) -> Vec<(TaskIndex, Held)> {
+        self.counts.windows += 1;
+        let mut results = Vec::new();
+        for task in window.results().iter() {
+            // Our own run may have corrected the result in the meantime. Then it is no longer held.
+            let Some(held) = self.audits.take(task) else {
+                continue;
+            };
+            self.tasks.make_final(task);
+            self.count(task, Some(&held.outcome));
+            results.push((task, held));
+        }
+        results
+    }
+
+    /// Counts a final result. A task is counted again if its result is corrected, and a replayed
+    /// journal leads to the same figures.
+    fn count(&mut self, task: TaskIndex, outcome: Option<&Outcome>) {
+        match outcome {
+            Some(outcome) => {
+                self.tasks.add_fuel(outcome.fuel);
+                let has_failed = !self.spec.is_success(outcome.exit);
+                self.counts.unsuccessful = self.tasks.set_failed(task, has_failed);
+            }
+            None => self.counts.unresolved += 1,
+        }
+    }
+
+    /// Whether a task is final, or a check has ended. A check has no result that is stored.
+    fn is_final(&self, task: TaskIndex) -> bool {
+        let check = || self.tally.get(task)?.as_check();
+        self.tasks.is_final(task) || check().is_some_and(|check| check.agreed)
+    }
+
+    /// Pays every worker whose claim agrees with the final result, unless it was paid before.
+    pub fn pay(&mut self, context: &mut Context, tasks: &[TaskIndex], is_late: bool) {
+        let mut accepted: BTreeMap<LeaseId, Vec<Row>> = BTreeMap::new();
+        for &task in tasks {
+            if !self.is_final(task) || self.tasks.is_storing(task) {
+                continue;
+            }
+            let input_len = self.parts.len(task);
+            let Some(ballot) = self.tally.get_mut(task) else {
+                continue;
+            };
+            for (lease, outcome) in ballot.pay() {
+                let row = Row::of(task, &outcome, input_len);
+                accepted.entry(lease).or_default().push(row);
+            }
+            self.forget_if_heard(task);
+        }
+        self.accept(context, accepted, is_late);
+    }
+
+    /// A witness has confirmed the outcome of a task. Pays it if that outcome is final.
+    pub fn pay_witness(
+        &mut self,
+        context: &mut Context,
+        lease: LeaseId,
+        task: TaskIndex,
+        outcome: &Outcome,
+    ) {
+        if self.tasks.is_final(task) || self.spec.checked_by(task).is_some() {
+            let row = Row::of(task, outcome, self.parts.len(task));
+            self.accept(context, [(lease, Vec::from([row]))].into(), true);
+        }
+    }
+
+    /// Tells workers which of their results were accepted now, and how much we owe them so far.
+    fn accept(
+        &mut self,
+        context: &mut Context,
+        accepted: BTreeMap<LeaseId, Vec<Row>>,
+        is_late: bool,
+    ) {
+        for (lease, rows) in accepted {
+            let Some(granted) = self.roster.get_mut(&lease) else {
+                continue;
+            };
+            // The work of a member of our fleet costs nothing.
+            let price = granted.price();
+            let tariff = price
+                .map(|price| self.spec.tariff(price))
+                .unwrap_or_default();
+            for row in &rows {
+                context.settlement.on_accepted(&lease, *row);
+                granted.add_accepted(tariff.cost(row.work()), is_late);
+            }
+            let worker = granted.worker();
+            context
+                .reputation
+                .accepted(worker, rows.len() as u64, is_late);
+            let tasks: Vec<TaskIndex> = rows.into_iter().map(|row| row.task).collect();
+            for chunk in tasks.chunks(limits::TASKS_PER_MESSAGE_MAX) {
+                let verdicts = Verdicts {
+                    job: self.job,
+                    lease,
+                    accepted: chunk.to_vec(),
+                    owed: granted.service().owed,
+                };
+                context.send(worker, verdicts);
+            }
+        }
+    }
+
+    /// Forgets a final task once all of its workers have answered and are paid.
+    pub fn forget_if_heard(&mut self, task: TaskIndex) {
+        let ballot = self.tally.get(task);
+        if self.is_final(task) && ballot.is_some_and(|ballot| !ballot.is_open()) {
+            self.forget(task);
+        }
+    }
+
+    /// Forgets everything about a task except whether it is final. If there is a trial about it,
+    /// its input is kept.
+    pub fn forget(&mut self, task: TaskIndex) {
+        let seats = self.tally.forget(task);
+        self.roster.leave(task, seats);
+        self.outputs.forget(task);
+        if !self.trials.contains(task) {
+            self.parts.forget(task);
+        }
+    }
+}
+
+/// Restores the state from before a restart. Leases do not outlive a restart, but debts do.
+impl Finals<'_> {
+    /// A lease was granted. The worker's later results in the journal belong to it.
+    pub fn restore_lease(
+        &mut self,
+        context: &mut Context,
+        lease: LeaseId,
+        worker: PeerId,
+        price: Price,
+        fee: Credits,
+    ) {
+        let tariff = self.spec.tariff(price);
+        let terms = budget::terms();
+        context
+            .settlement
+            .on_granted(lease, self.job, worker, tariff, fee, terms);
+        self.roster.restore(worker, lease);
+    }
+
+    /// A task was final.
+    pub fn restore_final(&mut self, context: &mut Context, task: &FinalTask) {
+        self.restore_owed(context, None, task);
+        self.audits.release(task.task);
+        self.forget(task.task);
+        self.tasks.make_final(task.task);
+        self.count(task.task, task.outcome.as_ref());
+    }
+
+    /// The results were summed up.
+    pub fn restore_compacted(&mut self, finals: RangeSet, counts: Counts, mean_fuel: Option<Fuel>) {
+        self.tasks.compact(finals, mean_fuel);
+        *self.counts = counts;
+    }
+
+    /// A result was delivered. The last record about a task counts.
+    pub fn restore_delivered(
+        &mut self,
+        context: &mut Context,
+        window: WindowId,
+        worker: PeerId,
+        claim: ClaimId,
+        task: &FinalTask,
+    ) {
+        let is_excluded = self.roster.is_excluded(&worker);
+        let Some(outcome) = task.outcome.filter(|_| !is_excluded) else {
+            return;
+        };
+        self.audits.release(task.task);
+        self.forget(task.task);
+        let lease = LeaseId::default();
+        let other = task.workers.iter().find(|&&other| other != worker);
+        let held = Held {
+            window,
+            lease,
+            beside: other.map(|&other| (lease, other)),
+            claim,
+            outcome,
+            input_len: task.input_len,
+        };
+        if self.audits.restore(worker, task.task, held) {
+            self.restore_owed(context, Some((window, worker)), task);
+        }
+    }
+
+    /// Results were delivered or final. We owe a payment for them unless the accounts show that
+    /// they are paid.
+    fn restore_owed(
+        &self,
+        context: &mut Context,
+        window: Option<(WindowId, PeerId)>,
+        task: &FinalTask,
+    ) {
+        let Some(outcome) = &task.outcome else {
+            return;
+        };
+        let row = Row::of(task.task, outcome, task.input_len);
+        for worker in &task.workers {
+            let Some(lease) = self.roster.restored(worker) else {
+                continue;
+            };
+            match window {
+                Some((window, owner)) if owner == *worker => {
+                    context.settlement.on_delivered(lease, window.0, row);
+                }
+                _ => context.settlement.on_accepted(lease, row),
+            }
+        }
+    }
+
+    /// Pays what we owed before the restart.
+    pub fn resume(&self, context: &mut Context) {
+        for lease in self.roster.all_restored() {
+            context.settlement.on_pause(lease);
+        }
+        if let Phase::Over(_) = self.phase {
+            context.settlement.on_job_over(self.job);
+        }
+    }
+
+    /// A window was final.
+    pub fn restore_window(&mut self, context: &mut Context, id: WindowId) {
+        let Some(window) = self.audits.restore_passed(id) else {
+            return;
+        };
+        let owner = window.owner();
+        let crew = crew(context, self.roster, self.tasks);
+        let weight = self.audits.weight(id, &window, &crew);
+        let results = self.make_final(&window).len();
+        context.settlement.on_final(self.job, owner, id.0);
+        context.reputation.window_ended(owner, false, weight);
+        context.reputation.accepted(owner, results as u64, false);
+    }
+}

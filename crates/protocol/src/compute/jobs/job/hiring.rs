@@ -1,0 +1,386 @@
+//! Finding workers: who is wanted, who may bid, and who gets a lease. specs/jobs.md §3.
+
+use crate::{
+    compute::{
+        jobs::{
+            audits::Audits,
+            budget,
+            heartbeats::HEARTBEAT,
+            lease::{GRACE, GrantedLease, Holder},
+            market::{Demand, Eligibility, LeaseTerms, Market, Winner, lease_for},
+            own_runs::{Effort, OwnRuns},
+            parts::Parts,
+            roster::Roster,
+            tally::Tally,
+            tasks::Tasks,
+        },
+        standing::{self, ANSWER_WITHIN, Award},
+        status::Phase,
+    },
+    context::Context,
+    effect::{Event, LeaseEnded},
+    timers::Timer,
+};
+use alloc::vec::Vec;
+use pocketmesh_types::{Arch, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price};
+use pocketmesh_wire::{
+    envelope,
+    message::{Bid, DeclineReason, EndReason, LeaseReport, NoBid},
+};
+
+/// The part of a job that finds workers, borrowed for one step.
+///
+/// It hires the members of our fleet, asks the market for as many others as there is work for, and
+/// adds them to the roster, where it notes when they come and go. It gives them no tasks.
+#[derive(Debug)]
+pub struct Hiring<'a> {
+    pub(super) job: JobId,
+    pub(super) spec: &'a JobSpec,
+    pub(super) phase: Phase,
+    pub(super) audits: &'a mut Audits,
+    pub(super) market: &'a mut Market,
+    pub(super) fleet_only: bool,
+    pub(super) own_runs: &'a OwnRuns,
+    pub(super) parts: &'a Parts,
+    pub(super) roster: &'a mut Roster,
+    pub(super) tally: &'a mut Tally,
+    pub(super) tasks: &'a Tasks,
+}
+
+impl Hiring<'_> {
+    /// The number of further leases that strangers could use.
+    fn wanted(&self) -> usize {
+        if self.phase != Phase::Running {
+            return 0;
+        }
+        let room = self.audits.plan().leases_max();
+        self.tally
+            .seats_left(self.tasks.untouched())
+            .min(room.saturating_sub(self.roster.strangers()))
+    }
+
+    /// Whether any other device could work for the job.
+    pub fn has_candidates(&self, context: &Context) -> bool {
+        if self.fleet_only {
+            !context.mesh.members().is_empty()
+        } else {
+            context.mesh.size() > 0
+        }
+    }
+
+    /// Asks for workers soon, if more would help.
+    pub fn hurry(&self, context: &mut Context) {
+        if self.wanted() > 0 {
+            self.market.hurry(context);
+        }
+    }
+
+    /// Publishes an offer, if workers are wanted and there are peers that can hear it. Returns
+    /// whether it has granted standing leases instead.
+    pub fn offer(&mut self, context: &mut Context) -> bool {
+        if context.capacity.is_disk_full() {
+            // `Jobs::go_on` asks again when there is room for results.
+            return false;
+        }
+        self.audits
+            .plan_mut()
+            .share_out(context.reputation.windows());
+        let seats = self.wanted();
+        if self.market.is_open() || seats == 0 {
+            return false;
+        }
+        // specs/verification.md §1: nobody is paid for what this device and its fleet finish within
+        // a minute. If they turn out to be slower, strangers are asked then, if they may be. Until
+        // then, the market's timer also retries members that have declined.
+        let now = context.now;
+        let members = self.roster.live().map(|(_, granted)| granted);
+        let efforts = members
+            .filter(|granted| granted.is_member())
+            .map(|granted| Effort {
+                tasks: granted.begun(),
+                time: granted.age(now),
+            });
+        if self.fleet_only || self.own_runs.suffice(now, self.tasks.left(), efforts) {
+            self.market.wait(context);
+            return false;
+        }
+        if self.rehire(context, seats) {
+            return true;
+        }
+        let may_bid = |peer: &&PeerId| self.eligibility(context, peer) == Eligibility::Eligible;
+        let free = context.mesh.connected().filter(may_bid).count() + context.mesh.strangers();
+        self.plan_next(context);
+        if free > 0 && self.market.has_turn(context) {
+            let demand = Demand {
+                seats,
+                free,
+                tasks: self.tasks.left(),
+                input_bytes: self.parts.total_bytes(),
+                expected_fuel: self.tasks.expected_fuel(),
+            };
+            self.market.offer(context, self.spec, &demand);
+        }
+        false
+    }
+
+    /// Grants standing leases, if the job can have them. specs/leases.md §5.
+    fn rehire(&mut self, context: &mut Context, seats: usize) -> bool {
+        // Workers can end the awards that they dislike, so an award is no fair draw. It is safe
+        // only if this device confirms every result, which it does not while it takes part.
+        if self.own_runs.takes_part() {
+            return false;
+        }
+        let Some(mut award) = self.market.take_standing(context, self.spec, seats) else {
+            return false;
+        };
+        award.winners.sort_by_cached_key(|winner| {
+            context
+                .reputation
+                .deliveries()
+                .rank(winner.worker, self.spec)
+        });
+        // All or none: otherwise the workers that stay would gain seats that no draw gave them.
+        let are_ready = award.winners.iter().take(seats).all(|winner| {
+            winner.price <= self.spec.max_price
+                && context.mesh.is_connected(&winner.worker)
+                && self.eligibility(context, &winner.worker) == Eligibility::Eligible
+        });
+        if !are_ready {
+            return false;
+        }
+        self.audits.plan_mut().keep_small();
+        for lease in self.employ(context, award, seats) {
+            if let Some(granted) = self.roster.get_mut(&lease) {
+                granted.expect_answer(context.now + ANSWER_WITHIN);
+            }
+        }
+        // If the job turns out to be long, peers that have come since the auction may help.
+        self.market.hurry(context);
+        true
+    }
+
+    /// Notes the end of a lease, and what it says about the worker. Returns whether it was live.
+    pub fn end(&mut self, context: &mut Context, lease: LeaseId, why: LeaseEnded) -> bool {
+        let Some(granted) = self.roster.end(&lease, why) else {
+            return false;
+        };
+        let worker = granted.worker();
+        let is_member = granted.is_member();
+        if why == LeaseEnded::Ended(EndReason::JobDone)
+            && let Some((took, fuel)) = granted.usual().zip(self.tasks.expected_fuel())
+        {
+            context
+                .reputation
+                .deliveries()
+                .record(worker, self.spec, took, fuel);
+        }
+        match why {
+            LeaseEnded::Ended(EndReason::JobDone | EndReason::JobStopped) => {
+                context.reputation.served(worker);
+                if standing::has_files_for_few(self.spec) {
+                    // The memory limit bounds the files.
+                    context.reputation.excuse(worker, self.spec.limits.memory);
+                }
+            }
+            LeaseEnded::Ended(EndReason::Silent) | LeaseEnded::Disconnected => {
+                context.reputation.failed(worker);
+            }
+            LeaseEnded::Declined(DeclineReason::ProgramRefused) => self.roster.exclude(worker),
+            // It says when it can work again, or has been restarted.
+            LeaseEnded::Declined(DeclineReason::DevicePaused | DeclineReason::Unknown) => {}
+            // A stranger bids again when it likes, but a member would be hired at once.
+            LeaseEnded::Declined(_) if is_member => self.roster.avoid(context.now, worker),
+            LeaseEnded::Ended(_) | LeaseEnded::Declined(_) => {}
+        }
+        context.notify(Event::LeaseEnded {
+            job: self.job,
+            worker,
+            reason: why,
+        });
+        // Only workers that have all stayed to the end serve the next job.
+        if why != LeaseEnded::Ended(EndReason::JobDone) {
+            self.market.on_lease_failed(context);
+        } else if self.roster.is_empty() {
+            self.market.pass_on(context, self.spec);
+        }
+        true
+    }
+
+    /// Grants a lease to each connected member of our fleet that has none, if there is work.
+    /// Returns whether there was any.
+    ///
+    /// specs/fleet.md §5: members need no auction. One that has worked for pay in this job goes on
+    /// so, because its results are in windows, and are owed.
+    pub fn hire_members(&mut self, context: &mut Context) -> bool {
+        let has_work = self.tally.seats_left(self.tasks.untouched()) > 0;
+        if self.phase != Phase::Running || context.capacity.is_disk_full() || !has_work {
+            return false;
+        }
+        let is_free = |peer: &PeerId| {
+            self.eligibility(context, peer) == Eligibility::Eligible
+                && self.roster.leases_of(peer).is_empty()
+                && !self.roster.has_worked_for_pay(peer)
+        };
+        let members = context.mesh.members().iter();
+        let free: Vec<(PeerId, u16)> = members
+            .filter(|(peer, _)| is_free(peer))
+            .map(|(&peer, &slots)| (peer, slots))
+            .collect();
+        for &(member, slots) in &free {
+            self.hire(context, member, slots);
+        }
+        !free.is_empty()
+    }
+
+    /// Nothing will be owed under this lease, so neither the journal nor the accounts know it.
+    fn hire(&mut self, context: &mut Context, worker: PeerId, slots: u16) {
+        let price = Price(0);
+        let terms = LeaseTerms {
+            heartbeat: HEARTBEAT,
+            commits_first: false,
+            payment: budget::terms(),
+        };
+        // No offer has this id. It makes the leases of a worker differ.
+        let offer = OfferId(context.secret());
+        let message = lease_for(worker, price, self.spec, offer, terms);
+        let lease = LeaseId(envelope::id(&message));
+        let job = self.job;
+        context.send(worker, message);
+        context.notify(Event::Leased { job, worker, price });
+        let holder = Holder {
+            worker,
+            is_member: true,
+            prefix: None,
+            slots,
+            arch: Arch::default(),
+            price,
+        };
+        let granted = GrantedLease::new(context.now, holder, true);
+        self.roster.add(lease, granted);
+    }
+
+    /// Takes a sealed bid. Returns whether the auction has enough of them now.
+    pub fn on_bid(&mut self, context: &mut Context, bidder: PeerId, id: Hash, bid: &Bid) -> bool {
+        let eligibility = self.eligibility(context, &bidder);
+        self.market.on_bid(context, bidder, id, bid, eligibility)
+    }
+
+    /// A peer says why it does not bid.
+    pub fn on_no_bid(&mut self, peer: PeerId, no_bid: &NoBid) {
+        self.market.on_no_bid(peer, no_bid);
+    }
+
+    /// Closes the auction and grants the winners their leases. Returns whether an auction was open.
+    pub fn close(&mut self, context: &mut Context) -> bool {
+        let Some(closed) = self.market.close(context) else {
+            return false;
+        };
+        let leases = closed.award.winners.len();
+        let granted = self.employ(context, closed.award, leases);
+        let hired: Vec<_> = granted
+            .iter()
+            .filter_map(|lease| self.roster.get(lease))
+            .map(GrantedLease::worker)
+            .collect();
+        self.market.announce(context, &hired);
+        context.notify(Event::AuctionClosed {
+            job: self.job,
+            bids: closed.bids,
+            leases,
+        });
+        self.plan_next(context);
+        true
+    }
+
+    /// Grants leases to the first `seats` winners of an award, and returns these leases.
+    fn employ(&mut self, context: &mut Context, award: Award, seats: usize) -> Vec<LeaseId> {
+        let leases = seats.min(award.winners.len());
+        self.audits.plan_mut().choose(leases);
+        if self.own_runs.takes_part() && leases > 0 {
+            // This device spends its time on tasks, and so does not confirm those of others.
+            self.audits
+                .plan_mut()
+                .leave_small(context.reputation.windows(), leases);
+        }
+        self.tally.set_rule(self.audits.plan().rule());
+        let mut granted = Vec::new();
+        for winner in &award.winners[..leases] {
+            // A claim of the winner may have been refuted since its bid was counted, in any job.
+            if self.eligibility(context, &winner.worker) != Eligibility::Distrusted {
+                granted.push(self.grant(context, award.offer, winner));
+            }
+        }
+        self.market.on_hired(award);
+        granted
+    }
+
+    fn grant(&mut self, context: &mut Context, offer: OfferId, winner: &Winner) -> LeaseId {
+        let terms = LeaseTerms {
+            heartbeat: HEARTBEAT,
+            commits_first: self.tally.rule().commits_first,
+            payment: budget::terms(),
+        };
+        let lease = self.market.grant(context, self.spec, offer, winner, terms);
+        let holder = Holder {
+            worker: winner.worker,
+            is_member: false,
+            prefix: context.mesh.prefix_of(&winner.worker),
+            slots: winner.device.slots,
+            arch: winner.device.arch,
+            price: winner.price,
+        };
+        let is_connected = context.mesh.is_connected(&winner.worker);
+        let granted = GrantedLease::new(context.now, holder, is_connected);
+        self.roster.add(lease, granted);
+        lease
+    }
+
+    /// We have heard from the worker of a lease.
+    pub fn on_heard(&mut self, now: Instant, lease: &LeaseId) {
+        if let Some(granted) = self.roster.get_mut(lease) {
+            granted.hear(now);
+        }
+    }
+
+    /// A heartbeat says how far the worker of a lease is.
+    pub fn on_report(&mut self, now: Instant, report: &LeaseReport) {
+        if let Some(granted) = self.roster.get_mut(&report.lease) {
+            granted.on_report(now, report);
+        }
+    }
+
+    /// A peer has connected. Returns its leases, if it is a worker that has come back.
+    pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) -> Vec<LeaseId> {
+        let leases = self.roster.connect(context.now, &peer);
+        // In a large mesh most peers are strangers, and there are always some that could bid. So
+        // one more connection changes nothing.
+        if context.mesh.strangers() == 0 {
+            self.hurry(context);
+        }
+        leases
+    }
+
+    /// A peer has disconnected, perhaps only for a moment.
+    pub fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
+        self.market.on_disconnected(&peer);
+        if self.roster.disconnect(context.now, &peer) {
+            let at = context.now + GRACE;
+            context.timers.set_sooner(Timer::Overdue(self.job), at);
+        }
+    }
+
+    fn plan_next(&self, context: &mut Context) {
+        let has_enough = self.roster.strangers() >= self.tally.seats();
+        self.market.plan_next(context, has_enough);
+    }
+
+    fn eligibility(&self, context: &Context, peer: &PeerId) -> Eligibility {
+        if !self.roster.accepts(context.now, peer) || context.reputation.is_distrusted(peer) {
+            Eligibility::Distrusted
+        } else if self.roster.lease_of(peer).is_some() {
+            Eligibility::Employed
+        } else {
+            Eligibility::Eligible
+        }
+    }
+}

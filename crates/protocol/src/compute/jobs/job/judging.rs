@@ -1,0 +1,598 @@
+//! Acts on the messages of workers, and on the outcomes of our own runs. specs/verification.md
+//! §2-5.
+
+use super::{Job, hearing::Refutation};
+use crate::{
+    compute::{
+        jobs::{
+            lease::GrantedLease,
+            tally::{OWN_FAILURES_MAX, RETURNED_MAX},
+        },
+        verification::{AskTerms, ClaimError, ClaimTerms, Committing, Stage, Step},
+    },
+    context::Context,
+    effect::Effect,
+    input::{Executed, Item, NoOutcome},
+    record::Record,
+};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+use pocketmesh_types::{BlobId, Bytes, ClaimId, LeaseId, Outcome, PeerId, TaskIndex, TaskInput};
+use pocketmesh_wire::message::{Claim, ClaimAck, Committed, EndReason, ReturnReason, ReturnTasks};
+
+/// When this many of our own runs are waiting, we leave undisputed tasks to others.
+const UNDISPUTED_MAX: usize = 32;
+
+/// Handles the messages of workers, and the data that the driver provides.
+impl Job {
+    /// A worker commits to results that it does not reveal yet.
+    pub fn on_commit(&mut self, context: &mut Context, lease: LeaseId, commits: &[Committed]) {
+        if !self.check_given(context, lease, commits.iter().map(|row| row.task)) {
+            return;
+        }
+        let mut bound = Vec::new();
+        let mut is_broken = false;
+        for row in commits {
+            if self.trials.is_summoned(row.task, &lease) {
+                // Our own run has produced the outputs, so the witness need not attach them.
+                self.seating().ask(context, lease, true, &[row.task]);
+                continue;
+            }
+            let ballot = self.tally.get_mut(row.task);
+            match ballot.map(|ballot| ballot.commit(lease, row.commitment)) {
+                Some(Committing::Taken) => bound.push(row.task),
+                Some(Committing::Equivocates) => is_broken = true,
+                Some(Committing::Known) | None => {}
+            }
+        }
+        self.counts.executions += self.seating().finish(context, lease, &bound) as u64;
+        self.steps(context, &bound);
+        if is_broken {
+            self.break_with(context, lease, "two commitments for one task");
+        } else {
+            self.seating().fill(context, lease);
+        }
+    }
+
+    /// A worker claims results. From now on it is bound to them.
+    pub fn on_claim(
+        &mut self,
+        context: &mut Context,
+        id: ClaimId,
+        claim: &Claim,
+        attached: Vec<Bytes>,
+    ) {
+        let tasks = claim.results.iter().map(|row| row.task);
+        if self.check_given(context, claim.lease, tasks) {
+            self.take_claim(context, id, claim, attached);
+            self.auditing().keep_claim(context, id, claim);
+        }
+    }
+
+    /// Whether a worker was given all of these tasks. If not, it broke the protocol:
+    /// specs/proofs.md §2.
+    ///
+    /// An honest worker may claim a result twice, or one that others have decided in the meantime.
+    /// It never claims a result for a task that it was not given. We keep claims on disk as
+    /// evidence, so this check also limits how much of our disk a worker can fill.
+    fn check_given(
+        &mut self,
+        context: &mut Context,
+        lease: LeaseId,
+        mut tasks: impl Iterator<Item = TaskIndex>,
+    ) -> bool {
+        let given = self.roster.get(&lease).map(GrantedLease::given);
+        let were_given = tasks.all(|task| given.is_some_and(|given| given.contains(task)));
+        if !were_given {
+            self.break_with(context, lease, "a result of a task that it was not given");
+        }
+        were_given
+    }
+
+    fn take_claim(
+        &mut self,
+        context: &mut Context,
+        id: ClaimId,
+        claim: &Claim,
+        attached: Vec<Bytes>,
+    ) {
+        let lease = claim.lease;
+        let Some(worker) = self.roster.get(&lease).map(GrantedLease::worker) else {
+            return;
+        };
+        context.send(worker, ClaimAck { lease, claim: id });
+        if claim.job != self.id || claim.profile != self.spec.profile {
+            return self.break_with(context, lease, "a claim about another job or profile");
+        }
+        if !self.can_have_run(context, claim) {
+            let reason = "a claim of results that no machine can have computed";
+            return self.break_with(context, lease, reason);
+        }
+        let attached: BTreeMap<BlobId, Bytes> = attached
+            .into_iter()
+            .map(|bytes| (BlobId::of(&bytes), bytes))
+            .collect();
+        let commits_first = self.tally.rule().commits_first;
+        let mut claimed = Vec::new();
+        let mut is_broken = false;
+        for row in &claim.results {
+            let task = row.task;
+            let outcome = &row.outcome;
+            if self.trials.is_summoned(task, &lease) {
+                // A witness has no seat in the task, and its claim does not decide the result.
+                if self.hearing().hear(context, lease, task, outcome) {
+                    self.finals().pay_witness(context, lease, task, outcome);
+                }
+                continue;
+            }
+            // If the input has no name, no worker was given the task.
+            let named = self.parts.name(task).zip(self.tally.get_mut(task));
+            let Some((input, ballot)) = named else {
+                continue;
+            };
+            let terms = ClaimTerms {
+                input,
+                commits_first,
+            };
+            match ballot.claim(&self.id, lease, id, row, &terms) {
+                Ok(()) => {
+                    ballot.keep_inline(outcome, &attached);
+                    claimed.push(task);
+                }
+                Err(ClaimError::NotDue) => {}
+                Err(_) => is_broken = true,
+            }
+        }
+        self.counts.executions += self.seating().finish(context, lease, &claimed) as u64;
+        self.steps(context, &claimed);
+        self.settle_late(context, &claimed);
+        if is_broken {
+            self.break_with(context, lease, "a claim that does not match its commitment");
+        } else {
+            self.seating().fill(context, lease);
+        }
+    }
+
+    /// Whether a worker can have computed what it claims: each outcome under the job's limits, and
+    /// all of them since its lease began. It must not be paid for invented results.
+    fn can_have_run(&mut self, context: &Context, claim: &Claim) -> bool {
+        let limits = self.spec.limits;
+        let outcomes = || claim.results.iter().map(|row| &row.outcome);
+        let Some(granted) = self.roster.get_mut(&claim.lease) else {
+            return false;
+        };
+        // A worker repeats its claims when it reconnects. They are paid once, and count once.
+        let due = claim.results.iter().filter(|row| {
+            let seat = self.tally.seat(row.task, &claim.lease);
+            seat.is_some_and(|seat| !matches!(seat.stage, Stage::Claimed(..)))
+        });
+        let fuels = due.map(|row| row.outcome.fuel);
+        outcomes().all(|outcome| outcome.is_possible(&limits))
+            && granted.can_have_used(context.now, fuels, limits.memory)
+    }
+
+    /// A worker returns tasks that it has not finished.
+    pub fn on_return_tasks(&mut self, context: &mut Context, back: &ReturnTasks) {
+        let lease = back.lease;
+        let has_failed = matches!(
+            back.reason,
+            ReturnReason::NoOutcome | ReturnReason::InputUnavailable
+        );
+        if back.reason == ReturnReason::DearerThanOffered {
+            self.tasks.forget_fuel();
+        }
+        let mut returned = Vec::new();
+        for &task in &back.tasks {
+            let seat = self.tally.seat(task, &lease);
+            if seat.is_none_or(|seat| seat.stage != Stage::Running) {
+                continue;
+            }
+            self.unseat(task, &lease);
+            returned.push(task);
+            if has_failed {
+                if let Some(granted) = self.roster.get_mut(&lease) {
+                    granted.add_returned(context.now);
+                }
+                if self.tally.add_returned(task) {
+                    self.run_here(task);
+                }
+            }
+        }
+        if let Some(granted) = self.roster.get_mut(&lease)
+            && !has_failed
+        {
+            granted.set_leaving(context.now);
+        }
+        // The requester would wait in vain for the audits of a worker that gets no more tasks.
+        let granted = self.roster.get(&lease);
+        if granted.is_some_and(|granted| !granted.may_audit()) {
+            self.tally.auditors_mut().release(&lease);
+        }
+        self.steps(context, &returned);
+        for task in returned {
+            self.finals().forget_if_heard(task);
+        }
+        self.seating().fill_all(context);
+        self.hiring().hurry(context);
+    }
+
+    /// A worker broke the protocol. None of its claims counts in this job any more.
+    fn break_with(&mut self, context: &mut Context, lease: LeaseId, reason: &'static str) {
+        let Some(worker) = self.roster.get(&lease).map(GrantedLease::worker) else {
+            return;
+        };
+        let job = self.id;
+        context.reputation.failed(worker);
+        // Nothing waits for this record. If it is lost, the results that it voids are audited
+        // again.
+        context.store(Record::BrokeOff { job, worker });
+        self.end_as_refuted(context, worker);
+        let peer = worker;
+        context.emit(Effect::Disconnect { peer, reason });
+    }
+
+    /// Ends the leases of a worker whose claims no longer count.
+    pub(super) fn end_as_refuted(&mut self, context: &mut Context, worker: PeerId) {
+        self.exclude(context, worker);
+        if self.roster.is_empty() {
+            // After a restart with all results held, the job has not looked for workers so far.
+            self.hiring().hurry(context);
+        }
+        for lease in self.roster.leases_of(&worker) {
+            self.end_lease(context, lease, EndReason::Refuted);
+        }
+    }
+
+    /// Voids what a worker has delivered, and gives it no more tasks.
+    pub fn exclude(&mut self, context: &mut Context, worker: PeerId) {
+        // This comes first, so that the worker does not get its own tasks again.
+        self.roster.exclude(worker);
+        for task in self.auditing().void(context, &worker) {
+            self.reopen(context, task);
+            self.steps(context, self.spec.check_of(task).as_slice());
+        }
+    }
+
+    /// A claim of a worker was refuted before the restart.
+    pub fn restore_refuted(&mut self, context: &mut Context, worker: PeerId) {
+        self.counts.refuted += 1;
+        self.exclude(context, worker);
+    }
+
+    /// The result of a task was dropped, so workers run the task again.
+    pub(super) fn reopen(&mut self, context: &mut Context, task: TaskIndex) {
+        let ballot = self.tally.open(task);
+        ballot.audit = None;
+        ballot.void_decision();
+        ballot.settled = None;
+        let seats = ballot.seats.iter();
+        let gone: Vec<LeaseId> = seats
+            .filter(|(_, seat)| self.roster.is_excluded(&seat.worker))
+            .map(|(&lease, _)| lease)
+            .collect();
+        for lease in &gone {
+            self.unseat(task, lease);
+        }
+        self.steps(context, &[task]);
+    }
+
+    /// The driver has read inputs.
+    pub fn on_parts_read(
+        &mut self,
+        context: &mut Context,
+        parts: Vec<(TaskIndex, Option<TaskInput>)>,
+    ) {
+        if let Some(hopeless) = self.seating().on_parts_read(context, parts) {
+            for task in hopeless {
+                if self.spec.checked_by(task).is_some() {
+                    self.end_check(context, task, None);
+                } else {
+                    self.finals().give_up(task);
+                }
+            }
+            self.seating().fill_all(context);
+        }
+    }
+
+    /// The fetch of an output has ended. Returns whether a task was waiting for it.
+    pub fn on_output(&mut self, context: &mut Context, item: Item, is_found: bool) -> bool {
+        let Some(awaited) = self.outputs.take_awaited(&item) else {
+            return false;
+        };
+        for task in awaited.tasks {
+            let Some(outcome) = self.tally.get(task).and_then(|ballot| ballot.decided) else {
+                continue;
+            };
+            if is_found {
+                self.outputs.add(task, item);
+            } else {
+                self.on_undelivered(context, task, &outcome, &awaited.asked);
+            }
+            let ballot = self.tally.get(task);
+            if ballot.is_some_and(|ballot| ballot.decided == Some(outcome)) {
+                self.finals().settle_or_fetch(context, task, &outcome);
+            }
+        }
+        true
+    }
+
+    /// Workers that claimed this outcome were asked for its outputs, and did not deliver. They lose
+    /// their seats, and those that are connected lose their leases.
+    fn on_undelivered(
+        &mut self,
+        context: &mut Context,
+        task: TaskIndex,
+        outcome: &Outcome,
+        asked: &BTreeSet<PeerId>,
+    ) {
+        let Some(ballot) = self.tally.get_mut(task) else {
+            return;
+        };
+        let mut seats = ballot.agreeing(outcome);
+        seats.retain(|(_, worker)| asked.contains(worker));
+        if seats.is_empty() {
+            return;
+        }
+        ballot.decided = None;
+        for (lease, worker) in seats {
+            self.unseat(task, &lease);
+            if context.mesh.is_connected(&worker) {
+                self.end_and_avoid(context, lease);
+            }
+        }
+        self.steps(context, &[task]);
+        self.seating().fill_all(context);
+    }
+}
+
+/// Carries out the next step of each task.
+impl Job {
+    /// Takes the next step of each task, as the rule decides.
+    ///
+    /// This is where a claim takes effect. It may decide a task, or cause our own run of it, which
+    /// then refutes a wrong claim. A refuted worker loses its lease, and its tasks pass through
+    /// here again. Requests to one worker share one message.
+    pub(super) fn steps(&mut self, context: &mut Context, tasks: &[TaskIndex]) {
+        let mut asks: BTreeMap<(LeaseId, bool), Vec<TaskIndex>> = BTreeMap::new();
+        for &task in tasks {
+            let is_busy = self.own_runs.waiting() >= UNDISPUTED_MAX;
+            let Some(step) = self.tally.next_step(task, is_busy) else {
+                continue;
+            };
+            match step {
+                Step::AddSeat | Step::RunHere if self.auditing().is_needless_check(task) => {
+                    self.end_check(context, task, None);
+                }
+                Step::Wait | Step::AddSeat => {}
+                Step::Reveal(mut leases) => {
+                    // The first worker attaches the outputs. They take turns, batch by batch.
+                    let first = tasks[0] as usize / tasks.len() % leases.len().max(1);
+                    leases.rotate_left(first);
+                    let terms = AskTerms {
+                        wanted: self.tally.seats(),
+                        is_here: self.tasks.is_final(task),
+                        now: context.now,
+                    };
+                    let digest_only = self.tally.open(task).ask(&leases, &terms);
+                    for lease in leases {
+                        let ask = (lease, digest_only.contains(&lease));
+                        asks.entry(ask).or_default().push(task);
+                    }
+                }
+                Step::RunHere => self.run_here(task),
+                Step::Decide(own) if self.audits.get(task).is_some() => {
+                    self.on_audited_here(context, task, own);
+                }
+                Step::Decide(outcome) => {
+                    self.tally.open(task).decided = Some(outcome);
+                    self.finals().settle_or_fetch(context, task, &outcome);
+                }
+                Step::Agree => self.auditing().agree(context, task),
+                Step::Checked(outcome) => self.end_check(context, task, Some(outcome)),
+            }
+            self.tally.rate(task);
+        }
+        for ((lease, digest_only), tasks) in asks {
+            self.seating().ask(context, lease, digest_only, &tasks);
+        }
+    }
+
+    /// A check has an outcome that we believe, or will get none.
+    fn end_check(&mut self, context: &mut Context, check: TaskIndex, outcome: Option<Outcome>) {
+        let rerun = self.auditing().end_check(context, check, outcome);
+        self.steps(context, rerun.as_slice());
+        self.refute_dissenters(context, check);
+        self.finals().pay(context, &[check], false);
+        if outcome.is_none() {
+            self.finals().forget(check);
+        }
+    }
+
+    fn run_here(&mut self, task: TaskIndex) {
+        if self.tally.check(task) {
+            self.own_runs.request(task);
+        }
+    }
+
+    /// Our own run of a task decides it, whatever the workers claim.
+    pub fn on_own_run(
+        &mut self,
+        context: &mut Context,
+        task: TaskIndex,
+        result: Result<Executed, NoOutcome>,
+    ) {
+        self.own_runs.finish(context.now);
+        let is_check = self.spec.checked_by(task).is_some();
+        if !is_check && let Ok(executed) = &result {
+            self.own_runs.add_time(executed.took);
+        }
+        self.reconsider_size(context);
+        if let Some(second) = self.trials.on_second_run(task, &result) {
+            self.hearing().on_second_run(context, task, second);
+            return;
+        }
+        let Some(ballot) = self.tally.get_mut(task) else {
+            return;
+        };
+        ballot.checking = false;
+        match result {
+            Ok(executed) => {
+                ballot.own = Some(executed.outcome);
+                let inline = executed.inline.into_iter();
+                ballot
+                    .inline
+                    .extend(inline.map(|bytes| (BlobId::of(&bytes), bytes)));
+                self.steps(context, &[task]);
+                self.settle_late(context, &[task]);
+            }
+            Err(_) if is_check => self.end_check(context, task, None),
+            Err(_) => {
+                ballot.own_failures += 1;
+                if ballot.own_failures < OWN_FAILURES_MAX {
+                    self.run_here(task);
+                } else if !self.leave_to_others(context, task) {
+                    self.finals().give_up(task);
+                }
+            }
+        }
+    }
+
+    /// Our own run produced no outcome, and nobody disputes the task, so other workers check it.
+    /// Returns whether they can.
+    fn leave_to_others(&mut self, context: &mut Context, task: TaskIndex) -> bool {
+        if self.seating().release_here(task) {
+            self.steps(context, &[task]);
+            self.hiring().hurry(context);
+            return self.hiring().has_candidates(context);
+        }
+        let rule = self.tally.rule();
+        let ballot = self.tally.get_mut(task);
+        let Some(ballot) = ballot.filter(|ballot| !ballot.is_disputed()) else {
+            return false;
+        };
+        // Workers with standing leases were not drawn, so they must not check each other.
+        if self.audits.plan().stays_small() {
+            self.market.drop_award();
+            return false;
+        }
+        if let Some(audit) = &mut ballot.audit {
+            if audit.failed_check {
+                return false;
+            }
+            if core::mem::take(&mut audit.own) {
+                self.audits.plan_mut().delegate();
+            }
+            self.tally.rate(task);
+            if self.audits.plan().checks_all() {
+                self.outgrow_size(context);
+            }
+            // The job may have no second worker yet.
+            self.hiring().hurry(context);
+            return true;
+        }
+        if rule.confirms && self.audits.plan().target().is_some() {
+            self.outgrow_size(context);
+            self.hiring().hurry(context);
+            return true;
+        }
+        ballot.counts_late_seats = true;
+        let can_others = ballot.returned < RETURNED_MAX && rule.step(ballot) != Step::RunHere;
+        if can_others {
+            self.steps(context, &[task]);
+        }
+        can_others
+    }
+
+    /// A job that looked small may take too long to be run here in full. With only one worker it
+    /// stays small, because its tasks would wait for a second one that may never come.
+    pub(super) fn reconsider_size(&mut self, context: &mut Context) {
+        let expected = self.own_runs.expected(context.now, self.tasks.left());
+        if self.roster.strangers() > 1 && self.audits.plan().is_too_long(expected) {
+            self.outgrow_size(context);
+        }
+    }
+
+    /// The job is too large to be run here, so another rule decides its tasks.
+    fn outgrow_size(&mut self, context: &mut Context) {
+        let seen = context.reputation.windows();
+        let workers = self.roster.strangers();
+        self.audits.plan_mut().outgrow(seen, workers);
+        self.market.drop_award();
+        self.tally.set_rule(self.audits.plan().rule());
+        let tasks: Vec<TaskIndex> = self.tally.ballots().keys().copied().collect();
+        self.steps(context, &tasks);
+    }
+
+    /// Handles late claims: those about tasks that our own run has decided, or that are final. They
+    /// are refuted or paid like any others.
+    fn settle_late(&mut self, context: &mut Context, tasks: &[TaskIndex]) {
+        for &task in tasks {
+            self.refute_dissenters(context, task);
+        }
+        self.hearing().hear_late(context, tasks);
+        self.finals().pay(context, tasks, true);
+    }
+
+    /// Refutes the claims that differ from our own run of a task, if there was one.
+    fn refute_dissenters(&mut self, context: &mut Context, task: TaskIndex) {
+        let ballot = self.tally.get(task);
+        let Some(outcome) = ballot.and_then(|ballot| ballot.own) else {
+            return;
+        };
+        let dissenters = ballot.map(|ballot| ballot.dissenters(&outcome));
+        for (lease, claim, claimed) in dissenters.into_iter().flatten() {
+            if let Some(seat) = self.unseat(task, &lease) {
+                let refutation = Refutation {
+                    worker: seat.worker,
+                    lease,
+                    claim,
+                    claimed,
+                    outcome,
+                };
+                self.refute(context, task, &refutation);
+            }
+        }
+    }
+
+    /// Our own run refutes a claim. Its worker loses everything that is not final.
+    fn refute(&mut self, context: &mut Context, task: TaskIndex, refutation: &Refutation) {
+        let &Refutation { worker, lease, .. } = refutation;
+        let input = self.parts.input(task);
+        self.hearing().accuse(context, task, input, refutation);
+        self.refuted.push(worker);
+        if let Some(granted) = self.roster.get_mut(&lease) {
+            granted.add_voided();
+        }
+        self.end_as_refuted(context, worker);
+    }
+
+    /// We have run a task whose result is held. Either the result is right, or all results of its
+    /// worker that are not final become void.
+    fn on_audited_here(&mut self, context: &mut Context, task: TaskIndex, own: Outcome) {
+        let Some(&held) = self.audits.get(task) else {
+            return;
+        };
+        if own == held.outcome {
+            return self.auditing().agree(context, task);
+        }
+        let owner = self.audits.owner(held.window);
+        self.audits.release(task);
+        if let Some(ballot) = self.tally.get_mut(task) {
+            ballot.audit = None;
+            ballot.settled = None;
+        }
+        if let Some(worker) = owner {
+            let refutation = Refutation {
+                worker,
+                lease: held.lease,
+                claim: held.claim,
+                claimed: held.outcome,
+                outcome: own,
+            };
+            self.refute(context, task, &refutation);
+        }
+        self.steps(context, &[task]);
+    }
+}

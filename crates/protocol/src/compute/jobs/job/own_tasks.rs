@@ -1,0 +1,98 @@
+//! What this device runs itself: tasks that it takes as other workers do, disputed ones, and
+//! audits. specs/jobs.md §5, specs/verification.md §1.
+
+use super::seating::Seating;
+use crate::{
+    compute::{queue_depth::QUEUED_MAX, status::Phase, verification::Ballot},
+    context::Context,
+    effect::{Effect, Event, Run},
+    input::RunId,
+};
+use pocketmesh_types::TaskIndex;
+
+/// The number of disputed tasks that run here at once. It is small, because refuting one claim
+/// drops the worker's other claims, and with them most disputes.
+const DISPUTES_AT_ONCE: usize = 2;
+/// The same for jobs whose tasks all run here in any case: enough to keep an executor's batches
+/// full.
+const CONFIRMATIONS_AT_ONCE: usize = 16;
+
+impl Seating<'_> {
+    /// This device takes tasks, as many as it has room for.
+    pub fn take_here(&mut self, context: &mut Context) {
+        if self.phase != Phase::Running || context.capacity.is_disk_full() {
+            return;
+        }
+        for _ in 0..self.own_runs.room() {
+            let Some(task) = self.pick_here(context) else {
+                return;
+            };
+            if self.tally.take_here(task) {
+                self.own_runs.request(task);
+            }
+        }
+    }
+
+    /// The next task for this device: a new one, or if there is none, one that waits for another
+    /// worker, or one that takes its worker longer than most.
+    fn pick_here(&mut self, context: &mut Context) -> Option<TaskIndex> {
+        if let Some(task) = self.peek(context) {
+            self.tasks.begin();
+            return Some(task);
+        }
+        let may_take = |task: &TaskIndex| self.tally.may_take_here(*task);
+        let mut open = self.tally.wanting().iter().copied();
+        open.find(may_take).or_else(|| {
+            let slow = self.tally.overdue(context.now, self.roster.slow()?);
+            slow.into_iter().find(may_take)
+        })
+    }
+
+    /// A task had no outcome here. If this device had taken it, others get it, because they may
+    /// have more memory or time. Returns whether it had.
+    pub fn release_here(&mut self, task: TaskIndex) -> bool {
+        let was_taken = self.tally.release_here(task);
+        if was_taken {
+            self.own_runs.leave_to_others();
+        }
+        was_taken
+    }
+
+    /// Starts the next run of our own, if one may be started. All jobs together have `runs`.
+    pub fn start_run(&mut self, context: &mut Context, runs: usize) -> Option<(RunId, TaskIndex)> {
+        let task = self.next_run(runs)?;
+        self.own_runs.start(context.now);
+        let run = context.next_run();
+        let job = self.job;
+        if self.tally.get(task).is_some_and(Ballot::is_disputed) {
+            context.notify(Event::Disputed { job, task });
+        }
+        let input = self.parts.input(task);
+        context.emit(Effect::Execute(Run::of_task(
+            run, self.spec, &job, task, input,
+        )));
+        Some((run, task))
+    }
+
+    fn next_run(&mut self, runs: usize) -> Option<TaskIndex> {
+        let second = self.trials.take_second_run(|task| self.parts.is_here(task));
+        if second.is_some() {
+            return second;
+        }
+        let at_once = match self.own_runs.slots() {
+            0 if self.tally.rule().confirms || self.audits.plan().checks_all() => {
+                CONFIRMATIONS_AT_ONCE
+            }
+            0 => DISPUTES_AT_ONCE,
+            slots if runs >= QUEUED_MAX as usize => slots.into(),
+            _ => self.own_runs.at_once(),
+        };
+        while self.own_runs.running() < at_once {
+            let task = self.own_runs.take(|task| self.parts.is_here(task))?;
+            if self.tally.still_wants_check(task) {
+                return Some(task);
+            }
+        }
+        None
+    }
+}

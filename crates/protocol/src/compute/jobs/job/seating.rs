@@ -1,0 +1,585 @@
+//! Decides who runs which task, and how many at a time. specs/jobs.md §4-5, §8.
+//!
+//! Workers pull tasks by finishing others. Which task a worker gets is drawn at random among those
+//! that want a seat, so that two colluding workers cannot arrange to get the same task. For an
+//! audit, the requester draws the worker, and waits for it.
+
+use crate::{
+    compute::{
+        jobs::{
+            audits::{Audits, Held},
+            budget::{self, Budget},
+            lease::GrantedLease,
+            own_runs::OwnRuns,
+            parts::Parts,
+            roster::Roster,
+            tally::Tally,
+            tasks::Tasks,
+            trials::Trials,
+        },
+        standing,
+        status::Phase,
+        verification::{Ballot, Stage},
+    },
+    context::Context,
+    effect::Effect,
+};
+use alloc::{collections::BTreeMap, vec::Vec};
+use core::time::Duration;
+use pocketmesh_types::{Instant, JobId, JobSpec, LeaseId, TaskIndex, TaskInput, limits};
+use pocketmesh_wire::message::{Assign, Assigned, Reveal};
+
+/// The number of half-seated tasks for each lease from which on they are preferred to new ones.
+/// They are the pool for the draw.
+const POOL_PER_LEASE: usize = 4;
+
+/// The part of a job that gives out tasks, to workers and to this device. It is borrowed for one
+/// step.
+///
+/// It can read and change only its fields. It never decides a task, and never ends a lease.
+#[derive(Debug)]
+pub struct Seating<'a> {
+    pub(super) job: JobId,
+    pub(super) spec: &'a JobSpec,
+    pub(super) phase: Phase,
+    pub(super) audits: &'a Audits,
+    pub(super) budget: &'a Budget,
+    pub(super) own_runs: &'a mut OwnRuns,
+    pub(super) parts: &'a mut Parts,
+    pub(super) roster: &'a mut Roster,
+    pub(super) tally: &'a mut Tally,
+    pub(super) tasks: &'a mut Tasks,
+    pub(super) trials: &'a mut Trials,
+}
+
+impl Seating<'_> {
+    /// Gives every worker the tasks that it has room for.
+    pub fn fill_all(&mut self, context: &mut Context) {
+        self.draw_auditors(context);
+        let mut leases = self.roster.live_ids();
+        if standing::has_files_for_few(self.spec) {
+            leases.sort_by_cached_key(|lease| {
+                let worker = self.roster.get(lease)?.worker();
+                Some(context.reputation.deliveries().rank(worker, self.spec))
+            });
+        }
+        for lease in leases {
+            self.fill(context, lease);
+        }
+    }
+
+    /// Gives one worker the tasks that it has room for.
+    pub fn fill(&mut self, context: &mut Context, lease: LeaseId) {
+        let mut tasks = Vec::new();
+        let unreserved = self.unreserved_room(context, &lease);
+        if unreserved == 0 {
+            // The worker can continue once it is paid what is due.
+            context.settlement.on_pause(&lease);
+        }
+        let mut searched = None;
+        for _ in 0..self.room(context, &lease) {
+            let Some(task) = self.pick(context, &lease, tasks.len() < unreserved, &mut searched)
+            else {
+                break;
+            };
+            self.sit(context.now, task, lease);
+            tasks.push(task);
+        }
+        self.give(context, lease, &tasks);
+    }
+
+    /// A worker has acknowledged a payment. With short tasks, it gets more at once. With others it
+    /// waits for its next result or the next sweep. *Measured*: fewer jobs of `instant-names` are
+    /// slow that way. It is no defence against a clique, since a repeated claim also refills.
+    pub fn fill_paid(&mut self, context: &mut Context, lease: LeaseId) {
+        let terms = budget::terms();
+        if terms.slice(context.settlement.costliest(&lease)) > terms.slice(None) {
+            self.fill(context, lease);
+        }
+    }
+
+    /// Hedges against slow workers: gives tasks that run longer than most to a second worker that
+    /// has room. specs/jobs.md §5.
+    pub fn hedge(&mut self, context: &mut Context) {
+        let slow = self.roster.slow().filter(|_| self.phase == Phase::Running);
+        let Some(slow) = slow else {
+            return;
+        };
+        // The task may be done, and its result only waits for a batch.
+        let mut overdue = self.tally.overdue(context.now, slow + limits::BATCH_WAIT);
+        for lease in self.roster.live_ids() {
+            let mut tasks = Vec::new();
+            let mut room = self
+                .room(context, &lease)
+                .min(self.unreserved_room(context, &lease));
+            overdue.retain(|&task| {
+                let is_taken = room > 0 && self.may_seat(task, &lease);
+                if is_taken {
+                    room -= 1;
+                    tasks.push(task);
+                }
+                !is_taken
+            });
+            for &task in &tasks {
+                self.sit(context.now, task, lease);
+            }
+            self.give(context, lease, &tasks);
+        }
+    }
+
+    /// Resends the tasks that a worker should hold, in case they were lost, and gives it more.
+    pub fn assign_again(&mut self, context: &mut Context, lease: LeaseId) {
+        let Some(granted) = self.roster.get(&lease) else {
+            return;
+        };
+        let tasks: Vec<TaskIndex> = granted.running().iter().copied().collect();
+        self.give(context, lease, &tasks);
+        self.fill(context, lease);
+    }
+
+    /// Whether everything that can be given out was given out.
+    pub fn is_handed_out(&mut self, context: &mut Context) -> bool {
+        (self.tally.wanting().is_empty() && self.peek(context).is_none()) || self.is_broke(context)
+    }
+
+    /// Whether the budget allows no worker another task.
+    pub fn is_broke(&self, context: &Context) -> bool {
+        let is_wanted = self.tally.wanted() > 0;
+        let is_out = |(lease, _): (&LeaseId, &GrantedLease)| {
+            if is_wanted {
+                self.affordable(context, lease) == 0
+            } else {
+                !self.affords_new(context, lease)
+            }
+        };
+        self.budget.is_limited() && !self.roster.is_empty() && self.roster.live().all(is_out)
+    }
+
+    /// Gives tasks to a worker. A task with an input is sent as soon as the driver has read the
+    /// input.
+    pub fn give(&mut self, context: &mut Context, lease: LeaseId, tasks: &[TaskIndex]) {
+        if let Some(granted) = self.roster.get_mut(&lease) {
+            granted.give(tasks);
+            if !tasks.is_empty() && standing::has_files_for_few(self.spec) {
+                // Other jobs do not prefer this worker while it is busy, or after it has failed.
+                context
+                    .reputation
+                    .deliveries()
+                    .forget(granted.worker(), self.spec);
+            }
+        }
+        let (with_input, without): (Vec<_>, Vec<_>) =
+            tasks.iter().partition(|&&task| self.parts.has_input(task));
+        let unread = self.parts.request(&with_input, lease);
+        self.read(context, unread);
+        let tasks = without.into_iter().map(|task| (task, TaskInput::None));
+        self.send(context, lease, tasks);
+    }
+
+    /// Asks a worker for claims, with or without the outputs that it could attach.
+    pub fn ask(
+        &self,
+        context: &mut Context,
+        lease: LeaseId,
+        digest_only: bool,
+        tasks: &[TaskIndex],
+    ) {
+        let Some(worker) = self.roster.get(&lease).map(GrantedLease::worker) else {
+            return;
+        };
+        for chunk in tasks.chunks(limits::TASKS_PER_MESSAGE_MAX) {
+            let reveal = Reveal {
+                lease,
+                tasks: chunk.to_vec(),
+                digest_only,
+            };
+            context.send(worker, reveal);
+        }
+    }
+
+    /// Asks a worker that has reconnected for the claims that it still owes.
+    pub fn ask_again(&self, context: &mut Context, lease: LeaseId) {
+        let Some(granted) = self.roster.get(&lease) else {
+            return;
+        };
+        for digest_only in [false, true] {
+            let is_asked = |task: &&TaskIndex| {
+                self.tally.seat(**task, &lease).is_some_and(|seat| {
+                    matches!(seat.stage, Stage::Asked(..)) && seat.digest_only == digest_only
+                })
+            };
+            let tasks: Vec<TaskIndex> = granted.seats().iter().filter(is_asked).copied().collect();
+            self.ask(context, lease, digest_only, &tasks);
+        }
+    }
+
+    /// Records that a worker has finished tasks, and how long they took. Returns their number.
+    pub fn finish(&mut self, context: &mut Context, lease: LeaseId, tasks: &[TaskIndex]) -> usize {
+        let Some(granted) = self.roster.get_mut(&lease) else {
+            return 0;
+        };
+        let worker = granted.worker();
+        // If a worker has committed to a result first, it finished the task at that time, not when
+        // it claims the result.
+        let took: Vec<Option<Duration>> = tasks
+            .iter()
+            .filter(|task| granted.finish(**task))
+            .map(|&task| Some(context.now.since(self.tally.seat(task, &lease)?.assigned)))
+            .collect();
+        if !took.is_empty() {
+            for &took in took.iter().flatten() {
+                context.reputation.claimed(worker, took);
+            }
+            self.roster.finish(context.now, &lease, &took);
+        }
+        took.len()
+    }
+
+    /// The driver has read inputs. Sends them to the workers that wait for them. If an input is
+    /// lost, returns the tasks that nobody can run any more.
+    pub fn on_parts_read(
+        &mut self,
+        context: &mut Context,
+        parts: Vec<(TaskIndex, Option<TaskInput>)>,
+    ) -> Option<Vec<TaskIndex>> {
+        let mut by_lease: BTreeMap<LeaseId, Vec<(TaskIndex, TaskInput)>> = BTreeMap::new();
+        let mut hopeless = Vec::new();
+        let mut is_any_gone = false;
+        for (task, input) in parts {
+            let Some(request) = self.parts.take_request(task) else {
+                continue;
+            };
+            let mut leases = request.leases;
+            leases.retain(|lease| self.awaits(task, lease));
+            if let Some(input) = input {
+                for lease in leases {
+                    let tasks = by_lease.entry(lease).or_default();
+                    tasks.push((task, input.clone()));
+                }
+                let is_under_way = self.tally.contains(task) || self.trials.contains(task);
+                if request.is_own && !is_under_way {
+                    // Its run was queued for a result that is void by now. Without its input, it
+                    // would never leave the queue.
+                    self.own_runs.withdraw(task);
+                }
+                self.parts.keep(task, input, request.is_own, is_under_way);
+            } else {
+                is_any_gone = true;
+                for lease in leases {
+                    self.roster.leave(task, [lease]);
+                    self.tally.leave(task, &lease);
+                }
+                if !self.can_do_without(task, request.is_own) {
+                    hopeless.push(task);
+                }
+            }
+        }
+        for (lease, tasks) in by_lease {
+            self.send(context, lease, tasks.into_iter());
+        }
+        is_any_gone.then_some(hopeless)
+    }
+
+    /// Whether a worker still waits for a task: in one of its seats, or as a witness.
+    fn awaits(&self, task: TaskIndex, lease: &LeaseId) -> bool {
+        let seat = self.tally.seat(task, lease);
+        seat.is_some_and(|seat| seat.stage == Stage::Running)
+            || self.trials.is_summoned(task, lease)
+    }
+
+    /// The input of a task is lost. Returns whether the workers that already have it can still
+    /// decide the task. There must be enough of them, and the rule must not need a run of ours.
+    fn can_do_without(&mut self, task: TaskIndex, is_own: bool) -> bool {
+        if is_own {
+            self.own_runs.withdraw(task);
+            self.trials.dismiss(task);
+        }
+        let seats = self.tally.seats();
+        let Some(ballot) = self.tally.get_mut(task) else {
+            return true;
+        };
+        ballot.checking = false;
+        let needed = if ballot.audit.is_some() { 1 } else { seats };
+        if is_own || ballot.seats.len() < needed {
+            return false;
+        }
+        self.tally.rate(task);
+        true
+    }
+
+    /// Asks the driver to read the inputs of the tasks that run here next.
+    pub fn read_ahead(&mut self, context: &mut Context) {
+        let next = self.trials.second_runs().chain(self.own_runs.next());
+        let unread = self.parts.request_here(next);
+        self.read(context, unread);
+    }
+
+    /// Tells the driver which inputs are no longer needed.
+    pub fn release_parts(&mut self, context: &mut Context) {
+        let blobs = self.parts.take_released();
+        if !blobs.is_empty() {
+            let job = self.job;
+            context.emit(Effect::ReleaseParts { job, blobs });
+        }
+    }
+
+    /// Asks the driver to read the inputs of these tasks.
+    fn read(&self, context: &mut Context, mut tasks: Vec<TaskIndex>) {
+        let job = self.job;
+        let table = self.spec.inputs;
+        let numbers = tasks.extract_if(.., |task| self.spec.checked_by(*task).is_some());
+        let checks: Vec<_> = numbers
+            .filter_map(|number| self.parts.check(number))
+            .collect();
+        if !checks.is_empty() {
+            context.emit(Effect::ReadChecks { job, table, checks });
+        }
+        if !tasks.is_empty() {
+            context.emit(Effect::ReadParts { job, table, tasks });
+        }
+    }
+
+    /// Sends tasks to a worker, in as many messages as their inputs need.
+    fn send(
+        &self,
+        context: &mut Context,
+        lease: LeaseId,
+        tasks: impl Iterator<Item = (TaskIndex, TaskInput)>,
+    ) {
+        let Some(worker) = self.roster.get(&lease).map(GrantedLease::worker) else {
+            return;
+        };
+        let mut message = Vec::new();
+        let mut bytes = 0;
+        for (task, input) in tasks {
+            if let TaskInput::Inline(inline) = &input {
+                bytes += inline.len();
+            }
+            message.push(Assigned { task, input });
+            if bytes >= limits::MESSAGE_BYTES_TARGET
+                || message.len() == limits::TASKS_PER_MESSAGE_MAX
+            {
+                let tasks = core::mem::take(&mut message);
+                context.send(worker, Assign { lease, tasks });
+                bytes = 0;
+            }
+        }
+        if !message.is_empty() {
+            let tasks = message;
+            context.send(worker, Assign { lease, tasks });
+        }
+    }
+
+    fn sit(&mut self, now: Instant, task: TaskIndex, lease: LeaseId) {
+        if let Some(granted) = self.roster.get_mut(&lease) {
+            granted.sit(task);
+            self.tally.sit(now, task, lease, granted.holder());
+        }
+    }
+
+    /// How many more tasks a worker may be given now.
+    fn room(&self, context: &Context, lease: &LeaseId) -> usize {
+        let granted = self.roster.get(lease);
+        let Some(granted) = granted.filter(|granted| !granted.has_ended()) else {
+            return 0;
+        };
+        let may_work = self.phase == Phase::Running && !context.capacity.is_disk_full();
+        if !may_work || granted.is_gone() || self.roster.is_excluded(&granted.worker()) {
+            return 0;
+        }
+        // Near the end of the job, no worker may hold more than its share of the remaining tasks.
+        let held: usize = self
+            .roster
+            .live()
+            .map(|(_, other)| other.running().len())
+            .sum();
+        let share = (self.tally.seats_left(self.tasks.untouched()) + held)
+            .div_ceil(self.roster.len().max(1));
+        let room = granted
+            .quota_of(share)
+            .saturating_sub(granted.running().len());
+        if room < granted.refill_min() {
+            return 0;
+        }
+        let open = granted.open_max().saturating_sub(granted.seats().len());
+        room.min(open)
+            .min(self.payable_room(context, lease))
+            .min(self.affordable(context, lease))
+    }
+
+    /// How many more tasks a worker could begin before it has to wait for a payment. The last
+    /// `hold_back_tasks` of these are for audits. A member of our fleet waits for none.
+    fn payable_room(&self, context: &Context, lease: &LeaseId) -> usize {
+        let paid = self
+            .roster
+            .get(lease)
+            .filter(|granted| !granted.is_member());
+        let Some(granted) = paid else {
+            return usize::MAX;
+        };
+        let bound = budget::terms().exposure_tasks(context.settlement.costliest(lease));
+        bound.saturating_sub(granted.seats().len() + context.settlement.unpaid(lease))
+    }
+
+    /// How many more tasks a worker may be given that are not audits. The rest is reserved for
+    /// audits. Otherwise all workers might wait to be paid, nobody could audit, and so nobody would
+    /// be paid.
+    fn unreserved_room(&self, context: &Context, lease: &LeaseId) -> usize {
+        self.payable_room(context, lease)
+            .saturating_sub(budget::terms().hold_back_tasks as usize)
+    }
+
+    /// How many more tasks a worker may be given within the budget.
+    fn affordable(&self, context: &Context, lease: &LeaseId) -> usize {
+        if !self.budget.is_limited() {
+            return usize::MAX;
+        }
+        let leases = self.roster.leases().values();
+        self.budget.affords(
+            self.roster.get(lease).and_then(GrantedLease::price),
+            context.settlement.cost_of(&self.job),
+            leases.filter_map(|granted| Some((granted.price()?, granted.seats().len()))),
+        )
+    }
+
+    /// Whether the budget covers all seats of a new task, in addition to the seats that other tasks
+    /// still want.
+    fn affords_new(&self, context: &Context, lease: &LeaseId) -> bool {
+        let wanted = (self.tally.wanting().len() + 1).saturating_mul(self.tally.seats());
+        !self.budget.is_limited() || self.affordable(context, lease) >= wanted
+    }
+
+    /// The next task for a worker: the first of these that exists.
+    ///
+    /// 1. An audit that it was drawn for.
+    /// 2. A new task, while few tasks want another seat.
+    /// 3. A task that wants another seat, drawn at random.
+    /// 4. A new task.
+    fn pick(
+        &mut self,
+        context: &mut Context,
+        lease: &LeaseId,
+        may_take_others: bool,
+        searched: &mut Option<TaskIndex>,
+    ) -> Option<TaskIndex> {
+        while let Some(task) = self.tally.auditors().next_of(lease) {
+            if self.may_seat(task, lease) {
+                return Some(task);
+            }
+            self.tally.auditors_mut().remove(task);
+            self.tally.auditors_mut().want(task);
+        }
+        if !may_take_others {
+            return None;
+        }
+        if self.tally.wanting().len() < POOL_PER_LEASE * self.roster.len()
+            && let Some(task) = self.take_new(context, lease)
+        {
+            return Some(task);
+        }
+        self.draw(context, lease, searched)
+            .or_else(|| self.take_new(context, lease))
+    }
+
+    fn take_new(&mut self, context: &mut Context, lease: &LeaseId) -> Option<TaskIndex> {
+        if !self.affords_new(context, lease) {
+            return None;
+        }
+        let task = self.peek(context)?;
+        self.tasks.begin();
+        Some(task)
+    }
+
+    /// The next task that no worker has been given yet. The tasks of an audited job are shuffled,
+    /// so that a worker cannot recognise an audit by its number.
+    pub(super) fn peek(&mut self, context: &mut Context) -> Option<TaskIndex> {
+        let is_known =
+            |task: TaskIndex| self.tally.contains(task) || self.audits.get(task).is_some();
+        if self.spec.policy.target().is_none() {
+            self.tasks.peek(is_known)
+        } else {
+            self.tasks
+                .peek_shuffled(is_known, |bound| context.below(bound))
+        }
+    }
+
+    /// Draws a task that wants another seat.
+    ///
+    /// A draw considers only some tasks. Once one has failed, all are searched in order, and
+    /// `searched` says how far. A worker that took new tasks instead could use up its open seats,
+    /// and so could its partners: all would wait for each other.
+    fn draw(
+        &self,
+        context: &mut Context,
+        lease: &LeaseId,
+        searched: &mut Option<TaskIndex>,
+    ) -> Option<TaskIndex> {
+        let wanting = self.tally.wanting();
+        if searched.is_none() && !wanting.is_empty() {
+            let from = u32::try_from(context.below(self.spec.tasks as usize)).unwrap_or(0);
+            if let Some(task) = self.tally.pick(from, |task| self.may_seat(task, lease)) {
+                return Some(task);
+            }
+        }
+        let mut rest = wanting.range(searched.unwrap_or(0)..).copied();
+        let found = rest.find(|&task| self.may_seat(task, lease));
+        *searched = Some(found.unwrap_or(TaskIndex::MAX));
+        found
+    }
+
+    /// Whether a worker may have a seat in a task. A task has at most one for each peer and each
+    /// public prefix, and nobody audits itself. An audit counts the seats that it audits.
+    fn may_seat(&self, task: TaskIndex, lease: &LeaseId) -> bool {
+        let (Some(ballot), Some(granted)) = (self.tally.get(task), self.roster.get(lease)) else {
+            return false;
+        };
+        let worker = granted.worker();
+        let held = self.audits.get(self.spec.checked_by(task).unwrap_or(task));
+        let audits_itself = ballot.audit.is_some_and(|audit| audit.owner == worker)
+            || held
+                .and_then(|held| held.beside)
+                .is_some_and(|(_, other)| other == worker);
+        !audits_itself && !ballot.has(&worker) && !self.shares_prefix(ballot, held, granted)
+    }
+
+    fn shares_prefix(&self, ballot: &Ballot, held: Option<&Held>, granted: &GrantedLease) -> bool {
+        let prefix = granted.holder().prefix;
+        let prefix_of = |lease: LeaseId| self.roster.get(&lease)?.holder().prefix;
+        let audited = held
+            .filter(|_| ballot.audit.is_some())
+            .into_iter()
+            .flat_map(Held::seats);
+        let mut seats = ballot.seats.keys().copied().chain(audited);
+        prefix.is_some() && seats.any(|lease| prefix_of(lease) == prefix)
+    }
+
+    /// Draws a worker for each audit that has none. Every worker that may do it has the same
+    /// chance.
+    fn draw_auditors(&mut self, context: &mut Context) {
+        let open = self.tally.auditors().open();
+        if open.is_empty() {
+            return;
+        }
+        let able: Vec<LeaseId> = self
+            .roster
+            .live()
+            .filter(|(lease, granted)| {
+                granted.may_audit()
+                    && !self.roster.is_excluded(&granted.worker())
+                    && self.affordable(context, lease) > 0
+            })
+            .map(|(&lease, _)| lease)
+            .collect();
+        for task in open {
+            let may: Vec<LeaseId> = able
+                .iter()
+                .filter(|lease| self.may_seat(task, lease))
+                .copied()
+                .collect();
+            if !may.is_empty() {
+                let lease = may[context.below(may.len())];
+                self.tally.auditors_mut().assign(task, lease);
+            }
+        }
+    }
+}

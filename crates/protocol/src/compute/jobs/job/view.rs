@@ -1,0 +1,330 @@
+//! What the daemon, the simulator and people can see of a job.
+
+use super::{Job, waiting};
+use crate::{
+    compute::{
+        jobs::{
+            lease::GrantedLease, outputs::Outputs, own_runs::OwnRuns, plan::AuditPlan,
+            roster::Roster,
+        },
+        status::{Auctioned, Counts, Phase, Progress, Wait, WaitReason, WorkerView},
+        verification::Ballot,
+    },
+    context::Context,
+};
+use alloc::{
+    boxed::Box,
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+use core::ops::Range;
+use pocketmesh_types::{
+    ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, OfferId, PeerId, RangeSet, TaskIndex,
+    UnixTime, limits,
+};
+use pocketmesh_wire::message::Needs;
+
+/// A read-only view of a job.
+///
+/// Code outside this module can read a job only through it. It is as cheap to copy as a reference.
+#[derive(Debug, Clone, Copy)]
+pub struct JobView<'a>(&'a Job);
+
+impl<'a> JobView<'a> {
+    /// The view of a job.
+    pub fn of(job: &'a Job) -> Self {
+        Self(job)
+    }
+
+    /// The job's name.
+    pub fn id(self) -> JobId {
+        self.0.id
+    }
+
+    /// What was submitted.
+    pub fn spec(self) -> &'a JobSpec {
+        &self.0.spec
+    }
+
+    /// When the job was submitted.
+    pub fn submitted_at(self) -> UnixTime {
+        self.0.life.submitted_at()
+    }
+
+    /// When the job was closed. `None` before that.
+    pub fn closed_at(self) -> Option<UnixTime> {
+        self.0.life.closed_at()
+    }
+
+    /// How far the job is.
+    pub fn phase(self) -> Phase {
+        self.0.life.phase()
+    }
+
+    /// Whether the job has not ended.
+    pub fn is_running(self) -> bool {
+        self.0.life.is_running()
+    }
+
+    /// Whether the job has ended, and the record of that is on disk.
+    pub fn is_over(self) -> bool {
+        self.0.life.is_over()
+    }
+
+    /// Whether its results are kept outside the journal.
+    pub fn is_compacted(self) -> bool {
+        self.0.tasks.is_compacted()
+    }
+
+    /// What the job waits for. `None` if somebody works on it, or if it has ended.
+    pub fn wait(self, context: &Context) -> Option<Wait> {
+        waiting::wait_of(self.0, context)
+    }
+
+    /// What the job waited for when its deadline passed, if nobody worked on it.
+    pub fn waited_for(self) -> Option<WaitReason> {
+        self.0.life.waited_for()
+    }
+
+    /// What the job has counted.
+    pub fn counts(self) -> Counts {
+        self.0.counts
+    }
+
+    /// The tasks whose results are final.
+    pub fn finals(self) -> &'a RangeSet {
+        self.0.tasks.finals()
+    }
+
+    /// The number of results that are held until their audits agree.
+    pub fn held(self) -> usize {
+        self.0.audits.held().len()
+    }
+
+    /// The tasks in this range whose results are held, in ascending order.
+    pub fn held_in(self, range: Range<TaskIndex>) -> impl Iterator<Item = TaskIndex> + 'a {
+        self.0.audits.held().range(range).map(|(&task, _)| task)
+    }
+
+    /// What an offer of the job at this time would ask of a worker.
+    pub fn needs(self, wall: UnixTime) -> Needs {
+        let spec = self.spec();
+        Needs {
+            job: self.id(),
+            program: spec.program,
+            profile: spec.profile,
+            limits: spec.limits,
+            ceiling: spec.max_price,
+            per_gib: spec.per_gib,
+            expires: wall + limits::OFFER_LIFE,
+        }
+    }
+
+    /// How the job is audited.
+    pub fn plan(self) -> &'a AuditPlan {
+        self.0.audits.plan()
+    }
+
+    /// The number of workers that must agree on each task.
+    pub fn seats(self) -> usize {
+        self.0.tally.seats()
+    }
+
+    /// The number of its tasks that this device itself runs at once. With 0, it runs only what it
+    /// checks.
+    pub fn own_slots(self) -> u16 {
+        self.0.own_runs.slots()
+    }
+
+    /// Whether only this device and its fleet may run its tasks.
+    pub fn is_fleet_only(self) -> bool {
+        self.0.fleet_only
+    }
+
+    /// Whether this device runs tasks of the job of its own accord.
+    pub fn takes_part(self) -> bool {
+        self.0.own_runs.takes_part()
+    }
+
+    /// What this device has run of the job, and how long that took.
+    pub fn own_runs(self) -> &'a OwnRuns {
+        &self.0.own_runs
+    }
+
+    /// The average fuel of the final tasks. `None` before there is one.
+    pub fn expected_fuel(self) -> Option<Fuel> {
+        self.0.tasks.expected_fuel()
+    }
+
+    /// The length of all inputs together, in bytes.
+    pub fn input_bytes(self) -> u64 {
+        self.0.parts.total_bytes()
+    }
+
+    /// Whether the job waits for bytes: inputs that are read, or outputs that are fetched.
+    pub fn awaits_data(self) -> bool {
+        self.0.parts.is_reading() || self.0.outputs.awaited().next().is_some()
+    }
+
+    /// Whether an auction is open.
+    pub fn is_offered(self) -> bool {
+        self.0.market.is_open()
+    }
+
+    /// Whether this is our open offer, or the one before.
+    pub fn is_offering(self, offer: &OfferId) -> bool {
+        self.0.market.is_offering(offer)
+    }
+
+    /// The outputs that the job waits for.
+    pub fn outputs(self) -> &'a Outputs {
+        &self.0.outputs
+    }
+
+    /// Who works on the job, and who may not.
+    pub fn roster(self) -> &'a Roster {
+        &self.0.roster
+    }
+
+    /// The auctions so far, the oldest first.
+    pub fn auctioned(self) -> &'a [Auctioned] {
+        self.0.market.history()
+    }
+
+    /// What is known about the tasks under way.
+    pub fn ballots(self) -> &'a BTreeMap<TaskIndex, Box<Ballot>> {
+        self.0.tally.ballots()
+    }
+
+    /// The number of tasks under way that want another worker, without audits.
+    pub fn wanting(self) -> usize {
+        self.0.tally.wanting().len()
+    }
+
+    /// The leases so far.
+    pub fn leases(self) -> &'a BTreeMap<LeaseId, GrantedLease> {
+        self.0.roster.leases()
+    }
+
+    /// The leases that have not ended.
+    pub fn live(self) -> impl Iterator<Item = (&'a LeaseId, &'a GrantedLease)> {
+        self.0.roster.live()
+    }
+
+    /// The number of these that members of our fleet hold.
+    pub fn members(self) -> usize {
+        self.0.roster.members()
+    }
+
+    /// The number of strangers that have ever worked for the job, also before a restart.
+    pub fn hired(self) -> usize {
+        self.0.roster.hired()
+    }
+
+    /// Whether results of a worker wait for their audits.
+    pub fn has_window(self, worker: &PeerId) -> bool {
+        self.0.audits.has_window(worker)
+    }
+
+    /// Whether a worker gets no more tasks of this job.
+    pub fn is_excluded(self, worker: &PeerId) -> bool {
+        self.0.roster.is_excluded(worker)
+    }
+
+    /// The results that are not final, with the workers that delivered them. Those of excluded
+    /// workers are left out.
+    pub fn delivered(self) -> BTreeMap<TaskIndex, Vec<PeerId>> {
+        let held = self.0.audits.held().iter().flat_map(|(&task, held)| {
+            let beside = held.beside.map(|(_, worker)| worker);
+            let owner = self.0.audits.owner(held.window);
+            owner
+                .into_iter()
+                .chain(beside)
+                .map(move |worker| (task, worker))
+        });
+        let claimed = self.ballots().iter().flat_map(|(&task, ballot)| {
+            let claims = ballot.claims();
+            claims.map(move |(worker, ..)| (task, worker))
+        });
+        let is_open = |&(task, worker): &(TaskIndex, PeerId)| {
+            task < self.spec().tasks && !self.finals().contains(task) && !self.is_excluded(&worker)
+        };
+        let mut delivered: BTreeMap<TaskIndex, Vec<PeerId>> = BTreeMap::new();
+        for (task, worker) in held.chain(claimed).filter(is_open) {
+            delivered.entry(task).or_default().push(worker);
+        }
+        delivered
+    }
+
+    /// A job's progress.
+    pub fn progress(self) -> Progress {
+        let ballots = self.ballots().values();
+        Progress {
+            phase: self.phase(),
+            tasks: self.spec().tasks,
+            done: self.finals().len(),
+            held: TaskIndex::try_from(self.held()).unwrap_or(TaskIndex::MAX),
+            running: ballots.filter(|ballot| ballot.decided.is_none()).count(),
+            workers: self.0.roster.employed().count(),
+            counts: self.counts(),
+        }
+    }
+
+    /// The claims that may still be refuted.
+    pub fn claims_open(self) -> BTreeSet<ClaimId> {
+        let held = self.0.audits.held().values();
+        held.map(|held| held.claim)
+            .chain(self.0.tally.claims())
+            .collect()
+    }
+
+    /// What each worker did, under all of its leases together.
+    pub fn workers(self) -> Vec<WorkerView> {
+        let mut rows: BTreeMap<PeerId, WorkerView> = BTreeMap::new();
+        for granted in self.leases().values() {
+            let worker = granted.worker();
+            let price = granted.holder().price;
+            let row = rows.entry(worker).or_insert_with(|| WorkerView {
+                worker,
+                price,
+                done: 0,
+                running: 0,
+                accepted: 0,
+                late: 0,
+                voided: 0,
+                owed: Credits::default(),
+                leased: false,
+                excluded: self.is_excluded(&worker),
+            });
+            let service = granted.service();
+            row.price = price;
+            row.done += service.done;
+            row.running += granted.running().len();
+            row.accepted += service.accepted;
+            row.late += service.late;
+            row.voided += service.voided;
+            row.owed = row.owed.checked_add(service.owed).unwrap_or(row.owed);
+            row.leased |= !granted.has_ended();
+        }
+        rows.into_values().collect()
+    }
+
+    /// The share of the executions that the fastest workers have done, where `saboteurs` is their
+    /// share of all workers. If a clique of this size has the fastest workers, this is its share of
+    /// the seats.
+    pub fn share_of_the_fastest(self, saboteurs: f64) -> f64 {
+        let mut done: Vec<u64> = self.workers().iter().map(|worker| worker.done).collect();
+        done.sort_unstable_by(|one, other| other.cmp(one));
+        let all: u64 = done.iter().sum();
+        if all == 0 {
+            return saboteurs;
+        }
+        let mut left = saboteurs * done.len() as f64;
+        let theirs = done.iter().map(|&count| {
+            let part = left.clamp(0.0, 1.0);
+            left -= part;
+            part * count as f64
+        });
+        theirs.sum::<f64>() / all as f64
+    }
+}

@@ -1,0 +1,128 @@
+//! What a job waits for while nobody works on it. specs/jobs.md §11.
+//!
+//! This only reads the job, and tells its owner the true cause. Nothing is decided here.
+
+use super::Job;
+use crate::{
+    compute::{
+        jobs::{budget, heartbeats::HEARTBEAT},
+        status::{Wait, WaitReason},
+    },
+    context::Context,
+};
+use core::time::Duration;
+use pocketmesh_types::PeerId;
+
+/// A heartbeat is missed after this time, which includes a second for its way.
+const SILENT_AFTER: Duration = HEARTBEAT.saturating_add(Duration::from_secs(1));
+
+/// What a job waits for. `None` if somebody works on it, or if it has ended.
+pub fn wait_of(job: &Job, context: &Context) -> Option<Wait> {
+    let Some(since) = job.life.idle_since() else {
+        return silence_of(job, context);
+    };
+    Some(Wait {
+        reason: reason_of(job, context),
+        lasts: context.now.since(since),
+    })
+}
+
+/// Workers have tasks, but all of them have missed a heartbeat, and this device runs none.
+fn silence_of(job: &Job, context: &Context) -> Option<Wait> {
+    let silences = || {
+        job.roster
+            .live()
+            .map(|(_, granted)| granted.silence(context.now))
+    };
+    let lasts = silences().min()?;
+    let is_silent = job.life.is_running() && job.own_runs.running() == 0 && lasts > SILENT_AFTER;
+    let workers = silences().count();
+    is_silent.then_some(Wait {
+        reason: WaitReason::Silent { workers },
+        lasts,
+    })
+}
+
+/// The first of these causes that applies. Each one hides those after it.
+fn reason_of(job: &Job, context: &Context) -> WaitReason {
+    let mesh = &context.mesh;
+    let workers = job.roster.employed().count();
+    let seats = job.tally.seats();
+    // specs/fleet.md §5: the result of one member suffices.
+    let mut employed = job.roster.employed();
+    let has_member = employed.any(|(_, granted)| granted.is_member());
+    if context.capacity.is_disk_full() {
+        WaitReason::DiskFull
+    } else if job.fleet_only && !has_member {
+        WaitReason::NoMember
+    } else if mesh.connected().next().is_none() {
+        // The estimate of the mesh's size outlasts the last connection, so it does not count.
+        WaitReason::NoPeers
+    } else if has_member || workers >= seats {
+        reason_of_workers(job, context, workers)
+    } else if let Some(left) = job.market.until_turn(context.now) {
+        WaitReason::Turn { left }
+    } else if workers > 0 {
+        WaitReason::FewWorkers {
+            workers,
+            seats,
+            refused: job.market.refusals().main(),
+        }
+    } else {
+        reason_of_market(job, context)
+    }
+}
+
+/// Why nobody has a lease.
+fn reason_of_market(job: &Job, context: &Context) -> WaitReason {
+    let mesh = &context.mesh;
+    let may_bid = |peer: &&PeerId| {
+        job.roster.accepts(context.now, peer) && !context.reputation.is_distrusted(peer)
+    };
+    let peers = mesh.connected().filter(may_bid).count() + mesh.strangers();
+    if peers == 0 {
+        let peers = mesh.connected().count();
+        return WaitReason::Distrusted { peers };
+    }
+    let refusals = job.market.refusals();
+    let refused = refusals.main();
+    let refused = refused.map(|refused| WaitReason::Refused { refused, peers });
+    let history = job.market.history();
+    let was_in_vain = history.last().is_some_and(|last| last.bids == 0);
+    match refused {
+        Some(refused) if was_in_vain || refusals.len() >= peers => refused,
+        None if was_in_vain => WaitReason::NoAnswer {
+            offers: history.len(),
+        },
+        _ if job.market.is_open() => WaitReason::Bids { peers: mesh.size() },
+        _ => {
+            let left = job.roster.last_end();
+            left.map_or(WaitReason::NextOffer, WaitReason::Left)
+        }
+    }
+}
+
+/// Why the workers, of which there are enough, have nothing to do.
+fn reason_of_workers(job: &Job, context: &Context, workers: usize) -> WaitReason {
+    let settlement = &context.settlement;
+    let mut is_unpaid = true;
+    let mut is_resting = true;
+    for (lease, granted) in job.roster.employed() {
+        let unpaid = granted.seats().len() + settlement.unpaid(lease);
+        let slice = budget::terms().slice(settlement.costliest(lease));
+        is_unpaid &= !granted.is_member() && unpaid >= slice;
+        is_resting &= granted.quota() == 0;
+    }
+    let results = job.audits.held().len();
+    if is_resting {
+        WaitReason::Resting { workers }
+    } else if is_unpaid && settlement.accounts().halted().is_some() {
+        WaitReason::PaymentsStopped
+    } else if is_unpaid {
+        WaitReason::Payments { workers }
+    } else if results > 0 {
+        WaitReason::Audits { results }
+    } else {
+        WaitReason::Results { workers }
+    }
+}

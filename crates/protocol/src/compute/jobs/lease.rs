@@ -1,0 +1,524 @@
+//! One lease, as the requester sees it. specs/leases.md §2.
+
+use crate::{
+    compute::{
+        fuel_clock::{FuelClock, SLOTS_BELIEVED_MAX},
+        jobs::heartbeats::{HEARTBEAT, Heartbeats},
+        status::Service,
+    },
+    effect::LeaseEnded,
+};
+use alloc::collections::BTreeSet;
+use core::time::Duration;
+use pocketmesh_types::{
+    Arch, Credits, Fuel, Instant, PeerId, Prefix, Price, RangeSet, TaskIndex, limits,
+};
+use pocketmesh_wire::message::LeaseReport;
+
+/// How long a disconnected worker may take to come back.
+pub const GRACE: Duration = Duration::from_secs(3);
+/// The first quota of a worker, for each of its slots: some tasks are on their way while others
+/// run.
+const FIRST_QUOTA_PER_SLOT: usize = 2;
+/// A worker gets no more tasks for a while when it has returned this many more tasks than it has
+/// finished. Guess.
+const RETURNED_MAX: u64 = 8;
+/// How long it gets none. If all workers of a job fail at most of its tasks, it must still go on.
+/// Guess.
+const REST: Duration = Duration::from_secs(60);
+/// How long a worker may keep a lease under which it takes no more tasks and owes us no result. An
+/// honest worker gives it up at once. Guess.
+const LINGER_MAX: Duration = Duration::from_secs(60);
+/// A worker with this many late audits is drawn for no others. Guess.
+const LATE_AUDITS_MAX: u32 = 3;
+/// Rows of claims that are kept as evidence for each task that was given. An honest worker states a
+/// result once, and a second time if it has missed our acknowledgement.
+const ROWS_KEPT_PER_TASK: usize = 2;
+/// The largest quota: half of the tasks that one message can assign. A larger one would gain
+/// nothing.
+const QUOTA_MAX: usize = limits::TASKS_PER_MESSAGE_MAX / 2;
+/// An assignment has at least one task for this many that the worker holds already.
+const RUNNING_PER_REFILL: usize = 4;
+/// A quota has as many tasks as its worker finishes in this time. That outlasts a round trip, and
+/// little is lost when the worker leaves. A batch of results is at most a quarter of it, and both
+/// sides sign for each. *Measured* with tasks of 60 ms: half this time costs 2 % of the speed.
+const AHEAD: Duration = Duration::from_secs(1);
+/// How long a worker's pace is measured before its quota follows it.
+const PACE_MEASURED: Duration = Duration::from_millis(250);
+/// Open seats of a worker, finished or not, for each task of its quota: how far it may run ahead of
+/// the others. This bounds what both sides remember, and what is at risk.
+const OPEN_PER_QUOTA: usize = 3;
+/// The least of these, so that a worker with a small quota does not wait for a slow partner at
+/// once.
+const OPEN_MIN: usize = 64;
+
+/// The worker that gets a lease, and at which price.
+#[derive(Debug, Clone, Copy)]
+pub struct Holder {
+    pub(super) worker: PeerId,
+    /// Whether it is a member of our fleet. Then it is paid nothing.
+    pub(super) is_member: bool,
+    /// The public prefix of its address, if one is known.
+    pub(super) prefix: Option<Prefix>,
+    /// The number of tasks that its device runs at once, as the worker states it.
+    pub(super) slots: u16,
+    /// Its architecture, as the worker states it.
+    pub(super) arch: Arch,
+    pub(super) price: Price,
+}
+
+/// What the requester knows about a worker under one lease.
+///
+/// A worker has a *seat* in each task that it was given. A seat is *running* until the worker
+/// commits to a result or claims one, and stays open until the result is final. The *quota* bounds
+/// the running seats, and follows the worker's pace. A lease that has ended is kept for its
+/// figures.
+#[derive(Debug)]
+pub struct GrantedLease {
+    holder: Holder,
+    since: Instant,
+    heard: Instant,
+    /// When the worker of a standing lease must have answered. `None` once it has.
+    answer_by: Option<Instant>,
+    heartbeats: Heartbeats,
+    /// Since when the worker is disconnected.
+    gone: Option<Instant>,
+    over: Option<LeaseEnded>,
+    /// The tasks that the worker was given. It may make no claims about others.
+    given: RangeSet,
+    /// Rows of its claims that were kept as evidence.
+    rows_kept: usize,
+    /// The fuel of all its claims.
+    fuel: FuelClock,
+    seats: BTreeSet<TaskIndex>,
+    running: BTreeSet<TaskIndex>,
+    quota: Quota,
+    /// Since when the worker gets no tasks because it has returned most of them.
+    rests: Option<Instant>,
+    /// Since when the worker takes no more tasks under this lease.
+    leaving: Option<Instant>,
+    service: Service,
+}
+
+/// How many unfinished tasks a worker may hold.
+#[derive(Debug)]
+struct Quota {
+    tasks: usize,
+    /// The smallest quota that keeps the worker's slots busy.
+    least: usize,
+    measured_since: Instant,
+    done: usize,
+}
+
+impl GrantedLease {
+    /// A lease that is granted now.
+    pub fn new(now: Instant, holder: Holder, is_connected: bool) -> Self {
+        let slots = holder.slots.clamp(1, SLOTS_BELIEVED_MAX);
+        let quota = FIRST_QUOTA_PER_SLOT * usize::from(slots);
+        Self {
+            holder: Holder { slots, ..holder },
+            since: now,
+            heard: now,
+            answer_by: None,
+            heartbeats: Heartbeats::new(now),
+            gone: (!is_connected).then_some(now),
+            over: None,
+            given: RangeSet::default(),
+            rows_kept: 0,
+            fuel: FuelClock::default(),
+            seats: BTreeSet::new(),
+            running: BTreeSet::new(),
+            quota: Quota {
+                tasks: quota,
+                least: quota,
+                measured_since: now,
+                done: 0,
+            },
+            rests: None,
+            leaving: None,
+            service: Service::default(),
+        }
+    }
+
+    /// The worker that holds the lease.
+    pub fn worker(&self) -> PeerId {
+        self.holder.worker
+    }
+
+    /// The worker, its device and its price.
+    pub fn holder(&self) -> &Holder {
+        &self.holder
+    }
+
+    /// The time since we last heard from the worker.
+    pub fn silence(&self, now: Instant) -> Duration {
+        now.since(self.heard)
+    }
+
+    /// The number of tasks that the worker runs at once.
+    pub fn slots(&self) -> u16 {
+        self.holder.slots
+    }
+
+    /// Whether the worker is a member of our fleet.
+    pub fn is_member(&self) -> bool {
+        self.holder.is_member
+    }
+
+    /// What the worker is paid for fuel. `None` for a member of our fleet, which is paid nothing.
+    pub fn price(&self) -> Option<Price> {
+        (!self.is_member()).then_some(self.holder.price)
+    }
+
+    /// The time since the lease began.
+    pub fn age(&self, now: Instant) -> Duration {
+        now.since(self.since)
+    }
+
+    /// The number of tasks that the worker has finished or is running, as far as its slots suggest.
+    pub fn begun(&self) -> u64 {
+        let running = self.running.len().min(usize::from(self.holder.slots));
+        self.service.done + running as u64
+    }
+
+    /// What the worker has done so far.
+    pub fn service(&self) -> &Service {
+        &self.service
+    }
+
+    /// The tasks in which the worker has a seat.
+    pub fn seats(&self) -> &BTreeSet<TaskIndex> {
+        &self.seats
+    }
+
+    /// Those of them that the worker has not finished.
+    pub fn running(&self) -> &BTreeSet<TaskIndex> {
+        &self.running
+    }
+
+    /// The tasks that the worker was given. Empty once the lease has ended.
+    pub fn given(&self) -> &RangeSet {
+        &self.given
+    }
+
+    /// The number of unfinished tasks that the worker may hold. Zero if it gets no more.
+    pub fn quota(&self) -> usize {
+        self.quota.tasks
+    }
+
+    /// The same near the end of a job, when each worker may hold only its `share` of the remaining
+    /// tasks.
+    pub fn quota_of(&self, share: usize) -> usize {
+        // A task that waits for a slot here could run on an idle one elsewhere.
+        self.quota.tasks.min(share.max(self.holder.slots.into()))
+    }
+
+    /// The fewest tasks that are worth a message, while the worker has enough to do.
+    ///
+    /// A short assignment leads to a short claim, which makes room for another short assignment:
+    /// the silly window syndrome of RFC 813.
+    pub fn refill_min(&self) -> usize {
+        self.running.len().saturating_sub(self.quota.least) / RUNNING_PER_REFILL
+    }
+
+    /// The number of seats that may be open at once.
+    pub fn open_max(&self) -> usize {
+        (OPEN_PER_QUOTA * self.quota.tasks).max(OPEN_MIN)
+    }
+
+    /// How long one of its tasks takes on average, from assignment to claim.
+    pub fn usual(&self) -> Option<Duration> {
+        self.service
+            .busy
+            .checked_div(u32::try_from(self.service.done).unwrap_or(u32::MAX))
+    }
+
+    /// We have heard from the worker.
+    pub fn hear(&mut self, now: Instant) {
+        self.heard = now;
+        self.answer_by = None;
+    }
+
+    /// The worker counts as silent unless we hear from it by this time.
+    pub fn expect_answer(&mut self, by: Instant) {
+        self.answer_by = Some(by);
+    }
+
+    /// A heartbeat of the worker says this about the lease.
+    pub fn on_report(&mut self, now: Instant, report: &LeaseReport) {
+        self.heartbeats.on_report(now, report);
+    }
+
+    /// What the worker says about its progress.
+    pub fn heartbeats(&self) -> &Heartbeats {
+        &self.heartbeats
+    }
+
+    /// The worker has connected, perhaps again.
+    pub fn connect(&mut self, now: Instant) {
+        self.gone = None;
+        self.heard = now;
+    }
+
+    /// The worker has lost its connection.
+    pub fn disconnect(&mut self, now: Instant) {
+        self.gone = Some(now);
+    }
+
+    /// Whether the worker is disconnected.
+    pub fn is_gone(&self) -> bool {
+        self.gone.is_some()
+    }
+
+    /// Whether the worker was disconnected for too long.
+    pub fn is_lost(&self, now: Instant) -> bool {
+        self.gone.is_some_and(|gone| now.since(gone) >= GRACE)
+    }
+
+    /// Whether too many heartbeats are missing.
+    pub fn is_silent(&self, now: Instant) -> bool {
+        now.since(self.heard) > HEARTBEAT * limits::HEARTBEATS_MISSED_MAX
+            || self.answer_by.is_some_and(|by| now > by)
+    }
+
+    /// The lease has ended.
+    pub fn end(&mut self, why: LeaseEnded) {
+        self.over = Some(why);
+        self.given = RangeSet::default();
+    }
+
+    /// Whether the lease has ended.
+    pub fn has_ended(&self) -> bool {
+        self.over.is_some()
+    }
+
+    /// Records that the worker was given these tasks, so that it may make claims about them.
+    pub fn give(&mut self, tasks: &[TaskIndex]) {
+        for &task in tasks {
+            self.given.insert(task);
+        }
+    }
+
+    /// Counts the fuel of a claim. Returns whether any machine could have burned all claimed fuel
+    /// since the lease began. A member of our fleet gains nothing by claiming more. `memory` is the
+    /// tasks' limit, in bytes.
+    pub fn can_have_used(
+        &mut self,
+        now: Instant,
+        fuels: impl Iterator<Item = Fuel>,
+        memory: u64,
+    ) -> bool {
+        fuels.for_each(|fuel| self.fuel.add(fuel, memory));
+        self.is_member() || self.fuel.least_time(self.holder.slots) <= now.since(self.since)
+    }
+
+    /// Whether another `rows` of a claim may be kept as evidence.
+    pub fn keep_rows(&mut self, rows: usize) -> bool {
+        // A worker that repeats itself must not fill our disk: specs/proofs.md §2.
+        let rows = self.rows_kept + rows;
+        let bound = ROWS_KEPT_PER_TASK * self.given.len() as usize + limits::TASKS_PER_MESSAGE_MAX;
+        let may_keep = rows <= bound;
+        if may_keep {
+            self.rows_kept = rows;
+        }
+        may_keep
+    }
+
+    /// Takes a seat in a task.
+    pub fn sit(&mut self, task: TaskIndex) {
+        self.running.insert(task);
+        self.seats.insert(task);
+    }
+
+    /// Loses the seat in a task.
+    pub fn leave(&mut self, task: TaskIndex) {
+        self.seats.remove(&task);
+        self.running.remove(&task);
+    }
+
+    /// Closes the seat in a task: nothing more is expected of the worker there.
+    pub fn close_seat(&mut self, task: TaskIndex) {
+        self.seats.remove(&task);
+    }
+
+    /// The worker has committed to a result, or claims one. Returns whether its seat was running.
+    pub fn finish(&mut self, task: TaskIndex) -> bool {
+        self.running.remove(&task)
+    }
+
+    /// Counts the time that a finished task took.
+    pub fn add_time(&mut self, took: Duration) {
+        self.service.busy = self.service.busy.saturating_add(took);
+    }
+
+    /// Counts finished tasks, and lets the quota follow the worker's pace.
+    ///
+    /// A worker that waits for tasks looks slower than it is. So between two measurements its quota
+    /// is at least what it has finished since the last one. That doubles it with each round trip.
+    pub fn add_done(&mut self, now: Instant, tasks: usize) {
+        self.service.done += tasks as u64;
+        let quota = &mut self.quota;
+        quota.done += tasks;
+        if quota.tasks == 0 {
+            return;
+        }
+        let measured = now.since(quota.measured_since);
+        if measured >= PACE_MEASURED {
+            let ahead = quota.done as u128 * AHEAD.as_micros() / measured.as_micros();
+            let ahead = usize::try_from(ahead).unwrap_or(QUOTA_MAX);
+            quota.tasks = ahead.min(QUOTA_MAX).max(quota.least);
+            quota.measured_since = now;
+            quota.done = 0;
+        } else {
+            quota.tasks = quota.tasks.max(quota.done.min(QUOTA_MAX));
+        }
+    }
+
+    /// The worker takes no more tasks under this lease, and only delivers what it has finished.
+    pub fn set_leaving(&mut self, now: Instant) {
+        self.leaving.get_or_insert(now);
+        self.rest();
+    }
+
+    /// Whether the worker takes no more tasks under this lease. It may get another one.
+    pub fn is_leaving(&self) -> bool {
+        self.leaving.is_some()
+    }
+
+    /// Whether the worker should have given up the lease by now, because nothing is left to do
+    /// under it.
+    pub fn lingers(&self, now: Instant) -> bool {
+        let has_left = |since: Instant| now.since(since) >= LINGER_MAX;
+        self.seats.is_empty() && self.leaving.is_some_and(has_left)
+    }
+
+    fn rest(&mut self) {
+        self.quota.tasks = 0;
+        self.quota.least = 0;
+    }
+
+    /// Counts a task that the worker returned unfinished. A worker that returns most of its tasks
+    /// gets none for a while.
+    pub fn add_returned(&mut self, now: Instant) {
+        self.service.returned += 1;
+        if self.service.returned > self.service.done + RETURNED_MAX {
+            self.rests = Some(now);
+            self.rest();
+        }
+    }
+
+    /// Gives a worker that has rested for long enough tasks again. If it returns one more, it rests
+    /// again.
+    pub fn end_rest(&mut self, now: Instant) {
+        let is_over = |since: &mut Instant| now.since(*since) >= REST;
+        if self.rests.take_if(is_over).is_some() && !self.is_leaving() {
+            let slots = usize::from(self.holder.slots);
+            self.quota.least = FIRST_QUOTA_PER_SLOT * slots;
+            self.quota.tasks = self.quota.least;
+        }
+    }
+
+    /// Whether the worker may be drawn for audits: it gets tasks, is connected, and finishes audits
+    /// in time.
+    pub fn may_audit(&self) -> bool {
+        self.quota.tasks > 0 && !self.is_gone() && !self.is_late_auditor()
+    }
+
+    /// Whether the worker was late too often to be drawn for other audits.
+    pub fn is_late_auditor(&self) -> bool {
+        self.service.late_audits >= LATE_AUDITS_MAX
+    }
+
+    /// Counts an audit that was not finished in time.
+    pub fn add_late_audit(&mut self) {
+        self.service.late_audits += 1;
+    }
+
+    /// Counts a claim that was refuted or dropped.
+    pub fn add_voided(&mut self) {
+        self.service.voided += 1;
+    }
+
+    /// Counts a seat whose outcome is final, and what the worker is owed for it.
+    pub fn add_accepted(&mut self, cost: Credits, is_late: bool) {
+        let service = &mut self.service;
+        service.accepted += 1;
+        service.late += u64::from(is_late);
+        service.owed = service.owed.checked_add(cost).unwrap_or(service.owed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(millis: u64) -> Instant {
+        Instant::default() + Duration::from_millis(millis)
+    }
+
+    fn lease(slots: u16) -> GrantedLease {
+        let holder = Holder {
+            worker: PeerId([1; 32]),
+            is_member: false,
+            prefix: None,
+            slots,
+            arch: Arch::Other,
+            price: Price(1),
+        };
+        GrantedLease::new(at(0), holder, true)
+    }
+
+    #[test]
+    fn the_quota_follows_the_pace_but_keeps_the_slots_busy() {
+        let mut lease = lease(4);
+        assert_eq!(lease.quota(), 8);
+        lease.add_done(at(250), 100);
+        assert_eq!(lease.quota(), 400, "a second's work");
+        lease.add_done(at(10_250), 1);
+        assert_eq!(lease.quota(), 8);
+    }
+
+    #[test]
+    fn a_worker_that_returns_its_tasks_gets_none_for_a_while() {
+        let mut lease = lease(1);
+        (0..RETURNED_MAX).for_each(|_| lease.add_returned(at(0)));
+        assert!(lease.quota() > 0);
+        lease.add_returned(at(0));
+        assert_eq!(lease.quota(), 0);
+        lease.add_done(at(1_000), 1);
+        lease.end_rest(at(59_999));
+        assert_eq!(lease.quota(), 0, "also when it delivers again");
+        lease.end_rest(at(60_000));
+        assert_eq!(lease.quota(), 2);
+        lease.add_returned(at(60_000));
+        assert_eq!(lease.quota(), 0, "one failure more is enough");
+    }
+
+    #[test]
+    fn a_worker_that_leaves_gets_no_tasks_under_this_lease_again() {
+        let mut lease = lease(1);
+        lease.set_leaving(at(0));
+        lease.end_rest(at(1_000_000));
+        assert!(lease.is_leaving() && lease.quota() == 0);
+    }
+
+    #[test]
+    fn a_worker_that_leaves_keeps_the_lease_only_while_it_owes_a_result() {
+        let mut lease = lease(1);
+        lease.sit(7);
+        lease.set_leaving(at(0));
+        assert!(!lease.lingers(at(100_000)));
+        lease.leave(7);
+        lease.set_leaving(at(50_000));
+        assert!(!lease.lingers(at(59_999)) && lease.lingers(at(60_000)));
+    }
+
+    #[test]
+    fn evidence_is_bounded_by_what_was_given() {
+        let mut lease = lease(1);
+        assert!(lease.keep_rows(limits::TASKS_PER_MESSAGE_MAX));
+        assert!(!lease.keep_rows(1));
+        lease.give(&[5]);
+        assert!(lease.keep_rows(2) && !lease.keep_rows(1));
+    }
+}

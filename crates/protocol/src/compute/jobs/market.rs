@@ -1,0 +1,569 @@
+//! The offers of a job and their auctions. specs/auction.md, specs/jobs.md §3.
+
+use crate::{
+    compute::{
+        auction::{self, Book, SealedBid, Terms},
+        jobs::refusals::Refusals,
+        lottery::{self, Reach, Turnout},
+        standing::{self, Award, Workload},
+        status::Auctioned,
+    },
+    context::Context,
+    effect::{Effect, Event},
+    record::Record,
+    timers::Timer,
+};
+use alloc::{collections::BTreeMap, vec::Vec};
+use core::time::Duration;
+use pocketmesh_ledger::slices::Terms as PaymentTerms;
+use pocketmesh_types::{
+    Arch, Fuel, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price, TaskIndex,
+    UnixTime, limits,
+};
+use pocketmesh_wire::{
+    Message, envelope,
+    message::{Bid, Ext, Lease, NoBid, Offer, OfferClosed, Standing},
+};
+
+/// The time between an auction and the next offer of a job without enough workers. It doubles while
+/// auctions bring nobody.
+const OFFER_AGAIN_MIN: Duration = Duration::from_secs(1);
+/// The longest time between two offers of a job that could use more workers.
+const OFFER_AGAIN_MAX: Duration = Duration::from_secs(30);
+/// The shortest time between two offers when a worker or a peer has come or gone.
+const OFFER_GAP: Duration = Duration::from_secs(5);
+/// How often a job that its requester may finish alone considers asking for help.
+const RECONSIDER: Duration = Duration::from_millis(250);
+/// How much longer an auction is open if most peers are strangers, because they have to connect
+/// first. Usually the auction has enough bids before that, and closes.
+const SEEK: Duration = Duration::from_secs(3);
+/// The number of auctions that are kept for people to see.
+const AUCTIONS_KEPT_MAX: usize = 256;
+
+/// A bidder's device, as the bidder describes it.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Device {
+    /// The number of tasks that it runs at once.
+    pub(super) slots: u16,
+    pub(super) arch: Arch,
+}
+
+/// What a job wants at the moment of an offer.
+#[derive(Debug, Clone, Copy)]
+pub struct Demand {
+    /// The number of leases.
+    pub(super) seats: usize,
+    /// The number of peers that could bid.
+    pub(super) free: usize,
+    /// The number of tasks that are not final.
+    pub(super) tasks: TaskIndex,
+    /// The length of all inputs together, in bytes.
+    pub(super) input_bytes: u64,
+    /// The mean fuel of a task, if it is known.
+    pub(super) expected_fuel: Option<Fuel>,
+}
+
+/// What a lease states besides the job and its price.
+#[derive(Debug, Clone, Copy)]
+pub struct LeaseTerms {
+    /// The time between two heartbeats of the worker.
+    pub(super) heartbeat: Duration,
+    /// Whether the worker has to commit to results before it claims them.
+    pub(super) commits_first: bool,
+    pub(super) payment: PaymentTerms,
+}
+
+/// Whether a bidder can win.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Eligibility {
+    Eligible,
+    /// It already has a lease of the job, so its bid counts only for the turnout.
+    Employed,
+    Distrusted,
+}
+
+/// A winner of an auction.
+#[derive(Debug, Clone, Copy)]
+pub struct Winner {
+    pub(super) worker: PeerId,
+    pub(super) price: Price,
+    pub(super) device: Device,
+}
+
+/// A closed auction.
+#[derive(Debug)]
+pub struct Closed {
+    pub(super) award: Award,
+    /// The number of bids that took part.
+    pub(super) bids: usize,
+}
+
+/// Where a job finds its workers.
+///
+/// At most one auction is open at a time. [`offer`](Self::offer) publishes an offer and opens it.
+/// The auction closes when it has enough bids or its time is up, and [`close`](Self::close) names
+/// the winners. The last auction is kept until the next one closes, because late bids show how many
+/// peers there are to hear the next offer. The market sends its own messages and sets its own
+/// timers. It does not know who works on the job: the caller says how many workers are wanted, who
+/// may bid, and which winners are [granted](Self::grant) a lease.
+#[derive(Debug)]
+pub struct Market {
+    job: JobId,
+    open: Option<Auction>,
+    last: Option<Auction>,
+    history: Vec<Auctioned>,
+    /// The number of offers so far.
+    offers: u32,
+    /// The turn of the next offer, if it waits for one.
+    turn: Option<Instant>,
+    refusals: Refusals,
+    /// The award by which the job got its first workers, until one of them fails.
+    award: Option<Award>,
+    /// Whether the job has had workers from an auction, its own or another.
+    has_hired: bool,
+}
+
+/// An offer and its auction.
+#[derive(Debug)]
+struct Auction {
+    offer: OfferId,
+    seats: usize,
+    book: Book,
+    /// Who answered, which decides how far the next offer goes.
+    turnout: Turnout,
+    devices: BTreeMap<PeerId, Device>,
+    expires: UnixTime,
+    opened: Instant,
+}
+
+impl Auction {
+    /// Tells a peer how the closed auction went, if it has bid.
+    fn answer(&self, context: &mut Context, peer: PeerId) {
+        if let Some(closing) = self.book.closing_for(&peer) {
+            context.send(peer, closing);
+        }
+    }
+
+    /// Tells those who heard the offer that bids are no longer taken.
+    fn closed(&self) -> Effect {
+        let depth = self.turnout.reach().depth;
+        let closed = OfferClosed {
+            offer: self.offer,
+            depth,
+            expires: self.expires,
+        };
+        Effect::Publish {
+            message: closed.into(),
+            near: self.offer,
+            depth,
+        }
+    }
+}
+
+impl Market {
+    /// The market of a job that was never offered.
+    pub fn new(job: JobId) -> Self {
+        Self {
+            job,
+            open: None,
+            last: None,
+            history: Vec::new(),
+            offers: 0,
+            turn: None,
+            refusals: Refusals::default(),
+            award: None,
+            has_hired: false,
+        }
+    }
+
+    /// Whether an auction is open.
+    pub fn is_open(&self) -> bool {
+        self.open.is_some()
+    }
+
+    /// Whether this is the offer of the open auction, or of the one before.
+    pub fn is_offering(&self, offer: &OfferId) -> bool {
+        [&self.open, &self.last]
+            .into_iter()
+            .flatten()
+            .any(|auction| auction.offer == *offer)
+    }
+
+    /// The closed auctions, the oldest first.
+    pub fn history(&self) -> &[Auctioned] {
+        &self.history
+    }
+
+    /// More workers would help now: brings the next offer forward.
+    pub fn hurry(&self, context: &mut Context) {
+        if self.open.is_some() {
+            return;
+        }
+        let earliest = self
+            .last
+            .as_ref()
+            .map_or(Instant::default(), |last| last.opened + OFFER_GAP);
+        let soon = context.now + OFFER_AGAIN_MIN;
+        context
+            .timers
+            .set_sooner(Timer::OfferAgain(self.job), soon.max(earliest));
+    }
+
+    /// Workers are not wanted yet. Asks again soon.
+    pub fn wait(&self, context: &mut Context) {
+        context
+            .timers
+            .set(Timer::OfferAgain(self.job), context.now + RECONSIDER);
+    }
+
+    /// Plans the next offer. `has_enough` says whether the job has the workers that a task needs.
+    ///
+    /// The time between offers doubles while they bring nobody. Bidders that lost although there is
+    /// work left may soon bid again.
+    pub fn plan_next(&self, context: &mut Context, has_enough: bool) {
+        let in_vain = self
+            .history
+            .iter()
+            .rev()
+            .take(5)
+            .take_while(|auctioned| auctioned.leases == 0)
+            .count();
+        let has_losers = self
+            .history
+            .last()
+            .is_some_and(|auctioned| auctioned.bids > auctioned.leases);
+        let wait = match (has_enough, has_losers) {
+            (true, true) => OFFER_GAP,
+            (true, false) => OFFER_AGAIN_MAX,
+            (false, _) => (OFFER_AGAIN_MIN * (1 << in_vain)).min(OFFER_AGAIN_MAX),
+        };
+        context
+            .timers
+            .set(Timer::OfferAgain(self.job), context.now + wait);
+    }
+
+    /// Whether it is the turn of this job to be offered. If not, the timer is set for its turn.
+    pub fn has_turn(&mut self, context: &mut Context) -> bool {
+        // A turn that the job has not used is lost, or the next offer could be one too many.
+        let taken = self
+            .turn
+            .take()
+            .filter(|&turn| turn + OFFER_GAP >= context.now);
+        let turn = taken.unwrap_or_else(|| context.turns.take(context.now));
+        let has_come = turn <= context.now;
+        if !has_come {
+            self.turn = Some(turn);
+            context.timers.set(Timer::OfferAgain(self.job), turn);
+        }
+        has_come
+    }
+
+    /// How long the job still has to wait for its next offer because of other jobs. `None` if it
+    /// does not.
+    pub fn until_turn(&self, now: Instant) -> Option<Duration> {
+        let turn = self.turn.filter(|&turn| turn > now)?;
+        Some(turn.since(now))
+    }
+
+    /// Why peers do not bid.
+    pub fn refusals(&self) -> &Refusals {
+        &self.refusals
+    }
+
+    /// A peer says why it does not bid.
+    pub fn on_no_bid(&mut self, peer: PeerId, no_bid: &NoBid) {
+        self.refusals.add(peer, no_bid);
+    }
+
+    /// A peer is gone.
+    pub fn on_disconnected(&mut self, peer: &PeerId) {
+        self.refusals.remove(peer);
+    }
+
+    /// Publishes an offer and opens its auction.
+    pub fn offer(&mut self, context: &mut Context, job: &JobSpec, demand: &Demand) {
+        let &Demand { seats, free, .. } = demand;
+        // Two thirds of the bids can win.
+        let enough = (seats + seats / 2).clamp(limits::BIDS_WANTED_MIN, limits::BIDS_WANTED);
+        let bids_wanted = u16::try_from(free.min(enough)).expect("at most BIDS_WANTED");
+        let peers = context.mesh.size();
+        let share = match &self.last {
+            Some(last) => last.turnout.next_share(),
+            None => lottery::first_share(bids_wanted, peers),
+        };
+        let nonce = context.secret();
+        let reach = Reach::of(share, nonce.to_u64());
+        let mut window = lottery::window(reach.fraction);
+        if context.mesh.strangers() > 0 {
+            window += SEEK;
+        }
+        let offer = Offer {
+            job: self.job,
+            program: job.program,
+            program_len: job.program_len,
+            profile: job.profile,
+            tasks: demand.tasks.max(1),
+            input_bytes: demand.input_bytes,
+            limits: job.limits,
+            ceiling: job.max_price,
+            per_gib: job.per_gib,
+            expected_fuel: demand.expected_fuel,
+            seats: u16::try_from(seats).expect("at most LEASES_PER_JOB_MAX"),
+            bids_wanted,
+            depth: reach.depth,
+            fraction: reach.fraction,
+            contacts: context.mesh.contacts().to_vec(),
+            nonce_hash: auction::nonce_hash(&nonce),
+            closes_ms: u32::try_from(window.as_millis()).expect("some seconds at most"),
+            expires: context.wall() + limits::OFFER_LIFE,
+            attempt: self.offers,
+            ext: Ext::new(),
+        };
+        self.offers = self.offers.saturating_add(1);
+        let message = Message::from(offer.clone());
+        let id = OfferId(envelope::id(&message));
+        let book = Book::new(nonce, Terms::of(id, &offer), context.now, window);
+        context
+            .timers
+            .set(Timer::AuctionCloses(self.job), book.deadline());
+        context.emit(Effect::Publish {
+            message,
+            near: id,
+            depth: reach.depth,
+        });
+        context.notify(Event::Offered {
+            job: self.job,
+            offer: id,
+            seats: offer.seats,
+            peers,
+        });
+        self.open = Some(Auction {
+            offer: id,
+            seats,
+            book,
+            turnout: Turnout::new(id, reach, bids_wanted),
+            devices: BTreeMap::new(),
+            expires: offer.expires,
+            opened: context.now,
+        });
+    }
+
+    /// Takes a sealed bid for the open auction, or for the last one. Returns whether the open
+    /// auction has enough bids now.
+    pub fn on_bid(
+        &mut self,
+        context: &mut Context,
+        bidder: PeerId,
+        id: Hash,
+        bid: &Bid,
+        eligibility: Eligibility,
+    ) -> bool {
+        let is_late = self
+            .open
+            .as_ref()
+            .is_none_or(|auction| auction.offer != bid.offer);
+        let auction = if is_late {
+            &mut self.last
+        } else {
+            &mut self.open
+        };
+        let Some(auction) = auction else {
+            return false;
+        };
+        let prefix = context.mesh.prefix_of(&bidder);
+        self.refusals.remove(&bidder);
+        auction.turnout.on_bid(bidder, prefix);
+        let sealed = SealedBid {
+            bidder,
+            bid: id,
+            price: bid.price,
+            delivery_ppm: context.reputation.delivery_ppm(&bidder),
+            prefix,
+        };
+        match eligibility {
+            Eligibility::Distrusted => auction.book.turn_away(bidder, Standing::Distrusted),
+            Eligibility::Employed => {}
+            Eligibility::Eligible => {
+                if auction.book.on_bid(context.now, sealed).is_ok() {
+                    let device = Device {
+                        slots: bid.slots,
+                        arch: bid.arch,
+                    };
+                    auction.devices.insert(bidder, device);
+                }
+            }
+        }
+        if is_late {
+            // The others got their answer when the auction closed.
+            auction.answer(context, bidder);
+        }
+        !is_late && auction.book.is_full()
+    }
+
+    /// Closes the open auction. A winner learns how it went with its [lease](Self::grant), and the
+    /// others by [`announce`](Self::announce).
+    pub fn close(&mut self, context: &mut Context) -> Option<Closed> {
+        let mut auction = self.open.take()?;
+        context.timers.cancel(Timer::AuctionCloses(self.job));
+        let clearing = auction.book.close();
+        let winner = |seat: &auction::Seat| Winner {
+            worker: seat.bidder,
+            price: seat.price,
+            device: auction
+                .devices
+                .get(&seat.bidder)
+                .copied()
+                .unwrap_or_default(),
+        };
+        let closed = Closed {
+            award: Award {
+                offer: auction.offer,
+                closed: context.now,
+                seats: auction.seats,
+                winners: clearing.winners.iter().map(winner).collect(),
+            },
+            bids: auction.book.entries().len(),
+        };
+        if self.history.len() == AUCTIONS_KEPT_MAX {
+            self.history.remove(0);
+        }
+        self.history.push(Auctioned {
+            bids: closed.bids,
+            leases: clearing.winners.len(),
+            open_for: context.now.since(auction.opened),
+        });
+        self.last = Some(auction);
+        Some(closed)
+    }
+
+    /// Tells all but the `hired` that the last auction is closed. This comes after the leases,
+    /// which would otherwise wait for a signature for each bidder.
+    pub fn announce(&self, context: &mut Context, hired: &[PeerId]) {
+        let Some(auction) = &self.last else { return };
+        context.emit(auction.closed());
+        let others = context
+            .mesh
+            .connected()
+            .filter(|peer| !hired.contains(peer));
+        for peer in others.copied().collect::<Vec<_>>() {
+            auction.answer(context, peer);
+        }
+    }
+
+    /// Takes the award of an earlier job's auction, if this job may begin with one.
+    pub fn take_standing(
+        &self,
+        context: &mut Context,
+        job: &JobSpec,
+        seats: usize,
+    ) -> Option<Award> {
+        if self.has_hired || self.offers > 0 || !standing::suits(job) {
+            return None;
+        }
+        context.awards.take(context.now, Workload::of(job), seats)
+    }
+
+    /// The winners of an award have got their leases.
+    pub fn on_hired(&mut self, award: Award) {
+        if !self.has_hired && !award.winners.is_empty() {
+            self.has_hired = true;
+            self.award = Some(award);
+        }
+    }
+
+    /// A lease has ended before the job. If it was a standing one, the auction is held at once.
+    pub fn on_lease_failed(&mut self, context: &mut Context) {
+        if self.award.take().is_some() && self.offers == 0 {
+            context.timers.set(Timer::OfferAgain(self.job), context.now);
+        }
+    }
+
+    /// This device cannot confirm the job's results, so the next such job needs an auction too.
+    pub fn drop_award(&mut self) {
+        self.award = None;
+    }
+
+    /// The job is finished. Leaves its award to the next one.
+    pub fn pass_on(&mut self, context: &mut Context, job: &JobSpec) {
+        if let Some(award) = self.award.take() {
+            context.awards.put(Workload::of(job), award);
+        }
+    }
+
+    /// Grants a lease to a winner, and sends it.
+    pub fn grant(
+        &self,
+        context: &mut Context,
+        job: &JobSpec,
+        offer: OfferId,
+        winner: &Winner,
+        terms: LeaseTerms,
+    ) -> LeaseId {
+        let &Winner { worker, price, .. } = winner;
+        let payment = terms.payment;
+        let fee = price.fee(job.programs_len());
+        let message = lease_for(worker, price, job, offer, terms);
+        let lease = LeaseId(envelope::id(&message));
+        // Nothing waits for this record, because the results under the lease follow it in the
+        // journal.
+        context.store(Record::Granted {
+            job: self.job,
+            lease,
+            worker,
+            price,
+            fee,
+        });
+        context
+            .settlement
+            .on_granted(lease, self.job, worker, job.tariff(price), fee, payment);
+        // A standing lease comes before the job's first auction, and needs no answer.
+        if let Some(auction) = &self.last
+            && context.mesh.is_connected(&worker)
+        {
+            auction.answer(context, worker);
+        }
+        context.send(worker, message);
+        context.notify(Event::Leased {
+            job: self.job,
+            worker,
+            price,
+        });
+        lease
+    }
+
+    /// The job has ended: withdraws the open offer, and plans no other.
+    pub fn withdraw(&mut self, context: &mut Context) {
+        if let Some(auction) = self.open.take() {
+            context.emit(auction.closed());
+        }
+        context.timers.cancel(Timer::OfferAgain(self.job));
+        context.timers.cancel(Timer::AuctionCloses(self.job));
+    }
+
+    /// Stops answering late bids.
+    pub fn forget_last(&mut self) {
+        self.last = None;
+    }
+}
+
+/// The message that grants a lease.
+pub fn lease_for(
+    worker: PeerId,
+    price: Price,
+    job: &JobSpec,
+    offer: OfferId,
+    terms: LeaseTerms,
+) -> Message {
+    Message::from(Lease {
+        offer,
+        worker,
+        job: job.clone(),
+        price,
+        heartbeat_ms: u32::try_from(terms.heartbeat.as_millis()).expect("seconds"),
+        commit_first: terms.commits_first,
+        slice_tasks: terms.payment.slice_tasks,
+        hold_back_tasks: terms.payment.hold_back_tasks,
+        fee: price.fee(job.programs_len()),
+        ext: Ext::new(),
+    })
+}

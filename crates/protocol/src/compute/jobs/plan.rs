@@ -1,0 +1,364 @@
+//! How a job is checked: by which rule, by how many audits, and shared by how many workers.
+//! specs/verification.md §1, §4.
+
+use crate::{
+    compute::{
+        status::{Sample, WindowSize},
+        verification::{
+            Rule,
+            sizing::{self, Ppb, Ppm},
+        },
+    },
+    reputation::Windows,
+};
+use core::time::Duration;
+use pocketmesh_types::{Auditors, Policy, Regime, Target, TaskIndex, limits};
+
+/// With this many tasks for each worker, audits alone reach the target. specs/verification.md §4.
+pub const BIG_TASKS_PER_WORKER: usize = 1_000;
+/// A job that the requester can run in this time is small: all of it is run here.
+const SMALL_MAX: Duration = Duration::from_secs(60);
+/// From this number of workers on, others audit. With fewer, hardly any worker is not audited
+/// itself.
+const AUDITORS_MIN: usize = 4;
+/// A job that is not known to be big may be limited to fewer workers, to keep audits cheap, but
+/// never to fewer than this. Guess.
+const WORKERS_ENOUGH: usize = 16;
+/// Audits of a window where two seats agree on every result. `sizing::replicas_bound` says what
+/// they achieve against a clique.
+const AUDITS_BESIDE_TWO: u32 = 10;
+/// Results that are held for a job at once: some 200 bytes each.
+const HELD_MAX: u32 = 1 << 20;
+/// Of the wrong results that a job may accept, one in this many is reserved for windows that are
+/// too short for audits by others.
+const SHORT_PART: u32 = 10;
+
+/// The plan of a job's audits.
+///
+/// How a job is checked depends on its [`Regime`], which is chosen when the first auction has
+/// brought workers. A small job may turn out to take too long to be run here, and then
+/// [outgrows](Self::outgrow) its regime. For jobs with a [`Target`], the plan says how many results
+/// a window has and how many of them are audited, so that the share of wrong results stays below
+/// the target. It computes, and knows neither workers nor results.
+#[derive(Debug)]
+pub struct AuditPlan {
+    tasks: TaskIndex,
+    policy: Policy,
+    /// Whether the job has a checking program.
+    has_check: bool,
+    regime: Regime,
+    /// Whether this device confirms every result, however long that takes.
+    stays_small: bool,
+    has_delegated: bool,
+    /// The largest number of leases with which audits stay cheap.
+    leases_max: usize,
+    /// The average number of wrong results accepted from short windows so far, at worst.
+    wrong_in_short: f64,
+}
+
+impl AuditPlan {
+    /// The plan of a job whose workers are not known yet.
+    pub fn new(tasks: TaskIndex, policy: Policy, has_check: bool) -> Self {
+        Self {
+            tasks,
+            policy,
+            has_check,
+            regime: Regime::default(),
+            stays_small: false,
+            has_delegated: false,
+            leases_max: limits::LEASES_PER_JOB_MAX,
+            wrong_in_short: 0.0,
+        }
+    }
+
+    /// The target of the audits. `None` for a job with a fixed number of replicas.
+    pub fn target(&self) -> Option<Target> {
+        self.policy.target()
+    }
+
+    /// How large the job is, for its audits.
+    pub fn regime(&self) -> Regime {
+        self.regime
+    }
+
+    /// The rule that decides the job's tasks.
+    pub fn rule(&self) -> Rule {
+        if self.has_check {
+            // A check needs the output, so it comes after delivery in every regime.
+            return Rule::replicas(1);
+        }
+        Rule::of(self.policy, self.regime)
+    }
+
+    /// Whether the job is small and has a checking program. Then this device audits every result.
+    pub fn checks_all(&self) -> bool {
+        self.has_check && self.regime == Regime::Small
+    }
+
+    /// Chooses the regime when an auction has brought workers.
+    pub fn choose(&mut self, workers: usize) {
+        if self.regime == Regime::Unknown && workers > 0 {
+            let is_big = self.tasks as usize / workers >= BIG_TASKS_PER_WORKER;
+            self.regime = if is_big { Regime::Big } else { Regime::Small };
+        }
+    }
+
+    /// Chooses another regime for a job that looked small, because this device does not run all of
+    /// its tasks to confirm them.
+    pub fn leave_small(&mut self, seen: Windows, workers: usize) {
+        if self.regime == Regime::Small && self.target().is_some() {
+            self.outgrow(seen, workers);
+        }
+    }
+
+    /// The job is never [too long](Self::is_too_long) to be run here.
+    pub fn keep_small(&mut self) {
+        self.stays_small = true;
+    }
+
+    /// Whether only this device may confirm results.
+    pub fn stays_small(&self) -> bool {
+        self.stays_small
+    }
+
+    /// This device could not run an audit of its own, so a worker gets it.
+    pub fn delegate(&mut self) {
+        self.has_delegated = true;
+    }
+
+    /// Whether that has happened. The audits were then too few, or too weak, for the target.
+    pub fn has_delegated(&self) -> bool {
+        self.has_delegated
+    }
+
+    /// Whether a job that looked small would take too long to be run here. False while that is
+    /// unknown.
+    pub fn is_too_long(&self, expected: Option<Duration>) -> bool {
+        self.regime == Regime::Small
+            && self.target().is_some()
+            && !self.stays_small
+            && expected.is_some_and(|expected| expected > SMALL_MAX)
+    }
+
+    /// The job is too large to be run here. Audits alone check it if there is enough for each
+    /// worker, and two seats for each task otherwise. A check costs less than a second seat.
+    pub fn outgrow(&mut self, seen: Windows, workers: usize) {
+        let is_big = self
+            .target()
+            .is_some_and(|target| self.has_check || self.is_big(seen, workers, target));
+        self.regime = if is_big { Regime::Big } else { Regime::Middle };
+    }
+
+    /// Whether audits alone reach the target at less than half an execution for each result, if
+    /// this many workers share the job. `BIG_TASKS_PER_WORKER` tasks for each worker are always
+    /// enough.
+    pub fn is_big(&self, seen: Windows, workers: usize, target: Target) -> bool {
+        let each = self.tasks as usize / workers.max(1);
+        each >= BIG_TASKS_PER_WORKER || are_audits_cheap(each, seen, workers, target)
+    }
+
+    /// Finds the largest number of workers for which the job [is big](Self::is_big), with the
+    /// windows that were `seen` so far.
+    pub fn share_out(&mut self, seen: Windows) {
+        let Some(target) = self.target() else {
+            return;
+        };
+        let mut most = AUDITORS_MIN;
+        let mut too_many = limits::LEASES_PER_JOB_MAX + 1;
+        while most + 1 < too_many {
+            let middle = usize::midpoint(most, too_many);
+            if self.is_big(seen, middle, target) {
+                most = middle;
+            } else {
+                too_many = middle;
+            }
+        }
+        self.leases_max = most;
+    }
+
+    /// The largest number of leases with which the audits of the job stay cheap, whether or not the
+    /// job is held to it.
+    pub fn leases_for_cheap_audits(&self) -> usize {
+        self.leases_max
+    }
+
+    /// The number of leases that the job may have.
+    ///
+    /// A job that would then have few workers is not limited for the sake of cheap audits before it
+    /// is known to be big, nor if it has a checking program.
+    pub fn leases_max(&self) -> usize {
+        let holds = match self.regime {
+            Regime::Big if !self.has_check => true,
+            Regime::Unknown | Regime::Small | Regime::Big => self.leases_max >= WORKERS_ENOUGH,
+            Regime::Middle => false,
+        };
+        let is_by_others = self
+            .target()
+            .is_some_and(|target| target.by != Auditors::Own);
+        if holds && is_by_others {
+            self.leases_max
+        } else {
+            limits::LEASES_PER_JOB_MAX
+        }
+    }
+
+    /// The number of results in a window if this many workers share the job.
+    pub fn window(&self, workers: u32) -> WindowSize {
+        let most = (HELD_MAX / workers.max(1)).clamp(1, limits::WINDOW_RESULTS_MAX);
+        let usual = (self.tasks / workers.max(1)).clamp(1, most);
+        WindowSize { usual, most }
+    }
+
+    /// The number of results with which a window is full. `untouched` is the number of tasks that
+    /// no worker was given yet.
+    ///
+    /// Audits cost less for each result in a larger window, so it closes as late as possible. But
+    /// what is left for the next one must be worth its audits.
+    pub fn full_window(&self, workers: usize, untouched: u32) -> u32 {
+        let workers = u32::try_from(workers.max(1)).unwrap_or(u32::MAX);
+        let WindowSize { usual, most } = self.window(workers);
+        // A fast worker takes most of what is left. Its window must not grow so large that a void
+        // delays the job.
+        if untouched / workers < usual / 2 {
+            most.min(2 * usual)
+        } else {
+            usual
+        }
+    }
+
+    /// How many of these results are audited, if the workers are equally fast.
+    pub fn sample(&self, seen: Windows, workers: usize, results: u32, target: Target) -> Sample {
+        self.sample_at(seen, workers, results, target, 1.0)
+    }
+
+    /// How many of these results are audited, if their worker has delivered them at `pace` times
+    /// the average of the others.
+    pub fn sample_at(
+        &self,
+        seen: Windows,
+        workers: usize,
+        results: u32,
+        target: Target,
+        pace: f64,
+    ) -> Sample {
+        // After a restart, a short window may be one of a small job.
+        let may_be_small =
+            self.regime == Regime::Unknown && (results as usize) < BIG_TASKS_PER_WORKER;
+        if self.checks_all() || (self.has_check && may_be_small) {
+            return Sample {
+                count: results,
+                is_own: true,
+            };
+        }
+        if self.regime == Regime::Middle {
+            return Sample {
+                count: AUDITS_BESIDE_TWO.min(results),
+                is_own: true,
+            };
+        }
+        let aim = aim(seen, target);
+        let delivered = sizing::delivered_by(aim.saboteurs, pace);
+        let size = |by| sizing::audits_of_fast(results, aim, delivered, by);
+        match size(sizing::AuditedBy::Workers).filter(|_| is_by_others(workers, target)) {
+            Some(count) => Sample {
+                count,
+                is_own: false,
+            },
+            None => Sample {
+                count: size(sizing::AuditedBy::Requester).unwrap_or(results),
+                is_own: true,
+            },
+        }
+    }
+
+    /// Whether other workers audit this job, if there are this many.
+    pub fn is_by_others(&self, workers: usize, target: Target) -> bool {
+        self.regime == Regime::Big && is_by_others(workers, target)
+    }
+
+    /// Whether others may audit a window, although its error is above the target even if they run
+    /// all of it once more.
+    ///
+    /// Such windows occur at the end of a job, when a void has left a few results to each worker.
+    /// The requester could hardly run all of them. So their errors are counted, and may reach a
+    /// small part of what the whole job may have.
+    pub fn may_be_short(
+        &mut self,
+        seen: Windows,
+        workers: usize,
+        results: u32,
+        target: Target,
+        pace: f64,
+    ) -> bool {
+        if !self.is_by_others(workers, target) {
+            return false;
+        }
+        let aim = aim(seen, target);
+        let wrong = sizing::wrong_at_least(results, aim, sizing::delivered_by(aim.saboteurs, pace));
+        let most =
+            f64::from(target.error_ppb) / 1e9 * f64::from(self.tasks) / f64::from(SHORT_PART);
+        let is_borne = self.wrong_in_short + wrong <= most;
+        if is_borne {
+            self.wrong_in_short += wrong;
+        }
+        is_borne
+    }
+}
+
+/// Whether others audit at most every second result, if each worker has `each` of them.
+fn are_audits_cheap(each: usize, seen: Windows, workers: usize, target: Target) -> bool {
+    let each = u32::try_from(each).unwrap_or(u32::MAX);
+    let audits = is_by_others(workers, target)
+        .then(|| sizing::audits(each, aim(seen, target), sizing::AuditedBy::Workers))
+        .flatten();
+    audits.is_some_and(|audits| audits <= each / 2)
+}
+
+/// Whether other workers audit, if there are this many.
+fn is_by_others(workers: usize, target: Target) -> bool {
+    match target.by {
+        Auditors::Own => false,
+        Auditors::Mesh => true,
+        Auditors::Auto => workers >= AUDITORS_MIN,
+    }
+}
+
+/// The target, for the share of saboteurs that was assumed, or for a larger one that was seen.
+pub fn aim(seen: Windows, target: Target) -> sizing::Target {
+    let saboteurs = sizing::observed(Ppm(target.saboteurs_ppm), seen.voided(), seen.ended());
+    let error = Ppb((target.error_ppb - target.error_ppb / SHORT_PART).max(1));
+    sizing::Target { error, saboteurs }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plan(tasks: TaskIndex) -> AuditPlan {
+        AuditPlan::new(tasks, Policy::Audited(Target::default()), false)
+    }
+
+    #[test]
+    fn the_first_workers_decide_how_large_a_job_is() {
+        let mut plan = plan(10_000);
+        plan.choose(0);
+        assert_eq!(plan.regime(), Regime::Unknown, "nobody has come");
+        plan.choose(100);
+        assert_eq!(plan.regime(), Regime::Small);
+        plan.choose(1);
+        assert_eq!(plan.regime(), Regime::Small, "it is chosen once");
+        assert!(!plan.is_too_long(Some(SMALL_MAX)));
+        assert!(plan.is_too_long(Some(2 * SMALL_MAX)));
+    }
+
+    #[test]
+    fn the_last_window_of_a_worker_takes_what_is_left() {
+        let plan = plan(10_000);
+        assert_eq!(plan.full_window(10, 10_000), 1_000);
+        assert_eq!(
+            plan.full_window(10, 4_000),
+            2_000,
+            "400 each would be costly"
+        );
+    }
+}

@@ -1,0 +1,370 @@
+//! The workers of a job. specs/leases.md §2.
+
+use crate::{
+    compute::jobs::{durations::Durations, lease::GrantedLease},
+    effect::LeaseEnded,
+};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+use core::time::Duration;
+use pocketmesh_types::{Instant, LeaseId, PeerId, TaskIndex};
+
+/// How long a worker gets no lease of a job after it withheld what it owed, at first. The time
+/// doubles with each repetition. Guess.
+const AVOIDED_AT_FIRST: Duration = Duration::from_secs(60);
+/// How often that time doubles: up to an hour.
+const AVOIDED_DOUBLED_MAX: u32 = 6;
+/// The number of leases that are kept for display. Beyond it, those that produced nothing are
+/// dropped.
+const LEASES_KEPT_MAX: usize = 1024;
+
+/// Who works on a job, and who may not.
+///
+/// A lease is *live* until it [ends](Self::end), and is kept afterwards for its figures. Two kinds
+/// of workers get no new lease: *excluded* ones, whose claims were refuted or who broke the
+/// protocol, never do; *avoided* ones, who withheld what they owed, do not for a while.
+#[derive(Debug, Default)]
+pub struct Roster {
+    leases: BTreeMap<LeaseId, GrantedLease>,
+    live: BTreeSet<LeaseId>,
+    /// The number of live leases that members of our fleet hold.
+    members: usize,
+    excluded: BTreeSet<PeerId>,
+    avoided: BTreeMap<PeerId, Avoided>,
+    /// How long tasks take from assignment to commitment.
+    durations: Durations,
+    /// How the last lease ended.
+    last_end: Option<LeaseEnded>,
+    /// The last lease of each worker before the restart, which debts are booked under.
+    restored: BTreeMap<PeerId, LeaseId>,
+}
+
+#[derive(Debug, Default)]
+struct Avoided {
+    times: u32,
+    until: Instant,
+}
+
+impl Roster {
+    /// A lease, live or not.
+    pub fn get(&self, lease: &LeaseId) -> Option<&GrantedLease> {
+        self.leases.get(lease)
+    }
+
+    /// A lease, live or not.
+    pub fn get_mut(&mut self, lease: &LeaseId) -> Option<&mut GrantedLease> {
+        self.leases.get_mut(lease)
+    }
+
+    /// All leases that are kept.
+    pub fn leases(&self) -> &BTreeMap<LeaseId, GrantedLease> {
+        &self.leases
+    }
+
+    /// The live leases.
+    pub fn live(&self) -> impl Iterator<Item = (&LeaseId, &GrantedLease)> {
+        self.live
+            .iter()
+            .filter_map(|lease| self.leases.get_key_value(lease))
+    }
+
+    /// The ids of the live leases.
+    pub fn live_ids(&self) -> Vec<LeaseId> {
+        self.live.iter().copied().collect()
+    }
+
+    /// Whether any worker has a task that it has not finished.
+    pub fn is_working(&self) -> bool {
+        self.live()
+            .any(|(_, granted)| !granted.running().is_empty())
+    }
+
+    /// The number of live leases.
+    pub fn len(&self) -> usize {
+        self.live.len()
+    }
+
+    /// The number of live leases that members of our fleet hold.
+    pub fn members(&self) -> usize {
+        self.members
+    }
+
+    /// The number of live leases under which others take tasks.
+    pub fn strangers(&self) -> usize {
+        let strangers = self.employed().filter(|(_, granted)| !granted.is_member());
+        strangers.count()
+    }
+
+    /// The leases of members that are live, or have ended and left claims that may still count.
+    /// Each comes with its worker.
+    pub fn of_members(&self) -> impl Iterator<Item = (LeaseId, PeerId)> {
+        let leases = self.leases.iter();
+        leases
+            .filter(|(_, granted)| granted.is_member() && !self.is_excluded(&granted.worker()))
+            .filter(|(_, granted)| !(granted.has_ended() && granted.seats().is_empty()))
+            .map(|(&lease, granted)| (lease, granted.worker()))
+    }
+
+    /// Whether a worker has ever held a lease of this job for which it is paid.
+    pub fn has_worked_for_pay(&self, worker: &PeerId) -> bool {
+        let mut paid = self.leases.values().filter(|granted| !granted.is_member());
+        self.restored.contains_key(worker) || paid.any(|granted| granted.worker() == *worker)
+    }
+
+    /// The number of workers that have ever held a lease for which they are paid, also before a
+    /// restart.
+    pub fn hired(&self) -> usize {
+        let paid = self.leases.values().filter(|granted| !granted.is_member());
+        let workers = paid.map(GrantedLease::worker);
+        let workers: BTreeSet<PeerId> = workers.chain(self.restored.keys().copied()).collect();
+        workers.len()
+    }
+
+    /// Whether no lease is live.
+    pub fn is_empty(&self) -> bool {
+        self.live.is_empty()
+    }
+
+    /// Whether a lease is live.
+    pub fn is_live(&self, lease: &LeaseId) -> bool {
+        self.live.contains(lease)
+    }
+
+    /// The live lease under which a worker takes tasks. `None` if it has none, or leaves the one
+    /// that it has.
+    pub fn lease_of(&self, worker: &PeerId) -> Option<LeaseId> {
+        self.live()
+            .find(|(_, granted)| granted.worker() == *worker && !granted.is_leaving())
+            .map(|(&lease, _)| lease)
+    }
+
+    /// All live leases of a worker. There may be several, because a worker that leaves one may get
+    /// another.
+    pub fn leases_of(&self, worker: &PeerId) -> Vec<LeaseId> {
+        self.live()
+            .filter(|(_, granted)| granted.worker() == *worker)
+            .map(|(&lease, _)| lease)
+            .collect()
+    }
+
+    /// A worker has connected, perhaps again. Returns its live leases.
+    pub fn connect(&mut self, now: Instant, worker: &PeerId) -> Vec<LeaseId> {
+        let leases = self.leases_of(worker);
+        for lease in &leases {
+            if let Some(granted) = self.leases.get_mut(lease) {
+                granted.connect(now);
+            }
+        }
+        leases
+    }
+
+    /// A worker has disconnected. Returns whether it has a live lease.
+    pub fn disconnect(&mut self, now: Instant, worker: &PeerId) -> bool {
+        let leases = self.leases_of(worker);
+        for lease in &leases {
+            if let Some(granted) = self.leases.get_mut(lease) {
+                granted.disconnect(now);
+            }
+        }
+        !leases.is_empty()
+    }
+
+    /// Gives tasks again to workers that have rested for long enough.
+    pub fn end_rests(&mut self, now: Instant) {
+        for lease in &self.live {
+            if let Some(granted) = self.leases.get_mut(lease) {
+                granted.end_rest(now);
+            }
+        }
+    }
+
+    /// The live leases under which workers take tasks.
+    pub fn employed(&self) -> impl Iterator<Item = (&LeaseId, &GrantedLease)> {
+        self.live().filter(|(_, granted)| !granted.is_leaving())
+    }
+
+    /// Whether this worker holds this lease, and it is live.
+    pub fn holds(&self, lease: &LeaseId, worker: &PeerId) -> bool {
+        self.is_live(lease)
+            && self
+                .leases
+                .get(lease)
+                .is_some_and(|granted| granted.worker() == *worker)
+    }
+
+    /// Adds a lease.
+    pub fn add(&mut self, lease: LeaseId, granted: GrantedLease) {
+        if self.leases.len() >= LEASES_KEPT_MAX {
+            self.leases
+                .retain(|_, old| !old.has_ended() || old.service().done > 0);
+        }
+        self.members += usize::from(granted.is_member());
+        self.leases.insert(lease, granted);
+        self.live.insert(lease);
+    }
+
+    /// Ends a lease. `None` if it was not live.
+    pub fn end(&mut self, lease: &LeaseId, why: LeaseEnded) -> Option<&GrantedLease> {
+        if !self.live.remove(lease) {
+            return None;
+        }
+        self.last_end = Some(why);
+        let granted = self.leases.get_mut(lease)?;
+        self.members -= usize::from(granted.is_member());
+        granted.end(why);
+        Some(granted)
+    }
+
+    /// How the last lease ended. `None` if none has.
+    pub fn last_end(&self) -> Option<LeaseEnded> {
+        self.last_end
+    }
+
+    /// Gives a worker no more tasks and no more leases.
+    pub fn exclude(&mut self, worker: PeerId) {
+        self.excluded.insert(worker);
+    }
+
+    /// Whether a worker gets no more tasks and no more leases.
+    pub fn is_excluded(&self, worker: &PeerId) -> bool {
+        self.excluded.contains(worker)
+    }
+
+    /// Gives a worker no lease for a while, longer each time. It withheld what it owed. A bad link
+    /// looks the same, so the worker is not excluded.
+    pub fn avoid(&mut self, now: Instant, worker: PeerId) {
+        let avoided = self.avoided.entry(worker).or_default();
+        // A silent worker withholds many results at once. That counts as one fault.
+        if avoided.until > now {
+            return;
+        }
+        avoided.until = now + AVOIDED_AT_FIRST * (1 << avoided.times);
+        avoided.times = (avoided.times + 1).min(AVOIDED_DOUBLED_MAX);
+    }
+
+    /// Whether a worker may have a lease now.
+    pub fn accepts(&self, now: Instant, worker: &PeerId) -> bool {
+        let is_avoided = self
+            .avoided
+            .get(worker)
+            .is_some_and(|avoided| now < avoided.until);
+        !is_avoided && !self.is_excluded(worker)
+    }
+
+    /// Records that a worker has finished tasks, with the time since each was assigned. Both the
+    /// quota and the time limit for slow tasks follow from these times.
+    pub fn finish(&mut self, now: Instant, lease: &LeaseId, took: &[Option<Duration>]) {
+        let Some(granted) = self.leases.get_mut(lease) else {
+            return;
+        };
+        for &took in took.iter().flatten() {
+            self.durations.add(took);
+            granted.add_time(took);
+        }
+        granted.add_done(now, took.len());
+    }
+
+    /// The time after which a task counts as slow. `None` before any has finished.
+    pub fn slow(&self) -> Option<Duration> {
+        self.durations.slow()
+    }
+
+    /// Forgets how long tasks take: the job has ended.
+    pub fn forget_durations(&mut self) {
+        self.durations = Durations::default();
+    }
+
+    /// These workers no longer have a seat in a task.
+    pub fn leave(&mut self, task: TaskIndex, leases: impl IntoIterator<Item = LeaseId>) {
+        for lease in leases {
+            if let Some(granted) = self.leases.get_mut(&lease) {
+                granted.leave(task);
+            }
+        }
+    }
+
+    /// A worker held this lease before the restart. Leases do not outlive a restart, but debts do.
+    pub fn restore(&mut self, worker: PeerId, lease: LeaseId) {
+        self.restored.insert(worker, lease);
+    }
+
+    /// The last lease of a worker before the restart.
+    pub fn restored(&self, worker: &PeerId) -> Option<&LeaseId> {
+        self.restored.get(worker)
+    }
+
+    /// The last leases of all workers before the restart.
+    pub fn all_restored(&self) -> impl Iterator<Item = &LeaseId> {
+        self.restored.values()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::compute::jobs::lease::Holder;
+    use pocketmesh_types::{Arch, Hash, Price};
+
+    const WORKER: PeerId = PeerId([1; 32]);
+
+    fn at(seconds: u64) -> Instant {
+        Instant::default() + Duration::from_secs(seconds)
+    }
+
+    /// Adds a lease of a stranger.
+    fn add(roster: &mut Roster) -> LeaseId {
+        let lease = LeaseId(Hash([2; 32]));
+        let holder = Holder {
+            worker: WORKER,
+            is_member: false,
+            prefix: None,
+            slots: 1,
+            arch: Arch::Other,
+            price: Price(1),
+        };
+        roster.add(lease, GrantedLease::new(at(0), holder, true));
+        lease
+    }
+
+    #[test]
+    fn a_lease_that_has_ended_is_kept_for_its_figures() {
+        let mut roster = Roster::default();
+        let lease = add(&mut roster);
+        assert!(roster.holds(&lease, &WORKER));
+        assert_eq!((roster.members(), roster.strangers()), (0, 1));
+        assert_eq!(roster.lease_of(&WORKER), Some(lease));
+        roster.restore(WORKER, LeaseId(Hash([3; 32])));
+        assert_eq!(roster.hired(), 1, "the same worker");
+        roster.restore(PeerId([2; 32]), LeaseId(Hash([4; 32])));
+        assert_eq!(roster.hired(), 2);
+        assert!(roster.end(&lease, LeaseEnded::Disconnected).is_some());
+        assert!(roster.end(&lease, LeaseEnded::Disconnected).is_none());
+        assert!(roster.is_empty() && roster.get(&lease).is_some());
+        assert_eq!(roster.lease_of(&WORKER), None);
+    }
+
+    #[test]
+    fn a_worker_that_leaves_takes_nobodys_place() {
+        let mut roster = Roster::default();
+        let lease = add(&mut roster);
+        let granted = roster.get_mut(&lease).expect("it was added");
+        granted.set_leaving(at(1));
+        assert_eq!((roster.len(), roster.strangers()), (1, 0));
+        assert_eq!(roster.lease_of(&WORKER), None);
+        assert_eq!(roster.leases_of(&WORKER), [lease]);
+    }
+
+    #[test]
+    fn a_worker_that_withholds_results_is_avoided_longer_each_time() {
+        let mut roster = Roster::default();
+        roster.avoid(at(0), WORKER);
+        roster.avoid(at(1), WORKER);
+        assert!(!roster.accepts(at(59), &WORKER) && roster.accepts(at(60), &WORKER));
+        roster.avoid(at(60), WORKER);
+        assert!(!roster.accepts(at(179), &WORKER) && roster.accepts(at(180), &WORKER));
+        roster.exclude(WORKER);
+        assert!(!roster.accepts(at(1_000_000), &WORKER));
+    }
+}

@@ -1,13 +1,17 @@
-//! Size budgets: a file has at most 600 lines without its tests, and a function at most 80.
+//! Size budgets: a file fails above 900 lines without its tests, and a function above 80.
 //!
-//! A larger file or function must be split before it grows further, or the ratchet lists it with a
-//! reason.
+//! A file gets a warning above 600 lines, so that it can be split where it has a seam, and not
+//! where it hits the limit. Short arms of a `match` do not count towards a function: a flat
+//! dispatch reads best in one piece. The ratchet lists exceptions, each with a reason.
 
+use crate::outline::Function;
 use crate::ratchet::{self, Exception, Ratchet};
 use crate::{Finding, Outline};
 
 /// The longest file. `#[cfg(test)]` modules do not count, and files under `tests/` have no budget.
-pub const FILE_LINES_MAX: usize = 600;
+pub const FILE_LINES_MAX: usize = 900;
+/// The longest file without a warning.
+pub const FILE_LINES_QUIET: usize = 600;
 /// The longest function, including its signature and closing brace.
 pub const FUNCTION_LINES_MAX: usize = 80;
 
@@ -36,6 +40,21 @@ pub fn check(outlines: &[Outline], ratchet: &Ratchet) -> Vec<Finding> {
     findings
 }
 
+/// Finds files that approach their budget.
+pub fn warnings(outlines: &[Outline]) -> Vec<Finding> {
+    let warn = |outline: &Outline| {
+        let lines = outline.lines_without_tests();
+        let message = format!("has {lines} lines: look for a part that can own some of the state");
+        (lines > FILE_LINES_QUIET && !outline.is_test_file())
+            .then(|| Finding::of_file(&outline.path, message))
+    };
+    outlines.iter().filter_map(warn).collect()
+}
+
+fn counted_lines(function: &Function) -> usize {
+    function.lines - function.dispatch_lines
+}
+
 fn oversizes_of(outline: &Outline) -> Vec<Oversize<'_>> {
     let path = outline.path.as_str();
     let lines = outline.lines_without_tests();
@@ -49,13 +68,13 @@ fn oversizes_of(outline: &Outline) -> Vec<Oversize<'_>> {
     let functions = outline
         .functions
         .iter()
-        .filter(|function| function.lines > FUNCTION_LINES_MAX)
+        .filter(|function| counted_lines(function) > FUNCTION_LINES_MAX)
         .filter(|function| !outline.is_test_file() && !outline.is_test_line(function.line))
         .map(|function| Oversize {
             path,
             function: Some(&function.name),
             line: function.line,
-            lines: function.lines,
+            lines: counted_lines(function),
         });
     file.into_iter().chain(functions).collect()
 }
@@ -129,6 +148,7 @@ fn judge_exception(exception: &Exception, oversizes: &[Oversize<'_>]) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::outline::ARM_LINES_MAX;
 
     fn function_of(lines: usize) -> Outline {
         let body = "    call();\n".repeat(lines - 2);
@@ -176,20 +196,38 @@ mod tests {
 
     #[test]
     fn a_file_over_budget_is_found_unless_it_is_a_test() {
-        let found = messages(file_of(601, "crates/x/src/a.rs"), &Ratchet::default());
+        let found = messages(file_of(901, "crates/x/src/a.rs"), &Ratchet::default());
         assert!(
-            found[0].contains("has 601 lines without its tests, but the budget is 600"),
+            found[0].contains("has 901 lines without its tests, but the budget is 900"),
             "{found:?}"
         );
-        assert!(messages(file_of(600, "crates/x/src/a.rs"), &Ratchet::default()).is_empty());
-        assert!(messages(file_of(601, "crates/x/tests/a.rs"), &Ratchet::default()).is_empty());
+        assert!(messages(file_of(900, "crates/x/src/a.rs"), &Ratchet::default()).is_empty());
+        assert!(messages(file_of(901, "crates/x/tests/a.rs"), &Ratchet::default()).is_empty());
+    }
+
+    #[test]
+    fn a_file_gets_a_warning_long_before_it_fails() {
+        assert!(warnings(&[file_of(600, "crates/x/src/a.rs")]).is_empty());
+        assert_eq!(warnings(&[file_of(601, "crates/x/src/a.rs")]).len(), 1);
+        assert!(warnings(&[file_of(601, "crates/x/tests/a.rs")]).is_empty());
+    }
+
+    #[test]
+    fn only_the_long_arms_of_a_match_count() {
+        let with_arms_of = |lines: usize| {
+            let arm = format!("A => {{\n{}}}\n", "call();\n".repeat(lines - 2));
+            let text = format!("fn f() {{\nmatch a {{\n{}}}\n}}\n", arm.repeat(20));
+            messages(Outline::of("a.rs", &text).unwrap(), &Ratchet::default())
+        };
+        assert!(with_arms_of(ARM_LINES_MAX).is_empty());
+        assert_eq!(with_arms_of(ARM_LINES_MAX + 1).len(), 1);
     }
 
     #[test]
     fn test_modules_do_not_count_towards_the_file() {
         let text = format!(
             "//! A.\n#[cfg(test)]\nmod tests {{\n{}}}\n",
-            "    // claim\n".repeat(700)
+            "    // claim\n".repeat(1000)
         );
         assert!(
             messages(

@@ -78,7 +78,8 @@ fn broken_links<'a>(
     let links =
         numbered.flat_map(|(at, line)| line.split(['(', ')', ' ']).map(move |word| (at + 1, word)));
     let broken = links.filter(|(_, word)| {
-        let is_page = word.starts_with("specs/") && word.ends_with(".md");
+        let name = word.strip_prefix("specs/").unwrap_or_default();
+        let is_page = name.ends_with(".md") && !name.contains('/');
         is_page && pages.iter().all(|page| page != word)
     });
     broken.map(|(line, word)| {

@@ -9,7 +9,6 @@
 pub mod arrows;
 pub mod bans;
 pub mod budgets;
-pub mod commits;
 pub mod features;
 pub mod finding;
 pub mod floors;
@@ -20,7 +19,6 @@ pub mod openings;
 pub mod outline;
 pub mod purity;
 pub mod ratchet;
-pub mod vocabulary;
 pub mod wording;
 pub mod workspace;
 

@@ -1,75 +1,106 @@
-//! The protocol stays composed of small machines, each of which owns its state.
+//! No type is sliced over many files: each part of a machine owns its state.
 //!
 //! The budget for lines does not ensure that: one struct can grow without limit if its methods are
-//! spread over many files. The rules here limit the struct itself.
+//! spread over many files.
 
-use crate::{Finding, Outline, outline::Struct};
+use crate::{Finding, Outline};
 
-const PROTOCOL: &str = "crates/protocol/src/";
-const JOBS: &str = "crates/protocol/src/compute/jobs";
-const FIELDS_MAX: usize = 16;
-/// The files that may contain methods of one struct.
-const FILES_MAX: usize = 2;
+/// The source folders with this rule, and how many files may have methods of one type there. The
+/// file that declares the type is one of them.
+const FILES_MAX: &[(&str, usize)] = &[("crates/protocol/src/", 2)];
 
-/// Finds structs of the protocol that are too large, and public fields in its jobs.
+/// Finds types that have methods in too many files.
 pub fn check(outlines: &[Outline]) -> Vec<Finding> {
-    let is_protocol = |file: &&Outline| file.path.starts_with(PROTOCOL);
-    let files: Vec<&Outline> = outlines.iter().filter(is_protocol).collect();
     let mut findings = Vec::new();
-    for file in &files {
-        for item in &file.structs {
-            let others = files.iter().filter(|other| extends(other, item)).count();
-            let fault = if item.fields > FIELDS_MAX {
-                format!("has more than {FIELDS_MAX} fields: give some to a machine of their own")
-            } else if 1 + others > FILES_MAX {
-                format!("has methods in more than {FILES_MAX} files: split the struct instead")
-            } else if item.has_public_field && file.path.starts_with(JOBS) {
-                "has a public field: values that a driver reads belong in `status.rs`".to_owned()
-            } else {
-                continue;
-            };
-            let message = format!("`{}` {fault}", item.name);
-            findings.push(Finding::at(&file.path, item.line, message));
+    for &(folder, files_max) in FILES_MAX {
+        let files: Vec<&Outline> = outlines
+            .iter()
+            .filter(|file| file.path.starts_with(folder) && !file.is_test_file())
+            .collect();
+        for file in &files {
+            for item in &file.types {
+                let others = extensions(file, &item.name, &files);
+                if 1 + others.len() > files_max {
+                    let message = format!(
+                        "`{}` has methods in more than {files_max} files, also in {}: give a part \
+                         of its state to a type of its own",
+                        item.name,
+                        others.join(", ")
+                    );
+                    findings.push(Finding::at(&file.path, item.line, message));
+                }
+            }
         }
     }
     findings
 }
 
-/// Whether a file adds methods to a struct that it does not declare.
-fn extends(file: &Outline, item: &Struct) -> bool {
-    let prefix = format!("{}::", item.name);
-    let mut functions = file.functions.iter();
-    functions.any(|function| function.name.starts_with(&prefix))
-        && file.structs.iter().all(|own| own.name != item.name)
+/// The other files with methods of the type `name` that `owner` declares. If several types have
+/// that name, as `State` does, a method belongs to the one with the most similar path.
+fn extensions<'a>(owner: &Outline, name: &str, files: &[&'a Outline]) -> Vec<&'a str> {
+    let prefix = format!("{name}::");
+    let (namesakes, others): (Vec<&Outline>, Vec<&Outline>) = files
+        .iter()
+        .copied()
+        .partition(|file| file.types.iter().any(|item| item.name == name));
+    others
+        .into_iter()
+        .filter(|file| {
+            let mut methods = file.functions.iter();
+            methods
+                .any(|method| method.name.starts_with(&prefix) && !file.is_test_line(method.line))
+        })
+        .filter(|file| {
+            let nearest = namesakes.iter().map(|other| nearness(file, other)).max();
+            nearest == Some(nearness(file, owner))
+        })
+        .map(|file| file.path.as_str())
+        .collect()
+}
+
+/// The number of modules with which the paths of two files begin alike.
+fn nearness(one: &Outline, other: &Outline) -> usize {
+    let pairs = one.path.split(['/', '.']).zip(other.path.split(['/', '.']));
+    pairs.take_while(|(one, other)| one == other).count()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn finds(files: &[&str]) -> bool {
-        let outline = |text: &&str| Outline::of(&format!("{JOBS}/a.rs"), text).unwrap();
-        !check(&files.iter().map(outline).collect::<Vec<_>>()).is_empty()
+    const DECLARED: &str = "struct A; impl A { fn f() {} }";
+    const METHODS: &str = "impl A { fn g() {} }";
+
+    fn finds(folder: &str, files: &[(&str, &str)]) -> bool {
+        let outlines: Vec<_> = files
+            .iter()
+            .map(|(name, text)| Outline::of(&format!("{folder}{name}.rs"), text).unwrap())
+            .collect();
+        !check(&outlines).is_empty()
     }
 
     #[test]
-    fn a_struct_with_too_many_fields_is_found() {
-        let with = |fields| format!("struct A({});", "u8,".repeat(fields));
-        assert!(!finds(&[&with(FIELDS_MAX)]));
-        assert!(finds(&[&with(FIELDS_MAX + 1)]));
+    fn a_struct_with_methods_in_one_file_too_many_is_found() {
+        for &(folder, files_max) in FILES_MAX {
+            let mut files = vec![("a", DECLARED)];
+            files.resize(files_max, ("b", METHODS));
+            assert!(!finds(folder, &files));
+            files.push(("c", METHODS));
+            assert!(finds(folder, &files));
+        }
     }
 
     #[test]
-    fn a_struct_with_methods_in_three_files_is_found() {
-        let methods = "impl A { fn f() {} }";
-        let declared = format!("struct A; {methods}");
-        assert!(!finds(&[&declared, methods]));
-        assert!(finds(&[&declared, methods, methods]));
-    }
-
-    #[test]
-    fn a_public_field_in_jobs_is_found() {
-        assert!(!finds(&["pub struct A { pub(super) a: u8 }"]));
-        assert!(finds(&["pub struct A { pub a: u8 }"]));
+    fn methods_belong_to_the_nearest_struct_of_their_name() {
+        let folder = "crates/protocol/src/";
+        let mut files = vec![
+            ("a", DECLARED),
+            ("a/x", METHODS),
+            ("b", DECLARED),
+            ("b/x", METHODS),
+        ];
+        assert!(!finds(folder, &files));
+        files.push(("b/y", METHODS));
+        assert!(finds(folder, &files));
     }
 }

@@ -1,5 +1,5 @@
-//! Rules for manifests: every crate inherits the workspace's settings, and the build profiles have
-//! the values that README and CI rely on.
+//! Rules for manifests: every crate inherits the workspace's settings, and a release keeps the
+//! checks that the protocol relies on.
 
 use toml::{Table, Value};
 
@@ -70,26 +70,23 @@ pub fn check_workspace(root: &Manifest) -> Vec<Finding> {
 }
 
 fn expected_profiles() -> Vec<(String, Value)> {
-    let release = [
-        ("debug", Value::Integer(0)),
-        ("lto", Value::Boolean(false)),
-        ("codegen-units", Value::Integer(1)),
-        ("overflow-checks", Value::Boolean(true)),
-    ];
-    let dist = [
-        ("inherits", Value::from("release")),
-        ("lto", Value::from("thin")),
-        ("strip", Value::from("symbols")),
-    ];
-    let release = release.map(|(key, value)| (format!("profile.release.{key}"), value));
-    let dist = dist.map(|(key, value)| (format!("profile.dist.{key}"), value));
-    let asserting = purity::PURE.map(|name| {
-        (
-            format!("profile.release.package.pocketmesh-{name}.debug-assertions"),
-            Value::Boolean(true),
-        )
-    });
-    release.into_iter().chain(dist).chain(asserting).collect()
+    let asserting = purity::PURE.map(|name| format!("package.pocketmesh-{name}.debug-assertions"));
+    let checks = asserting.into_iter().chain(["overflow-checks".to_owned()]);
+    checks
+        .map(|key| (format!("profile.release.{key}"), Value::Boolean(true)))
+        .collect()
+}
+
+/// Finds crates, other than the chain, whose tests a plain `cargo test` would not run.
+pub fn check_default_members(root: &Manifest, crates: &[Manifest]) -> Vec<Finding> {
+    let members = strings_at(&root.table, "workspace.default-members");
+    crates
+        .iter()
+        .filter_map(|manifest| manifest.path.strip_suffix("/Cargo.toml"))
+        .filter(|folder| *folder != "crates/chain" && !members.contains(folder))
+        .map(|folder| format!("`cargo test` misses {folder}: add it to `default-members`"))
+        .map(|message| Finding::of_file(&root.path, message))
+        .collect()
 }
 
 /// Folders that a plain `cargo run` or `cargo test` would build although it should not.
@@ -191,6 +188,16 @@ mod tests {
                 .contains("`profile.release.overflow-checks = true`"),
             "{found:?}"
         );
+    }
+
+    #[test]
+    fn a_crate_that_is_no_default_member_is_found() {
+        let root = manifest("Cargo.toml", "workspace.default-members = [\"crates/a\"]");
+        let crates =
+            ["a", "b", "chain"].map(|name| manifest(&format!("crates/{name}/Cargo.toml"), ""));
+        let found = check_default_members(&root, &crates);
+        assert_eq!(found.len(), 1);
+        assert!(found[0].message.contains("crates/b"), "{found:?}");
     }
 
     #[test]

@@ -5,11 +5,15 @@
 //! for code, and the bodies of macros are included. The outline is plain data, because the parser's
 //! spans are valid only on the thread that made them.
 
+use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 
 use proc_macro2::{TokenStream, TokenTree};
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
+
+/// The longest arm of a `match` that only dispatches: a pattern, and a call with its arguments.
+pub const ARM_LINES_MAX: usize = 8;
 
 /// A token, and the line where it begins.
 #[derive(Clone, Debug)]
@@ -38,16 +42,16 @@ pub struct Function {
     pub line: usize,
     /// The number of lines from the signature to the closing brace, inclusive.
     pub lines: usize,
+    /// How many of them are in short arms of a `match`.
+    pub dispatch_lines: usize,
 }
 
-/// A struct at the top level of a file.
+/// A struct or enum at the top level of a file.
 #[derive(Clone, Debug)]
-pub struct Struct {
+pub struct Type {
     pub name: String,
     /// The line of its name, counted from 1.
     pub line: usize,
-    pub fields: usize,
-    pub has_public_field: bool,
 }
 
 /// Everything that the rules need to know about one file.
@@ -61,7 +65,7 @@ pub struct Outline {
     pub comments: Vec<Comment>,
     /// In order of appearance.
     pub functions: Vec<Function>,
-    pub structs: Vec<Struct>,
+    pub types: Vec<Type>,
     /// The lines of each top-level `#[cfg(test)]` module.
     pub test_modules: Vec<RangeInclusive<usize>>,
 }
@@ -102,7 +106,7 @@ impl Outline {
             tokens,
             comments,
             functions: functions.found,
-            structs: file.items.iter().filter_map(struct_of).collect(),
+            types: file.items.iter().filter_map(type_of).collect(),
             test_modules: file.items.iter().filter_map(test_module_lines).collect(),
         })
     }
@@ -202,16 +206,15 @@ fn comment_in_gap(text: &str, gap: Range<usize>) -> Option<Comment> {
     })
 }
 
-fn struct_of(item: &syn::Item) -> Option<Struct> {
-    let syn::Item::Struct(item) = item else {
-        return None;
+fn type_of(item: &syn::Item) -> Option<Type> {
+    let name = match item {
+        syn::Item::Struct(item) => &item.ident,
+        syn::Item::Enum(item) => &item.ident,
+        _ => return None,
     };
-    let is_public = |field: &syn::Field| matches!(field.vis, syn::Visibility::Public(_));
-    Some(Struct {
-        name: item.ident.to_string(),
-        line: item.ident.span().start().line,
-        fields: item.fields.len(),
-        has_public_field: item.fields.iter().any(is_public),
+    Some(Type {
+        name: name.to_string(),
+        line: name.span().start().line,
     })
 }
 
@@ -250,10 +253,13 @@ impl FunctionVisitor {
             .last()
             .map_or_else(String::new, |owner| format!("{owner}::"));
         let name = format!("{owner}{}", signature.ident);
+        let mut arms = ShortArms::default();
+        arms.visit_block(body);
         self.found.push(Function {
             name,
             line: first,
             lines: last - first + 1,
+            dispatch_lines: arms.lines.len(),
         });
     }
 
@@ -292,6 +298,22 @@ impl<'ast> Visit<'ast> for FunctionVisitor {
         self.within(item.ident.to_string(), |visitor| {
             visit::visit_item_trait(visitor, item)
         });
+    }
+}
+
+#[derive(Default)]
+struct ShortArms {
+    lines: BTreeSet<usize>,
+}
+
+impl<'ast> Visit<'ast> for ShortArms {
+    fn visit_arm(&mut self, arm: &'ast syn::Arm) {
+        let span = arm.span();
+        let lines = span.start().line..span.end().line + 1;
+        if lines.len() <= ARM_LINES_MAX {
+            self.lines.extend(lines);
+        }
+        visit::visit_arm(self, arm);
     }
 }
 

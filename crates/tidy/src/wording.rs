@@ -1,5 +1,5 @@
-//! Things that no source file may contain: a bare `#[allow]`, unfinished code, modules with empty
-//! names, glob re-exports, and prints outside the command line.
+//! Things that no source file may contain, and that clippy does not find: markers of unfinished
+//! work, modules with empty names, glob re-exports, and prints outside the command line.
 
 use crate::{Finding, Outline};
 
@@ -7,21 +7,12 @@ use crate::{Finding, Outline};
 const EMPTY_NAMES: [&str; 6] = ["utils", "util", "helpers", "common", "misc", "manager"];
 /// Markers of unfinished work in comments.
 const MARKERS: [&str; 2] = ["TODO", "FIXME"];
-/// Macros that stand for missing code.
-const UNFINISHED: [&str; 2] = ["todo", "unimplemented"];
 /// Macros that write to the terminal.
 const PRINTS: [&str; 4] = ["println", "eprintln", "print", "eprint"];
 
 /// Finds everything that no source file may contain.
 pub fn check(outlines: &[Outline]) -> Vec<Finding> {
-    let rules = [
-        allows,
-        markers,
-        unfinished,
-        empty_names,
-        glob_exports,
-        prints,
-    ];
+    let rules = [markers, empty_names, glob_exports, prints];
     outlines
         .iter()
         .flat_map(|outline| rules.iter().flat_map(move |rule| rule(outline)))
@@ -37,20 +28,6 @@ fn at_lines(
         .into_iter()
         .map(|line| Finding::at(&outline.path, line, message))
         .collect()
-}
-
-fn allows(outline: &Outline) -> Vec<Finding> {
-    let message = "a bare `allow`: write `#[expect(lint, reason = \"…\")]` instead, which warns \
-                   when it is no longer needed";
-    let alone = ["[", "allow", "("].as_slice();
-    let conditional = [",", "allow", "(", "clippy"].as_slice();
-    at_lines(
-        outline,
-        [alone, conditional]
-            .into_iter()
-            .flat_map(|pattern| outline.lines_with(pattern)),
-        message,
-    )
 }
 
 fn markers(outline: &Outline) -> Vec<Finding> {
@@ -71,18 +48,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_alphanumeric() && c != '_')
 }
 
-fn unfinished(outline: &Outline) -> Vec<Finding> {
-    let lines = UNFINISHED
-        .iter()
-        .flat_map(|name| macro_lines(outline, name));
-    at_lines(
-        outline,
-        lines,
-        "a macro for missing code: write the code, or remove the path that leads there",
-    )
-}
-
-/// The lines where a macro is called. A bracket must follow, because `todo != 1` is not a call.
+/// The lines where a macro is called. A bracket must follow, because `print != 1` is not a call.
 fn macro_lines(outline: &Outline, name: &str) -> Vec<usize> {
     ["(", "[", "{"]
         .iter()
@@ -137,11 +103,11 @@ fn is_glob_export(tokens: &[&str]) -> bool {
 }
 
 fn prints(outline: &Outline) -> Vec<Finding> {
-    let mut lines = macro_lines(outline, "dbg");
-    if !may_print(outline) {
-        let printed = PRINTS.iter().flat_map(|name| macro_lines(outline, name));
-        lines.extend(printed.filter(|&line| !outline.is_test_line(line)));
+    if may_print(outline) {
+        return Vec::new();
     }
+    let printed = PRINTS.iter().flat_map(|name| macro_lines(outline, name));
+    let lines = printed.filter(|&line| !outline.is_test_line(line));
     let message = "a print outside the command line: return the text, or use `tracing`";
     at_lines(outline, lines, message)
 }
@@ -180,34 +146,12 @@ mod tests {
     }
 
     #[test]
-    fn a_bare_allow_is_found() {
-        assert_eq!(
-            found("#![allow(dead_code)]\n#[allow(unused)]\nfn f() {}"),
-            [1, 2]
-        );
-        assert_eq!(
-            found("#[cfg_attr(test, allow(clippy::unwrap_used))]\nfn f() {}"),
-            [1]
-        );
-        assert!(found("#[expect(dead_code, reason = \"…\")]\nfn f() { allow(1); }").is_empty());
-    }
-
-    #[test]
     fn markers_in_all_kinds_of_comments_are_found() {
         assert_eq!(
             found("/// Docs.\n/// TODO: more\nfn f() {} // FIXME\n/* first\n TODO second */"),
             [2, 3, 5]
         );
         assert!(found("const NAME: &str = \"TODO\"; // TODOS is another word\n").is_empty());
-    }
-
-    #[test]
-    fn macros_for_missing_code_are_found_inside_other_macros_too() {
-        assert_eq!(
-            found("fn f() {\n select! { _ = a => todo!(), }\n unimplemented!()\n}"),
-            [2, 3]
-        );
-        assert!(found("fn f() { let todo = 1; if todo != 1 {} }").is_empty());
     }
 
     #[test]
@@ -243,10 +187,6 @@ mod tests {
         assert!(found_in("simulations/src/main.rs", "fn f() { println!(); }").is_empty());
         assert_eq!(
             found_in("simulations/src/report.rs", "fn f() { println!(); }"),
-            [1]
-        );
-        assert_eq!(
-            found_in("bin/pocketmesh/src/main.rs", "fn f() { dbg!(1); }"),
             [1]
         );
     }

@@ -41,8 +41,8 @@ pub struct Workspace {
     pub top_level: BTreeSet<String>,
     /// The pages in `specs/`, relative to the root.
     pub pages: Vec<String>,
-    /// Those pages and the documents at the top level, with their text.
-    pub documents: Vec<(String, String)>,
+    /// The text of ARCHITECTURE.md.
+    pub architecture: String,
 }
 
 /// The Cargo that runs this process, or else the one on the path.
@@ -110,12 +110,13 @@ impl Workspace {
             ratchet: Ratchet::parse(&read(&root.join(ratchet::PATH))?)?,
             top_level: top_level(&root)?,
             pages: pages(&root)?,
-            documents: documents(&root)?,
+            architecture: read(&root.join("ARCHITECTURE.md"))?,
             root,
         })
     }
 
-    /// The features of all packages, first for the build alone and then with the tests included.
+    /// The packages that plain commands compile, with their features: first for the build alone,
+    /// and then with the tests included.
     ///
     /// # Errors
     /// Fails if Cargo cannot resolve the workspace.
@@ -128,7 +129,6 @@ impl Workspace {
         command.args([
             "tree",
             "--locked",
-            "--workspace",
             "--prefix",
             "none",
             "--format",
@@ -230,18 +230,8 @@ fn top_level(root: &Path) -> Result<BTreeSet<String>, ReadError> {
     Ok(present.filter(|name| name != "target").collect())
 }
 
-fn documents(root: &Path) -> Result<Vec<(String, String)>, ReadError> {
-    let paths = [pages_in(root, root)?, pages(root)?].concat();
-    let with_text = |path: String| Ok((path.clone(), read(&root.join(path))?));
-    paths.into_iter().map(with_text).collect()
-}
-
 fn pages(root: &Path) -> Result<Vec<String>, ReadError> {
-    pages_in(root, &root.join("specs"))
-}
-
-fn pages_in(root: &Path, folder: &Path) -> Result<Vec<String>, ReadError> {
-    let pages = entries(folder)?;
+    let pages = entries(&root.join("specs"))?;
     let is_page = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "md");
     Ok(pages
         .iter()

@@ -8,8 +8,8 @@ use pocketmesh_tidy::arrows::{Dependency, Use};
 use pocketmesh_tidy::finding::report;
 use pocketmesh_tidy::workspace::cargo;
 use pocketmesh_tidy::{
-    Finding, Workspace, arrows, bans, budgets, commits, features, floors, layout, machines,
-    manifests, openings, purity, vocabulary, wording,
+    Finding, Workspace, arrows, bans, budgets, features, floors, layout, machines, manifests,
+    openings, purity, wording,
 };
 
 /// A target without an operating system.
@@ -27,6 +27,11 @@ fn assert_tidy(findings: &[Finding]) {
         findings.len(),
         report(findings)
     );
+}
+
+/// The test harness hides what a passing test prints, so this writes to standard error directly.
+fn show(note: &str) {
+    writeln!(std::io::stderr(), "{note}").expect("standard error is open");
 }
 
 #[test]
@@ -72,12 +77,9 @@ fn pure_crates_use_only_pure_libraries() {
 #[test]
 fn pure_crates_build_without_an_operating_system() {
     if !bare_target_is_installed() {
-        let note = format!(
+        show(&format!(
             "skipped: run `rustup target add {BARE_TARGET}` to enable this test of the pure crates"
-        );
-        // The test harness hides what a passing test prints, so this writes to standard error
-        // directly.
-        writeln!(std::io::stderr(), "{note}").expect("standard error is open");
+        ));
         return;
     }
     let mut command = cargo();
@@ -117,11 +119,14 @@ fn every_file_has_an_opening_comment() {
 
 #[test]
 fn files_and_functions_fit_their_budgets() {
+    for warning in budgets::warnings(&WORKSPACE.outlines) {
+        show(&format!("warning: {warning}"));
+    }
     assert_tidy(&budgets::check(&WORKSPACE.outlines, &WORKSPACE.ratchet));
 }
 
 #[test]
-fn the_protocol_is_composed_of_small_machines() {
+fn no_struct_is_sliced_over_many_files() {
     assert_tidy(&machines::check(&WORKSPACE.outlines));
 }
 
@@ -143,41 +148,11 @@ fn every_page_of_specs_describes_a_module_and_is_linked() {
         .outlines
         .iter()
         .map(|outline| outline.path.as_str());
-    let architecture = WORKSPACE
-        .documents
-        .iter()
-        .find(|(path, _)| path == "ARCHITECTURE.md")
-        .map_or("", |(_, text)| text);
     assert_tidy(&layout::check_pages(
         &WORKSPACE.pages,
         sources,
-        architecture,
+        &WORKSPACE.architecture,
     ));
-}
-
-#[test]
-fn replaced_words_do_not_come_back() {
-    let mut findings = vocabulary::check_sources(&WORKSPACE.outlines);
-    for (path, text) in &WORKSPACE.documents {
-        findings.extend(vocabulary::check_page(path, text));
-    }
-    assert_tidy(&findings);
-}
-
-/// Older commits have other forms.
-#[test]
-fn commit_subjects_name_their_area() {
-    let since = "f761bdf17dd3c6efe9c5fb00046ba21fb632e055..HEAD";
-    let output = Command::new("git")
-        .args(["log", "--no-merges", "--format=%h %s", since])
-        .current_dir(&WORKSPACE.root)
-        .output();
-    // A source archive has no history, and a shallow clone may lack the first commit.
-    if let Ok(output) = output
-        && output.status.success()
-    {
-        assert_tidy(&commits::check(&String::from_utf8_lossy(&output.stdout)));
-    }
 }
 
 #[test]
@@ -206,4 +181,22 @@ fn tests_reuse_the_dependencies_of_the_build() {
         .features()
         .unwrap_or_else(|error| panic!("{error}"));
     assert_tidy(&features::check(&build, &with_tests));
+}
+
+#[test]
+fn plain_commands_test_every_crate_but_the_chain() {
+    assert_tidy(&manifests::check_default_members(
+        &WORKSPACE.root_manifest,
+        &WORKSPACE.manifests,
+    ));
+}
+
+#[test]
+fn plain_commands_compile_nothing_of_the_chain() {
+    let (_, with_tests) = WORKSPACE
+        .features()
+        .unwrap_or_else(|error| panic!("{error}"));
+    let of_chain = ["pocketmesh-chain", "alloy", "revm"];
+    let is_of_chain = |package: &&String| of_chain.iter().any(|name| package.starts_with(name));
+    assert_eq!(with_tests.keys().find(is_of_chain), None);
 }

@@ -1,4 +1,5 @@
-//! Job files: the arguments of `run` in TOML, for one step or several. specs/job-files.md.
+//! Job files: the arguments of `run` in TOML, for one step or several.
+//! specs/guides/job-files.md.
 //!
 //! A step is turned into a command line, which the parser of `run` reads. So a file can say what
 //! `run` can say, by the same rules.

@@ -1,4 +1,4 @@
-//! What work has cost on the mesh, beside the list prices of a cloud. specs/economy.md §6.
+//! What work has cost on the mesh, beside the list prices of a cloud. specs/guides/tokens.md §6.
 
 use crate::Tokens;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! What the owner sees and does on the chain. It needs no daemon. specs/economy.md.
+//! What the owner sees and does on the chain. It needs no daemon. specs/guides/tokens.md.
 //!
 //! The command line and the dashboard show the same views, and send the same [`Action`]s.
 

@@ -1,4 +1,4 @@
-"""The notebook and the examples of the README run."""
+"""The notebook and the examples of the guide run."""
 
 import re
 from pathlib import Path
@@ -17,10 +17,11 @@ def test_the_notebook_ends_with_a_plot(data_dir: Path, monkeypatch: pytest.Monke
     assert "image/png" in outputs[-1]["data"]
 
 
-def test_the_readme_runs(data_dir: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_guide_runs(data_dir: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("POCKETMESH_HOME", str(data_dir))
     monkeypatch.chdir(GUESTS)
-    blocks = re.findall(r"```python\n(.*?)```", (PROJECT / "README.md").read_text(), re.DOTALL)
+    guide = (PROJECT / "../../specs/guides/python.md").read_text()
+    blocks = re.findall(r"```python\n(.*?)```", guide, re.DOTALL)
     assert blocks
     for block in blocks:
         exec(block, {})

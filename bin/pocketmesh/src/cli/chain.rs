@@ -1,4 +1,4 @@
-//! The commands that only a binary with the feature `chain` has. specs/economy.md.
+//! The commands that only a binary with the feature `chain` has. specs/guides/tokens.md.
 
 use crate::quantity;
 use clap::{Args, Subcommand};

@@ -1,4 +1,5 @@
-//! Every block of the README and of the tutorial, pasted as one piece into a fresh shell.
+//! Every block of the README, the tutorial and the mesh by hand, and the first ones of the guides
+//! to programs and models, pasted as one piece into a fresh shell.
 
 use crate::rig::{Killed, Testnet};
 use std::{
@@ -10,6 +11,9 @@ use std::{
 
 const README: &str = include_str!("../../../../README.md");
 const TUTORIAL: &str = include_str!("../../../../specs/guides/tutorial.md");
+const MESH: &str = include_str!("../../../../specs/guides/mesh.md");
+const PROGRAMS: &str = include_str!("../../../../specs/guides/programs.md");
+const MODELS: &str = include_str!("../../../../specs/guides/models.md");
 
 fn blocks(page: &str) -> Vec<&str> {
     page.split("```sh\n")
@@ -18,7 +22,7 @@ fn blocks(page: &str) -> Vec<&str> {
         .collect()
 }
 
-/// A shell in the root of the repository, as the README assumes, that finds our binary.
+/// A shell in the root of the repository, as the pages assume, that finds our binary.
 fn shell(block: &str, work: &Path) -> Command {
     let binary = Path::new(env!("CARGO_BIN_EXE_pocketmesh"));
     let path = std::env::join_paths([
@@ -38,7 +42,7 @@ fn shell(block: &str, work: &Path) -> Command {
     shell
 }
 
-/// A port that nobody uses now, in place of the README's.
+/// A port that nobody uses now, in place of the guide's.
 fn free_port() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     listener
@@ -49,7 +53,34 @@ fn free_port() -> String {
 }
 
 #[test]
-fn every_block_of_the_readme_runs_in_a_fresh_shell() {
+fn every_command_of_the_readme_runs_here_or_in_ci() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let work = folder.path();
+    let built = Path::new(env!("CARGO_BIN_EXE_pocketmesh")).parent();
+    std::fs::create_dir(work.join("target")).expect("a folder");
+    std::os::unix::fs::symlink(built.expect("a folder"), work.join("target/release"))
+        .expect("a link");
+
+    let ci = include_str!("../../../../.ci/run");
+    for line in blocks(README).concat().lines() {
+        let command = line.split('#').next().unwrap_or_default().trim();
+        if command.starts_with("cargo ") {
+            // These compile everything. CI runs them itself, with options of its own between the
+            // words.
+            let mut steps = ci.lines().filter(|step| step.starts_with("step "));
+            let is_run = steps.any(|step| command.split(' ').all(|word| step.contains(word)));
+            assert!(is_run, "CI does not run `{command}`");
+        } else {
+            let status = shell(command, work).status().expect("bash");
+            assert!(status.success(), "{command}");
+        }
+    }
+    let installed = shell("~/.local/bin/pocketmesh version", work).output();
+    assert!(installed.expect("bash").stdout.starts_with(b"pocketmesh "));
+}
+
+#[test]
+fn the_mesh_by_hand_runs_jobs_and_a_chat() {
     let _turn = Testnet::turn();
     let folder = tempfile::tempdir().expect("a folder");
     let work = folder.path();
@@ -61,22 +92,14 @@ fn every_block_of_the_readme_runs_in_a_fresh_shell() {
     // Three peers on one machine, and nothing of the user's is touched.
     let mesh = work.join("mesh").display().to_string();
     let port = free_port();
-    let blocks: Vec<String> = blocks(README)
+    let blocks: Vec<String> = blocks(MESH)
         .into_iter()
+        .chain([blocks(PROGRAMS)[0], blocks(MODELS)[0]])
         .map(|block| block.replace("/tmp/mesh", &mesh).replace("21001", &port))
         .collect();
-    let [commands_of_ci, daemons @ .., job, exec, chat] = &blocks[..] else {
-        panic!("the README has {} blocks", blocks.len());
+    let [daemons @ .., job, exec, chat] = &blocks[..] else {
+        panic!("the guides have {} blocks", blocks.len());
     };
-
-    let ci = std::fs::read_to_string(root.join(".ci/run")).expect("what CI runs");
-    // These two compile everything. CI runs them itself, with options of its own between the words.
-    for line in commands_of_ci.lines() {
-        let command = line.split('#').next().unwrap_or_default().trim();
-        let mut steps = ci.lines().filter(|step| step.starts_with("step "));
-        let is_run = steps.any(|step| command.split(' ').all(|word| step.contains(word)));
-        assert!(is_run, "CI does not run `{command}`");
-    }
 
     let daemons: Vec<_> = daemons
         .iter()

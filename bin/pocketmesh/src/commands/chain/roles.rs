@@ -1,6 +1,6 @@
 //! `invest`, `refer`, `positions` and `economy`: everything that lives on fees.
 //!
-//! No text here may suggest a rate or an income without work: specs/economy.md §5.
+//! No text here may suggest a rate or an income without work: specs/guides/tokens.md §5.
 
 use super::{act, open, show, utc};
 use crate::cli::chain::{Invest, Positions, Refer};

@@ -1,4 +1,4 @@
-//! `job submit`: runs the steps of a job file, one after the other. specs/job-files.md.
+//! `job submit`: runs the steps of a job file, one after the other. specs/guides/job-files.md.
 
 use crate::cli::Submit;
 use crate::commands::run::{self, Plan};

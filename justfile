@@ -9,33 +9,34 @@ _list:
 demo *args:
     cargo run --release --locked -- demo "$@"
 
-# Everything that README promises to pass.
+# The tests of all crates but the chain. `just test --test protocol` runs one program of them.
 test *args:
-    cargo test --release --locked --workspace "$@"
+    cargo test --locked "$@"
 
 # The Python client, its notebook and Schemathesis, against real daemons. Needs Python 3.11.
 python *args:
-    cargo build --release --locked --workspace --bin pocketmesh --example made
-    crates/python/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh" "$@"
+    cargo build --locked --bin pocketmesh --example made
+    crates/python/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" "$@"
 
 # Architecture and style alone.
 tidy:
-    cargo test --release --locked -p pocketmesh-tidy
+    cargo test --locked --test tidy
 
 # Formatting and lints, as CI asks for them.
 lint:
     cargo fmt --all --check
-    cargo clippy --release --locked --workspace --all-targets --features parts,chain -- -D warnings
+    cargo clippy --locked --workspace --all-targets --features chain,measure,parts -- -D warnings
+    .ci/lint
 
-# All that CI runs, in its order.
-ci:
-    bash .ci/run
+# What CI runs, in its order. `just ci --all` also runs the heavy steps whose files are unchanged.
+ci *args:
+    .ci/run "$@"
 
 # Build the dashboard into the binary, and use it in a browser. Needs Node.js and Chromium.
 dashboard:
     cd crates/dashboard && npm ci && npm run format && npm run build
-    cargo build --release --locked --workspace --bin pocketmesh --example made
-    crates/dashboard/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh"
+    cargo build --locked --bin pocketmesh --example made
+    crates/dashboard/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh"
 
 # The same, with pictures of every page in target/screenshots. Renews those of the README.
 screenshots:
@@ -63,16 +64,16 @@ examples dir:
 
 # Programs that others wrote, here and under a reference runtime; fetches them. `--mesh` runs them on a mesh.
 real *args:
-    cargo build --release --locked
+    cargo build --release --locked --bin pocketmesh
     crates/guests/real/check "$@"
 
 # Ten thousand generated modules, compiled and interpreted: a few minutes.
 generated:
-    cargo test --release --locked -p pocketmesh-sandbox --test sandbox -- --ignored generated
+    cargo test --release --locked --test sandbox -- --ignored generated
 
 # Generated functions with floats, under lazy and eager canonicalisation, and as many modules: 10 ms for each.
 floats cases="1000000":
-    POCKETMESH_CASES="$1" cargo test --release --locked --workspace --test sandbox -- --ignored --nocapture floats::further
+    POCKETMESH_CASES="$1" cargo test --release --locked --test sandbox -- --ignored --nocapture floats::further
 
 # What exact floats and fuel cost. MODEL is model.safetensors of sentence-transformers/all-MiniLM-L6-v2.
 floats-speed model:
@@ -99,7 +100,7 @@ model-speed:
 # Convicts workers that use a SMALLER quantisation of MODEL, use an OTHER model, or edit a token. All are GGUF files.
 model-fraud model smaller other:
     MODEL="$(realpath "$1")" SMALLER="$(realpath "$2")" OTHER="$(realpath "$3")" \
-        cargo test --release --locked --workspace --test processes -- --ignored --nocapture cheats_with_real
+        cargo test --release --locked --test processes -- --ignored --nocapture cheats_with_real
 
 # One fuzz target for some seconds, or on the input in a file: crates/fuzz/README.md lists the targets.
 fuzz target *args:
@@ -111,57 +112,58 @@ bench *args:
 
 # The parts of a task's cost, with criterion. `just parts claim` selects by name.
 parts *args:
-    cargo bench --locked --workspace --features parts --bench parts -- "$@"
+    cargo bench --locked --features parts --bench parts -- "$@"
 
 # CI's check of a requester's instructions per task; `--reset` accepts them. Needs valgrind.
 instructions *args:
-    cargo build --release --locked
+    cargo build --release --locked --bin pocketmesh
     crates/bench/instructions "${CARGO_TARGET_DIR:-target}/release/pocketmesh" "$@"
 
 # Where the time of no-op tasks goes. Needs perf and `cargo install --locked inferno`.
 flame svg="specs/flame.svg":
-    cargo build --release --locked
+    cargo build --release --locked --bin pocketmesh
     crates/bench/flame "${CARGO_TARGET_DIR:-target}/release/pocketmesh" --works noop --tasks 100000 > "$1"
 
 # A gibibyte of text, counted on four peers: minutes, and some gigabytes of disk.
 large:
-    cargo test --release --locked --workspace --test processes -- --ignored --nocapture a_gibibyte
+    cargo test --release --locked --test processes -- --ignored --nocapture a_gibibyte
 
 # A million tasks, and the start of the daemon after them: some minutes.
 million:
-    cargo test --release --locked --workspace --test processes -- --ignored --nocapture after_a_million
+    cargo test --release --locked --test processes -- --ignored --nocapture after_a_million
 
 # An honest job beside each of nine attacks, and without it: times, processor time and memory. Five minutes.
 attacks:
-    cargo test --release --locked --workspace --test mesh -- --ignored --nocapture no_stranger
+    cargo build --release --locked --bin pocketmesh
+    cargo test --release --locked --test mesh -- --ignored --nocapture no_stranger
 
 # Daemons behind real NATs: holes punched forty times, and five minutes of sleep. Needs root and nftables.
 nat:
-    cargo test --release --locked --workspace --test processes -- --include-ignored --nocapture nat::
+    cargo test --release --locked --test processes -- --include-ignored --nocapture nat::
 
 # Memory, processor time, wake-ups and traffic of an idle phone: fifteen minutes. Needs the same.
 idle:
-    cargo test --release --locked --workspace --test processes -- --ignored --nocapture an_idle_phone
+    cargo test --release --locked --test processes -- --ignored --nocapture an_idle_phone
 
 # Twenty Sybils next to a key among 200 peers, with and without the defence: some minutes.
 eclipse:
-    ulimit -n 20000 && cargo test --release --locked --workspace --lib -- --ignored --nocapture crowd::
+    ulimit -n 20000 && cargo test --release --locked --lib -- --ignored --nocapture crowd::
 
 # Twenty of forty daemons killed in the middle of a job.
 outage:
-    cargo test --release --locked --workspace --test processes -- --ignored --nocapture outage::
+    cargo test --release --locked --test processes -- --ignored --nocapture outage::
 
 # What a long task and many short ones use of a core, if their share is 25 %. Forty seconds.
 cpu-share:
-    cargo test --release --locked --workspace --test sealed -- --ignored a_share
+    cargo test --release --locked --test sealed -- --ignored a_share
 
 # How exactly the owner's limits on processor and traffic hold. Two minutes, on an idle machine.
 rules:
-    cargo test --release --locked --workspace --test processes -- --ignored --nocapture rules::figures
+    cargo test --release --locked --test processes -- --ignored --nocapture rules::figures
 
 # Daemons killed two hundred times while they work and are paid: some minutes.
 kills:
-    POCKETMESH_KILLS=200 cargo test --release --locked --workspace --test processes -- killed_again
+    POCKETMESH_KILLS=200 cargo test --release --locked --test processes -- killed_again
 
 # Compile the contracts into their artifacts, and let Slither read them. Needs Node.js and Python.
 contracts:
@@ -170,13 +172,14 @@ contracts:
 
 # The contracts beside their model for a million steps, and 100,000 wash trades: some minutes.
 invariants:
-    cargo test --release --locked --workspace --test chain -- --ignored --nocapture
+    cargo test --release --locked -p pocketmesh-chain --test chain -- --ignored --nocapture
 
-# Daemons that settle a job on our devnet and on anvil, and the dashboard's pages about it.
+# The tests of the chain, daemons that settle a job on our devnet and on anvil, and the dashboard's pages about it.
 settlement:
     crates/chain/contracts/check
-    cargo test --release --locked --workspace --features chain --test processes -- --nocapture vault::
-    crates/dashboard/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh" chain
+    cargo test --locked -p pocketmesh -p pocketmesh-chain --features chain --lib --test chain
+    cargo test --locked -p pocketmesh -p pocketmesh-chain --features chain --test processes vault::
+    crates/dashboard/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" chain
 
 # Static binaries, tar files and Debian packages: bin/pocketmesh/dist/README.md says what it needs.
 dist *args:

@@ -1,7 +1,7 @@
 //! Inputs larger than a daemon's memory are split, counted on the mesh, and reduced as a tree,
 //! while the memory of all processes is watched.
 //!
-//! The normal test uses a small text. This command uses 1 GiB: `cargo test --release --workspace
+//! The normal test uses a small text. This command uses 1 GiB: `cargo test --release
 //! --test processes -- --ignored --nocapture a_gibibyte`.
 
 use super::memory::{peak, restart_peak};

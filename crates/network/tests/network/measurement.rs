@@ -1,4 +1,4 @@
-//! Measures the cost of a small message. Run it alone: `cargo test --release -p pocketmesh-network
+//! Measures the cost of a small message. Run it alone: `cargo test --release
 //! -- --ignored --nocapture`.
 
 use crate::node::{Node, config, pair};

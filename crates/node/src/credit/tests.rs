@@ -285,7 +285,7 @@ fn a_signed_checkpoint_that_does_not_follow_is_found() {
     );
 }
 
-/// `cargo test --release -p pocketmesh-node --lib a_start_after_a_million -- --ignored --nocapture`
+/// `cargo test --release --lib a_start_after_a_million -- --ignored --nocapture`
 #[test]
 #[ignore = "takes minutes: it signs half a million payments, to measure how long a start takes \
             after them"]

@@ -356,7 +356,7 @@ fn three_hundred_modules_with_exceptions_end_alike_on_both_backends() {
     assert!(tally.trap > 0 && tally.refused == 0, "{tally:?}");
 }
 
-/// `cargo test --release -p pocketmesh-sandbox --test sandbox -- --ignored generated`.
+/// `cargo test --release --test sandbox -- --ignored generated`.
 #[test]
 #[ignore = "takes some minutes"]
 fn ten_thousand_generated_modules_end_alike_on_both_backends() {

@@ -255,7 +255,7 @@ fn bad_input_is_an_error_and_code_1() {
 }
 
 /// Compares digests with known ones, which are equal on every system. Takes 20 s of processor time:
-/// `cargo test --release -p pocketmesh-sandbox --test sandbox -- --ignored`.
+/// `cargo test --release --test sandbox -- --ignored`.
 #[test]
 #[ignore = "takes half a minute"]
 fn the_programs_have_their_known_digests() {

@@ -4,7 +4,7 @@
 //! there, and this process, which plays the daemon, must not have grown. Each file covers one kind
 //! of attack; `harness` runs them.
 //!
-//! `cargo test --release -p pocketmesh-sandbox --test zoo` runs the whole zoo. Arguments after `--`
+//! `cargo test --release --test zoo` runs the whole zoo. Arguments after `--`
 //! change that:
 //!
 //! - A word selects the animals whose names contain it.

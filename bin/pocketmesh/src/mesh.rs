@@ -17,7 +17,7 @@ use crate::exit::Error;
 use crate::quantity;
 use child::{Role, Setup};
 use futures::future::{join_all, try_join_all};
-use pocketmesh_api::Peer;
+use pocketmesh_api::{Peer, peer::LIST_PEERS};
 use pocketmesh_node::sabotage::Sabotage;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -183,7 +183,8 @@ impl Mesh {
     pub async fn meet(&self, wanted: usize, within: Duration) -> Result<Duration, Error> {
         let start = Instant::now();
         loop {
-            let counts = join_all(self.peers.iter().map(|peer| peer.client.peers())).await;
+            let clients = self.peers.iter().map(|peer| &peer.client);
+            let counts = join_all(clients.map(|client| client.call(LIST_PEERS, ()))).await;
             let isolated = counts
                 .iter()
                 .filter(|peers| !peers.as_ref().is_ok_and(|peers| peers.len() >= wanted))
@@ -203,7 +204,8 @@ impl Mesh {
 
     /// The peers that each peer is connected to.
     pub async fn connections(&self) -> Result<Vec<Vec<Peer>>, Error> {
-        Ok(try_join_all(self.peers.iter().map(|peer| peer.client.peers())).await?)
+        let clients = self.peers.iter().map(|peer| &peer.client);
+        Ok(try_join_all(clients.map(|client| client.call(LIST_PEERS, ()))).await?)
     }
 
     /// Waits until a running child ends; returns its index and exit status.

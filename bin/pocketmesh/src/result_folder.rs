@@ -6,10 +6,12 @@ mod stdout;
 use crate::exit::Error;
 use crate::fresh_folder::{FreshFolder, NewFile};
 use futures::{Stream, StreamExt, stream};
+use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, LIST_FILES};
 use pocketmesh_api::{
     Attached, Chunk, Chunks, Client, ClientError, Report, ResultScope, RunResult, TaskFiles,
     TaskStream,
 };
+use pocketmesh_api::{blob::GET_BLOB, task::GET_TASK_STREAM};
 use std::io;
 use std::path::Path;
 use stdout::Stdout;
@@ -70,11 +72,11 @@ impl ResultFolder {
             .unwrap_or_default();
         // Requested first: the daemon answers when the last payments are made, so the report then
         // includes them.
-        let receipts = unless_sent(receipts, client.job_receipts(id)).await?;
+        let receipts = unless_sent(receipts, client.call(GET_RECEIPTS, id)).await?;
         let report = async {
             match report {
                 Some(report) => Ok(report),
-                None => Ok(client.job_report(id, which).await?),
+                None => Ok(client.call(GET_REPORT, (id, which)).await?),
             }
         };
         let receipts = save(receipts, fresh.create("", RECEIPTS)?, &fresh);
@@ -83,7 +85,7 @@ impl ResultFolder {
             Some(live) => live.await.map_err(Error::failed)?,
             None => Stdout::new(fresh.create("", STDOUT)?),
         };
-        let output = unless_sent(output, client.job_stdout(id, which));
+        let output = unless_sent(output, client.call(GET_STDOUT, (id, which)));
         let written = stdout.complete(report.stdout, output).await?;
         let stdout = stdout.into_file();
         if which != ResultScope::SoFar && written != report.stdout {
@@ -130,12 +132,12 @@ async fn write_files(
     which: ResultScope,
     fresh: &FreshFolder,
 ) -> Result<(), Error> {
-    let mut lists = client.job_files(id, which).await?;
+    let mut lists = client.call(LIST_FILES, (id, which)).await?;
     while let Some(TaskFiles { index, files }) = lists.next().await.transpose()? {
         let folder = format!("{TASKS}/{index}");
         for file in files {
             let new = fresh.create(&folder, &file.path)?;
-            let len = save(client.get_blob(file.blob).await?, new, fresh).await?;
+            let len = save(client.call(GET_BLOB, file.blob).await?, new, fresh).await?;
             if len != file.len {
                 return Err(Error::failed(format!(
                     "the file {:?} of the result has {len} bytes instead of {}",
@@ -160,7 +162,10 @@ async fn write_outputs(
         let mut file = fresh.create_beside_others(&format!("{TASKS}/{index}"), stream.name())?;
         match known {
             Some(bytes) => file.write(bytes)?,
-            None => copy(client.job_task_stream(id, index, stream).await?, &mut file).await?,
+            None => {
+                let bytes = client.call(GET_TASK_STREAM, ((id, index), stream)).await?;
+                copy(bytes, &mut file).await?
+            }
         }
         fresh.close(file)
     };

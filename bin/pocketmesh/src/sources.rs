@@ -8,7 +8,7 @@ use crate::exit::Error;
 use crate::transfer;
 use futures::{StreamExt, stream};
 use indicatif::ProgressBar;
-use pocketmesh_api::blob::CHUNK_BYTES;
+use pocketmesh_api::blob::{CHUNK_BYTES, PUT_BLOB};
 use pocketmesh_api::{
     ATTACHED_BYTES_MAX, Attached, Blob, Builtin, Chunk, Chunks, Client, Failure, Refusal,
 };
@@ -95,7 +95,7 @@ impl Program {
     /// Uploads the program to the daemon.
     pub async fn upload(&self, client: &Client) -> Result<Blob, Error> {
         Ok(client
-            .put_blob(stream::iter([Ok(self.bytes.clone())]).boxed())
+            .call(PUT_BLOB, stream::iter([Ok(self.bytes.clone())]).boxed())
             .await?)
     }
 }
@@ -365,7 +365,7 @@ impl Source {
             }
             _ => {
                 client
-                    .put_blob(transfer::watch(bar, self.open().await?))
+                    .call(PUT_BLOB, transfer::watch(bar, self.open().await?))
                     .await?
             }
         })

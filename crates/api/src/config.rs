@@ -1,9 +1,15 @@
 //! The settings of `config.toml`, one by one.
 
-use crate::control::Answer;
+use crate::endpoint::{Endpoint, Json};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::future::Future;
+
+pub const LIST_SETTINGS: Endpoint<(), Configuration> =
+    Endpoint::get("/v1/config", "List the settings");
+
+/// Checks, saves and applies the change. An invalid one leaves the file as it was.
+pub const CHANGE_SETTING: Endpoint<Json<ChangeSetting>, Configuration> =
+    Endpoint::post("/v1/config", "Change one setting");
 
 /// One setting. Values are written as a person types them: as in TOML, but a text has no quotes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -37,16 +43,4 @@ pub struct Configuration {
     pub settings: Vec<Setting>,
     /// The keys whose new values take effect only at the next start.
     pub needs_restart: Vec<String>,
-}
-
-/// The requests for a daemon's settings; a part of [`Control`](crate::Control).
-pub trait ConfigControl: Send + Sync + 'static {
-    /// Returns all settings.
-    fn config(&self) -> impl Future<Output = Answer<Configuration>> + Send;
-
-    /// Checks, saves and applies a change. An invalid one leaves the file as it was.
-    fn change_config(
-        &self,
-        change: ChangeSetting,
-    ) -> impl Future<Output = Answer<Configuration>> + Send;
 }

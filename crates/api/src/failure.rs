@@ -4,6 +4,9 @@ use pocketmesh_types::JobId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// The answer to a request.
+pub type Answer<T> = Result<T, Failure>;
+
 /// The error of a failed request, sent as `{ "error": { "code": …, "message": … } }`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, thiserror::Error)]
 #[error("{message}")]
@@ -15,7 +18,7 @@ pub struct Failure {
 
 /// The body of the response to a failed request.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Problem {
+pub struct Problem {
     error: ProblemDetail,
 }
 
@@ -151,7 +154,7 @@ impl Failure {
 
     /// The failure for a part of a request that does not parse. The parser's error may quote the
     /// request, so it is cut to one short line.
-    pub(crate) fn malformed(part: &str, error: impl std::fmt::Display) -> Self {
+    pub fn malformed(part: &str, error: impl std::fmt::Display) -> Self {
         let why = error.to_string().replace(char::is_control, " ");
         Self::new(
             Code::Invalid,

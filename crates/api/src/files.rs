@@ -1,10 +1,8 @@
 //! Files in requests and answers. A file is named here; its bytes are a blob.
 
-use futures::stream::BoxStream;
 use pocketmesh_types::BlobId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::io;
 
 /// A file that every task of a job finds under `/in`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -33,7 +31,3 @@ pub struct TaskFiles {
     /// At least one file, sorted by path.
     pub files: Vec<OutputFile>,
 }
-
-/// The file lists of a job in task order, without the tasks that left no files. The stream ends
-/// after its first error.
-pub type FileLists = BoxStream<'static, io::Result<TaskFiles>>;

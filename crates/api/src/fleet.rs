@@ -1,10 +1,19 @@
 //! The devices of one owner, which trust each other.
 
-use crate::control::Answer;
+use crate::endpoint::{DIAL, Endpoint, Json};
 use pocketmesh_types::{PeerId, UnixTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::future::Future;
+
+pub const GET_FLEET: Endpoint<(), Fleet> = Endpoint::get("/v1/fleet", "List the fleet's members");
+
+/// The answer comes once the change is on disk.
+pub const CHANGE_FLEET: Endpoint<Json<FleetChange>, Fleet> =
+    Endpoint::post("/v1/fleet", "Join or leave a fleet, or remove a member").within(DIAL);
+
+/// Begins a fleet if there is none.
+pub const INVITE_DEVICE: Endpoint<Json<InviteDevice>, FleetCode> =
+    Endpoint::post("/v1/fleet/invite", "Invite a device to the fleet");
 
 /// The fleet of this device. Without members if the device belongs to none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -57,16 +66,4 @@ pub enum FleetChange {
     Remove(String),
     /// This device leaves.
     Leave,
-}
-
-/// The requests for a daemon's fleet; a part of [`Control`](crate::Control).
-pub trait FleetControl: Send + Sync + 'static {
-    /// Returns the fleet.
-    fn fleet(&self) -> impl Future<Output = Answer<Fleet>> + Send;
-
-    /// Invites one device. Begins a fleet if there is none.
-    fn invite(&self, request: InviteDevice) -> impl Future<Output = Answer<FleetCode>> + Send;
-
-    /// Changes the fleet, and returns it once the change is on disk.
-    fn change_fleet(&self, change: FleetChange) -> impl Future<Output = Answer<Fleet>> + Send;
 }

@@ -1,11 +1,39 @@
 //! The blobs of a peer as its owner sees them: stored, kept, and being fetched.
 
-use crate::{Failure, control::Answer};
-use futures::stream::BoxStream;
+use crate::endpoint::{Endpoint, Json, Lines, Path};
+use crate::{Failure, blob::BlobPath};
 use pocketmesh_types::{BlobId, PeerId};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::future::Future;
+use std::time::Duration;
+
+pub const LIST_BLOBS: Endpoint<(), HeldBlobs> = Endpoint::get("/v1/blobs", "List all blobs");
+
+/// Fails with [`Code::NotFound`](crate::Code::NotFound) if no part of the blob is stored.
+pub const DESCRIBE_BLOB: Endpoint<Path<BlobPath>, HeldBlob> =
+    Endpoint::get("/v1/blobs/{id}/about", "Describe a blob");
+
+pub const KEEP_BLOB: Endpoint<Path<BlobPath>, HeldBlob> = Endpoint::post(
+    "/v1/blobs/{id}/keep",
+    "Keep a blob, and announce it to the mesh",
+);
+
+pub const RELEASE_BLOB: Endpoint<Path<BlobPath>, HeldBlob> =
+    Endpoint::post("/v1/blobs/{id}/release", "Stop keeping a blob");
+
+/// Dropping the updates cancels the fetch. If they end with progress, the connection was cut.
+pub const FETCH_BLOB: Endpoint<
+    (Path<BlobPath>, Json<FetchBlob>),
+    Lines<FetchUpdate, LINE_BYTES_MAX>,
+> = Endpoint::post("/v1/blobs/{id}/fetch", "Fetch a blob from other peers");
+
+pub const COLLECT_BLOBS: Endpoint<Json<CollectBlobs>, CollectedBlobs> =
+    Endpoint::post("/v1/collect", "Remove all blobs that are not pinned").within(COLLECT);
+
+/// For a collection, which may read every blob of a large store.
+const COLLECT: Duration = Duration::from_secs(3600);
+/// The longest update of a fetch, which names at most 64 peers.
+const LINE_BYTES_MAX: usize = 64 << 10;
 
 /// A blob that is stored, at least in part.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -99,33 +127,4 @@ pub struct CollectedBlobs {
     pub good: u64,
     /// Blobs that do not match their hashes. They were moved aside.
     pub damaged: Vec<BlobId>,
-}
-
-/// The updates of a fetch, of which only the last is not `Progress`.
-pub type FetchUpdates = BoxStream<'static, FetchUpdate>;
-
-/// The requests for a daemon's blobs; a part of [`Control`](crate::Control).
-pub trait BlobControl: Send + Sync + 'static {
-    /// Lists all blobs.
-    fn blobs(&self) -> impl Future<Output = Answer<HeldBlobs>> + Send;
-
-    /// Describes one blob. Fails with [`Code::NotFound`](crate::Code::NotFound) if no part of it is
-    /// stored.
-    fn blob(&self, id: BlobId) -> impl Future<Output = Answer<HeldBlob>> + Send;
-
-    /// Keeps a stored blob and announces it to the mesh, or, if `keep` is false, ends both.
-    fn keep_blob(&self, id: BlobId, keep: bool) -> impl Future<Output = Answer<HeldBlob>> + Send;
-
-    /// Fetches a blob from other peers. Dropping the updates cancels the fetch.
-    fn fetch_blob(
-        &self,
-        id: BlobId,
-        request: FetchBlob,
-    ) -> impl Future<Output = Answer<FetchUpdates>> + Send;
-
-    /// Removes every blob that is not pinned.
-    fn collect_blobs(
-        &self,
-        request: CollectBlobs,
-    ) -> impl Future<Output = Answer<CollectedBlobs>> + Send;
 }

@@ -1,9 +1,30 @@
 //! A job as its owner sees it: a summary, the details, and its events.
 
+use crate::endpoint::{Endpoint, Job, Lines};
 use crate::{CheckedBy, Cost, Estimate, FailedTask, Promise, Spending};
 use pocketmesh_types::{Credits, JobId, PeerId, Price, UnixTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+pub const LIST_JOBS: Endpoint<(), Vec<JobSummary>> =
+    Endpoint::get("/v1/jobs", "List all jobs, newest first");
+
+pub const DESCRIBE_JOB: Endpoint<Job, JobDetail> = Endpoint::get("/v1/jobs/{id}", "Describe a job");
+
+/// If the reader is slow, older snapshots of the progress are skipped, but never the final one. If
+/// the stream ends before that, the connection was cut.
+pub const FOLLOW_JOB: Endpoint<Job, Lines<Update, LINE_BYTES_MAX>> =
+    Endpoint::get("/v1/jobs/{id}/events", "Follow a job until it ends");
+
+/// Stopping a job that has ended changes nothing.
+pub const STOP_JOB: Endpoint<Job, JobSummary> = Endpoint::post("/v1/jobs/{id}/stop", "Stop a job");
+
+/// The job must have ended.
+pub const REMOVE_JOB: Endpoint<Job, ()> =
+    Endpoint::post("/v1/jobs/{id}/rm", "Remove a job and its result");
+
+/// The longest update of a job.
+const LINE_BYTES_MAX: usize = 1 << 20;
 
 /// One job in one row; also the progress snapshot of a running job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

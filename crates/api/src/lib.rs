@@ -1,18 +1,19 @@
 //! The local control API, through which tools and the dashboard talk to their owner's daemon.
 //!
 //! It is JSON over HTTP/1.1 (`specs/api.md`), on a Unix socket that only its owner can open, and on
-//! a [`Loopback`] port that needs a token. Both ends share the types. The daemon implements
-//! [`Control`] and hands itself to [`serve`]; a tool uses a [`Client`].
+//! a [`Loopback`] port that needs a token. Both ends share the types. Each request is declared
+//! once, as an [`Endpoint`](endpoint::Endpoint) beside its types. The daemon gives each a handler in
+//! an [`Api`], and hands that to [`serve`]; a tool uses a [`Client`].
 //!
 //! This crate knows nothing about how a mesh works. It touches no file but the socket, and no other
 //! machine can reach it.
 
 pub mod blob;
 pub mod builtin;
+pub mod chain;
 pub mod client;
 pub mod config;
-pub mod control;
-pub mod documents;
+pub mod endpoint;
 pub mod estimate;
 pub mod failure;
 pub mod files;
@@ -23,12 +24,12 @@ pub mod job;
 pub mod login;
 pub mod market;
 pub mod model;
-pub mod openai;
 pub mod peer;
 pub mod quote;
 pub mod records;
 pub mod report;
 pub mod reputation;
+pub mod result;
 pub mod rules;
 pub mod run;
 pub mod server;
@@ -43,38 +44,36 @@ pub mod why;
 pub use blob::{Blob, Chunk, Chunks};
 pub use builtin::Builtin;
 pub use client::{Client, ClientError, Running};
-pub use config::{ChangeSetting, ConfigControl, Configuration, Setting};
-pub use control::{Answer, Control, ResultScope, Updates};
-pub use documents::DocumentControl;
+pub use config::{ChangeSetting, Configuration, Setting};
 pub use estimate::Estimate;
-pub use failure::{Code, Failure, Refusal};
-pub use files::{FileLists, InputFile, OutputFile, TaskFiles};
-pub use fleet::{Fleet, FleetChange, FleetCode, FleetControl, FleetMember, InviteDevice};
+pub use failure::{Answer, Code, Failure, Refusal};
+pub use files::{InputFile, OutputFile, TaskFiles};
+pub use fleet::{Fleet, FleetChange, FleetCode, FleetMember, InviteDevice};
 pub use grid::{Grid, GridRange, SeatRow, SeatVerdict, TaskSeats, TaskStage};
 pub use held::{
-    BlobControl, CollectBlobs, CollectedBlobs, FetchBlob, FetchUpdate, FetchUpdates, HeldBlob,
-    HeldBlobs, PeerBytes,
+    CollectBlobs, CollectedBlobs, FetchBlob, FetchUpdate, HeldBlob, HeldBlobs, PeerBytes,
 };
 pub use job::{
     JobDetail, JobEvent, JobState, JobSummary, OfferRow, ResultRow, Update, WorkerRow, WorkerState,
 };
 pub use login::{LoginLink, Secret};
 pub use market::{BidRow, HeardAuction, HeldAuction, Market};
-pub use model::{AddModel, Model, ModelControl, ModelDescription, ModelKind, RemoveModel};
+pub use model::{AddModel, Model, ModelDescription, ModelKind, RemoveModel};
 pub use peer::{Bootstrap, Connect, Connected, Peer};
 pub use quote::{Quote, Trial};
-pub use records::{Balance, PaymentSum, ProofFile, RecentPayments, RecordControl};
+pub use records::{Balance, PaymentSum, ProofFile, RecentPayments};
 pub use report::{FailedTask, InputPart, Report, TaskResult, TaskState};
 pub use reputation::Reputation;
+pub use result::ResultScope;
 pub use rules::{RuleCheck, Rules, SetMode};
 pub use run::{ATTACHED_BYTES_MAX, Attached, RunJob, RunResult, Start};
-pub use server::{Loopback, Tokens, serve};
+pub use server::{Api, Local, Loopback, Tokens, serve};
 pub use socket::{BindError, Listener, SOCKET_PATH_BYTES_MAX};
 pub use status::{JobCounts, JobSpace, Offers, Provide, Reach, Status, Storage, Work};
 pub use submit::{
     CheckedPrograms, Input, JobPrograms, Limits, Reduce, Source, Split, SubmitJob, Submitted,
 };
-pub use task::{JobTask, Provisional, RerunJob, TaskControl, TaskStream};
+pub use task::{JobTask, RerunJob, TaskStream};
 pub use verification::{CheckedBy, Cost, Promise, RefutedClaim};
 pub use wallet::{Account, Spending, Wallet};
-pub use why::{Cause, Explanation, Finding, Neighbours, Ping, Pong, WhyControl};
+pub use why::{Cause, Explanation, Finding, Neighbours, Ping, Pong};

@@ -1,9 +1,13 @@
 //! The secrets with which callers authenticate over HTTP. specs/api.md §7.
 
+use crate::endpoint::Endpoint;
 use pocketmesh_types::{Hash, id::ParseError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::{fmt, io, str::FromStr};
+
+pub const CREATE_LOGIN_LINK: Endpoint<(), LoginLink> =
+    Endpoint::post("/v1/login/link", "Create a link to the dashboard");
 
 /// 256 random bits, written as 64 hexadecimal digits.
 #[derive(Clone, Copy, Serialize, Deserialize, JsonSchema)]

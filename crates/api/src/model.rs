@@ -2,11 +2,25 @@
 //!
 //! The command line and the OpenAI-compatible API both take their jobs from here.
 
+use crate::endpoint::{Endpoint, Json, SUBMIT};
 use crate::{Answer, Builtin, Code, Failure, Input, InputFile, Limits, Split, SubmitJob};
 use pocketmesh_types::{BlobId, Policy, UnixTime, limits};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::future::Future;
+
+/// Sorted by name.
+pub const LIST_MODELS: Endpoint<(), Vec<Model>> = Endpoint::get(
+    "/v1/named-models",
+    "List the models with their descriptions",
+);
+
+/// The model is on disk when the answer comes. Fails if another blob has the name.
+pub const ADD_MODEL: Endpoint<Json<AddModel>, Model> =
+    Endpoint::post("/v1/named-models/add", "Keep a blob as a model").within(SUBMIT);
+
+/// Jobs that use the model continue.
+pub const REMOVE_MODEL: Endpoint<Json<RemoveModel>, ()> =
+    Endpoint::post("/v1/named-models/rm", "Remove a model");
 
 /// The name under which tasks find the model in `/in`.
 pub const MODEL_PATH: &str = "model";
@@ -79,18 +93,6 @@ pub struct AddModel {
 pub struct RemoveModel {
     /// The whole name.
     pub name: String,
-}
-
-/// The requests for named models; a part of [`Control`](crate::Control).
-pub trait ModelControl: Send + Sync + 'static {
-    /// Lists the models by name.
-    fn models(&self) -> impl Future<Output = Answer<Vec<Model>>> + Send;
-
-    /// Adds a model, which is on disk when this returns. Fails if another blob has the name.
-    fn add_model(&self, request: AddModel) -> impl Future<Output = Answer<Model>> + Send;
-
-    /// Removes the model with exactly this name. Jobs that use it continue.
-    fn remove_model(&self, name: String) -> impl Future<Output = Answer<()>> + Send;
 }
 
 impl ModelKind {

@@ -1,8 +1,26 @@
 //! Connected peers, and how this peer learned of them.
 
+use crate::endpoint::{DIAL, Endpoint, Json};
 use pocketmesh_types::{Direction, PeerId, UnixTime, Via};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+pub const LIST_PEERS: Endpoint<(), Vec<Peer>> =
+    Endpoint::get("/v1/peers", "List the connected peers");
+
+pub const CONNECT: Endpoint<Json<Connect>, Connected> =
+    Endpoint::post("/v1/peers/connect", "Dial an address").within(DIAL);
+
+pub const LIST_BOOTSTRAP: Endpoint<(), Bootstrap> =
+    Endpoint::get("/v1/bootstrap", "List the bootstrap addresses");
+
+/// Adding a listed address changes nothing.
+pub const ADD_BOOTSTRAP: Endpoint<Json<Connect>, Bootstrap> =
+    Endpoint::post("/v1/bootstrap/add", "Save a bootstrap address, and dial it");
+
+/// Fails with [`Code::NotFound`](crate::Code::NotFound) if the address is not listed.
+pub const REMOVE_BOOTSTRAP: Endpoint<Json<Connect>, Bootstrap> =
+    Endpoint::post("/v1/bootstrap/rm", "Remove a bootstrap address");
 
 /// A peer to which this one is connected.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -26,6 +44,13 @@ pub struct Peer {
 pub struct Connect {
     /// A multiaddr, with or without `/p2p/…`.
     pub address: String,
+}
+
+impl Connect {
+    pub fn to(address: impl Into<String>) -> Self {
+        let address = address.into();
+        Self { address }
+    }
 }
 
 /// The answer to a request to connect.

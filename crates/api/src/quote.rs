@@ -1,9 +1,23 @@
 //! The price and the promise of a job that is not submitted yet.
 
-use crate::Promise;
+use crate::endpoint::{Endpoint, Json, SUBMIT};
+use crate::{Promise, SubmitJob};
 use pocketmesh_types::{Credits, Price};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+pub const QUOTE_JOB: Endpoint<Json<SubmitJob>, Quote> = Endpoint::post(
+    "/v1/quote",
+    "Get the price and the promise of a job without submitting it",
+)
+.within(SUBMIT);
+
+/// `None` unless the task succeeds within a few seconds.
+pub const TRY_JOB: Endpoint<Json<SubmitJob>, Option<Trial>> = Endpoint::post(
+    "/v1/quote/trial",
+    "Estimate the cost of a job by running one task here",
+)
+.within(SUBMIT);
 
 /// What a job means for its owner if strangers run all of its tasks: specs/api.md §4.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]

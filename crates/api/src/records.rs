@@ -1,10 +1,19 @@
 //! What a daemon has on record about other peers: payments, and proofs of fraud.
 
-use crate::{Chunks, control::Answer};
+use crate::endpoint::{Endpoint, Parameter, Path, Raw};
 use pocketmesh_types::{Credits, JobId, PeerId, UnixTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::future::Future;
+
+pub const SUM_PAYMENTS: Endpoint<(), RecentPayments> =
+    Endpoint::get("/v1/wallet/recent", "Sum up the recent payments");
+
+/// Newest first.
+pub const LIST_PROOFS: Endpoint<(), Vec<ProofFile>> =
+    Endpoint::get("/v1/proofs", "List the fraud proofs");
+
+pub const GET_PROOF: Endpoint<Path<ProofPath>, Raw> =
+    Endpoint::get("/v1/proofs/{name}", "Download a fraud proof");
 
 /// A summary of the recent payments, made and received.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -51,14 +60,17 @@ pub struct ProofFile {
     pub len: u64,
 }
 
-/// The requests for past payments and frauds; a part of [`Control`](crate::Control).
-pub trait RecordControl: Send + Sync + 'static {
-    /// Sums up the recent payments in the journal.
-    fn recent_payments(&self) -> impl Future<Output = Answer<RecentPayments>> + Send;
+/// The proof that a path names.
+#[derive(Deserialize, JsonSchema)]
+pub struct ProofPath {
+    /// A name from the list of proofs.
+    name: String,
+}
 
-    /// Lists the fraud proofs, newest first.
-    fn proofs(&self) -> impl Future<Output = Answer<Vec<ProofFile>>> + Send;
+impl Parameter for ProofPath {
+    type Value = String;
 
-    /// Streams the fraud proof with this name.
-    fn proof(&self, name: String) -> impl Future<Output = Answer<Chunks>> + Send;
+    fn value(self) -> String {
+        self.name
+    }
 }

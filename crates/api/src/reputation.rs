@@ -2,9 +2,14 @@
 //!
 //! Reputation orders bids and shortens waits. It never lowers the number of audits.
 
+use crate::endpoint::Endpoint;
 use pocketmesh_types::PeerId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+/// Peers that had a claim refuted come first.
+pub const LIST_REPUTATIONS: Endpoint<(), Vec<Reputation>> =
+    Endpoint::get("/v1/reputation", "List how other peers have behaved");
 
 /// What this peer has observed of another.
 ///

@@ -1,9 +1,20 @@
 //! What the owner's rules allow. specs/device.md.
 
 use crate::Finding;
+use crate::endpoint::{DIAL, Endpoint, Json};
 use pocketmesh_types::{UnixTime, mode::Mode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+pub const CHECK_RULES: Endpoint<(), Rules> = Endpoint::post(
+    "/v1/rules/check",
+    "Read the configuration and the sensors again",
+)
+.within(DIAL);
+
+/// Saves the mode, and then answers like [`CHECK_RULES`].
+pub const SET_MODE: Endpoint<Json<SetMode>, Rules> =
+    Endpoint::post("/v1/rules/mode", "Set when the device works for others").within(DIAL);
 
 /// What the owner's rules allow at one moment, and why.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

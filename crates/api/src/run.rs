@@ -1,8 +1,14 @@
 //! A job in one request, from its input to its result: specs/api.md §4.
 
-use crate::{Quote, Report, SubmitJob, Submitted, Update};
+use crate::endpoint::{Endpoint, Json, Lines, SUBMIT};
+use crate::{Quote, Report, SubmitJob, Submitted, Update, client::ANSWER_BYTES_MAX};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
+
+/// [`Client::run`](crate::Client::run) takes the answer apart. The job continues if that is
+/// dropped.
+pub const RUN_JOB: Endpoint<Json<RunJob>, Lines<RunLine, ANSWER_BYTES_MAX>> =
+    Endpoint::post("/v1/run", "Quote, submit and follow a job").within(SUBMIT);
 
 /// The most bytes that travel within JSON. More are faster as raw bytes in a request of their own.
 /// *Guess*.
@@ -56,7 +62,7 @@ pub struct RunResult {
 /// A line of the answer: one start, then the updates, then at most one result.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum RunLine {
+pub enum RunLine {
     Start(Start),
     Update(Box<Update>),
     Result(Box<RunResult>),

@@ -1,50 +1,37 @@
 //! The daemon's end of the API. It accepts connections, enforces the bounds, and answers.
 
-mod answer;
 mod api;
-mod body;
-mod chain;
-mod config;
 mod dashboard;
-mod fleet;
 mod guard;
-mod held;
-mod input;
-mod jobs;
+mod incoming;
 mod login;
 mod loopback;
 mod metrics;
-mod models;
-mod openai;
 mod openapi;
 mod passed;
-mod records;
-mod routes;
-mod run;
-mod tasks;
-mod why;
 
+pub use api::{Api, Handler, Local};
 pub use guard::Tokens;
+pub use incoming::Incoming;
 pub use loopback::Loopback;
+pub use openapi::{Binary, Operation};
 
-use crate::{Control, blob::CHUNK_BYTES, socket::Listener};
+use crate::{blob::CHUNK_BYTES, socket::Listener};
 use axum::http::{HeaderMap, HeaderName, Request};
-use axum::{Extension, Router, middleware};
+use axum::{Router, middleware};
 use futures::FutureExt;
-use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use std::future::Future;
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 
-const JSON: &str = "application/json";
-const BYTES: &str = "application/octet-stream";
+pub(crate) const JSON: &str = "application/json";
+pub(crate) const BYTES: &str = "application/octet-stream";
 
 /// The number of connections served at once on the socket, and as many on the port. Further ones
 /// wait in the kernel's queue. Each may hold an open file and a few buffers.
@@ -63,17 +50,20 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Answers requests until `shutdown` completes, and then gives the running ones a second to finish.
 /// The socket's file is removed before this returns.
-pub async fn serve<C: Control>(
+///
+/// To the requests of `api`, it adds the login, the metrics and the OpenAPI document.
+pub async fn serve(
     listener: Listener,
     loopback: Option<Loopback>,
-    control: Arc<C>,
+    mut api: Api,
     shutdown: impl Future<Output = ()>,
 ) {
-    let router = routes::all().into_router(control);
+    login::register(&mut api, loopback.as_ref().map(Loopback::logins));
+    metrics::register(&mut api);
+    let router = api.into_router();
     let Some(loopback) = loopback else {
         return serve_socket(listener, router, shutdown).await;
     };
-    let router = router.layer(Extension(loopback.logins()));
     let shutdown = shutdown.shared();
     tokio::join!(
         serve_socket(listener, router.clone(), shutdown.clone()),
@@ -125,7 +115,7 @@ async fn serve_connection(
     extension: impl Clone + Send + Sync + 'static,
 ) {
     let router = TowerToHyperService::new(router);
-    let service = service_fn(move |mut request: Request<Incoming>| {
+    let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
         request.extensions_mut().insert(extension.clone());
         router.call(request)
     });
@@ -143,7 +133,7 @@ async fn serve_connection(
 }
 
 /// The value of a header. `None` if it is missing, is not text, or is there more than once.
-fn only_header(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
+pub(crate) fn only_header(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
     let mut values = headers.get_all(name).iter();
     let first = values.next()?.to_str().ok()?;
     values.next().is_none().then_some(first)

@@ -1,10 +1,16 @@
 //! The state of the whole daemon at one moment.
 
+use crate::endpoint::Endpoint;
 use crate::{Cause, Rules};
 use pocketmesh_types::{JobId, Nat, NoBidReason, PeerId, PerGib, Price, Relayed};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+pub const GET_STATUS: Endpoint<(), Status> = Endpoint::get("/v1/status", "Get the daemon's state");
+
+/// The daemon answers before it stops.
+pub const STOP_DAEMON: Endpoint<(), ()> = Endpoint::post("/v1/stop", "Stop the daemon");
 
 /// The state of a daemon, as `pocketmesh status` shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

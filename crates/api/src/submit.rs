@@ -1,9 +1,25 @@
 //! A job as a tool describes it, before the daemon splits, signs and offers it.
 
+use crate::endpoint::{COMPILE, Endpoint, Json, SUBMIT};
 use crate::{InputFile, Promise, Spending, verification::PolicyJson};
 use pocketmesh_types::{BlobId, Credits, Fuel, JobId, PerGib, Policy, Price, job::TaskLimits};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+/// A program that breaks a rule is refused with a [`Refusal`](crate::Refusal).
+pub const CHECK_PROGRAMS: Endpoint<Json<JobPrograms>, CheckedPrograms> = Endpoint::post(
+    "/v1/programs/check",
+    "Check programs without compiling them",
+)
+.within(COMPILE);
+
+pub const COMPILE_PROGRAMS: Endpoint<Json<JobPrograms>, ()> =
+    Endpoint::post("/v1/programs/compile", "Compile programs").within(COMPILE);
+
+/// The job is on disk when the answer comes. One that breaks a rule is refused with a
+/// [`Refusal`](crate::Refusal).
+pub const SUBMIT_JOB: Endpoint<Json<SubmitJob>, Submitted> =
+    Endpoint::post("/v1/jobs", "Submit a job").within(SUBMIT);
 
 /// A request to run a program over an input. The client uploads the program and the files first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

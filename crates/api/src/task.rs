@@ -1,11 +1,57 @@
 //! Single tasks of a job: what one said, and everything that it takes to run it again.
 
-use crate::{Chunk, Chunks, Limits, Submitted, control::Answer};
-use futures::stream::BoxStream;
+use crate::endpoint::{COMPILE, Endpoint, Job, Json, Parameter, Path, Raw};
+use crate::{Limits, Submitted};
 use pocketmesh_types::{BlobId, JobId, JobSpec, Outcome, TaskIndex};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::future::Future;
+
+pub const DESCRIBE_TASK: Endpoint<Task, JobTask> =
+    Endpoint::get("/v1/jobs/{id}/tasks/{index}", "Describe a task");
+
+pub const GET_TASK_STREAM: Endpoint<(Task, Path<StreamPath>), Raw> = Endpoint::get(
+    "/v1/jobs/{id}/tasks/{index}/{stream}",
+    "Download what a task read or wrote",
+);
+
+/// The old job must have ended.
+pub const RERUN_JOB: Endpoint<(Job, Json<RerunJob>), Submitted> = Endpoint::post(
+    "/v1/jobs/{id}/rerun",
+    "Submit a new job with the input of this one",
+)
+.within(COMPILE);
+
+/// The input of a request for one task: its job, and its value of `{index}`.
+pub type Task = (Job, Path<TaskPath>);
+
+/// The task that a path names.
+#[derive(Deserialize, JsonSchema)]
+pub struct TaskPath {
+    /// The value that the task's program got for `{index}`.
+    index: u64,
+}
+
+impl Parameter for TaskPath {
+    type Value = u64;
+
+    fn value(self) -> u64 {
+        self.index
+    }
+}
+
+/// The stream that a path names.
+#[derive(Deserialize, JsonSchema)]
+pub struct StreamPath {
+    stream: TaskStream,
+}
+
+impl Parameter for StreamPath {
+    type Value = TaskStream;
+
+    fn value(self) -> TaskStream {
+        self.stream
+    }
+}
 
 /// One task of a job, with everything that its outcome depends on. Its input is a
 /// [`TaskStream`]; the program and the files under `/in` are blobs.
@@ -21,7 +67,7 @@ pub struct JobTask {
 }
 
 /// The bytes that a task read or wrote.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum TaskStream {
     /// Standard input.
@@ -42,15 +88,6 @@ impl TaskStream {
     }
 }
 
-/// An item of [`TaskControl::job_provisional`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Provisional {
-    /// The next bytes, cut anywhere. Nobody may have checked them yet.
-    Output(Chunk),
-    /// The final output does not begin with the bytes so far. It follows from its start.
-    Retracted,
-}
-
 /// A request to run a job again, with the same input.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -66,49 +103,4 @@ pub struct RerunJob {
     pub env: Vec<(String, String)>,
     /// Limits that differ from those of the job.
     pub limits: Limits,
-}
-
-/// The requests for single tasks, and for what becomes of a job after its end; a part of
-/// [`Control`](crate::Control). An `index` is the value of `{index}` in a task.
-pub trait TaskControl: Send + Sync + 'static {
-    /// Returns one task of a job.
-    fn job_task(&self, id: JobId, index: u64) -> impl Future<Output = Answer<JobTask>> + Send;
-
-    /// Streams what a task read or wrote.
-    fn job_task_stream(
-        &self,
-        id: JobId,
-        index: u64,
-        stream: TaskStream,
-    ) -> impl Future<Output = Answer<Chunks>> + Send;
-
-    /// Streams the standard output of a job's tasks in task order, each as soon as it is final,
-    /// until the job ends. The stream of a job with a reduce program is empty.
-    ///
-    /// It ends with an error if a result was corrected after it was sent. Nothing behind a task
-    /// without a result is sent, so the bytes are complete only if they have the report's length.
-    fn job_live_stdout(&self, id: JobId) -> impl Future<Output = Answer<Chunks>> + Send;
-
-    /// Streams the standard output of a job with [`stream`](crate::SubmitJob::stream) from its
-    /// start, as the task writes it. specs/leases.md §6.
-    ///
-    /// The stream ends after the job. Its bytes since the retraction, if there was one, are then
-    /// the final output. If the task has no final result, the last item is an error.
-    fn job_provisional(
-        &self,
-        id: JobId,
-    ) -> impl Future<Output = Answer<BoxStream<'static, Answer<Provisional>>>> + Send;
-
-    /// Submits a new job with the input of an old one, which must have ended.
-    fn job_rerun(
-        &self,
-        id: JobId,
-        request: RerunJob,
-    ) -> impl Future<Output = Answer<Submitted>> + Send;
-
-    /// Notes that the owner has the result of a job. The daemon may drop its outputs from now on.
-    fn job_fetched(&self, id: JobId) -> impl Future<Output = Answer<()>> + Send;
-
-    /// Removes a job that has ended, with its outputs.
-    fn job_remove(&self, id: JobId) -> impl Future<Output = Answer<()>> + Send;
 }

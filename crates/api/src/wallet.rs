@@ -1,9 +1,13 @@
 //! Credit with other peers: who owes what to whom. Only a vault on a chain can redeem it.
 
 use crate::JobEvent;
+use crate::endpoint::Endpoint;
 use pocketmesh_types::{Credits, PeerId, PerGib, Price, Relayed};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+pub const GET_WALLET: Endpoint<(), Wallet> =
+    Endpoint::get("/v1/wallet", "Get the balances with all peers");
 
 /// The balances with all peers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

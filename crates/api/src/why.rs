@@ -1,10 +1,36 @@
 //! Why a job finds no workers, and why a worker finds no jobs. specs/reasons.md.
+//!
+//! None of these requests changes a decision.
 
-use crate::{Grid, GridRange, Market, TaskSeats, control::Answer};
-use pocketmesh_types::{JobId, PeerId};
+use crate::endpoint::{Endpoint, Job, Json, Query};
+use crate::{Grid, GridRange, Market, TaskSeats, task::Task};
+use pocketmesh_types::PeerId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::future::Future;
+
+pub const GET_MARKET: Endpoint<(), Market> = Endpoint::get(
+    "/v1/market",
+    "List the recent auctions of this peer and of others",
+);
+
+pub const GET_GRID: Endpoint<(Job, Query<GridRange>), Grid> =
+    Endpoint::get("/v1/jobs/{id}/grid", "Show how far the tasks of a job are");
+
+pub const GET_SEATS: Endpoint<Task, TaskSeats> = Endpoint::get(
+    "/v1/jobs/{id}/tasks/{index}/seats",
+    "Show who ran a task, and what each of them said",
+);
+
+/// Waits a few seconds for their replies.
+pub const EXPLAIN_JOB: Endpoint<Job, Explanation> = Endpoint::post(
+    "/v1/jobs/{id}/explain",
+    "Ask all connected peers whether they would bid for a job",
+);
+
+pub const PING: Endpoint<Json<Ping>, Pong> = Endpoint::post(
+    "/v1/peers/ping",
+    "Measure one round trip to a connected peer",
+);
 
 /// One reason, with what to do about it. specs/reasons.md lists all of them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -69,23 +95,4 @@ pub struct Pong {
     pub peer: PeerId,
     /// The round trip, in milliseconds.
     pub rtt_ms: f64,
-}
-
-/// The requests that show what happens in the mesh, and why; a part of [`Control`](crate::Control).
-/// None of them changes a decision.
-pub trait WhyControl: Send + Sync + 'static {
-    /// Returns the recent auctions of this peer and of others.
-    fn market(&self) -> impl Future<Output = Answer<Market>> + Send;
-
-    /// Returns how far the tasks of a job are.
-    fn job_grid(&self, id: JobId, range: GridRange) -> impl Future<Output = Answer<Grid>> + Send;
-
-    /// Returns who ran a task, and what each of them said. `index` is the value of `{index}`.
-    fn job_seats(&self, id: JobId, index: u64) -> impl Future<Output = Answer<TaskSeats>> + Send;
-
-    /// Asks all connected peers whether they would bid for a job, and waits a few seconds for them.
-    fn job_explain(&self, id: JobId) -> impl Future<Output = Answer<Explanation>> + Send;
-
-    /// Measures one round trip to a connected peer.
-    fn ping(&self, ping: Ping) -> impl Future<Output = Answer<Pong>> + Send;
 }

@@ -152,7 +152,7 @@ pub async fn run(
     let served = tokio::spawn(pocketmesh_api::serve(
         listener,
         port,
-        Arc::new(server),
+        crate::control::api(server),
         serving_ends.map(drop),
     ));
     on_ready(&ready);

@@ -55,13 +55,14 @@ const BLOBS: &str = "pocketmesh-blobs";
 const STORE: &str = "pocketmesh-store";
 const DEVICE: &str = "pocketmesh-device";
 const API: &str = "pocketmesh-api";
+const OPENAI: &str = "pocketmesh-openai";
 const CHAIN: &str = "pocketmesh-chain";
 const BENCH: &str = "pocketmesh-bench";
 const NODE: &str = "pocketmesh-node";
 
 const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
 const DAEMON: &[&str] = &[
-    TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, API, NN,
+    TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, API, OPENAI, NN,
 ];
 const WHY_IO: &str =
     "crates that do IO know only plain values, and `node` carries these between them";
@@ -134,6 +135,11 @@ const RULES: &[Rule] = &[
         why: WHY_IO,
     },
     Rule {
+        package: OPENAI,
+        may_import: &[TYPES, API],
+        why: "it reaches the daemon through the requests of the API only",
+    },
+    Rule {
         package: CHAIN,
         may_import: NOUNS,
         why: WHY_IO,
@@ -155,7 +161,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "pocketmesh",
-        may_import: &[TYPES, NODE, API, BENCH, MODELS, CHAIN],
+        may_import: &[TYPES, NODE, API, OPENAI, BENCH, MODELS, CHAIN],
         why: "the command line reaches the daemon through `node` and `api` only",
     },
     Rule {

@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use crate::sources::Program;
-use pocketmesh_api::ClientError;
+use pocketmesh_api::{ClientError, peer::LIST_PEERS, rules::CHECK_RULES, why::GET_MARKET};
 use pocketmesh_node::home::{Home, List};
 use pocketmesh_types::{BlobId, PeerId};
 use serde_json::json;
@@ -56,7 +56,7 @@ pub async fn dispatch(context: &Context, section: Section, command: Admission) -
             Some(&value.to_string()),
         )?;
         // A daemon would notice the change by itself, but only after seconds.
-        match context.client().rules().await {
+        match context.client().call(CHECK_RULES, ()).await {
             Ok(_) | Err(ClientError::NoDaemon(_)) => {}
             Err(error) => return Err(error.into()),
         }
@@ -105,8 +105,9 @@ fn program(name: &str) -> Result<Option<BlobId>, Error> {
 /// A short name may mean a listed peer, a connected one, or the author of a recent offer.
 async fn requester(context: &Context, list: &List, name: &str) -> Result<PeerId, Error> {
     // Without a daemon, a whole id still works.
-    let connected = context.client().peers().await.unwrap_or_default();
-    let market = context.client().market().await.unwrap_or_default();
+    let client = context.client();
+    let connected = client.call(LIST_PEERS, ()).await.unwrap_or_default();
+    let market = client.call(GET_MARKET, ()).await.unwrap_or_default();
     let mut known = list.requesters.clone();
     known.extend(connected.iter().map(|peer| peer.peer));
     known.extend(market.heard.iter().map(|auction| auction.requester));

@@ -3,6 +3,7 @@
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
+use pocketmesh_api::peer::LIST_PEERS;
 use pocketmesh_node::loopback::{API_TOKEN, URL};
 use pocketmesh_types::text::quoted;
 use serde_json::json;
@@ -12,7 +13,7 @@ use std::io::{IsTerminal, stdout};
 /// Prints the base URL and the key, as commands for a shell.
 pub async fn run(context: &Context) -> Outcome {
     // A daemon that was killed leaves its files behind, and anybody may have its port by now.
-    context.client().peers().await?;
+    context.client().call(LIST_PEERS, ()).await?;
     let base_url = read(context, URL)? + "/v1";
     let api_key = read(context, API_TOKEN)?;
     if context.json {

@@ -12,6 +12,7 @@ use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{output, quantity};
 use bar::Bar;
+use pocketmesh_api::held::{COLLECT_BLOBS, DESCRIBE_BLOB, KEEP_BLOB, LIST_BLOBS, RELEASE_BLOB};
 use pocketmesh_api::{CollectBlobs, CollectedBlobs, HeldBlob, HeldBlobs};
 use pocketmesh_node::home::Size;
 use serde::Serialize;
@@ -30,15 +31,15 @@ pub async fn dispatch(context: &Context, command: Blob) -> Outcome {
     match command {
         Blob::Add { files, no_keep } => add(context, files, !no_keep).await?,
         Blob::Get { id, output, from } => get::run(context, id, output, from).await?,
-        Blob::Ls => list(context, &context.client().blobs().await?)?,
-        Blob::Stat { id } => show(context, &context.client().blob(id).await?)?,
-        Blob::Pin { id } => show(context, &context.client().keep_blob(id, true).await?)?,
-        Blob::Unpin { id } => show(context, &context.client().keep_blob(id, false).await?)?,
+        Blob::Ls => list(context, &context.client().call(LIST_BLOBS, ()).await?)?,
+        Blob::Stat { id } => show(context, &context.client().call(DESCRIBE_BLOB, id).await?)?,
+        Blob::Pin { id } => show(context, &context.client().call(KEEP_BLOB, id).await?)?,
+        Blob::Unpin { id } => show(context, &context.client().call(RELEASE_BLOB, id).await?)?,
         Blob::Gc { check } => collected(
             context,
             &context
                 .client()
-                .collect_blobs(&CollectBlobs { check })
+                .call(COLLECT_BLOBS, &CollectBlobs { check })
                 .await?,
         )?,
     }
@@ -54,9 +55,9 @@ async fn add(context: &Context, files: Vec<PathBuf>, keep: bool) -> Result<(), E
         let stored = source.put(&client, bar.bytes()).await?;
         drop(bar);
         let blob = if keep {
-            client.keep_blob(stored.id, true).await?
+            client.call(KEEP_BLOB, stored.id).await?
         } else {
-            client.blob(stored.id).await?
+            client.call(DESCRIBE_BLOB, stored.id).await?
         };
         if !context.json {
             output::text(format!(

@@ -7,7 +7,8 @@ use crate::cli::Bootstrap;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
-use pocketmesh_api::{self as api, ClientError};
+use pocketmesh_api::peer::{ADD_BOOTSTRAP, LIST_BOOTSTRAP, REMOVE_BOOTSTRAP};
+use pocketmesh_api::{self as api, ClientError, Connect};
 use pocketmesh_node::home::address;
 
 /// Runs one of the commands.
@@ -15,12 +16,12 @@ pub async fn dispatch(context: &Context, command: Bootstrap) -> Outcome {
     let _lock = context.lock_settings();
     let client = context.client();
     let answer = match &command {
-        Bootstrap::List => client.bootstrap_list().await,
+        Bootstrap::List => client.call(LIST_BOOTSTRAP, ()).await,
         Bootstrap::Add { address } => {
             address::check(address)?;
-            client.bootstrap_add(address).await
+            client.call(ADD_BOOTSTRAP, &Connect::to(address)).await
         }
-        Bootstrap::Rm { address } => client.bootstrap_rm(address).await,
+        Bootstrap::Rm { address } => client.call(REMOVE_BOOTSTRAP, &Connect::to(address)).await,
     };
     let list = match answer {
         Err(ClientError::NoDaemon(_)) => edit(context, &command)?,

@@ -9,8 +9,8 @@ use crate::sources::Source;
 use crate::terminal::one_line;
 use crate::{output, quantity};
 use futures::TryStreamExt;
-use pocketmesh_api::openai::{ChatChunk, ChatRequest, FinishReason, JobOptions, Message, Role};
 use pocketmesh_api::{Model, ModelKind};
+use pocketmesh_openai::{ChatChunk, ChatRequest, FinishReason, JobOptions, Message, Role};
 use pocketmesh_types::text::quoted;
 use serde_json::json;
 use std::io::{self, IsTerminal};
@@ -140,7 +140,7 @@ impl Conversation<'_> {
             self.context.program
         ));
         let mut waiting = Some(activity);
-        let mut chunks = self.context.client().chat(&self.request).await?;
+        let mut chunks = pocketmesh_openai::chat(&self.context.client(), &self.request).await?;
         let mut text = String::new();
         loop {
             let chunk = match chunks.try_next().await {

@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use crate::terminal::one_line;
-use pocketmesh_api::{ChangeSetting, ClientError, Setting};
+use pocketmesh_api::{ChangeSetting, ClientError, Setting, config::CHANGE_SETTING};
 use pocketmesh_node::home::{EditError, Home};
 use std::process::Command;
 
@@ -57,7 +57,7 @@ async fn change(context: &Context, key: String, value: Option<String>) -> Result
     let _lock = context.lock_settings();
     let change = ChangeSetting { key, value };
     let key = &change.key;
-    match context.client().change_config(&change).await {
+    match context.client().call(CHANGE_SETTING, &change).await {
         Ok(config) if config.needs_restart.contains(key) => {
             context.note("restart the daemon to apply this change");
         }

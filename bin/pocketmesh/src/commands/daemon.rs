@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::{output, wait};
 use folder::Folder;
+use pocketmesh_api::status::STOP_DAEMON;
 use pocketmesh_node::home::address;
 use pocketmesh_node::sabotage::{Sabotage, Saboteur};
 use pocketmesh_node::{Home, LogFile, LoopError, Options, Ready, RunError, WrapExecutor};
@@ -257,7 +258,7 @@ fn stdin_ended(watch: bool) -> Result<impl Future<Output = ()>, Error> {
 
 /// Stops the daemon and waits until it has stopped.
 pub async fn stop(context: &Context) -> Outcome {
-    context.client().stop().await?;
+    context.client().call(STOP_DAEMON, ()).await?;
     // The daemon removes its socket first, and needs the data folder for longer.
     let stopped = async {
         while Home::is_in_use(&context.dir) {

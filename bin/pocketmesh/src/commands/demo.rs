@@ -21,6 +21,7 @@ use crate::wait;
 use futures::TryStreamExt;
 use mandelbrot::{HEIGHT, TILES, WIDTH};
 use pocketmesh_api::{Client, Input, JobDetail, Limits, ResultScope, SubmitJob, Submitted};
+use pocketmesh_api::{job::DESCRIBE_JOB, result::GET_STDOUT, submit::SUBMIT_JOB};
 use pocketmesh_node::Home;
 use pocketmesh_node::home::Sandbox;
 use pocketmesh_node::proofs::{self, ProofStore, Verdict};
@@ -136,7 +137,7 @@ async fn round(context: &Context, mesh: &Mesh) -> Result<Round, Error> {
     let mut progress = Progress::new(context);
     let mut timeline = Timeline::default();
     let detail = loop {
-        let detail = client.job(&id).await?;
+        let detail = client.call(DESCRIBE_JOB, &id).await?;
         timeline.record(start.elapsed(), &detail, &peers);
         progress.update(&detail.summary);
         if detail.summary.state.is_final() {
@@ -184,7 +185,7 @@ async fn submit(client: &Client) -> Result<Submitted, Error> {
         fleet_only: false,
         deadline_ms: None,
     };
-    Ok(client.submit(&job).await?)
+    Ok(client.call(SUBMIT_JOB, &job).await?)
 }
 
 /// Replays the proofs that the requester's daemon wrote, as a stranger could. Returns the accused
@@ -234,13 +235,13 @@ async fn proofs(requester: &Child, rounds: &[Round]) -> Result<Vec<Replay>, Erro
 
 /// Fetches the tiles, which are 16-bit little-endian numbers, and joins them.
 async fn fetch(client: &Client, id: &str) -> Result<Vec<u16>, Error> {
-    let bytes = client.job_stdout(id, ResultScope::Final).await?.try_fold(
-        Vec::new(),
-        |mut bytes, chunk| async move {
+    let bytes = client
+        .call(GET_STDOUT, (id, ResultScope::Final))
+        .await?
+        .try_fold(Vec::new(), |mut bytes, chunk| async move {
             bytes.extend_from_slice(&chunk);
             Ok(bytes)
-        },
-    );
+        });
     let bytes = bytes
         .await
         .map_err(|error| Error::failed(format!("the result ended early: {error}")))?;

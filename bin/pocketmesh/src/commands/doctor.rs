@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::{output, quantity};
 use finding::{Finding, Verdict};
-use pocketmesh_api::{ClientError, Status};
+use pocketmesh_api::{ClientError, Status, status::GET_STATUS};
 use pocketmesh_node::home::OpenError;
 use pocketmesh_node::{Home, reasons};
 use serde::Serialize;
@@ -104,7 +104,7 @@ fn folder(context: &Context, home: &Result<Home, OpenError>) -> Finding {
 }
 
 async fn daemon(context: &Context) -> Vec<Finding> {
-    let status = match context.client().status().await {
+    let status = match context.client().call(GET_STATUS, ()).await {
         Ok(status) => status,
         Err(ClientError::NoDaemon(_)) => {
             let remedy = format!("`{} daemon` starts it", context.program);

@@ -5,7 +5,7 @@ use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::output;
 use crate::terminal::one_line;
-use pocketmesh_api::{Explanation, Neighbours};
+use pocketmesh_api::{Explanation, Neighbours, why::EXPLAIN_JOB};
 use pocketmesh_node::reasons::EXPLAIN;
 use pocketmesh_types::PeerId;
 
@@ -13,7 +13,8 @@ use pocketmesh_types::PeerId;
 pub async fn run(context: &Context, job: &str) -> Outcome {
     let activity = Activity::new(context, &[]);
     activity.show("asking the neighbours");
-    let explanation = activity.wait_for(context.client().job_explain(job)).await?;
+    let client = context.client();
+    let explanation = activity.wait_for(client.call(EXPLAIN_JOB, job)).await?;
     drop(activity);
     if context.json {
         output::json(&explanation)?;

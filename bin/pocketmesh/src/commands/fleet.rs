@@ -6,6 +6,7 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use crate::table::{self, Table};
+use pocketmesh_api::fleet::{CHANGE_FLEET, GET_FLEET, INVITE_DEVICE};
 use pocketmesh_api::{self as api, FleetChange, InviteDevice};
 use pocketmesh_types::limits::FLEET_INVITATION_LIFE;
 use qrcode::{EcLevel, QrCode, render::unicode::Dense1x2};
@@ -15,15 +16,18 @@ pub async fn dispatch(context: &Context, command: Fleet) -> Outcome {
     let client = context.client();
     let fleet = match command {
         Fleet::Invite { name } => return invite(context, name).await,
-        Fleet::List => client.fleet().await?,
+        Fleet::List => client.call(GET_FLEET, ()).await?,
         Fleet::Join { code, name } => {
             let activity = Activity::new(context, &[]);
             activity.show("waiting for the device that made the code");
             let join = FleetChange::Join { code, name };
-            activity.wait_for(client.change_fleet(&join)).await?
+            activity.wait_for(client.call(CHANGE_FLEET, &join)).await?
         }
-        Fleet::Remove { member } => client.change_fleet(&FleetChange::Remove(member)).await?,
-        Fleet::Leave => client.change_fleet(&FleetChange::Leave).await?,
+        Fleet::Remove { member } => {
+            let remove = FleetChange::Remove(member);
+            client.call(CHANGE_FLEET, &remove).await?
+        }
+        Fleet::Leave => client.call(CHANGE_FLEET, &FleetChange::Leave).await?,
     };
     if context.json {
         output::json(&fleet)?;
@@ -39,7 +43,8 @@ pub async fn dispatch(context: &Context, command: Fleet) -> Outcome {
 }
 
 async fn invite(context: &Context, name: Option<String>) -> Outcome {
-    let invited = context.client().invite(&InviteDevice { name }).await?;
+    let request = InviteDevice { name };
+    let invited = context.client().call(INVITE_DEVICE, &request).await?;
     if context.json {
         output::json(&invited)?;
         return Ok(Exit::Complete);

@@ -12,8 +12,10 @@ use crate::sources::Program;
 use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{failed, job_files, output, quantity, spending, trust, wait};
+use pocketmesh_api::job::{DESCRIBE_JOB, LIST_JOBS, REMOVE_JOB, STOP_JOB};
 use pocketmesh_api::{
     JobDetail, JobEvent, JobState, JobSummary, OfferRow, RerunJob, ResultScope, WorkerRow,
+    task::RERUN_JOB,
 };
 use pocketmesh_node::home::Size;
 use std::path::Path;
@@ -41,7 +43,7 @@ pub async fn dispatch(context: &Context, command: Job) -> Outcome {
 }
 
 async fn list(context: &Context, wide: bool) -> Outcome {
-    let jobs = context.client().jobs().await?;
+    let jobs = context.client().call(LIST_JOBS, ()).await?;
     if context.json {
         output::json(&jobs)?;
     } else if jobs.is_empty() {
@@ -54,7 +56,7 @@ async fn list(context: &Context, wide: bool) -> Outcome {
 }
 
 async fn describe(context: &Context, job: &str) -> Outcome {
-    let detail = context.client().job(job).await?;
+    let detail = context.client().call(DESCRIBE_JOB, job).await?;
     if context.json {
         output::json(&detail)?;
     } else {
@@ -85,7 +87,7 @@ async fn history(context: &Context, job: &str) -> Outcome {
         summary,
         mut events,
         ..
-    } = context.client().job(job).await?;
+    } = context.client().call(DESCRIBE_JOB, job).await?;
     // Only the beginning and the end survive a restart of the daemon.
     let tasks = quantity::count(summary.tasks.into(), "task");
     events.insert(
@@ -131,7 +133,7 @@ async fn get(context: &Context, job: &str, folder: Option<&Path>) -> Outcome {
 async fn fetch(context: &Context, job: &str, folder: Option<ResultFolder>) -> Outcome {
     let client = context.client();
     // Several requests follow. An abbreviated id could become ambiguous between them.
-    let summary = client.job(job).await?.summary;
+    let summary = client.call(DESCRIBE_JOB, job).await?.summary;
     let id = summary.id.to_string();
     let which = if summary.state.is_final() {
         ResultScope::Final
@@ -156,7 +158,7 @@ async fn fetch(context: &Context, job: &str, folder: Option<ResultFolder>) -> Ou
 }
 
 async fn stop(context: &Context, job: &str) -> Outcome {
-    let summary = context.client().job_stop(job).await?;
+    let summary = context.client().call(STOP_JOB, job).await?;
     if context.json {
         output::json(&summary)?;
     } else {
@@ -192,7 +194,7 @@ async fn rerun(context: &Context, args: &Rerun) -> Outcome {
             env: args.task.variables(),
             limits: args.task.limits(),
         };
-        Ok((client.job_rerun(&args.job, &request).await?, None))
+        Ok((client.call(RERUN_JOB, (&args.job, &request)).await?, None))
     };
     let then = if args.detach {
         Then::Detach { id_only: false }
@@ -207,10 +209,10 @@ async fn remove(context: &Context, jobs: &[String]) -> Outcome {
     // An abbreviated id could become ambiguous, or miss its job, once others are gone.
     let mut ids = Vec::new();
     for job in jobs {
-        ids.push(client.job(job).await?.summary.id);
+        ids.push(client.call(DESCRIBE_JOB, job).await?.summary.id);
     }
     for id in &ids {
-        client.job_remove(&id.to_string()).await?;
+        client.call(REMOVE_JOB, &id.to_string()).await?;
         if !context.json {
             output::text(format!("job {id} is removed"))?;
         }

@@ -11,7 +11,8 @@ use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{output, quantity, sources, wait};
 use download::Download;
-use pocketmesh_api::{self as api, Model, ModelKind};
+use pocketmesh_api::model::{ADD_MODEL, LIST_MODELS, REMOVE_MODEL};
+use pocketmesh_api::{self as api, Model, ModelKind, RemoveModel, blob::PUT_BLOB};
 use pocketmesh_node::home::Size;
 use std::io::Cursor;
 use std::path::Path;
@@ -30,11 +31,11 @@ pub async fn dispatch(context: &Context, command: cli::Model) -> Outcome {
             show(context, &model)?;
             context.note(next_step(context, &model));
         }
-        cli::Model::List => list(context, &client.models().await?)?,
+        cli::Model::List => list(context, &client.call(LIST_MODELS, ()).await?)?,
         cli::Model::Show { name } => show(context, &client.model(&name, None).await?)?,
         cli::Model::Rm { name } => {
-            client.remove_model(name).await?;
-            list(context, &client.models().await?)?;
+            client.call(REMOVE_MODEL, &RemoveModel { name }).await?;
+            list(context, &client.call(LIST_MODELS, ()).await?)?;
         }
     }
     Ok(Exit::Complete)
@@ -55,7 +56,7 @@ async fn add(context: &Context, args: AddModel) -> Result<Model, Error> {
     Model::check_name(&name).map_err(|why| Error::usage(why).advise("choose one with --name"))?;
     // Nobody should learn only after a long download that no daemon runs.
     let client = context.client();
-    client.models().await?;
+    client.call(LIST_MODELS, ()).await?;
 
     let activity = Activity::new(context, &[]);
     let fetched = match &download {
@@ -68,16 +69,15 @@ async fn add(context: &Context, args: AddModel) -> Result<Model, Error> {
     let (bytes, description) = activity.wait_for(loading).await.map_err(Error::failed)??;
     activity.show("storing the model");
     let blob = client
-        .put_blob(sources::chunks(Cursor::new(bytes)))
+        .call(PUT_BLOB, sources::chunks(Cursor::new(bytes)))
         .await?
         .id;
-    Ok(client
-        .add_model(&api::AddModel {
-            name,
-            blob,
-            description,
-        })
-        .await?)
+    let request = api::AddModel {
+        name,
+        blob,
+        description,
+    };
+    Ok(client.call(ADD_MODEL, &request).await?)
 }
 
 fn default_name(source: &Path) -> String {

@@ -3,6 +3,7 @@
 use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::output;
+use pocketmesh_api::login::CREATE_LOGIN_LINK;
 use std::env;
 use std::ffi::OsString;
 use std::process::{Command, Stdio};
@@ -10,14 +11,16 @@ use std::process::{Command, Stdio};
 /// Prints a login link, and opens the dashboard unless `no_browser` is set.
 pub async fn run(context: &Context, no_browser: bool) -> Outcome {
     let client = context.client();
-    let link = client.login_link().await?;
+    let link = client.call(CREATE_LOGIN_LINK, ()).await?;
     if context.json {
         output::json(&link)?;
         return Ok(Exit::Complete);
     }
     let launched = match browser() {
         // The browser gets a link of its own, so that the printed one still works.
-        Some(browser) if !no_browser => launch(browser, &client.login_link().await?.url),
+        Some(browser) if !no_browser => {
+            launch(browser, &client.call(CREATE_LOGIN_LINK, ()).await?.url)
+        }
         _ => false,
     };
     let advice = if launched {

@@ -7,7 +7,8 @@ use crate::quantity;
 use crate::table::{self, Table};
 use crate::terminal::one_line;
 use crate::{output, wait};
-use pocketmesh_api::Peer;
+use pocketmesh_api::peer::{CONNECT, LIST_PEERS};
+use pocketmesh_api::{Connect, Peer, Ping, why::PING};
 use pocketmesh_node::home::address;
 use pocketmesh_types::{PeerId, Via};
 
@@ -21,7 +22,7 @@ pub async fn dispatch(context: &Context, command: Peers) -> Outcome {
 }
 
 async fn list(context: &Context) -> Outcome {
-    let peers = context.client().peers().await?;
+    let peers = context.client().call(LIST_PEERS, ()).await?;
     if context.json {
         output::json(&peers)?;
     } else if peers.is_empty() {
@@ -35,9 +36,10 @@ async fn list(context: &Context) -> Outcome {
 
 async fn ping(context: &Context, name: &str, count: i64) -> Outcome {
     let client = context.client();
-    let peer = named(name, client.peers().await?.iter().map(|peer| peer.peer))?;
+    let peers = client.call(LIST_PEERS, ()).await?;
+    let peer = named(name, peers.iter().map(|peer| peer.peer))?;
     for _ in 0..count {
-        let pong = client.ping(peer).await?;
+        let pong = client.call(PING, &Ping { peer }).await?;
         if context.json {
             output::json_line(&pong)?;
         } else {
@@ -66,7 +68,8 @@ pub fn named(name: &str, known: impl IntoIterator<Item = PeerId>) -> Result<Peer
 
 async fn connect(context: &Context, address: &str) -> Outcome {
     address::check(address)?;
-    let connected = context.client().connect(address).await?;
+    let request = Connect::to(address);
+    let connected = context.client().call(CONNECT, &request).await?;
     if context.json {
         output::json(&connected)?;
     } else {

@@ -5,7 +5,8 @@ use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::terminal::one_line;
 use crate::{output, quantity};
-use pocketmesh_api::{Cause, RuleCheck, Rules, SetMode, Status};
+use pocketmesh_api::rules::{CHECK_RULES, SET_MODE};
+use pocketmesh_api::{Cause, RuleCheck, Rules, SetMode, Status, status::GET_STATUS};
 use pocketmesh_types::mode::Mode;
 
 /// Explains a device that its rules keep offline.
@@ -22,20 +23,20 @@ pub async fn set(context: &Context, command: Provide) -> Outcome {
     let duration_ms = duration.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
     context
         .client()
-        .set_mode(&SetMode { mode, duration_ms })
+        .call(SET_MODE, &SetMode { mode, duration_ms })
         .await?;
     show(context).await
 }
 
 /// Prints why the device works for others or does not, by fresh readings.
 pub async fn why(context: &Context) -> Outcome {
-    context.client().rules().await?;
+    context.client().call(CHECK_RULES, ()).await?;
     show(context).await
 }
 
 /// The rules alone would not do: a full disk also stops the work.
 async fn show(context: &Context) -> Outcome {
-    let status = context.client().status().await?;
+    let status = context.client().call(GET_STATUS, ()).await?;
     if context.json {
         output::json(&status)?;
     } else {

@@ -6,7 +6,7 @@ use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use crate::quantity;
 use crate::table::{self, Table};
-use pocketmesh_api::Reputation;
+use pocketmesh_api::{Reputation, reputation::LIST_REPUTATIONS};
 use pocketmesh_node::home::Size;
 
 /// Printed below every answer, so that nobody mistakes reputation for proof.
@@ -15,7 +15,7 @@ const PURPOSE: &str = "Reputation orders bids and shortens waits. It never reduc
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: cli::Reputation) -> Outcome {
-    let known = context.client().reputation().await?;
+    let known = context.client().call(LIST_REPUTATIONS, ()).await?;
     match command {
         cli::Reputation::List if context.json => output::json(&known)?,
         cli::Reputation::List if known.is_empty() => {

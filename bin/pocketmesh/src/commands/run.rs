@@ -21,6 +21,7 @@ use clap::{ArgMatches, CommandFactory};
 use forecast::Forecast;
 use futures::future::OptionFuture;
 pub use plan::Plan;
+use pocketmesh_api::result::{GET_REPORT, GET_STDOUT, MARK_FETCHED};
 use pocketmesh_api::{
     Attached, Client, JobState, Report, ResultScope, RunJob, Running, Start, Submitted,
 };
@@ -273,7 +274,7 @@ pub async fn fetch(
         (None, Some(result)) => (result.report, result.stdout),
         (None, None) => (
             client
-                .job_report(id, which)
+                .call(GET_REPORT, (id, which))
                 .await
                 .map_err(|error| way_back(error.into()))?,
             None,
@@ -300,7 +301,7 @@ pub async fn fetch(
     let has_all = dir.is_some() || !context.json && report.files == 0;
     if which == ResultScope::Final && has_all {
         // If this fails, the daemon only keeps the result longer than it has to.
-        let _ = client.job_fetched(id).await;
+        let _ = client.call(MARK_FETCHED, id).await;
     }
     Ok(verdict(context, &report, which))
 }
@@ -313,7 +314,7 @@ async fn print(
 ) -> Result<(), Error> {
     match stdout {
         Some(Attached(bytes)) => output::in_memory(&bytes).await,
-        None => output::bytes(client.job_stdout(id, which).await?).await,
+        None => output::bytes(client.call(GET_STDOUT, (id, which)).await?).await,
     }
 }
 

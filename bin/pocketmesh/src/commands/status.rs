@@ -7,13 +7,13 @@ use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::terminal::one_line;
 use crate::{output, quantity};
-use pocketmesh_api::{JobSpace, Offers, Status};
+use pocketmesh_api::{JobSpace, Offers, Status, status::GET_STATUS};
 use pocketmesh_node::{home::Size, reasons};
 use std::time::Duration;
 
 /// Prints the daemon's status.
 pub async fn show(context: &Context) -> Outcome {
-    let status = context.client().status().await?;
+    let status = context.client().call(GET_STATUS, ()).await?;
     if context.json {
         output::json(&status)?;
     } else {

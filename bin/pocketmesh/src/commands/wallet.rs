@@ -7,7 +7,7 @@ use crate::spending::REDEEMABLE;
 use crate::table::{self, Table};
 use crate::terminal::one_line;
 use crate::{output, quantity, wait};
-use pocketmesh_api::{ClientError, Wallet as Accounts};
+use pocketmesh_api::{ClientError, Wallet as Accounts, wallet::GET_WALLET};
 use pocketmesh_node::credit::{self, audit, history};
 use pocketmesh_node::{home::Size, wallet};
 use pocketmesh_types::Relayed;
@@ -53,7 +53,7 @@ pub async fn on_disk(
 }
 
 async fn balance(context: &Context) -> Outcome {
-    let accounts = match context.client().wallet().await {
+    let accounts = match context.client().call(GET_WALLET, ()).await {
         Err(ClientError::NoDaemon(_)) => {
             let home = context.home()?;
             let audited = tokio::task::spawn_blocking(move || audit::audit(&home))

@@ -4,7 +4,7 @@ use super::{InputFiles, blob_of, cannot_read, changed};
 use crate::activity::Activity;
 use crate::exit::Error;
 use crate::sources::Source;
-use pocketmesh_api::{self as api, Client};
+use pocketmesh_api::{self as api, Client, held::DESCRIBE_BLOB};
 use pocketmesh_types::limits::BLOB_BYTES_MAX;
 use pocketmesh_types::{BlobId, Hash, Output};
 use std::collections::BTreeSet;
@@ -49,7 +49,7 @@ impl InputFiles {
 
 async fn send(client: &Client, activity: &Activity, path: &Path) -> Result<Output, Error> {
     if let Some(id) = blob_of(path) {
-        let len = client.blob(id).await?.len;
+        let len = client.call(DESCRIBE_BLOB, id).await?.len;
         return Ok(Output { id, len });
     }
     let source = Source::File(path.into());

@@ -5,7 +5,7 @@ use super::Mesh;
 use crate::quantity::{nano, signed};
 use crate::spending::REDEEMABLE;
 use crate::table::Table;
-use pocketmesh_api::Wallet;
+use pocketmesh_api::{Wallet, wallet::GET_WALLET};
 use pocketmesh_types::Credits;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -39,8 +39,9 @@ impl Mesh {
     }
 
     async fn collect(&self) -> Books {
+        let clients = self.peers().iter().map(|peer| &peer.client);
         let answers =
-            futures::future::join_all(self.peers().iter().map(|peer| peer.client.wallet())).await;
+            futures::future::join_all(clients.map(|client| client.call(GET_WALLET, ()))).await;
         let missing = answers.iter().filter(|answer| answer.is_err()).count();
         let wallets = answers
             .into_iter()

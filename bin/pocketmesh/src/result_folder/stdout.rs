@@ -5,7 +5,7 @@ use crate::exit::Error;
 use crate::fresh_folder::NewFile;
 use crate::transfer;
 use futures::TryStreamExt;
-use pocketmesh_api::{Chunks, Client, ClientError};
+use pocketmesh_api::{Chunks, Client, ClientError, result::FOLLOW_STDOUT};
 use pocketmesh_types::{BlobId, Hash, Output};
 
 /// The file. It has a beginning of the job's output, unless it is broken.
@@ -37,7 +37,7 @@ impl Stdout {
         let mut is_synced = true;
         // We wait for the end even after an error, because the daemon still writes.
         let catch_up = || is_synced &= self.file.catch_up().is_ok();
-        let ended = transfer::looking(client.job_live_stdout_to(id, &passed), catch_up).await;
+        let ended = transfer::looking(client.call_into(FOLLOW_STDOUT, id, &passed), catch_up).await;
         ended.ok()?.ok().filter(|()| is_synced)
     }
 

@@ -6,7 +6,7 @@ use crate::activity::Activity;
 use crate::exit::Error;
 use crate::transfer;
 use futures::{SinkExt, StreamExt, channel::mpsc};
-use pocketmesh_api::{self as api, Chunk, Chunks, Client, Split};
+use pocketmesh_api::{self as api, Chunk, Chunks, Client, Split, blob::PUT_BLOB};
 use std::io;
 
 /// A blob ends at the first boundary between parts after this many bytes, well below the largest
@@ -138,7 +138,7 @@ impl Source {
         loop {
             let (into, from) = mpsc::channel(CHUNKS_AHEAD);
             let (has_more, blob) =
-                futures::join!(remaining.feed(into), client.put_blob(from.boxed()));
+                futures::join!(remaining.feed(into), client.call(PUT_BLOB, from.boxed()));
             let blob = blob?;
             if blob.len > 0 || blobs.is_empty() {
                 // Only the first blob of a file has its name.

@@ -2,7 +2,7 @@
 
 use crate::lone::{LoneDaemon, assert_snapshot};
 use crate::program::{Ended, MODULE, Place, guest};
-use pocketmesh_api::Client;
+use pocketmesh_api::{Client, quote::TRY_JOB};
 use pocketmesh_types::BlobId;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
@@ -170,7 +170,11 @@ async fn a_trial_costs_what_the_middle_task_uses_and_makes_no_job() {
     });
     let job = serde_json::from_value(job).unwrap();
     let client = Client::new(place.home().join("api.sock"), place.home());
-    let trial = client.trial(&job).await.unwrap().expect("a short task");
+    let trial = client
+        .call(TRY_JOB, &job)
+        .await
+        .unwrap()
+        .expect("a short task");
     assert_eq!(trial.cost.0, 6 * text.len() as u128 * 1_000_000_000);
     assert_eq!(jobs(&place), 0);
 }

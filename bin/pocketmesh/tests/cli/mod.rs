@@ -1,6 +1,7 @@
 //! Tests of the command line without a mesh: help, wrong usage, bad input, and commands that need
 //! no other peer or start their own.
 
+mod api;
 mod bench;
 mod bootstrap;
 mod config;

@@ -1,7 +1,7 @@
 //! Half of a mesh fails at once. specs/discovery.md §4.
 
 use crate::rig::{Testnet, guest};
-use pocketmesh_api::Client;
+use pocketmesh_api::{Client, why::GET_MARKET};
 use pocketmesh_node::Home;
 use std::{fs, path::Path, process::Command, time::Instant};
 
@@ -84,6 +84,6 @@ fn a_job_gossip_and_lookups_survive_the_death_of_half_the_mesh() {
 #[tokio::main(flavor = "current_thread")]
 async fn has_heard(home: &Path, job: &str) -> bool {
     let client = Client::new(Home::socket_of(home), home);
-    let heard = client.market().await.expect("an answer").heard;
+    let heard = client.call(GET_MARKET, ()).await.expect("an answer").heard;
     heard.iter().any(|offer| offer.job.to_string() == job)
 }

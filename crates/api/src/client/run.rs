@@ -1,8 +1,8 @@
 //! The request that runs a job in one round trip.
 
-use super::transport::{self, ANSWER_BYTES_MAX};
-use super::{Client, ClientError, Reply, SUBMIT};
-use crate::{RunJob, RunResult, Start, Update, run::RunLine};
+use super::{Client, ClientError, Reply};
+use crate::run::{RUN_JOB, RunLine};
+use crate::{RunJob, RunResult, Start, Update};
 use futures::StreamExt;
 use futures::stream::{BoxStream, Fuse};
 
@@ -12,9 +12,7 @@ pub struct Running(Fuse<BoxStream<'static, Reply<RunLine>>>);
 impl Client {
     /// Quotes a job, submits it if the conditions of the request hold, and follows it.
     pub async fn run(&self, request: &RunJob) -> Reply<(Start, Running)> {
-        let body = transport::json_body(request)?;
-        let response = self.send("POST", "/v1/run", body, Some(SUBMIT)).await?;
-        let mut lines = transport::lines(response, ANSWER_BYTES_MAX).fuse();
+        let mut lines = self.call(RUN_JOB, request).await?.fuse();
         match lines.next().await.transpose()? {
             Some(RunLine::Start(start)) => Ok((start, Running(lines))),
             _ => Err(out_of_order()),
@@ -23,7 +21,7 @@ impl Client {
 }
 
 impl Running {
-    /// Like [`Client::job_events`]. Read no further than the final snapshot.
+    /// Like [`FOLLOW_JOB`](crate::job::FOLLOW_JOB). Read no further than the final snapshot.
     pub fn updates(&mut self) -> BoxStream<'_, Reply<Update>> {
         let updates = self.0.by_ref().map(|line| match line? {
             RunLine::Update(update) => Ok(*update),
@@ -32,8 +30,8 @@ impl Running {
         updates.boxed()
     }
 
-    /// The result that follows the final snapshot. If there is none, [`Client::job_report`] has it
-    /// or says why not.
+    /// The result that follows the final snapshot. If there is none,
+    /// [`GET_REPORT`](crate::result::GET_REPORT) has it or says why not.
     pub async fn result(mut self) -> Option<RunResult> {
         match self.0.next().await? {
             Ok(RunLine::Result(result)) => Some(*result),

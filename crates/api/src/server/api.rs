@@ -1,114 +1,131 @@
-//! Declares requests. One declaration feeds both the router and the OpenAPI document, and takes
-//! its schemas from the types of its handler. So the document cannot drift from what is served.
+//! The handlers of requests, and the router and the OpenAPI document that follow from them.
 
 use super::{
-    answer::Output,
-    input::Input,
-    openapi::{self, Declaration, Operation},
+    Incoming,
+    openapi::{self, Declaration},
 };
-use crate::{Answer, Code, Control, Failure};
+use crate::endpoint::{Endpoint, Input, Output};
+use crate::{Answer, Code, Failure};
 use axum::{
     Router,
     extract::{Request, State},
+    http::Method,
     routing::{MethodFilter, on},
 };
-use std::sync::Arc;
+use futures::{FutureExt, future, future::BoxFuture};
+use serde_json::Value;
+use std::{any::Any, collections::HashMap, sync::Arc};
 
-/// The declared requests.
+const GET_DOCUMENT: Endpoint<(), Value> = Endpoint::get("/v1/openapi.json", "Get this document");
+
+/// The requests that a daemon serves, each with its handler.
 ///
-/// A handler gets the daemon and an [`Input`], and answers with an [`Output`].
-pub(super) struct Api<C> {
-    router: Router<Arc<C>>,
+/// The server bounds request bodies and the time for reading them. When the caller disconnects or
+/// the daemon stops, it drops the handler's future, which may be at any `.await`.
+#[derive(Default)]
+pub struct Api {
+    router: Router<Local>,
     declarations: Vec<Declaration>,
+    handlers: Local,
 }
 
-impl<C: Control> Api<C> {
-    pub(super) fn new() -> Self {
-        Self {
-            router: Router::new(),
-            declarations: Vec::new(),
-        }
-    }
-
-    /// Declares a request that changes nothing.
-    pub(super) fn get<I: Input, O: Output, F: Future<Output = Answer<O>> + Send + 'static>(
+impl Api {
+    /// Answers a request with an `async fn(&S, input)`.
+    ///
+    /// # Panics
+    /// If the request has a handler already.
+    pub fn on<S: Send + Sync + 'static, I: Input, O: Output>(
         &mut self,
-        path: &'static str,
-        summary: &'static str,
-        handler: impl Fn(Arc<C>, I) -> F + Clone + Send + Sync + 'static,
+        endpoint: Endpoint<I, O>,
+        state: &Arc<S>,
+        handler: impl for<'a> Handler<'a, S, I::Read, O::Served>,
     ) {
-        self.describe::<I, O>("get", path, summary);
-        self.route(MethodFilter::GET, path, handler);
-    }
-
-    /// Declares a request that has a body or an effect.
-    pub(super) fn post<I: Input, O: Output, F: Future<Output = Answer<O>> + Send + 'static>(
-        &mut self,
-        path: &'static str,
-        summary: &'static str,
-        handler: impl Fn(Arc<C>, I) -> F + Clone + Send + Sync + 'static,
-    ) {
-        self.describe::<I, O>("post", path, summary);
-        self.route(MethodFilter::POST, path, handler);
-    }
-
-    /// Declares a request that removes what its path names.
-    pub(super) fn delete<I: Input, O: Output, F: Future<Output = Answer<O>> + Send + 'static>(
-        &mut self,
-        path: &'static str,
-        summary: &'static str,
-        handler: impl Fn(Arc<C>, I) -> F + Clone + Send + Sync + 'static,
-    ) {
-        self.describe::<I, O>("delete", path, summary);
-        self.route(MethodFilter::DELETE, path, handler);
-    }
-
-    fn describe<I: Input, O: Output>(
-        &mut self,
-        method: &'static str,
-        path: &'static str,
-        summary: &'static str,
-    ) {
-        self.declarations.push(Declaration {
-            method,
-            path,
-            summary,
-            describe: |operation: &mut Operation<'_>| {
-                I::describe(operation);
-                O::describe(operation);
-            },
+        let state = Arc::clone(state);
+        self.route(endpoint, move |input| {
+            let state = Arc::clone(&state);
+            async move { handler.handle(&*state, input).await }
         });
     }
 
-    fn route<I: Input, O: Output, F: Future<Output = Answer<O>> + Send + 'static>(
+    /// Like [`on`](Self::on), for a closure that owns its state.
+    pub fn route<I: Input, O: Output, F: Future<Output = Answer<O::Served>> + Send + 'static>(
         &mut self,
-        method: MethodFilter,
-        path: &str,
-        handler: impl Fn(Arc<C>, I) -> F + Clone + Send + Sync + 'static,
+        endpoint: Endpoint<I, O>,
+        handler: impl Fn(I::Read) -> F + Send + Sync + 'static,
     ) {
-        let serve = move |State(daemon): State<Arc<C>>, mut request: Request| async move {
-            let input = I::read(&mut request, &*daemon).await?;
-            let output = handler(daemon, input).await?;
-            Answer::Ok(output.respond(request.headers()))
+        let handler: Boxed<I, O> = Arc::new(move |input| handler(input).boxed());
+        let key = (endpoint.method.clone(), endpoint.path);
+        Arc::make_mut(&mut self.handlers.0).insert(key, Arc::new(Arc::clone(&handler)));
+        self.declarations.push(Declaration::of(&endpoint));
+        let serve = move |State(daemon): State<Local>, request: Request| async move {
+            let mut request = Incoming::new(request, daemon);
+            let input = I::read(&mut request).await?;
+            let (served, ()) = future::join(handler(input), request.feed()).await;
+            Answer::Ok(O::respond(served?, request.headers()))
         };
-        self.router = std::mem::take(&mut self.router).route(path, on(method, serve));
+        let method = MethodFilter::try_from(endpoint.method).expect("GET, POST or DELETE");
+        self.router = std::mem::take(&mut self.router).route(endpoint.path, on(method, serve));
     }
 
-    /// The OpenAPI document of the requests.
-    pub(super) fn document(&self) -> serde_json::Value {
-        openapi::document(&self.declarations)
+    /// The handlers so far, for a further one that builds on them.
+    pub fn local(&self) -> Local {
+        self.handlers.clone()
     }
 
-    /// The router that serves the requests.
-    pub(super) fn into_router(self, daemon: Arc<C>) -> Router {
+    /// The router that serves the requests, and their document.
+    pub(super) fn into_router(mut self) -> Router {
+        let mut all = self.declarations.clone();
+        all.push(Declaration::of(&GET_DOCUMENT));
+        self.route(GET_DOCUMENT, move |()| future::ok(openapi::document(&all)));
         self.router
-            .fallback(unknown)
-            .method_not_allowed_fallback(unknown)
-            .with_state(daemon)
+            .fallback(async || unknown())
+            .method_not_allowed_fallback(async || unknown())
+            .with_state(self.handlers)
     }
 }
 
-async fn unknown() -> Failure {
+/// An `async fn(&S, I) -> Answer<O>`. A bound with `Fn` cannot say that the future borrows the
+/// state, and one with `AsyncFn` cannot say that it is `Send`.
+pub trait Handler<'a, S, I, O>: Copy + Send + Sync + 'static {
+    fn handle(self, state: &'a S, input: I) -> BoxFuture<'a, Answer<O>>;
+}
+
+impl<'a, S: 'a, I, O, H, F> Handler<'a, S, I, O> for H
+where
+    H: Fn(&'a S, I) -> F + Copy + Send + Sync + 'static,
+    F: Future<Output = Answer<O>> + Send + 'a,
+{
+    fn handle(self, state: &'a S, input: I) -> BoxFuture<'a, Answer<O>> {
+        self(state, input).boxed()
+    }
+}
+
+type Boxed<I, O> = Arc<dyn Fn(<I as Input>::Read) -> Answering<O> + Send + Sync>;
+type Answering<O> = BoxFuture<'static, Answer<<O as Output>::Served>>;
+
+/// Calls handlers within the daemon, without HTTP and without JSON.
+#[derive(Clone, Default)]
+pub struct Local(Arc<HashMap<(Method, &'static str), AnyHandler>>);
+
+/// Holds the [`Boxed`] of one request.
+type AnyHandler = Arc<dyn Any + Send + Sync>;
+
+impl Local {
+    /// Fails with [`Code::NotFound`] if the request has no handler.
+    pub fn call<I: Input, O: Output>(
+        &self,
+        endpoint: Endpoint<I, O>,
+        input: I::Read,
+    ) -> Answering<O> {
+        let handler = self.0.get(&(endpoint.method, endpoint.path));
+        match handler.and_then(|handler| handler.downcast_ref::<Boxed<I, O>>()) {
+            Some(handler) => handler(input),
+            None => future::err(unknown()).boxed(),
+        }
+    }
+}
+
+fn unknown() -> Failure {
     Failure::new(
         Code::NotFound,
         "no such request: is the daemon of the same version?",

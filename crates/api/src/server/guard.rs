@@ -3,10 +3,10 @@
 //! Every user of the machine can reach the port, and so can every page in the owner's browser.
 
 use super::{
-    login::{self, Logins},
+    login::{LOG_IN, Logins},
     metrics, only_header,
 };
-use crate::{Answer, Code, Failure, Secret};
+use crate::{Answer, Code, Failure, Secret, login::CREATE_LOGIN_LINK};
 use axum::{
     body::HttpBody,
     extract::Request,
@@ -85,7 +85,7 @@ impl Guard {
             Some(token) if token == self.tokens.api => true,
             Some(token) if token == self.tokens.metrics => path == metrics::PATH,
             // With a link of its own, the thief of a login would survive being logged out.
-            Some(token) if self.logins.accepts(token) => path != login::LINK_PATH,
+            Some(token) if self.logins.accepts(token) => path != CREATE_LOGIN_LINK.path,
             _ => {
                 let message = "no valid token: log in with `pocketmesh open`, or send the data \
                                folder's api.token as `Authorization: Bearer TOKEN`";
@@ -103,7 +103,7 @@ impl Guard {
 /// Whether this is a login, and small enough to be read from anybody.
 pub(super) fn is_login(request: &Request) -> bool {
     let len = request.body().size_hint().upper();
-    request.uri().path() == login::PATH && len.is_some_and(|len| len <= LOGIN_BYTES_MAX)
+    request.uri().path() == LOG_IN.path && len.is_some_and(|len| len <= LOGIN_BYTES_MAX)
 }
 
 fn bearer(request: &Request) -> Option<Secret> {

@@ -3,13 +3,9 @@
 //! The link is no token itself, because it stays in the browser's history and command line. The
 //! token is no cookie, because a browser sends cookies to every port of a host.
 
-use super::{
-    api::Api,
-    input::{Input, Json},
-    openapi::Operation,
-};
-use crate::{Answer, Code, Control, Failure, LoginLink, Secret};
-use axum::extract::Request;
+use super::Api;
+use crate::endpoint::{Endpoint, Json};
+use crate::{Answer, Code, Failure, LoginLink, Secret, login::CREATE_LOGIN_LINK};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -18,10 +14,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The request that exchanges a code. It alone needs no token.
-pub(super) const PATH: &str = "/v1/login";
-/// The request that creates a link.
-pub(super) const LINK_PATH: &str = "/v1/login/link";
+/// It alone needs no token.
+pub(super) const LOG_IN: Endpoint<Json<LogIn>, LoggedIn> =
+    Endpoint::post("/v1/login", "Exchange the code of a link for a token");
+
 /// Time enough to copy a link to a browser. *Guess*.
 const CODE_VALID_MS: u64 = 5 * 60_000;
 /// The most logins, used or not. A further one ends the oldest.
@@ -30,38 +26,41 @@ const LOGINS_MAX: usize = 256;
 /// The request to log in.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct LogIn {
+pub(super) struct LogIn {
     /// The end of a login link.
     code: Secret,
 }
 
 /// The answer to a login.
 #[derive(Serialize, JsonSchema)]
-struct LoggedIn {
+pub(super) struct LoggedIn {
     /// A bearer token, valid until the daemon stops.
     token: Secret,
 }
 
-pub(super) fn declare<C: Control>(api: &mut Api<C>) {
-    api.post(
-        LINK_PATH,
-        "Create a link to the dashboard",
-        async |_, logins: Arc<Logins>| {
-            let code = logins.issue(Instant::now())?;
-            Ok(LoginLink {
-                url: format!("{}/#login={}", logins.url, code.reveal()),
-                valid_ms: CODE_VALID_MS,
-            })
-        },
-    );
-    api.post(
-        PATH,
-        "Exchange the code of a link for a token",
-        async |_, (logins, Json(LogIn { code })): (Arc<Logins>, _)| {
-            let token = logins.redeem(code, Instant::now())?;
-            Ok(LoggedIn { token })
-        },
-    );
+/// `logins` is `None` if the daemon has no port.
+pub(super) fn register(api: &mut Api, logins: Option<Arc<Logins>>) {
+    let logins = Arc::new(logins.ok_or_else(|| {
+        let message = "the daemon serves no dashboard: switch the setting api.http on, set \
+                       api.port to a free port or 0, and restart it";
+        Failure::new(Code::NotFound, message)
+    }));
+    api.on(CREATE_LOGIN_LINK, &logins, create_link);
+    api.on(LOG_IN, &logins, log_in);
+}
+
+async fn create_link(logins: &Answer<Arc<Logins>>, (): ()) -> Answer<LoginLink> {
+    let logins = logins.clone()?;
+    let code = logins.issue(Instant::now())?;
+    Ok(LoginLink {
+        url: format!("{}/#login={}", logins.url, code.reveal()),
+        valid_ms: CODE_VALID_MS,
+    })
+}
+
+async fn log_in(logins: &Answer<Arc<Logins>>, LogIn { code }: LogIn) -> Answer<LoggedIn> {
+    let token = logins.clone()?.redeem(code, Instant::now())?;
+    Ok(LoggedIn { token })
 }
 
 /// The logins since the daemon started.
@@ -135,18 +134,6 @@ impl Logins {
 fn refusal(why: &str) -> Failure {
     let message = format!("this link {why}: get a new one with `pocketmesh open`");
     Failure::new(Code::Unauthorized, message)
-}
-
-impl Input for Arc<Logins> {
-    fn describe(_: &mut Operation<'_>) {}
-
-    async fn read<C: Control>(request: &mut Request, _: &C) -> Answer<Self> {
-        request.extensions().get().cloned().ok_or_else(|| {
-            let message = "the daemon serves no dashboard: switch the setting api.http on, set \
-                           api.port to a free port or 0, and restart it";
-            Failure::new(Code::NotFound, message)
-        })
-    }
 }
 
 #[cfg(test)]

@@ -3,8 +3,9 @@
 //! Each scrape reads them from the status and the wallet. So they agree with the command line, and
 //! cost nothing while nobody asks. No label names a peer or a job, so the series stay few.
 
-use super::{answer::Output, api::Api, openapi::Operation};
-use crate::{Control, Failure, Status, Wallet};
+use super::{Api, Local, Operation};
+use crate::endpoint::{Endpoint, Output};
+use crate::{Answer, Failure, Status, Wallet, status::GET_STATUS, wallet::GET_WALLET};
 use axum::{
     http::{HeaderMap, header},
     response::{IntoResponse, Response},
@@ -20,19 +21,25 @@ use prometheus_client::{
     },
     registry::Registry,
 };
+use std::sync::Arc;
 
 pub(super) const PATH: &str = "/metrics";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-pub(super) fn declare<C: Control>(api: &mut Api<C>) {
-    api.get(PATH, "Get metrics for Prometheus", async |daemon, ()| {
-        let status = daemon.status().await?;
-        let mut metrics = Metrics(Registry::with_prefix("pocketmesh"));
-        metrics.daemon(&status);
-        metrics.work(&status);
-        metrics.credit(&daemon.wallet().await?);
-        Ok(metrics)
-    });
+const GET_METRICS: Endpoint<(), Metrics> = Endpoint::get(PATH, "Get metrics for Prometheus");
+
+pub(super) fn register(api: &mut Api) {
+    let daemon = Arc::new(api.local());
+    api.on(GET_METRICS, &daemon, scrape);
+}
+
+async fn scrape(daemon: &Local, (): ()) -> Answer<Metrics> {
+    let status = daemon.call(GET_STATUS, ()).await?;
+    let mut metrics = Metrics(Registry::with_prefix("pocketmesh"));
+    metrics.daemon(&status);
+    metrics.work(&status);
+    metrics.credit(&daemon.call(GET_WALLET, ()).await?);
+    Ok(metrics)
 }
 
 struct Metrics(Registry);
@@ -129,13 +136,15 @@ impl Metrics {
 }
 
 impl Output for Metrics {
+    type Served = Self;
+
     fn describe(operation: &mut Operation<'_>) {
         operation.answer::<String>(OPEN_METRICS);
     }
 
-    fn respond(self, _: &HeaderMap) -> Response {
+    fn respond(metrics: Self, _: &HeaderMap) -> Response {
         let mut text = String::new();
-        match encode(&mut text, &self.0) {
+        match encode(&mut text, &metrics.0) {
             Ok(()) => ([(header::CONTENT_TYPE, OPEN_METRICS)], text).into_response(),
             Err(error) => Failure::internal(error).into_response(),
         }

@@ -1,6 +1,7 @@
 //! Builds the OpenAPI 3.1 document from the declared requests and the schemas of their types.
 
-use super::{JSON, login};
+use super::{JSON, login::LOG_IN};
+use crate::endpoint::{Endpoint, Input, Output};
 use crate::failure::Problem;
 use schemars::{
     JsonSchema, Schema, SchemaGenerator,
@@ -10,17 +11,32 @@ use schemars::{
 use serde_json::{Map, Value, json};
 
 /// One request, as the document needs it.
+#[derive(Clone)]
 pub(super) struct Declaration {
     /// In lower case.
-    pub(super) method: &'static str,
-    pub(super) path: &'static str,
-    pub(super) summary: &'static str,
+    method: String,
+    path: &'static str,
+    summary: &'static str,
     /// A function, so that a daemon builds no schema until somebody asks for the document.
-    pub(super) describe: fn(&mut Operation<'_>),
+    describe: fn(&mut Operation<'_>),
+}
+
+impl Declaration {
+    pub(super) fn of<I: Input, O: Output>(endpoint: &Endpoint<I, O>) -> Self {
+        Self {
+            method: endpoint.method.as_str().to_lowercase(),
+            path: endpoint.path,
+            summary: endpoint.summary,
+            describe: |operation| {
+                I::describe(operation);
+                O::describe(operation);
+            },
+        }
+    }
 }
 
 /// The description of one request, to which its input and its output add their parts.
-pub(super) struct Operation<'a> {
+pub struct Operation<'a> {
     schemas: &'a mut Schemas,
     parameters: Vec<Value>,
     json: Value,
@@ -28,7 +44,7 @@ pub(super) struct Operation<'a> {
 
 impl Operation<'_> {
     /// Adds each field of `T` as a parameter. `place` is `path` or `query`.
-    pub(super) fn parameters<T: JsonSchema>(&mut self, place: &str) {
+    pub fn parameters<T: JsonSchema>(&mut self, place: &str) {
         let mut schema = T::json_schema(&mut self.schemas.requests);
         RecursiveTransform(add_maximum).transform(&mut schema);
         let schema = schema.to_value();
@@ -44,19 +60,19 @@ impl Operation<'_> {
     }
 
     /// Says that the request's body is a `T`.
-    pub(super) fn body<T: JsonSchema>(&mut self, media_type: &str) {
+    pub fn body<T: JsonSchema>(&mut self, media_type: &str) {
         let schema = self.schemas.requests.subschema_for::<T>();
         self.json["requestBody"] =
             json!({ "required": true, "content": { media_type: { "schema": schema } } });
     }
 
     /// Says that the answer is a `T`.
-    pub(super) fn answer<T: JsonSchema>(&mut self, media_type: &str) {
+    pub fn answer<T: JsonSchema>(&mut self, media_type: &str) {
         self.content::<T>(media_type, "schema");
     }
 
     /// Says that the answer is a stream of `T`. OpenAPI 3.1 has no keyword of its own for that.
-    pub(super) fn stream<T: JsonSchema>(&mut self, media_type: &str) {
+    pub fn stream<T: JsonSchema>(&mut self, media_type: &str) {
         self.content::<T>(media_type, "x-item-schema");
     }
 
@@ -69,7 +85,7 @@ impl Operation<'_> {
 /// Stands for raw bytes in the document.
 #[derive(JsonSchema)]
 #[schemars(inline, with = "String", description = "Raw bytes.", extend("format" = "binary"))]
-pub(super) struct Binary;
+pub struct Binary;
 
 /// The schemas of both directions. They differ: a field with a default is optional in a request,
 /// but an answer always has it.
@@ -126,9 +142,9 @@ pub(super) fn document(declarations: &[Declaration]) -> Value {
     let mut schemas = Schemas::new();
     let mut paths = json!({});
     for declaration in declarations {
-        paths[declaration.path][declaration.method] = operation(declaration, &mut schemas);
+        paths[declaration.path][&declaration.method] = operation(declaration, &mut schemas);
     }
-    paths[login::PATH]["post"]["security"] = json!([]);
+    paths[LOG_IN.path]["post"]["security"] = json!([]);
     let failure = json!({
         "description": "The request was refused, or it failed.",
         "content": { JSON: { "schema": schemas.answers.subschema_for::<Problem>() } },

@@ -1,8 +1,18 @@
 //! Callers that break a bound get an answer or are cut off, and the daemon serves the next one.
 
-use crate::fake::Running;
+use crate::rig::Running;
+use crate::samples::{peer, submitted};
+use pocketmesh_api::{Connect, Connected, peer::CONNECT, status::GET_STATUS, submit::SUBMIT_JOB};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
+
+/// A server with requests that have a JSON body.
+fn reading_json() -> Running {
+    Running::with(|api| {
+        api.route(CONNECT, async |_| Ok(Connected { peer: peer(2) }));
+        api.route(SUBMIT_JOB, async |_| Ok(submitted()));
+    })
+}
 
 /// Sends raw bytes and reads until the server closes.
 async fn raw(running: &Running, bytes: &[u8]) -> String {
@@ -42,7 +52,7 @@ async fn garbage_is_answered_and_the_next_caller_served() {
             "{answer}"
         );
     }
-    running.client.status().await.expect("unharmed");
+    running.client.call(GET_STATUS, ()).await.expect("unharmed");
 }
 
 #[tokio::test]
@@ -58,12 +68,12 @@ async fn a_head_without_end_is_cut_off() {
         answer.is_empty() || answer.starts_with("HTTP/1.1 431"),
         "{answer}"
     );
-    running.client.status().await.expect("unharmed");
+    running.client.call(GET_STATUS, ()).await.expect("unharmed");
 }
 
 #[tokio::test]
 async fn an_oversized_request_is_refused_by_its_size() {
-    let running = Running::start();
+    let running = reading_json();
     let body = format!("{{\"address\":\"{}\"}}", "a".repeat(5 << 20));
     let answer = raw(&running, &post("/v1/peers/connect", &body)).await;
     assert!(
@@ -72,7 +82,7 @@ async fn an_oversized_request_is_refused_by_its_size() {
     );
     let refused = running
         .client
-        .connect(&"a".repeat(5 << 20))
+        .call(CONNECT, &Connect::to("a".repeat(5 << 20)))
         .await
         .expect_err("too large");
     assert!(refused.to_string().contains("larger than"), "{refused}");
@@ -80,7 +90,7 @@ async fn an_oversized_request_is_refused_by_its_size() {
 
 #[tokio::test]
 async fn malformed_json_is_explained() {
-    let running = Running::start();
+    let running = reading_json();
     let bodies = [
         "",
         "{",
@@ -136,13 +146,6 @@ async fn a_caller_who_leaves_in_the_middle_harms_nobody() {
             .await
             .expect("sent");
     }
-    running.client.status().await.expect("unharmed");
-    assert!(
-        running
-            .control
-            .blobs
-            .lock()
-            .expect("not poisoned")
-            .is_empty()
-    );
+    running.client.call(GET_STATUS, ()).await.expect("unharmed");
+    assert!(!running.daemon.has_blobs());
 }

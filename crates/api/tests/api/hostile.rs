@@ -1,12 +1,23 @@
 //! Attacks by other users of the machine, and by pages in the owner's browser.
 
-use crate::{fake::Running, http::Response};
+use crate::rig::{Response, Running};
+use crate::samples::{detail, submitted};
+use futures::{StreamExt, stream};
+use pocketmesh_api::CollectedBlobs;
+use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB};
+use pocketmesh_api::submit::SUBMIT_JOB;
+use pocketmesh_api::{held::COLLECT_BLOBS, login::CREATE_LOGIN_LINK, status::GET_STATUS};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 
 #[tokio::test]
 async fn every_listed_request_is_refused() {
-    let running = Running::start();
+    let running = Running::with(|api| {
+        api.route(DESCRIBE_JOB, async |_| Ok(detail()));
+        api.route(FOLLOW_JOB, async |_| Ok(stream::empty().boxed()));
+        api.route(SUBMIT_JOB, async |_| Ok(submitted()));
+        api.route(COLLECT_BLOBS, async |_| Ok(CollectedBlobs::default()));
+    });
     let lines = include_str!("hostile.txt").lines();
     for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let (status, request) = line.split_once(' ').unwrap();
@@ -15,34 +26,18 @@ async fn every_listed_request_is_refused() {
         assert!(!response.head.contains("access-control-"), "{line}");
         assert!(!response.body.contains(&running.tokens.api.reveal()));
     }
-    assert!(!*running.control.stopped.lock().unwrap());
-    assert!(running.control.blobs.lock().unwrap().is_empty());
+    assert!(!running.daemon.is_stopped());
+    assert!(!running.daemon.has_blobs());
 
     // Without its fault, the request that most lines try does work.
     running.send("POST /v1/stop | $HOST | $AUTH").await;
-    assert!(*running.control.stopped.lock().unwrap());
-}
-
-#[tokio::test]
-async fn every_request_but_the_login_needs_a_token() {
-    let running = Running::start();
-    let document = crate::openapi::served(&running).await;
-    let mut open = Vec::new();
-    for (path, methods) in document["paths"].as_object().unwrap() {
-        for method in methods.as_object().unwrap().keys() {
-            let line = format!("{} {}", method.to_uppercase(), path.replace(['{', '}'], ""));
-            if running.send(&format!("{line} | $HOST")).await.status != 401 {
-                open.push(line);
-            }
-        }
-    }
-    assert_eq!(open, ["POST /v1/login"]);
+    assert!(running.daemon.is_stopped());
 }
 
 #[tokio::test]
 async fn a_guessed_code_does_not_log_in() {
     let running = Running::start();
-    running.client.login_link().await.unwrap();
+    running.client.call(CREATE_LOGIN_LINK, ()).await.unwrap();
     for code in ["0".repeat(64), running.tokens.metrics.reveal()] {
         let login = format!(r#"POST /v1/login | $HOST | $JSON || {{"code":"{code}"}}"#);
         assert_eq!(running.send(&login).await.status, 401);
@@ -51,7 +46,7 @@ async fn a_guessed_code_does_not_log_in() {
 
 #[tokio::test]
 async fn huge_requests_are_refused_in_spite_of_the_token() {
-    let running = Running::start();
+    let running = Running::with(|api| api.route(SUBMIT_JOB, async |_| Ok(submitted())));
     let filler = "a".repeat(5 << 20);
     let body = format!("POST /v1/jobs | $HOST | $AUTH | $JSON || {filler}");
     assert_eq!(running.send(&body).await.status, 413);
@@ -95,7 +90,7 @@ async fn slow_callers_cannot_crowd_the_owner_out() {
         running.send("GET /v1/status | $HOST | $AUTH").await.status,
         200
     );
-    running.client.status().await.unwrap();
+    running.client.call(GET_STATUS, ()).await.unwrap();
     upload.write_all(b"b").await.unwrap();
     assert_eq!(Response::read(upload).await.status, 200);
     // The oldest was evicted. After its time limit, it would have got a 408.
@@ -128,5 +123,5 @@ async fn another_user_is_refused_even_on_a_socket_that_is_open_to_all() {
         Some(answer) => assert_eq!(answer, ""),
         None => eprintln!("skipped: needs root, and a temporary folder that others can enter"),
     }
-    assert!(!*running.control.stopped.lock().unwrap());
+    assert!(!running.daemon.is_stopped());
 }

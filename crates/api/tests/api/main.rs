@@ -1,15 +1,13 @@
-//! Tests the client and the server over a real socket, with a fake daemon that records requests.
+//! Tests the client and the server over a real socket. Each test brings the handlers that it needs.
+//! The tests of the whole API, which only a daemon has, are in `bin/pocketmesh/tests/cli/api.rs`.
 
+mod blobs;
 mod bounds;
-mod config;
-mod fake;
-mod fleet;
-mod held;
 mod hostile;
 mod http;
 mod metrics;
 mod models;
-mod openai;
-mod openapi;
 mod requests;
+mod rig;
+mod samples;
 mod socket;

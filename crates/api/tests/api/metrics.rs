@@ -1,6 +1,6 @@
 //! The metrics agree with the status, and with the Grafana dashboard.
 
-use crate::fake::Running;
+use crate::rig::Running;
 use serde_json::Value;
 use std::collections::BTreeSet;
 

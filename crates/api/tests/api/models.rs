@@ -1,49 +1,21 @@
-//! How models are found and turned into jobs, and the models of the fake daemon.
+//! How models are found and turned into jobs.
 
-use crate::fake::{Fake, Running};
-use pocketmesh_api::*;
-use pocketmesh_types::{BlobId, UnixTime, limits};
-
-fn model(name: &str, kind: ModelKind) -> Model {
-    Model {
-        name: name.into(),
-        blob: BlobId::of(name.as_bytes()),
-        len: 1 << 20,
-        added: UnixTime(0),
-        description: ModelDescription {
-            kind,
-            architecture: "made".into(),
-            licence: None,
-            parameters: 1_000_000,
-            context: 256,
-            dimensions: 64,
-            working_memory: 1 << 20,
-        },
-    }
-}
-
-impl ModelControl for Fake {
-    async fn models(&self) -> Answer<Vec<Model>> {
-        Ok(vec![
-            model("all-minilm", ModelKind::Embed),
-            model("smollm2", ModelKind::Generate),
-            model("smollm2-large", ModelKind::Generate),
-        ])
-    }
-
-    async fn add_model(&self, request: AddModel) -> Answer<Model> {
-        Ok(model(&request.name, request.description.kind))
-    }
-
-    async fn remove_model(&self, _: String) -> Answer<()> {
-        Ok(())
-    }
-}
+use crate::{rig::Running, samples::model};
+use pocketmesh_api::{model::LIST_MODELS, *};
+use pocketmesh_types::limits;
 
 #[tokio::test]
 async fn a_model_is_found_by_its_name_or_by_a_part_that_only_it_has() {
-    let Running { client, .. } = &Running::start();
-    let models = client.models().await.expect("a list");
+    let Running { client, .. } = &Running::with(|api| {
+        api.route(LIST_MODELS, async |()| {
+            Ok(vec![
+                model("all-minilm", ModelKind::Embed),
+                model("smollm2", ModelKind::Generate),
+                model("smollm2-large", ModelKind::Generate),
+            ])
+        });
+    });
+    let models = client.call(LIST_MODELS, ()).await.expect("a list");
     for (name, kind, expected) in [
         ("smollm2", None, Ok("smollm2")),
         ("MiniLM", None, Ok("all-minilm")),

@@ -1,229 +1,181 @@
-//! Every request returns the daemon's answer, and every failure its code and its message.
+//! What a caller gives reaches the handler unchanged, and so does the way back: an answer, a stream
+//! or a failure.
 
-use crate::fake::{
-    Fake, QUOTA, Running, job_id, peer, report, reputation, summary, task, task_files, wallet,
-};
-use futures::{StreamExt, TryStreamExt, stream};
+use crate::rig::{Running, chunks, code, read};
+use crate::samples::*;
+use futures::{StreamExt, TryStreamExt, future, stream};
+use pocketmesh_api::endpoint::{ClientInput, ClientOutput, Endpoint, Json, Output};
+use pocketmesh_api::fleet::{CHANGE_FLEET, GET_FLEET, INVITE_DEVICE};
+use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB, LIST_JOBS, REMOVE_JOB, STOP_JOB};
+use pocketmesh_api::peer::{ADD_BOOTSTRAP, CONNECT, LIST_BOOTSTRAP, LIST_PEERS, REMOVE_BOOTSTRAP};
+use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, LIST_FILES, MARK_FETCHED};
+use pocketmesh_api::status::{GET_STATUS, STOP_DAEMON};
+use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM, RERUN_JOB};
 use pocketmesh_api::*;
+use pocketmesh_api::{chain::GET_CHAIN_VIEW, held::FETCH_BLOB, reputation::LIST_REPUTATIONS};
+use pocketmesh_api::{submit::SUBMIT_JOB, wallet::GET_WALLET};
 use pocketmesh_types::{
-    Auditors, BlobId, Credits, Direction, NoBidReason, PerGib, Policy, Price, Regime, Target, Via,
+    Auditors, BlobId, Credits, Direction, NoBidReason, PerGib, Policy, Price, Regime, Target,
+    UnixTime, Via,
 };
-use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::os::fd::OwnedFd;
+use std::{collections::BTreeMap, fmt::Debug, io};
 
-fn code<T: std::fmt::Debug>(reply: Result<T, ClientError>) -> Code {
-    match reply {
-        Err(ClientError::Failed(failure)) => {
-            assert!(
-                !failure.message.contains('\n'),
-                "one line: {}",
-                failure.message
-            );
-            failure.code
-        }
-        other => panic!("expected a failure that the daemon explains, got {other:?}"),
+/// A prefix of `job_id(2)`.
+const JOB: &str = "020202";
+
+/// Asserts that `given` reaches the handler as `read`, and that its answer reaches the caller.
+async fn crosses<I, O>(
+    endpoint: Endpoint<I, O>,
+    given: I::Given<'_>,
+    read: I::Read,
+    answer: Answer<O>,
+) where
+    I: endpoint::Input<Read: PartialEq + Debug + Sync> + ClientInput,
+    O: Output<Served = O> + ClientOutput<Received = O> + Clone + PartialEq + Debug + Send + Sync,
+{
+    let served = answer.clone();
+    let running = Running::with(|api| {
+        api.route(endpoint.clone(), move |input| {
+            assert_eq!(input, read);
+            future::ready(served.clone())
+        });
+    });
+    match running.client.call(endpoint, given).await {
+        Err(ClientError::Failed(failure)) => assert_eq!(Err(failure), answer),
+        reply => assert_eq!(Ok(reply.expect("an answer")), answer),
     }
 }
 
-fn chunks(bytes: Vec<u8>) -> Chunks {
-    let chunks: Vec<_> = bytes
-        .chunks(50_000)
-        .map(|chunk| Ok(Chunk::copy_from_slice(chunk)))
-        .collect();
-    stream::iter(chunks).boxed()
-}
-
-async fn read(chunks: Chunks) -> std::io::Result<Vec<u8>> {
-    chunks
-        .try_fold(Vec::new(), |mut all, chunk| async move {
-            all.extend_from_slice(&chunk);
-            Ok(all)
-        })
-        .await
+/// The same for a request that has only a body.
+async fn body_crosses<T, O>(endpoint: Endpoint<Json<T>, O>, body: T, answer: Answer<O>)
+where
+    T: serde::Serialize + Clone + PartialEq + Debug + Sync + 'static,
+    Json<T>: endpoint::Input<Read = T>,
+    O: Output<Served = O> + ClientOutput<Received = O> + Clone + PartialEq + Debug + Send + Sync,
+{
+    crosses(endpoint, &body, body.clone(), answer).await;
 }
 
 #[tokio::test]
-async fn status_and_peers_arrive_unchanged() {
-    let running = Running::start();
-    let status = running.client.status().await.expect("status");
-    assert_eq!(status, running.control.status().await.expect("status"));
-    let peers = running.client.peers().await.expect("peers");
-    assert_eq!(peers, running.control.peers().await.expect("peers"));
-}
-
-#[tokio::test]
-async fn wallet_and_receipts_arrive_unchanged() {
+async fn status_wallet_and_reputations_arrive_unchanged() {
     let Running { client, .. } = &Running::start();
-    assert_eq!(client.wallet().await.expect("a wallet"), wallet());
-    let receipts = client
-        .job_receipts(&job_id(0).to_string())
-        .await
-        .expect("receipts");
-    assert_eq!(read(receipts).await.expect("read"), b"receipts");
     assert_eq!(
-        code(client.job_receipts(&job_id(9).to_string()).await.map(drop)),
-        Code::NotFound
-    );
-}
-
-#[tokio::test]
-async fn connecting_returns_the_peer_or_unreachable() {
-    let running = Running::start();
-    assert_eq!(
-        running
-            .client
-            .connect("/ip4/10.0.0.2/tcp/4001")
-            .await
-            .expect("connected")
-            .peer,
-        peer(2)
+        client.call(GET_STATUS, ()).await.expect("a status"),
+        status()
     );
     assert_eq!(
-        code(running.client.connect("/ip4/127.0.0.1/tcp/1").await),
-        Code::Unreachable
+        client.call(GET_WALLET, ()).await.expect("a wallet"),
+        wallet()
     );
+    crosses(LIST_REPUTATIONS, (), (), Ok(vec![reputation()])).await;
 }
 
 #[tokio::test]
-async fn the_bootstrap_list_is_edited() {
-    let Running { client, .. } = &Running::start();
-    client
-        .bootstrap_add("/ip4/10.0.0.1/tcp/1")
-        .await
-        .expect("added");
-    let two = client
-        .bootstrap_add("/ip4/10.0.0.2/tcp/1")
-        .await
-        .expect("added");
-    assert_eq!(client.bootstrap_list().await.expect("listed"), two);
-    let one = client
-        .bootstrap_rm("/ip4/10.0.0.1/tcp/1")
-        .await
-        .expect("removed");
-    assert_eq!(one.addresses, ["/ip4/10.0.0.2/tcp/1"]);
-}
-
-#[tokio::test]
-async fn programs_are_checked_and_compiled_once_they_are_uploaded() {
-    let Running { client, .. } = &Running::start();
-    let programs = JobPrograms {
-        check: None,
-        program: BlobId::of(b"program"),
-        reduce: None,
-        limits: Limits::default(),
+async fn requests_for_peers_arrive_unchanged() {
+    let address = "/ip4/192.0.2.1/tcp/4001";
+    let listed = Peer {
+        peer: peer(2),
+        address: address.into(),
+        direction: Direction::Outbound,
+        via: Via::Kademlia {
+            from: Some(peer(3)),
+        },
+        rtt_ms: Some(0.25),
+        agent: None,
+        since: UnixTime(1),
     };
-    assert_eq!(code(client.check_programs(&programs).await), Code::NotFound);
-    assert_eq!(
-        code(client.compile_programs(&programs).await),
-        Code::NotFound
-    );
-    client
-        .put_blob(chunks(b"program".into()))
-        .await
-        .expect("a blob");
-    let checked = client.check_programs(&programs).await;
-    assert!(!checked.expect("a program").compiled);
-    client.compile_programs(&programs).await.expect("a program");
+    crosses(LIST_PEERS, (), (), Ok(vec![listed])).await;
+    let nobody = Failure::new(Code::Unreachable, "nobody answers");
+    for answer in [Ok(Connected { peer: peer(2) }), Err(nobody)] {
+        body_crosses(CONNECT, Connect::to(address), answer).await;
+    }
+    let list = Bootstrap {
+        addresses: vec![address.into()],
+    };
+    crosses(LIST_BOOTSTRAP, (), (), Ok(list.clone())).await;
+    body_crosses(ADD_BOOTSTRAP, Connect::to(address), Ok(list)).await;
+    body_crosses(
+        REMOVE_BOOTSTRAP,
+        Connect::to(address),
+        Ok(Bootstrap::default()),
+    )
+    .await;
 }
 
 #[tokio::test]
-async fn blobs_go_in_and_out_unchanged() {
-    let running = Running::start();
-    let bytes: Vec<u8> = (0..900_000u32).map(|n| n as u8).collect();
-    let blob = running
-        .client
-        .put_blob(chunks(bytes.clone()))
-        .await
-        .expect("stored");
-    assert_eq!(
-        blob,
-        Blob {
-            id: BlobId::of(&bytes),
-            len: 900_000
-        }
-    );
-    assert_eq!(
-        read(running.client.get_blob(blob.id).await.expect("there"))
+async fn requests_for_the_fleet_arrive_unchanged() {
+    let expires = UnixTime(1_700_000_000_000);
+    let member = FleetMember {
+        name: "desktop".into(),
+        peer: peer(1),
+        is_owner: true,
+        is_here: true,
+        is_connected: false,
+    };
+    let fleet = Fleet {
+        members: vec![member],
+        expires: Some(expires),
+    };
+    crosses(GET_FLEET, (), (), Ok(fleet.clone())).await;
+    let code = String::from("abc");
+    let name = Some("desktop".into());
+    let invited = FleetCode {
+        code: code.clone(),
+        expires,
+    };
+    body_crosses(INVITE_DEVICE, InviteDevice { name }, Ok(invited)).await;
+    for change in [
+        FleetChange::Join { code, name: None },
+        FleetChange::Remove("phone".into()),
+    ] {
+        body_crosses(CHANGE_FLEET, change, Ok(fleet.clone())).await;
+    }
+    let refused = Failure::new(Code::Invalid, "it owns the fleet");
+    body_crosses(CHANGE_FLEET, FleetChange::Leave, Err(refused)).await;
+}
+
+#[tokio::test]
+async fn a_fetch_reports_its_progress_and_its_end() {
+    let id = BlobId::of(b"far away");
+    let progress = FetchUpdate::Progress {
+        len: 0,
+        held: 0,
+        received: 0,
+    };
+    let done = FetchUpdate::Done {
+        blob: HeldBlob {
+            id,
+            len: 5,
+            held: 5,
+            kept: false,
+            pinned: false,
+            role: None,
+        },
+        from: vec![PeerBytes {
+            peer: peer(2),
+            bytes: 5,
+        }],
+        liars: vec![peer(9)],
+    };
+    let failed = FetchUpdate::Failed(Failure::new(Code::NotFound, "nobody has it"));
+    for (from, last) in [(vec![peer(2)], done), (Vec::new(), failed)] {
+        let request = FetchBlob { from };
+        let expected = (id, request.clone());
+        let sent = [progress.clone(), last];
+        let served = sent.clone();
+        let running = Running::with(|api| {
+            api.route(FETCH_BLOB, move |input| {
+                assert_eq!(input, expected);
+                future::ok(stream::iter(served.clone()).map(Ok).boxed())
+            });
+        });
+        let updates = running
+            .client
+            .call(FETCH_BLOB, (id, &request))
             .await
-            .expect("read"),
-        bytes
-    );
-    assert_eq!(
-        code(running.client.get_blob(BlobId::of(b"no")).await.map(drop)),
-        Code::NotFound
-    );
-}
-
-#[tokio::test]
-async fn blobs_go_in_and_out_as_passed_files() {
-    let running = Running::start();
-    let client = &running.client;
-    let bytes: Vec<u8> = (0..200_000u32).flat_map(u32::to_le_bytes).collect();
-    let path = tempfile::NamedTempFile::new().expect("a file");
-    fs::write(&path, &bytes).expect("written");
-    let read_only = File::open(&path).expect("opened");
-    let blob = client.put_file(&read_only).await.expect("stored");
-    assert_eq!(blob.id, BlobId::of(&bytes));
-
-    let target = File::create(&path).expect("emptied");
-    let missing = client.get_blob_to(BlobId::of(b"no"), &target).await;
-    assert_eq!(code(missing), Code::NotFound);
-    assert!(matches!(
-        client.get_blob_to(blob.id, &target).await,
-        Ok(Ok(()))
-    ));
-    assert_eq!(fs::read(&path).expect("read"), bytes);
-
-    assert!(matches!(
-        client.get_blob_to(blob.id, &read_only).await,
-        Ok(Err(_))
-    ));
-    assert!(client.put_file(&target).await.is_err());
-}
-
-#[tokio::test]
-async fn a_passed_pipe_is_refused() {
-    let running = Running::start();
-    let (silent, _writer) = std::io::pipe().expect("a pipe");
-    let silent = File::from(OwnedFd::from(silent));
-    assert_eq!(code(running.client.put_file(&silent).await), Code::Invalid);
-}
-
-#[tokio::test]
-async fn an_upload_over_the_quota_is_refused_with_the_reason() {
-    let running = Running::start();
-    assert_eq!(
-        code(running.client.put_blob(chunks(vec![7; QUOTA * 40])).await),
-        Code::Quota
-    );
-    assert!(
-        running
-            .control
-            .blobs
-            .lock()
-            .expect("not poisoned")
-            .is_empty()
-    );
-}
-
-#[tokio::test]
-async fn an_interrupted_upload_leaves_nothing() {
-    let running = Running::start();
-    let broken = stream::iter([
-        Ok(Chunk::from_static(b"half")),
-        Err(std::io::Error::other("disk on fire")),
-    ])
-    .boxed();
-    assert!(running.client.put_blob(broken).await.is_err());
-    assert!(
-        running
-            .control
-            .blobs
-            .lock()
-            .expect("not poisoned")
-            .is_empty()
-    );
+            .expect("begun");
+        assert_eq!(updates.try_collect::<Vec<_>>().await.expect("whole"), sent);
+    }
 }
 
 fn job(input: Input) -> SubmitJob {
@@ -260,7 +212,6 @@ fn job(input: Input) -> SubmitJob {
 
 #[tokio::test]
 async fn jobs_arrive_as_they_were_described() {
-    let running = Running::start();
     let source = Source {
         name: "a.txt".into(),
         blob: BlobId::of(b"a"),
@@ -302,203 +253,193 @@ async fn jobs_arrive_as_they_were_described() {
             })
         },
     ];
-    for job in &jobs {
-        assert_eq!(running.client.submit(job).await.expect("taken").tasks, 10);
+    for job in jobs {
+        body_crosses(SUBMIT_JOB, job, Ok(submitted())).await;
     }
-    assert_eq!(
-        *running.control.submitted.lock().expect("not poisoned"),
-        jobs
-    );
-}
-
-#[tokio::test]
-async fn a_refused_job_says_why() {
-    let running = Running::start();
-    assert_eq!(
-        code(
-            running
-                .client
-                .submit(&job(Input::Range { start: 9, end: 9 }))
-                .await
-        ),
-        Code::EmptyRange
-    );
 }
 
 #[tokio::test]
 async fn jobs_are_listed_described_and_stopped() {
-    let Running {
-        client, control, ..
-    } = &Running::start();
+    let Running { client, .. } = &Running::start();
     assert_eq!(
-        client.jobs().await.expect("list"),
-        (0..3).map(summary).collect::<Vec<_>>()
+        client.call(LIST_JOBS, ()).await.expect("a list"),
+        [0, 1, 2].map(summary)
     );
     let id = job_id(2);
-    assert_eq!(
-        client.job(&id.to_string()).await.expect("detail"),
-        control.job(id).await.expect("detail")
-    );
-    assert_eq!(
-        client
-            .job_stop(&id.to_string())
-            .await
-            .expect("stopped")
-            .state,
-        JobState::Stopped
-    );
-    assert_eq!(
-        client
-            .job_report(&id.to_string(), ResultScope::Final)
-            .await
-            .expect("report"),
-        report(summary(2))
-    );
-    assert_eq!(
-        code(
-            client
-                .job_report(&job_id(1).to_string(), ResultScope::Final)
-                .await
-        ),
-        Code::NotFinished
-    );
+    crosses(DESCRIBE_JOB, &id.to_string(), id, Ok(detail())).await;
+    let stopped = JobSummary {
+        state: JobState::Stopped,
+        ..summary(2)
+    };
+    crosses(STOP_JOB, JOB, id, Ok(stopped)).await;
+    let scope = ResultScope::Final;
+    let early = Failure::new(Code::NotFinished, "the job is still running");
+    for answer in [Ok(report(summary(2))), Err(early)] {
+        crosses(GET_REPORT, (JOB, scope), (id, scope), answer).await;
+    }
 }
 
 #[tokio::test]
 async fn a_unique_prefix_is_as_good_as_an_id() {
-    let Running { client, .. } = &Running::start();
+    crosses(REMOVE_JOB, JOB, job_id(2), Ok(())).await;
+    crosses(REMOVE_JOB, "ABCDEF10", job_id(0), Ok(())).await;
+    let Running { client, .. } = &Running::with(|api| api.route(REMOVE_JOB, async |_| Ok(())));
     assert_eq!(
-        client.job("020202").await.expect("found").summary.id,
-        job_id(2)
+        code(client.call(REMOVE_JOB, "abcdef1").await),
+        Code::Ambiguous
     );
     assert_eq!(
-        client.job("ABCDEF10").await.expect("found").summary.id,
-        job_id(0)
+        code(client.call(REMOVE_JOB, "fffffff").await),
+        Code::NotFound
     );
-    assert_eq!(code(client.job("abcdef1").await), Code::Ambiguous);
-    assert_eq!(code(client.job("02020").await), Code::Invalid);
-    assert_eq!(code(client.job("fffffff").await), Code::NotFound);
-    assert_eq!(code(client.job(&"f".repeat(64)).await), Code::NotFound);
-    for nonsense in ["", "../status", "02020\n", "zzzzzzzz", &"0".repeat(65)] {
-        assert_eq!(
-            code(client.job(nonsense).await),
-            Code::Invalid,
-            "{nonsense:?}"
-        );
+    for nonsense in [
+        "",
+        "02020",
+        "../status",
+        "02020\n",
+        "zzzzzzzz",
+        &"0".repeat(65),
+    ] {
+        let refused = client.call(REMOVE_JOB, nonsense).await;
+        assert_eq!(code(refused), Code::Invalid, "{nonsense:?}");
     }
 }
 
 #[tokio::test]
-async fn every_request_about_an_unknown_job_says_so() {
-    let Running { client, .. } = &Running::start();
-    let id = "e".repeat(64);
-    assert_eq!(code(client.job(&id).await), Code::NotFound);
-    assert_eq!(code(client.job_stop(&id).await), Code::NotFound);
-    assert_eq!(
-        code(client.job_report(&id, ResultScope::Final).await),
-        Code::NotFound
-    );
-    assert_eq!(
-        code(client.job_stdout(&id, ResultScope::Final).await.map(drop)),
-        Code::NotFound
-    );
-    assert_eq!(code(client.job_events(&id).await.map(drop)), Code::NotFound);
+async fn no_parameter_can_change_the_rest_of_a_path() {
+    for name in ["about", "../status", "a b+c%2F?d=e#f", "{view}", "Köln"] {
+        crosses(GET_CHAIN_VIEW, name.into(), name.into(), Ok(None)).await;
+    }
 }
 
 #[tokio::test]
 async fn a_task_arrives_with_all_that_it_takes_to_run_it_again() {
-    let Running { client, .. } = &Running::start();
-    let id = job_id(2).to_string();
-    let found = client.job_task(&id, 107).await.expect("a task");
-    assert_eq!(found, task(job_id(2), 107));
+    let id = job_id(2);
+    crosses(DESCRIBE_TASK, (JOB, 107), (id, 107), Ok(task(id, 107))).await;
+    let Running { client, .. } = &Running::with(|api| {
+        api.route(GET_TASK_STREAM, async |((_, index), stream)| {
+            Ok(chunks(format!("{stream:?} of {index}")))
+        });
+    });
     for stream in [TaskStream::Input, TaskStream::Stdout, TaskStream::Stderr] {
-        let bytes = client.job_task_stream(&id, 107, stream).await;
+        let bytes = client.call(GET_TASK_STREAM, ((JOB, 107), stream)).await;
         let bytes = read(bytes.expect("a stream")).await.expect("its bytes");
-        assert_eq!(bytes, format!("{} of 107", stream.name()).into_bytes());
+        assert_eq!(bytes, format!("{stream:?} of 107").into_bytes());
     }
 }
 
 #[tokio::test]
-async fn a_job_that_has_ended_is_run_again_and_removed() {
-    let Running { client, .. } = &Running::start();
-    let id = job_id(2).to_string();
-    for (failed, tasks) in [(false, 20), (true, 2)] {
+async fn a_job_that_has_ended_is_run_again_and_released() {
+    let id = job_id(2);
+    for failed in [false, true] {
         let request = RerunJob {
             failed,
             program: Some(BlobId::of(b"mended")),
             env: vec![("A".into(), "b".into())],
             ..RerunJob::default()
         };
-        let submitted = client.job_rerun(&id, &request).await.expect("a new job");
-        assert_eq!(submitted.tasks, tasks);
+        crosses(
+            RERUN_JOB,
+            (JOB, &request),
+            (id, request.clone()),
+            Ok(submitted()),
+        )
+        .await;
     }
-    client.job_fetched(&id).await.expect("noted");
-    client.job_remove(&id).await.expect("removed");
-    let unknown = "e".repeat(64);
-    assert_eq!(code(client.job_remove(&unknown).await), Code::NotFound);
+    crosses(MARK_FETCHED, JOB, id, Ok(())).await;
 }
 
 #[tokio::test]
 async fn the_event_stream_ends_with_the_final_snapshot() {
-    let running = Running::start();
-    let updates = running
-        .client
-        .job_events(&job_id(2).to_string())
-        .await
-        .expect("a stream");
-    let updates: Vec<_> = updates.try_collect().await.expect("whole");
-    assert!(matches!(&updates[1], Update::Event(event) if event.text.contains('\n')));
-    assert!(matches!(&updates[2], Update::Progress(last) if last.state.is_final()));
-    assert_eq!(updates.len(), 3);
-}
-
-#[tokio::test]
-async fn an_output_is_streamed_whole() {
-    let running = Running::start();
-    let bytes = read(
-        running
-            .client
-            .job_stdout("020202", ResultScope::Final)
-            .await
-            .expect("a stream"),
-    )
-    .await
-    .expect("read");
+    let Running { client, .. } = &Running::with(|api| {
+        api.route(FOLLOW_JOB, async |_| {
+            Ok(stream::iter(updates()).map(Ok).boxed())
+        });
+    });
+    let received = client.call(FOLLOW_JOB, JOB).await.expect("a stream");
     assert_eq!(
-        bytes,
-        (0..100u8)
-            .flat_map(|n| vec![n; 100_000])
-            .collect::<Vec<_>>()
+        received.try_collect::<Vec<_>>().await.expect("whole"),
+        updates()
     );
 }
 
 #[tokio::test]
-async fn provisional_results_are_sent_only_on_request() {
-    let Running { client, .. } = &Running::start();
-    let bytes = read(
-        client
-            .job_stdout("020202", ResultScope::Provisional)
+async fn outputs_and_receipts_are_streamed_whole_and_by_their_scope() {
+    fn output(scope: ResultScope) -> Vec<u8> {
+        match scope {
+            ResultScope::Final => (0..100u8).flat_map(|n| vec![n; 100_000]).collect(),
+            ResultScope::Provisional => b"held".into(),
+            ResultScope::SoFar => b"so far".into(),
+        }
+    }
+    let Running { client, .. } = &Running::with(|api| {
+        api.route(GET_STDOUT, async |(_, scope)| Ok(chunks(output(scope))));
+        api.route(GET_RECEIPTS, async |_| Ok(chunks("receipts")));
+    });
+    for scope in [
+        ResultScope::Final,
+        ResultScope::Provisional,
+        ResultScope::SoFar,
+    ] {
+        let bytes = client
+            .call(GET_STDOUT, (JOB, scope))
             .await
-            .expect("a stream"),
-    )
-    .await
-    .expect("read");
-    assert_eq!(bytes, b"held");
-    let bytes = read(
-        client
-            .job_stdout("020202", ResultScope::SoFar)
-            .await
-            .expect("a stream"),
-    )
-    .await
-    .expect("read");
-    assert_eq!(bytes, b"so far");
+            .expect("a stream");
+        assert!(
+            read(bytes).await.expect("read") == output(scope),
+            "{scope:?}"
+        );
+    }
+    let receipts = client.call(GET_RECEIPTS, JOB).await.expect("a stream");
+    assert_eq!(read(receipts).await.expect("read"), b"receipts");
 }
 
 #[tokio::test]
-async fn reputations_arrive_unchanged() {
-    let Running { client, .. } = &Running::start();
-    assert_eq!(client.reputation().await.expect("a list"), [reputation()]);
+async fn files_are_listed_a_task_at_a_time() {
+    let Running { client, .. } = &Running::with(|api| {
+        api.route(LIST_FILES, async |_| {
+            Ok(stream::iter(100..103).map(task_files).map(Ok).boxed())
+        });
+    });
+    let lists = client.call(LIST_FILES, (JOB, ResultScope::Final)).await;
+    let lists: Vec<_> = lists.expect("a stream").try_collect().await.expect("whole");
+    assert_eq!(lists, [100, 101, 102].map(task_files));
+}
+
+#[tokio::test]
+async fn an_interrupted_stream_is_an_error() {
+    fn bad_sector<T: Send + 'static>() -> endpoint::Items<T> {
+        stream::iter([Err(io::Error::other("bad sector"))]).boxed()
+    }
+    let Running { client, .. } = &Running::with(|api| {
+        api.route(GET_STDOUT, async |_| {
+            Ok(chunks(vec![7; 5_000_000]).chain(bad_sector()).boxed())
+        });
+        api.route(LIST_FILES, async |_| {
+            let lists = stream::iter(100..102).map(task_files).map(Ok);
+            Ok(lists.chain(bad_sector()).boxed())
+        });
+    });
+    let bytes = client.call(GET_STDOUT, (JOB, ResultScope::Final)).await;
+    assert!(read(bytes.expect("a stream")).await.is_err());
+    let lists = client.call(LIST_FILES, (JOB, ResultScope::Final)).await;
+    assert!(
+        lists
+            .expect("a stream")
+            .try_collect::<Vec<_>>()
+            .await
+            .is_err()
+    );
+}
+
+#[tokio::test]
+async fn a_request_without_a_handler_is_not_found_within_the_daemon_too() {
+    let mut api = Api::default();
+    let before = api.local();
+    api.route(GET_WALLET, async |()| Ok(wallet()));
+    assert_eq!(api.local().call(GET_WALLET, ()).await, Ok(wallet()));
+    let missing = before.call(GET_WALLET, ()).await.expect_err("no handler");
+    assert_eq!(missing.code, Code::NotFound);
 }
 
 #[test]
@@ -576,66 +517,24 @@ fn regimes_and_sources_have_their_names_in_json() {
 }
 
 #[tokio::test]
-async fn an_interrupted_output_is_an_error() {
-    let running = Running::with(Fake {
-        broken_disk: true,
-        ..Fake::default()
-    });
-    let chunks = running
-        .client
-        .job_stdout("020202", ResultScope::Final)
-        .await
-        .expect("a stream");
-    assert!(read(chunks).await.is_err());
-}
-
-#[tokio::test]
-async fn files_are_listed_a_task_at_a_time() {
-    let running = Running::start();
-    let lists = running
-        .client
-        .job_files("020202", ResultScope::Final)
-        .await
-        .expect("a stream");
-    let lists: Vec<_> = lists.try_collect().await.expect("whole");
-    assert_eq!(lists, [100, 101, 102].map(task_files));
-    assert_eq!(
-        code(
-            running
-                .client
-                .job_files(&"e".repeat(64), ResultScope::Final)
-                .await
-                .map(drop)
-        ),
-        Code::NotFound
-    );
-}
-
-#[tokio::test]
-async fn an_interrupted_list_of_files_is_an_error() {
-    let running = Running::with(Fake {
-        broken_disk: true,
-        ..Fake::default()
-    });
-    let lists = running
-        .client
-        .job_files("020202", ResultScope::Final)
-        .await
-        .expect("a stream");
-    assert!(lists.try_collect::<Vec<_>>().await.is_err());
-}
-
-#[tokio::test]
 async fn the_daemon_answers_stop_and_then_is_gone() {
     let mut running = Running::start();
-    running.client.stop().await.expect("answered");
-    assert!(*running.control.stopped.lock().expect("not poisoned"));
+    running
+        .client
+        .call(STOP_DAEMON, ())
+        .await
+        .expect("answered");
+    assert!(running.daemon.is_stopped());
     running.stop().await;
     assert!(
         !running.socket.exists(),
         "the socket is gone with its daemon"
     );
-    let absent = running.client.status().await.expect_err("nobody");
+    let absent = running
+        .client
+        .call(GET_STATUS, ())
+        .await
+        .expect_err("nobody");
     assert!(matches!(absent, ClientError::NoDaemon(_)), "{absent:?}");
     assert!(
         absent.to_string().starts_with("no daemon is running for "),

@@ -1,7 +1,7 @@
 //! Only its owner can open the socket, and only one daemon can listen on it.
 
-use crate::fake::Running;
-use pocketmesh_api::*;
+use crate::rig::Running;
+use pocketmesh_api::{status::GET_STATUS, *};
 use std::os::unix::fs::PermissionsExt;
 
 #[tokio::test]
@@ -19,7 +19,11 @@ async fn a_second_daemon_is_refused_and_the_first_one_keeps_serving() {
     let running = Running::start();
     let refused = Listener::bind(&running.socket).expect_err("in use");
     assert!(matches!(refused, BindError::InUse(_)), "{refused}");
-    running.client.status().await.expect("still there");
+    running
+        .client
+        .call(GET_STATUS, ())
+        .await
+        .expect("still there");
 }
 
 #[tokio::test]
@@ -28,7 +32,7 @@ async fn the_socket_of_a_dead_daemon_is_replaced() {
     let path = folder.path().join("api.sock");
     drop(std::os::unix::net::UnixListener::bind(&path).expect("bound"));
     let absent = Client::new(&path, folder.path())
-        .status()
+        .call(GET_STATUS, ())
         .await
         .expect_err("dead");
     assert!(matches!(absent, ClientError::NoDaemon(_)), "{absent:?}");

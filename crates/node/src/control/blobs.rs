@@ -1,15 +1,19 @@
-//! The owner's view of the blobs on this peer, and the fetches that the owner requests.
+//! The requests for blobs: the owner stores, reads, keeps and fetches them.
 
-use super::server::ControlServer;
+use super::{ControlServer, models, pieces, server::put_failure};
 use crate::compute::pins;
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
+use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
+use pocketmesh_api::held::{
+    COLLECT_BLOBS, DESCRIBE_BLOB, FETCH_BLOB, KEEP_BLOB, LIST_BLOBS, RELEASE_BLOB,
+};
 use pocketmesh_api::{
-    Answer, BlobControl, Code, CollectBlobs, CollectedBlobs, Failure, FetchBlob, FetchUpdate,
-    FetchUpdates, HeldBlob, HeldBlobs, ModelControl, PeerBytes,
+    Answer, Api, Chunks, Code, CollectBlobs, CollectedBlobs, Failure, FetchBlob, FetchUpdate,
+    HeldBlob, HeldBlobs, PeerBytes, endpoint::Items,
 };
 use pocketmesh_blobs::{
     Durability, FetchError, Fetched, Progress, Wanted,
-    store::{Blob, PutError},
+    store::{Blob, GetError, PutError},
 };
 use pocketmesh_types::{BlobId, PeerId, limits};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -18,126 +22,189 @@ use tokio::task::JoinHandle;
 /// The time between two progress updates of a fetch.
 const UPDATE_EVERY: Duration = Duration::from_millis(100);
 
-impl BlobControl for ControlServer {
-    async fn blobs(&self) -> Answer<HeldBlobs> {
-        let mut roles = self.roles().await?;
-        let blobs = self.store.list().into_iter().map(|blob| HeldBlob {
-            role: roles.remove(&blob.id),
-            ..held(blob)
-        });
-        let usage = self.store.usage();
-        let mut sent = peers(self.exchange.sent());
-        sent.sort_by_key(|one| std::cmp::Reverse(one.bytes));
-        Ok(HeldBlobs {
-            blobs: blobs.collect(),
-            used: usage.used_bytes,
-            pinned: usage.pinned_bytes,
-            quota: usage.quota_bytes,
-            sent,
-        })
-    }
-
-    async fn blob(&self, id: BlobId) -> Answer<HeldBlob> {
-        self.store.blob(id).map(held).ok_or_else(|| missing(id))
-    }
-
-    async fn keep_blob(&self, id: BlobId, keep: bool) -> Answer<HeldBlob> {
-        let blob = self.store.blob(id).ok_or_else(|| missing(id))?;
-        let store = self.store.clone();
-        let changed = tokio::task::spawn_blocking(move || {
-            if keep {
-                store.keep(id)
-            } else {
-                store.release(id)
-            }
-        });
-        changed
-            .await
-            .map_err(Failure::internal)?
-            .map_err(Failure::internal)?;
-        if keep && blob.held == blob.len {
-            self.exchange.announcements.add(id);
-        } else if !keep {
-            self.exchange.announcements.withdraw(id);
-        }
-        self.blob(id).await
-    }
-
-    async fn fetch_blob(&self, id: BlobId, request: FetchBlob) -> Answer<FetchUpdates> {
-        if !self.store.contains(id) {
-            self.go_online().await?;
-        }
-        let progress = Arc::new(Progress::default());
-        let wanted = Wanted {
-            durability: Durability::Durable,
-            ..Wanted::new(id, None, limits::BLOB_BYTES_MAX)
-        };
-        let exchange = self.exchange.clone();
-        let seen = Arc::clone(&progress);
-        let task = tokio::spawn(async move {
-            exchange
-                .fetch_for_owner(wanted, request.from.into(), seen)
-                .await
-        });
-        let fetch = Fetch {
-            task: Some(Task(task)),
-            progress,
-            store: self.store.clone(),
-            id,
-        };
-        Ok(stream::unfold(fetch, Fetch::next).boxed())
-    }
-
-    async fn collect_blobs(&self, request: CollectBlobs) -> Answer<CollectedBlobs> {
-        let store = self.store.clone();
-        let collected = tokio::task::spawn_blocking(move || {
-            let freed = store.collect()?;
-            let scrubbed = if request.check {
-                store.scrub()?
-            } else {
-                Default::default()
-            };
-            std::io::Result::Ok(CollectedBlobs {
-                blobs: freed.blobs,
-                partial: freed.partial,
-                bytes: freed.bytes,
-                good: scrubbed.good,
-                damaged: scrubbed.damaged,
-            })
-        });
-        collected
-            .await
-            .map_err(Failure::internal)?
-            .map_err(Failure::internal)
-    }
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(PUT_BLOB, server, put);
+    api.on(GET_BLOB, server, get);
+    api.on(LIST_BLOBS, server, list);
+    api.on(DESCRIBE_BLOB, server, describe);
+    api.on(KEEP_BLOB, server, keep);
+    api.on(RELEASE_BLOB, server, release);
+    api.on(FETCH_BLOB, server, fetch);
+    api.on(COLLECT_BLOBS, server, collect);
 }
 
-impl ControlServer {
-    /// Describes the owner's models, the programs of jobs, and the blobs that jobs still need.
-    async fn roles(&self) -> Answer<BTreeMap<BlobId, String>> {
-        let jobs = self.with_driver(|driver| {
-            let jobs = driver.peer.jobs().iter();
-            jobs.map(|job| (job.id(), job.spec().clone()))
-                .collect::<Vec<_>>()
+async fn put(server: &ControlServer, mut bytes: Chunks) -> Answer<pocketmesh_api::Blob> {
+    server.require_room().await?;
+    let mut writer = server
+        .store
+        .writer(limits::BLOB_BYTES_MAX)
+        .map_err(|error| put_failure(&error))?;
+    let mut next = bytes.next().await;
+    while let Some(chunk) = next {
+        let chunk = chunk.map_err(|error| {
+            Failure::new(Code::Invalid, format!("the upload ended early: {error}"))
+        })?;
+        let writing = tokio::task::spawn_blocking(move || {
+            writer.write(&chunk)?;
+            writer.sync_ahead()?;
+            Ok(writer)
         });
-        let mut roles = BTreeMap::new();
-        for (id, spec) in jobs.await? {
-            for owner in pins::owners_of(&id) {
-                let kind = if owner == id.0 { "result" } else { "input" };
-                for blob in self.store.pinned_by(owner) {
-                    roles.insert(blob, format!("{kind} of job {}", id.short()));
-                }
-            }
-            roles.insert(spec.program, format!("program {}", spec.name));
-            if let Some(check) = spec.check {
-                roles.insert(check.id, format!("check of {}", spec.name));
-            }
-        }
-        for model in self.models().await.unwrap_or_default() {
-            roles.insert(model.blob, format!("model {}", model.name));
-        }
-        Ok(roles)
+        // The next chunk is read while this one is written.
+        (writer, next) = tokio::try_join!(
+            async {
+                let written = writing.await.map_err(Failure::internal)?;
+                written.map_err(|error| put_failure(&error))
+            },
+            bytes.next().map(Ok),
+        )?;
     }
+    let finished = tokio::task::spawn_blocking(move || {
+        let len = writer.len();
+        writer
+            .finish(Durability::Durable)
+            .map(|id| pocketmesh_api::Blob { id, len })
+    });
+    finished
+        .await
+        .map_err(Failure::internal)?
+        .map_err(|error| put_failure(&error))
+}
+
+pub(super) async fn get(server: &ControlServer, id: BlobId) -> Answer<Chunks> {
+    let (file, _) = server.store.open_file(id).map_err(|error| match error {
+        GetError::Missing(_) => missing(id),
+        error => Failure::internal(error),
+    })?;
+    Ok(pieces(Box::new(move || Ok(Box::new(file)))))
+}
+
+async fn list(server: &ControlServer, (): ()) -> Answer<HeldBlobs> {
+    let mut roles = roles(server).await?;
+    let blobs = server.store.list().into_iter().map(|blob| HeldBlob {
+        role: roles.remove(&blob.id),
+        ..held(blob)
+    });
+    let usage = server.store.usage();
+    let mut sent = peers(server.exchange.sent());
+    sent.sort_by_key(|one| std::cmp::Reverse(one.bytes));
+    Ok(HeldBlobs {
+        blobs: blobs.collect(),
+        used: usage.used_bytes,
+        pinned: usage.pinned_bytes,
+        quota: usage.quota_bytes,
+        sent,
+    })
+}
+
+async fn describe(server: &ControlServer, id: BlobId) -> Answer<HeldBlob> {
+    server.store.blob(id).map(held).ok_or_else(|| missing(id))
+}
+
+async fn keep(server: &ControlServer, id: BlobId) -> Answer<HeldBlob> {
+    set_kept(server, id, true).await
+}
+
+async fn release(server: &ControlServer, id: BlobId) -> Answer<HeldBlob> {
+    set_kept(server, id, false).await
+}
+
+async fn set_kept(server: &ControlServer, id: BlobId, keep: bool) -> Answer<HeldBlob> {
+    let blob = server.store.blob(id).ok_or_else(|| missing(id))?;
+    let store = server.store.clone();
+    let changed = tokio::task::spawn_blocking(move || {
+        if keep {
+            store.keep(id)
+        } else {
+            store.release(id)
+        }
+    });
+    changed
+        .await
+        .map_err(Failure::internal)?
+        .map_err(Failure::internal)?;
+    if keep && blob.held == blob.len {
+        server.exchange.announcements.add(id);
+    } else if !keep {
+        server.exchange.announcements.withdraw(id);
+    }
+    describe(server, id).await
+}
+
+async fn fetch(
+    server: &ControlServer,
+    (id, request): (BlobId, FetchBlob),
+) -> Answer<Items<FetchUpdate>> {
+    if !server.store.contains(id) {
+        server.go_online().await?;
+    }
+    let progress = Arc::new(Progress::default());
+    let wanted = Wanted {
+        durability: Durability::Durable,
+        ..Wanted::new(id, None, limits::BLOB_BYTES_MAX)
+    };
+    let exchange = server.exchange.clone();
+    let seen = Arc::clone(&progress);
+    let task = tokio::spawn(async move {
+        exchange
+            .fetch_for_owner(wanted, request.from.into(), seen)
+            .await
+    });
+    let fetch = Fetch {
+        task: Some(Task(task)),
+        progress,
+        store: server.store.clone(),
+        id,
+    };
+    Ok(stream::unfold(fetch, Fetch::next).map(Ok).boxed())
+}
+
+async fn collect(server: &ControlServer, request: CollectBlobs) -> Answer<CollectedBlobs> {
+    let store = server.store.clone();
+    let collected = tokio::task::spawn_blocking(move || {
+        let freed = store.collect()?;
+        let scrubbed = if request.check {
+            store.scrub()?
+        } else {
+            Default::default()
+        };
+        std::io::Result::Ok(CollectedBlobs {
+            blobs: freed.blobs,
+            partial: freed.partial,
+            bytes: freed.bytes,
+            good: scrubbed.good,
+            damaged: scrubbed.damaged,
+        })
+    });
+    collected
+        .await
+        .map_err(Failure::internal)?
+        .map_err(Failure::internal)
+}
+
+/// Describes the owner's models, the programs of jobs, and the blobs that jobs still need.
+async fn roles(server: &ControlServer) -> Answer<BTreeMap<BlobId, String>> {
+    let jobs = server.with_driver(|driver| {
+        let jobs = driver.peer.jobs().iter();
+        jobs.map(|job| (job.id(), job.spec().clone()))
+            .collect::<Vec<_>>()
+    });
+    let mut roles = BTreeMap::new();
+    for (id, spec) in jobs.await? {
+        for owner in pins::owners_of(&id) {
+            let kind = if owner == id.0 { "result" } else { "input" };
+            for blob in server.store.pinned_by(owner) {
+                roles.insert(blob, format!("{kind} of job {}", id.short()));
+            }
+        }
+        roles.insert(spec.program, format!("program {}", spec.name));
+        if let Some(check) = spec.check {
+            roles.insert(check.id, format!("check of {}", spec.name));
+        }
+    }
+    for model in models::list(server, ()).await.unwrap_or_default() {
+        roles.insert(model.blob, format!("model {}", model.name));
+    }
+    Ok(roles)
 }
 
 /// A fetch that is cancelled when its updates are dropped.

@@ -2,25 +2,31 @@
 
 use super::ControlServer;
 use crate::home::EditError;
-use pocketmesh_api::{Answer, ChangeSetting, Code, ConfigControl, Configuration, Failure};
+use pocketmesh_api::config::{CHANGE_SETTING, LIST_SETTINGS};
+use pocketmesh_api::{Answer, Api, ChangeSetting, Code, Configuration, Failure};
+use std::sync::Arc;
 
-impl ConfigControl for ControlServer {
-    async fn config(&self) -> Answer<Configuration> {
-        let rules = self.with_driver(|driver| driver.rules()).await?;
-        Ok(Configuration {
-            settings: self.home().settings().map_err(failure_of)?,
-            needs_restart: rules.needs_restart,
-        })
-    }
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(LIST_SETTINGS, server, config);
+    api.on(CHANGE_SETTING, server, change_config);
+}
 
-    async fn change_config(&self, change: ChangeSetting) -> Answer<Configuration> {
-        self.home()
-            .change_setting(&change.key, change.value.as_deref())
-            .map_err(failure_of)?;
-        // Otherwise the event loop would notice the change only at its next check.
-        self.check_rules(None).await?;
-        self.config().await
-    }
+async fn config(server: &ControlServer, (): ()) -> Answer<Configuration> {
+    let rules = server.with_driver(|driver| driver.rules()).await?;
+    Ok(Configuration {
+        settings: server.home().settings().map_err(failure_of)?,
+        needs_restart: rules.needs_restart,
+    })
+}
+
+async fn change_config(server: &ControlServer, change: ChangeSetting) -> Answer<Configuration> {
+    server
+        .home()
+        .change_setting(&change.key, change.value.as_deref())
+        .map_err(failure_of)?;
+    // Otherwise the event loop would notice the change only at its next check.
+    server.check_rules(None).await?;
+    config(server, ()).await
 }
 
 fn failure_of(error: EditError) -> Failure {

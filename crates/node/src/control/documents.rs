@@ -1,11 +1,14 @@
 //! Keeps the documents of batches in a folder of their own. specs/api.md §9.
 
 use super::ControlServer;
-use pocketmesh_api::{Answer, Code, DocumentControl, Failure};
+use futures::future::BoxFuture;
+use pocketmesh_api::{Answer, Code, Failure};
+use pocketmesh_openai::Documents;
 use pocketmesh_store::atomic_file::{self, Access};
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
@@ -16,34 +19,41 @@ const FOLDER_BYTES_MAX: u64 = 1 << 30;
 const DOCUMENT_BYTES_MIN: u64 = 64 << 10;
 const NAME_BYTES_MAX: usize = 128;
 
-impl DocumentControl for ControlServer {
-    async fn documents(&self) -> Answer<Vec<String>> {
-        Ok(self.sweep_documents().await?.names)
+/// The folder of documents in a daemon's data folder.
+pub(super) struct Folder(pub(super) Arc<ControlServer>);
+
+impl Documents for Folder {
+    fn names(&self) -> BoxFuture<'_, Answer<Vec<String>>> {
+        Box::pin(async { Ok(self.sweep().await?.names) })
     }
 
-    async fn document(&self, name: &str) -> Answer<Vec<u8>> {
-        let path = self.document_path(name)?;
-        on_disk(|| fs::read(path)).await
+    fn read(&self, name: String) -> BoxFuture<'_, Answer<Vec<u8>>> {
+        Box::pin(self.with_file(name, fs::read))
     }
 
-    async fn put_document(&self, name: &str, bytes: Vec<u8>) -> Answer<()> {
-        self.require_room().await?;
-        if self.sweep_documents().await?.bytes + bytes.len() as u64 > FOLDER_BYTES_MAX {
-            let message = "the files of batches may take 1 GiB together: delete some";
-            return Err(Failure::new(Code::Quota, message));
-        }
-        let path = self.document_path(name)?;
-        on_disk(move || atomic_file::replace(&path, &bytes, Access::Owner)).await
+    fn write(&self, name: String, bytes: Vec<u8>) -> BoxFuture<'_, Answer<()>> {
+        Box::pin(async move {
+            self.0.require_room().await?;
+            if self.sweep().await?.bytes + bytes.len() as u64 > FOLDER_BYTES_MAX {
+                let message = "the files of batches may take 1 GiB together: delete some";
+                return Err(Failure::new(Code::Quota, message));
+            }
+            let replace = move |path: PathBuf| atomic_file::replace(&path, &bytes, Access::Owner);
+            self.with_file(name, replace).await
+        })
     }
 
-    async fn remove_document(&self, name: &str) -> Answer<()> {
-        let path = self.document_path(name)?;
-        on_disk(|| fs::remove_file(path)).await
+    fn remove(&self, name: String) -> BoxFuture<'_, Answer<()>> {
+        Box::pin(self.with_file(name, fs::remove_file))
     }
 }
 
-impl ControlServer {
-    fn document_path(&self, name: &str) -> Answer<PathBuf> {
+impl Folder {
+    async fn with_file<T: Send + 'static>(
+        &self,
+        name: String,
+        work: impl FnOnce(PathBuf) -> io::Result<T> + Send + 'static,
+    ) -> Answer<T> {
         let is_plain = name.len() <= NAME_BYTES_MAX
             && name.starts_with(|c: char| c.is_ascii_alphabetic())
             && name
@@ -52,11 +62,12 @@ impl ControlServer {
         if !is_plain {
             return Err(missing());
         }
-        Ok(self.home().dir().join(FOLDER).join(name))
+        let path = self.0.home().dir().join(FOLDER).join(name);
+        on_disk(|| work(path)).await
     }
 
-    async fn sweep_documents(&self) -> Answer<Contents> {
-        let home = self.home().clone();
+    async fn sweep(&self) -> Answer<Contents> {
+        let home = self.0.home().clone();
         on_disk(move || sweep(home.dir(), home.config().storage.keep_results.0)).await
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     compute::{checks, results::FilteredResults},
 };
 use futures::{StreamExt, TryStreamExt, stream};
-use pocketmesh_api::{Answer, Failure, FileLists, InputFile, OutputFile, Refusal, TaskFiles};
+use pocketmesh_api::{Answer, Failure, InputFile, OutputFile, Refusal, TaskFiles, endpoint::Items};
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::FinalTask;
 use pocketmesh_types::tree::{File, Tree};
@@ -96,7 +96,12 @@ fn tree_of(store: &Store, files: Vec<InputFile>) -> Result<Tree, Refusal> {
 }
 
 /// Streams the file lists of a job's tasks in task order. They are read as the caller takes them.
-pub fn lists(results: FilteredResults, store: Store, id: JobId, first_index: u64) -> FileLists {
+pub fn lists(
+    results: FilteredResults,
+    store: Store,
+    id: JobId,
+    first_index: u64,
+) -> Items<TaskFiles> {
     let lists = results
         .of_job(&id)
         .filter_map(move |result| list(result, &store, first_index));

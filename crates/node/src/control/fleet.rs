@@ -2,8 +2,9 @@
 
 use super::server::{ControlServer, stopping};
 use crate::driver::{Driver, Request};
+use pocketmesh_api::fleet::{CHANGE_FLEET, GET_FLEET, INVITE_DEVICE};
 use pocketmesh_api::{
-    Answer, Code, Failure, Fleet, FleetChange, FleetCode, FleetControl, FleetMember, InviteDevice,
+    Answer, Api, Code, Failure, Fleet, FleetChange, FleetCode, FleetMember, InviteDevice,
 };
 use pocketmesh_protocol::{self as protocol, FleetCommand, Reply};
 use pocketmesh_types::limits;
@@ -11,63 +12,66 @@ use pocketmesh_wire::{
     Key,
     fleet::{is_in_names, is_name},
 };
+use std::sync::Arc;
 
 /// The name of this computer in its network.
 const HOST_NAME: &str = "/proc/sys/kernel/hostname";
 
-impl FleetControl for ControlServer {
-    async fn fleet(&self) -> Answer<Fleet> {
-        self.with_driver(fleet_of).await
-    }
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(GET_FLEET, server, fleet);
+    api.on(INVITE_DEVICE, server, invite);
+    api.on(CHANGE_FLEET, server, change_fleet);
+}
 
-    async fn invite(&self, request: InviteDevice) -> Answer<FleetCode> {
-        let name = name_of(request.name)?;
-        self.hand_over_key().await?;
-        match self.command_fleet(FleetCommand::Invite { name }).await? {
-            Reply::Invited(invitation) => Ok(FleetCode {
-                code: invitation.to_string(),
-                expires: invitation.expires,
-            }),
-            other => Err(Failure::internal(format!("an unexpected reply: {other:?}"))),
-        }
-    }
+pub(super) async fn fleet(server: &ControlServer, (): ()) -> Answer<Fleet> {
+    server.with_driver(fleet_of).await
+}
 
-    async fn change_fleet(&self, change: FleetChange) -> Answer<Fleet> {
-        let command = match change {
-            FleetChange::Join { code, name } => FleetCommand::Join {
-                invitation: code.trim().parse().map_err(invalid)?,
-                name: name_of(name)?,
-            },
-            FleetChange::Remove(member) => FleetCommand::Remove(member),
-            FleetChange::Leave => FleetCommand::Leave,
-        };
-        self.go_online().await?;
-        self.command_fleet(command).await?;
-        self.fleet().await
+async fn invite(server: &ControlServer, request: InviteDevice) -> Answer<FleetCode> {
+    let name = name_of(request.name)?;
+    hand_over_key(server).await?;
+    match command_fleet(server, FleetCommand::Invite { name }).await? {
+        Reply::Invited(invitation) => Ok(FleetCode {
+            code: invitation.to_string(),
+            expires: invitation.expires,
+        }),
+        other => Err(Failure::internal(format!("an unexpected reply: {other:?}"))),
     }
 }
 
-impl ControlServer {
-    /// Makes sure that the protocol has the owner's key, which is created with the first
-    /// invitation.
-    async fn hand_over_key(&self) -> Answer<()> {
-        let seed = {
-            let home = self.home();
-            match home.fleet_key().map_err(Failure::internal)? {
-                Some(seed) => seed,
-                None => home.create_fleet_key().map_err(Failure::internal)?,
-            }
-        };
-        let key = Box::new(Key::from_seed(seed.bytes()));
-        let request = Request::OwnFleet(key);
-        self.requests.send(request).await.map_err(|_| stopping())
-    }
+async fn change_fleet(server: &ControlServer, change: FleetChange) -> Answer<Fleet> {
+    let command = match change {
+        FleetChange::Join { code, name } => FleetCommand::Join {
+            invitation: code.trim().parse().map_err(invalid)?,
+            name: name_of(name)?,
+        },
+        FleetChange::Remove(member) => FleetCommand::Remove(member),
+        FleetChange::Leave => FleetCommand::Leave,
+    };
+    server.go_online().await?;
+    command_fleet(server, command).await?;
+    fleet(server, ()).await
+}
 
-    async fn command_fleet(&self, command: FleetCommand) -> Answer<Reply> {
-        match self.command(protocol::Command::Fleet(command)).await? {
-            Reply::Refused(reason) => Err(invalid(reason)),
-            reply => Ok(reply),
+/// Makes sure that the protocol has the owner's key, which is created with the first
+/// invitation.
+async fn hand_over_key(server: &ControlServer) -> Answer<()> {
+    let seed = {
+        let home = server.home();
+        match home.fleet_key().map_err(Failure::internal)? {
+            Some(seed) => seed,
+            None => home.create_fleet_key().map_err(Failure::internal)?,
         }
+    };
+    let key = Box::new(Key::from_seed(seed.bytes()));
+    let request = Request::OwnFleet(key);
+    server.requests.send(request).await.map_err(|_| stopping())
+}
+
+async fn command_fleet(server: &ControlServer, command: FleetCommand) -> Answer<Reply> {
+    match server.command(protocol::Command::Fleet(command)).await? {
+        Reply::Refused(reason) => Err(invalid(reason)),
+        reply => Ok(reply),
     }
 }
 

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{driver::Driver, views::detail};
 use futures::{Stream, StreamExt, stream};
-use pocketmesh_api::{Answer, Chunks, Code, Failure, Update, Updates};
+use pocketmesh_api::{Answer, Chunks, Code, Failure, Update, endpoint::Items};
 use pocketmesh_types::JobId;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::OwnedSemaphorePermit;
@@ -27,7 +27,8 @@ struct News<T> {
 }
 
 /// Streams the events of a job, and snapshots of its progress.
-pub(super) fn updates(server: &ControlServer, id: JobId) -> Updates {
+pub(super) async fn updates(server: &ControlServer, id: JobId) -> Answer<Items<Update>> {
+    server.summary(id).await?;
     let mut seen = 0;
     let look = move |driver: &Driver| {
         let summary = detail::summary(driver, &id)?;
@@ -45,7 +46,7 @@ pub(super) fn updates(server: &ControlServer, id: JobId) -> Updates {
         items.push(Update::Progress(summary));
         Some(News { items, is_last })
     };
-    watch(server, PROGRESS_EVERY, look).boxed()
+    Ok(watch(server, PROGRESS_EVERY, look).map(Ok).boxed())
 }
 
 /// The right to follow one output. Without a limit, readers could take every connection.
@@ -58,7 +59,8 @@ pub(super) fn permit(server: &ControlServer) -> Answer<OwnedSemaphorePermit> {
 
 /// Streams the output of each task once it and all tasks before it are final. The stream is empty
 /// if a reduce program writes the job's output. It ends with an error if it has sent a wrong result.
-pub(super) fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> {
+pub(super) async fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> {
+    server.summary(id).await?;
     let permit = permit(server)?;
     let mut next = 0;
     let look = move |driver: &Driver| {

@@ -2,30 +2,33 @@
 
 use super::ControlServer;
 use crate::compute::models::Models;
-use pocketmesh_api::{AddModel, Answer, Failure, Model, ModelControl};
+use pocketmesh_api::model::{ADD_MODEL, LIST_MODELS, REMOVE_MODEL};
+use pocketmesh_api::{AddModel, Answer, Api, Failure, Model, RemoveModel};
 use std::sync::Arc;
 
-impl ModelControl for ControlServer {
-    async fn models(&self) -> Answer<Vec<Model>> {
-        self.with_models(Models::list).await
-    }
-
-    async fn add_model(&self, request: AddModel) -> Answer<Model> {
-        self.with_models(|models| models.add(request)).await
-    }
-
-    async fn remove_model(&self, name: String) -> Answer<()> {
-        self.with_models(move |models| models.remove(&name)).await
-    }
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(LIST_MODELS, server, list);
+    api.on(ADD_MODEL, server, add);
+    api.on(REMOVE_MODEL, server, remove);
 }
 
-impl ControlServer {
-    async fn with_models<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&Models) -> Answer<T> + Send + 'static,
-    ) -> Answer<T> {
-        let models = Arc::clone(&self.models);
-        let done = tokio::task::spawn_blocking(move || work(&models)).await;
-        done.map_err(Failure::internal)?
-    }
+pub(super) async fn list(server: &ControlServer, (): ()) -> Answer<Vec<Model>> {
+    with_models(server, Models::list).await
+}
+
+async fn add(server: &ControlServer, request: AddModel) -> Answer<Model> {
+    with_models(server, |models| models.add(request)).await
+}
+
+async fn remove(server: &ControlServer, RemoveModel { name }: RemoveModel) -> Answer<()> {
+    with_models(server, move |models| models.remove(&name)).await
+}
+
+async fn with_models<T: Send + 'static>(
+    server: &ControlServer,
+    work: impl FnOnce(&Models) -> Answer<T> + Send + 'static,
+) -> Answer<T> {
+    let models = Arc::clone(&server.models);
+    let done = tokio::task::spawn_blocking(move || work(&models)).await;
+    done.map_err(Failure::internal)?
 }

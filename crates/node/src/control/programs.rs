@@ -10,18 +10,18 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 /// Checks that the programs can run here, and so on every peer, as far as their bytes show.
-pub async fn check(server: &ControlServer, programs: &JobPrograms) -> Answer<CheckedPrograms> {
+pub async fn check(server: &ControlServer, programs: JobPrograms) -> Answer<CheckedPrograms> {
     let limits = programs.limits.resolve();
     let mut compiled = true;
-    for (id, what) in named(programs) {
+    for (id, what) in named(&programs) {
         compiled &= check_one(server, id, limits, what).await?;
     }
     Ok(CheckedPrograms { compiled })
 }
 
 /// Compiles the programs. Returns when they are ready to run.
-pub async fn compile(server: &ControlServer, programs: &JobPrograms) -> Answer<()> {
-    for (id, what) in named(programs) {
+pub async fn compile(server: &ControlServer, programs: JobPrograms) -> Answer<()> {
+    for (id, what) in named(&programs) {
         compile_one(server, id, what).await?;
     }
     Ok(())

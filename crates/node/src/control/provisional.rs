@@ -8,20 +8,14 @@ use crate::{
     compute::results::{FilteredResults, ResultFilter, stdout_of},
     driver::Driver,
 };
-use futures::{
-    StreamExt, TryStreamExt,
-    stream::{self, BoxStream},
-};
-use pocketmesh_api::{Answer, Code, Failure, Provisional};
+use futures::{StreamExt, TryStreamExt, stream};
+use pocketmesh_api::{Answer, Chunks, Code, Failure};
 use pocketmesh_blobs::Store;
 use pocketmesh_types::JobId;
-use std::io::{Cursor, Read};
+use std::io::{self, Read};
 
-/// The output of one job, for one reader.
-pub(super) type Items = BoxStream<'static, Answer<Provisional>>;
-
-/// See [`TaskControl::job_provisional`](pocketmesh_api::TaskControl::job_provisional).
-pub(super) async fn stdout(server: &ControlServer, id: JobId) -> Answer<Items> {
+/// Answers [`FOLLOW_PROVISIONAL`](pocketmesh_api::result::FOLLOW_PROVISIONAL).
+pub(super) async fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> {
     let open = move |driver: &Driver| {
         let job = driver
             .peer
@@ -41,7 +35,7 @@ pub(super) async fn stdout(server: &ControlServer, id: JobId) -> Answer<Items> {
             return Ok(None);
         };
         if let Some(piece) = reader.next().await {
-            let item = stream::iter([Ok(Provisional::Output(piece.into()))]);
+            let item = stream::iter([Ok(piece.into())]);
             return Ok(Some((item.boxed(), Some((reader, requests, permit)))));
         }
         let finals = ask(&requests, move |driver| finals_of(driver, &id)).await;
@@ -50,7 +44,7 @@ pub(super) async fn stdout(server: &ControlServer, id: JobId) -> Answer<Items> {
             tokio::task::spawn_blocking(move || rest(&finals, &store, &id, &reader.into_read()));
         Answer::Ok(Some((rest.await.map_err(Failure::internal)??, None)))
     });
-    Ok(parts.try_flatten().boxed())
+    Ok(parts.map_err(io::Error::other).try_flatten().boxed())
 }
 
 fn finals_of(driver: &Driver, id: &JobId) -> Answer<(FilteredResults, Store)> {
@@ -64,7 +58,7 @@ fn finals_of(driver: &Driver, id: &JobId) -> Answer<(FilteredResults, Store)> {
 }
 
 /// What a reader that got the bytes `shown` still lacks of the final output. Blocks on the disk.
-fn rest(finals: &FilteredResults, store: &Store, id: &JobId, shown: &[u8]) -> Answer<Items> {
+fn rest(finals: &FilteredResults, store: &Store, id: &JobId, shown: &[u8]) -> Answer<Chunks> {
     let result = finals.get(id, 0).map_err(Failure::internal)?;
     let Some(result) = result.filter(|result| result.outcome.is_some()) else {
         let message = format!("job {} ended without a result", id.short());
@@ -76,13 +70,9 @@ fn rest(finals: &FilteredResults, store: &Store, id: &JobId, shown: &[u8]) -> An
         .take(shown.len() as u64)
         .read_to_end(&mut start)
         .map_err(Failure::internal)?;
-    let is_wrong = start != shown;
-    if is_wrong {
-        stdout = Box::new(Cursor::new(start).chain(stdout));
+    // Bytes cannot be taken back, so the download breaks off.
+    if start != shown {
+        return Err(Failure::new(Code::Retracted, "the output so far was wrong"));
     }
-    let output = pieces(Box::new(move || Ok(stdout)))
-        .map_ok(Provisional::Output)
-        .map_err(Failure::internal);
-    let retraction = is_wrong.then_some(Ok(Provisional::Retracted));
-    Ok(stream::iter(retraction).chain(output).boxed())
+    Ok(pieces(Box::new(move || Ok(stdout))))
 }

@@ -1,29 +1,52 @@
-//! Answers the requests for past payments and fraud proofs, from the disk alone.
+//! The requests for what this peer has on record about others: balances, payments and frauds.
 
 use super::server::{ControlServer, in_pieces};
 use crate::credit::recent;
-use pocketmesh_api::{Answer, Chunks, Code, Failure, ProofFile, RecentPayments, RecordControl};
-use std::fmt::Display;
+use crate::views::{reputation, wallet};
+use pocketmesh_api::records::{GET_PROOF, LIST_PROOFS, SUM_PAYMENTS};
+use pocketmesh_api::{
+    Answer, Api, Chunks, Code, Failure, ProofFile, RecentPayments, Reputation, Wallet,
+};
+use pocketmesh_api::{reputation::LIST_REPUTATIONS, wallet::GET_WALLET};
+use std::{fmt::Display, sync::Arc};
 
-impl RecordControl for ControlServer {
-    async fn recent_payments(&self) -> Answer<RecentPayments> {
-        let home = self.home().clone();
-        from_disk(move || recent::read(&home)).await
-    }
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(GET_WALLET, server, wallet);
+    api.on(LIST_REPUTATIONS, server, reputation);
+    api.on(SUM_PAYMENTS, server, recent_payments);
+    api.on(LIST_PROOFS, server, proofs);
+    api.on(GET_PROOF, server, proof);
+}
 
-    async fn proofs(&self) -> Answer<Vec<ProofFile>> {
-        let proof_store = self.proof_store.clone();
-        from_disk(move || proof_store.describe()).await
-    }
+async fn wallet(server: &ControlServer, (): ()) -> Answer<Wallet> {
+    server.with_driver(wallet::wallet).await
+}
 
-    async fn proof(&self, name: String) -> Answer<Chunks> {
-        let proof_store = self.proof_store.clone();
-        let bytes = from_disk(move || proof_store.read(&name)).await?;
-        let message = "no such proof: `pocketmesh receipts list-fraud` shows those of this peer";
-        bytes
-            .map(in_pieces)
-            .ok_or_else(|| Failure::new(Code::NotFound, message))
-    }
+async fn reputation(server: &ControlServer, (): ()) -> Answer<Vec<Reputation>> {
+    let proof_store = server.proof_store.clone();
+    let proofs = from_disk(move || proof_store.list()).await?;
+    server
+        .with_driver(move |driver| reputation::list(driver, &proofs))
+        .await
+}
+
+async fn recent_payments(server: &ControlServer, (): ()) -> Answer<RecentPayments> {
+    let home = server.home().clone();
+    from_disk(move || recent::read(&home)).await
+}
+
+async fn proofs(server: &ControlServer, (): ()) -> Answer<Vec<ProofFile>> {
+    let proof_store = server.proof_store.clone();
+    from_disk(move || proof_store.describe()).await
+}
+
+async fn proof(server: &ControlServer, name: String) -> Answer<Chunks> {
+    let proof_store = server.proof_store.clone();
+    let bytes = from_disk(move || proof_store.read(&name)).await?;
+    let message = "no such proof: `pocketmesh receipts list-fraud` shows those of this peer";
+    bytes
+        .map(in_pieces)
+        .ok_or_else(|| Failure::new(Code::NotFound, message))
 }
 
 async fn from_disk<T: Send + 'static, E: Display>(

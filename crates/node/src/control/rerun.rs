@@ -35,7 +35,7 @@ struct Earlier {
 }
 
 /// Runs a job again. When this returns, the new job survives a restart.
-pub async fn rerun(server: &ControlServer, id: JobId, request: RerunJob) -> Answer<Submitted> {
+pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> Answer<Submitted> {
     submit::require_disk(server).await?;
     let earlier = server
         .with_driver(move |driver| Earlier::of(driver, &id))

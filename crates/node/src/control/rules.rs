@@ -2,8 +2,9 @@
 
 use super::{ControlServer, server::stopping};
 use crate::{device::LINGER, driver::Request};
-use pocketmesh_api::{Answer, Rules, SetMode};
-use std::time::Duration;
+use pocketmesh_api::rules::{CHECK_RULES, SET_MODE};
+use pocketmesh_api::{Answer, Api, Rules, SetMode};
+use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::oneshot,
     time::{sleep, timeout},
@@ -11,6 +12,19 @@ use tokio::{
 
 /// How often a request that waits for the first peer looks for it.
 const PEER_POLL: Duration = Duration::from_millis(100);
+
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(CHECK_RULES, server, rules);
+    api.on(SET_MODE, server, set_mode);
+}
+
+async fn rules(server: &ControlServer, (): ()) -> Answer<Rules> {
+    server.check_rules(None).await
+}
+
+async fn set_mode(server: &ControlServer, change: SetMode) -> Answer<Rules> {
+    server.check_rules(Some(change)).await
+}
 
 impl ControlServer {
     /// Changes the mode if asked to, and returns what the rules allow by fresh readings.

@@ -15,10 +15,7 @@ use crate::{
 };
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
-use pocketmesh_api::{
-    Answer, Bootstrap, Chunk, Chunks, Code, Control as _, Failure, JobSpace, JobSummary,
-    ResultScope, Storage,
-};
+use pocketmesh_api::{Answer, Chunk, Chunks, Code, Failure, JobSummary, ResultScope};
 use pocketmesh_blobs::{Store, store::PutError};
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{Command, Reply};
@@ -27,8 +24,6 @@ use pocketmesh_types::JobId;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
-/// How many jobs the status names as the largest.
-const LARGEST_JOBS: usize = 5;
 /// The size of the pieces in which a blob crosses the socket. With shorter ones, a busy daemon
 /// spends so long changing threads that the output falls behind its job.
 pub const PIECE_BYTES: usize = 1 << 20;
@@ -128,39 +123,8 @@ impl ControlServer {
         Ok((self.results.filtered(filter), found))
     }
 
-    /// The space that blobs take, and the jobs that keep most of it.
-    pub(super) async fn storage(&self) -> Answer<Storage> {
-        let mut jobs: Vec<JobSpace> = self
-            .jobs()
-            .await?
-            .into_iter()
-            .filter_map(|job| {
-                Some(JobSpace {
-                    job: job.id,
-                    name: job.name,
-                    bytes: job.disk.filter(|&bytes| bytes > 0)?,
-                })
-            })
-            .collect();
-        jobs.sort_by_key(|job| std::cmp::Reverse(job.bytes));
-        jobs.truncate(LARGEST_JOBS);
-        let usage = self.store.usage();
-        Ok(Storage {
-            used: usage.used_bytes,
-            needed: usage.pinned_bytes,
-            quota: usage.quota_bytes,
-            jobs,
-        })
-    }
-
     pub(super) fn home(&self) -> parking_lot::MutexGuard<'_, Home> {
         self.home.lock()
-    }
-
-    pub(super) fn addresses(&self) -> Bootstrap {
-        Bootstrap {
-            addresses: self.home().config().bootstrap.clone(),
-        }
     }
 }
 

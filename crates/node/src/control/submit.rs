@@ -41,7 +41,7 @@ pub async fn submit(server: &ControlServer, request: SubmitJob) -> Answer<Submit
 /// Quotes a job, and accepts it if the conditions of the request hold. The input is split once.
 pub async fn start(server: &ControlServer, request: RunJob) -> Answer<Start> {
     if request.only_if_compiled {
-        match programs::check(server, &request.job.programs()).await {
+        match programs::check(server, request.job.programs()).await {
             Ok(checked) if checked.compiled => {}
             Err(failure) if failure.code != Code::NotFound => return Err(failure),
             _ => return Ok(Start::NotCompiled),
@@ -168,8 +168,8 @@ impl PreparedJob {
 
 /// Checks and compiles the programs of a job. Returns the length of its program.
 pub async fn prepare(server: &ControlServer, programs: &JobPrograms) -> Answer<u64> {
-    if !programs::check(server, programs).await?.compiled {
-        programs::compile(server, programs).await?;
+    if !programs::check(server, *programs).await?.compiled {
+        programs::compile(server, *programs).await?;
     }
     len_of(server, programs.program)
 }

@@ -1,7 +1,6 @@
-//! Single tasks of a job: what they read and wrote, and how to run one again. Also how a job is
-//! removed.
+//! Single tasks of a job: what they read and wrote. Also how a job is released or removed.
 
-use super::{live, pieces, provisional, rerun, server::ControlServer};
+use super::{ControlServer, pieces};
 use crate::{
     compute::{
         parts::InputReader,
@@ -9,124 +8,124 @@ use crate::{
     },
     driver::Driver,
 };
-use pocketmesh_api::{
-    Answer, Chunks, Code, Failure, JobTask, RerunJob, Submitted, TaskControl, TaskStream,
-};
+use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
+use pocketmesh_api::{Answer, Api, Chunks, Code, Failure, JobTask, TaskStream};
+use pocketmesh_api::{job::REMOVE_JOB, result::MARK_FETCHED};
 use pocketmesh_protocol::{Command, Reply};
 use pocketmesh_types::{JobId, JobSpec, TaskIndex};
-use std::io::{self, Cursor, Read};
+use std::{
+    io::{self, Cursor, Read},
+    sync::Arc,
+};
 
 /// How much of a task's standard error is returned: enough for every message that a person reads.
 const STDERR_BYTES_MAX: u64 = 64 << 10;
 
-impl TaskControl for ControlServer {
-    async fn job_task(&self, id: JobId, index: u64) -> Answer<JobTask> {
-        let (spec, task) = self.task_of(id, index).await?;
-        let finals = self.with_driver(move |driver| {
-            let job = driver.peer.jobs().get(&id)?;
-            Some(ResultFilter::finals(job.finals()))
-        });
-        let finals = finals.await?.ok_or_else(|| Failure::no_job(&id))?;
-        let results = self.results.filtered(finals);
-        let read = tokio::task::spawn_blocking(move || results.get(&id, task)).await;
-        let result = read.map_err(Failure::internal)?;
-        let result = result.map_err(Failure::internal)?;
-        Ok(JobTask {
-            job: id,
-            spec,
-            task,
-            outcome: result.and_then(|result| result.outcome),
-        })
-    }
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(DESCRIBE_TASK, server, describe);
+    api.on(GET_TASK_STREAM, server, read);
+    api.on(MARK_FETCHED, server, mark_fetched);
+    api.on(REMOVE_JOB, server, remove);
+}
 
-    async fn job_task_stream(&self, id: JobId, index: u64, stream: TaskStream) -> Answer<Chunks> {
-        let (spec, task) = self.task_of(id, index).await?;
-        let store = self.store.clone();
-        let results = self.results.filtered(ResultFilter::all());
-        let open = move || -> io::Result<Box<dyn Read + Send>> {
-            if stream == TaskStream::Input {
-                return if spec.has_inputs() {
-                    let input = InputReader::new(store).open_input(spec.inputs, task);
-                    Ok(Box::new(input.map_err(io::Error::other)?))
-                } else {
-                    Ok(Box::new(io::empty()))
-                };
-            }
-            let Some(result) = results.get(&id, task)? else {
-                return Ok(Box::new(io::empty()));
+async fn describe(server: &ControlServer, (id, index): (JobId, u64)) -> Answer<JobTask> {
+    let (spec, task) = task_of(server, id, index).await?;
+    let finals = server.with_driver(move |driver| {
+        let job = driver.peer.jobs().get(&id)?;
+        Some(ResultFilter::finals(job.finals()))
+    });
+    let finals = finals.await?.ok_or_else(|| Failure::no_job(&id))?;
+    let results = server.results.filtered(finals);
+    let read = tokio::task::spawn_blocking(move || results.get(&id, task)).await;
+    let result = read.map_err(Failure::internal)?;
+    let result = result.map_err(Failure::internal)?;
+    Ok(JobTask {
+        job: id,
+        spec,
+        task,
+        outcome: result.and_then(|result| result.outcome),
+    })
+}
+
+async fn read(
+    server: &ControlServer,
+    ((id, index), stream): ((JobId, u64), TaskStream),
+) -> Answer<Chunks> {
+    let (spec, task) = task_of(server, id, index).await?;
+    let store = server.store.clone();
+    let results = server.results.filtered(ResultFilter::all());
+    let open = move || -> io::Result<Box<dyn Read + Send>> {
+        if stream == TaskStream::Input {
+            return if spec.has_inputs() {
+                let input = InputReader::new(store).open_input(spec.inputs, task);
+                Ok(Box::new(input.map_err(io::Error::other)?))
+            } else {
+                Ok(Box::new(io::empty()))
             };
-            if stream == TaskStream::Stdout {
-                return Ok(stdout_of(&result, &store).map_err(io::Error::other)?);
-            }
-            let end = stderr_end(&result, &store, STDERR_BYTES_MAX).map_err(io::Error::other)?;
-            Ok(Box::new(Cursor::new(end)))
+        }
+        let Some(result) = results.get(&id, task)? else {
+            return Ok(Box::new(io::empty()));
         };
-        // Opened here, so that missing bytes are a failure and not the end of the stream.
-        let opened = tokio::task::spawn_blocking(open).await;
-        let opened = opened.map_err(Failure::internal)?.map_err(|error| {
+        if stream == TaskStream::Stdout {
+            return Ok(stdout_of(&result, &store).map_err(io::Error::other)?);
+        }
+        let end = stderr_end(&result, &store, STDERR_BYTES_MAX).map_err(io::Error::other)?;
+        Ok(Box::new(Cursor::new(end)))
+    };
+    // Opened here, so that missing bytes are a failure and not the end of the stream.
+    let opened = tokio::task::spawn_blocking(open).await;
+    let opened = opened.map_err(Failure::internal)?.map_err(|error| {
+        let message = format!(
+            "the {} of task {index} is no longer here: {error}",
+            stream.name()
+        );
+        Failure::new(Code::NotFound, message)
+    })?;
+    Ok(pieces(Box::new(move || Ok(opened))))
+}
+
+async fn mark_fetched(server: &ControlServer, id: JobId) -> Answer<()> {
+    release(server, id, false).await
+}
+
+async fn remove(server: &ControlServer, id: JobId) -> Answer<()> {
+    release(server, id, true).await
+}
+
+/// Returns a job, and the position of the task that its program knows by this number.
+pub(super) async fn task_of(
+    server: &ControlServer,
+    id: JobId,
+    index: u64,
+) -> Answer<(JobSpec, TaskIndex)> {
+    let look = move |driver: &Driver| {
+        let jobs = driver.peer.jobs();
+        let job = jobs.shown(&id)?;
+        Some(job.spec().clone())
+    };
+    let spec = server
+        .with_driver(look)
+        .await?
+        .ok_or_else(|| Failure::no_job(&id))?;
+    match spec.task_with(index) {
+        Some(task) => Ok((spec, task)),
+        None => {
             let message = format!(
-                "the {} of task {index} is no longer here: {error}",
-                stream.name()
+                "job {} has no task {index}: its tasks have the numbers {} to {}",
+                id.short(),
+                spec.first_index,
+                spec.index_of(spec.tasks.saturating_sub(1))
             );
-            Failure::new(Code::NotFound, message)
-        })?;
-        Ok(pieces(Box::new(move || Ok(opened))))
-    }
-
-    async fn job_live_stdout(&self, id: JobId) -> Answer<Chunks> {
-        self.summary(id).await?;
-        live::stdout(self, id)
-    }
-
-    async fn job_provisional(&self, id: JobId) -> Answer<provisional::Items> {
-        provisional::stdout(self, id).await
-    }
-
-    async fn job_rerun(&self, id: JobId, request: RerunJob) -> Answer<Submitted> {
-        rerun::rerun(self, id, request).await
-    }
-
-    async fn job_fetched(&self, id: JobId) -> Answer<()> {
-        self.release(id, false).await
-    }
-
-    async fn job_remove(&self, id: JobId) -> Answer<()> {
-        self.release(id, true).await
+            Err(Failure::new(Code::NotFound, message))
+        }
     }
 }
 
-impl ControlServer {
-    /// Returns a job, and the position of the task that its program knows by this number.
-    pub(super) async fn task_of(&self, id: JobId, index: u64) -> Answer<(JobSpec, TaskIndex)> {
-        let look = move |driver: &Driver| {
-            let jobs = driver.peer.jobs();
-            let job = jobs.shown(&id)?;
-            Some(job.spec().clone())
-        };
-        let spec = self
-            .with_driver(look)
-            .await?
-            .ok_or_else(|| Failure::no_job(&id))?;
-        match spec.task_with(index) {
-            Some(task) => Ok((spec, task)),
-            None => {
-                let message = format!(
-                    "job {} has no task {index}: its tasks have the numbers {} to {}",
-                    id.short(),
-                    spec.first_index,
-                    spec.index_of(spec.tasks.saturating_sub(1))
-                );
-                Err(Failure::new(Code::NotFound, message))
-            }
-        }
-    }
-
-    async fn release(&self, job: JobId, remove: bool) -> Answer<()> {
-        match self.command(Command::Release { job, remove }).await? {
-            Reply::Released => Ok(()),
-            Reply::UnknownJob => Err(Failure::no_job(&job)),
-            Reply::Refused(reason) => Err(Failure::new(Code::NotFinished, reason)),
-            other => Err(Failure::internal(format!("an unexpected reply: {other:?}"))),
-        }
+async fn release(server: &ControlServer, job: JobId, remove: bool) -> Answer<()> {
+    match server.command(Command::Release { job, remove }).await? {
+        Reply::Released => Ok(()),
+        Reply::UnknownJob => Err(Failure::no_job(&job)),
+        Reply::Refused(reason) => Err(Failure::new(Code::NotFinished, reason)),
+        other => Err(Failure::internal(format!("an unexpected reply: {other:?}"))),
     }
 }

@@ -1,6 +1,6 @@
 //! The requests that show what happens in the mesh, and why. specs/reasons.md.
 
-use super::server::{ControlServer, stopping};
+use super::{ControlServer, fleet, server::stopping, tasks};
 use crate::{
     clock::wall,
     compute::results::ResultFilter,
@@ -15,14 +15,15 @@ use crate::{
     },
 };
 use futures::future::try_join_all;
+use pocketmesh_api::why::{EXPLAIN_JOB, GET_GRID, GET_MARKET, GET_SEATS, PING};
 use pocketmesh_api::{
-    Answer, Code, Explanation, Failure, Finding, FleetControl, Grid, GridRange, Market, Neighbours,
-    Ping, Pong, TaskSeats, WhyControl,
+    Answer, Api, Code, Explanation, Failure, Finding, Grid, GridRange, Market, Neighbours, Ping,
+    Pong, TaskSeats,
 };
 use pocketmesh_protocol::compute::jobs::view::JobView;
 use pocketmesh_types::{JobId, PeerId};
 use pocketmesh_wire::message::{Needs, ProbeReply, Standing};
-use std::{cmp::Reverse, time::Duration};
+use std::{cmp::Reverse, sync::Arc, time::Duration};
 use tokio::{
     sync::oneshot,
     time::{Instant, timeout},
@@ -31,111 +32,124 @@ use tokio::{
 /// How long a person waits for the reply to a probe. *Guess*.
 const REPLY_WITHIN: Duration = Duration::from_secs(5);
 
-impl WhyControl for ControlServer {
-    async fn market(&self) -> Answer<Market> {
-        self.with_driver(|driver| driver.observer.auctions.market(wall()))
-            .await
-    }
-
-    async fn job_grid(&self, id: JobId, range: GridRange) -> Answer<Grid> {
-        self.with_job(id, move |_, job| grid::grid(job, range))
-            .await
-    }
-
-    async fn job_seats(&self, id: JobId, index: u64) -> Answer<TaskSeats> {
-        let (_, task) = self.task_of(id, index).await?;
-        // The stage comes first. Otherwise a result that was just replaced could pass for final.
-        let stage = self
-            .with_job(id, move |_, job| grid::stage(job, task))
-            .await?;
-        let results = self.results.filtered(ResultFilter::all());
-        let read = tokio::task::spawn_blocking(move || results.get(&id, task)).await;
-        let stored = read
-            .map_err(Failure::internal)?
-            .map_err(Failure::internal)?;
-        self.with_job(id, move |driver, job| {
-            let seats = &driver.observer.seats;
-            seats.of(driver.peer.me(), job, task, stage, stored)
-        })
-        .await
-    }
-
-    async fn job_explain(&self, id: JobId) -> Answer<Explanation> {
-        let needs = self
-            .with_job(id, |driver, job| detail::current(driver, job).needs(wall()))
-            .await?;
-        let mut peers = self.connected().await?;
-        if self.with_job(id, |_, job| job.is_fleet_only()).await? {
-            // A probe names the program, and a stranger could download it by that id.
-            let members = self.fleet().await?.members;
-            peers.retain(|peer| members.iter().any(|member| member.peer == *peer));
-        }
-        let replies = try_join_all(peers.iter().map(|&peer| self.probe(peer, Some(needs)))).await?;
-        let message = self.summary(id).await?.message;
-        self.with_job(needs.job, move |driver, job| {
-            let mut neighbours: Vec<Neighbours> = Vec::new();
-            for (peer, reply) in peers.into_iter().zip(replies) {
-                let finding = finding_of(driver, job, &needs, &peer, reply);
-                match neighbours.iter_mut().find(|group| group.finding == finding) {
-                    Some(group) => group.peers.push(peer),
-                    None => neighbours.push(Neighbours {
-                        finding,
-                        peers: vec![peer],
-                    }),
-                }
-            }
-            neighbours.sort_by_key(|group| Reverse(group.peers.len()));
-            Explanation {
-                message,
-                waits_for: detail::wait_of(driver, job),
-                neighbours,
-            }
-        })
-        .await
-    }
-
-    async fn ping(&self, Ping { peer }: Ping) -> Answer<Pong> {
-        let name = peer.short();
-        if !self.connected().await?.contains(&peer) {
-            let message = format!("{name} is not connected: `pocketmesh peers connect ADDRESS`");
-            return Err(Failure::new(Code::NotFound, message));
-        }
-        let sent = Instant::now();
-        self.probe(peer, None).await?.ok_or_else(|| {
-            let message = format!("{name} does not answer: run `pocketmesh doctor` on that device");
-            Failure::new(Code::Unreachable, message)
-        })?;
-        let rtt_ms = sent.elapsed().as_secs_f64() * 1e3;
-        Ok(Pong { peer, rtt_ms })
-    }
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(GET_MARKET, server, market);
+    api.on(GET_GRID, server, job_grid);
+    api.on(GET_SEATS, server, job_seats);
+    api.on(EXPLAIN_JOB, server, job_explain);
+    api.on(PING, server, ping);
 }
 
-impl ControlServer {
-    async fn with_job<T: Send + 'static>(
-        &self,
-        id: JobId,
-        question: impl FnOnce(&Driver, JobView<'_>) -> T + Send + 'static,
-    ) -> Answer<T> {
-        self.with_driver(move |driver| Some(question(driver, driver.peer.jobs().shown(&id)?)))
-            .await?
-            .ok_or_else(|| Failure::no_job(&id))
-    }
+async fn market(server: &ControlServer, (): ()) -> Answer<Market> {
+    server
+        .with_driver(|driver| driver.observer.auctions.market(wall()))
+        .await
+}
 
-    async fn connected(&self) -> Answer<Vec<PeerId>> {
-        self.with_driver(|driver| driver.peer.peers().copied().collect())
-            .await
-    }
+async fn job_grid(server: &ControlServer, (id, range): (JobId, GridRange)) -> Answer<Grid> {
+    with_job(server, id, move |_, job| grid::grid(job, range)).await
+}
 
-    /// Asks one neighbour. `None` if it does not reply in time.
-    async fn probe(&self, peer: PeerId, needs: Option<Needs>) -> Answer<Option<ProbeReply>> {
-        let (reply, replied) = oneshot::channel();
-        let request = Request::Probe { peer, needs, reply };
-        self.requests.send(request).await.map_err(|_| stopping())?;
-        Ok(timeout(REPLY_WITHIN, replied)
-            .await
-            .ok()
-            .and_then(Result::ok))
+async fn job_seats(server: &ControlServer, (id, index): (JobId, u64)) -> Answer<TaskSeats> {
+    let (_, task) = tasks::task_of(server, id, index).await?;
+    // The stage comes first. Otherwise a result that was just replaced could pass for final.
+    let stage = with_job(server, id, move |_, job| grid::stage(job, task)).await?;
+    let results = server.results.filtered(ResultFilter::all());
+    let read = tokio::task::spawn_blocking(move || results.get(&id, task)).await;
+    let stored = read
+        .map_err(Failure::internal)?
+        .map_err(Failure::internal)?;
+    with_job(server, id, move |driver, job| {
+        let seats = &driver.observer.seats;
+        seats.of(driver.peer.me(), job, task, stage, stored)
+    })
+    .await
+}
+
+async fn job_explain(server: &ControlServer, id: JobId) -> Answer<Explanation> {
+    let needs = with_job(server, id, |driver, job| {
+        detail::current(driver, job).needs(wall())
+    })
+    .await?;
+    let mut peers = connected(server).await?;
+    if with_job(server, id, |_, job| job.is_fleet_only()).await? {
+        // A probe names the program, and a stranger could download it by that id.
+        let members = fleet::fleet(server, ()).await?.members;
+        peers.retain(|peer| members.iter().any(|member| member.peer == *peer));
     }
+    let replies = try_join_all(peers.iter().map(|&peer| probe(server, peer, Some(needs)))).await?;
+    let message = server.summary(id).await?.message;
+    with_job(server, needs.job, move |driver, job| {
+        let mut neighbours: Vec<Neighbours> = Vec::new();
+        for (peer, reply) in peers.into_iter().zip(replies) {
+            let finding = finding_of(driver, job, &needs, &peer, reply);
+            match neighbours.iter_mut().find(|group| group.finding == finding) {
+                Some(group) => group.peers.push(peer),
+                None => neighbours.push(Neighbours {
+                    finding,
+                    peers: vec![peer],
+                }),
+            }
+        }
+        neighbours.sort_by_key(|group| Reverse(group.peers.len()));
+        Explanation {
+            message,
+            waits_for: detail::wait_of(driver, job),
+            neighbours,
+        }
+    })
+    .await
+}
+
+async fn ping(server: &ControlServer, Ping { peer }: Ping) -> Answer<Pong> {
+    let name = peer.short();
+    if !connected(server).await?.contains(&peer) {
+        let message = format!("{name} is not connected: `pocketmesh peers connect ADDRESS`");
+        return Err(Failure::new(Code::NotFound, message));
+    }
+    let sent = Instant::now();
+    probe(server, peer, None).await?.ok_or_else(|| {
+        let message = format!("{name} does not answer: run `pocketmesh doctor` on that device");
+        Failure::new(Code::Unreachable, message)
+    })?;
+    let rtt_ms = sent.elapsed().as_secs_f64() * 1e3;
+    Ok(Pong { peer, rtt_ms })
+}
+
+async fn with_job<T: Send + 'static>(
+    server: &ControlServer,
+    id: JobId,
+    question: impl FnOnce(&Driver, JobView<'_>) -> T + Send + 'static,
+) -> Answer<T> {
+    server
+        .with_driver(move |driver| Some(question(driver, driver.peer.jobs().shown(&id)?)))
+        .await?
+        .ok_or_else(|| Failure::no_job(&id))
+}
+
+async fn connected(server: &ControlServer) -> Answer<Vec<PeerId>> {
+    server
+        .with_driver(|driver| driver.peer.peers().copied().collect())
+        .await
+}
+
+/// Asks one neighbour. `None` if it does not reply in time.
+async fn probe(
+    server: &ControlServer,
+    peer: PeerId,
+    needs: Option<Needs>,
+) -> Answer<Option<ProbeReply>> {
+    let (reply, replied) = oneshot::channel();
+    let request = Request::Probe { peer, needs, reply };
+    server
+        .requests
+        .send(request)
+        .await
+        .map_err(|_| stopping())?;
+    Ok(timeout(REPLY_WITHIN, replied)
+        .await
+        .ok()
+        .and_then(Result::ok))
 }
 
 /// Why a neighbour works for a job or does not. Our own knowledge goes before its word.

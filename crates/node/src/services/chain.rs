@@ -34,9 +34,9 @@ pub trait Plugin: Send + Sync {
     fn start(&self, daemon: Daemon);
     /// Takes the message of a peer, or drops it. This must not block.
     fn on_message(&self, from: PeerId, bytes: Vec<u8>);
-    /// Answers [`Control::chain_view`](pocketmesh_api::Control::chain_view). It may block.
+    /// Answers [`GET_CHAIN_VIEW`](pocketmesh_api::chain::GET_CHAIN_VIEW). It may block.
     fn view(&self, name: &str) -> Answer<Option<Value>>;
-    /// Answers [`Control::chain_action`](pocketmesh_api::Control::chain_action). It may block.
+    /// Answers [`ACT_ON_CHAIN`](pocketmesh_api::chain::ACT_ON_CHAIN). It may block.
     fn act(&self, action: Value) -> Answer<Value>;
 }
 

@@ -8,7 +8,7 @@ mod mute;
 mod silent;
 
 use crate::rig::{self, Mesh, guest};
-use pocketmesh_api::{Input, JobState};
+use pocketmesh_api::{Input, JobState, status::GET_STATUS};
 use pocketmesh_network::{Config, Event, Events, Handle};
 use pocketmesh_types::{
     BlobId, Hash, JobId, LeaseId, OfferId, PeerId, Price, ProfileId, TaskInput, UnixTime,
@@ -241,15 +241,7 @@ async fn an_expired_offer_is_dropped_and_a_current_one_crosses_the_mesh() {
         .await
         .expect("published");
     let heard = async {
-        while mesh
-            .client(2)
-            .status()
-            .await
-            .expect("a status")
-            .offers
-            .heard
-            == 0
-        {
+        while mesh.ask(2, GET_STATUS, ()).await.offers.heard == 0 {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
@@ -257,7 +249,7 @@ async fn an_expired_offer_is_dropped_and_a_current_one_crosses_the_mesh() {
         .await
         .expect("the current offer crosses the mesh");
     for number in 0..3 {
-        let offers = mesh.client(number).status().await.expect("a status").offers;
+        let offers = mesh.ask(number, GET_STATUS, ()).await.offers;
         assert!(offers.heard <= 1, "the expired one was counted");
         assert_eq!(offers.bid, 0, "another profile's offer was bid for");
     }

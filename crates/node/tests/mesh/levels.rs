@@ -3,7 +3,9 @@
 
 use crate::rig::{self, Mesh};
 use futures::StreamExt;
+use pocketmesh_api::held::{COLLECT_BLOBS, DESCRIBE_BLOB};
 use pocketmesh_api::{Client, CollectBlobs, Input, JobState, Reduce, ResultScope, Split};
+use pocketmesh_api::{job::DESCRIBE_JOB, result::GET_STDOUT, submit::SUBMIT_JOB};
 use pocketmesh_types::BlobId;
 use std::{fmt::Write as _, ops::Range, time::Duration};
 
@@ -47,7 +49,7 @@ fn results() -> [Vec<BlobId>; 3] {
 /// Waits until the third level has started. Returns the level that is running by then.
 async fn third_level(client: &Client, id: &str) -> usize {
     loop {
-        let events = client.job(id).await.expect("the job").events;
+        let events = client.call(DESCRIBE_JOB, id).await.expect("the job").events;
         let begun = |level: &usize| {
             events
                 .iter()
@@ -72,13 +74,7 @@ async fn a_level_is_unpinned_after_the_next_one_and_restarts_do_not_change_the_r
         fan_in: Some(2),
         ..reduce
     });
-    let id = mesh
-        .client(2)
-        .submit(&job)
-        .await
-        .expect("taken on")
-        .id
-        .to_string();
+    let id = mesh.ask(2, SUBMIT_JOB, &job).await.id.to_string();
     tokio::time::timeout(rig::LIMIT, third_level(&mesh.client(2), &id))
         .await
         .expect("the third level begins");
@@ -90,7 +86,8 @@ async fn a_level_is_unpinned_after_the_next_one_and_restarts_do_not_change_the_r
     let under_way = third_level(&mesh.client(0), &id).await;
     for restarts in 0..3 {
         let client = mesh.client(0);
-        let state = client.job(&id).await.expect("the job").summary.state;
+        let detail = client.call(DESCRIBE_JOB, &id).await.expect("the job");
+        let state = detail.summary.state;
         assert_eq!(
             state,
             JobState::Reducing,
@@ -98,7 +95,10 @@ async fn a_level_is_unpinned_after_the_next_one_and_restarts_do_not_change_the_r
         );
         for (level, blobs) in (1..under_way).zip(results()) {
             for blob in blobs {
-                let is_kept = client.blob(blob).await.is_ok_and(|blob| blob.pinned);
+                let is_kept = client
+                    .call(DESCRIBE_BLOB, blob)
+                    .await
+                    .is_ok_and(|blob| blob.pinned);
                 assert_eq!(
                     is_kept,
                     level + 1 == under_way,
@@ -108,11 +108,11 @@ async fn a_level_is_unpinned_after_the_next_one_and_restarts_do_not_change_the_r
         }
         // So the outputs of the first levels are gone at the second restart.
         client
-            .collect_blobs(&CollectBlobs::default())
+            .call(COLLECT_BLOBS, &CollectBlobs::default())
             .await
             .expect("collected");
         client
-            .blob(results()[0][0])
+            .call(DESCRIBE_BLOB, results()[0][0])
             .await
             .expect_err("nobody keeps it");
         let folder = mesh.daemons.remove(0).stop().await;
@@ -127,7 +127,7 @@ async fn a_level_is_unpinned_after_the_next_one_and_restarts_do_not_change_the_r
     let summary = rig::finish(&client, &id).await;
     assert_eq!(summary.state, JobState::Complete, "{}", summary.message);
     let chunks = client
-        .job_stdout(&id, ResultScope::Final)
+        .call(GET_STDOUT, (&id, ResultScope::Final))
         .await
         .expect("a result");
     let stdout = chunks
@@ -140,10 +140,14 @@ async fn a_level_is_unpinned_after_the_next_one_and_restarts_do_not_change_the_r
         "{} bytes",
         stdout.len()
     );
-    assert!(client.blob(BlobId::of(&stdout)).await.expect("here").pinned);
+    let result = client.call(DESCRIBE_BLOB, BlobId::of(&stdout)).await;
+    assert!(result.expect("here").pinned);
     for blob in results().concat() {
         assert!(
-            !client.blob(blob).await.is_ok_and(|blob| blob.pinned),
+            !client
+                .call(DESCRIBE_BLOB, blob)
+                .await
+                .is_ok_and(|blob| blob.pinned),
             "all levels are unpinned"
         );
     }

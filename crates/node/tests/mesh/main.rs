@@ -10,6 +10,7 @@ mod rig;
 mod run;
 mod why;
 
+use pocketmesh_api::job::DESCRIBE_JOB;
 use pocketmesh_api::{Input, JobState, Reduce, ResultRow, Source, Split, SubmitJob, WorkerState};
 use pocketmesh_types::BlobId;
 use rig::{Mesh, guest};
@@ -54,11 +55,7 @@ async fn a_saboteur_is_caught_and_changes_nothing() {
     let (summary, stdout) = mesh.run(0, job).await;
     assert_eq!(summary.state, JobState::Complete, "{}", summary.message);
     assert_eq!(stdout.len(), 240);
-    let detail = mesh
-        .client(0)
-        .job(&summary.id.to_string())
-        .await
-        .expect("the job");
+    let detail = mesh.ask(0, DESCRIBE_JOB, &summary.id.to_string()).await;
     let caught: Vec<_> = detail
         .workers
         .iter()

@@ -1,7 +1,7 @@
 //! Whole daemons fetch the inputs of tasks while earlier tasks run.
 
 use crate::rig::{self, Mesh, guest};
-use pocketmesh_api::{Input, JobState, Source, Split};
+use pocketmesh_api::{Input, JobState, Source, Split, status::GET_STATUS};
 
 const TASKS: usize = 24;
 /// Longer than one part of the exchange. Sending it takes far less time than running a task.
@@ -41,7 +41,7 @@ async fn cores_hardly_wait_for_inputs_after_the_first() {
         summary.message
     );
     for worker in 1..3 {
-        let work = mesh.client(worker).status().await.expect("a status").work;
+        let work = mesh.ask(worker, GET_STATUS, ()).await.work;
         assert!(
             work.executed >= TASKS as u64,
             "both work on all of it: {work:?}"

@@ -3,6 +3,7 @@
 use crate::rig::{self, LIMIT, Mesh};
 use futures::StreamExt;
 use pocketmesh_api::{Chunks, Input, SubmitJob};
+use pocketmesh_api::{job::STOP_JOB, result::FOLLOW_PROVISIONAL, submit::SUBMIT_JOB};
 use pocketmesh_types::{Policy, limits::PROVISIONAL_BYTES_MAX};
 use tokio::time::timeout;
 
@@ -32,8 +33,16 @@ async fn job(mesh: &Mesh, len: usize, rest: &str) -> SubmitJob {
 
 async fn follow(mesh: &Mesh, job: &SubmitJob) -> (String, Chunks) {
     let client = mesh.client(0);
-    let id = client.submit(job).await.expect("taken on").id.to_string();
-    let output = client.job_provisional(&id).await.expect("a stream");
+    let id = client
+        .call(SUBMIT_JOB, job)
+        .await
+        .expect("taken on")
+        .id
+        .to_string();
+    let output = client
+        .call(FOLLOW_PROVISIONAL, &id)
+        .await
+        .expect("a stream");
     (id, output)
 }
 
@@ -51,7 +60,7 @@ async fn output_arrives_while_the_task_runs_here_or_at_a_stranger() {
         job.mesh = at_stranger;
         let (id, mut output) = follow(&mesh, &job).await;
         assert_eq!(next(&mut output).await.expect("bytes"), b"hello");
-        mesh.client(0).job_stop(&id).await.expect("stopped");
+        mesh.ask(0, STOP_JOB, &id).await;
         assert_eq!(next(&mut output).await, None);
     }
 }
@@ -80,6 +89,6 @@ async fn wrong_output_is_retracted() {
     )
     .await;
     assert_eq!(next(&mut output).await, None);
-    let again = mesh.client(0).job_provisional(&id).await.expect("a stream");
+    let again = mesh.ask(0, FOLLOW_PROVISIONAL, &id).await;
     assert_eq!(rig::joined(again).await, b"hello");
 }

@@ -1,7 +1,7 @@
 //! A relay that bills twice what it carries. specs/nat.md §4.
 
 use crate::rig::{self, LIMIT, Mesh};
-use pocketmesh_api::Input;
+use pocketmesh_api::{Connect, Input, peer::CONNECT, wallet::GET_WALLET};
 use pocketmesh_network::{Config, Event, RelayLimits};
 use pocketmesh_types::PerGib;
 use pocketmesh_wire::{Envelope, Key, message::RelayBill};
@@ -30,7 +30,12 @@ async fn a_relay_that_inflates_its_meter_loses_both_ends() {
     }
     let address = format!("{through}/p2p-circuit/p2p/{}", mesh.peer(1));
     let connect = async {
-        while mesh.client(0).connect(&address).await.is_err() {
+        while mesh
+            .client(0)
+            .call(CONNECT, &Connect::to(&address))
+            .await
+            .is_err()
+        {
             sleep(Duration::from_millis(200)).await;
         }
     };
@@ -64,7 +69,7 @@ async fn a_relay_that_inflates_its_meter_loses_both_ends() {
         left += u32::from(matches!(event, Some(Event::Disconnected { .. })));
     }
     for end in 0..2 {
-        let wallet = mesh.client(end).wallet().await.expect("a wallet");
+        let wallet = mesh.ask(end, GET_WALLET, ()).await;
         assert!(
             wallet
                 .remarks

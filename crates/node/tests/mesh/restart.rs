@@ -2,7 +2,9 @@
 
 use crate::rig::{self, Mesh, guest};
 use futures::StreamExt;
+use pocketmesh_api::held::{COLLECT_BLOBS, DESCRIBE_BLOB};
 use pocketmesh_api::{CollectBlobs, Input, JobState, ResultScope};
+use pocketmesh_api::{job::DESCRIBE_JOB, result::GET_STDOUT, submit::SUBMIT_JOB};
 use pocketmesh_types::BlobId;
 use std::time::Duration;
 
@@ -12,24 +14,14 @@ async fn a_restarted_requester_continues_and_repeats_no_final_task() {
     let primes = mesh.upload(2, &guest("primes")).await;
     let input = Input::Range { start: 0, end: 120 };
     let job = rig::job(primes, input, &["{index}", "20000000", "40000"]);
-    let id = mesh
-        .client(2)
-        .submit(&job)
-        .await
-        .expect("taken on")
-        .id
-        .to_string();
+    let id = mesh.ask(2, SUBMIT_JOB, &job).await.id.to_string();
     let before = tokio::time::timeout(rig::LIMIT, ten_done(&mesh, &id))
         .await
         .expect("ten tasks are final");
     assert!(before < 120, "the job was too fast to be interrupted");
     let folder = mesh.daemons.pop().expect("the requester").stop().await;
     mesh.daemons.push(rig::start(folder, vec![], false).await);
-    let detail = mesh
-        .client(2)
-        .job(&id)
-        .await
-        .expect("the job is still known");
+    let detail = mesh.ask(2, DESCRIBE_JOB, &id).await;
     let restored = detail.summary.done;
     assert!(
         restored >= before,
@@ -54,7 +46,7 @@ async fn a_restarted_requester_continues_and_repeats_no_final_task() {
 /// Waits for ten final tasks, and returns how many there are.
 async fn ten_done(mesh: &Mesh, id: &str) -> u32 {
     loop {
-        let summary = mesh.client(2).job(id).await.expect("the job").summary;
+        let summary = mesh.ask(2, DESCRIBE_JOB, id).await.summary;
         if summary.done >= 10 {
             return summary.done;
         }
@@ -79,19 +71,25 @@ async fn the_inputs_of_a_finished_job_are_unpinned_and_its_outputs_are_not() {
         let client = mesh.client(2);
         for blob in inputs {
             assert!(
-                !client.blob(blob).await.expect("here").pinned,
+                !client.call(DESCRIBE_BLOB, blob).await.expect("here").pinned,
                 "restarted: {restarted}"
             );
         }
-        let result = client.blob(BlobId::of(&stdout)).await.expect("here");
+        let result = client
+            .call(DESCRIBE_BLOB, BlobId::of(&stdout))
+            .await
+            .expect("here");
         assert!(result.pinned, "restarted: {restarted}");
         client
-            .collect_blobs(&CollectBlobs::default())
+            .call(COLLECT_BLOBS, &CollectBlobs::default())
             .await
             .expect("collected");
-        client.blob(inputs[0]).await.expect_err("nobody keeps it");
+        client
+            .call(DESCRIBE_BLOB, inputs[0])
+            .await
+            .expect_err("nobody keeps it");
         let chunks = client
-            .job_stdout(&summary.id.to_string(), ResultScope::Final)
+            .call(GET_STDOUT, (&summary.id.to_string(), ResultScope::Final))
             .await
             .expect("a result");
         let again = chunks

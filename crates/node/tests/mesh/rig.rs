@@ -1,9 +1,13 @@
 //! A mesh of daemons in this process, each with a data folder of its own.
 
 use futures::StreamExt;
+use pocketmesh_api::endpoint::{ClientInput, ClientOutput, Endpoint};
+use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB};
+use pocketmesh_api::result::{FOLLOW_STDOUT, GET_STDOUT};
 use pocketmesh_api::{
     Chunk, Chunks, Client, Input, JobSummary, Limits, ResultScope, SubmitJob, Update,
 };
+use pocketmesh_api::{blob::PUT_BLOB, status::GET_STATUS, submit::SUBMIT_JOB};
 use pocketmesh_node::{
     Home, Options, Ready, RunError, WrapExecutor,
     home::InitOptions,
@@ -175,7 +179,7 @@ impl Mesh {
         let wanted = self.daemons.len() - 1;
         let all = async {
             for number in 0..self.daemons.len() {
-                while self.client(number).status().await.expect("a status").peers < wanted as u32 {
+                while self.ask(number, GET_STATUS, ()).await.peers < wanted as u32 {
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
             }
@@ -190,6 +194,17 @@ impl Mesh {
             &self.daemons[number].ready.socket,
             self.daemons[number].folder.path(),
         )
+    }
+
+    /// Sends a request that must succeed to a daemon.
+    pub async fn ask<I: ClientInput, O: ClientOutput>(
+        &self,
+        number: usize,
+        endpoint: Endpoint<I, O>,
+        input: I::Given<'_>,
+    ) -> O::Received {
+        let reply = self.client(number).call(endpoint, input).await;
+        reply.expect("an answer")
     }
 
     /// The address of each daemon.
@@ -208,21 +223,17 @@ impl Mesh {
     /// Uploads a blob to a daemon.
     pub async fn upload(&self, number: usize, bytes: &[u8]) -> BlobId {
         let chunks = futures::stream::iter([Ok(Chunk::copy_from_slice(bytes))]).boxed();
-        self.client(number)
-            .put_blob(chunks)
-            .await
-            .expect("stored")
-            .id
+        self.ask(number, PUT_BLOB, chunks).await.id
     }
 
     /// Runs a job to its end. Returns its last summary and its standard output.
     pub async fn run(&self, number: usize, job: SubmitJob) -> (JobSummary, Vec<u8>) {
         let client = self.client(number);
-        let id = client.submit(&job).await.expect("taken on").id.to_string();
-        let live = client.job_live_stdout(&id).await.expect("a stream");
+        let id = self.ask(number, SUBMIT_JOB, &job).await.id.to_string();
+        let live = client.call(FOLLOW_STDOUT, &id).await.expect("a stream");
         let (summary, live) = tokio::join!(finish(&client, &id), joined(live));
         let chunks = client
-            .job_stdout(&id, ResultScope::Final)
+            .call(GET_STDOUT, (&id, ResultScope::Final))
             .await
             .expect("a result");
         let stdout = joined(chunks).await;
@@ -243,7 +254,7 @@ pub async fn joined(chunks: Chunks) -> Vec<u8> {
 /// Follows a job to its end, and returns its last summary.
 pub async fn finish(client: &Client, id: &str) -> JobSummary {
     let follow = async {
-        let mut updates = client.job_events(id).await.expect("updates");
+        let mut updates = client.call(FOLLOW_JOB, id).await.expect("updates");
         let mut last = None;
         while let Some(update) = updates.next().await {
             if let Update::Progress(summary) = update.expect("an update") {
@@ -254,6 +265,9 @@ pub async fn finish(client: &Client, id: &str) -> JobSummary {
     };
     match tokio::time::timeout(LIMIT, follow).await {
         Ok(summary) => summary,
-        Err(_) => panic!("not finished in time: {:#?}", client.job(id).await),
+        Err(_) => panic!(
+            "not finished in time: {:#?}",
+            client.call(DESCRIBE_JOB, id).await
+        ),
     }
 }

@@ -2,10 +2,12 @@
 
 use crate::rig::{self, Mesh, guest};
 use futures::StreamExt;
+use pocketmesh_api::submit::COMPILE_PROGRAMS;
 use pocketmesh_api::{
     ATTACHED_BYTES_MAX, Attached, ClientError, Input, JobState, ResultScope, RunJob, Source, Split,
     Start, Update,
 };
+use pocketmesh_api::{held::LIST_BLOBS, job::LIST_JOBS, result::GET_REPORT};
 use pocketmesh_types::{BlobId, Credits, Output, Policy};
 
 const TEXT: &[u8] = b"word word\n";
@@ -56,7 +58,7 @@ async fn the_report_has_the_hash_of_a_long_followed_output() {
     assert_eq!(stdout.len(), bytes.len());
     let client = mesh.client(0);
     let report = client
-        .job_report(&job.id.to_string(), ResultScope::Final)
+        .call(GET_REPORT, (&job.id.to_string(), ResultScope::Final))
         .await;
     assert_eq!(report.expect("a report").stdout, Output::of(&stdout));
 }
@@ -70,11 +72,11 @@ async fn one_request_brings_the_result_once_the_program_is_compiled() {
     request.job.mesh = false;
     let (start, _) = client.run(&request).await.expect("an answer");
     assert_eq!(start, Start::NotCompiled);
-    assert!(client.jobs().await.expect("a list").is_empty());
+    assert!(client.call(LIST_JOBS, ()).await.expect("a list").is_empty());
 
     mesh.upload(0, &guest("wordcount")).await;
     client
-        .compile_programs(&request.job.programs())
+        .call(COMPILE_PROGRAMS, &request.job.programs())
         .await
         .expect("compiled");
     let (_, mut running) = client.run(&request).await.expect("an answer");
@@ -131,7 +133,7 @@ async fn an_attached_input_survives_the_loss_of_its_unsynced_files() {
     let Ok((Start::Submitted { job, .. }, _)) = mesh.client(0).run(&request).await else {
         panic!("the job is not submitted");
     };
-    let held = mesh.client(0).blobs().await.expect("a list");
+    let held = mesh.ask(0, LIST_BLOBS, ()).await;
     let folder = mesh.daemons.pop().expect("the requester").stop().await;
     for blob in held.blobs.iter().filter(|blob| blob.id != program) {
         let id = blob.id.to_string();

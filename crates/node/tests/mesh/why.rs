@@ -1,7 +1,8 @@
 //! The market, the grid and the seats show what really happened. specs/reasons.md §5.
 
 use crate::rig::{self, Mesh, guest};
-use pocketmesh_api::{GridRange, Input, SeatVerdict, TaskStage};
+use pocketmesh_api::why::{GET_GRID, GET_MARKET, GET_SEATS, PING};
+use pocketmesh_api::{GridRange, Input, Ping, SeatVerdict, TaskStage};
 
 const ARGS: &[&str] = &["{index}", "1000", "100"];
 
@@ -22,7 +23,7 @@ async fn the_seats_of_a_task_show_who_lied_and_a_restart_keeps_who_was_right() {
     let mut refuted = 0;
     let mut right = Vec::new();
     for index in 100..130 {
-        let task = client.job_seats(&id, index).await.expect("seats");
+        let task = client.call(GET_SEATS, (&id, index)).await.expect("seats");
         assert_eq!(task.stage, TaskStage::Final);
         for seat in task.seats.iter().filter(|seat| seat.digest.is_some()) {
             assert!(seat.assigned.is_some() && seat.claimed.is_some());
@@ -45,20 +46,14 @@ async fn the_seats_of_a_task_show_who_lied_and_a_restart_keeps_who_was_right() {
         count: None,
         cells: Some(4),
     };
-    let grid = mesh.client(0).job_grid(&id, range).await.expect("a grid");
+    let grid = mesh.ask(0, GET_GRID, (&id, range)).await;
     assert_eq!(
         (grid.first_index, grid.count, grid.cells.as_str()),
         (100, 20, "ffff")
     );
     let mut kept = 0;
     for index in 100..130 {
-        for seat in mesh
-            .client(0)
-            .job_seats(&id, index)
-            .await
-            .expect("seats")
-            .seats
-        {
+        for seat in mesh.ask(0, GET_SEATS, (&id, index)).await.seats {
             assert!(right.contains(&(index, seat.worker, seat.digest)));
             assert_eq!((seat.verdict, seat.claimed), (SeatVerdict::Agreed, None));
             kept += 1;
@@ -73,15 +68,19 @@ async fn requester_and_bidders_see_the_same_auction() {
     let primes = mesh.upload(0, &guest("primes")).await;
     mesh.run(0, rig::job(primes, Input::Range { start: 0, end: 1 }, ARGS))
         .await;
-    let held = mesh.client(0).market().await.expect("a market").held;
+    let held = mesh.ask(0, GET_MARKET, ()).await.held;
     let mut codes = Vec::new();
     for worker in 1..4 {
         // The reply comes after everything that the requester has sent before.
-        mesh.client(0)
-            .ping(mesh.peer(worker))
-            .await
-            .expect("a reply");
-        let heard = mesh.client(worker).market().await.expect("a market").heard;
+        mesh.ask(
+            0,
+            PING,
+            &Ping {
+                peer: mesh.peer(worker),
+            },
+        )
+        .await;
+        let heard = mesh.ask(worker, GET_MARKET, ()).await.heard;
         for held in &held {
             let mut bids = held
                 .bids

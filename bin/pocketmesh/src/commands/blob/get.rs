@@ -6,6 +6,8 @@ use crate::context::Context;
 use crate::exit::Error;
 use crate::{output, wait};
 use futures::StreamExt;
+use pocketmesh_api::blob::GET_BLOB;
+use pocketmesh_api::held::{DESCRIBE_BLOB, FETCH_BLOB};
 use pocketmesh_api::{Client, ClientError, Code, FetchBlob, FetchUpdate, HeldBlob, PeerBytes};
 use pocketmesh_node::home::Size;
 use pocketmesh_types::{BlobId, PeerId};
@@ -59,7 +61,7 @@ async fn get(
             let bar = Bar::new(context, "written", got.blob.len);
             target.write(&client, id, bar.bytes()).await?;
         }
-        None if !context.json => output::bytes(client.get_blob(id).await?).await?,
+        None if !context.json => output::bytes(client.call(GET_BLOB, id).await?).await?,
         None => {}
     }
     if context.json {
@@ -71,7 +73,7 @@ async fn get(
 
 /// The blob, if it is stored completely.
 async fn stored(client: &Client, id: BlobId) -> Result<Option<HeldBlob>, Error> {
-    match client.blob(id).await {
+    match client.call(DESCRIBE_BLOB, id).await {
         Ok(blob) => Ok(Some(blob).filter(|blob| blob.held == blob.len)),
         Err(ClientError::Failed(failure)) if failure.code == Code::NotFound => Ok(None),
         Err(error) => Err(error.into()),
@@ -85,7 +87,7 @@ async fn fetch(
     from: Vec<PeerId>,
 ) -> Result<Got, Error> {
     let bar = Bar::new(context, "fetched", 0);
-    let mut updates = client.fetch_blob(id, &FetchBlob { from }).await?;
+    let mut updates = client.call(FETCH_BLOB, (id, &FetchBlob { from })).await?;
     while let Some(update) = updates.next().await {
         match update? {
             FetchUpdate::Progress { len, held, .. } => bar.set(held, len),

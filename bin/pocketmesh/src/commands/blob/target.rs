@@ -6,7 +6,7 @@ use crate::fresh_folder::parent;
 use crate::transfer;
 use futures::StreamExt;
 use indicatif::ProgressBar;
-use pocketmesh_api::Client;
+use pocketmesh_api::{Client, blob::GET_BLOB};
 use pocketmesh_types::BlobId;
 use std::fs::{self, File, Permissions};
 use std::io;
@@ -62,12 +62,13 @@ impl Target {
         let cannot = |error: io::Error| Error::failed(format!("cannot write {shown}: {error}"));
         if let Some(partial) = self.partial {
             let file = partial.as_file();
-            let written = transfer::watch_file(bar, file, client.get_blob_to(id, file)).await?;
+            let written =
+                transfer::watch_file(bar, file, client.call_into(GET_BLOB, id, file)).await?;
             return written
                 .and_then(|()| replace(&self.path, partial))
                 .map_err(cannot);
         }
-        let mut chunks = transfer::watch(bar, client.get_blob(id).await?);
+        let mut chunks = transfer::watch(bar, client.call(GET_BLOB, id).await?);
         let file = File::options().write(true).open(&self.path);
         let mut file = tokio::fs::File::from_std(file.map_err(cannot)?);
         while let Some(chunk) = chunks.next().await {

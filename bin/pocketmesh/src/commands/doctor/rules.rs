@@ -3,7 +3,7 @@
 use super::finding::Finding;
 use crate::commands::provide::{OFFLINE, ignored_settings, rule};
 use crate::context::Context;
-use pocketmesh_api::RuleCheck;
+use pocketmesh_api::{RuleCheck, rules::CHECK_RULES};
 use pocketmesh_node::{Home, inspect_rules};
 use pocketmesh_types::mode::Mode;
 
@@ -12,7 +12,7 @@ pub const WHAT: &str = "your rules";
 
 /// Asks the daemon, or reads the sensors here if none runs.
 pub async fn check(context: &Context, home: Option<&Home>) -> Vec<Finding> {
-    let rules = match (context.client().rules().await, home) {
+    let rules = match (context.client().call(CHECK_RULES, ()).await, home) {
         (Ok(rules), _) => rules,
         (Err(_), Some(home)) => inspect_rules(home).await,
         (Err(_), None) => return Vec::new(),

@@ -5,7 +5,8 @@ use crate::context::Context;
 use crate::exit::Error;
 use crate::sources::Program;
 use futures::StreamExt;
-use pocketmesh_api::{Chunks, Client, JobTask, TaskStream};
+use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
+use pocketmesh_api::{Chunks, Client, JobTask, TaskStream, blob::GET_BLOB};
 use pocketmesh_node::local::{LocalFile, RepeatedTask};
 use pocketmesh_types::tree::Tree;
 use pocketmesh_types::{Outcome, Output};
@@ -45,13 +46,13 @@ pub async fn download(
         spec,
         task,
         outcome,
-    } = client.job_task(job, number).await?;
+    } = client.call(DESCRIBE_TASK, (job, number)).await?;
     let id = job.to_string();
-    let input = client.job_task_stream(&id, number, TaskStream::Input);
+    let input = client.call(GET_TASK_STREAM, ((&id, number), TaskStream::Input));
     let stdin = collect(input.await?).await?;
     let program = match program {
         Some(program) => program.bytes.to_vec(),
-        None => collect(client.get_blob(spec.program).await?).await?,
+        None => collect(client.call(GET_BLOB, spec.program).await?).await?,
     };
     let files = files(&client, spec.files).await?;
     let repeated = RepeatedTask {
@@ -70,14 +71,14 @@ async fn files(client: &Client, list: Output) -> Result<Vec<LocalFile>, Error> {
     if list.len == 0 {
         return Ok(Vec::new());
     }
-    let text = collect(client.get_blob(list.id).await?).await?;
+    let text = collect(client.call(GET_BLOB, list.id).await?).await?;
     let text = String::from_utf8(text).map_err(Error::failed)?;
     let tree = Tree::from_text(&text).map_err(Error::failed)?;
     let mut files = Vec::new();
     for file in tree.files() {
         files.push(LocalFile {
             path: file.path.clone(),
-            bytes: collect(client.get_blob(file.content.id).await?).await?,
+            bytes: collect(client.call(GET_BLOB, file.content.id).await?).await?,
         });
     }
     Ok(files)

@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::{output, quantity};
 use futures::TryStreamExt;
+use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
 use pocketmesh_api::{Chunk, Client, TaskStream};
 use serde_json::json;
 use std::time::Duration;
@@ -25,12 +26,12 @@ pub async fn logs(context: &Context, args: &Logs) -> Outcome {
     let wanted = if args.task.is_some() { 1 } else { job.tasks };
     let mut shown = 0;
     for index in (first..=u64::MAX).take(wanted as usize) {
-        let mut outcome = client.job_task(&id, index).await?.outcome;
+        let mut outcome = client.call(DESCRIBE_TASK, (&id, index)).await?.outcome;
         while outcome.is_none() && args.follow && !job.state.is_final() {
             tokio::time::sleep(POLL).await;
             // The state comes first, so that no result arrives unseen just before the end.
             job = snapshot(&client, &id).await?;
-            outcome = client.job_task(&id, index).await?.outcome;
+            outcome = client.call(DESCRIBE_TASK, (&id, index)).await?.outcome;
         }
         if outcome.is_some() {
             show(context, &id, index, args.task.is_none()).await?;
@@ -74,7 +75,7 @@ async fn show(context: &Context, id: &str, index: u64, is_numbered: bool) -> Res
 
 /// Reads one stream. The job's output limit bounds its length.
 async fn read(client: &Client, id: &str, index: u64, stream: TaskStream) -> Result<Vec<u8>, Error> {
-    let chunks = client.job_task_stream(id, index, stream).await?;
+    let chunks = client.call(GET_TASK_STREAM, ((id, index), stream)).await?;
     let chunks: Vec<Chunk> = chunks
         .try_collect()
         .await

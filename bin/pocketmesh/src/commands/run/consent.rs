@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::exit::Error;
 use crate::quantity::{count, grouped, millis, nano_roughly};
 use crate::{output, trust};
-use pocketmesh_api::{CheckedBy, Quote, SubmitJob};
+use pocketmesh_api::{CheckedBy, Quote, SubmitJob, quote::TRY_JOB};
 use pocketmesh_types::Auditors;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
@@ -46,7 +46,7 @@ pub async fn obtain(context: &Context, job: &SubmitJob, quote: &Quote) -> Result
 async fn try_one_task(context: &Context, job: &SubmitJob) -> Result<(), Error> {
     let activity = Activity::new(context, &[]);
     activity.show("trying one task here");
-    let trial = context.client().trial(job).await?;
+    let trial = context.client().call(TRY_JOB, job).await?;
     drop(activity);
     let text = match trial {
         Some(trial) => format!(

@@ -5,6 +5,7 @@ use super::progress::Progress;
 use crate::context::Context;
 use crate::exit::Error;
 use futures::StreamExt;
+use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB};
 use pocketmesh_api::{Client, ClientError, JobSummary, ResultScope, Running, Update};
 use pocketmesh_types::UnixTime;
 use std::time::Duration;
@@ -63,7 +64,7 @@ pub async fn follow(
 
 /// Returns the current progress of a job. Its details would take far longer for a large one.
 pub async fn snapshot(client: &Client, id: &str) -> Result<JobSummary, ClientError> {
-    let mut updates = client.job_events(id).await?;
+    let mut updates = client.call(FOLLOW_JOB, id).await?;
     while let Some(update) = updates.next().await {
         if let Update::Progress(job) = update? {
             return Ok(job);
@@ -91,7 +92,7 @@ impl View {
     ) -> Result<JobSummary, ClientError> {
         let mut updates = match running {
             Some(running) => running.updates(),
-            None => client.job_events(id).await?,
+            None => client.call(FOLLOW_JOB, id).await?,
         };
         if stopped_since.take().is_some() {
             self.progress.line("the daemon is back");
@@ -101,7 +102,7 @@ impl View {
                 Update::Progress(job) => {
                     self.progress.update(&job);
                     if self.forecast.is_outdated(&job) {
-                        let detail = client.job(id).await?;
+                        let detail = client.call(DESCRIBE_JOB, id).await?;
                         let news = self
                             .forecast
                             .update(&job, &detail.promise, &detail.spending);

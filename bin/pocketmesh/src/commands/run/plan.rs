@@ -7,6 +7,7 @@ use crate::input_files::InputFiles;
 use crate::inputs::{InputArgs, Inputs};
 use crate::sources::{self, Program, Source, header};
 use crate::terminal::one_line;
+use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS};
 use pocketmesh_api::{
     self as api, Attached, Client, ClientError, Code, Input, JobPrograms, Limits, Reduce, RunJob,
     Split, SubmitJob,
@@ -122,19 +123,19 @@ impl Plan {
             check: self.check.as_ref().map(|check| check.id),
             limits: self.limits,
         };
-        let checked = match client.check_programs(&programs).await {
+        let checked = match client.call(CHECK_PROGRAMS, &programs).await {
             Err(ClientError::Failed(failure)) if failure.code == Code::NotFound => {
                 for program in self.reduce.iter().chain(&self.check).chain([&self.program]) {
                     program.upload(client).await?;
                 }
-                client.check_programs(&programs).await?
+                client.call(CHECK_PROGRAMS, &programs).await?
             }
             checked => checked?,
         };
         if !checked.compiled {
             activity.show_compiling(self.program.bytes.len());
             activity
-                .wait_for(client.compile_programs(&programs))
+                .wait_for(client.call(COMPILE_PROGRAMS, &programs))
                 .await?;
         }
         Ok(())

@@ -2,7 +2,8 @@
 
 use super::{hash, still_works, stranger, wait_for};
 use crate::rig::{self, Mesh, guest};
-use pocketmesh_api::Input;
+use pocketmesh_api::job::{DESCRIBE_JOB, STOP_JOB};
+use pocketmesh_api::{Input, submit::SUBMIT_JOB};
 use pocketmesh_network::{Event, Events, Handle};
 use pocketmesh_types::{
     Exit, Fuel, JobId, LeaseId, OfferId, Outcome, Output, PeerId, Price, ProfileId,
@@ -131,7 +132,7 @@ async fn claims_for_tasks_that_were_not_assigned_leave_nothing_on_the_disk() {
         },
         &["{index}", "20000000", "400000"],
     );
-    let id = mesh.client(0).submit(&job).await.expect("taken on").id;
+    let id = mesh.ask(0, SUBMIT_JOB, &job).await.id;
     let key = Key::from_seed(&SEED);
     let won = win(&handle, &mut events, &key, requester);
     let (lease, granted) = tokio::time::timeout(rig::LIMIT, won)
@@ -164,11 +165,8 @@ async fn claims_for_tasks_that_were_not_assigned_leave_nothing_on_the_disk() {
         after < before + GROWTH_BYTES_MAX,
         "the folder went from {before} to {after} bytes"
     );
-    mesh.client(0)
-        .job_stop(&id.to_string())
-        .await
-        .expect("stopped");
-    let detail = mesh.client(0).job(&id.to_string()).await.expect("the job");
+    mesh.ask(0, STOP_JOB, &id.to_string()).await;
+    let detail = mesh.ask(0, DESCRIBE_JOB, &id.to_string()).await;
     let liar = detail
         .workers
         .iter()

@@ -3,7 +3,7 @@
 
 use super::{hash, in_a_minute, lines_about, listen_to_the_log, offer, visit, wait_for};
 use crate::rig::{self, Mesh, guest};
-use pocketmesh_api::{Input, JobState};
+use pocketmesh_api::{Input, JobState, job::DESCRIBE_JOB};
 use pocketmesh_blobs::{Store, Uplink, serve};
 use pocketmesh_network::{Event, Events, Handle, Stream};
 use pocketmesh_sandbox::{Config, Engine};
@@ -282,10 +282,8 @@ async fn all_serve(mesh: &Mesh, requesters: &[usize]) {
         let (summary, _) = mesh.run(requester, job).await;
         assert_eq!(summary.state, JobState::Complete, "{}", summary.message);
         let detail = mesh
-            .client(requester)
-            .job(&summary.id.to_string())
-            .await
-            .expect("the job");
+            .ask(requester, DESCRIBE_JOB, &summary.id.to_string())
+            .await;
         let worked: BTreeSet<PeerId> = detail
             .workers
             .iter()

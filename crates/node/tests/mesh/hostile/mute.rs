@@ -3,7 +3,7 @@
 
 use super::{hash, in_a_minute, lists::Requester, stranger};
 use crate::rig::{self, Mesh, guest};
-use pocketmesh_api::{Input, JobState, SubmitJob};
+use pocketmesh_api::{Input, JobState, SubmitJob, job::DESCRIBE_JOB, status::GET_STATUS};
 use pocketmesh_blobs::{Connect, Fault, FetchError, Options, Progress, Store, Wanted, fetch};
 use pocketmesh_network::{Event, Events, Handle, Stream};
 use pocketmesh_types::{
@@ -260,11 +260,7 @@ async fn a_job_does_not_wait_for_outputs_that_one_worker_never_gives() {
             "{} bytes",
             stdout.len()
         );
-        let detail = mesh
-            .client(0)
-            .job(&summary.id.to_string())
-            .await
-            .expect("the job");
+        let detail = mesh.ask(0, DESCRIBE_JOB, &summary.id.to_string()).await;
         let accepted = detail
             .workers
             .iter()
@@ -330,14 +326,7 @@ async fn the_output_of_a_task_is_served_to_its_requester_alone() {
             panic!("a result was given to a stranger");
         };
         assert!(matches!(faults[&peer], Fault::NotHere), "{faults:?}");
-        let has_run = mesh
-            .client(worker)
-            .status()
-            .await
-            .expect("a status")
-            .work
-            .executed
-            > 0;
+        let has_run = mesh.ask(worker, GET_STATUS, ()).await.work.executed > 0;
         assert!(has_run, "both have it");
         get(&handle, peer, Output::of(&program))
             .await

@@ -2,6 +2,7 @@
 
 use super::{hash, in_a_minute, offer, still_works, visit};
 use crate::rig::{self, Mesh};
+use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_network::{Event, Handle};
 use pocketmesh_sandbox::{Config, Engine};
 use pocketmesh_types::{JobId, PeerId, Price};
@@ -43,15 +44,7 @@ async fn offers_that_are_never_answered_take_at_most_one_bid_per_slot() {
     }
     let all_heard = async {
         for number in 0..mesh.daemons.len() {
-            while mesh
-                .client(number)
-                .status()
-                .await
-                .expect("a status")
-                .offers
-                .heard
-                < 2 * OFFERS
-            {
+            while mesh.ask(number, GET_STATUS, ()).await.offers.heard < 2 * OFFERS {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         }
@@ -60,13 +53,7 @@ async fn offers_that_are_never_answered_take_at_most_one_bid_per_slot() {
         .await
         .expect("every offer is heard");
     still_works(&mesh).await;
-    let slots = mesh
-        .client(0)
-        .status()
-        .await
-        .expect("a status")
-        .provide
-        .cores as usize;
+    let slots = mesh.ask(0, GET_STATUS, ()).await.provide.cores as usize;
     for (handle, mut events) in mutes {
         handle.shutdown().await;
         let mut bids: BTreeMap<PeerId, usize> = BTreeMap::new();

@@ -1,0 +1,93 @@
+//! The requests for what a job has produced: its output, its files, its report and its receipts.
+
+use crate::client::{Outgoing, Reply};
+use crate::endpoint::{ClientInput, Endpoint, Input, Job, Lines, Raw};
+use crate::server::{Incoming, Operation};
+use crate::{Answer, Report, TaskFiles};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// That of all tasks in task order, or that of the reduce program.
+pub const GET_STDOUT: Endpoint<(Job, ResultScope), Raw> =
+    Endpoint::get("/v1/jobs/{id}/stdout", "Download a job's standard output");
+
+/// The outputs come in task order, each as soon as it is final, until the job ends. The stream of a
+/// job with a reduce program is empty.
+///
+/// It ends with an error if a result was corrected after it was sent. Nothing behind a task without
+/// a result is sent, so the bytes are complete only if they have the report's length.
+pub const FOLLOW_STDOUT: Endpoint<Job, Raw> = Endpoint::get(
+    "/v1/jobs/{id}/stdout/live",
+    "Download a job's standard output while it runs",
+);
+
+/// For a job with [`stream`](crate::SubmitJob::stream): specs/leases.md §6. The stream ends after
+/// the job. Its bytes are the final output only if it ends without an error.
+pub const FOLLOW_PROVISIONAL: Endpoint<Job, Raw> = Endpoint::get(
+    "/v1/jobs/{id}/stdout/provisional",
+    "Download unchecked output as the task writes it; breaks off if it was wrong",
+);
+
+/// In task order, without the tasks that left no files under `/out`. The files' bytes are blobs.
+pub const LIST_FILES: Endpoint<(Job, ResultScope), Lines<TaskFiles, LINE_BYTES_MAX>> =
+    Endpoint::get(
+        "/v1/jobs/{id}/files",
+        "List the files that a job's tasks wrote",
+    );
+
+pub const GET_REPORT: Endpoint<(Job, ResultScope), Report> =
+    Endpoint::get("/v1/jobs/{id}/report", "Get a job's report");
+
+/// The file shows what was paid for the job: specs/ledger.md §8. If a finished job is not yet fully
+/// paid, the answer waits up to 3 s for its last payments.
+pub const GET_RECEIPTS: Endpoint<Job, Raw> =
+    Endpoint::get("/v1/jobs/{id}/receipts", "Download a job's receipts");
+
+pub const MARK_FETCHED: Endpoint<Job, ()> = Endpoint::post(
+    "/v1/jobs/{id}/fetched",
+    "Say that a job's result need not be kept",
+);
+
+/// The longest list of one task's files. The list itself has at most 1 MiB; JSON adds keys and may
+/// have to escape every path.
+const LINE_BYTES_MAX: usize = 4 << 20;
+
+/// Selects the results that a request for a job's output returns.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum ResultScope {
+    /// The results of a finished job, all of them final.
+    #[default]
+    Final,
+    /// All results, once every task has one. This includes results that are held until their audits
+    /// agree.
+    Provisional,
+    /// The results that are final now, while other tasks may still have none.
+    SoFar,
+}
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+struct Scope {
+    results: ResultScope,
+}
+
+impl Input for ResultScope {
+    type Read = Self;
+
+    fn describe(operation: &mut Operation<'_>) {
+        operation.parameters::<Scope>("query");
+    }
+
+    async fn read(request: &mut Incoming) -> Answer<Self> {
+        request.query().map(|Scope { results }| results)
+    }
+}
+
+impl ClientInput for ResultScope {
+    type Given<'a> = Self;
+
+    fn write(results: Self, request: &mut Outgoing) -> Reply<()> {
+        request.query(&Scope { results })
+    }
+}

@@ -1,0 +1,160 @@
+//! Reads the parts of a request, within bounds on size and time.
+
+use super::{BYTES, JSON, Local, loopback, only_header};
+use crate::{Answer, Chunk, Chunks, Code, Failure};
+use axum::RequestExt;
+use axum::body::{Body, BodyDataStream};
+use axum::extract::{Path, Request};
+use axum::http::{HeaderMap, header};
+use futures::{FutureExt, StreamExt, future, future::BoxFuture, stream};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::io;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+/// The largest JSON request: a job with thousands of named sources.
+const JSON_BYTES_MAX: usize = 4 << 20;
+/// The time within which JSON or a form must have arrived as a whole.
+const WHOLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest pause within an upload. It is long because a person may be typing the upload.
+const UPLOAD_SILENCE_MAX: Duration = Duration::from_secs(600);
+/// How long the rest of a refused upload is read and discarded.
+const DRAIN: Duration = Duration::from_secs(5);
+/// The number of chunks buffered between the socket and the disk.
+const UPLOAD_CHUNKS: usize = 8;
+
+/// A request from which an [`Input`](crate::endpoint::Input) reads itself.
+pub struct Incoming {
+    request: Request,
+    pub(crate) daemon: Local,
+    /// Passes an upload on to its handler.
+    feed: Option<BoxFuture<'static, ()>>,
+}
+
+impl Incoming {
+    pub(super) fn new(request: Request, daemon: Local) -> Self {
+        Self {
+            request,
+            daemon,
+            feed: None,
+        }
+    }
+
+    pub(super) fn headers(&self) -> &HeaderMap {
+        self.request.headers()
+    }
+
+    /// The body's media type, with its parameters. Empty unless the request states exactly one.
+    pub fn content_type(&self) -> &str {
+        only_header(self.headers(), header::CONTENT_TYPE).unwrap_or_default()
+    }
+
+    pub(crate) async fn path<T: DeserializeOwned + Send + 'static>(&mut self) -> Answer<T> {
+        match self.request.extract_parts::<Path<T>>().await {
+            Ok(Path(parameters)) => Ok(parameters),
+            Err(error) => Err(Failure::malformed("path", error.body_text())),
+        }
+    }
+
+    /// A value that looks like a whole number is read as one, and any other as text.
+    pub(crate) fn query<T: DeserializeOwned>(&self) -> Answer<T> {
+        let query = self.request.uri().query().unwrap_or_default();
+        let fields = form_urlencoded::parse(query.as_bytes()).map(|(name, text)| {
+            let number = text.parse::<u64>().map(Value::from);
+            (name, number.unwrap_or_else(|_| text.into()))
+        });
+        serde_json::from_value(fields.collect()).map_err(|error| Failure::malformed("query", error))
+    }
+
+    pub(crate) async fn json<T: DeserializeOwned>(&mut self) -> Answer<T> {
+        let advice = "send large data as blobs";
+        let bytes = self.whole(JSON, JSON_BYTES_MAX, advice).await?;
+        serde_json::from_slice(&bytes).map_err(|error| Failure::malformed("request", error))
+    }
+
+    /// Reads a body of at most `max` bytes into memory. `advice` is for the sender of a larger one.
+    pub async fn whole(&mut self, media_type: &str, max: usize, advice: &str) -> Answer<Vec<u8>> {
+        let mut body = self.take_body(media_type)?.into_data_stream();
+        let collected = timeout(WHOLE_TIMEOUT, collect(&mut body, max, advice)).await;
+        let bytes = collected
+            .map_err(|_| Failure::new(Code::Timeout, "the request did not arrive in time"))?;
+        if bytes.is_err() {
+            drain(body).await;
+        }
+        bytes
+    }
+
+    /// The body as a stream, which moves only while [`feed`](Self::feed) runs.
+    pub(crate) fn upload(&mut self) -> Answer<Chunks> {
+        let body = self.take_body(BYTES)?.into_data_stream();
+        let (sender, mut receiver) = mpsc::channel(UPLOAD_CHUNKS);
+        self.feed = Some(feed(body, sender).boxed());
+        Ok(stream::poll_fn(move |context| receiver.poll_recv(context)).boxed())
+    }
+
+    /// The work that must run beside the handler.
+    pub(super) fn feed(&mut self) -> BoxFuture<'static, ()> {
+        self.feed
+            .take()
+            .unwrap_or_else(|| future::ready(()).boxed())
+    }
+
+    /// Takes the body, which must be of this media type if it comes over TCP. A foreign page cannot
+    /// send JSON or raw bytes without a CORS preflight, and the daemon refuses all of those.
+    fn take_body(&mut self, media_type: &str) -> Answer<Body> {
+        let stated = self.content_type().split(';').next().unwrap_or_default();
+        if loopback::carried(&self.request) && !stated.trim().eq_ignore_ascii_case(media_type) {
+            let message = format!("the body has a wrong type: send `Content-Type: {media_type}`");
+            return Err(Failure::new(Code::MediaType, message));
+        }
+        Ok(std::mem::take(self.request.body_mut()))
+    }
+}
+
+async fn collect(body: &mut BodyDataStream, max: usize, advice: &str) -> Answer<Vec<u8>> {
+    let mut bytes = Vec::new();
+    while let Some(chunk) = body.next().await {
+        let chunk = chunk.map_err(|error| {
+            Failure::new(Code::Invalid, format!("the request ended early: {error}"))
+        })?;
+        if bytes.len() + chunk.len() > max {
+            let message = format!("the request is larger than {max} bytes: {advice}");
+            return Err(Failure::new(Code::TooLarge, message));
+        }
+        bytes.extend_from_slice(&chunk);
+    }
+    Ok(bytes)
+}
+
+/// Reads the rest of the body and discards it. If the server closed the connection instead, the
+/// sender would see a broken pipe and not the reason for the refusal.
+async fn drain(mut body: BodyDataStream) {
+    let _ = timeout(DRAIN, async {
+        while let Some(Ok(_)) = body.next().await {}
+    })
+    .await;
+}
+
+async fn feed(mut body: BodyDataStream, sender: mpsc::Sender<io::Result<Chunk>>) {
+    loop {
+        let next = tokio::select! {
+            () = sender.closed() => break,
+            next = timeout(UPLOAD_SILENCE_MAX, body.next()) => next,
+        };
+        let chunk = match next {
+            Ok(None) => return,
+            Ok(Some(chunk)) => chunk.map_err(io::Error::other),
+            Err(_) => Err(io::ErrorKind::TimedOut.into()),
+        };
+        let broken = chunk.is_err();
+        if sender.send(chunk).await.is_err() {
+            break;
+        }
+        if broken {
+            return;
+        }
+    }
+    drain(body).await;
+}

@@ -1,0 +1,96 @@
+//! The requests that submit, list, follow and stop jobs.
+
+use super::{ControlServer, files, live, programs, quote, rerun, submit};
+use crate::{
+    compute::pins,
+    driver::Driver,
+    views::{detail, report::TaskLister},
+};
+use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB, LIST_JOBS, STOP_JOB};
+use pocketmesh_api::quote::{QUOTE_JOB, TRY_JOB};
+use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS, SUBMIT_JOB};
+use pocketmesh_api::{Answer, Api, Failure, JobDetail, JobSummary, ResultScope, task::RERUN_JOB};
+use pocketmesh_protocol::Command;
+use pocketmesh_types::JobId;
+use std::{sync::Arc, time::Duration};
+
+/// How long a request to stop a job waits until the job's end is on disk. After that, the answer
+/// shows the job as still running.
+const STOP_WITHIN: Duration = Duration::from_secs(2);
+
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(CHECK_PROGRAMS, server, programs::check);
+    api.on(COMPILE_PROGRAMS, server, programs::compile);
+    api.on(QUOTE_JOB, server, quote::quote);
+    api.on(TRY_JOB, server, quote::trial);
+    api.on(SUBMIT_JOB, server, submit::submit);
+    api.on(RERUN_JOB, server, rerun::rerun);
+    api.on(LIST_JOBS, server, list);
+    api.on(DESCRIBE_JOB, server, describe);
+    api.on(FOLLOW_JOB, server, live::updates);
+    api.on(STOP_JOB, server, stop);
+}
+
+pub(super) async fn list(server: &ControlServer, (): ()) -> Answer<Vec<JobSummary>> {
+    let list = |driver: &Driver| -> Vec<JobSummary> {
+        driver
+            .peer
+            .jobs()
+            .iter()
+            .filter_map(|job| detail::summary(driver, &job.id()))
+            .collect()
+    };
+    let mut jobs = server.with_driver(list).await?;
+    jobs.sort_by_key(|job| std::cmp::Reverse((job.created, job.id)));
+    let store = server.store.clone();
+    let measure = move || {
+        for job in &mut jobs {
+            job.disk = Some(store.pinned_bytes(&pins::owners_of(&job.id)));
+        }
+        jobs
+    };
+    let measured = tokio::task::spawn_blocking(measure).await;
+    measured.map_err(Failure::internal)
+}
+
+async fn describe(server: &ControlServer, id: JobId) -> Answer<JobDetail> {
+    let look =
+        move |driver: &Driver| Some((detail::detail(driver, &id)?, TaskLister::of(driver, &id)?));
+    let (detail, lister) = server
+        .with_driver(look)
+        .await?
+        .ok_or_else(|| Failure::no_job(&id))?;
+    let finals = server.results.filtered(lister.finals());
+    let store = server.store.clone();
+    let complete = move || lister.complete_detail(detail, &finals, &store);
+    let completed = tokio::task::spawn_blocking(complete).await;
+    let detail = completed.map_err(Failure::internal)?;
+    let detail = detail.map_err(Failure::internal)?;
+    if !detail.summary.state.has_result() {
+        return Ok(detail);
+    }
+    let (results, ()) = server
+        .with_result(id, ResultScope::Final, |_| Some(()))
+        .await?;
+    // The lists of files may be gone, if the owner has fetched them before.
+    let files = files::count(results, server.store.clone(), id, detail.summary.tasks).await;
+    Ok(JobDetail {
+        files: files.unwrap_or_default(),
+        ..detail
+    })
+}
+
+async fn stop(server: &ControlServer, id: JobId) -> Answer<JobSummary> {
+    server.summary(id).await?;
+    let mut ends = server.ends.clone();
+    let before = *ends.borrow();
+    server.command(Command::Stop(id)).await?;
+    let summary = server.summary(id).await?;
+    if summary.state.is_final() {
+        return Ok(summary);
+    }
+    // The job's end is on its way to the disk. If the disk is slow, the answer shows the job as
+    // still running.
+    let _ = tokio::time::timeout(STOP_WITHIN, ends.wait_for(|&ends| ends != before)).await;
+    server.summary(id).await
+}

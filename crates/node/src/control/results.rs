@@ -1,0 +1,83 @@
+//! The requests for what a job has produced.
+
+use super::{ControlServer, blobs, files, live, pieces, provisional, receipts};
+use crate::{
+    compute::results::FilteredResults,
+    driver::Driver,
+    views::{detail, report::TaskLister},
+};
+use pocketmesh_api::endpoint::Items;
+use pocketmesh_api::result::{
+    FOLLOW_PROVISIONAL, FOLLOW_STDOUT, GET_RECEIPTS, GET_REPORT, GET_STDOUT, LIST_FILES,
+};
+use pocketmesh_api::{Answer, Api, Chunks, Code, Failure, Report, ResultScope, TaskFiles};
+use pocketmesh_blobs::Store;
+use pocketmesh_types::{JobId, Output};
+use std::sync::Arc;
+
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(GET_STDOUT, server, stdout);
+    api.on(FOLLOW_STDOUT, server, live::stdout);
+    api.on(FOLLOW_PROVISIONAL, server, provisional::stdout);
+    api.on(LIST_FILES, server, list_files);
+    api.on(GET_REPORT, server, report);
+    api.on(GET_RECEIPTS, server, receipts::receipts);
+}
+
+pub(super) async fn stdout(
+    server: &ControlServer,
+    (id, scope): (JobId, ResultScope),
+) -> Answer<Chunks> {
+    let look = move |driver: &Driver| Some(reduced_output(driver, &id));
+    let (results, reduced) = server.with_result(id, scope, look).await?;
+    match reduced {
+        Some(output) => blobs::get(server, output.id).await,
+        None => Ok(joined(results, server.store.clone(), id)),
+    }
+}
+
+async fn list_files(
+    server: &ControlServer,
+    (id, scope): (JobId, ResultScope),
+) -> Answer<Items<TaskFiles>> {
+    let look = move |driver: &Driver| Some(driver.peer.jobs().get(&id)?.spec().first_index);
+    let (results, first_index) = server.with_result(id, scope, look).await?;
+    Ok(files::lists(results, server.store.clone(), id, first_index))
+}
+
+pub(super) async fn report(
+    server: &ControlServer,
+    (id, scope): (JobId, ResultScope),
+) -> Answer<Report> {
+    let look = move |driver: &Driver| {
+        let is_released = driver.peer.jobs().releases().get(&id).is_some();
+        let lister = TaskLister::of(driver, &id)?;
+        Some((detail::report(driver, &id)?, lister, is_released))
+    };
+    let (results, (report, lister, is_released)) = server.with_result(id, scope, look).await?;
+    let store = server.store.clone();
+    let followed = server.followed.lock().clone();
+    let complete = move || lister.complete(report, &results, &store, followed);
+    let completed = tokio::task::spawn_blocking(complete).await;
+    completed.map_err(Failure::internal)?.map_err(|error| {
+        if is_released {
+            let message = "the result was fetched before, and its space was needed since: \
+                           `pocketmesh job rerun` computes it again";
+            Failure::new(Code::NoResult, message)
+        } else {
+            Failure::internal(error)
+        }
+    })
+}
+
+fn reduced_output(driver: &Driver, id: &JobId) -> Option<Output> {
+    match driver.peer.jobs().reduction(id)?.outcome() {
+        Some(Ok(outcome)) => Some(outcome.stdout),
+        _ => None,
+    }
+}
+
+/// Streams the standard output of all tasks in task order.
+fn joined(results: FilteredResults, store: Store, id: JobId) -> Chunks {
+    pieces(Box::new(move || Ok(Box::new(results.stdout(&id, store)))))
+}

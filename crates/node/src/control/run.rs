@@ -1,0 +1,71 @@
+//! The request that runs a job in one round trip. It joins the answers of other requests.
+
+use super::{ControlServer, live, receipts, results, submit};
+use futures::{StreamExt, TryStreamExt, stream};
+use pocketmesh_api::run::{RUN_JOB, RunLine};
+use pocketmesh_api::{
+    ATTACHED_BYTES_MAX, Answer, Api, Attached, Chunks, ResultScope, RunJob, RunResult, Start,
+    endpoint::Items,
+};
+use pocketmesh_types::JobId;
+use std::sync::Arc;
+
+/// The receipts of a larger job are seldom short enough, and would be gathered twice. *Guess*.
+const RECEIPTS_TASKS_MAX: u32 = 100;
+
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    let server = Arc::clone(server);
+    api.route(RUN_JOB, move |request| run(Arc::clone(&server), request));
+}
+
+async fn run(server: Arc<ControlServer>, request: RunJob) -> Answer<Items<RunLine>> {
+    let RunJob {
+        with_result,
+        with_receipts,
+        ..
+    } = request;
+    let start = submit::start(&server, request).await?;
+    let first = stream::iter([Ok(RunLine::Start(start.clone()))]);
+    let Start::Submitted { job, .. } = start else {
+        return Ok(first.boxed());
+    };
+    // The job exists, so the caller must learn its id. A later failure only ends the answer early.
+    let updates = stream::iter(live::updates(&server, job.id).await)
+        .flatten()
+        .map_ok(|update| RunLine::Update(Box::new(update)));
+    let has_result = with_result && (!with_receipts || job.tasks <= RECEIPTS_TASKS_MAX);
+    let last = stream::iter(has_result.then_some(server))
+        .filter_map(move |server| result(server, job.id, with_receipts))
+        .map(|result| Ok(RunLine::Result(Box::new(result))));
+    Ok(first.chain(updates).chain(last).boxed())
+}
+
+async fn result(server: Arc<ControlServer>, id: JobId, with_receipts: bool) -> Option<RunResult> {
+    let mut receipts = None;
+    if with_receipts {
+        // First, so that the report includes the payments for which this waits.
+        receipts = attach(receipts::receipts(&server, id).await).await;
+    }
+    let finals = (id, ResultScope::Final);
+    let (report, stdout) = tokio::join!(results::report(&server, finals), async {
+        attach(results::stdout(&server, finals).await).await
+    });
+    Some(RunResult {
+        report: report.ok()?,
+        stdout,
+        receipts,
+    })
+}
+
+/// Reads a download, unless it fails or is too long to be attached.
+async fn attach(download: Answer<Chunks>) -> Option<Attached> {
+    let mut chunks = download.ok()?;
+    let mut bytes = Vec::new();
+    while let Some(chunk) = chunks.try_next().await.ok()? {
+        if (bytes.len() + chunk.len()) as u64 > ATTACHED_BYTES_MAX {
+            return None;
+        }
+        bytes.extend_from_slice(&chunk);
+    }
+    Some(Attached(bytes))
+}

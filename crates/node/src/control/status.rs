@@ -1,0 +1,148 @@
+//! The requests that describe the whole daemon, and stop it.
+
+use super::jobs;
+use super::server::{ControlServer, stopping};
+use crate::{
+    driver::{Driver, Request},
+    views::{detail, why::earning},
+};
+use pocketmesh_api::status::{GET_STATUS, STOP_DAEMON};
+use pocketmesh_api::{
+    Answer, Api, JobCounts, JobSpace, JobState, Offers, Provide, Rules, Status, Storage, Work,
+};
+use pocketmesh_network::Multiaddr;
+use pocketmesh_types::text::count;
+use std::sync::Arc;
+
+/// How many jobs the status names as the largest.
+const LARGEST_JOBS: usize = 5;
+
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(GET_STATUS, server, status);
+    api.on(STOP_DAEMON, server, stop);
+}
+
+async fn status(server: &ControlServer, (): ()) -> Answer<Status> {
+    let network = server.home().config().network.clone();
+    let status = server
+        .with_driver(move |driver| status_of(driver, network))
+        .await?;
+    let storage = storage(server).await?;
+    Ok(Status { storage, ..status })
+}
+
+async fn stop(server: &ControlServer, (): ()) -> Answer<()> {
+    server
+        .requests
+        .send(Request::Stop)
+        .await
+        .map_err(|_| stopping())
+}
+
+/// The space that blobs take, and the jobs that keep most of it.
+async fn storage(server: &ControlServer) -> Answer<Storage> {
+    let mut jobs: Vec<JobSpace> = jobs::list(server, ())
+        .await?
+        .into_iter()
+        .filter_map(|job| {
+            Some(JobSpace {
+                job: job.id,
+                name: job.name,
+                bytes: job.disk.filter(|&bytes| bytes > 0)?,
+            })
+        })
+        .collect();
+    jobs.sort_by_key(|job| std::cmp::Reverse(job.bytes));
+    jobs.truncate(LARGEST_JOBS);
+    let usage = server.store.usage();
+    Ok(Storage {
+        used: usage.used_bytes,
+        needed: usage.pinned_bytes,
+        quota: usage.quota_bytes,
+        jobs,
+    })
+}
+
+fn status_of(driver: &Driver, network: String) -> Status {
+    let provide = &driver.home.config().provide;
+    let offers = driver.peer.bidding();
+    let work = driver.peer.execution();
+    let (_, running) = driver.peer.load();
+    let rules = driver.rules();
+    let jobs = driver.peer.jobs();
+    let states = jobs
+        .iter()
+        .filter_map(|job| detail::state(driver, &job.id()));
+    let (over, active): (Vec<JobState>, Vec<JobState>) = states.partition(|state| state.is_final());
+    let stopped = driver.credit_stopped();
+    let disk_full = driver.space.shortage();
+    let peers = driver.peer.peers().count();
+    Status {
+        peer: driver.network.peer_id(),
+        network,
+        version: env!("CARGO_PKG_VERSION").into(),
+        addresses: driver
+            .network
+            .listen_addrs()
+            .iter()
+            .map(Multiaddr::to_string)
+            .collect(),
+        uptime_ms: driver.clock.now().0 / 1000,
+        peers: u32::try_from(peers).unwrap_or(u32::MAX),
+        reach: driver.reach(),
+        unreached: (peers == 0 && !rules.offline)
+            .then(|| detail::unreached(driver))
+            .flatten(),
+        provide: Provide {
+            active: driver.peer.capacity().obstacle().is_none(),
+            cores: provide.cores(),
+            memory: provide.memory(),
+            price: provide.price,
+            floor_per_gib: provide.floor_per_gib,
+            unpaid: provide.unpaid.name().into(),
+            running: u32::try_from(running).unwrap_or(u32::MAX),
+            reason: provide_reason(driver, &rules),
+        },
+        rules,
+        why: earning::causes(driver),
+        offers: Offers {
+            heard: offers.heard,
+            bid: offers.bid,
+            won: offers.won,
+            not_bid: driver.peer.not_bid().clone(),
+        },
+        work: Work {
+            executed: work.executed,
+            accepted: work.accepted,
+            voided: work.refuted,
+            waited: work.waited,
+        },
+        jobs: JobCounts {
+            active: u32::try_from(active.len()).unwrap_or(u32::MAX),
+            finished: u32::try_from(over.len()).unwrap_or(u32::MAX),
+        },
+        storage: Storage::default(),
+        payments_stopped: stopped,
+        disk_full,
+        clock_ahead_ms: driver.peer.clock_ahead_ms(),
+        identity_elsewhere: driver.peer.has_double(),
+    }
+}
+
+/// Why the device works for others or does not, in one sentence.
+fn provide_reason(driver: &Driver, rules: &Rules) -> String {
+    let (leases, _) = driver.peer.load();
+    if !driver.home.config().provide.enabled {
+        "switched off in the configuration: provide.enabled = false".into()
+    } else if driver.credit_stopped().is_some() {
+        "nobody is served while payments are stopped".into()
+    } else if driver.space.is_full() {
+        "nobody is served while the disk is full".into()
+    } else if let Some(pause) = &rules.paused {
+        format!("paused: {}", pause.text)
+    } else if leases == 0 {
+        "ready: waiting for work".into()
+    } else {
+        format!("working under {}", count(leases as u64, "lease"))
+    }
+}

@@ -1,0 +1,18 @@
+//! The requests that OpenAI's clients send: chats, vectors, files and batches. specs/api.md §9.
+//!
+//! Each becomes an ordinary job. This crate reaches the daemon only through the requests of the
+//! control API, which it calls within the process, and through the [`Documents`] that the daemon
+//! lends it. The daemon calls [`register`]; a tool calls [`chat`].
+
+mod client;
+mod documents;
+mod server;
+mod types;
+
+pub use client::chat;
+pub use documents::Documents;
+pub use server::register;
+pub use types::{
+    ChatChunk, ChatRequest, Checked, Delta, DeltaChoice, FinishReason, JobOptions, Message,
+    Provenance, Role, StreamOptions, Texts, Unsupported, Usage,
+};

@@ -1,0 +1,130 @@
+//! The list of the requests, and those among them that concern models.
+
+mod batches;
+pub(crate) mod chat;
+mod embeddings;
+mod files;
+mod form;
+mod job;
+mod lines;
+mod stored;
+
+use crate::Documents;
+use pocketmesh_api::endpoint::{Endpoint, Parameter, Path};
+use pocketmesh_api::{Answer, Api, Failure, Local, Model, ModelDescription, model::LIST_MODELS};
+use pocketmesh_types::UnixTime;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+const LIST: Endpoint<(), List<ModelEntry>> =
+    Endpoint::get("/v1/models", "List the models, as OpenAI does");
+
+const DESCRIBE: Endpoint<Path<Id>, ModelEntry> =
+    Endpoint::get("/v1/models/{id}", "Describe a model, as OpenAI does");
+
+/// Adds OpenAI's requests to `api`, which must already have the handlers for jobs, blobs, models
+/// and the fleet.
+pub fn register(api: &mut Api, documents: Arc<dyn Documents>) {
+    let daemon = &Arc::new(Daemon {
+        api: api.local(),
+        documents,
+    });
+    api.on(LIST, daemon, list);
+    api.on(DESCRIBE, daemon, describe);
+    api.on(chat::COMPLETE_CHAT, daemon, chat::answer);
+    api.on(embeddings::EMBED, daemon, embeddings::answer);
+    files::register(api, daemon);
+    batches::register(api, daemon);
+}
+
+/// The daemon, as the handlers see it.
+#[derive(Clone)]
+struct Daemon {
+    api: Local,
+    documents: Arc<dyn Documents>,
+}
+
+async fn list(daemon: &Daemon, (): ()) -> Answer<List<ModelEntry>> {
+    let models = daemon.api.call(LIST_MODELS, ()).await?;
+    let entries = models.iter().map(ModelEntry::of).collect();
+    Ok(List::new(entries, false))
+}
+
+async fn describe(daemon: &Daemon, name: String) -> Answer<ModelEntry> {
+    Model::find(&daemon.api.call(LIST_MODELS, ()).await?, &name, None).map(ModelEntry::of)
+}
+
+/// The model, file or batch that a path names.
+#[derive(Deserialize, JsonSchema)]
+struct Id {
+    id: String,
+}
+
+impl Parameter for Id {
+    type Value = String;
+
+    fn value(self) -> String {
+        self.id
+    }
+}
+
+/// A list, or one page of it.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "{T}List")]
+struct List<T> {
+    object: &'static str,
+    data: Vec<T>,
+    has_more: bool,
+}
+
+impl<T> List<T> {
+    fn new(data: Vec<T>, has_more: bool) -> Self {
+        Self {
+            object: "list",
+            data,
+            has_more,
+        }
+    }
+}
+
+/// A named model, in OpenAI's form.
+#[derive(Serialize, JsonSchema)]
+struct ModelEntry {
+    /// Its name.
+    id: String,
+    object: &'static str,
+    created: u64,
+    owned_by: &'static str,
+    pocketmesh: ModelDescription,
+}
+
+impl ModelEntry {
+    fn of(model: &Model) -> Self {
+        Self {
+            id: model.name.clone(),
+            object: "model",
+            created: seconds(model.added),
+            owned_by: "pocketmesh",
+            pocketmesh: model.description.clone(),
+        }
+    }
+}
+
+fn seconds(time: UnixTime) -> u64 {
+    time.0 / 1000
+}
+
+fn now() -> Duration {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
+/// Converts megabytes of JSON without delaying other requests.
+async fn in_background<T: Send + 'static>(
+    work: impl FnOnce() -> Answer<T> + Send + 'static,
+) -> Answer<T> {
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(Failure::internal)?
+}

@@ -1,0 +1,241 @@
+//! Answers a chat with a job of one task: in one piece, or token by token.
+
+use super::{
+    Daemon,
+    job::{ANSWER_WITHIN, Draft, Item, Pending, Results},
+    now,
+};
+use crate::types::{
+    ChatChunk, ChatCompletion, ChatRequest, Choice, Delta, DeltaChoice, FinishReason, Message,
+    Provenance, Role, Usage,
+};
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse, Response, Sse, sse::Event};
+use futures::{AsyncBufReadExt, StreamExt, TryStreamExt, stream};
+use pocketmesh_api::endpoint::{EVENTS, Endpoint, Json, Output, SUBMIT};
+use pocketmesh_api::server::Operation;
+use pocketmesh_api::{Answer, Code, Failure, Model, ModelKind};
+use pocketmesh_api::{failure::Problem, model::LIST_MODELS, result::FOLLOW_PROVISIONAL};
+use pocketmesh_types::JobId;
+use serde::Deserialize;
+use tokio::sync::mpsc;
+
+pub(crate) const COMPLETE_CHAT: Endpoint<Json<ChatRequest>, Completion> = Endpoint::post(
+    "/v1/chat/completions",
+    "Get the next message of a conversation",
+)
+.within(SUBMIT);
+
+/// The line that `generate.wasm` writes for each token.
+#[derive(Deserialize)]
+struct Token {
+    /// Tells this line from the last one, which has a text too.
+    #[serde(rename = "token")]
+    _number: u32,
+    text: String,
+}
+
+/// The last line that `generate.wasm` writes.
+#[derive(Deserialize)]
+struct Generated {
+    text: String,
+    finish_reason: FinishReason,
+    prompt_tokens: u32,
+    completion_tokens: u32,
+}
+
+pub(super) async fn answer(daemon: &Daemon, request: ChatRequest) -> Answer<Completion> {
+    let models = daemon.api.call(LIST_MODELS, ()).await?;
+    let model = Model::find(&models, &request.model, Some(ModelKind::Generate))?;
+    let stream = request.stream.unwrap_or_default();
+    let draft = Draft {
+        model: model.clone(),
+        lines: vec![request.line()?],
+        options: request.pocketmesh,
+        deadline: ANSWER_WITHIN,
+        stream,
+    };
+    let job = draft.submit(daemon).await?;
+    let head = Head {
+        job: job.id(),
+        task: 0,
+        model: model.name.clone(),
+        created: now().as_secs(),
+    };
+    if !stream {
+        let Results { items, provenance } = job.finish().await?;
+        let mut answer = head.completion(&items)?;
+        answer.pocketmesh = Some(provenance);
+        return Ok(Completion::Whole(Box::new(answer)));
+    }
+    let (chunks, receiver) = mpsc::channel(1);
+    let include_usage = request.stream_options.unwrap_or_default().include_usage;
+    let streamer = Streamer {
+        head,
+        include_usage,
+        chunks,
+    };
+    let daemon = daemon.clone();
+    tokio::spawn(async move {
+        tokio::select! {
+            // The caller has gone. This drops the job, and so stops it.
+            () = streamer.chunks.closed() => {}
+            ended = streamer.run(&daemon, job) => if let Err(failure) = ended {
+                streamer.send(Err(failure)).await;
+            }
+        }
+    });
+    Ok(Completion::Streamed(receiver))
+}
+
+/// The facts that an answer and each of its chunks repeat.
+pub(super) struct Head {
+    pub job: JobId,
+    pub task: usize,
+    pub model: String,
+    pub created: u64,
+}
+
+impl Head {
+    fn id(&self) -> String {
+        format!("chatcmpl-{}-{}", self.job.short(), self.task)
+    }
+
+    /// Takes the whole answer from the results of the job.
+    pub fn completion(&self, items: &[Item]) -> Answer<ChatCompletion> {
+        let item = items
+            .get(self.task)
+            .ok_or_else(|| Failure::internal("a task is missing"))?;
+        let line: Generated = item.decode()?;
+        Ok(ChatCompletion {
+            id: self.id(),
+            object: "chat.completion",
+            created: self.created,
+            model: self.model.clone(),
+            choices: [Choice {
+                index: 0,
+                message: Message::new(Role::Assistant, line.text),
+                finish_reason: line.finish_reason,
+            }],
+            usage: Usage::new(line.prompt_tokens.into(), line.completion_tokens.into()),
+            pocketmesh: None,
+        })
+    }
+
+    fn chunk(&self, role: Option<Role>, text: &str) -> ChatChunk {
+        ChatChunk {
+            id: self.id(),
+            object: "chat.completion.chunk".into(),
+            created: self.created,
+            model: self.model.clone(),
+            choices: vec![DeltaChoice {
+                index: 0,
+                delta: Delta {
+                    role,
+                    content: text.into(),
+                },
+                finish_reason: None,
+            }],
+            usage: None,
+            pocketmesh: Provenance::provisional(self.job),
+        }
+    }
+}
+
+/// Sends the chunks of one answer.
+struct Streamer {
+    head: Head,
+    include_usage: bool,
+    chunks: mpsc::Sender<Answer<ChatChunk>>,
+}
+
+impl Streamer {
+    async fn run(&self, daemon: &Daemon, job: Pending) -> Answer<()> {
+        self.send(Ok(self.head.chunk(Some(Role::Assistant), "")))
+            .await;
+        let sent = self.send_tokens(daemon).await;
+        let Results { items, provenance } = job.finish().await?;
+        let ChatCompletion {
+            choices: [choice],
+            usage,
+            ..
+        } = self.head.completion(&items)?;
+        let mut last = self.head.chunk(None, "");
+        last.usage = Some(usage);
+        last.pocketmesh = provenance;
+        let Some(rest) = choice.message.content.strip_prefix(&sent) else {
+            // A client that knows nothing of corrections must not take the text for right. So it
+            // gets no reason to finish, and an error.
+            last.pocketmesh.correction = Some(choice.message.content);
+            self.send(Ok(last)).await;
+            let message = "the streamed text was wrong: the right one is in \
+                           `pocketmesh.correction` of the last chunk";
+            return Err(Failure::new(Code::Retracted, message));
+        };
+        last.choices[0].delta.content = rest.into();
+        last.choices[0].finish_reason = Some(choice.finish_reason);
+        if self.include_usage {
+            self.send(Ok(ChatChunk {
+                usage: None,
+                ..last.clone()
+            }))
+            .await;
+            last.choices.clear();
+        }
+        self.send(Ok(last)).await;
+        Ok(())
+    }
+
+    /// Sends provisional tokens until anything else comes, and returns their text. Nothing here is
+    /// a failure, because only the final result counts.
+    async fn send_tokens(&self, daemon: &Daemon) -> String {
+        let output = daemon.api.call(FOLLOW_PROVISIONAL, self.head.job).await;
+        let mut lines = stream::iter(output)
+            .flatten()
+            .boxed()
+            .into_async_read()
+            .lines();
+        let mut sent = String::new();
+        while let Some(Ok(line)) = lines.next().await
+            && let Ok(Token { text, .. }) = serde_json::from_str(&line)
+        {
+            self.send(Ok(self.head.chunk(None, &text))).await;
+            sent += &text;
+        }
+        sent
+    }
+
+    async fn send(&self, chunk: Answer<ChatChunk>) {
+        // If the caller has gone, the task ends at its next pause.
+        let _ = self.chunks.send(chunk).await;
+    }
+}
+
+/// An answer in the form that its request asks for.
+pub(crate) enum Completion {
+    Whole(Box<ChatCompletion>),
+    Streamed(mpsc::Receiver<Answer<ChatChunk>>),
+}
+
+impl Output for Completion {
+    type Served = Self;
+
+    fn describe(operation: &mut Operation<'_>) {
+        ChatCompletion::describe(operation);
+        operation.stream::<ChatChunk>(EVENTS);
+    }
+
+    fn respond(completion: Self, headers: &HeaderMap) -> Response {
+        let mut chunks = match completion {
+            Self::Whole(answer) => return ChatCompletion::respond(*answer, headers),
+            Self::Streamed(chunks) => chunks,
+        };
+        let events =
+            stream::poll_fn(move |context| chunks.poll_recv(context)).map(|chunk| match chunk {
+                Ok(chunk) => Event::default().json_data(chunk),
+                Err(failure) => Event::default().json_data(Problem::from(failure)),
+            });
+        let done = stream::iter([Ok(Event::default().data("[DONE]"))]);
+        Sse::new(events.chain(done)).into_response()
+    }
+}

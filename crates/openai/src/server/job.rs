@@ -1,0 +1,303 @@
+//! The job behind a request: its start, its results, and how they were checked.
+
+use super::Daemon;
+use crate::types::{Checked, JobOptions, Provenance, invalid};
+use futures::{AsyncReadExt, StreamExt, TryStreamExt, stream};
+use pocketmesh_api::job::{FOLLOW_JOB, STOP_JOB};
+use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, MARK_FETCHED};
+use pocketmesh_api::run::{RUN_JOB, RunLine};
+use pocketmesh_api::{
+    ATTACHED_BYTES_MAX, Answer, Attached, CheckedBy, Code, Failure, Fleet, Input, Model, ModelKind,
+    Report, ResultScope, RunJob, Source, Split, Start, SubmitJob, TaskResult, TaskState,
+    WorkerState,
+};
+use pocketmesh_api::{blob::PUT_BLOB, fleet::GET_FLEET};
+use pocketmesh_types::{Credits, JobId, Output, Regime, text::count};
+use serde::{Deserialize, de::DeserializeOwned};
+use std::time::Duration;
+
+/// How long OpenAI's clients wait for an answer. It also ends a job whose caller was cut off by a
+/// restart of the daemon.
+pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(600);
+/// The most output of one job, which passes through memory.
+const OUTPUT_BYTES_MAX: u64 = 256 << 20;
+
+/// A job that is not submitted yet.
+pub(super) struct Draft {
+    pub model: Model,
+    /// The input of each task.
+    pub lines: Vec<String>,
+    pub options: JobOptions,
+    pub deadline: Duration,
+    pub stream: bool,
+}
+
+impl Draft {
+    /// Submits the job, unless it may cost more than the owner allows without being asked.
+    pub async fn submit(self, daemon: &Daemon) -> Answer<Pending> {
+        let daemon = daemon.clone();
+        // If the caller leaves now, this task still learns the job's id, and so can stop it.
+        let started = tokio::spawn(async move {
+            match self.start(&daemon).await? {
+                Start::Submitted { job, .. } => Ok(Pending {
+                    daemon,
+                    id: job.id,
+                    stops: true,
+                }),
+                Start::NotAgreed(quote) => Err(too_expensive(quote.ceiling)),
+                Start::NotCompiled => Err(Failure::internal("the program was not compiled")),
+            }
+        });
+        started.await.map_err(Failure::internal)?
+    }
+
+    async fn start(self, daemon: &Daemon) -> Answer<Start> {
+        let bytes = self.lines.concat().into_bytes();
+        let Output { id: blob, len } = Output::of(&bytes);
+        let source = if len <= ATTACHED_BYTES_MAX {
+            Some(Attached(bytes))
+        } else {
+            let chunks = stream::iter([Ok(bytes.into())]).boxed();
+            daemon.api.call(PUT_BLOB, chunks).await?;
+            None
+        };
+        let input = Input::Split {
+            sources: vec![Source {
+                name: "request".into(),
+                blob,
+                len,
+            }],
+            split: Split::Lines(1),
+            header: false,
+        };
+        let JobOptions {
+            mesh,
+            fleet_only,
+            max_price,
+            budget,
+            agreed,
+        } = self.options;
+        let mut job = SubmitJob {
+            mesh,
+            fleet_only,
+            max_price,
+            budget,
+            stream: self.stream,
+            deadline_ms: Some(self.deadline.as_secs() * 1000),
+            ..self.model.job(input)
+        };
+        if self.model.description.kind == ModelKind::Embed {
+            job.args.push("--json".into());
+        }
+        let request = RunJob {
+            job,
+            source,
+            only_if_compiled: false,
+            agreed,
+            with_result: false,
+            with_receipts: false,
+        };
+        let mut lines = daemon.api.call(RUN_JOB, request).await?;
+        match lines.next().await {
+            Some(Ok(RunLine::Start(start))) => Ok(start),
+            _ => Err(Failure::internal("the job has no start")),
+        }
+    }
+}
+
+fn too_expensive(ceiling: Credits) -> Failure {
+    let message = format!(
+        "the request may cost {} nano-credits, which is more than jobs.ask_above: raise that \
+         setting, or send `pocketmesh.budget` or `pocketmesh.agreed`",
+        ceiling.0.div_ceil(Credits::NANO.0)
+    );
+    Failure::new(Code::Forbidden, message)
+}
+
+/// A job for which a caller waits. Dropping this stops the job.
+pub(super) struct Pending {
+    daemon: Daemon,
+    id: JobId,
+    stops: bool,
+}
+
+impl Pending {
+    pub fn id(&self) -> JobId {
+        self.id
+    }
+
+    /// Lets the job continue without its caller.
+    pub fn detach(mut self) {
+        self.stops = false;
+    }
+
+    /// Waits for the end of the job, and takes its results.
+    pub async fn finish(self) -> Answer<Results> {
+        let updates = self.daemon.api.call(FOLLOW_JOB, self.id).await?;
+        updates.count().await;
+        let results = Results::read(&self.daemon, self.id).await?;
+        release(&self.daemon, self.id).await;
+        self.detach();
+        Ok(results)
+    }
+}
+
+impl Drop for Pending {
+    fn drop(&mut self) {
+        if self.stops {
+            let daemon = self.daemon.clone();
+            let id = self.id;
+            tokio::spawn(async move {
+                if daemon.api.call(STOP_JOB, id).await.is_ok() {
+                    release(&daemon, id).await;
+                }
+            });
+        }
+    }
+}
+
+/// Says that a job's outputs are no longer needed. If that fails, they are only kept for longer.
+pub(super) async fn release(daemon: &Daemon, id: JobId) {
+    let _ = daemon.api.call(MARK_FETCHED, id).await;
+}
+
+/// The results of a job that has ended.
+pub(super) struct Results {
+    /// One for each task.
+    pub items: Vec<Item>,
+    pub provenance: Provenance,
+}
+
+impl Results {
+    pub async fn read(daemon: &Daemon, id: JobId) -> Answer<Self> {
+        let report = daemon
+            .api
+            .call(GET_REPORT, (id, ResultScope::Final))
+            .await?;
+        if report.stdout.len > OUTPUT_BYTES_MAX {
+            let message = format!(
+                "the output of job {} is too large: ask for less at once",
+                id.short()
+            );
+            return Err(Failure::new(Code::NoResult, message));
+        }
+        let mut stdout = daemon
+            .api
+            .call(GET_STDOUT, (id, ResultScope::Final))
+            .await?
+            .into_async_read();
+        let mut items = Vec::new();
+        for task in &report.results {
+            let mut output = Vec::new();
+            let mut of_task = (&mut stdout).take(task.stdout);
+            of_task
+                .read_to_end(&mut output)
+                .await
+                .map_err(Failure::internal)?;
+            items.push(Item::new(&report, task, &output));
+        }
+        let checked = Some(checked(daemon, report).await?);
+        let provenance = Provenance {
+            job: id,
+            provisional: false,
+            checked,
+            correction: None,
+        };
+        Ok(Self { items, provenance })
+    }
+}
+
+/// The last line that a task wrote, which is its answer; or the reason why there is none.
+pub(super) struct Item(Answer<Vec<u8>>);
+
+impl Item {
+    fn new(report: &Report, task: &TaskResult, output: &[u8]) -> Self {
+        if task.state == TaskState::Final {
+            let last = output.trim_ascii_end().rsplit(|&byte| byte == b'\n').next();
+            return Self(Ok(last.unwrap_or_default().into()));
+        }
+        let failed = report
+            .failed
+            .iter()
+            .find(|failed| failed.index == task.index);
+        let why = failed.map_or(&report.message, |failed| &failed.exit);
+        let message = format!("job {} has no answer: {why}", report.job.short());
+        Self(Err(Failure::new(Code::NoResult, message)))
+    }
+
+    /// Decodes the answer. Fails as `invalid` if the program has refused its input.
+    pub fn decode<T: DeserializeOwned>(&self) -> Answer<T> {
+        #[derive(Deserialize)]
+        struct Refused {
+            error: String,
+        }
+        let line = self.0.as_ref().map_err(Failure::clone)?;
+        serde_json::from_slice(line).map_err(|_| match serde_json::from_slice(line) {
+            Ok(Refused { error }) => {
+                invalid(format!("{:.400}", error.replace(char::is_control, " ")))
+            }
+            Err(_) => Failure::new(Code::NoResult, "the model's answer is malformed"),
+        })
+    }
+}
+
+async fn checked(daemon: &Daemon, report: Report) -> Answer<Checked> {
+    let cost = report.spending.owed;
+    let mut receipts = None;
+    if cost.0 > 0 {
+        // The file changes when a worker acknowledges its payment, so this version becomes a blob.
+        let file = daemon.api.call(GET_RECEIPTS, report.job).await?;
+        receipts = Some(daemon.api.call(PUT_BLOB, file).await?.id);
+    }
+    Ok(Checked {
+        summary: summary(&report, &daemon.api.call(GET_FLEET, ()).await?),
+        promise: report.promise,
+        workers: report.workers,
+        cost,
+        receipts,
+    })
+}
+
+/// Says who computed the results of a job, and who checked them.
+fn summary(report: &Report, fleet: &Fleet) -> String {
+    let Report { cost, workers, .. } = report;
+    let (members, strangers): (Vec<_>, Vec<_>) = workers
+        .iter()
+        .filter(|worker| worker.accepted > 0)
+        .partition(|worker| {
+            fleet
+                .members
+                .iter()
+                .any(|member| member.peer == worker.peer)
+        });
+    let done = u64::from(report.done);
+    // A job stops being small if this device cannot run its tasks.
+    let is_confirmed_here =
+        cost.own_runs >= done && report.promise.regime == CheckedBy::Audits(Regime::Small);
+    let check = match (is_confirmed_here, cost.checks >= done) {
+        (true, true) => "this device confirmed every token with the checking program",
+        (true, false) => "this device computed the same bits",
+        (false, true) => "the checking program confirmed every token",
+        (false, false) => "checked by second runs of some or all tasks",
+    };
+    let mut text = match strangers[..] {
+        [] if members.is_empty() && cost.own_runs < done => {
+            "the daemon no longer knows who computed this".into()
+        }
+        [] if members.is_empty() => "computed on this device".into(),
+        [] => "computed by your fleet, which this device trusts".into(),
+        [worker] => format!("computed by {}; {check}", worker.peer.short()),
+        _ => format!("computed by {} peers; {check}", strangers.len()),
+    };
+    let caught = workers
+        .iter()
+        .filter(|worker| worker.state == WorkerState::Caught)
+        .count();
+    if caught > 0 {
+        text += &format!(
+            "; {} gave a wrong answer",
+            count(caught as u64, "other peer")
+        );
+    }
+    text
+}

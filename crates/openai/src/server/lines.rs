@@ -1,0 +1,163 @@
+//! Turns the lines of a batch's input file into tasks, and their results into lines again.
+
+use super::{chat::Head, embeddings, job::Item};
+use crate::types::batch::{Endpoint, RequestCounts};
+use crate::types::embedding::{EmbeddingRequest, Encoding};
+use crate::types::{ChatRequest, JobOptions, invalid};
+use pocketmesh_api::{Answer, Failure};
+use serde::{Deserialize, Serialize, de::DeserializeOwned, de::IgnoredAny};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// The most conversations or texts of one batch. A report must list all tasks of its job.
+const TASKS_MAX: usize = 10_000;
+
+#[derive(Deserialize)]
+struct Line<T> {
+    custom_id: String,
+    url: Endpoint,
+    body: T,
+}
+
+impl<T: DeserializeOwned> Line<T> {
+    fn parse(line: &[u8]) -> Answer<Self> {
+        serde_json::from_slice(line).map_err(|error| Failure::malformed("request", error))
+    }
+}
+
+/// The part of a request that its answer needs. The input file may be deleted by then.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Entry {
+    custom_id: String,
+    tasks: usize,
+    /// `None` for a chat.
+    encoding: Option<Encoding>,
+}
+
+/// The contents of an input file.
+#[derive(Default)]
+pub(super) struct Requests {
+    /// `None` if there are no requests.
+    pub model: Option<String>,
+    pub entries: Vec<Entry>,
+    /// The input of each task.
+    pub tasks: Vec<String>,
+    ids: BTreeSet<String>,
+}
+
+impl Requests {
+    /// Fails at the first line that is wrong, and names it.
+    pub fn parse(file: &[u8], endpoint: Endpoint) -> Answer<Self> {
+        let mut requests = Self::default();
+        for (number, line) in (1..).zip(file.split(|&byte| byte == b'\n')) {
+            if !line.trim_ascii().is_empty() {
+                let added = requests.add(line, endpoint);
+                added.map_err(|failure| invalid(format!("line {number}: {failure}")))?;
+            }
+        }
+        Ok(requests)
+    }
+
+    fn add(&mut self, line: &[u8], endpoint: Endpoint) -> Answer<()> {
+        let Line {
+            custom_id,
+            url,
+            body: IgnoredAny,
+        } = Line::parse(line)?;
+        if url != endpoint {
+            return Err(invalid("`url` must be the batch's endpoint"));
+        }
+        if !self.ids.insert(custom_id.clone()) {
+            return Err(invalid("an earlier line has the same `custom_id`"));
+        }
+        let (tasks, encoding) = match endpoint {
+            Endpoint::Chat => {
+                let body: ChatRequest = Line::parse(line)?.body;
+                self.check_same_job(&body.model, body.pocketmesh)?;
+                (vec![body.line()?], None)
+            }
+            Endpoint::Embeddings => {
+                let body: EmbeddingRequest = Line::parse(line)?.body;
+                self.check_same_job(&body.model, body.pocketmesh)?;
+                (
+                    body.lines()?,
+                    Some(body.encoding_format.unwrap_or_default()),
+                )
+            }
+        };
+        self.entries.push(Entry {
+            custom_id,
+            tasks: tasks.len(),
+            encoding,
+        });
+        self.tasks.extend(tasks);
+        if self.tasks.len() > TASKS_MAX {
+            return Err(invalid(format!(
+                "a batch has at most {TASKS_MAX} chats or texts"
+            )));
+        }
+        Ok(())
+    }
+
+    fn check_same_job(&mut self, model: &str, options: JobOptions) -> Answer<()> {
+        if self.model.get_or_insert_with(|| model.into()) != model {
+            return Err(invalid("all requests of a batch must name the same model"));
+        }
+        // Ignoring these could show strangers a request that was meant for the fleet.
+        if options != JobOptions::default() {
+            return Err(invalid(
+                "give `pocketmesh` when you create the batch, not in a line",
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// The contents of a batch's two output files.
+#[derive(Default)]
+pub(super) struct Responses {
+    pub output: String,
+    pub errors: String,
+    pub counts: RequestCounts,
+}
+
+impl Responses {
+    /// Writes a line for each request. `head` is that of the first one.
+    pub fn new(mut head: Head, entries: &[Entry], items: &[Item]) -> Self {
+        let mut all = Self::default();
+        for entry in entries {
+            let id = format!("batch_req_{}_{}", head.job.short(), head.task);
+            let mut line =
+                json!({ "id": id, "custom_id": entry.custom_id, "response": null, "error": null });
+            match body(&head, entry, items) {
+                Ok(body) => {
+                    line["response"] =
+                        json!({ "status_code": 200, "request_id": id, "body": body });
+                    all.output += &format!("{line}\n");
+                    all.counts.completed += 1;
+                }
+                Err(failure) => {
+                    line["error"] = json!(failure);
+                    all.errors += &format!("{line}\n");
+                    all.counts.failed += 1;
+                }
+            }
+            all.counts.total += 1;
+            head.task += entry.tasks;
+        }
+        all
+    }
+}
+
+fn body(head: &Head, entry: &Entry, items: &[Item]) -> Answer<Value> {
+    let Some(encoding) = entry.encoding else {
+        return Ok(json!(head.completion(items)?));
+    };
+    let items = items.get(head.task..head.task + entry.tasks);
+    let items = items.ok_or_else(|| Failure::internal("a task is missing"))?;
+    Ok(json!(embeddings::collect(
+        head.model.clone(),
+        items,
+        encoding
+    )?))
+}

@@ -1,0 +1,155 @@
+//! Requests and answers in the form that OpenAI's clients expect: specs/api.md §9.
+//!
+//! Their fields have OpenAI's names, and their times are seconds since 1970. Our own additions are
+//! in a field `pocketmesh`.
+
+pub(crate) mod batch;
+mod chat;
+pub(crate) mod embedding;
+
+pub use chat::{
+    ChatChunk, ChatRequest, Delta, DeltaChoice, FinishReason, Message, Role, StreamOptions,
+};
+pub(crate) use chat::{ChatCompletion, Choice};
+
+use pocketmesh_api::{Answer, Code, Failure, Promise, WorkerRow};
+use pocketmesh_types::{BlobId, Credits, JobId, Price};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// Where a request runs, and what it may cost. By default this device takes part, and asks strangers
+/// only if it would need more than a minute.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct JobOptions {
+    /// Whether other peers do all the work.
+    pub mesh: bool,
+    /// Whether only the owner's devices may see the request.
+    pub fleet_only: bool,
+    /// In nano-credits per gigafuel.
+    pub max_price: Option<Price>,
+    /// The most that the request may cost, in atto-credits.
+    pub budget: Option<Credits>,
+    /// Whether the owner agrees to a ceiling above `jobs.ask_above`.
+    pub agreed: bool,
+}
+
+/// Where an answer, or a part of one, comes from.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Provenance {
+    pub job: JobId,
+    /// Whether the text so far may still turn out to be wrong.
+    pub provisional: bool,
+    /// Absent while the answer is provisional.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checked: Option<Checked>,
+    /// The whole right text, if the streamed text was wrong.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub correction: Option<String>,
+}
+
+impl Provenance {
+    pub(crate) fn provisional(job: JobId) -> Self {
+        Self {
+            job,
+            provisional: true,
+            checked: None,
+            correction: None,
+        }
+    }
+}
+
+/// How a final answer was checked, and what was paid for it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Checked {
+    /// One sentence for people.
+    pub summary: String,
+    pub promise: Promise,
+    /// The other peers that held a lease. Each of them may have read the request.
+    pub workers: Vec<WorkerRow>,
+    pub cost: Credits,
+    /// The hash of the file of receipts, which is a blob. `None` if nobody was paid.
+    pub receipts: Option<BlobId>,
+}
+
+/// Numbers of tokens. The program counts them, so they are checked with its output.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Usage {
+    pub prompt_tokens: u64,
+    pub completion_tokens: u64,
+    pub total_tokens: u64,
+}
+
+impl Usage {
+    pub(crate) fn new(prompt_tokens: u64, completion_tokens: u64) -> Self {
+        Self {
+            prompt_tokens,
+            completion_tokens,
+            total_tokens: prompt_tokens + completion_tokens,
+        }
+    }
+}
+
+/// One text, or a list of texts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(
+    untagged,
+    expecting = "expected a text or a list of texts; token ids are not supported"
+)]
+pub enum Texts {
+    One(String),
+    Many(Vec<String>),
+}
+
+impl Texts {
+    pub(crate) fn as_slice(&self) -> &[String] {
+        match self {
+            Self::One(text) => std::slice::from_ref(text),
+            Self::Many(texts) => texts,
+        }
+    }
+}
+
+/// The parameters of a request that have no field. Each must be `null` or have OpenAI's default.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Unsupported(BTreeMap<String, Value>);
+
+impl Unsupported {
+    /// Refuses a parameter that would change the answer. Many tools send defaults, so those pass.
+    pub(crate) fn check(&self) -> Answer<()> {
+        match self
+            .0
+            .iter()
+            .find(|(name, value)| !changes_nothing(name, value))
+        {
+            None => Ok(()),
+            Some((name, _)) => {
+                let name = name.escape_debug().to_string();
+                Err(invalid(format!(
+                    "the parameter `{name:.64}` is not supported: leave it out"
+                )))
+            }
+        }
+    }
+}
+
+fn changes_nothing(name: &str, value: &Value) -> bool {
+    match name {
+        _ if value.is_null() => true,
+        "user" | "metadata" | "parallel_tool_calls" => true,
+        "n" => value == 1,
+        "frequency_penalty" | "presence_penalty" => value == 0.0,
+        "logprobs" | "store" => value == false,
+        "logit_bias" => *value == json!({}),
+        "tools" | "tool_calls" | "annotations" => *value == json!([]),
+        "tool_choice" => value == "none" || value == "auto",
+        "response_format" => *value == json!({ "type": "text" }),
+        _ => false,
+    }
+}
+
+pub(crate) fn invalid(message: impl Into<String>) -> Failure {
+    Failure::new(Code::Invalid, message)
+}

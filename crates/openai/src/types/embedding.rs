@@ -1,0 +1,91 @@
+//! A request for the vectors of texts, and its answer.
+
+use super::{JobOptions, Provenance, Texts, Unsupported, Usage, invalid};
+use base64::{Engine, prelude::BASE64_STANDARD};
+use pocketmesh_api::Answer;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+/// As at OpenAI, so that tools split their requests to fit.
+const TEXTS_MAX: usize = 2048;
+
+/// A request for one vector for each of up to 2,048 texts.
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct EmbeddingRequest {
+    pub model: String,
+    input: Texts,
+    pub encoding_format: Option<Encoding>,
+    #[serde(default)]
+    pub pocketmesh: JobOptions,
+    #[serde(flatten)]
+    unsupported: Unsupported,
+}
+
+impl EmbeddingRequest {
+    /// Checks the request, and returns the lines that `embed.wasm --json` reads for it.
+    pub fn lines(&self) -> Answer<Vec<String>> {
+        self.unsupported.check()?;
+        let texts = self.input.as_slice();
+        if !(1..=TEXTS_MAX).contains(&texts.len()) {
+            return Err(invalid(format!(
+                "`input` must have between 1 and {TEXTS_MAX} texts"
+            )));
+        }
+        Ok(texts
+            .iter()
+            .map(|text| format!("{}\n", json!(text)))
+            .collect())
+    }
+}
+
+/// The form of vectors in an answer. The default is `float`.
+#[derive(Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Encoding {
+    #[default]
+    Float,
+    Base64,
+}
+
+impl Encoding {
+    pub fn encode(self, values: Vec<f32>) -> Vector {
+        match self {
+            Self::Float => Vector::Float(values),
+            Self::Base64 => {
+                let bytes: Vec<u8> = values.into_iter().flat_map(f32::to_le_bytes).collect();
+                Vector::Base64(BASE64_STANDARD.encode(bytes))
+            }
+        }
+    }
+}
+
+/// A vector of length 1.
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+pub(crate) enum Vector {
+    Float(Vec<f32>),
+    /// Floats of 32 bits, little-endian.
+    Base64(String),
+}
+
+/// The vectors in the order of their texts. They are final.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Embeddings {
+    pub object: &'static str,
+    pub model: String,
+    pub data: Vec<Embedding>,
+    pub usage: Usage,
+    /// Absent in the output of a batch, which has one for all answers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pocketmesh: Option<Provenance>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Embedding {
+    pub object: &'static str,
+    pub index: usize,
+    pub embedding: Vector,
+    /// Whether the text was longer than the model's context, so that only its beginning counts.
+    pub truncated: bool,
+}

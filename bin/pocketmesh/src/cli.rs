@@ -9,6 +9,7 @@ mod config;
 mod credit;
 mod exec;
 mod fleet;
+mod help;
 mod job;
 mod model;
 mod provide;
@@ -18,7 +19,7 @@ mod testnet;
 pub use admission::Admission;
 pub use bench::{Bench, BenchCommand, Compare, Load};
 pub use blob::Blob;
-use clap::{ArgAction, Args, FromArgMatches, Parser, Subcommand};
+use clap::{ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 pub use config::{Config, Key};
 pub use credit::{Ledger, Receipts, Replay, Wallet};
 pub use exec::Exec;
@@ -59,7 +60,10 @@ impl Cli {
         only_run
             .try_get_matches()
             .and_then(|mut matches| Self::from_arg_matches_mut(&mut matches))
-            .or_else(|_| Self::try_parse())
+            .or_else(|_| {
+                let mut matches = help::grouped(Self::command()).try_get_matches()?;
+                Self::from_arg_matches_mut(&mut matches)
+            })
     }
 }
 
@@ -80,7 +84,7 @@ pub struct Global {
     pub quiet: bool,
 }
 
-/// The commands.
+/// The commands. `help::GROUPS` says where the help lists each.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Create a peer: its identity and its configuration
@@ -141,6 +145,7 @@ pub enum Command {
     #[command(subcommand)]
     Fleet(Fleet),
     /// Run a program on the mesh
+    #[command(after_help = help::RUN_EXAMPLES, help_template = help::EXAMPLES_FIRST)]
     Run(Box<Run>),
     /// Run one task of a program on this machine, exactly as a worker would
     ///
@@ -311,7 +316,6 @@ pub enum Reputation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
 
     #[test]
     fn clap_accepts_the_command_line() {

@@ -1,6 +1,8 @@
 //! Help, versions, completions, and errors in the command line itself.
 
-use crate::program::Place;
+use crate::lone::LoneDaemon;
+use crate::program::{Place, guest};
+use std::fs;
 
 #[test]
 fn every_command_has_help() {
@@ -106,6 +108,35 @@ fn run_has_the_flags_that_scripts_rely_on() {
     for flag in flags {
         assert!(help.succeeds().contains(flag), "{flag}");
     }
+}
+
+#[test]
+fn the_help_of_run_begins_with_examples_that_work() {
+    let place = Place::new();
+    for name in ["primes", "wordcount", "wordmerge"] {
+        fs::copy(guest(name), place.path(&format!("{name}.wasm"))).unwrap();
+    }
+    place.file("book.txt", "to be or\nnot to be\n".repeat(1000));
+    fs::create_dir(place.path("letters")).unwrap();
+    place.file("letters/first.txt", "dear reader");
+    let _daemon = LoneDaemon::start(&place);
+    let help = place.run(&["run", "--help"]);
+    let (beginning, _) = help.succeeds().split_once("Usage:").unwrap();
+    let beginning = beginning.replace("\\\n", "");
+    let examples = Vec::from_iter(
+        beginning
+            .lines()
+            .filter_map(|line| line.strip_prefix("  pocketmesh ")),
+    );
+    assert_eq!(examples.len(), 4, "{beginning}");
+    for example in examples {
+        let words = shlex::split(example).unwrap();
+        place
+            .run(&Vec::from_iter(words.iter().map(String::as_str)))
+            .succeeds();
+    }
+    let counts = fs::read_to_string(place.path("counts/stdout")).unwrap();
+    assert!(counts.contains("reader"), "{counts}");
 }
 
 #[test]
@@ -262,7 +293,7 @@ fn every_shell_has_completions() {
 fn inner_commands_have_manual_pages_too() {
     let place = Place::new();
     place.run(&["man", "man1"]).succeeds();
-    let page = std::fs::read_to_string(place.path("man1/pocketmesh-job-logs.1")).unwrap();
+    let page = fs::read_to_string(place.path("man1/pocketmesh-job-logs.1")).unwrap();
     assert!(page.contains(r"\-\-follow"), "{page}");
 }
 

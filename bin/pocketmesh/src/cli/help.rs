@@ -1,0 +1,94 @@
+//! The parts of the help that clap cannot write: the groups of commands, and the examples.
+
+use crate::fold;
+use clap::Command;
+use std::io;
+
+/// The commands by what a person wants. The most used groups and commands come first.
+const GROUPS: &[(&str, &[&str])] = &[
+    ("Run programs", &["run", "job", "exec", "blob"]),
+    (
+        "Start and watch your peer",
+        &["daemon", "status", "open", "stop", "config", "doctor"],
+    ),
+    ("Try a mesh on this machine", &["demo", "testnet", "bench"]),
+    (
+        "Use AI models",
+        &["chat", "model", "generate", "embed", "classify", "api"],
+    ),
+    ("Share this device", &["provide", "allow", "deny"]),
+    ("Connect to others", &["peers", "fleet", "bootstrap", "id"]),
+    (
+        "Check credit and trust",
+        &["wallet", "receipts", "reputation", "ledger"],
+    ),
+    #[cfg(feature = "chain")]
+    (
+        "Settle in tokens",
+        &["chain", "price", "invest", "refer", "positions", "economy"],
+    ),
+    (
+        "Set up and upgrade",
+        &["init", "key", "upgrade", "version", "completions", "man"],
+    ),
+];
+
+/// The examples are `after_help`, because the manual page shows only that. This moves them up.
+pub const EXAMPLES_FIRST: &str = "{about}{after-help}\n\n{usage-heading} {usage}\n\n{all-args}";
+
+/// A test runs each of these. They fit 80 columns, so that a terminal does not break them.
+pub const RUN_EXAMPLES: &str = "\
+\x1b[1;4mExamples:\x1b[0m
+  # Ten tasks, each of which gets its number for {index}
+  pocketmesh run primes.wasm --range 0..10 -- '{index}' 0 1000 --text
+
+  # A task for every 1,000 lines, and a program that merges their outputs
+  pocketmesh run wordcount.wasm -i book.txt --split lines=1000 \\
+      --reduce wordmerge.wasm
+
+  # A task for each file in a folder, with the results in a new folder
+  pocketmesh run wordcount.wasm -i letters -o counts
+
+  # In the background, and only on your own devices
+  pocketmesh run wordcount.wasm -i book.txt --detach --fleet-only
+
+They need a running `pocketmesh daemon`. The programs are in the source, under
+crates/guests/wasm.";
+
+/// Makes the help of `root` list its commands in groups.
+pub fn grouped(root: Command) -> Command {
+    let heading = *root.get_styles().get_header();
+    let literal = *root.get_styles().get_literal();
+    let mut list = String::new();
+    for (title, names) in GROUPS {
+        list += &format!("{heading}{title}:{heading:#}\n");
+        for command in names.iter().filter_map(|name| root.find_subcommand(name)) {
+            let name = command.get_name();
+            let about = command.get_about().cloned().unwrap_or_default();
+            list += &format!("  {literal}{name:11}{literal:#}  {about}\n");
+        }
+        list += "\n";
+    }
+    let list = fold::for_stream(io::stdout(), &list);
+    root.help_template(format!(
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{list}{heading}Options:{heading:#}\n\
+         {{options}}\n\n`pocketmesh COMMAND --help` explains a command."
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::Cli;
+    use clap::CommandFactory;
+
+    #[test]
+    fn every_command_is_in_exactly_one_group() {
+        let root = Cli::command();
+        let mut commands = Vec::from_iter(root.get_subcommands().map(Command::get_name));
+        let mut listed = Vec::from_iter(GROUPS.iter().flat_map(|(_, names)| *names).copied());
+        commands.sort_unstable();
+        listed.sort_unstable();
+        assert_eq!(listed, commands, "add a new command to `GROUPS`");
+    }
+}

@@ -4,7 +4,6 @@
 use crate::{
     admission::Admission,
     capacity::Capacity,
-    compute::{programs::Programs, standing::Awards, turns::Turns},
     effect::{Effect, Event},
     input::{Item, RecordId, RunId},
     mesh::Mesh,
@@ -18,8 +17,7 @@ use core::time::Duration;
 use pocketmesh_ledger::service::Applicant;
 use pocketmesh_ledger::service::Unpaid;
 use pocketmesh_types::{
-    Arch, BlobId, Bytes, Hash, Instant, JobSpec, Output, PeerId, PerGib, Price, ProfileId,
-    UnixTime, limits,
+    Arch, BlobId, Bytes, Hash, Instant, Output, PeerId, PerGib, Price, ProfileId, UnixTime, limits,
 };
 use pocketmesh_wire::Message;
 use rand_chacha::{
@@ -74,10 +72,11 @@ pub struct Terms {
 ///   device. Only `Peer` changes these.
 /// - A machine sets timers, draws random numbers, and reports what is to be done with
 ///   [`emit`](Self::emit) and the methods built on it.
-/// - `turns`, `awards`, `reputation`, `programs` and `settlement` are machines themselves. They are
-///   lent along because several others call them.
+/// - `reputation` and `settlement` are machines themselves. They are lent along because several
+///   others call them.
 ///
-/// Machines leave no messages for each other here. They return what others have to know.
+/// No service keeps its machines here, and machines leave no messages for each other. They return
+/// what others have to know.
 #[derive(Debug)]
 pub struct Context {
     /// What the peer was told at its start. Only its [`Terms`] can change.
@@ -88,14 +87,8 @@ pub struct Context {
     pub capacity: Capacity,
     pub admission: Admission,
     pub timers: Timers,
-    /// When this peer may offer its jobs.
-    pub turns: Turns,
-    /// The winners of our auctions that may serve another job.
-    pub awards: Awards,
     /// What this peer has observed of others.
     pub reputation: Reputation,
-    /// What this peer has measured about programs by running them.
-    pub programs: Programs,
     /// What this peer owes, and what others owe it.
     pub settlement: settlement::State,
     effects: Vec<Effect>,
@@ -118,10 +111,7 @@ impl Context {
             mesh: Mesh::default(),
             admission: Admission::default(),
             timers: Timers::default(),
-            turns: Turns::default(),
-            awards: Awards::default(),
             reputation: Reputation::default(),
-            programs: Programs::default(),
             effects: Vec::new(),
             wall_at_zero: 0,
             runs: 0,
@@ -194,26 +184,6 @@ impl Context {
             co_fetchers: Vec::new(),
             is_of_task: true,
         });
-    }
-
-    /// Fetches the programs and the files of a job. All winners of an auction do that at the same
-    /// time, so each fetch names the others.
-    pub fn fetch_program(&mut self, job: &JobSpec, from: PeerId, co_fetchers: &[PeerId]) {
-        let programs = job
-            .programs()
-            .map(|program| (Item::Blob(program.id), program.len, 0));
-        let files = Item::Tree(job.files.id);
-        let needed = programs.chain([(files, job.files.len, job.limits.memory)]);
-        for (item, len, files_max) in needed.filter(|&(_, len, _)| len > 0) {
-            self.emit(Effect::Fetch {
-                item,
-                len,
-                files_max,
-                from: alloc::vec![from],
-                co_fetchers: co_fetchers.to_vec(),
-                is_of_task: false,
-            });
-        }
     }
 
     /// A new id for an execution.

@@ -257,8 +257,11 @@ impl Peer {
             self.execution.start_runs(&mut self.context);
         }
         if self.bidding.waits() {
-            self.bidding
-                .fill_room(&mut self.context, &self.execution.leases().busy());
+            self.bidding.fill_room(
+                &mut self.context,
+                self.execution.programs(),
+                &self.execution.leases().busy(),
+            );
         }
     }
 
@@ -403,7 +406,8 @@ impl Peer {
                     content: offer,
                     attached: message.attached,
                 };
-                self.bidding.on_offer(&mut self.context, offer);
+                self.bidding
+                    .on_offer(&mut self.context, self.execution.programs(), offer);
             }
             Message::OfferClosed(closed) => {
                 self.bidding.on_closed(&mut self.context, author, &closed)
@@ -420,7 +424,8 @@ impl Peer {
             Message::NoBid(no_bid) => self.jobs.on_no_bid(from, &no_bid),
             Message::Probe(probe) => {
                 let busy = self.execution.leases().busy();
-                self.bidding.on_probe(context, from, &probe, &busy);
+                self.bidding
+                    .on_probe(context, self.execution.programs(), from, &probe, &busy);
             }
             // The driver asks for its owner, and reads the reply itself.
             Message::ProbeReply(_) => {}
@@ -433,8 +438,14 @@ impl Peer {
                 let held = held.or_else(|| {
                     let leases = self.execution.leases();
                     let serves = |job: &JobId| leases.serves(job);
-                    self.bidding
-                        .renew(context, from, &lease, &leases.busy(), serves)
+                    self.bidding.renew(
+                        context,
+                        self.execution.programs(),
+                        from,
+                        &lease,
+                        &leases.busy(),
+                        serves,
+                    )
                 });
                 let id = LeaseId(message.id);
                 let served = if held.is_none() && self.fleet.is_member(context, &from) {

@@ -1,7 +1,7 @@
 //! What this peer has observed of others. It decides in which order bids are ranked and whom this
 //! peer serves, but never whether a result is right.
 
-pub(crate) mod deliveries;
+pub mod deliveries;
 
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;

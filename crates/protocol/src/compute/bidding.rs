@@ -12,6 +12,7 @@ use crate::{
     compute::{
         auction, lottery,
         offers::{Board, HeldOffer, OfferKey, Stage},
+        programs::Programs,
         standing::{FIRST_HEARTBEAT, Wins},
     },
     context::Context,
@@ -218,13 +219,20 @@ impl Bidding {
     }
 
     /// Tells a neighbour whether we would bid for such an offer of it now.
-    pub fn on_probe(&mut self, context: &mut Context, from: PeerId, probe: &Probe, busy: &Busy) {
+    pub fn on_probe(
+        &mut self,
+        context: &mut Context,
+        programs: &Programs,
+        from: PeerId,
+        probe: &Probe,
+        busy: &Busy,
+    ) {
         if !self.no_bids.take_reply(from, context.now) {
             return;
         }
         let refusal = probe
             .needs
-            .and_then(|needs| self.refusal_now(context, &from, &needs, busy));
+            .and_then(|needs| self.refusal_now(context, programs, &from, &needs, busy));
         context.send(
             from,
             ProbeReply {
@@ -235,7 +243,7 @@ impl Bidding {
     }
 
     /// Handles a new offer. If we may bid for it, holds it until our round in the lottery.
-    pub fn on_offer(&mut self, context: &mut Context, offer: Verified<Offer>) {
+    pub fn on_offer(&mut self, context: &mut Context, programs: &Programs, offer: Verified<Offer>) {
         let id = (OfferId(offer.id), offer.signer);
         self.counters.heard += 1;
         context.notify(heard(id, &offer.content));
@@ -252,7 +260,8 @@ impl Bidding {
                 .no_bids
                 .count(context, id, NoBidReason::NotDrawn.into());
         }
-        if let Some(refusal) = self.refusal(context, &id.1, &Needs::from(&offer.content)) {
+        if let Some(refusal) = self.refusal(context, programs, &id.1, &Needs::from(&offer.content))
+        {
             return self.no_bids.answer(context, id, refusal);
         }
         // A job has one auction at a time, so the previous one is closed. If we have bid in it, its
@@ -278,22 +287,29 @@ impl Bidding {
     fn refusal_now(
         &self,
         context: &Context,
+        programs: &Programs,
         from: &PeerId,
         needs: &Needs,
         busy: &Busy,
     ) -> Option<Refusal> {
         let room = Room::new(&self.board, busy, context.capacity.slots());
         let is_busy = !room.is_for(context, from, Queue::of(context, from));
-        let refusal = self.refusal(context, from, needs);
+        let refusal = self.refusal(context, programs, from, needs);
         refusal.or(is_busy.then_some(NoBidReason::Busy.into()))
     }
 
     /// Why this peer does not bid for this offer, however much room it has. `None` if it does.
-    fn refusal(&self, context: &Context, author: &PeerId, offer: &Needs) -> Option<Refusal> {
+    fn refusal(
+        &self,
+        context: &Context,
+        programs: &Programs,
+        author: &PeerId,
+        offer: &Needs,
+    ) -> Option<Refusal> {
         let config = &context.config;
         let applicant = context.applicant(*author);
         let is_stranger = || context.settlement.is_stranger(author);
-        let ask = context.programs.ask(config.ask, &offer.job);
+        let ask = programs.ask(config.ask, &offer.job);
         let is_served = || {
             let tariff = Tariff {
                 price: ask,
@@ -309,7 +325,7 @@ impl Bidding {
             (NoBidReason::Denied, None)
         } else if !context.reputation.is_served(author) {
             (NoBidReason::Unjust, None)
-        } else if !context.programs.are_accepted_from(author, context.now) {
+        } else if !programs.are_accepted_from(author, context.now) {
             (NoBidReason::ProgramsRefused, None)
         } else if let Some(reason) = context.capacity.obstacle() {
             (reason, None)
@@ -381,7 +397,7 @@ impl Bidding {
 
     /// Bids for waiting offers while there is room. Authors are served in turn, those that we know
     /// first.
-    pub fn fill_room(&mut self, context: &mut Context, busy: &Busy) {
+    pub fn fill_room(&mut self, context: &mut Context, programs: &Programs, busy: &Busy) {
         for queue in QUEUES {
             loop {
                 let room = Room::new(&self.board, busy, context.capacity.slots());
@@ -394,21 +410,21 @@ impl Bidding {
                 else {
                     break;
                 };
-                self.bid_or_connect(context, id);
+                self.bid_or_connect(context, programs, id);
             }
         }
     }
 
     /// There is room for this offer: bids for it, or first connects to its author.
-    fn bid_or_connect(&mut self, context: &mut Context, id: OfferKey) {
+    fn bid_or_connect(&mut self, context: &mut Context, programs: &Programs, id: OfferKey) {
         let Some(HeldOffer { offer, .. }) = self.board.get(&id) else {
             return;
         };
-        if let Some(refusal) = self.refusal(context, &id.1, &Needs::from(offer)) {
+        if let Some(refusal) = self.refusal(context, programs, &id.1, &Needs::from(offer)) {
             self.no_bids.answer(context, id, refusal);
             self.drop_offer(context, &id);
         } else if context.mesh.is_connected(&id.1) {
-            self.bid(context, id);
+            self.bid(context, programs, id);
         } else {
             let contacts = offer.contacts.clone();
             self.board.set_stage(&id, Stage::Reaching);
@@ -432,12 +448,12 @@ impl Bidding {
     }
 
     /// Sends a bid, and waits for the answer.
-    fn bid(&mut self, context: &mut Context, id: OfferKey) {
+    fn bid(&mut self, context: &mut Context, programs: &Programs, id: OfferKey) {
         let Some(HeldOffer { offer, closes, .. }) = self.board.get(&id) else {
             return;
         };
         let answered_by = (*closes).max(context.now) + ANSWER_WITHIN;
-        let price = context.programs.ask(context.config.ask, &offer.job);
+        let price = programs.ask(context.config.ask, &offer.job);
         let bid = Message::from(Bid {
             offer: id.0,
             price,
@@ -537,6 +553,7 @@ impl Bidding {
     pub fn renew(
         &mut self,
         context: &mut Context,
+        programs: &Programs,
         from: PeerId,
         lease: &Lease,
         busy: &Busy,
@@ -544,7 +561,10 @@ impl Bidding {
     ) -> Option<HeldOffer> {
         let held = self.wins.renew(context, from, lease, serves)?;
         let needs = Needs::from(&held.offer);
-        if self.refusal_now(context, &from, &needs, busy).is_some() {
+        if self
+            .refusal_now(context, programs, &from, &needs, busy)
+            .is_some()
+        {
             return None;
         }
         let at = context.now + FIRST_HEARTBEAT;

@@ -14,9 +14,12 @@ pub mod slots;
 mod spent;
 
 use crate::{
-    compute::offers::{HeldOffer, Stage},
+    compute::{
+        offers::{HeldOffer, Stage},
+        programs::Programs,
+    },
     context::Context,
-    effect::Event,
+    effect::{Effect, Event},
     input::{Executed, Item, NoOutcome, RunId},
     timers::Timer,
 };
@@ -25,7 +28,7 @@ use core::time::Duration;
 use defence::Defences;
 use lease::{WorkerLease, cost::Cost, terms::LeaseTerms};
 use leases::Leases;
-use pocketmesh_types::{JobId, LeaseId, PeerId, Price, limits};
+use pocketmesh_types::{JobId, JobSpec, LeaseId, PeerId, Price, limits};
 use pocketmesh_wire::message::{
     Assign, ClaimAck, Decline, DeclineReason, Lease, ReturnReason, ReturnTasks, Reveal, Verdicts,
     Void,
@@ -45,6 +48,7 @@ pub struct Execution {
     leases: Leases,
     sharing: Sharing,
     defences: Defences,
+    programs: Programs,
     counters: Counters,
 }
 
@@ -70,6 +74,11 @@ impl Execution {
     /// The leases that we hold.
     pub fn leases(&self) -> &Leases {
         &self.leases
+    }
+
+    /// What running programs has shown of them.
+    pub fn programs(&self) -> &Programs {
+        &self.programs
     }
 
     /// Everything that was requested and is still needed.
@@ -172,7 +181,7 @@ impl Execution {
         let terms = lease.terms();
         let job = terms.job_id();
         let requester = terms.requester();
-        context.fetch_program(terms.job(), requester, co_fetchers);
+        fetch_program(context, terms.job(), requester, co_fetchers);
         context
             .timers
             .set_sooner(Timer::Heartbeat, context.now + terms.heartbeat());
@@ -207,7 +216,7 @@ impl Execution {
     fn refusal_of(&self, context: &Context, from: &PeerId) -> Option<DeclineReason> {
         if !context.reputation.is_served(from) {
             Some(DeclineReason::Unjust)
-        } else if !context.programs.are_accepted_from(from, context.now) {
+        } else if !self.programs.are_accepted_from(from, context.now) {
             Some(DeclineReason::ProgramRefused)
         } else if context.capacity.open_slots() == 0 {
             Some(DeclineReason::DevicePaused)
@@ -350,7 +359,7 @@ impl Execution {
                 let input = lease.finish(task, executed.clone());
                 // specs/leases.md §3: if the offer does not pay for this work, the worker finishes
                 // what it has begun, and leaves.
-                let is_dearer = lease.is_dearer_than_offered(&mut context.programs);
+                let is_dearer = lease.is_dearer_than_offered(&mut self.programs);
                 if is_dearer && lease.leaving().is_none() {
                     lease.leave(DeclineReason::DearerThanOffered);
                     let not_begun = lease.backlog().not_begun();
@@ -469,7 +478,7 @@ impl Execution {
             return;
         };
         self.give_up(context, id, DeclineReason::ProgramRefused);
-        if !context.programs.on_refused(requester, context.now) {
+        if !self.programs.on_refused(requester, context.now) {
             self.give_up_all(context, requester, DeclineReason::ProgramRefused);
         }
     }
@@ -590,4 +599,24 @@ fn is_for_us(context: &Context, lease: &Lease) -> bool {
     lease.worker == config.me
         && lease.job.profile == config.profile
         && lease.job.limits.memory <= config.memory_max
+}
+
+/// Fetches the programs and the files of a job. All winners of an auction do that at the same time,
+/// so each fetch names the others.
+fn fetch_program(context: &mut Context, job: &JobSpec, from: PeerId, co_fetchers: &[PeerId]) {
+    let programs = job
+        .programs()
+        .map(|program| (Item::Blob(program.id), program.len, 0));
+    let files = Item::Tree(job.files.id);
+    let needed = programs.chain([(files, job.files.len, job.limits.memory)]);
+    for (item, len, files_max) in needed.filter(|&(_, len, _)| len > 0) {
+        context.emit(Effect::Fetch {
+            item,
+            len,
+            files_max,
+            from: alloc::vec![from],
+            co_fetchers: co_fetchers.to_vec(),
+            is_of_task: false,
+        });
+    }
 }

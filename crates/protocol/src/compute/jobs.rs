@@ -24,7 +24,7 @@
 //!
 //! | machine | knows |
 //! | --- | --- |
-//! | [`table`] | the jobs, and which of them have changed |
+//! | [`table`] | the jobs, which of them have changed, and the turns and awards that they share |
 //! | [`submissions`] | the jobs that are on their way to the disk |
 //! | [`decisions`] | the records for which running jobs wait |
 //! | [`reductions`] | how the outputs of jobs are merged, in levels that are jobs too |
@@ -474,7 +474,7 @@ impl Jobs {
     /// A job may look for workers again.
     pub fn on_offer_again(&mut self, context: &mut Context, job: JobId) {
         if !self.submissions.contains(job) {
-            self.table.change(context, job, Job::find_workers);
+            self.table.find_workers(context, job);
             self.after(context);
         }
     }

@@ -7,13 +7,14 @@ use crate::{
         offers::{HeldOffer, OfferKey},
     },
     context::Context,
+    reputation::deliveries::Workload,
 };
 use alloc::{
     collections::{BTreeSet, VecDeque},
     vec::Vec,
 };
 use core::time::Duration;
-use pocketmesh_types::{BlobId, Instant, JobId, JobSpec, OfferId, Output, PeerId, TaskIndex};
+use pocketmesh_types::{Instant, JobId, JobSpec, OfferId, PeerId, TaskIndex};
 use pocketmesh_wire::{envelope, message::Lease};
 
 /// How long a requester uses the result of an auction. Use does not extend this, so prices and
@@ -47,28 +48,11 @@ pub fn has_files_for_few(job: &JobSpec) -> bool {
     !job.files.is_empty() && suits(job)
 }
 
-/// What the jobs of one award have in common.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Workload {
-    program: BlobId,
-    files: Output,
-}
-
-impl Workload {
-    /// The program and the files of a job.
-    pub fn of(job: &JobSpec) -> Self {
-        Self {
-            program: job.program,
-            files: job.files,
-        }
-    }
-
-    fn stands_for(&self) -> Duration {
-        if self.files.is_empty() {
-            STANDS_FOR
-        } else {
-            STANDS_WITH_FILES_FOR
-        }
+fn stands_for(workload: Workload) -> Duration {
+    if workload.has_files() {
+        STANDS_WITH_FILES_FOR
+    } else {
+        STANDS_FOR
     }
 }
 
@@ -100,7 +84,7 @@ impl Awards {
     /// Takes an award that still stands, and has at least this many seats.
     pub fn take(&mut self, now: Instant, workload: Workload, seats: usize) -> Option<Award> {
         self.0
-            .retain(|(of, award)| now.since(award.closed) <= of.stands_for());
+            .retain(|(of, award)| now.since(award.closed) <= stands_for(*of));
         let place = self
             .0
             .iter()
@@ -146,7 +130,7 @@ impl Wins {
         serves: impl Fn(&JobId) -> bool,
     ) -> Option<HeldOffer> {
         // Twice the requester's time, so that a lease is not declined for a delay on its way.
-        let age_max = 2 * Workload::of(&lease.job).stands_for();
+        let age_max = 2 * stands_for(Workload::of(&lease.job));
         let win = self
             .0
             .iter_mut()

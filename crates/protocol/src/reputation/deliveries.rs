@@ -3,13 +3,34 @@
 //! A worker that has delivered holds the files, and its executor is probably warm. No message says
 //! so: a worker could lie about it, to attract tasks.
 
-use crate::compute::standing::Workload;
 use alloc::collections::VecDeque;
 use core::time::Duration;
-use pocketmesh_types::{Fuel, JobSpec, PeerId};
+use pocketmesh_types::{BlobId, Fuel, JobSpec, Output, PeerId};
 
 /// The measurements that are kept. The oldest is forgotten first.
 const DELIVERIES_MAX: usize = 1024;
+
+/// What jobs have in common for which a worker stays warm.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Workload {
+    program: BlobId,
+    files: Output,
+}
+
+impl Workload {
+    /// The program and the files of a job.
+    pub fn of(job: &JobSpec) -> Self {
+        Self {
+            program: job.program,
+            files: job.files,
+        }
+    }
+
+    /// Whether a new worker would have to fetch files.
+    pub fn has_files(&self) -> bool {
+        !self.files.is_empty()
+    }
+}
 
 /// The requester's measurements, of jobs with files only.
 #[derive(Debug, Default)]

@@ -379,7 +379,8 @@ fn a_slow_job_is_returned_and_costs_more_from_then_on() {
         [[1], [1]],
         "all finished and begun tasks are delivered"
     );
-    let ask = |worker: &Worker, job: &JobSpec| worker.context.programs.ask(Price(100), &id_of(job));
+    let ask =
+        |worker: &Worker, job: &JobSpec| worker.execution.programs().ask(Price(100), &id_of(job));
     assert_eq!(
         [ask(&worker, &job), ask(&worker, &job_of(1))],
         [Price(3000), Price(100)]

@@ -11,6 +11,7 @@ use pocketmesh_protocol::{
     compute::{
         jobs::market::Market,
         status::{Refused, WaitReason},
+        turns::Turns,
     },
     context::Context,
 };
@@ -192,11 +193,12 @@ fn a_job_that_is_one_of_many_says_when_its_turn_comes() {
 #[test]
 fn a_turn_that_has_passed_is_no_reason_to_wait() {
     let mut context = Context::new(config(0));
+    let mut turns = Turns::default();
     for _ in 0..limits::OFFERS_PER_PERIOD_MAX {
-        context.turns.take(context.now);
+        turns.take(context.now);
     }
     let mut market = Market::new(JobId::default());
-    assert!(!market.has_turn(&mut context));
+    assert!(!market.has_turn(&mut context, &mut turns));
     let left = market.until_turn(context.now).unwrap();
     assert_eq!(market.until_turn(context.now + left), None);
 }

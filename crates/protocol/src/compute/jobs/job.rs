@@ -49,13 +49,16 @@ use crate::{
             trials::Trials,
         },
         options::{Inputs, JobOptions},
+        standing::Awards,
         status::Counts,
+        turns::Turns,
         verification::{Seat, Stage, windows::WindowId},
     },
     context::Context,
     effect::{Event, LeaseEnded},
     input::RunId,
     record::{End, Record},
+    reputation::deliveries::Workload,
     timers::Timer,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
@@ -375,9 +378,9 @@ impl Job {
     }
 
     /// Hires the members of our fleet, and strangers if that does not suffice.
-    pub fn find_workers(&mut self, context: &mut Context) {
+    pub fn find_workers(&mut self, context: &mut Context, turns: &mut Turns, awards: &mut Awards) {
         self.hire_members(context);
-        if self.hiring().offer(context) {
+        if self.hiring().offer(context, turns, awards) {
             self.seating().fill_all(context);
             self.watch(context);
         }
@@ -592,8 +595,12 @@ impl Job {
         !idle.is_empty()
     }
 
-    /// The workers whose claims were refuted since the last call.
-    pub fn take_refuted(&mut self) -> Vec<PeerId> {
-        core::mem::take(&mut self.refuted)
+    /// Hands over what concerns other jobs: the workers whose claims were refuted since the last
+    /// call, and the award that this job no longer needs.
+    pub fn hand_over(&mut self, refuted: &mut Vec<PeerId>, awards: &mut Awards) {
+        refuted.append(&mut self.refuted);
+        if let Some(award) = self.market.take_passed_on() {
+            awards.put(Workload::of(&self.spec), award);
+        }
     }
 }

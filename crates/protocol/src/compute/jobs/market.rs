@@ -5,12 +5,14 @@ use crate::{
         auction::{self, Book, SealedBid, Terms},
         jobs::refusals::Refusals,
         lottery::{self, Reach, Turnout},
-        standing::{self, Award, Workload},
+        standing::{self, Award, Awards},
         status::Auctioned,
+        turns::Turns,
     },
     context::Context,
     effect::{Effect, Event},
     record::Record,
+    reputation::deliveries::Workload,
     timers::Timer,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
@@ -119,6 +121,8 @@ pub struct Market {
     refusals: Refusals,
     /// The award by which the job got its first workers, until one of them fails.
     award: Option<Award>,
+    /// That award, from the end of the job until the table takes it.
+    passed_on: Option<Award>,
     /// Whether the job has had workers from an auction, its own or another.
     has_hired: bool,
 }
@@ -172,6 +176,7 @@ impl Market {
             turn: None,
             refusals: Refusals::default(),
             award: None,
+            passed_on: None,
             has_hired: false,
         }
     }
@@ -243,13 +248,13 @@ impl Market {
     }
 
     /// Whether it is the turn of this job to be offered. If not, the timer is set for its turn.
-    pub fn has_turn(&mut self, context: &mut Context) -> bool {
+    pub fn has_turn(&mut self, context: &mut Context, turns: &mut Turns) -> bool {
         // A turn that the job has not used is lost, or the next offer could be one too many.
         let taken = self
             .turn
             .take()
             .filter(|&turn| turn + OFFER_GAP >= context.now);
-        let turn = taken.unwrap_or_else(|| context.turns.take(context.now));
+        let turn = taken.unwrap_or_else(|| turns.take(context.now));
         let has_come = turn <= context.now;
         if !has_come {
             self.turn = Some(turn);
@@ -453,14 +458,15 @@ impl Market {
     /// Takes the award of an earlier job's auction, if this job may begin with one.
     pub fn take_standing(
         &self,
-        context: &mut Context,
+        now: Instant,
+        awards: &mut Awards,
         job: &JobSpec,
         seats: usize,
     ) -> Option<Award> {
         if self.has_hired || self.offers > 0 || !standing::suits(job) {
             return None;
         }
-        context.awards.take(context.now, Workload::of(job), seats)
+        awards.take(now, Workload::of(job), seats)
     }
 
     /// The winners of an award have got their leases.
@@ -484,10 +490,15 @@ impl Market {
     }
 
     /// The job is finished. Leaves its award to the next one.
-    pub fn pass_on(&mut self, context: &mut Context, job: &JobSpec) {
+    pub fn pass_on(&mut self) {
         if let Some(award) = self.award.take() {
-            context.awards.put(Workload::of(job), award);
+            self.passed_on = Some(award);
         }
+    }
+
+    /// The award that the job has left to the next one since the last call.
+    pub fn take_passed_on(&mut self) -> Option<Award> {
+        self.passed_on.take()
     }
 
     /// Grants a lease to a winner, and sends it.

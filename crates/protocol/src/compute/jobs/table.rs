@@ -1,7 +1,10 @@
-//! All jobs of this peer, and which of them need attention.
+//! All jobs of this peer, which of them need attention, and what they share.
 
 use super::job::{Job, view::JobView};
-use crate::context::Context;
+use crate::{
+    compute::{standing::Awards, turns::Turns},
+    context::Context,
+};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
@@ -19,6 +22,10 @@ pub struct Table {
     changed: BTreeSet<JobId>,
     /// Workers whose claims were just refuted in one job. They lose their leases in all jobs.
     refuted: Vec<PeerId>,
+    /// When the jobs may be offered.
+    turns: Turns,
+    /// The winners of their auctions that may serve another job.
+    awards: Awards,
 }
 
 impl Table {
@@ -65,6 +72,15 @@ impl Table {
         });
     }
 
+    /// Lets a job look for workers. It counts as changed then.
+    pub fn find_workers(&mut self, context: &mut Context, id: JobId) {
+        if let Some(job) = self.jobs.get_mut(&id) {
+            job.find_workers(context, &mut self.turns, &mut self.awards);
+            job.hand_over(&mut self.refuted, &mut self.awards);
+        }
+        self.mark(id);
+    }
+
     /// Nothing more can happen to a job.
     pub fn finish(&mut self, id: &JobId) {
         self.open.remove(id);
@@ -80,7 +96,7 @@ impl Table {
     pub fn with<T>(&mut self, id: &JobId, act: impl FnOnce(&mut Job) -> T) -> Option<T> {
         let job = self.jobs.get_mut(id)?;
         let result = act(job);
-        self.refuted.append(&mut job.take_refuted());
+        job.hand_over(&mut self.refuted, &mut self.awards);
         Some(result)
     }
 
@@ -113,7 +129,7 @@ impl Table {
                 if act(job, context) {
                     self.changed.insert(*id);
                 }
-                self.refuted.append(&mut job.take_refuted());
+                job.hand_over(&mut self.refuted, &mut self.awards);
             }
         }
     }

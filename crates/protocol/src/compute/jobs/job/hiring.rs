@@ -14,8 +14,9 @@ use crate::{
             tally::Tally,
             tasks::Tasks,
         },
-        standing::{self, ANSWER_WITHIN, Award},
+        standing::{self, ANSWER_WITHIN, Award, Awards},
         status::Phase,
+        turns::Turns,
     },
     context::Context,
     effect::{Event, LeaseEnded},
@@ -77,7 +78,7 @@ impl Hiring<'_> {
 
     /// Publishes an offer, if workers are wanted and there are peers that can hear it. Returns
     /// whether it has granted standing leases instead.
-    pub fn offer(&mut self, context: &mut Context) -> bool {
+    pub fn offer(&mut self, context: &mut Context, turns: &mut Turns, awards: &mut Awards) -> bool {
         if context.capacity.is_disk_full() {
             // `Jobs::go_on` asks again when there is room for results.
             return false;
@@ -104,13 +105,13 @@ impl Hiring<'_> {
             self.market.wait(context);
             return false;
         }
-        if self.rehire(context, seats) {
+        if self.rehire(context, awards, seats) {
             return true;
         }
         let may_bid = |peer: &&PeerId| self.eligibility(context, peer) == Eligibility::Eligible;
         let free = context.mesh.connected().filter(may_bid).count() + context.mesh.strangers();
         self.plan_next(context);
-        if free > 0 && self.market.has_turn(context) {
+        if free > 0 && self.market.has_turn(context, turns) {
             let demand = Demand {
                 seats,
                 free,
@@ -124,13 +125,16 @@ impl Hiring<'_> {
     }
 
     /// Grants standing leases, if the job can have them. specs/leases.md §5.
-    fn rehire(&mut self, context: &mut Context, seats: usize) -> bool {
+    fn rehire(&mut self, context: &mut Context, awards: &mut Awards, seats: usize) -> bool {
         // Workers can end the awards that they dislike, so an award is no fair draw. It is safe
         // only if this device confirms every result, which it does not while it takes part.
         if self.own_runs.takes_part() {
             return false;
         }
-        let Some(mut award) = self.market.take_standing(context, self.spec, seats) else {
+        let Some(mut award) = self
+            .market
+            .take_standing(context.now, awards, self.spec, seats)
+        else {
             return false;
         };
         award.winners.sort_by_cached_key(|winner| {
@@ -201,7 +205,7 @@ impl Hiring<'_> {
         if why != LeaseEnded::Ended(EndReason::JobDone) {
             self.market.on_lease_failed(context);
         } else if self.roster.is_empty() {
-            self.market.pass_on(context, self.spec);
+            self.market.pass_on();
         }
         true
     }

@@ -7,7 +7,7 @@ use crate::{
     seen::Observation,
     world::{MS, SECOND, Scheduled, World},
 };
-use pocketmesh_protocol::{Input, Record, RecordId};
+use pocketmesh_protocol::{Input, Record, RecordId, compute};
 
 /// How long it takes to write a record, at least and at most.
 const WRITE: (u64, u64) = (MS, 8 * MS);
@@ -95,22 +95,13 @@ impl World {
         if !self.is_current(at, incarnation) {
             return;
         }
-        let is_end = matches!(record, Record::Closed { .. });
+        let is_end = matches!(record.as_compute(), Some(compute::Record::Closed { .. }));
         let notify_only = notify && matches!(self.plant, Some(Plant::StoredEarly))
             || notify && self.plant == Some(Plant::WritesOvertake) && is_result(&record);
         if !notify_only {
-            self.rot(&mut record);
-            self.note_level(&record);
-            self.observe(&Observation::Stored {
-                at,
-                record: &record,
-            });
-            if let Some((job, tasks)) = self.journal.take(&record) {
-                self.observe(&Observation::Final {
-                    at,
-                    job,
-                    tasks: &tasks,
-                });
+            match &mut record {
+                Record::Compute(record) => self.on_written(at, record),
+                Record::Fleet(record) => self.observe(&Observation::FleetStored { at, record }),
             }
             self.nodes[at as usize].disk.push(record);
         }
@@ -119,11 +110,26 @@ impl World {
         }
     }
 
-    fn rot(&mut self, record: &mut Record) {
+    fn on_written(&mut self, at: u32, record: &mut compute::Record) {
+        self.rot(record);
+        self.note_level(record);
+        self.observe(&Observation::Stored { at, record });
+        if let Some((job, tasks)) = self.journal.take(record) {
+            self.observe(&Observation::Final {
+                at,
+                job,
+                tasks: &tasks,
+            });
+        }
+    }
+
+    fn rot(&mut self, record: &mut compute::Record) {
         if self.plant != Some(Plant::BitRot) {
             return;
         }
-        if let Record::Final { tasks, .. } | Record::Delivered { tasks, .. } = record {
+        if let compute::Record::Final { tasks, .. } | compute::Record::Delivered { tasks, .. } =
+            record
+        {
             for task in tasks {
                 if self.rng.faults.chance(0.02)
                     && let Some(outcome) = &mut task.outcome
@@ -141,14 +147,14 @@ impl World {
         match self.plant {
             Some(Plant::RecordLost) if disk.len() > 1 => drop(records.pop()),
             Some(Plant::OldJournal) => records.truncate(disk.len().div_ceil(2)),
-            Some(Plant::DrawRepeated) => {
-                records.retain(|record| !matches!(record, Record::Drawn { .. }))
-            }
-            Some(Plant::ReductionForgotten) => {
-                records.retain(|record| !matches!(record, Record::Reduced { .. }))
-            }
+            Some(Plant::DrawRepeated) => records.retain(|record| {
+                !matches!(record.as_compute(), Some(compute::Record::Drawn { .. }))
+            }),
+            Some(Plant::ReductionForgotten) => records.retain(|record| {
+                !matches!(record.as_compute(), Some(compute::Record::Reduced { .. }))
+            }),
             Some(Plant::AuditsForgotten) => records.iter_mut().for_each(|record| {
-                if let Record::Drawn { audits, .. } = record {
+                if let Record::Compute(compute::Record::Drawn { audits, .. }) = record {
                     audits.clear();
                 }
             }),
@@ -159,5 +165,8 @@ impl World {
 }
 
 fn is_result(record: &Record) -> bool {
-    matches!(record, Record::Final { .. } | Record::WindowFinal { .. })
+    matches!(
+        record.as_compute(),
+        Some(compute::Record::Final { .. } | compute::Record::WindowFinal { .. })
+    )
 }

@@ -5,7 +5,7 @@ use crate::{
     plant::Plant,
     world::{SECOND, Scheduled, World},
 };
-use pocketmesh_protocol::{Command, CommandId, FleetCommand, Input, Record, RecordId};
+use pocketmesh_protocol::{Command, CommandId, FleetCommand, Input, Record, RecordId, fleet};
 use pocketmesh_types::limits;
 use pocketmesh_wire::{
     Key,
@@ -27,7 +27,7 @@ impl World {
             let list = Some(list.clone());
             self.nodes[member as usize]
                 .disk
-                .push(Record::Fleet { list });
+                .push(Record::Fleet(fleet::Record { list }));
         }
         let is_removed = |&member: &u32| plan.removes.as_deref() == Some(self.group_of(member));
         let removed: Vec<u32> = members.into_iter().filter(is_removed).collect();
@@ -51,7 +51,7 @@ impl World {
             members.retain(|&other| other != member);
             let list = Some(self.list_of(&members, u64::MAX));
             let incarnation = self.nodes[owner as usize].incarnation;
-            let record = Record::Fleet { list };
+            let record = Record::Fleet(fleet::Record { list });
             return self.record_written(owner, incarnation, RecordId(0), record, false);
         }
         let name = self.nodes[member as usize].id.to_string();

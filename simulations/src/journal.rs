@@ -4,7 +4,10 @@
 //! Checkers judge the protocol by this code, so it is written from specs/verification.md and shares
 //! nothing with the protocol.
 
-use pocketmesh_protocol::{FinalTask, Record, compute::verification::windows::WindowId};
+use pocketmesh_protocol::{
+    FinalTask,
+    compute::{Record, verification::windows::WindowId},
+};
 use pocketmesh_types::{JobId, PeerId, TaskIndex};
 use std::collections::BTreeMap;
 

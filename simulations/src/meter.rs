@@ -8,7 +8,10 @@ use crate::{
     truth::Truth,
     world::{SECOND, Scheduled},
 };
-use pocketmesh_protocol::{Event, Record, Reply};
+use pocketmesh_protocol::{
+    Reply,
+    compute::{Event, Record},
+};
 use pocketmesh_types::{Acceptance, JobId};
 use pocketmesh_wire::{Kind, Message};
 use std::collections::BTreeMap;

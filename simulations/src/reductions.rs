@@ -2,7 +2,9 @@
 //! levels of a reduction have no inputs.
 
 use crate::world::{MS, Scheduled, World};
-use pocketmesh_protocol::{FanIn, Gathered, Groups, Inputs, Record, ReduceSpec};
+use pocketmesh_protocol::{
+    self as protocol, FanIn, Gathered, Groups, Inputs, ReduceSpec, compute::Record,
+};
 use pocketmesh_types::{BlobId, JobId, Outcome, Output};
 use pocketmesh_wire::envelope;
 
@@ -58,7 +60,7 @@ impl World {
         let node = &self.nodes[at as usize];
         let known = node.peer.as_ref().and_then(|peer| peer.jobs().get(job));
         let mut outcomes = vec![None; known.map_or(0, |known| known.finals().len() as usize)];
-        for record in &node.disk {
+        for record in node.disk.iter().filter_map(protocol::Record::as_compute) {
             if let Record::Final { job: of, tasks } | Record::Delivered { job: of, tasks, .. } =
                 record
                 && of == job

@@ -9,7 +9,7 @@ use crate::{
     truth,
     world::{MS, SECOND, Scheduled, World},
 };
-use pocketmesh_protocol::{Executed, Input, Item, Run, RunId};
+use pocketmesh_protocol::{Executed, Input, Item, Run, RunId, compute};
 use pocketmesh_types::PeerId;
 use std::time::Duration;
 
@@ -126,7 +126,7 @@ impl World {
             })
             .collect();
         if !times.is_empty() {
-            self.handle_input(at, Input::ProcessorTime(times));
+            self.handle_input(at, compute::Input::ProcessorTime(times));
         }
     }
 
@@ -181,7 +181,10 @@ impl World {
             .running
             .retain(|running| running.task.run != run);
         node.delivered += 1;
-        self.handle_input(at, Input::ExecutionsFinished(vec![(run, Ok(executed))]));
+        self.handle_input(
+            at,
+            compute::Input::ExecutionsFinished(vec![(run, Ok(executed))]),
+        );
         self.start_waiting(at);
     }
 

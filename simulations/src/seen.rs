@@ -1,7 +1,7 @@
 //! What the checkers, the meter and the trace observe: everything that crosses the seam between
 //! protocol and driver, and some of what happens behind it.
 
-use pocketmesh_protocol::{Event, FinalTask, Peer, Record};
+use pocketmesh_protocol::{FinalTask, Peer, Record, compute, fleet};
 use pocketmesh_types::{JobId, PeerId, TaskIndex};
 use pocketmesh_wire::Message;
 
@@ -24,8 +24,13 @@ pub enum Observation<'a> {
         name: &'a PeerId,
         message: &'a Message,
     },
-    /// A record is on disk, and stays there.
-    Stored { at: u32, record: &'a Record },
+    /// A record about computing is on disk, and stays there.
+    Stored {
+        at: u32,
+        record: &'a compute::Record,
+    },
+    /// The list of a fleet is on disk, and stays there.
+    FleetStored { at: u32, record: &'a fleet::Record },
     /// A credit record is on disk, and stays there.
     CreditStored {
         at: u32,
@@ -59,7 +64,7 @@ pub enum Observation<'a> {
         task: TaskIndex,
     },
     /// A peer notifies its owner.
-    Notified { at: u32, event: &'a Event },
+    Notified { at: u32, event: &'a compute::Event },
     /// A peer is inspected.
     Inspected {
         at: u32,

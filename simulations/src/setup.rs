@@ -17,7 +17,7 @@ use crate::{
     truth::{FUEL_PER_MS, JobFacts, PeerFacts, Truth},
     world::{SECOND, Scheduled, Streams, World},
 };
-use pocketmesh_protocol::{Command, CommandId, Input, Inputs, JobOptions, Submission};
+use pocketmesh_protocol::{CommandId, Input, Inputs, JobOptions, Submission, compute::Command};
 use pocketmesh_types::{
     BlobId, Credits, Fuel, JobId, Output, PerGib, Prefix, Price, UnixTime,
     job::{JobSpec, TaskLimits},
@@ -258,7 +258,7 @@ impl World {
             by,
             Input::Command {
                 id: CommandId(self.commands),
-                command,
+                command: command.into(),
             },
         );
     }

@@ -2,7 +2,10 @@
 //! failed.
 
 use crate::{seen::Observation, truth::Truth};
-use pocketmesh_protocol::{Event, FinalTask, Record};
+use pocketmesh_protocol::{
+    FinalTask,
+    compute::{Event, Record},
+};
 use pocketmesh_types::{JobId, TaskIndex};
 
 /// The job that is followed, and its history so far.

@@ -21,7 +21,8 @@ use crate::{
 };
 use pocketmesh_ledger::record::Content;
 use pocketmesh_protocol::{
-    Effect, Event, Gathered, Input, Item, Peer, Record, RecordId, RunId, settlement::StoreId,
+    Effect, Event, Gathered, Input, Item, Peer, Record, RecordId, RunId, compute,
+    settlement::StoreId,
 };
 use pocketmesh_types::{Instant, JobId, PeerId, UnixTime};
 use pocketmesh_wire::{Message, Verified};
@@ -321,7 +322,7 @@ impl World {
                 result,
             } if self.is_current(at, incarnation) => {
                 let result = *result;
-                self.handle_input(at, Input::Gathered { job, result });
+                self.handle_input(at, compute::Input::Gathered { job, result });
             }
             Scheduled::Deadline { at, incarnation } if self.is_current(at, incarnation) => {
                 self.deadline(at)
@@ -380,12 +381,12 @@ impl World {
     }
 
     /// Passes an input to a peer and carries out the effects.
-    pub(crate) fn handle_input(&mut self, at: u32, input: Input) {
+    pub(crate) fn handle_input(&mut self, at: u32, input: impl Into<Input>) {
         let clock = self.clock(at);
         let Some(peer) = &mut self.nodes[at as usize].peer else {
             return;
         };
-        let effects = peer.handle(clock, input);
+        let effects = peer.handle(clock, input.into());
         self.perform(at, effects);
     }
 
@@ -409,35 +410,43 @@ impl World {
                 } => self.publish(at, message, near, depth),
                 Effect::Connect { peer, .. } => self.connect_for_bid(at, &peer),
                 Effect::ReportGossip { acceptance, .. } => self.meter.on_acceptance(acceptance),
-                Effect::Execute(run) => self.execute(at, &run),
-                Effect::Cancel(run) => self.cancel(at, run),
-                Effect::Suspend(run) => self.suspend(at, run),
-                Effect::Resume(run) => self.resume(at, run),
                 Effect::Fetch {
                     item, len, from, ..
                 } => self.fetch(at, item, len, &from),
-                Effect::Gather { job, from, fan_in } => self.gather(at, job, from, fan_in),
-                // Jobs in scenarios have no inputs.
-                Effect::ReadParts { .. }
-                | Effect::ReadChecks { .. }
-                | Effect::ReleaseParts { .. } => {}
-                // Stores have no quota here.
-                Effect::Discard { .. } => {}
-                // The simulator writes no proofs of fraud.
-                Effect::KeepClaim { .. } | Effect::ExtendRelay { .. } => {}
+                Effect::ExtendRelay { .. } => {}
                 Effect::Store { id, record } => self.store(at, id, record),
                 credit @ (Effect::Pay { .. }
                 | Effect::StoreCredit { .. }
                 | Effect::AckPayment(_)) => self.perform_credit(at, credit),
                 Effect::Reply { reply, .. } => self.meter.on_reply(&reply),
                 Effect::Disconnect { peer, .. } => self.ban(at, &peer),
-                Effect::Notify(event) => self.notice(at, &event),
+                Effect::Notify(Event::Credit(_)) => {}
+                Effect::Notify(Event::Compute(event)) => self.notice(at, &event),
+                Effect::Compute(effect) => self.perform_compute(at, effect),
             }
         }
         self.arm(at);
     }
 
-    fn notice(&mut self, at: u32, event: &Event) {
+    fn perform_compute(&mut self, at: u32, effect: compute::Effect) {
+        match effect {
+            compute::Effect::Execute(run) => self.execute(at, &run),
+            compute::Effect::Cancel(run) => self.cancel(at, run),
+            compute::Effect::Suspend(run) => self.suspend(at, run),
+            compute::Effect::Resume(run) => self.resume(at, run),
+            compute::Effect::Gather { job, from, fan_in } => self.gather(at, job, from, fan_in),
+            // Jobs in scenarios have no inputs.
+            compute::Effect::ReadParts { .. }
+            | compute::Effect::ReadChecks { .. }
+            | compute::Effect::ReleaseParts { .. } => {}
+            // Stores have no quota here.
+            compute::Effect::Discard { .. } => {}
+            // The simulator writes no proofs of fraud.
+            compute::Effect::KeepClaim { .. } => {}
+        }
+    }
+
+    fn notice(&mut self, at: u32, event: &compute::Event) {
         self.observe(&Observation::Notified { at, event });
     }
 

@@ -51,7 +51,8 @@ use payment_log::PaymentLog;
 use pocketmesh_blobs::Store;
 use pocketmesh_network::{DisconnectReason, Event, Events, Handle};
 use pocketmesh_protocol::{
-    Command, CommandId, Effect, Event as PeerEvent, Gathered, Input, Peer, Reply, RunId,
+    self as protocol, Command, CommandId, Effect, Gathered, Input, Peer, Reply, RunId,
+    compute::{self, Event as PeerEvent},
 };
 use pocketmesh_sandbox::Executor;
 use pocketmesh_store::{Index, journal};
@@ -214,7 +215,7 @@ impl Driver {
                 }
                 Some((job, result)) = sources.gathered.recv() => {
                     if !(result.is_err() && self.is_out_of_space().await?) {
-                        self.tell(Input::Gathered { job, result }).await?;
+                        self.tell(compute::Input::Gathered { job, result }).await?;
                     }
                 }
                 () = sleep_until(deadline) => self.tell(Input::DeadlineReached).await?,
@@ -230,8 +231,8 @@ impl Driver {
     }
 
     /// Passes an input to the protocol, and carries out the effects.
-    pub async fn tell(&mut self, input: Input) -> Result<(), LoopError> {
-        let effects = self.peer.handle(self.clock.now(), input);
+    pub async fn tell(&mut self, input: impl Into<Input>) -> Result<(), LoopError> {
+        let effects = self.peer.handle(self.clock.now(), input.into());
         self.perform(effects).await
     }
 
@@ -268,10 +269,6 @@ impl Driver {
                         let _ = self.network.report(token, acceptance).await;
                     }
                 }
-                Effect::Execute(run) => self.execute(run),
-                Effect::Cancel(run) => self.cancel(run),
-                Effect::Suspend(run) => self.runner.suspend(run),
-                Effect::Resume(run) => self.runner.resume(run),
                 Effect::Fetch {
                     item,
                     len,
@@ -290,11 +287,6 @@ impl Driver {
                     };
                     self.exchange.fetch(item, len, files_max, holders);
                 }
-                Effect::Discard { item, len } => self.discard(item, len),
-                Effect::ReadParts { job, table, tasks } => self.read_parts(job, table, tasks),
-                Effect::ReadChecks { job, table, checks } => self.read_checks(job, table, checks),
-                Effect::ReleaseParts { job, blobs } => self.release_parts(job, blobs),
-                Effect::Gather { job, from, fan_in } => self.gather(job, from, fan_in),
                 Effect::Store { id, record } => self.store_record(id, record),
                 Effect::Pay {
                     id,
@@ -302,7 +294,6 @@ impl Driver {
                     voucher,
                 } => self.pay(id, receipts, voucher),
                 Effect::StoreCredit { id, content } => self.store_credit(id, content),
-                Effect::KeepClaim { job, claim } => self.claims.keep(job, claim),
                 Effect::AckPayment(ack) => self.acknowledge(ack),
                 Effect::ExtendRelay { client, bytes } => self.network.extend_relay(&client, bytes),
                 Effect::Reply { command, reply } => {
@@ -312,11 +303,30 @@ impl Driver {
                     }
                 }
                 Effect::Disconnect { peer, reason } => self.ban(peer, reason).await,
-                Effect::Notify(event) => self.on_event(event),
+                Effect::Notify(protocol::Event::Credit(event)) => self.on_credit_event(event),
+                Effect::Notify(protocol::Event::Compute(event)) => self.on_event(event),
+                Effect::Compute(effect) => self.perform_compute(effect),
             }
         }
         self.journal.push_waiting();
         Ok(())
+    }
+
+    fn perform_compute(&mut self, effect: compute::Effect) {
+        match effect {
+            compute::Effect::Execute(run) => self.execute(run),
+            compute::Effect::Cancel(run) => self.cancel(run),
+            compute::Effect::Suspend(run) => self.runner.suspend(run),
+            compute::Effect::Resume(run) => self.runner.resume(run),
+            compute::Effect::Discard { item, len } => self.discard(item, len),
+            compute::Effect::ReadParts { job, table, tasks } => self.read_parts(job, table, tasks),
+            compute::Effect::ReadChecks { job, table, checks } => {
+                self.read_checks(job, table, checks)
+            }
+            compute::Effect::ReleaseParts { job, blobs } => self.release_parts(job, blobs),
+            compute::Effect::Gather { job, from, fan_in } => self.gather(job, from, fan_in),
+            compute::Effect::KeepClaim { job, claim } => self.claims.keep(job, claim),
+        }
     }
 
     fn send(&mut self, to: PeerId, message: &Message, attached: Vec<Bytes>) {
@@ -546,7 +556,6 @@ impl Driver {
                     "this device produced two outcomes for one task: run `pocketmesh doctor`"
                 );
             }
-            PeerEvent::Credit(event) => self.on_credit_event(event),
             other => tracing::debug!(?other, "protocol"),
         }
     }

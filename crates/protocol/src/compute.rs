@@ -1,17 +1,358 @@
 //! The service of batch computing: a requester offers a job, and workers run its tasks.
+//!
+//! [`State`] joins the machines of this service. They do not know each other: whatever one of them
+//! has to tell another passes through this file.
+//!
+//! | machine | decides |
+//! | --- | --- |
+//! | [`offers`] | which gossip is passed on |
+//! | [`bidding`] | whether this peer bids, when, and how much |
+//! | [`execution`] | which tasks of other peers run here |
+//! | [`jobs`] | who runs our own tasks, and which results count |
 
 pub mod auction;
 pub mod bidding;
+mod effect;
+mod event;
 pub mod execution;
 mod fuel_clock;
 pub mod fuel_mean;
+mod input;
 pub mod jobs;
 pub mod lottery;
 pub mod offers;
 pub mod options;
 pub mod programs;
 pub mod queue_depth;
+mod record;
 pub mod standing;
 pub mod status;
+mod timer;
 pub mod turns;
 pub mod verification;
+
+pub use effect::{Check, Effect, Run};
+pub use event::{Event, LeaseEnded};
+pub use input::{Command, Executed, Gathered, Groups, Input, NoOutcome, RunId, Submission};
+pub use options::{FanIn, Inputs, JobOptions, ReduceSpec};
+pub use record::{End, FinalTask, Record, ReduceError};
+pub use timer::Timer;
+
+use crate::{
+    context::Context,
+    input::{CommandId, Item},
+    record::RecordId,
+};
+use alloc::collections::BTreeSet;
+use bidding::Bidding;
+use execution::Execution;
+use jobs::Jobs;
+use offers::Gate;
+use pocketmesh_types::{Acceptance, ClaimId, JobId, LeaseId, OfferId, PeerId, limits};
+use pocketmesh_wire::{
+    Message, Verified,
+    message::{Lease, Offer},
+};
+
+nest!(Compute: Input, Command, Effect, Event, Timer, Record);
+
+/// A peer as a requester and as a worker. [`Peer`](crate::Peer) calls one method for each input.
+#[derive(Debug, Default)]
+pub struct State {
+    gate: Gate,
+    bidding: Bidding,
+    execution: Execution,
+    jobs: Jobs,
+}
+
+impl State {
+    /// The judge of gossip.
+    pub fn gate(&self) -> &Gate {
+        &self.gate
+    }
+
+    /// The offers of other peers, and our bids.
+    pub fn bidding(&self) -> &Bidding {
+        &self.bidding
+    }
+
+    /// The leases that this peer holds, and their tasks.
+    pub fn execution(&self) -> &Execution {
+        &self.execution
+    }
+
+    /// The jobs that this peer submitted.
+    pub fn jobs(&self) -> &Jobs {
+        &self.jobs
+    }
+
+    /// Replays a record from before the restart.
+    pub fn restore(&mut self, context: &mut Context, record: Record) {
+        self.jobs.restore(context, record);
+    }
+
+    /// Continues the restored jobs.
+    pub fn resume(&mut self, context: &mut Context) {
+        self.jobs.resume(context);
+    }
+
+    /// Forgets a finished job. Returns whether it did.
+    pub fn forget(&mut self, context: &mut Context, job: &JobId) -> bool {
+        let is_forgotten = self.jobs.forget(job);
+        if is_forgotten {
+            context.settlement.forget_job(job);
+        }
+        is_forgotten
+    }
+
+    /// Handles an input that concerns computing alone.
+    pub fn handle(&mut self, context: &mut Context, input: Input) {
+        match input {
+            Input::ExecutionsFinished(mut runs) => {
+                // A run belongs either to a lease that we hold or to a job of our own.
+                runs.retain(|(run, result)| !self.execution.on_finished(context, *run, result));
+                self.jobs.on_finished(context, runs);
+            }
+            Input::ProcessorTime(times) => self.execution.on_processor_time(&times),
+            Input::PartsRead { job, parts } => self.jobs.on_parts_read(context, job, parts),
+            Input::Gathered { job, result } => self.jobs.on_gathered(context, job, result),
+            Input::ResultsSynced { job, bytes } => self.jobs.compact(context, job, bytes),
+        }
+    }
+
+    /// A command of the owner.
+    pub fn on_command(&mut self, context: &mut Context, id: CommandId, command: Command) {
+        match command {
+            Command::Submit(submission) => self.jobs.submit(context, id, *submission),
+            Command::Stop(job) => self.jobs.stop(context, id, job),
+            Command::Release { job, remove } => self.jobs.release(context, id, job, remove),
+        }
+    }
+
+    /// A timer is due.
+    pub fn on_timer(&mut self, context: &mut Context, timer: Timer) {
+        match timer {
+            Timer::Offer(offer, of) => self.bidding.on_offer_timer(context, (offer, of)),
+            Timer::AuctionCloses(job) => self.jobs.on_auction_closes(context, job),
+            Timer::OfferAgain(job) => self.jobs.on_offer_again(context, job),
+            Timer::Deadline(job) => self.jobs.on_deadline(context, job),
+            Timer::Overdue(job) => self.jobs.on_overdue(context, job),
+            Timer::RequesterGone(lease) => self.execution.on_requester_gone(context, lease),
+            Timer::Flush(lease) => self.execution.flush(context, lease),
+            Timer::Heartbeat => self.execution.heartbeat(context),
+            Timer::Share => self.execution.start_runs(context),
+        }
+    }
+
+    /// A record of this service is on disk.
+    pub fn on_stored(&mut self, context: &mut Context, record: RecordId) {
+        self.jobs.on_stored(context, record);
+    }
+
+    /// A peer has connected.
+    pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) {
+        self.bidding.on_connected(context, peer);
+        self.execution.on_connected(context, peer);
+        self.jobs.on_connected(context, peer);
+    }
+
+    /// A peer has disconnected.
+    pub fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
+        self.execution.on_disconnected(context, peer);
+        self.jobs.on_disconnected(context, peer);
+    }
+
+    /// A fetch has ended.
+    pub fn on_fetched(&mut self, context: &mut Context, item: Item, found: bool) {
+        self.execution.on_fetched(context, item, found);
+        self.jobs.on_fetched(context, item, found);
+    }
+
+    /// Our store has no room for an item that we fetch.
+    pub fn on_no_room(&mut self, context: &mut Context, item: Item) {
+        self.execution.on_no_room(context, item);
+    }
+
+    /// A client has paid: executions that waited for the payment may start.
+    pub fn on_credit_stored(&mut self, context: &mut Context) {
+        self.execution.start_runs(context);
+    }
+
+    /// A peer may have acknowledged a payment of ours.
+    pub fn on_payment(&mut self, context: &mut Context, from: PeerId) {
+        self.jobs.on_payment(context, from);
+    }
+
+    /// This device runs another number of tasks for others.
+    pub fn on_device_changed(&mut self, context: &mut Context) {
+        self.execution.on_device_changed(context);
+    }
+
+    /// The disk has room again.
+    pub fn on_disk_room(&mut self, context: &mut Context) {
+        self.jobs.go_on(context);
+    }
+
+    /// The owner has changed who and what is admitted.
+    pub fn on_admission_changed(&mut self, context: &mut Context) {
+        self.execution.on_admission_changed(context);
+    }
+
+    /// The members of the fleet may have changed, or what they can do. Ends the leases of those
+    /// that were removed, in both directions, and hires those that are free.
+    pub fn on_fleet_changed(
+        &mut self,
+        context: &mut Context,
+        is_member: impl Fn(&Context, &PeerId) -> bool,
+    ) {
+        let hired = self.jobs.members();
+        let served = self.execution.leases().members();
+        let removed: BTreeSet<PeerId> = hired
+            .chain(served)
+            .filter(|peer| !is_member(context, peer))
+            .collect();
+        for peer in removed {
+            self.execution.on_removed(context, peer);
+            self.jobs.on_removed(context, peer);
+        }
+        self.jobs.hire_members(context);
+    }
+
+    /// Uses capacity that an input has freed: slots that our own jobs no longer need, and room for
+    /// more bids.
+    pub fn use_free_capacity(&mut self, context: &mut Context) {
+        if context.capacity.set_own_runs(self.jobs.own_runs()) {
+            self.execution.start_runs(context);
+        }
+        if self.bidding.waits() {
+            let busy = self.execution.leases().busy();
+            self.bidding
+                .fill_room(context, self.execution.programs(), &busy);
+        }
+    }
+
+    /// Judges a gossiped message. If it is passed on, we may also bid for its offer.
+    pub fn on_gossip(
+        &mut self,
+        context: &mut Context,
+        token: u64,
+        depth: u8,
+        message: Verified<Message>,
+    ) {
+        let author = message.signer;
+        let acceptance = self.gate.judge(context, depth, &message);
+        context.emit(crate::Effect::ReportGossip { token, acceptance });
+        if author == context.config.me {
+            return;
+        }
+        if contradicts_clock(context, &author, &message.content)
+            && let Message::Offer(offer) = &message.content
+        {
+            let id = (OfferId(message.id), author);
+            self.bidding.on_expired(context, id, offer);
+        }
+        if acceptance != Acceptance::Accept {
+            return;
+        }
+        match message.content {
+            // A second lease of the same job would bring us nothing.
+            Message::Offer(offer) if !self.execution.leases().serves(&offer.job) => {
+                let offer = Verified {
+                    signer: author,
+                    id: message.id,
+                    content: offer,
+                    attached: message.attached,
+                };
+                self.bidding
+                    .on_offer(context, self.execution.programs(), offer);
+            }
+            Message::OfferClosed(closed) => self.bidding.on_closed(context, author, &closed),
+            _ => {}
+        }
+    }
+
+    /// Routes a direct message about computing to the machine that it concerns. `is_member` says
+    /// whether its sender belongs to our fleet.
+    pub fn on_message(
+        &mut self,
+        context: &mut Context,
+        from: PeerId,
+        is_member: bool,
+        message: Verified<Message>,
+    ) {
+        match message.content {
+            Message::Bid(bid) => self.jobs.on_bid(context, from, message.id, &bid),
+            Message::NoBid(no_bid) => self.jobs.on_no_bid(from, &no_bid),
+            Message::Probe(probe) => {
+                let busy = self.execution.leases().busy();
+                let programs = self.execution.programs();
+                self.bidding
+                    .on_probe(context, programs, from, &probe, &busy);
+            }
+            // The driver asks for its owner, and reads the reply itself.
+            Message::ProbeReply(_) => {}
+            // Provisional output decides nothing, so only the driver reads it.
+            Message::Piece(_) => {}
+            Message::Closing(closing) => self.bidding.on_closing(context, from, &closing),
+            Message::Lease(lease) => {
+                self.on_lease(context, from, is_member, LeaseId(message.id), lease);
+            }
+            Message::Decline(decline) => self.jobs.on_decline(context, from, &decline),
+            Message::Assign(assign) => self.execution.on_assign(context, from, assign),
+            Message::ReturnTasks(back) => self.jobs.on_return_tasks(context, from, &back),
+            Message::Heartbeat(heartbeat) => self.jobs.on_heartbeat(context, from, &heartbeat),
+            Message::Commit(commit) => self.jobs.on_commit(context, from, commit),
+            Message::Reveal(reveal) => self.execution.on_reveal(context, from, reveal),
+            Message::Claim(claim) => {
+                self.jobs
+                    .on_claim(context, from, ClaimId(message.id), &claim, message.attached);
+            }
+            Message::ClaimAck(ack) => self.execution.on_ack(context, from, &ack),
+            Message::Verdicts(verdicts) => self.execution.on_verdicts(context, from, &verdicts),
+            Message::Void(void) => self.execution.on_void(context, from, &void),
+            Message::LeaseEnd(end) => self.execution.on_end(context, from, end.lease),
+            // specs/offers.md §1: offers are only gossiped, so that every peer judges them alike.
+            Message::JobSpec(_) | Message::Offer(_) | Message::OfferClosed(_) => {
+                context.emit(crate::Effect::Disconnect {
+                    peer: from,
+                    reason: "a gossip message sent directly",
+                });
+            }
+            other => debug_assert!(false, "nothing handles {other:?}"),
+        }
+    }
+
+    fn on_lease(
+        &mut self,
+        context: &mut Context,
+        from: PeerId,
+        is_member: bool,
+        id: LeaseId,
+        lease: Lease,
+    ) {
+        // The lease answers our bid, even if we decline it.
+        let held = self.bidding.take_won(context, from, &lease.offer);
+        let held = held.or_else(|| {
+            let leases = self.execution.leases();
+            let programs = self.execution.programs();
+            let serves = |job: &JobId| leases.serves(job);
+            self.bidding
+                .renew(context, programs, from, &lease, &leases.busy(), serves)
+        });
+        let served = if held.is_none() && is_member {
+            self.execution.on_member_lease(context, from, id, lease)
+        } else {
+            self.execution.on_lease(context, from, id, lease, held)
+        };
+        if let Some(job) = served {
+            self.bidding.on_served(context, &job);
+        }
+    }
+}
+
+/// Whether an offer is out of date by our clock, although its author is connected.
+pub(crate) fn contradicts_clock(context: &Context, author: &PeerId, content: &Message) -> bool {
+    let is_current = |offer: &Offer| context.is_current(offer.expires, limits::OFFER_LIFE_MAX);
+    context.mesh.is_connected(author)
+        && matches!(content, Message::Offer(offer) if !is_current(offer))
+}

@@ -4,10 +4,10 @@
 use crate::{
     admission::Admission,
     capacity::Capacity,
-    effect::{Effect, Event},
-    input::{Item, RecordId, RunId},
+    effect::{Effect, Event, Reply},
+    input::{CommandId, Item},
     mesh::Mesh,
-    record::Record,
+    record::{Record, RecordId},
     reputation::Reputation,
     settlement::{self, SettlementConfig},
     timers::Timers,
@@ -95,7 +95,7 @@ pub struct Context {
     rng: ChaCha20Rng,
     /// The Unix time in milliseconds at `Instant(0)`.
     wall_at_zero: u64,
-    runs: u64,
+    numbers: u64,
     records: u64,
 }
 
@@ -114,7 +114,7 @@ impl Context {
             reputation: Reputation::default(),
             effects: Vec::new(),
             wall_at_zero: 0,
-            runs: 0,
+            numbers: 0,
             records: 0,
         }
     }
@@ -130,8 +130,8 @@ impl Context {
     }
 
     /// Adds an effect.
-    pub fn emit(&mut self, effect: Effect) {
-        self.effects.push(effect);
+    pub fn emit(&mut self, effect: impl Into<Effect>) {
+        self.effects.push(effect.into());
     }
 
     /// Sends a message to one peer.
@@ -149,15 +149,21 @@ impl Context {
     }
 
     /// Reports an event for the log.
-    pub fn notify(&mut self, event: Event) {
-        self.emit(Effect::Notify(event));
+    pub fn notify(&mut self, event: impl Into<Event>) {
+        self.emit(Effect::Notify(event.into()));
+    }
+
+    /// Answers a command.
+    pub fn reply(&mut self, command: CommandId, reply: Reply) {
+        self.emit(Effect::Reply { command, reply });
     }
 
     /// Writes a record to the journal. [`Input::Stored`](crate::Input::Stored) with the returned id
     /// confirms it.
-    pub fn store(&mut self, record: Record) -> RecordId {
+    pub fn store(&mut self, record: impl Into<Record>) -> RecordId {
+        let record = record.into();
         self.records += 1;
-        let id = RecordId(self.records);
+        let id = RecordId::new(record.owner(), self.records);
         self.emit(Effect::Store { id, record });
         id
     }
@@ -186,10 +192,10 @@ impl Context {
         });
     }
 
-    /// A new id for an execution.
-    pub fn next_run(&mut self) -> RunId {
-        self.runs += 1;
-        RunId(self.runs)
+    /// A number that no machine of this peer has got before, for the id of an effect.
+    pub fn next_number(&mut self) -> u64 {
+        self.numbers += 1;
+        self.numbers
     }
 
     /// A random number below `bound`, which is at least 1. Its bias, less than 2⁻³², does not
@@ -240,7 +246,7 @@ impl Context {
     /// Takes out all effects of the current input, in order.
     pub fn take_effects(&mut self) -> Vec<Effect> {
         for effect in self.settlement.take_effects() {
-            self.emit(effect.into());
+            self.emit(effect);
         }
         core::mem::take(&mut self.effects)
     }

@@ -4,30 +4,25 @@
 //! people read in the log.
 
 use crate::{
-    compute::options::FanIn,
-    input::{CommandId, Item, RecordId, RunId},
-    record::{Record, ReduceError},
+    compute,
+    input::{CommandId, Item},
+    record::{Record, RecordId},
     settlement::{self, StoreId},
 };
 use alloc::{string::String, vec::Vec};
 use pocketmesh_ledger::record::Content;
 use pocketmesh_types::{
-    Acceptance, BlobId, Bytes, ClaimId, Hash, JobId, JobSpec, LeaseId, OfferId, Output, PeerId,
-    Price, TaskIndex, TaskInput, UnixTime,
-    job::TaskLimits,
+    Acceptance, Bytes, JobId, OfferId, PeerId,
     payment::{PaymentAck, Receipt, Voucher},
 };
-use pocketmesh_wire::{
-    Message, Payment,
-    fleet::Invitation,
-    message::{EndReason, Needs, Refusal, Standing},
-};
+use pocketmesh_wire::{Message, Payment, fleet::Invitation};
 
 /// Something for the driver to do.
 ///
 /// [`Peer::handle`](crate::Peer::handle) returns effects as an ordered list. The driver carries
-/// them out in that order, and may let slow ones run in the background. Eight of them expect an
-/// answer, which carries the same id: see the table at [`Input`](crate::Input).
+/// them out in that order, and may let slow ones run in the background. Some of them expect an
+/// answer, which carries the same id: see the table at [`Input`](crate::Input). What one service
+/// alone needs is in that service's own enum, and has one variant here.
 ///
 /// An effect that relies on a record is never returned before the driver has confirmed that the
 /// record is on disk. So a driver may be stopped between any two effects.
@@ -57,16 +52,10 @@ pub enum Effect {
     },
     /// Tell the network what to do with a gossiped message: pass it on, drop it, or penalise its
     /// sender.
-    ReportGossip { token: u64, acceptance: Acceptance },
-    /// Run a task.
-    Execute(Run),
-    /// Abandon this execution. Its result is no longer needed.
-    Cancel(RunId),
-    /// Suspend this execution, and let the next one run. Its time limit counts only the time during
-    /// which it runs.
-    Suspend(RunId),
-    /// Continue this suspended execution before starting any new one.
-    Resume(RunId),
+    ReportGossip {
+        token: u64,
+        acceptance: Acceptance,
+    },
     /// Fetch an item from one of these peers.
     Fetch {
         item: Item,
@@ -82,38 +71,6 @@ pub enum Effect {
         /// Whether it is the input or an output of one task. Then a search would find no provider
         /// besides `from`, and nobody needs to know that we have it.
         is_of_task: bool,
-    },
-    /// A task that we ran for another peer no longer needs this input or output of `len` bytes. The
-    /// driver may remove it, unless anything else has asked for the same bytes.
-    Discard { item: Item, len: u64 },
-    /// Read the inputs of these tasks of our own job from its table. Put those that are too large
-    /// to send along into our store. Answer with [`PartsRead`](crate::Input::PartsRead).
-    ReadParts {
-        job: JobId,
-        table: Output,
-        tasks: Vec<TaskIndex>,
-    },
-    /// The same for the inputs of checks. Each consists of a task's input and its delivered output.
-    ReadChecks {
-        job: JobId,
-        table: Output,
-        checks: Vec<Check>,
-    },
-    /// These inputs of our own job are no longer needed.
-    ReleaseParts {
-        job: JobId,
-        /// Another task may still need an equal input, which is then read again.
-        blobs: Vec<BlobId>,
-    },
-    /// Gather final outputs for the reduce program of our own job, and put them into our store. The
-    /// driver decides by their number and size whether one run merges them all. Answer with
-    /// [`Gathered`](crate::Input::Gathered).
-    Gather {
-        /// The job that is being reduced.
-        job: JobId,
-        /// The job whose outputs are merged next: the same one, or the last level.
-        from: JobId,
-        fan_in: FanIn,
     },
     /// Append a record to the journal. Answer with [`Stored`](crate::Input::Stored) once it is
     /// synced.
@@ -139,16 +96,19 @@ pub enum Effect {
         id: StoreId,
         content: Content,
     },
-    /// Keep the claim that is being handled in its original bytes. If it is refuted later, they are
-    /// the evidence.
-    KeepClaim { job: JobId, claim: ClaimId },
     /// Sign this acknowledgement, and send it to the client as the only statement of a
     /// [`Payment`].
     AckPayment(PaymentAck),
     /// Relay this many more bytes for a client, because it has paid for them.
-    ExtendRelay { client: PeerId, bytes: u64 },
+    ExtendRelay {
+        client: PeerId,
+        bytes: u64,
+    },
     /// Answer a command.
-    Reply { command: CommandId, reply: Reply },
+    Reply {
+        command: CommandId,
+        reply: Reply,
+    },
     /// Disconnect from this peer and ban it for a while.
     Disconnect {
         peer: PeerId,
@@ -157,6 +117,7 @@ pub enum Effect {
     },
     /// Report an event for the log.
     Notify(Event),
+    Compute(compute::Effect),
 }
 
 impl From<settlement::Effect> for Effect {
@@ -195,81 +156,6 @@ impl From<settlement::Effect> for Effect {
     }
 }
 
-/// What a check is about. specs/verification.md §11.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Check {
-    /// The check's own [number](JobSpec::check_of).
-    pub number: TaskIndex,
-    pub task: TaskIndex,
-    /// The claimed output. If the task's stored result has another one, the check's input is lost.
-    pub stdout: Output,
-}
-
-/// One execution, with everything that its outcome depends on.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Run {
-    /// Returned with the result.
-    pub run: RunId,
-    pub program: BlobId,
-    /// The program's argument 0: the name of the job.
-    pub name: String,
-    pub args: Vec<String>,
-    pub env: Vec<(String, String)>,
-    /// Standard input. If it is a blob, it is already in our store.
-    pub stdin: TaskInput,
-    /// The list of the files under `/in`. It and the files are already in our store.
-    pub files: Output,
-    /// The name under which standard input also appears in `/in`. Empty if it does not.
-    pub input_name: String,
-    /// The most that the task may use.
-    pub limits: TaskLimits,
-    /// What the guest's clock shows at the start.
-    pub epoch: UnixTime,
-    /// The seed of the guest's random numbers.
-    pub seed: [u8; 32],
-    /// Whether the requester wants the standard output as it is written. It decides nothing.
-    pub stream: bool,
-    /// Whether this run merges the outputs of our own job. Then a record will rely on its standard
-    /// output, so put that into our store and sync it before the answer. Of its other outputs only
-    /// the end of standard error is needed, which is the only one inline.
-    pub is_reduction: bool,
-}
-
-impl Run {
-    /// How to run a task or a check. This is the same on every peer.
-    pub fn of_task(
-        run: RunId,
-        job: &JobSpec,
-        id: &JobId,
-        task: TaskIndex,
-        stdin: TaskInput,
-    ) -> Self {
-        let program = job.program_of(task);
-        let stream = job.stream && job.checked_by(task).is_none();
-        // A check draws the same random numbers as its task.
-        let task = job.checked_by(task).unwrap_or(task);
-        Self {
-            run,
-            program,
-            name: job.name.clone(),
-            args: job.args_of(task),
-            env: job.env.clone(),
-            stdin,
-            files: job.files,
-            input_name: job.input_name.clone(),
-            limits: job.limits,
-            epoch: job.epoch,
-            seed: Hash::of_parts(
-                "pocketmesh task seed 1",
-                &[id.as_bytes(), &task.to_le_bytes()],
-            )
-            .0,
-            stream,
-            is_reduction: false,
-        }
-    }
-}
-
 /// The answer to a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
@@ -292,149 +178,6 @@ pub enum Reply {
 /// Something that people may want to read in the log. Events decide nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// We offered a job.
-    Offered {
-        job: JobId,
-        offer: OfferId,
-        /// The number of leases on offer.
-        seats: u16,
-        /// The estimated number of peers that hear the offer.
-        peers: usize,
-    },
-    /// The auction for a job closed.
-    AuctionClosed {
-        job: JobId,
-        bids: usize,
-        leases: usize,
-    },
-    /// We granted a lease.
-    Leased {
-        job: JobId,
-        worker: PeerId,
-        price: Price,
-    },
-    /// A lease that we granted has ended.
-    LeaseEnded {
-        job: JobId,
-        worker: PeerId,
-        reason: LeaseEnded,
-    },
-    /// Two peers disagree about a task. We run it ourselves.
-    Disputed {
-        job: JobId,
-        task: TaskIndex,
-    },
-    /// We refuted a claim.
-    Refuted {
-        job: JobId,
-        task: TaskIndex,
-        worker: PeerId,
-    },
-    /// An unrelated peer confirmed that a refuted claim was wrong.
-    Convicted {
-        job: JobId,
-        task: TaskIndex,
-        worker: PeerId,
-    },
-    /// The peer that we asked to confirm a refuted claim got another outcome than we did. Nobody is
-    /// convicted.
-    NotConvicted {
-        job: JobId,
-        task: TaskIndex,
-        worker: PeerId,
-    },
-    /// Two of our own runs of one task had different outcomes.
-    NotDeterministic {
-        job: JobId,
-        task: TaskIndex,
-    },
-    /// Our own job has ended.
-    JobClosed {
-        job: JobId,
-        end: crate::record::End,
-    },
-    /// The reduction of our own job has a new level, which is on disk.
-    LevelSubmitted {
-        job: JobId,
-        /// The job that is the level.
-        level: JobId,
-        /// The number of the level, from 1.
-        number: usize,
-        tasks: TaskIndex,
-    },
-    /// The reduction of our own job has ended.
-    Reduced {
-        job: JobId,
-        /// Why it failed, if it did.
-        failure: Option<ReduceError>,
-    },
-    /// It is on disk that the outputs of our own job need not be kept any more.
-    Released {
-        job: JobId,
-        /// Whether the owner has removed the job.
-        removed: bool,
-    },
-    /// We heard an offer for the first time, or one of a neighbour that is out of date.
-    OfferHeard {
-        offer: OfferId,
-        requester: PeerId,
-        needs: Needs,
-        tasks: TaskIndex,
-    },
-    /// We do not bid for an offer.
-    NotBid {
-        offer: OfferId,
-        requester: PeerId,
-        refusal: Refusal,
-    },
-    /// We sent a bid.
-    BidSent {
-        offer: OfferId,
-    },
-    /// A requester answered our bid.
-    BidAnswered {
-        offer: OfferId,
-        requester: PeerId,
-        standing: Standing,
-        /// Whether the answer follows from the disclosed bids and nonce.
-        honest: bool,
-    },
-    /// We accepted a lease.
-    LeaseTaken {
-        lease: LeaseId,
-        requester: PeerId,
-    },
-    /// A requester rejected a correct result of ours. We stop serving it.
-    Contested {
-        requester: PeerId,
-        job: JobId,
-        task: TaskIndex,
-    },
-    /// Re-running a task gave another outcome than we had claimed: this device makes mistakes.
-    Erred {
-        job: JobId,
-        task: TaskIndex,
-    },
     Credit(settlement::Event),
-    /// Our own job ends early, with the results that are final. More of them could exceed its
-    /// budget.
-    BudgetSpent {
-        job: JobId,
-    },
-    /// A requester says that it refuted a claim of ours.
-    Accused {
-        requester: PeerId,
-        job: JobId,
-        task: TaskIndex,
-    },
-}
-
-/// Why a lease that we granted has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LeaseEnded {
-    Ended(EndReason),
-    /// The worker declined it or gave it up.
-    Declined(pocketmesh_wire::message::DeclineReason),
-    /// The worker disconnected and did not come back in time.
-    Disconnected,
+    Compute(compute::Event),
 }

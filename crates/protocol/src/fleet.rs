@@ -4,12 +4,15 @@
 //! Only members hear from this machine. To anybody else, this peer behaves as if it did not know
 //! the messages of fleets, whether it belongs to one or not.
 
+mod seam;
+
+pub use seam::{Command, Record, Timer};
+
 use crate::{
     context::Context,
     effect::{Effect, Reply},
-    input::{CommandId, FleetCommand, RecordId},
-    record::Record,
-    timers::Timer,
+    input::CommandId,
+    record::RecordId,
 };
 use alloc::{
     collections::{BTreeMap, VecDeque},
@@ -141,14 +144,14 @@ impl Fleet {
     }
 
     /// Replays a record from before the restart.
-    pub fn restore(&mut self, list: Option<SignedList>) {
-        self.held = list.and_then(Held::open);
+    pub fn restore(&mut self, record: Record) {
+        self.held = record.list.and_then(Held::open);
     }
 
-    /// Whether a checkpoint keeps the record of this list: only the newest one matters.
-    pub fn keeps(&self, list: Option<&SignedList>) -> bool {
+    /// Whether a checkpoint keeps this record: only the newest one matters.
+    pub fn keeps(&self, record: &Record) -> bool {
         let held = self.held.as_ref().map(|held| &held.signed);
-        list.is_some() && list == held
+        held.is_some() && record.list.as_ref() == held
     }
 
     /// The newest list, which may have expired.
@@ -181,12 +184,12 @@ impl Fleet {
     }
 
     /// A command of the owner.
-    pub fn on_command(&mut self, context: &mut Context, id: CommandId, command: FleetCommand) {
+    pub fn on_command(&mut self, context: &mut Context, id: CommandId, command: Command) {
         let done = match command {
-            FleetCommand::Invite { name } => self.invite(context, id, name),
-            FleetCommand::Join { invitation, name } => self.join(context, id, invitation, name),
-            FleetCommand::Remove(member) => self.remove(context, id, &member),
-            FleetCommand::Leave => self.leave(context, id),
+            Command::Invite { name } => self.invite(context, id, name),
+            Command::Join { invitation, name } => self.join(context, id, invitation, name),
+            Command::Remove(member) => self.remove(context, id, &member),
+            Command::Leave => self.leave(context, id),
         };
         if let Err(refusal) = done {
             refuse(context, id, &refusal);
@@ -246,7 +249,7 @@ impl Fleet {
         if let Some(joining) = self.joining.take_if(answers) {
             match Held::open(signed).filter(|held| held.list.names(&me)) {
                 Some(held) => {
-                    context.timers.cancel(Timer::JoinFleet);
+                    context.timers.cancel(Timer::Join);
                     self.waiting.push(confirm(joining.command));
                     self.adopt(context, Some(held));
                 }
@@ -277,7 +280,7 @@ impl Fleet {
     fn on_parted(&mut self, context: &mut Context, from: PeerId) {
         let asked = |joining: &mut Joining| joining.invitation.device == from;
         if let Some(joining) = self.joining.take_if(asked) {
-            context.timers.cancel(Timer::JoinFleet);
+            context.timers.cancel(Timer::Join);
             refuse(context, joining.command, &Refusal::NotAccepted);
         } else if self.owned().is_ok() {
             // A member has left.
@@ -302,7 +305,7 @@ impl Fleet {
             };
             context.send(peer, join);
             let until = joining.until.min(context.now + ANSWER_WITHIN);
-            context.timers.set(Timer::JoinFleet, until);
+            context.timers.set(Timer::Join, until);
         }
         self.share(context, peer);
     }
@@ -317,7 +320,7 @@ impl Fleet {
         self.share_with_all(context);
     }
 
-    /// A record is on disk. If it is ours, tells everybody what relies on it.
+    /// A record of ours is on disk. If it is the newest, tells everybody what relies on it.
     pub fn on_stored(&mut self, context: &mut Context, record: RecordId) {
         if self
             .unstored
@@ -392,7 +395,7 @@ impl Fleet {
             secret,
             expires: context.wall() + limits::FLEET_INVITATION_LIFE,
         });
-        context.emit(Effect::Reply { command: id, reply });
+        context.reply(id, reply);
         Ok(())
     }
 
@@ -421,7 +424,7 @@ impl Fleet {
             name,
             until,
         });
-        context.timers.set(Timer::JoinFleet, until);
+        context.timers.set(Timer::Join, until);
         if context.mesh.is_connected(&device) {
             self.on_connected(context, device);
         } else {
@@ -505,7 +508,7 @@ impl Fleet {
     /// Replaces our list, or forgets the fleet. Others hear of it once the record is on disk.
     fn adopt(&mut self, context: &mut Context, held: Option<Held>) {
         let list = held.as_ref().map(|held| held.signed.clone());
-        self.unstored = Some(context.store(Record::Fleet { list }));
+        self.unstored = Some(context.store(Record { list }));
         self.held = held;
         self.has_changed = true;
     }
@@ -563,6 +566,5 @@ fn confirm(command: CommandId) -> Effect {
 }
 
 fn refuse(context: &mut Context, command: CommandId, refusal: &Refusal) {
-    let reply = Reply::Refused(refusal.to_string());
-    context.emit(Effect::Reply { command, reply });
+    context.reply(command, Reply::Refused(refusal.to_string()));
 }

@@ -4,28 +4,12 @@
 //! counterpart.
 
 use crate::{
-    admission::Admission,
-    compute::options::{Inputs, JobOptions, ReduceSpec},
-    context::Terms,
-    record::FinalTask,
-    settlement::StoreId,
+    admission::Admission, compute, context::Terms, fleet, record::RecordId, settlement::StoreId,
 };
-use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
-use core::time::Duration;
+use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use pocketmesh_ledger::{driver::Backing, record::Payment};
-use pocketmesh_types::{
-    BlobId, Bytes, JobId, JobSpec, NoBidReason, Outcome, Output, PeerId, PerGib, Prefix, Relayed,
-    TaskIndex, TaskInput, UnixTime,
-};
-use pocketmesh_wire::{Message, Verified, fleet::Invitation};
-
-/// Identifies an execution that the peer has asked for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RunId(pub u64);
-
-/// Identifies a record that is being written to the journal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RecordId(pub u64);
+use pocketmesh_types::{BlobId, Bytes, NoBidReason, PeerId, PerGib, Prefix, Relayed, UnixTime};
+use pocketmesh_wire::{Message, Verified};
 
 /// Identifies a command, so that its reply reaches the person who gave it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,16 +30,14 @@ pub enum Item {
 ///
 /// | effect | answer |
 /// | --- | --- |
-/// | [`Execute`](crate::Effect::Execute) | [`ExecutionsFinished`](Self::ExecutionsFinished) |
 /// | [`Fetch`](crate::Effect::Fetch) | [`Fetched`](Self::Fetched) |
-/// | [`ReadParts`](crate::Effect::ReadParts) | [`PartsRead`](Self::PartsRead) |
-/// | [`ReadChecks`](crate::Effect::ReadChecks) | [`PartsRead`](Self::PartsRead) |
-/// | [`Gather`](crate::Effect::Gather) | [`Gathered`](Self::Gathered) |
 /// | [`Store`](crate::Effect::Store) | [`Stored`](Self::Stored) |
 /// | [`Pay`](crate::Effect::Pay) | [`Paid`](Self::Paid) |
 /// | [`StoreCredit`](crate::Effect::StoreCredit) | [`CreditStored`](Self::CreditStored) |
 ///
 /// An answer may arrive late, or never. An answer that the peer no longer needs is ignored.
+///
+/// What concerns one service alone is in that service's own enum, and has one variant here.
 #[derive(Debug, Clone)]
 pub enum Input {
     /// Direct messages can now be exchanged with this peer.
@@ -65,7 +47,9 @@ pub enum Input {
         prefix: Option<Prefix>,
     },
     /// Direct messages can no longer be exchanged with this peer.
-    PeerDisconnected { peer: PeerId },
+    PeerDisconnected {
+        peer: PeerId,
+    },
     /// A peer sent a message to us alone.
     MessageReceived {
         /// The sender. If the message carries a signature, it is the sender's own.
@@ -82,13 +66,6 @@ pub enum Input {
         depth: u8,
         message: Verified<Message>,
     },
-    /// Executions have ended. The driver hands in all that it knows of, so that their results share
-    /// records and messages. An error means that this host could not bring a task to an outcome.
-    ExecutionsFinished(Vec<(RunId, Result<Executed, NoOutcome>)>),
-    /// How much processor time executions under way have received since they began. The driver
-    /// reports it every few seconds. It leaves out executions that have not begun, and may leave
-    /// out any other.
-    ProcessorTime(Vec<(RunId, Duration)>),
     /// A fetch ended.
     Fetched {
         item: Item,
@@ -121,23 +98,10 @@ pub enum Input {
         /// What this peer asks as a relay.
         per_gib: PerGib,
     },
-    /// Inputs of our own job were read, as [`Effect::ReadParts`](crate::Effect::ReadParts) asked.
-    PartsRead {
-        job: JobId,
-        /// The input of each task. `None` if its bytes are no longer available. An input that is a
-        /// blob is now in our store.
-        parts: Vec<(TaskIndex, Option<TaskInput>)>,
-    },
-    /// Outputs were gathered for a reduce program, as [`Effect::Gather`](crate::Effect::Gather)
-    /// asked.
-    Gathered {
-        /// The job whose reduction needs them.
-        job: JobId,
-        /// An error says, for the owner, why they could not be gathered.
-        result: Result<Gathered, String>,
-    },
     /// A record is on disk, synced.
-    Stored { record: RecordId },
+    Stored {
+        record: RecordId,
+    },
     /// A payment is signed and on disk, as [`Effect::Pay`](crate::Effect::Pay) asked.
     Paid {
         id: StoreId,
@@ -146,13 +110,17 @@ pub enum Input {
     },
     /// A record about credit is on disk, as [`Effect::StoreCredit`](crate::Effect::StoreCredit)
     /// asked.
-    CreditStored { id: StoreId },
+    CreditStored {
+        id: StoreId,
+    },
     /// What the final blocks of a chain say. Nothing is secured by a peer that is not listed. The
     /// driver repeats it about once a second, if this peer has joined a chain.
     Backings(BTreeMap<PeerId, Backing>),
     /// The journal failed or was found damaged. From now on no payment is made or accepted, and
     /// nobody is served.
-    CreditFailed { reason: String },
+    CreditFailed {
+        reason: String,
+    },
     /// The device's contribution has changed.
     DeviceChanged {
         /// How many tasks it runs at once; 0 while it may not work.
@@ -170,12 +138,6 @@ pub enum Input {
     /// Whether the disk lacks room for new work. If so, the peer accepts and assigns no tasks, and
     /// makes no offers.
     DiskFull(bool),
-    /// The driver has a durable copy of all final results of a job, outside the journal.
-    ResultsSynced {
-        job: JobId,
-        /// The size of that copy.
-        bytes: u64,
-    },
     /// The wall clock, reported at the start and from time to time. It only filters stale
     /// statements and never decides anything else.
     WallClock(UnixTime),
@@ -187,96 +149,12 @@ pub enum Input {
     },
     /// The time of [`Peer::next_deadline`](crate::Peer::next_deadline) has come.
     DeadlineReached,
-}
-
-/// The outcome of an execution, with those of its outputs that are small enough to send along.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Executed {
-    pub outcome: Outcome,
-    /// Standard output and standard error, each if it has at most
-    /// [`limits::INLINE_BYTES_MAX`](pocketmesh_types::limits::INLINE_BYTES_MAX) bytes. Larger ones,
-    /// output files and their list are blobs in this peer's store. A
-    /// [reduction](crate::Run::is_reduction) has other rules.
-    pub inline: Vec<Bytes>,
-    /// Processor time on this device. It is not part of the outcome: only the worker itself uses
-    /// it.
-    pub took: Duration,
-}
-
-/// Why an execution produced no outcome.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NoOutcome {
-    /// The profile does not allow this program, or this device could not compile it.
-    ProgramRefused,
-    /// The call stack was exhausted, the time limit was reached, or this host failed.
-    HostFailed,
+    Compute(compute::Input),
 }
 
 /// What the owner can ask for.
 #[derive(Debug, Clone)]
 pub enum Command {
-    Submit(Box<Submission>),
-    /// Stop this job, or the current level of its reduction. Accepted results remain.
-    Stop(JobId),
-    /// The outputs of this job, which has ended, need not be kept any more.
-    Release {
-        job: JobId,
-        /// Whether to remove the job with everything about it. Otherwise its owner has the result.
-        remove: bool,
-    },
-    Fleet(FleetCommand),
-}
-
-/// A job that is to be run. Its programs and inputs are already in the blob store.
-#[derive(Debug, Clone)]
-pub struct Submission {
-    pub job: JobSpec,
-    pub inputs: Inputs,
-    /// How to merge the outputs, if they are to be merged.
-    pub reduce: Option<ReduceSpec>,
-    pub options: JobOptions,
-    /// Results of an earlier job with the same inputs. Their tasks are not run again.
-    pub results: Vec<FinalTask>,
-    /// Small blobs of the job, which the driver wants to find in its record after a power cut.
-    pub blobs: Vec<Bytes>,
-}
-
-/// What the owner can ask of a fleet.
-#[derive(Debug, Clone)]
-pub enum FleetCommand {
-    /// Invite one device. If this device belongs to no fleet, it begins one.
-    Invite {
-        /// What this device is called in a fleet that it begins. Otherwise ignored.
-        name: String,
-    },
-    /// Accept an invitation.
-    Join {
-        invitation: Invitation,
-        /// The name that this device would like to have.
-        name: String,
-    },
-    /// Remove the member with this name or peer id.
-    Remove(String),
-    /// End the membership of this device.
-    Leave,
-}
-
-/// What a reduce program reads next.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Gathered {
-    /// All outputs, joined. A single run on this device merges them.
-    Joined(TaskInput),
-    /// Groups of outputs. The tasks of the next level merge them.
-    Groups(Groups),
-    /// Nothing: the last level had a single task, and this is its outcome.
-    Single(Outcome),
-}
-
-/// The inputs of a level's tasks. They are blobs in our store.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Groups {
-    /// The [table](pocketmesh_types::parts) of the inputs.
-    pub table: Output,
-    pub tasks: TaskIndex,
-    pub inputs: Inputs,
+    Compute(compute::Command),
+    Fleet(fleet::Command),
 }

@@ -1,5 +1,5 @@
-//! [`Peer`] joins the state machines of this crate: it routes each input to the machines that it
-//! concerns, and collects their effects.
+//! [`Peer`] joins the services of this crate and the machines that they have in common: it routes
+//! each input to those that it concerns, and collects their effects.
 //!
 //! The machines do not know each other. Whatever one of them has to tell another passes through
 //! this file, or through one of the machines that [`Context`] lends to all others.
@@ -9,13 +9,13 @@ mod views;
 use crate::{
     admission::Admission,
     clocks::Clocks,
-    compute::{bidding::Bidding, execution::Execution, jobs::Jobs, offers::Gate},
+    compute,
     context::{Config, Context},
     double::Double,
     effect::Effect,
-    fleet::Fleet,
+    fleet::{self, Fleet},
     input::{Command, CommandId, Input},
-    record::Record,
+    record::{Owner, Record, RecordId},
     settlement::Refusal,
     timers::Timer,
 };
@@ -26,11 +26,8 @@ use alloc::{
 };
 use core::time::Duration;
 use pocketmesh_ledger::record::Content;
-use pocketmesh_types::{
-    Acceptance, ClaimId, Hash, Instant, JobId, LeaseId, OfferId, PeerId, PerGib, Prefix, Relayed,
-    limits,
-};
-use pocketmesh_wire::{Key, Message, Verified, message::Offer};
+use pocketmesh_types::{Acceptance, Hash, Instant, JobId, PeerId, PerGib, Prefix, Relayed};
+use pocketmesh_wire::{Key, Message, Verified};
 
 /// The interval after which an unacknowledged payment is sent again for the first time.
 const RETRANSMIT_AFTER: Duration = Duration::from_secs(1);
@@ -78,13 +75,10 @@ const RETRANSMIT_AFTER: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Peer {
     context: Context,
-    gate: Gate,
     clocks: Clocks,
     double: Double,
-    bidding: Bidding,
-    execution: Execution,
-    jobs: Jobs,
     fleet: Fleet,
+    compute: compute::State,
 }
 
 impl Peer {
@@ -92,22 +86,19 @@ impl Peer {
     pub fn new(config: Config) -> Self {
         Self {
             context: Context::new(config),
-            gate: Gate::default(),
             clocks: Clocks::default(),
             double: Double::default(),
-            bidding: Bidding::default(),
-            execution: Execution::default(),
-            jobs: Jobs::default(),
             fleet: Fleet::default(),
+            compute: compute::State::default(),
         }
     }
 
     /// Replays one record from the journal. Call this for all records in their order, before the
     /// first input.
-    pub fn restore(&mut self, record: Record) {
-        match record {
-            Record::Fleet { list } => self.fleet.restore(list),
-            record => self.jobs.restore(&mut self.context, record),
+    pub fn restore(&mut self, record: impl Into<Record>) {
+        match record.into() {
+            Record::Fleet(record) => self.fleet.restore(record),
+            Record::Compute(record) => self.compute.restore(&mut self.context, record),
         }
     }
 
@@ -135,35 +126,34 @@ impl Peer {
     /// Call this only on a peer that was restored and has handled no input yet.
     pub fn checkpoint(&self, jobs: &BTreeSet<JobId>) -> (Vec<Content>, Record) {
         let reputation = &self.context.reputation;
-        let seen = Record::Reputation {
+        let seen = compute::Record::Reputation {
             windows: reputation.windows(),
             peers: reputation.remembered(),
         };
-        (self.context.settlement.checkpoint(jobs), seen)
+        (self.context.settlement.checkpoint(jobs), seen.into())
     }
 
     /// What remains of an older record in a checkpoint that keeps `jobs`. `None` if nothing does.
     pub fn carried(&self, record: Record, jobs: &BTreeSet<JobId>) -> Option<Record> {
-        if let Record::Fleet { list } = &record {
-            return self.fleet.keeps(list.as_ref()).then_some(record);
+        match record {
+            Record::Fleet(record) => self.fleet.keeps(&record).then(|| record.into()),
+            Record::Compute(record) => {
+                let carried = self.jobs().carried(record, jobs, &self.context.settlement);
+                carried.map(Record::Compute)
+            }
         }
-        self.jobs.carried(record, jobs, &self.context.settlement)
     }
 
     /// Forgets a finished job. Returns whether it did.
     pub fn forget(&mut self, job: &JobId) -> bool {
-        let is_forgotten = self.jobs.forget(job);
-        if is_forgotten {
-            self.context.settlement.forget_job(job);
-        }
-        is_forgotten
+        self.compute.forget(&mut self.context, job)
     }
 
     /// Continues the restored jobs after a restart.
     #[must_use]
     pub fn resume(&mut self, now: Instant) -> Vec<Effect> {
         self.context.now = now;
-        self.jobs.resume(&mut self.context);
+        self.compute.resume(&mut self.context);
         self.context.take_effects()
     }
 
@@ -182,40 +172,22 @@ impl Peer {
                 depth,
                 message,
             } => self.on_gossip(token, depth, message),
-            Input::ExecutionsFinished(mut runs) => {
-                // A run belongs either to a lease that we hold or to a job of our own.
-                let context = &mut self.context;
-                runs.retain(|(run, result)| !self.execution.on_finished(context, *run, result));
-                self.jobs.on_finished(context, runs);
-            }
-            Input::ProcessorTime(times) => self.execution.on_processor_time(&times),
             Input::Fetched { item, found } => {
-                self.execution.on_fetched(&mut self.context, item, found);
-                self.jobs.on_fetched(&mut self.context, item, found);
+                self.compute.on_fetched(&mut self.context, item, found)
             }
             Input::Mesh { peers, contacts } => self.context.mesh.on_report(peers, contacts),
             Input::Double => self.double.notice(self.context.now),
-            Input::NoRoom(item) => self.execution.on_no_room(&mut self.context, item),
+            Input::NoRoom(item) => self.compute.on_no_room(&mut self.context, item),
             Input::Sent { peer, bytes } => self.context.reputation.sent(peer, bytes),
             Input::Relayed { readings, per_gib } => self.on_relayed(readings, per_gib),
-            Input::PartsRead { job, parts } => {
-                self.jobs.on_parts_read(&mut self.context, job, parts)
-            }
-            Input::Gathered { job, result } => {
-                self.jobs.on_gathered(&mut self.context, job, result)
-            }
-            Input::Stored { record } => {
-                self.jobs.on_stored(&mut self.context, record);
-                self.fleet.on_stored(&mut self.context, record);
-            }
+            Input::Stored { record } => self.on_stored(record),
             Input::Paid { id, payment } => {
                 self.context.settlement.on_paid(id, payment);
                 self.retransmit_soon();
             }
             Input::CreditStored { id } => {
                 self.context.settlement.on_stored(id);
-                // A client has paid: executions that waited for the payment may start.
-                self.execution.start_runs(&mut self.context);
+                self.compute.on_credit_stored(&mut self.context);
             }
             Input::Backings(backings) => self.context.settlement.on_backings(backings),
             Input::CreditFailed { reason } => self.on_credit_failed(reason),
@@ -228,7 +200,6 @@ impl Peer {
                 self.on_device_changed();
             }
             Input::TermsChanged(terms) => self.context.set_terms(terms),
-            Input::ResultsSynced { job, bytes } => self.jobs.compact(&mut self.context, job, bytes),
             Input::AdmissionChanged(admission) => self.on_admission_changed(admission),
             Input::PauseReason(reason) => self.context.capacity.set_pause_reason(reason),
             Input::DiskFull(is_full) => self.on_disk_full(is_full),
@@ -238,6 +209,7 @@ impl Peer {
             }
             Input::Command { id, command } => self.on_command(id, command),
             Input::DeadlineReached => {}
+            Input::Compute(input) => self.compute.handle(&mut self.context, input),
         }
         if self.fleet.take_change() {
             self.on_fleet_changed();
@@ -245,24 +217,8 @@ impl Peer {
         while let Some(timer) = self.context.timers.pop_due(self.context.now) {
             self.on_timer(timer);
         }
-        self.use_free_capacity();
+        self.compute.use_free_capacity(&mut self.context);
         self.context.take_effects()
-    }
-
-    /// Uses capacity that this input has freed: slots that our own jobs no longer need, and room
-    /// for more bids.
-    fn use_free_capacity(&mut self) {
-        let own_runs = self.jobs.own_runs();
-        if self.context.capacity.set_own_runs(own_runs) {
-            self.execution.start_runs(&mut self.context);
-        }
-        if self.bidding.waits() {
-            self.bidding.fill_room(
-                &mut self.context,
-                self.execution.programs(),
-                &self.execution.leases().busy(),
-            );
-        }
     }
 
     /// The time at which the driver must hand in [`Input::DeadlineReached`], if any timer is set.
@@ -279,44 +235,37 @@ impl Peer {
         id: Hash,
         content: &Message,
     ) -> Acceptance {
-        self.gate
+        self.compute
+            .gate()
             .judge_unverified(&self.context, depth, (author, id), content)
     }
 
     /// Whether an offer is out of date by our clock, although its author is connected. Then one of
     /// the two clocks is wrong, and both owners should learn of it.
     pub fn contradicts_clock(&self, author: &PeerId, content: &Message) -> bool {
-        let is_current = |offer: &Offer| {
-            self.context
-                .is_current(offer.expires, limits::OFFER_LIFE_MAX)
-        };
-        self.context.mesh.is_connected(author)
-            && matches!(content, Message::Offer(offer) if !is_current(offer))
+        compute::contradicts_clock(&self.context, author, content)
     }
 
     /// This device runs another number of tasks for others.
     fn on_device_changed(&mut self) {
         // Members hear it first. Otherwise they would hire us again after we give up their leases.
         self.fleet.on_device_changed(&mut self.context);
-        self.execution.on_device_changed(&mut self.context);
+        self.compute.on_device_changed(&mut self.context);
     }
 
-    /// The members of the fleet may have changed, or what they can do. Ends the leases of those
-    /// that were removed, in both directions, and hires those that are free.
+    /// The members of the fleet may have changed, or what they can do.
     fn on_fleet_changed(&mut self) {
-        let hired = self.jobs.members();
-        let served = self.execution.leases().members();
-        let removed: BTreeSet<PeerId> = hired
-            .chain(served)
-            .filter(|peer| !self.fleet.is_member(&self.context, peer))
-            .collect();
         let workers = self.fleet.workers(&self.context);
         self.context.mesh.set_members(workers);
-        for peer in removed {
-            self.execution.on_removed(&mut self.context, peer);
-            self.jobs.on_removed(&mut self.context, peer);
+        let is_member = |context: &Context, peer: &PeerId| self.fleet.is_member(context, peer);
+        self.compute.on_fleet_changed(&mut self.context, is_member);
+    }
+
+    fn on_stored(&mut self, record: RecordId) {
+        match record.owner() {
+            Owner::Fleet => self.fleet.on_stored(&mut self.context, record),
+            Owner::Compute => self.compute.on_stored(&mut self.context, record),
         }
-        self.jobs.hire_members(&mut self.context);
     }
 
     fn on_credit_failed(&mut self, reason: String) {
@@ -327,7 +276,7 @@ impl Peer {
 
     fn on_admission_changed(&mut self, admission: Admission) {
         self.context.admission = admission;
-        self.execution.on_admission_changed(&mut self.context);
+        self.compute.on_admission_changed(&mut self.context);
     }
 
     /// The disk has become full, or has room again.
@@ -335,16 +284,14 @@ impl Peer {
         self.context.capacity.set_disk_full(is_full);
         self.on_device_changed();
         if !is_full {
-            self.jobs.go_on(&mut self.context);
+            self.compute.on_disk_room(&mut self.context);
         }
     }
 
     fn on_command(&mut self, id: CommandId, command: Command) {
         let context = &mut self.context;
         match command {
-            Command::Submit(submission) => self.jobs.submit(context, id, *submission),
-            Command::Stop(job) => self.jobs.stop(context, id, job),
-            Command::Release { job, remove } => self.jobs.release(context, id, job, remove),
+            Command::Compute(command) => self.compute.on_command(context, id, command),
             Command::Fleet(command) => self.fleet.on_command(context, id, command),
         }
     }
@@ -354,9 +301,7 @@ impl Peer {
         if self.context.settlement.on_connected(peer) {
             self.retransmit_soon();
         }
-        self.bidding.on_connected(&mut self.context, peer);
-        self.execution.on_connected(&mut self.context, peer);
-        self.jobs.on_connected(&mut self.context, peer);
+        self.compute.on_connected(&mut self.context, peer);
         self.fleet.on_connected(&mut self.context, peer);
     }
 
@@ -364,8 +309,7 @@ impl Peer {
         self.context.mesh.on_disconnected(&peer);
         self.context.settlement.on_disconnected(&peer);
         self.clocks.forget(&peer);
-        self.execution.on_disconnected(&mut self.context, peer);
-        self.jobs.on_disconnected(&mut self.context, peer);
+        self.compute.on_disconnected(&mut self.context, peer);
         self.fleet.on_disconnected(&peer);
     }
 
@@ -378,115 +322,32 @@ impl Peer {
             .on_relayed(readings, per_gib, context.now);
     }
 
-    /// Judges a gossiped message. If it is passed on, we may also bid for its offer.
     fn on_gossip(&mut self, token: u64, depth: u8, message: Verified<Message>) {
-        let author = message.signer;
-        self.clocks.hear(&self.context, &message);
-        let acceptance = self.gate.judge(&self.context, depth, &message);
-        self.context
-            .emit(Effect::ReportGossip { token, acceptance });
-        if author == self.context.config.me {
-            return self.double.hear(&self.context, &message);
+        let context = &mut self.context;
+        self.clocks.hear(context, &message);
+        if message.signer == context.config.me {
+            self.double.hear(context, &message);
         }
-        if self.contradicts_clock(&author, &message.content)
-            && let Message::Offer(offer) = &message.content
-        {
-            let id = (OfferId(message.id), author);
-            self.bidding.on_expired(&mut self.context, id, offer);
-        }
-        if acceptance != Acceptance::Accept {
-            return;
-        }
-        match message.content {
-            // A second lease of the same job would bring us nothing.
-            Message::Offer(offer) if !self.execution.leases().serves(&offer.job) => {
-                let offer = Verified {
-                    signer: author,
-                    id: message.id,
-                    content: offer,
-                    attached: message.attached,
-                };
-                self.bidding
-                    .on_offer(&mut self.context, self.execution.programs(), offer);
-            }
-            Message::OfferClosed(closed) => {
-                self.bidding.on_closed(&mut self.context, author, &closed)
-            }
-            _ => {}
-        }
+        self.compute.on_gossip(context, token, depth, message);
     }
 
-    /// Routes a direct message to the machine that it concerns.
+    /// Routes a direct message to the machine that it concerns. Most kinds are about computing.
     fn on_message(&mut self, from: PeerId, message: Verified<Message>) {
         let context = &mut self.context;
         match message.content {
-            Message::Bid(bid) => self.jobs.on_bid(context, from, message.id, &bid),
-            Message::NoBid(no_bid) => self.jobs.on_no_bid(from, &no_bid),
-            Message::Probe(probe) => {
-                let busy = self.execution.leases().busy();
-                self.bidding
-                    .on_probe(context, self.execution.programs(), from, &probe, &busy);
-            }
-            // The driver asks for its owner, and reads the reply itself.
-            Message::ProbeReply(_) => {}
-            // Provisional output decides nothing, so only the driver reads it.
-            Message::Piece(_) => {}
-            Message::Closing(closing) => self.bidding.on_closing(context, from, &closing),
-            Message::Lease(lease) => {
-                // The lease answers our bid, even if we decline it.
-                let held = self.bidding.take_won(context, from, &lease.offer);
-                let held = held.or_else(|| {
-                    let leases = self.execution.leases();
-                    let serves = |job: &JobId| leases.serves(job);
-                    self.bidding.renew(
-                        context,
-                        self.execution.programs(),
-                        from,
-                        &lease,
-                        &leases.busy(),
-                        serves,
-                    )
-                });
-                let id = LeaseId(message.id);
-                let served = if held.is_none() && self.fleet.is_member(context, &from) {
-                    self.execution.on_member_lease(context, from, id, lease)
-                } else {
-                    self.execution.on_lease(context, from, id, lease, held)
-                };
-                if let Some(job) = served {
-                    self.bidding.on_served(context, &job);
-                }
-            }
-            Message::Decline(decline) => self.jobs.on_decline(context, from, &decline),
-            Message::Assign(assign) => self.execution.on_assign(context, from, assign),
-            Message::ReturnTasks(back) => self.jobs.on_return_tasks(context, from, &back),
-            Message::Heartbeat(heartbeat) => self.jobs.on_heartbeat(context, from, &heartbeat),
-            Message::Commit(commit) => self.jobs.on_commit(context, from, commit),
-            Message::Reveal(reveal) => self.execution.on_reveal(context, from, reveal),
-            Message::Claim(claim) => {
-                self.jobs
-                    .on_claim(context, from, ClaimId(message.id), &claim, message.attached);
-            }
-            Message::ClaimAck(ack) => self.execution.on_ack(context, from, &ack),
-            Message::Verdicts(verdicts) => self.execution.on_verdicts(context, from, &verdicts),
-            Message::Void(void) => self.execution.on_void(context, from, &void),
-            Message::LeaseEnd(end) => self.execution.on_end(context, from, end.lease),
             Message::Payment(payment) => {
                 let open = context.config.settlement.open;
                 context
                     .settlement
                     .on_statements(from, payment.statements, context.now, &open);
-                self.jobs.on_payment(context, from);
+                self.compute.on_payment(context, from);
             }
             Message::RelayBill(bill) => context.settlement.on_relay_bill(from, bill),
             Message::FleetJoin(join) => self.fleet.on_join(context, from, join),
             Message::FleetList(list) => self.fleet.on_list(context, from, list),
-            // specs/offers.md §1: offers are only gossiped, so that every peer judges them alike.
-            Message::JobSpec(_) | Message::Offer(_) | Message::OfferClosed(_) => {
-                context.emit(Effect::Disconnect {
-                    peer: from,
-                    reason: "a gossip message sent directly",
-                });
+            _ => {
+                let is_member = self.fleet.is_member(context, &from);
+                self.compute.on_message(context, from, is_member, message);
             }
         }
     }
@@ -509,17 +370,9 @@ impl Peer {
     fn on_timer(&mut self, timer: Timer) {
         let context = &mut self.context;
         match timer {
-            Timer::Offer(offer, of) => self.bidding.on_offer_timer(context, (offer, of)),
-            Timer::AuctionCloses(job) => self.jobs.on_auction_closes(context, job),
-            Timer::OfferAgain(job) => self.jobs.on_offer_again(context, job),
-            Timer::Deadline(job) => self.jobs.on_deadline(context, job),
-            Timer::Overdue(job) => self.jobs.on_overdue(context, job),
-            Timer::RequesterGone(lease) => self.execution.on_requester_gone(context, lease),
-            Timer::Flush(lease) => self.execution.flush(context, lease),
-            Timer::Heartbeat => self.execution.heartbeat(context),
-            Timer::Share => self.execution.start_runs(context),
+            Timer::Compute(timer) => self.compute.on_timer(context, timer),
             Timer::Retransmit => self.retransmit(),
-            Timer::JoinFleet => self.fleet.on_join_overdue(context),
+            Timer::Fleet(fleet::Timer::Join) => self.fleet.on_join_overdue(context),
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::{
     seen::Observation,
     truth::{Truth, index_of},
 };
-use pocketmesh_protocol::{Event, Record, effect::LeaseEnded};
+use pocketmesh_protocol::compute::{Event, LeaseEnded, Record};
 use pocketmesh_types::PeerId;
 use pocketmesh_wire::{Message, message::EndReason};
 use std::collections::{BTreeMap, BTreeSet};
@@ -135,7 +135,7 @@ impl Checker for Blame {
             }
             Observation::Started { at, disk, .. } => {
                 // A crash can lose the record of a refutation, because nothing waits for it.
-                let on_disk = disk.iter().filter_map(|record| match record {
+                let on_disk = disk.iter().filter_map(|record| match record.as_compute()? {
                     Record::Refuted { worker, .. } => Some(index_of(worker)),
                     _ => None,
                 });

@@ -3,7 +3,7 @@
 
 use super::{Checker, Violations};
 use crate::{seen::Observation, truth::Truth};
-use pocketmesh_protocol::{End, Record};
+use pocketmesh_protocol::{End, compute::Record};
 use pocketmesh_types::{JobId, RangeSet, TaskIndex};
 use std::collections::{BTreeMap, BTreeSet};
 

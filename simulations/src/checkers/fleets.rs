@@ -61,15 +61,12 @@ impl Checker for Fleets {
         match observation {
             Observation::Started { at, disk, .. } => {
                 let newest = disk.iter().rev().find_map(|record| match record {
-                    Record::Fleet { list } => Some(list.as_ref()),
+                    Record::Fleet(record) => Some(record.list.as_ref()),
                     _ => None,
                 });
                 self.on_list(*at, newest.flatten());
             }
-            Observation::Stored {
-                at,
-                record: Record::Fleet { list },
-            } => self.on_list(*at, list.as_ref()),
+            Observation::FleetStored { at, record } => self.on_list(*at, record.list.as_ref()),
             Observation::Sent {
                 from,
                 to,

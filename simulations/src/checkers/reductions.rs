@@ -4,7 +4,7 @@
 use super::{Checker, Violations};
 use crate::{sealing::receipts, seen::Observation, truth::Truth};
 use pocketmesh_ledger::record::Content;
-use pocketmesh_protocol::{End, FanIn, Record};
+use pocketmesh_protocol::{End, FanIn, compute::Record};
 use pocketmesh_types::{Credits, JobId, JobSpec, Receipt, TaskIndex};
 use pocketmesh_wire::envelope;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,7 +2,7 @@
 
 use super::{Checker, Violations};
 use crate::{seen::Observation, truth::Truth};
-use pocketmesh_protocol::{Event, Record};
+use pocketmesh_protocol::compute::{Event, Record};
 use pocketmesh_types::{JobId, PeerId};
 use std::collections::BTreeMap;
 

@@ -10,7 +10,10 @@ use crate::{
     truth::{Truth, index_of},
     world::{MS, SECOND},
 };
-use pocketmesh_protocol::{Event, Peer, effect::LeaseEnded};
+use pocketmesh_protocol::{
+    Peer,
+    compute::{Event, LeaseEnded},
+};
 use pocketmesh_types::{BlobId, JobId, Prefix};
 use pocketmesh_wire::message::EndReason;
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,9 +8,9 @@ use crate::{
     seen::Observation,
     truth::{JobFacts, Truth},
 };
-use pocketmesh_protocol::{
+use pocketmesh_protocol::compute::{
     Record,
-    compute::verification::{sizing, windows::WindowId},
+    verification::{sizing, windows::WindowId},
 };
 use pocketmesh_types::{JobId, PeerId, TaskIndex};
 use pocketmesh_wire::Message;

@@ -78,7 +78,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::credit::open_sealed;
     use pocketmesh_protocol::{
-        Config, End, FanIn, Inputs, Peer, Record, ReduceError, ReduceSpec,
+        Config, End, FanIn, Inputs, Peer, ReduceError, ReduceSpec, compute::Record,
         settlement::SettlementConfig,
     };
     use pocketmesh_types::{

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
     use crate::compute::pins::tests::{job, peer};
     use pocketmesh_blobs::Store;
-    use pocketmesh_protocol::{End, Inputs, Peer, Record};
+    use pocketmesh_protocol::{End, Inputs, Peer, compute::Record};
     use pocketmesh_types::{BlobId, JobSpec};
     use pocketmesh_wire::envelope;
     use std::time::Duration;

@@ -6,7 +6,7 @@ use pocketmesh_api::fleet::{CHANGE_FLEET, GET_FLEET, INVITE_DEVICE};
 use pocketmesh_api::{
     Answer, Api, Code, Failure, Fleet, FleetChange, FleetCode, FleetMember, InviteDevice,
 };
-use pocketmesh_protocol::{self as protocol, FleetCommand, Reply};
+use pocketmesh_protocol::{FleetCommand, Reply};
 use pocketmesh_types::limits;
 use pocketmesh_wire::{
     Key,
@@ -69,7 +69,7 @@ async fn hand_over_key(server: &ControlServer) -> Answer<()> {
 }
 
 async fn command_fleet(server: &ControlServer, command: FleetCommand) -> Answer<Reply> {
-    match server.command(protocol::Command::Fleet(command)).await? {
+    match server.command(command).await? {
         Reply::Refused(reason) => Err(invalid(reason)),
         reply => Ok(reply),
     }

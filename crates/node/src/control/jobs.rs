@@ -10,7 +10,7 @@ use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB, LIST_JOBS, STOP_JOB};
 use pocketmesh_api::quote::{QUOTE_JOB, TRY_JOB};
 use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS, SUBMIT_JOB};
 use pocketmesh_api::{Answer, Api, Failure, JobDetail, JobSummary, ResultScope, task::RERUN_JOB};
-use pocketmesh_protocol::Command;
+use pocketmesh_protocol::compute::Command;
 use pocketmesh_types::JobId;
 use std::{sync::Arc, time::Duration};
 

@@ -73,7 +73,8 @@ impl ControlServer {
     }
 
     /// Passes a command to the protocol, and returns its reply.
-    pub(super) async fn command(&self, command: Command) -> Answer<Reply> {
+    pub(super) async fn command(&self, command: impl Into<Command>) -> Answer<Reply> {
+        let command = command.into();
         let (reply, replied) = oneshot::channel();
         let request = Request::Command { command, reply };
         self.requests.send(request).await.map_err(|_| stopping())?;

@@ -20,7 +20,7 @@ use pocketmesh_api::{
     Submitted,
 };
 use pocketmesh_protocol::{
-    Command, FanIn, FinalTask, Inputs, JobOptions, ReduceSpec, Reply, Submission,
+    FanIn, FinalTask, Inputs, JobOptions, ReduceSpec, Reply, Submission, compute::Command,
 };
 use pocketmesh_types::{
     BlobId, JobId, JobSpec, Output, PerGib, Price, UnixTime, limits, placeholder::escape,

@@ -11,7 +11,7 @@ use crate::{
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
 use pocketmesh_api::{Answer, Api, Chunks, Code, Failure, JobTask, TaskStream};
 use pocketmesh_api::{job::REMOVE_JOB, result::MARK_FETCHED};
-use pocketmesh_protocol::{Command, Reply};
+use pocketmesh_protocol::{Reply, compute::Command};
 use pocketmesh_types::{JobId, JobSpec, TaskIndex};
 use std::{
     io::{self, Cursor, Read},

@@ -12,7 +12,7 @@ use pocketmesh_ledger::{
     Accounts, Record,
     record::{Content, Payment},
 };
-use pocketmesh_protocol::{Record as JobRecord, RecordId, settlement::StoreId};
+use pocketmesh_protocol::{RecordId, compute::Record as JobRecord, settlement::StoreId};
 use pocketmesh_store::{
     FolderLock, Journal,
     journal::{Condense, Event, Opened},
@@ -219,7 +219,7 @@ impl Books {
                 job: job("a"),
                 worker: self.me(),
             };
-            appender.append_record(RecordId(number), record);
+            appender.append_record(RecordId(number), record.into());
             appender.append_credit(StoreId(number), UnixTime(number * 1000), content.clone());
             appender.push_waiting();
         }

@@ -10,7 +10,7 @@ use crate::{
 };
 use checkpoint::Checkpoint;
 use pocketmesh_ledger as ledger;
-use pocketmesh_protocol::{FinalTask, Record, RecordId, settlement::StoreId};
+use pocketmesh_protocol::{FinalTask, Record, RecordId, compute, settlement::StoreId};
 use pocketmesh_store::{
     FolderLock, Journal, LockError,
     index::{Tree, UseError},
@@ -28,7 +28,7 @@ const CREDIT: u64 = 1 << 63;
 /// The first bytes of a credit entry: a map with one pair, and its key.
 const CREDIT_PREFIX: &[u8] = b"\xa1\x66Credit";
 
-/// The same for [`Record::Compacted`].
+/// The same for [`compute::Record::Compacted`].
 const COMPACTED_PREFIX: &[u8] = b"\xa1\x68Protocol\xa1\x69Compacted";
 
 /// The first byte of a [`WithResults`]. No CBOR begins with it.
@@ -80,7 +80,9 @@ impl Entry {
 
     fn results_mut(&mut self) -> Option<&mut Vec<FinalTask>> {
         if let Self::Protocol(record) = self
-            && let Record::Final { tasks, .. } | Record::Delivered { tasks, .. } = &mut **record
+            && let Record::Compute(record) = &mut **record
+            && let compute::Record::Final { tasks, .. } | compute::Record::Delivered { tasks, .. } =
+                record
         {
             return Some(tasks);
         }
@@ -96,7 +98,7 @@ impl Entry {
     pub fn compacted_bytes(entry: &[u8]) -> Option<u64> {
         if entry.starts_with(COMPACTED_PREFIX)
             && let Ok(Self::Protocol(record)) = Self::decode(entry)
-            && let Record::Compacted { bytes, .. } = *record
+            && let Record::Compute(compute::Record::Compacted { bytes, .. }) = *record
         {
             return Some(bytes);
         }
@@ -374,10 +376,10 @@ mod tests {
         let bytes = cbor::encode(&credit);
         assert!(Entry::is_credit(&bytes));
         assert_eq!(Entry::decode(&bytes), Ok(credit));
-        let record = Entry::Protocol(Box::new(Record::BrokeOff {
+        let record = Entry::Protocol(Box::new(Record::Compute(compute::Record::BrokeOff {
             job: JobId::default(),
             worker: PeerId([1; 32]),
-        }));
+        })));
         assert!(!Entry::is_credit(&cbor::encode(&record)));
         let stored: Vec<_> = Appender::stored(&[3, CREDIT | 3]).collect();
         assert_eq!(

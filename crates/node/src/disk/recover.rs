@@ -20,7 +20,7 @@ use crate::{
 };
 use pocketmesh_blobs::Store;
 use pocketmesh_ledger::journal::ReadError;
-use pocketmesh_protocol::{Config, Peer, Record};
+use pocketmesh_protocol::{self as protocol, Config, Peer, compute::Record};
 use pocketmesh_store::{
     FolderLock, Index, Journal,
     journal::{self, BoxError},
@@ -220,27 +220,34 @@ impl<'a> Replay<'a> {
         self.take_entry(sequence, entry)
     }
 
+    /// Restores what the daemon itself keeps about a record of computing.
+    fn take_record(&mut self, record: &mut Record) {
+        if let Record::Refuted {
+            job, task, worker, ..
+        } = &*record
+        {
+            let place = self.proof_store.place(job, *task, worker);
+            self.job_notes.of_mut(*job).refute(*worker, *task, place);
+        }
+        if let Record::Submitted {
+            job, inputs, blobs, ..
+        } = &*record
+        {
+            let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
+            self.job_notes.of_mut(id).inputs = *inputs;
+            self.blobs.push((id, blobs.clone()));
+        }
+        if let Err(error) = keep(record, &mut self.restorer, self.store) {
+            // Later errors may only follow from the first one.
+            self.unwritten.get_or_insert(error);
+        }
+    }
+
     fn take_entry(&mut self, sequence: u64, entry: Entry) -> Result<(), BoxError> {
         match entry {
             Entry::Protocol(mut record) => {
-                if let Record::Refuted {
-                    job, task, worker, ..
-                } = &*record
-                {
-                    let place = self.proof_store.place(job, *task, worker);
-                    self.job_notes.of_mut(*job).refute(*worker, *task, place);
-                }
-                if let Record::Submitted {
-                    job, inputs, blobs, ..
-                } = &*record
-                {
-                    let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
-                    self.job_notes.of_mut(id).inputs = *inputs;
-                    self.blobs.push((id, blobs.clone()));
-                }
-                if let Err(error) = keep(&mut record, &mut self.restorer, self.store) {
-                    // Later errors may only follow from the first one.
-                    self.unwritten.get_or_insert(error);
+                if let protocol::Record::Compute(record) = &mut *record {
+                    self.take_record(record);
                 }
                 self.peer.restore(*record);
             }
@@ -302,7 +309,6 @@ fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::
         | Record::BrokeOff { .. }
         | Record::Convicted { .. }
         | Record::Contested { .. }
-        | Record::Fleet { .. }
         | Record::Reputation { .. }
         | Record::Closed { .. } => {}
     }

@@ -2,7 +2,7 @@
 
 use super::{Driver, LoopError};
 use crate::disk::{housekeeping, space::Budget};
-use pocketmesh_protocol::Input;
+use pocketmesh_protocol::{Input, compute};
 use std::sync::Arc;
 
 impl Driver {
@@ -17,7 +17,8 @@ impl Driver {
                 pinned: self.store.usage().pinned_bytes,
             });
             for (job, bytes) in [round.synced, housekeeping::removed(&self.peer)].concat() {
-                self.tell(Input::ResultsSynced { job, bytes }).await?;
+                self.tell(compute::Input::ResultsSynced { job, bytes })
+                    .await?;
             }
             self.remove_expired_jobs(lacked_room && self.space.is_crowded())
                 .await?;

@@ -5,7 +5,7 @@ use crate::compute::{
     parts::{self, InputsRead},
     results::ResultFilter,
 };
-use pocketmesh_protocol::{Check, Input};
+use pocketmesh_protocol::{Check, compute::Input};
 use pocketmesh_types::{BlobId, JobId, Output, TaskIndex};
 
 impl Driver {

@@ -11,15 +11,25 @@ use crate::{
     },
 };
 use pocketmesh_blobs::Store;
-use pocketmesh_protocol::{Command, CommandId, Input, Record, RecordId};
+use pocketmesh_protocol::{
+    self as protocol, CommandId, Input, RecordId,
+    compute::{Command, Record},
+};
 use pocketmesh_types::JobId;
 use pocketmesh_wire::envelope;
 
 impl Driver {
-    /// Writes a record to the journal, and pins the blobs that it names. Results also go to the
-    /// files from which they are read.
-    pub(super) fn store_record(&mut self, id: RecordId, record: Record) {
-        match &record {
+    /// Writes a record to the journal.
+    pub(super) fn store_record(&mut self, id: RecordId, record: protocol::Record) {
+        if let Some(record) = record.as_compute() {
+            self.keep(record);
+        }
+        self.journal.append_record(id, record);
+    }
+
+    /// Pins the blobs that a record names. Results go to the files from which they are read.
+    fn keep(&mut self, record: &Record) {
+        match record {
             Record::Final { job, tasks } | Record::Delivered { job, tasks, .. } => {
                 pin_outputs(&self.store, job, tasks);
                 if let Err(error) = self.results.put(job, tasks) {
@@ -50,7 +60,6 @@ impl Driver {
             }
             _ => {}
         }
-        self.journal.append_record(id, record);
     }
 
     /// The outputs of a job need not be kept any more. Those of a job that its owner has fetched
@@ -93,7 +102,7 @@ impl Driver {
             tracing::info!(job = %job.short(), lacks_room, "removing an old job");
             self.commands += 1;
             let id = CommandId(self.commands);
-            let command = Command::Release { job, remove: true };
+            let command = Command::Release { job, remove: true }.into();
             self.tell(Input::Command { id, command }).await?;
         }
         Ok(())

@@ -5,7 +5,7 @@ use super::{Driver, LoopError};
 use crate::disk::space;
 use pocketmesh_api::{self as api, Answer, Failure, SetMode};
 use pocketmesh_device::Reason;
-use pocketmesh_protocol::{Effect, Input};
+use pocketmesh_protocol::{Effect, Input, compute};
 use pocketmesh_types::NoBidReason;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -33,7 +33,7 @@ impl Driver {
 
     /// Checks the running tasks, the configuration, the rules and the disk.
     pub(super) async fn check_device(&mut self) -> Result<(), LoopError> {
-        self.tell(Input::ProcessorTime(self.runner.processor_times()))
+        self.tell(compute::Input::ProcessorTime(self.runner.processor_times()))
             .await?;
         let mut effects = self.reload_settings();
         self.device

@@ -7,7 +7,7 @@ use crate::{
     compute::{pins, runner::Finished},
 };
 use pocketmesh_ledger::service::Unpaid;
-use pocketmesh_protocol::{Executed, Input, Item, NoOutcome, Run, RunId};
+use pocketmesh_protocol::{Executed, Item, NoOutcome, Run, RunId, compute::Input};
 use pocketmesh_sandbox::{Failure, LoadError, Priority, Tap};
 use pocketmesh_types::{JobId, Outcome, Output, limits};
 use std::{io, num::NonZeroUsize};

@@ -2,7 +2,10 @@
 
 use crate::{clock::wall, views::reasons};
 use pocketmesh_api::JobEvent;
-use pocketmesh_protocol::{End, Event, Inputs, ReduceError, compute::jobs::Jobs};
+use pocketmesh_protocol::{
+    End, Inputs, ReduceError,
+    compute::{Event, jobs::Jobs},
+};
 use pocketmesh_types::{JobId, PeerId, Price, TaskIndex, text::count};
 use std::{
     collections::{BTreeMap, VecDeque},

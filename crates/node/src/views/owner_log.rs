@@ -5,7 +5,7 @@
 
 use crate::views::job_notes::describe;
 use pocketmesh_api::Finding;
-use pocketmesh_protocol::{Event, Peer};
+use pocketmesh_protocol::{Peer, compute::Event};
 use pocketmesh_types::{PeerId, text::count};
 use std::collections::BTreeSet;
 

@@ -9,9 +9,9 @@ pub mod worker;
 use crate::home::Size;
 use pocketmesh_api::Finding;
 use pocketmesh_blobs::store::Usage;
-use pocketmesh_protocol::{
-    compute::status::{Refused, WaitReason},
-    effect::LeaseEnded,
+use pocketmesh_protocol::compute::{
+    LeaseEnded,
+    status::{Refused, WaitReason},
 };
 use pocketmesh_types::text::{count, span};
 use pocketmesh_wire::message::{DeclineReason, EndReason, Needs, Refusal, Standing};

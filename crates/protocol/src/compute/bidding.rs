@@ -10,15 +10,14 @@ mod no_bids;
 
 use crate::{
     compute::{
-        auction, lottery,
+        Event, Timer, auction, lottery,
         offers::{Board, HeldOffer, OfferKey, Stage},
         programs::Programs,
         standing::{FIRST_HEARTBEAT, Wins},
     },
     context::Context,
-    effect::{Effect, Event},
+    effect::Effect,
     settlement,
-    timers::Timer,
 };
 use alloc::collections::BTreeMap;
 use backoff::Backoffs;

@@ -15,13 +15,13 @@ mod spent;
 
 use crate::{
     compute::{
+        Event, Executed, NoOutcome, RunId, Timer,
         offers::{HeldOffer, Stage},
         programs::Programs,
     },
     context::Context,
-    effect::{Effect, Event},
-    input::{Executed, Item, NoOutcome, RunId},
-    timers::Timer,
+    effect::Effect,
+    input::Item,
 };
 use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;

@@ -62,11 +62,13 @@ pub mod trials;
 pub use job::view;
 
 use crate::{
+    compute::{
+        Effect, Executed, Gathered, LeaseEnded, NoOutcome, ReduceError, RunId, Submission, Timer,
+    },
     context::Context,
-    effect::{Effect, LeaseEnded, Reply},
-    input::{CommandId, Executed, Gathered, Item, NoOutcome, RecordId, RunId, Submission},
-    record::ReduceError,
-    timers::Timer,
+    effect::Reply,
+    input::{CommandId, Item},
+    record::RecordId,
 };
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use decisions::Decisions;
@@ -202,8 +204,7 @@ impl Jobs {
         {
             Ok(id) => id,
             Err(reason) => {
-                let reply = Reply::Refused(reason);
-                return context.emit(Effect::Reply { command, reply });
+                return context.reply(command, Reply::Refused(reason));
             }
         };
         // Results of an earlier job are on their way to the disk before any task is handed out.
@@ -222,7 +223,7 @@ impl Jobs {
             self.table.mark(id);
         }
         let reply = was_running.map_or(Reply::UnknownJob, |_| Reply::Stopped);
-        context.emit(Effect::Reply { command, reply });
+        context.reply(command, reply);
         self.after(context);
     }
 
@@ -247,7 +248,7 @@ impl Jobs {
                 Reply::Released
             }
         };
-        context.emit(Effect::Reply { command, reply });
+        context.reply(command, reply);
     }
 
     /// A record is on disk. The machine that has stored it may rely on it now.
@@ -268,8 +269,7 @@ impl Jobs {
     fn on_submitted(&mut self, context: &mut Context, submitted: Submitted) {
         match submitted {
             Submitted::Command(command, id) => {
-                let reply = Reply::Submitted(id);
-                context.emit(Effect::Reply { command, reply });
+                context.reply(command, Reply::Submitted(id));
                 context.timers.set(Timer::OfferAgain(id), context.now);
             }
             Submitted::LevelOf(parent, level) => {

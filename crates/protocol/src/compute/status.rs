@@ -3,7 +3,7 @@
 //!
 //! A driver gets copies of them, so changing one changes no job.
 
-use crate::{effect::LeaseEnded, record::End};
+use crate::compute::{End, LeaseEnded};
 use core::time::Duration;
 use pocketmesh_types::{Credits, NoBidReason, PeerId, Price, TaskIndex, UnixTime, bytes};
 use serde::{Deserialize, Serialize};

@@ -4,12 +4,12 @@ use super::Peer;
 use crate::{
     capacity::Capacity,
     compute::{
-        bidding, execution,
+        RunId, bidding, execution,
         jobs::Jobs,
         status::{Wait, WaitReason},
     },
     fleet::Fleet,
-    input::{Item, RunId},
+    input::Item,
     reputation::Reputation,
     settlement,
 };
@@ -19,7 +19,7 @@ use pocketmesh_types::{JobId, LeaseId, NoBidReason, PeerId};
 impl Peer {
     /// The jobs that this peer submitted.
     pub fn jobs(&self) -> &Jobs {
-        &self.jobs
+        self.compute.jobs()
     }
 
     /// How much work this device can take on.
@@ -55,7 +55,7 @@ impl Peer {
 
     /// What one of our jobs waits for. `None` if somebody works on it, or if it has ended.
     pub fn wait_of(&self, job: &JobId) -> Option<Wait> {
-        let wait = self.jobs.get(job)?.wait(&self.context)?;
+        let wait = self.jobs().get(job)?.wait(&self.context)?;
         let is_silent = matches!(wait.reason, WaitReason::NoAnswer { .. });
         if is_silent && self.has_double() {
             let reason = WaitReason::IdentityElsewhere;
@@ -66,42 +66,46 @@ impl Peer {
 
     /// What this peer has done as a bidder since it started.
     pub fn bidding(&self) -> bidding::Counters {
-        self.bidding.counters()
+        self.compute.bidding().counters()
     }
 
     /// The number of offers that this peer has not bid for since it started, by reason.
     pub fn not_bid(&self) -> &BTreeMap<NoBidReason, u64> {
-        self.bidding.not_bid()
+        self.compute.bidding().not_bid()
     }
 
     /// What this peer has done as a worker since it started.
     pub fn execution(&self) -> execution::Counters {
-        self.execution.counters()
+        self.compute.execution().counters()
     }
 
     /// The number of leases that this peer holds as a worker, and the number of its running
     /// executions.
     pub fn load(&self) -> (usize, usize) {
-        (self.execution.leases().count(), self.execution.running())
+        (
+            self.compute.execution().leases().count(),
+            self.compute.execution().running(),
+        )
     }
 
     /// Everything that this peer has requested and still needs. The driver may abort any other
     /// fetch.
     pub fn awaited(&self) -> BTreeSet<Item> {
-        self.execution
+        self.compute
+            .execution()
             .awaited()
-            .chain(self.jobs.awaited())
+            .chain(self.jobs().awaited())
             .collect()
     }
 
     /// The requester for whom `run` executes a task. `None` if the run belongs to a job of our own.
     pub fn client_of(&self, run: RunId) -> Option<PeerId> {
-        self.execution.run(run).map(|run| run.requester)
+        self.compute.execution().run(run).map(|run| run.requester)
     }
 
     /// The lease under which `run` executes a task for another peer.
     pub fn lease_of(&self, run: RunId) -> Option<LeaseId> {
-        self.execution.run(run).map(|run| run.lease)
+        self.compute.execution().run(run).map(|run| run.lease)
     }
 
     /// Whether a peer belongs to our fleet.
@@ -111,12 +115,15 @@ impl Peer {
 
     /// Whether this peer holds a lease of another member of its fleet.
     pub fn serves_members(&self) -> bool {
-        self.execution.leases().members().next().is_some()
+        self.compute.execution().leases().members().next().is_some()
     }
 
     /// Whether `run` executes a task for another member of our fleet.
     pub fn is_for_member(&self, run: RunId) -> bool {
-        self.execution.run(run).is_some_and(|run| run.is_for_member)
+        self.compute
+            .execution()
+            .run(run)
+            .is_some_and(|run| run.is_for_member)
     }
 
     /// The name of this peer.
@@ -126,14 +133,15 @@ impl Peer {
 
     /// Whether `author` is connected, or is the author of a statement that we passed on recently.
     pub fn has_heard(&self, author: &PeerId) -> bool {
-        self.context.mesh.is_connected(author) || self.gate.has_heard(author)
+        self.context.mesh.is_connected(author) || self.compute.gate().has_heard(author)
     }
 
     /// The number of tasks that `peer` has executed for us, plus the number that we have executed
     /// under its current leases.
     pub fn done_with(&self, peer: &PeerId) -> u64 {
         let done_for_it = self
-            .execution
+            .compute
+            .execution()
             .leases()
             .done()
             .filter(|(requester, _)| requester == peer)
@@ -143,11 +151,12 @@ impl Peer {
 
     /// Peers that hold a lease from us, or have granted us one.
     pub fn partners(&self) -> BTreeSet<PeerId> {
-        self.jobs
+        self.jobs()
             .workers()
             .copied()
             .chain(
-                self.execution
+                self.compute
+                    .execution()
                     .leases()
                     .done()
                     .map(|(requester, _)| requester),

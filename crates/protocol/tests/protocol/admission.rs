@@ -1,7 +1,11 @@
 //! The owner's lists of requesters and programs, and probes. specs/bidding.md §1.
 
 use crate::world::{World, job, millis, seconds};
-use pocketmesh_protocol::{End, Event, Input, Inputs, admission::Admission, effect::LeaseEnded};
+use pocketmesh_protocol::{
+    End, Input, Inputs,
+    admission::Admission,
+    compute::{Event, LeaseEnded},
+};
 use pocketmesh_types::{BlobId, NoBidReason, PeerId};
 use pocketmesh_wire::message::{DeclineReason, Probe};
 

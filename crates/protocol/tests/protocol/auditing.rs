@@ -9,7 +9,10 @@ use crate::{
         seconds,
     },
 };
-use pocketmesh_protocol::{End, Event, Inputs, Record, compute::status::Counts};
+use pocketmesh_protocol::{
+    End, Inputs,
+    compute::{Event, Record, status::Counts},
+};
 use pocketmesh_types::{Arch, Auditors, JobId, JobSpec, PeerId, Regime, Target, TaskIndex};
 use pocketmesh_wire::message::{Decline, DeclineReason};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 //! The worker's side of the market: for which offers it bids, and when. specs/bidding.md.
 
 use crate::world::{World, contact_of, job, millis, model::Behaviour, seconds};
-use pocketmesh_protocol::{End, Event, Input, Inputs};
+use pocketmesh_protocol::{End, Input, Inputs, compute::Event};
 use pocketmesh_types::{JobSpec, PeerId, PerGib, Prefix, Price, job::TaskLimits};
 use pocketmesh_wire::message::{Bid, Standing};
 

@@ -10,7 +10,7 @@ use crate::{
         seconds,
     },
 };
-use pocketmesh_protocol::{End, Event, Input, Inputs, admission::Admission};
+use pocketmesh_protocol::{End, Input, Inputs, admission::Admission, compute::Event};
 use pocketmesh_types::{
     Auditors, JobSpec, Policy, Regime, TaskIndex, TaskInput, job::Invalid, limits,
 };

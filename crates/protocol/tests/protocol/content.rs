@@ -3,9 +3,11 @@
 
 use crate::world::{World, job, millis, model::Behaviour, seconds};
 use pocketmesh_protocol::{
-    End, Event, Inputs,
-    compute::verification::{AskTerms, Ballot, Seat, Stage},
-    effect::LeaseEnded,
+    End, Inputs,
+    compute::{
+        Event, LeaseEnded,
+        verification::{AskTerms, Ballot, Seat, Stage},
+    },
     input::Item,
 };
 use pocketmesh_types::{

@@ -4,8 +4,9 @@
 use crate::world::{fuel, id_of, job, millis, profile, sealing::open, seconds};
 use pocketmesh_ledger::service::{Owner, Unpaid};
 use pocketmesh_protocol::{
-    Config, Effect, Event, Executed, Item, NoOutcome, RunId,
+    self as protocol, Config, Effect, Executed, Item, NoOutcome, RunId,
     compute::{
+        self, Event,
         execution::{
             Counters, Execution,
             earning::UNPAID_MAX,
@@ -147,10 +148,10 @@ impl Done {
         let mut done = Self::default();
         for effect in effects {
             match effect {
-                Effect::Execute(run) => done.started.push(run.run),
-                Effect::Cancel(run) => done.cancelled.push(run),
-                Effect::Suspend(run) => done.suspended.push(run),
-                Effect::Resume(run) => done.resumed.push(run),
+                Effect::Compute(compute::Effect::Execute(run)) => done.started.push(run.run),
+                Effect::Compute(compute::Effect::Cancel(run)) => done.cancelled.push(run),
+                Effect::Compute(compute::Effect::Suspend(run)) => done.suspended.push(run),
+                Effect::Compute(compute::Effect::Resume(run)) => done.resumed.push(run),
                 Effect::Fetch { item, .. } => done.fetched.push(item),
                 Effect::Send {
                     message: Message::Claim(claim),
@@ -168,7 +169,9 @@ impl Done {
                 } => {
                     done.handed_back.push((back.tasks, back.reason));
                 }
-                Effect::Notify(Event::Contested { .. }) => done.contested += 1,
+                Effect::Notify(protocol::Event::Compute(Event::Contested { .. })) => {
+                    done.contested += 1
+                }
                 _ => {}
             }
         }
@@ -606,7 +609,7 @@ fn leases_are_served_in_turn() {
     let begun = worker.context.take_effects().into_iter();
     let begun: Vec<String> = begun
         .filter_map(|effect| {
-            if let Effect::Execute(run) = effect {
+            if let Effect::Compute(compute::Effect::Execute(run)) = effect {
                 Some(run.name)
             } else {
                 None

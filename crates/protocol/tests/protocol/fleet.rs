@@ -243,10 +243,10 @@ fn a_restart_keeps_the_fleet_and_the_owners_device_renews_it() {
     tell_time(&mut world);
     world.run_for(seconds(1));
     assert!(expiry(&world, devices[0]) > first);
-    let stored = world.node(owner).disk.len();
+    let stored = world.node(owner).lists.len();
     tell_time(&mut world);
     world.run_for(seconds(1));
-    assert_eq!(world.node(owner).disk.len(), stored, "once is enough");
+    assert_eq!(world.node(owner).lists.len(), stored, "once is enough");
 }
 
 #[test]

@@ -1,7 +1,10 @@
 //! A job's life, from submission to its end. specs/jobs.md.
 
 use crate::world::{Crash, World, id_of, job, millis, model::Behaviour, seconds, with_files};
-use pocketmesh_protocol::{Command, End, Event, Inputs, Record, Reply};
+use pocketmesh_protocol::{
+    End, Inputs, Reply,
+    compute::{Command, Event, Record},
+};
 use pocketmesh_types::{BlobId, Bytes, Hash, ProfileId, TaskInput};
 
 fn inline_inputs(tasks: u32) -> Vec<TaskInput> {

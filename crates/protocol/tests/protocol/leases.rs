@@ -3,9 +3,8 @@
 
 use crate::world::{World, fuel, job, millis, model::Behaviour, seconds};
 use pocketmesh_protocol::{
-    Effect, End, Event, Input, Inputs, Peer,
-    compute::{jobs::view::JobView, status::WorkerView},
-    effect::LeaseEnded,
+    Effect, End, Input, Inputs, Peer,
+    compute::{Event, LeaseEnded, jobs::view::JobView, status::WorkerView},
 };
 use pocketmesh_types::{Credits, JobId, LeaseId, PeerId, PerGib, Price, TaskInput};
 use pocketmesh_wire::{

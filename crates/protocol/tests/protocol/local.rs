@@ -1,7 +1,7 @@
 //! Jobs in which the requester's own device takes part. specs/verification.md §1.
 
 use crate::world::{Crash, World, audited, job, millis, model::Behaviour, seconds};
-use pocketmesh_protocol::{End, Event, Inputs};
+use pocketmesh_protocol::{End, Inputs, compute::Event};
 use pocketmesh_types::{Credits, JobId, JobSpec, PeerId, Target};
 
 /// Submits a job of which the requester runs up to four tasks at once.

@@ -20,6 +20,7 @@ mod offers;
 mod parts;
 mod payment;
 mod peer;
+mod records;
 mod reduction;
 mod releasing;
 mod settlement;

@@ -5,7 +5,9 @@ use crate::{
     world::{Crash, World, audited, id_of, job, millis, model::Behaviour, seconds, with_files},
 };
 use pocketmesh_ledger::record::Content;
-use pocketmesh_protocol::{Command, End, Event, FleetCommand, Input, Inputs, JobOptions, Reply};
+use pocketmesh_protocol::{
+    Command, End, FleetCommand, Input, Inputs, JobOptions, Reply, compute::Event,
+};
 use pocketmesh_types::{JobId, JobSpec, PeerId, Target};
 use std::time::Duration;
 
@@ -305,7 +307,7 @@ fn crashes(count: usize) -> impl Iterator<Item = Crash> {
 /// Lets a device crash, counting from the records that it has now.
 fn crash(world: &mut World, device: PeerId, at: Crash) {
     let node = world.node_mut(device);
-    let stored = node.disk.len() + node.credit.len();
+    let stored = node.stored();
     node.crash = Some(match at {
         Crash::Before(record) => Crash::Before(stored + record),
         Crash::After(record) => Crash::After(stored + record),

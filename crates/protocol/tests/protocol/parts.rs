@@ -2,7 +2,7 @@
 //! specs/jobs.md §8.
 
 use crate::world::{World, audited, id_of, job, millis, model::Behaviour, seconds};
-use pocketmesh_protocol::{End, Event, Inputs, Item};
+use pocketmesh_protocol::{End, Inputs, Item, compute::Event};
 use pocketmesh_types::{Auditors, BlobId, JobSpec, Target, TaskInput};
 use std::collections::BTreeSet;
 
@@ -171,7 +171,7 @@ fn a_claim_about_an_unassigned_task_is_ignored() {
     // The driver answers a request that nobody made.
     world.tell(
         requester,
-        pocketmesh_protocol::Input::PartsRead {
+        pocketmesh_protocol::compute::Input::PartsRead {
             job: id,
             parts: vec![(7, None), (8, None)],
         },

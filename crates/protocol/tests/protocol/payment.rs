@@ -9,7 +9,10 @@ use pocketmesh_ledger::{
     service::Unpaid,
     slices::Terms,
 };
-use pocketmesh_protocol::{Command, End, Event, Input, Inputs, effect::LeaseEnded};
+use pocketmesh_protocol::{
+    End, Input, Inputs,
+    compute::{Command, Event, LeaseEnded},
+};
 use pocketmesh_types::{
     Auditors, BlobId, Credits, Fuel, JobId, JobSpec, PeerId, PerGib, Price, RangeSet, Receipt,
     Signed, Statement, Target, TaskInput, job::TaskLimits, limits,

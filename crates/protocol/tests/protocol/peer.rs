@@ -5,7 +5,7 @@ use crate::world::{
 };
 use pocketmesh_protocol::{
     Command, Effect, End, Executed, Input, Inputs, Item, JobOptions, NoOutcome, Peer, RecordId,
-    RunId, Submission, settlement::SettlementConfig,
+    RunId, Submission, compute, record::Owner, settlement::SettlementConfig,
 };
 use pocketmesh_types::{
     Auditors, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, LeaseId,
@@ -330,7 +330,7 @@ fn play(script: Script, slots: u16, job: JobSpec) -> (World, PeerId, Vec<PeerId>
             .events
             .iter()
             .filter_map(|(_, event)| match event {
-                pocketmesh_protocol::Event::OfferHeard { offer, .. } => Some(*offer),
+                compute::Event::OfferHeard { offer, .. } => Some(*offer),
                 _ => None,
             });
         let names = Names {
@@ -494,14 +494,20 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
             depth: rng.below(3) as u8,
             message: verified(forge(kind, rng, names)),
         },
-        3 => Input::ExecutionsFinished(vec![(RunId(rng.below(20)), Err(NoOutcome::HostFailed))]),
+        3 => Input::Compute(compute::Input::ExecutionsFinished(vec![(
+            RunId(rng.below(20)),
+            Err(NoOutcome::HostFailed),
+        )])),
         4 => {
             let executed = Executed {
                 outcome: rng.outcome(),
                 inline: vec![Bytes(vec![1])],
                 took: Duration::from_micros(rng.below(1_000_000)),
             };
-            Input::ExecutionsFinished(vec![(RunId(rng.below(20)), Ok(executed))])
+            Input::Compute(compute::Input::ExecutionsFinished(vec![(
+                RunId(rng.below(20)),
+                Ok(executed),
+            )]))
         }
         5 => {
             let blob = BlobId::of(&[rng.below(5) as u8]);
@@ -516,7 +522,7 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
             }
         }
         6 => Input::Stored {
-            record: RecordId(rng.below(10)),
+            record: RecordId::new(Owner::Compute, rng.below(10)),
         },
         7 if rng.below(2) == 0 => Input::DiskFull(rng.below(2) == 0),
         7 => Input::DeviceChanged {
@@ -529,7 +535,7 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
             };
             Input::Command {
                 id: pocketmesh_protocol::CommandId(1),
-                command: Command::Submit(Box::new(Submission {
+                command: Command::Compute(compute::Command::Submit(Box::new(Submission {
                     job,
                     inputs: Inputs::None,
                     reduce: None,
@@ -540,13 +546,16 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
                     },
                     results: Vec::new(),
                     blobs: Vec::new(),
-                })),
+                }))),
             }
         }
         9 => Input::WallClock(UnixTime(rng.below(u64::MAX))),
         10 => {
             let received = Duration::from_micros(rng.below(u64::MAX));
-            Input::ProcessorTime(vec![(RunId(rng.below(20)), received)])
+            Input::Compute(compute::Input::ProcessorTime(vec![(
+                RunId(rng.below(20)),
+                received,
+            )]))
         }
         _ => Input::MessageReceived {
             from: stranger,

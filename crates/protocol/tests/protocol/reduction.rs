@@ -3,8 +3,8 @@
 
 use crate::world::{Crash, World, fuel, id_of, job, millis, seconds};
 use pocketmesh_protocol::{
-    Command, End, Event, FanIn, Inputs, Peer, Record, ReduceError,
-    compute::jobs::reduction::Reduction,
+    End, FanIn, Inputs, Peer, ReduceError,
+    compute::{Command, Event, Record, jobs::reduction::Reduction},
 };
 use pocketmesh_types::{Credits, JobId, JobSpec, Outcome, Output, PeerId, Price, TaskIndex};
 

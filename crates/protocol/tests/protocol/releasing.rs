@@ -7,8 +7,8 @@ use crate::world::{
     seconds,
 };
 use pocketmesh_protocol::{
-    Command, End, Event, FanIn, FinalTask, Input, Inputs, Item, JobOptions, Record, ReduceError,
-    ReduceSpec, Reply, Submission, compute::status::Release,
+    End, FanIn, FinalTask, Inputs, Item, JobOptions, ReduceError, ReduceSpec, Reply, Submission,
+    compute::{Command, Event, Input, Record, status::Release},
 };
 use pocketmesh_types::{Exit, JobId, JobSpec, Outcome, PeerId, Target, UnixTime};
 
@@ -140,7 +140,7 @@ fn only_a_paid_job_is_compacted_and_a_restart_finds_it_unchanged() {
     world.run_for(seconds(60));
     assert_eq!(state(&world), before);
 
-    let records = world.node(requester).disk.iter().cloned();
+    let records = world.node(requester).disk.iter().cloned().map(Into::into);
     let carried = records.filter_map(|record| world.peer(requester).carried(record, &[id].into()));
     // The submission, three leases, the end and the summary.
     assert_eq!(carried.count(), 6);

@@ -2,7 +2,7 @@
 
 use crate::world::{World, audited, job, millis, model::Behaviour, seconds, with_files};
 use pocketmesh_protocol::compute::jobs::budget;
-use pocketmesh_protocol::{End, Event, Input, Inputs, Terms};
+use pocketmesh_protocol::{End, Input, Inputs, Terms, compute::Event};
 use pocketmesh_types::{JobSpec, PeerId, Price, Regime, Target};
 use pocketmesh_wire::Message;
 use pocketmesh_wire::message::{Ext, Lease};

@@ -3,12 +3,14 @@
 
 use crate::world::{World, job, millis, model::Behaviour, seconds, with_files};
 use pocketmesh_protocol::{
-    End, Event, Inputs, Record,
-    compute::verification::{
-        AskTerms, Audit, Ballot, ClaimError, ClaimTerms, Committing, Rule, Seat, Stage, Step,
-        checks::Method,
+    End, Inputs,
+    compute::{
+        Event, LeaseEnded, Record,
+        verification::{
+            AskTerms, Audit, Ballot, ClaimError, ClaimTerms, Committing, Rule, Seat, Stage, Step,
+            checks::Method,
+        },
     },
-    effect::LeaseEnded,
 };
 use pocketmesh_types::{
     Bytes, ClaimId, Credits, Exit, Fuel, Hash, Instant, JobId, LeaseId, Outcome, Output, PeerId,

@@ -8,6 +8,7 @@ use pocketmesh_ledger::record::Payment;
 use pocketmesh_protocol::{
     Command, CommandId, Config, Effect, Executed, FanIn, FleetCommand, Gathered, Groups, Input,
     Inputs, Item, JobOptions, NoOutcome, Peer, RecordId, ReduceSpec, Reply, RunId, Submission,
+    compute,
     settlement::{SettlementConfig, StoreId},
 };
 use pocketmesh_types::{
@@ -108,14 +109,14 @@ impl Scene {
         for peer in STRANGERS {
             self.feed(Input::PeerConnected { peer, prefix: None });
         }
-        let command = Command::Submit(Box::new(Submission {
+        let command = Command::Compute(compute::Command::Submit(Box::new(Submission {
             job: messages::job(job).clone(),
             inputs: Inputs::None,
             reduce: None,
             options: JobOptions::default(),
             results: Vec::new(),
             blobs: Vec::new(),
-        }));
+        })));
         self.feed(Input::Command {
             id: CommandId(0),
             command,
@@ -167,7 +168,10 @@ impl Scene {
                         took,
                     })
                 };
-                Input::ExecutionsFinished(vec![(self.runs.swap_remove(at), result)])
+                Input::Compute(compute::Input::ExecutionsFinished(vec![(
+                    self.runs.swap_remove(at),
+                    result,
+                )]))
             }
             9 => {
                 let at = rng.choose_index(self.items.len())?;
@@ -186,13 +190,13 @@ impl Scene {
                 let input = rng
                     .arbitrary::<bool>()?
                     .then(|| TaskInput::Inline(Bytes(vec![7; 100])));
-                Input::PartsRead {
+                Input::Compute(compute::Input::PartsRead {
                     job,
                     parts: tasks
                         .into_iter()
                         .map(|task| (task, input.clone()))
                         .collect(),
-                }
+                })
             }
             14 => self.any_event(rng, peer)?,
             15 | 16 => self.any_gossip(rng, peer)?,
@@ -218,7 +222,7 @@ impl Scene {
             10 => {
                 let run = *rng.choose(&self.runs)?;
                 let received = Duration::from_micros(rng.arbitrary()?);
-                Input::ProcessorTime(vec![(run, received)])
+                Input::Compute(compute::Input::ProcessorTime(vec![(run, received)]))
             }
             9 => Input::Command {
                 id: CommandId(3),
@@ -232,7 +236,7 @@ impl Scene {
                     fan_in: FanIn::Sizes,
                     partial: false,
                 };
-                let command = Command::Submit(Box::new(Submission {
+                let command = Command::Compute(compute::Command::Submit(Box::new(Submission {
                     job: messages::job(job).clone(),
                     inputs: Inputs::None,
                     reduce: (what == 1).then_some(reduce),
@@ -243,23 +247,23 @@ impl Scene {
                     },
                     results: Vec::new(),
                     blobs: Vec::new(),
-                }));
+                })));
                 Input::Command {
                     id: CommandId(1),
                     command,
                 }
             }
-            2 if rng.ratio(1, 4)? => Input::ResultsSynced {
+            2 if rng.ratio(1, 4)? => Input::Compute(compute::Input::ResultsSynced {
                 job: messages::job_id(job),
                 bytes: rng.arbitrary()?,
-            },
+            }),
             2 => {
                 let job = messages::job_id(job);
                 let command = if rng.arbitrary()? {
-                    Command::Stop(job)
+                    Command::Compute(compute::Command::Stop(job))
                 } else {
                     let remove = rng.arbitrary()?;
-                    Command::Release { job, remove }
+                    Command::Compute(compute::Command::Release { job, remove })
                 };
                 Input::Command {
                     id: CommandId(2),
@@ -293,10 +297,10 @@ impl Scene {
                 bytes: rng.arbitrary()?,
             },
             6 => Input::WallClock(UnixTime(rng.arbitrary()?)),
-            7 => Input::Gathered {
+            7 => Input::Compute(compute::Input::Gathered {
                 job: messages::job_id(job),
                 result: gathered(rng)?,
-            },
+            }),
             _ => Input::CreditFailed {
                 reason: "the disk is full".into(),
             },
@@ -394,10 +398,12 @@ impl Scene {
                 check(&message, &[]);
                 self.known.offers.push(near);
             }
-            Effect::Execute(run) => self.runs.push(run.run),
+            Effect::Compute(compute::Effect::Execute(run)) => self.runs.push(run.run),
             Effect::Fetch { item, .. } => self.items.push(item),
-            Effect::ReadParts { job, tasks, .. } => self.reading.push((job, tasks)),
-            Effect::ReadChecks { job, checks, .. } => {
+            Effect::Compute(compute::Effect::ReadParts { job, tasks, .. }) => {
+                self.reading.push((job, tasks))
+            }
+            Effect::Compute(compute::Effect::ReadChecks { job, checks, .. }) => {
                 let numbers = checks.iter().map(|check| check.number);
                 self.reading.push((job, numbers.collect()));
             }

@@ -3,8 +3,8 @@
 //!
 //! They are on disk, so that a result delivered before a restart can still be proved wrong after
 //! it. The protocol decides which claims are kept
-//! ([`Effect::KeepClaim`](pocketmesh_protocol::Effect::KeepClaim)). Until then, only the claim that
-//! is being handled is available.
+//! ([`KeepClaim`](pocketmesh_protocol::compute::Effect::KeepClaim)). Until then, only the claim
+//! that is being handled is available.
 
 use pocketmesh_protocol::compute::jobs::Jobs;
 use pocketmesh_store::index::Tree;

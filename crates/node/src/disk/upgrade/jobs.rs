@@ -5,7 +5,7 @@ use crate::{
     disk::journal::{Entry, context},
     home::Home,
 };
-use pocketmesh_protocol::Record;
+use pocketmesh_protocol::compute::Record;
 use pocketmesh_store::journal;
 use pocketmesh_types::JobId;
 use pocketmesh_wire::envelope;
@@ -21,11 +21,11 @@ pub fn outdated(home: &Home) -> Result<BTreeSet<JobId>, ReadError> {
     let context = context(&home.config().network, &home.seed()?.peer());
     journal::scan(home.dir(), context, |_, payload| {
         if let Entry::Protocol(record) = Entry::decode(payload)? {
-            match *record {
-                Record::Submitted { job, .. } if job.profile != profile => {
-                    jobs.insert(JobId(envelope::id(&job.into())));
+            match record.as_compute() {
+                Some(Record::Submitted { job, .. }) if job.profile != profile => {
+                    jobs.insert(JobId(envelope::id(&job.clone().into())));
                 }
-                Record::Closed { job, .. } => _ = jobs.remove(&job),
+                Some(Record::Closed { job, .. }) => _ = jobs.remove(job),
                 _ => {}
             }
         }

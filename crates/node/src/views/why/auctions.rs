@@ -3,7 +3,7 @@
 use super::timeline;
 use crate::views::reasons::{Fate, requester, worker};
 use pocketmesh_api::{BidRow, HeardAuction, HeldAuction, Market};
-use pocketmesh_protocol::Event;
+use pocketmesh_protocol::compute::Event;
 use pocketmesh_types::{JobId, LeaseId, OfferId, PeerId, Price, TaskIndex, UnixTime, limits};
 use pocketmesh_wire::{
     Message, envelope,

@@ -3,7 +3,7 @@
 //! `pocketmesh bench` selects these lines by their target, and reads their last two words. They are
 //! short, so that writing them hardly delays what they measure.
 
-use pocketmesh_protocol::Event;
+use pocketmesh_protocol::compute::Event;
 use pocketmesh_wire::Message;
 use std::time::UNIX_EPOCH;
 

@@ -1,7 +1,10 @@
 //! Offers that this peer does not bid for. It counts them for its owner, and tells their authors
 //! why. It also limits the replies to probes. specs/bidding.md §1.
 
-use crate::{compute::offers::OfferKey, context::Context, effect::Event};
+use crate::{
+    compute::{Event, offers::OfferKey},
+    context::Context,
+};
 use alloc::collections::BTreeMap;
 use pocketmesh_types::{
     Instant, NoBidReason, PeerId,

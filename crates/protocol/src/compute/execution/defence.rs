@@ -5,11 +5,12 @@
 //! serving that requester.
 
 use crate::{
-    compute::execution::lease::results::ClaimedResult,
+    compute::{
+        Effect, Event, Executed, NoOutcome, Record, Run, RunId,
+        execution::lease::results::ClaimedResult,
+    },
     context::Context,
-    effect::{Effect, Event, Run},
-    input::{Executed, Item, NoOutcome, RunId},
-    record::Record,
+    input::Item,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_types::{JobId, Outcome, PeerId, TaskIndex, TaskInput};
@@ -62,7 +63,7 @@ impl Defences {
         if self.running.len() + self.waiting.len() >= DEFENCES_MAX {
             return false;
         }
-        let id = context.next_run();
+        let id = RunId(context.next_number());
         let defence = Defence {
             requester,
             job: void.job,

@@ -18,10 +18,11 @@ pub mod results;
 pub mod terms;
 
 use crate::{
-    compute::{fuel_clock::FuelClock, programs::Programs, queue_depth::QueueDepth},
+    compute::{
+        Executed, Run, RunId, fuel_clock::FuelClock, programs::Programs, queue_depth::QueueDepth,
+    },
     context::Context,
-    effect::Run,
-    input::{Executed, Item, RunId},
+    input::Item,
 };
 use alloc::{collections::BTreeSet, vec::Vec};
 use backlog::Backlog;

@@ -2,7 +2,7 @@
 //! disconnected, has left our fleet, or is denied. specs/leases.md §3.
 
 use super::{Execution, earning, lease::WorkerLease};
-use crate::{context::Context, effect::Effect, timers::Timer};
+use crate::{compute::Timer, context::Context, effect::Effect};
 use alloc::vec::Vec;
 use core::time::Duration;
 use pocketmesh_types::{LeaseId, PeerId, limits};

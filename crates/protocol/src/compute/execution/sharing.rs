@@ -11,7 +11,11 @@ use super::{
     leases::Leases,
     slots::{self, Class, Rank, Ranks, SandboxRun, Slots},
 };
-use crate::{context::Context, effect::Effect, input::RunId, settlement::Begin, timers::Timer};
+use crate::{
+    compute::{Effect, RunId, Timer},
+    context::Context,
+    settlement::Begin,
+};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
@@ -175,7 +179,7 @@ impl Sharing {
     /// Gives the next task of a lease to the sandbox.
     fn begin(&mut self, context: &mut Context, id: LeaseId, lease: &mut WorkerLease) {
         self.turn = next_after(id);
-        let run = context.next_run();
+        let run = RunId(context.next_number());
         let Some((task, effect)) = lease.start(run) else {
             return;
         };

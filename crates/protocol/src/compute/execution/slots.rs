@@ -3,7 +3,7 @@
 //! The sandbox runs tasks in the order in which it gets them. So this peer knows which of them run
 //! and which wait, without asking.
 
-use crate::input::RunId;
+use crate::compute::RunId;
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::service::{Owner, Priority};

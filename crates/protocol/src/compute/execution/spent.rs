@@ -5,7 +5,7 @@
 //! keeps programs and models from being evicted.
 
 use super::leases::Leases;
-use crate::{context::Context, effect::Effect, input::Item};
+use crate::{compute::Effect, context::Context, input::Item};
 use pocketmesh_types::{Outcome, Output, TaskInput};
 
 /// Smaller ones stay until their space is needed. They come too fast to search all backlogs for

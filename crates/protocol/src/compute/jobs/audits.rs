@@ -6,6 +6,7 @@
 
 use crate::{
     compute::{
+        FinalTask,
         jobs::{pace::Paces, plan::AuditPlan},
         status::Sample,
         verification::{
@@ -14,7 +15,6 @@ use crate::{
             windows::{Window, WindowId, Windows},
         },
     },
-    record::FinalTask,
     reputation::Windows as Seen,
 };
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};

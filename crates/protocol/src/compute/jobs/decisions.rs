@@ -2,10 +2,12 @@
 
 use super::{job::Job, table::Table};
 use crate::{
-    compute::verification::windows::{Window, WindowId},
+    compute::{
+        End, Record,
+        verification::windows::{Window, WindowId},
+    },
     context::Context,
-    input::RecordId,
-    record::{End, Record},
+    record::RecordId,
 };
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 use pocketmesh_types::{JobId, TaskIndex, limits};

@@ -32,6 +32,7 @@ mod waiting;
 
 use crate::{
     compute::{
+        End, Event, LeaseEnded, Record, RunId, Timer,
         jobs::{
             audits::{Audits, Batch, Delivered, Draw},
             budget::Budget,
@@ -55,11 +56,7 @@ use crate::{
         verification::{Seat, Stage, windows::WindowId},
     },
     context::Context,
-    effect::{Event, LeaseEnded},
-    input::RunId,
-    record::{End, Record},
     reputation::deliveries::Workload,
-    timers::Timer,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 use auditing::Auditing;

@@ -3,9 +3,8 @@
 
 use super::{Jobs, job::Job, view::JobView};
 use crate::{
-    compute::{options::JobOptions, status::Release},
+    compute::{Record, options::JobOptions, status::Release},
     context::Context,
-    record::Record,
     settlement,
 };
 use alloc::{collections::BTreeSet, vec::Vec};
@@ -274,7 +273,6 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
         | Record::Released { .. }
         | Record::Convicted { .. }
         | Record::Contested { .. }
-        | Record::Fleet { .. }
         | Record::Reputation { .. } => {}
     }
 }
@@ -296,6 +294,6 @@ fn job_of(record: &Record) -> Option<JobId> {
         | Record::Reduced { job, .. }
         | Record::Compacted { job, .. }
         | Record::Released { job, .. } => Some(*job),
-        Record::Contested { .. } | Record::Fleet { .. } | Record::Reputation { .. } => None,
+        Record::Contested { .. } | Record::Reputation { .. } => None,
     }
 }

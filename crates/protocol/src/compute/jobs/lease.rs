@@ -1,12 +1,10 @@
 //! One lease, as the requester sees it. specs/leases.md §2.
 
-use crate::{
-    compute::{
-        fuel_clock::{FuelClock, SLOTS_BELIEVED_MAX},
-        jobs::heartbeats::{HEARTBEAT, Heartbeats},
-        status::Service,
-    },
-    effect::LeaseEnded,
+use crate::compute::{
+    LeaseEnded,
+    fuel_clock::{FuelClock, SLOTS_BELIEVED_MAX},
+    jobs::heartbeats::{HEARTBEAT, Heartbeats},
+    status::Service,
 };
 use alloc::collections::BTreeSet;
 use core::time::Duration;

@@ -1,8 +1,8 @@
 //! When a job began, how far it is, and how it ends. specs/jobs.md §1.
 
-use crate::{
-    compute::status::{Phase, WaitReason},
-    record::End,
+use crate::compute::{
+    End,
+    status::{Phase, WaitReason},
 };
 use core::time::Duration;
 use pocketmesh_types::{Instant, UnixTime};

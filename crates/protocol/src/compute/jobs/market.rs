@@ -2,6 +2,7 @@
 
 use crate::{
     compute::{
+        Event, Record, Timer,
         auction::{self, Book, SealedBid, Terms},
         jobs::refusals::Refusals,
         lottery::{self, Reach, Turnout},
@@ -10,10 +11,8 @@ use crate::{
         turns::Turns,
     },
     context::Context,
-    effect::{Effect, Event},
-    record::Record,
+    effect::Effect,
     reputation::deliveries::Workload,
-    timers::Timer,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;

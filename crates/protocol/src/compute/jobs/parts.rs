@@ -5,7 +5,7 @@
 //! claims state, and its length, which receipts count. It keeps the input itself only if the task
 //! runs here.
 
-use crate::effect::Check;
+use crate::compute::Check;
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,

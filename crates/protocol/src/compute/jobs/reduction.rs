@@ -3,12 +3,7 @@
 //! Small outputs are merged in a single run on this device. Large ones are merged in a tree. Each
 //! level of the tree is a job of its own, whose tasks merge groups of outputs of the level before.
 
-use crate::{
-    compute::options::ReduceSpec,
-    effect::Run,
-    input::{Groups, RunId},
-    record::ReduceError,
-};
+use crate::compute::{Groups, ReduceError, Run, RunId, options::ReduceSpec};
 use alloc::{format, string::String, vec::Vec};
 use pocketmesh_types::{
     Credits, Hash, JobId, JobSpec, Outcome, Placeholder, TaskInput, placeholder::fill,

@@ -4,13 +4,12 @@
 use super::{job::view::JobView, reduction::Reduction, table::Table};
 use crate::{
     compute::{
+        Effect, End, Event, Executed, Gathered, NoOutcome, Record, ReduceError, RunId, Submission,
         options::{JobOptions, ReduceSpec},
         status::Phase,
     },
     context::Context,
-    effect::{Effect, Event},
-    input::{Executed, Gathered, NoOutcome, RecordId, RunId, Submission},
-    record::{End, Record, ReduceError},
+    record::RecordId,
 };
 use alloc::{
     collections::BTreeMap,
@@ -130,7 +129,7 @@ impl Reductions {
         };
         match result {
             Ok(Gathered::Joined(stdin)) => {
-                let run = reduction.run_of(context.next_run(), job.spec(), &id, stdin);
+                let run = reduction.run_of(RunId(context.next_number()), job.spec(), &id, stdin);
                 reduction.set_busy();
                 self.runs.insert(run.run, id);
                 context.emit(Effect::Execute(run));

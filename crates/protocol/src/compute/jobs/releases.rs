@@ -3,11 +3,11 @@
 
 use super::{reduction::Reduction, reductions::Reductions, table::Table};
 use crate::{
-    compute::status::Release,
+    compute::{Event, Record, status::Release},
     context::Context,
-    effect::{Effect, Event, Reply},
-    input::{CommandId, RecordId},
-    record::Record,
+    effect::Reply,
+    input::CommandId,
+    record::RecordId,
 };
 use alloc::collections::BTreeMap;
 use pocketmesh_types::JobId;
@@ -70,8 +70,7 @@ impl Releases {
         }
         self.insert(table, job, release);
         if let Some(command) = command {
-            let reply = Reply::Released;
-            context.emit(Effect::Reply { command, reply });
+            context.reply(command, Reply::Released);
         }
     }
 

@@ -1,8 +1,8 @@
 //! The workers of a job. specs/leases.md §2.
 
-use crate::{
-    compute::jobs::{durations::Durations, lease::GrantedLease},
-    effect::LeaseEnded,
+use crate::compute::{
+    LeaseEnded,
+    jobs::{durations::Durations, lease::GrantedLease},
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},

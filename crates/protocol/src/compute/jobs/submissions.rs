@@ -5,10 +5,10 @@ use super::{
     table::Table,
 };
 use crate::{
-    compute::options::Inputs,
+    compute::{Record, Submission, options::Inputs},
     context::Context,
-    input::{CommandId, RecordId, Submission},
-    record::Record,
+    input::CommandId,
+    record::RecordId,
 };
 use alloc::{boxed::Box, collections::BTreeMap, format, string::String};
 use pocketmesh_types::{JobId, JobSpec};

@@ -1,9 +1,6 @@
 //! The tasks of a job: which one is handed out next, and which are final. specs/jobs.md §2, §4.
 
-use crate::{
-    compute::{fuel_mean::FuelMean, jobs::order::Order},
-    record::FinalTask,
-};
+use crate::compute::{FinalTask, fuel_mean::FuelMean, jobs::order::Order};
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_types::{Fuel, RangeSet, TaskIndex};
 

@@ -5,7 +5,7 @@
 //! So a conviction takes three agreeing runs: two of ours, and one of an unrelated peer that has
 //! the accused worker's own architecture.
 
-use crate::input::{Executed, NoOutcome};
+use crate::compute::{Executed, NoOutcome};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,

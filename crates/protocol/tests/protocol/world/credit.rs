@@ -89,7 +89,7 @@ impl World {
     /// Whether the peer must crash after this record is on disk.
     pub fn dies_after(&mut self, id: PeerId) -> bool {
         let node = self.node_mut(id);
-        let dies = node.crash == Some(Crash::After(node.disk.len() + node.credit.len()));
+        let dies = node.crash == Some(Crash::After(node.stored()));
         if dies {
             node.crash = None;
             self.kill(id);

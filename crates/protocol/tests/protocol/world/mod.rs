@@ -13,10 +13,11 @@ pub mod sealing;
 use model::{Behaviour, Tampering, right};
 use pocketmesh_ledger::{record::Content, service::Unpaid};
 use pocketmesh_protocol::{
-    Check, Command, CommandId, Config, Effect, End, Event, Executed, FinalTask, Gathered, Input,
-    Inputs, Item, JobOptions, NoOutcome, Peer, Record, RecordId, ReduceSpec, Reply, Run, RunId,
-    Submission,
-    compute::verification::windows::WindowId,
+    self as protocol, Check, Command, CommandId, Config, Effect, End, Executed, FinalTask,
+    Gathered, Input, Inputs, Item, JobOptions, NoOutcome, Peer, RecordId, ReduceSpec, Reply, Run,
+    RunId, Submission,
+    compute::{self, Event, Record, verification::windows::WindowId},
+    fleet,
     settlement::{SettlementConfig, StoreId},
 };
 use pocketmesh_types::{
@@ -133,6 +134,8 @@ pub struct Node {
     /// The items that it no longer needs. They stay, as they may in a real store.
     pub discarded: BTreeSet<Item>,
     pub disk: Vec<Record>,
+    /// The records about its fleet on its disk.
+    pub lists: Vec<fleet::Record>,
     pub unpaid: Unpaid,
     /// The seed of the key with which its owner signs the list of a fleet.
     pub fleet_key: Option<[u8; 32]>,
@@ -161,6 +164,13 @@ pub struct Node {
     jobs_on_disk: BTreeSet<JobId>,
     pub owed: BTreeMap<(PeerId, JobId), Credits>,
     pub accepted: u64,
+}
+
+impl Node {
+    /// The number of all records on its disk.
+    pub fn stored(&self) -> usize {
+        self.disk.len() + self.lists.len() + self.credit.len()
+    }
 }
 
 /// A task in a sandbox.
@@ -259,7 +269,7 @@ enum What {
         at: PeerId,
         life: u32,
         id: RecordId,
-        record: Box<Record>,
+        record: Box<protocol::Record>,
     },
     Kept {
         at: PeerId,
@@ -383,6 +393,7 @@ impl World {
             items: BTreeSet::new(),
             discarded: BTreeSet::new(),
             disk: Vec::new(),
+            lists: Vec::new(),
             unpaid: Unpaid::Idle,
             fleet_key: None,
             credit: Vec::new(),
@@ -452,16 +463,17 @@ impl World {
             },
         };
         let mut peer = Peer::new(config.clone());
-        node.disk
-            .iter()
-            .for_each(|record| peer.restore(record.clone()));
+        let lists = node.lists.iter().cloned().map(protocol::Record::Fleet);
+        let disk = node.disk.iter().cloned().map(protocol::Record::Compute);
+        let disk: Vec<_> = lists.chain(disk).collect();
+        disk.iter().for_each(|record| peer.restore(record.clone()));
         node.credit
             .iter()
             .for_each(|record| peer.restore_credit(record).unwrap());
         // Every restart goes through a checkpoint of a checkpoint. So every test shows that
         // checkpoints lose nothing.
         for _ in 0..2 {
-            peer = credit::from_checkpoint(&peer, config.clone(), &node.disk);
+            peer = credit::from_checkpoint(&peer, config.clone(), &disk);
         }
         if let Some(seed) = &node.fleet_key {
             peer.own_fleet(Key::from_seed(seed));
@@ -576,7 +588,7 @@ impl World {
         node.items.insert(Item::Tree(job.files.id));
         self.command(
             to,
-            Command::Submit(Box::new(Submission {
+            compute::Command::Submit(Box::new(Submission {
                 job: job.clone(),
                 inputs,
                 reduce,
@@ -610,19 +622,20 @@ impl World {
         (job, inputs)
     }
 
-    pub fn command(&mut self, to: PeerId, command: Command) {
+    pub fn command(&mut self, to: PeerId, command: impl Into<Command>) {
+        let command = command.into();
         self.commands += 1;
         let id = CommandId(self.commands);
         self.tell(to, Input::Command { id, command });
     }
 
     /// Hands an input to a peer now.
-    pub fn tell(&mut self, to: PeerId, input: Input) {
+    pub fn tell(&mut self, to: PeerId, input: impl Into<Input>) {
         let now = self.now;
         let node = self.nodes.get_mut(&to).unwrap();
         let at = Instant(now.since(node.born).as_micros() as u64);
         let Some(peer) = &mut node.peer else { return };
-        let effects = peer.handle(at, input);
+        let effects = peer.handle(at, input.into());
         self.perform(to, effects);
     }
 
@@ -788,6 +801,26 @@ impl World {
         Duration::from_micros(LATENCY.0 + self.rng.next_u64() % (LATENCY.1 - LATENCY.0))
     }
 
+    fn perform_compute(&mut self, id: PeerId, effect: compute::Effect) {
+        match effect {
+            compute::Effect::Execute(run) => self.execute(id, run),
+            compute::Effect::Suspend(run) => self.suspend(id, run),
+            compute::Effect::Resume(run) => self.resume(id, run),
+            compute::Effect::Cancel(run) => self.cancel(id, run),
+            compute::Effect::Discard { item, .. } => drop(self.node_mut(id).discarded.insert(item)),
+            compute::Effect::KeepClaim { claim, .. } => {
+                self.node_mut(id).claims.insert(claim);
+            }
+            compute::Effect::ReadParts { job, tasks, .. } => self.read_parts(id, job, &tasks),
+            compute::Effect::ReadChecks { job, checks, .. } => self.read_checks(id, job, &checks),
+            compute::Effect::ReleaseParts { blobs, .. } => {
+                let items = &mut self.node_mut(id).items;
+                items.retain(|item| !matches!(item, Item::Blob(blob) if blobs.contains(blob)));
+            }
+            compute::Effect::Gather { job, from, fan_in } => self.gather(id, job, from, fan_in),
+        }
+    }
+
     fn perform(&mut self, id: PeerId, effects: Vec<Effect>) {
         for effect in effects {
             if self.nodes[&id].peer.is_none() {
@@ -808,21 +841,8 @@ impl World {
                 Effect::ReportGossip { acceptance, .. } => {
                     self.node_mut(id).judgements.push(acceptance)
                 }
-                Effect::Execute(run) => self.execute(id, run),
-                Effect::Suspend(run) => self.suspend(id, run),
-                Effect::Resume(run) => self.resume(id, run),
-                Effect::Cancel(run) => self.cancel(id, run),
                 Effect::Fetch { item, from, .. } => self.fetch(id, item, &from),
-                Effect::Discard { item, .. } => drop(self.node_mut(id).discarded.insert(item)),
                 Effect::ExtendRelay { .. } => {}
-                Effect::KeepClaim { claim, .. } => drop(self.node_mut(id).claims.insert(claim)),
-                Effect::ReadParts { job, tasks, .. } => self.read_parts(id, job, &tasks),
-                Effect::ReadChecks { job, checks, .. } => self.read_checks(id, job, &checks),
-                Effect::ReleaseParts { blobs, .. } => {
-                    let items = &mut self.node_mut(id).items;
-                    items.retain(|item| !matches!(item, Item::Blob(blob) if blobs.contains(blob)));
-                }
-                Effect::Gather { job, from, fan_in } => self.gather(id, job, from, fan_in),
                 Effect::Store {
                     id: record_id,
                     record,
@@ -834,7 +854,9 @@ impl World {
                 Effect::Disconnect { peer, reason } => {
                     self.node_mut(id).banned.push((peer, reason))
                 }
-                Effect::Notify(event) => {
+                Effect::Compute(effect) => self.perform_compute(id, effect),
+                Effect::Notify(protocol::Event::Credit(_)) => {}
+                Effect::Notify(protocol::Event::Compute(event)) => {
                     if let Event::JobClosed { job, .. } = &event {
                         assert!(
                             self.end_of(id, *job).is_some(),
@@ -985,7 +1007,7 @@ impl World {
                 );
             }
             Message::FleetList(shown) if shown.list.is_some() => assert!(
-                node.disk.contains(&Record::Fleet {
+                node.lists.contains(&fleet::Record {
                     list: shown.list.clone()
                 }),
                 "shown before it was stored"
@@ -994,11 +1016,11 @@ impl World {
         }
     }
 
-    fn store(&mut self, id: PeerId, record_id: RecordId, record: Record) {
+    fn store(&mut self, id: PeerId, record_id: RecordId, record: protocol::Record) {
         if self.dies_before(id) {
             return;
         }
-        if let Record::Submitted { job, .. } = &record
+        if let Some(Record::Submitted { job, .. }) = record.as_compute()
             && let Some(inputs) = self.groups.get(&job.inputs.id)
         {
             self.inputs.insert(id_of(job), inputs.clone());
@@ -1231,7 +1253,10 @@ impl World {
                     .extract_if(.., |&of, running| of == run && running.ends <= now);
                 // The run may have been suspended or cancelled since this event was planned.
                 if let Some((run, running)) = ended.collect::<Vec<_>>().pop() {
-                    self.tell(at, Input::ExecutionsFinished(vec![(run, *running.result)]));
+                    self.tell(
+                        at,
+                        compute::Input::ExecutionsFinished(vec![(run, *running.result)]),
+                    );
                     self.run_sandbox(at);
                 }
             }
@@ -1256,20 +1281,22 @@ impl World {
                     .iter()
                     .filter_map(|(_, input)| model::blob_of(input.as_ref()?));
                 self.node_mut(at).items.extend(blobs.map(Item::Blob));
-                self.tell(at, Input::PartsRead { job, parts });
+                self.tell(at, compute::Input::PartsRead { job, parts });
             }
             What::Gathered {
                 at,
                 life,
                 job,
                 result,
-            } if self.nodes[&at].life == life => self.tell(at, Input::Gathered { job, result }),
+            } if self.nodes[&at].life == life => {
+                self.tell(at, compute::Input::Gathered { job, result })
+            }
             What::Deadline { at, life } if self.nodes[&at].life == life => {
                 let node = &self.nodes[&at];
                 let due = node.peer.as_ref().and_then(Peer::next_deadline);
                 if due.is_some_and(|due| node.born + Duration::from_micros(due.0) <= self.now) {
                     let times = self.processor_times(at);
-                    self.tell(at, Input::ProcessorTime(times));
+                    self.tell(at, compute::Input::ProcessorTime(times));
                     self.tell(at, Input::DeadlineReached);
                 }
             }
@@ -1277,13 +1304,18 @@ impl World {
         }
     }
 
-    fn stored(&mut self, at: PeerId, id: RecordId, record: Record) {
+    fn stored(&mut self, at: PeerId, id: RecordId, record: protocol::Record) {
         let node = self.nodes.get_mut(&at).unwrap();
-        match &record {
-            Record::Submitted { job, .. } => drop(node.jobs_on_disk.insert(id_of(job))),
-            record => node.finals.read(record),
+        match record {
+            protocol::Record::Fleet(record) => node.lists.push(record),
+            protocol::Record::Compute(record) => {
+                match &record {
+                    Record::Submitted { job, .. } => drop(node.jobs_on_disk.insert(id_of(job))),
+                    record => node.finals.read(record),
+                }
+                node.disk.push(record);
+            }
         }
-        node.disk.push(record);
         if self.dies_after(at) {
             return;
         }

@@ -1,12 +1,10 @@
 //! What the tasks of a lease cost this worker, in fuel and in time, and whether the offer pays for
 //! that. specs/leases.md §3.
 
-use crate::{
-    compute::{
-        fuel_mean::FuelMean,
-        programs::{Pace, Programs},
-    },
-    input::Executed,
+use crate::compute::{
+    Executed,
+    fuel_mean::FuelMean,
+    programs::{Pace, Programs},
 };
 use core::time::Duration;
 use pocketmesh_types::{BlobId, Fuel, JobId, Price};

@@ -2,7 +2,7 @@
 //! accepted. specs/leases.md §3.
 
 use super::terms::LeaseTerms;
-use crate::{context::Context, input::Executed};
+use crate::{compute::Executed, context::Context};
 use alloc::{
     boxed::Box,
     collections::{BTreeMap, BTreeSet, VecDeque},

@@ -3,6 +3,7 @@
 
 use crate::{
     compute::{
+        Effect,
         jobs::{
             audits::{Audits, Crew, Delivery, Draw},
             budget,
@@ -20,7 +21,6 @@ use crate::{
         },
     },
     context::Context,
-    effect::Effect,
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},

@@ -5,9 +5,11 @@
 
 use super::auditing::Auditing;
 use crate::{
-    compute::verification::{Audit, Ballot, checks::Method},
+    compute::{
+        Check,
+        verification::{Audit, Ballot, checks::Method},
+    },
     context::Context,
-    effect::Check,
 };
 use pocketmesh_types::{Outcome, TaskIndex};
 

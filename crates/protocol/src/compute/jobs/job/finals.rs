@@ -4,6 +4,7 @@
 use super::auditing::crew;
 use crate::{
     compute::{
+        FinalTask,
         jobs::{
             audits::{Audits, Delivery, Held},
             budget,
@@ -19,7 +20,6 @@ use crate::{
     },
     context::Context,
     input::Item,
-    record::FinalTask,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_ledger::slices::Row;

@@ -2,6 +2,7 @@
 
 use crate::{
     compute::{
+        Event, Record,
         jobs::{
             audits::{Audits, Held},
             lease::GrantedLease,
@@ -13,8 +14,6 @@ use crate::{
         verification::Ballot,
     },
     context::Context,
-    effect::Event,
-    record::Record,
 };
 use alloc::vec::Vec;
 use pocketmesh_types::{ClaimId, Instant, JobId, LeaseId, Outcome, PeerId, TaskIndex, TaskInput};

@@ -2,6 +2,7 @@
 
 use crate::{
     compute::{
+        Event, LeaseEnded, Timer,
         jobs::{
             audits::Audits,
             budget,
@@ -19,8 +20,6 @@ use crate::{
         turns::Turns,
     },
     context::Context,
-    effect::{Event, LeaseEnded},
-    timers::Timer,
 };
 use alloc::vec::Vec;
 use pocketmesh_types::{Arch, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price};

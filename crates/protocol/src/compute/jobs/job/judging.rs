@@ -4,6 +4,7 @@
 use super::{Job, hearing::Refutation};
 use crate::{
     compute::{
+        Executed, NoOutcome, Record,
         jobs::{
             lease::GrantedLease,
             tally::{OWN_FAILURES_MAX, RETURNED_MAX},
@@ -12,8 +13,7 @@ use crate::{
     },
     context::Context,
     effect::Effect,
-    input::{Executed, Item, NoOutcome},
-    record::Record,
+    input::Item,
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},

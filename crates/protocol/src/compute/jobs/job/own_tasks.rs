@@ -3,10 +3,10 @@
 
 use super::seating::Seating;
 use crate::{
-    compute::{queue_depth::QUEUED_MAX, status::Phase, verification::Ballot},
+    compute::{
+        Effect, Event, Run, RunId, queue_depth::QUEUED_MAX, status::Phase, verification::Ballot,
+    },
     context::Context,
-    effect::{Effect, Event, Run},
-    input::RunId,
 };
 use pocketmesh_types::TaskIndex;
 
@@ -62,7 +62,7 @@ impl Seating<'_> {
     pub fn start_run(&mut self, context: &mut Context, runs: usize) -> Option<(RunId, TaskIndex)> {
         let task = self.next_run(runs)?;
         self.own_runs.start(context.now);
-        let run = context.next_run();
+        let run = RunId(context.next_number());
         let job = self.job;
         if self.tally.get(task).is_some_and(Ballot::is_disputed) {
             context.notify(Event::Disputed { job, task });

@@ -6,6 +6,7 @@
 
 use crate::{
     compute::{
+        Effect,
         jobs::{
             audits::{Audits, Held},
             budget::{self, Budget},
@@ -22,7 +23,6 @@ use crate::{
         verification::{Ballot, Stage},
     },
     context::Context,
-    effect::Effect,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;

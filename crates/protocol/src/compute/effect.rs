@@ -1,0 +1,136 @@
+//! What the service of computing asks its driver to do.
+
+use super::{input::RunId, options::FanIn};
+use crate::input::Item;
+use alloc::{string::String, vec::Vec};
+use pocketmesh_types::{
+    BlobId, ClaimId, Hash, JobId, JobSpec, Output, TaskIndex, TaskInput, UnixTime, job::TaskLimits,
+};
+
+/// Something for the driver to do that only computing needs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "it travels in the peer's `Effect`, which is larger"
+)]
+pub enum Effect {
+    /// Run a task. Answer with [`ExecutionsFinished`](super::Input::ExecutionsFinished).
+    Execute(Run),
+    /// Abandon this execution. Its result is no longer needed.
+    Cancel(RunId),
+    /// Suspend this execution, and let the next one run. Its time limit counts only the time during
+    /// which it runs.
+    Suspend(RunId),
+    /// Continue this suspended execution before starting any new one.
+    Resume(RunId),
+    /// A task that we ran for another peer no longer needs this input or output of `len` bytes. The
+    /// driver may remove it, unless anything else has asked for the same bytes.
+    Discard { item: Item, len: u64 },
+    /// Read the inputs of these tasks of our own job from its table. Put those that are too large
+    /// to send along into our store. Answer with [`PartsRead`](super::Input::PartsRead).
+    ReadParts {
+        job: JobId,
+        table: Output,
+        tasks: Vec<TaskIndex>,
+    },
+    /// The same for the inputs of checks. Each consists of a task's input and its delivered output.
+    ReadChecks {
+        job: JobId,
+        table: Output,
+        checks: Vec<Check>,
+    },
+    /// These inputs of our own job are no longer needed.
+    ReleaseParts {
+        job: JobId,
+        /// Another task may still need an equal input, which is then read again.
+        blobs: Vec<BlobId>,
+    },
+    /// Gather final outputs for the reduce program of our own job, and put them into our store. The
+    /// driver decides by their number and size whether one run merges them all. Answer with
+    /// [`Gathered`](super::Input::Gathered).
+    Gather {
+        /// The job that is being reduced.
+        job: JobId,
+        /// The job whose outputs are merged next: the same one, or the last level.
+        from: JobId,
+        fan_in: FanIn,
+    },
+    /// Keep the claim that is being handled in its original bytes. If it is refuted later, they are
+    /// the evidence.
+    KeepClaim { job: JobId, claim: ClaimId },
+}
+
+/// What a check is about. specs/verification.md §11.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Check {
+    /// The check's own [number](JobSpec::check_of).
+    pub number: TaskIndex,
+    pub task: TaskIndex,
+    /// The claimed output. If the task's stored result has another one, the check's input is lost.
+    pub stdout: Output,
+}
+
+/// One execution, with everything that its outcome depends on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Run {
+    /// Returned with the result.
+    pub run: RunId,
+    pub program: BlobId,
+    /// The program's argument 0: the name of the job.
+    pub name: String,
+    pub args: Vec<String>,
+    pub env: Vec<(String, String)>,
+    /// Standard input. If it is a blob, it is already in our store.
+    pub stdin: TaskInput,
+    /// The list of the files under `/in`. It and the files are already in our store.
+    pub files: Output,
+    /// The name under which standard input also appears in `/in`. Empty if it does not.
+    pub input_name: String,
+    /// The most that the task may use.
+    pub limits: TaskLimits,
+    /// What the guest's clock shows at the start.
+    pub epoch: UnixTime,
+    /// The seed of the guest's random numbers.
+    pub seed: [u8; 32],
+    /// Whether the requester wants the standard output as it is written. It decides nothing.
+    pub stream: bool,
+    /// Whether this run merges the outputs of our own job. Then a record will rely on its standard
+    /// output, so put that into our store and sync it before the answer. Of its other outputs only
+    /// the end of standard error is needed, which is the only one inline.
+    pub is_reduction: bool,
+}
+
+impl Run {
+    /// How to run a task or a check. This is the same on every peer.
+    pub fn of_task(
+        run: RunId,
+        job: &JobSpec,
+        id: &JobId,
+        task: TaskIndex,
+        stdin: TaskInput,
+    ) -> Self {
+        let program = job.program_of(task);
+        let stream = job.stream && job.checked_by(task).is_none();
+        // A check draws the same random numbers as its task.
+        let task = job.checked_by(task).unwrap_or(task);
+        Self {
+            run,
+            program,
+            name: job.name.clone(),
+            args: job.args_of(task),
+            env: job.env.clone(),
+            stdin,
+            files: job.files,
+            input_name: job.input_name.clone(),
+            limits: job.limits,
+            epoch: job.epoch,
+            seed: Hash::of_parts(
+                "pocketmesh task seed 1",
+                &[id.as_bytes(), &task.to_le_bytes()],
+            )
+            .0,
+            stream,
+            is_reduction: false,
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! What a driver and the owner tell the service of computing.
+
+use super::{
+    options::{Inputs, JobOptions, ReduceSpec},
+    record::FinalTask,
+};
+use alloc::{boxed::Box, string::String, vec::Vec};
+use core::time::Duration;
+use pocketmesh_types::{Bytes, JobId, JobSpec, Outcome, Output, TaskIndex, TaskInput};
+
+/// Identifies an execution that the peer has asked for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RunId(pub u64);
+
+/// What can happen to computing alone. Most of it answers an [`Effect`](super::Effect).
+#[derive(Debug, Clone)]
+pub enum Input {
+    /// Executions have ended. The driver hands in all that it knows of, so that their results share
+    /// records and messages. An error means that this host could not bring a task to an outcome.
+    ExecutionsFinished(Vec<(RunId, Result<Executed, NoOutcome>)>),
+    /// How much processor time executions under way have received since they began. The driver
+    /// reports it every few seconds. It leaves out executions that have not begun, and may leave
+    /// out any other.
+    ProcessorTime(Vec<(RunId, Duration)>),
+    /// Inputs of our own job were read, as [`Effect::ReadParts`](super::Effect::ReadParts) asked.
+    PartsRead {
+        job: JobId,
+        /// The input of each task. `None` if its bytes are no longer available. An input that is a
+        /// blob is now in our store.
+        parts: Vec<(TaskIndex, Option<TaskInput>)>,
+    },
+    /// Outputs were gathered for a reduce program, as [`Effect::Gather`](super::Effect::Gather)
+    /// asked.
+    Gathered {
+        /// The job whose reduction needs them.
+        job: JobId,
+        /// An error says, for the owner, why they could not be gathered.
+        result: Result<Gathered, String>,
+    },
+    /// The driver has a durable copy of all final results of a job, outside the journal.
+    ResultsSynced {
+        job: JobId,
+        /// The size of that copy.
+        bytes: u64,
+    },
+}
+
+/// What the owner can ask about jobs.
+#[derive(Debug, Clone)]
+pub enum Command {
+    Submit(Box<Submission>),
+    /// Stop this job, or the current level of its reduction. Accepted results remain.
+    Stop(JobId),
+    /// The outputs of this job, which has ended, need not be kept any more.
+    Release {
+        job: JobId,
+        /// Whether to remove the job with everything about it. Otherwise its owner has the result.
+        remove: bool,
+    },
+}
+
+/// The outcome of an execution, with those of its outputs that are small enough to send along.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Executed {
+    pub outcome: Outcome,
+    /// Standard output and standard error, each if it has at most
+    /// [`limits::INLINE_BYTES_MAX`](pocketmesh_types::limits::INLINE_BYTES_MAX) bytes. Larger ones,
+    /// output files and their list are blobs in this peer's store. A
+    /// [reduction](crate::Run::is_reduction) has other rules.
+    pub inline: Vec<Bytes>,
+    /// Processor time on this device. It is not part of the outcome: only the worker itself uses
+    /// it.
+    pub took: Duration,
+}
+
+/// Why an execution produced no outcome.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NoOutcome {
+    /// The profile does not allow this program, or this device could not compile it.
+    ProgramRefused,
+    /// The call stack was exhausted, the time limit was reached, or this host failed.
+    HostFailed,
+}
+
+/// A job that is to be run. Its programs and inputs are already in the blob store.
+#[derive(Debug, Clone)]
+pub struct Submission {
+    pub job: JobSpec,
+    pub inputs: Inputs,
+    /// How to merge the outputs, if they are to be merged.
+    pub reduce: Option<ReduceSpec>,
+    pub options: JobOptions,
+    /// Results of an earlier job with the same inputs. Their tasks are not run again.
+    pub results: Vec<FinalTask>,
+    /// Small blobs of the job, which the driver wants to find in its record after a power cut.
+    pub blobs: Vec<Bytes>,
+}
+
+/// What a reduce program reads next.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Gathered {
+    /// All outputs, joined. A single run on this device merges them.
+    Joined(TaskInput),
+    /// Groups of outputs. The tasks of the next level merge them.
+    Groups(Groups),
+    /// Nothing: the last level had a single task, and this is its outcome.
+    Single(Outcome),
+}
+
+/// The inputs of a level's tasks. They are blobs in our store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Groups {
+    /// The [table](pocketmesh_types::parts) of the inputs.
+    pub table: Output,
+    pub tasks: TaskIndex,
+    pub inputs: Inputs,
+}

@@ -1,0 +1,216 @@
+//! The facts about jobs that a restart must not lose. specs/jobs.md §2 lists them in a table.
+
+use crate::{
+    compute::{
+        options::{Inputs, ReduceSpec},
+        status::Counts,
+        verification::windows::WindowId,
+    },
+    reputation::{Remembered, Windows},
+};
+use alloc::{string::String, vec::Vec};
+use pocketmesh_types::{
+    Bytes, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, PeerId, Price, TaskIndex,
+    UnixTime, bytes,
+};
+use serde::{Deserialize, Serialize};
+
+/// One fact about computing in the journal.
+///
+/// The journal has these records under their own names. So no variant may have the name of another
+/// [`Owner`](crate::record::Owner).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "records are written one by one, and not kept in memory"
+)]
+pub enum Record {
+    /// Our own job was submitted. Its program and inputs are in the blob store.
+    Submitted {
+        job: JobSpec,
+        inputs: Inputs,
+        /// The number of its tasks that this device itself runs at once.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        own_slots: u16,
+        /// Whether no stranger may work for it.
+        #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+        fleet_only: bool,
+        /// When the job ends at the latest.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        deadline: Option<UnixTime>,
+        /// The wall-clock time of the submission.
+        at: UnixTime,
+        /// How its outputs are merged, if they are.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reduce: Option<ReduceSpec>,
+        /// The job to whose reduction it belongs, if it is a level.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        level_of: Option<JobId>,
+        /// Small blobs of the job that are synced nowhere else.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        blobs: Vec<Bytes>,
+    },
+    /// We granted a lease. The record fixes what work under it costs.
+    Granted {
+        job: JobId,
+        lease: LeaseId,
+        worker: PeerId,
+        price: Price,
+        /// Paid in addition to the work, for fetching and compiling the program.
+        fee: Credits,
+    },
+    /// These tasks have a final outcome.
+    Final { job: JobId, tasks: Vec<FinalTask> },
+    /// Results of one worker were delivered and belong to an audit window. They are not final yet.
+    Delivered {
+        job: JobId,
+        window: WindowId,
+        worker: PeerId,
+        /// The claim that states them.
+        claim: ClaimId,
+        tasks: Vec<FinalTask>,
+    },
+    /// Results of a window were drawn for audits.
+    Drawn {
+        job: JobId,
+        window: WindowId,
+        /// The tasks to execute once more.
+        audits: Vec<TaskIndex>,
+        /// Whether this peer runs the audits itself. Otherwise other workers do.
+        own: bool,
+        /// Whether the window still accepts results.
+        #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+        fills: bool,
+    },
+    /// Audits of a window agreed with the results.
+    Agreed {
+        job: JobId,
+        window: WindowId,
+        tasks: Vec<TaskIndex>,
+    },
+    /// All audits of a window agreed. Its results are final.
+    WindowFinal { job: JobId, window: WindowId },
+    /// This peer refuted a claim by its own run. With it, all other results that the worker has
+    /// delivered for the job and that are not final become void.
+    Refuted {
+        job: JobId,
+        task: TaskIndex,
+        worker: PeerId,
+        claim: ClaimId,
+        claimed: Outcome,
+        /// The outcome of our own run.
+        outcome: Outcome,
+    },
+    /// A worker was convicted: two runs of this peer refuted its claim, and so did an unrelated
+    /// peer with the worker's architecture.
+    Convicted {
+        job: JobId,
+        task: TaskIndex,
+        worker: PeerId,
+        claim: ClaimId,
+        /// The unrelated peer.
+        witness: PeerId,
+    },
+    /// A requester rejected a claim of ours that a second run confirmed. We no longer serve it.
+    Contested {
+        requester: PeerId,
+        /// The requester's job.
+        job: JobId,
+        task: TaskIndex,
+    },
+    /// A worker broke the protocol, or was hired as a member of our fleet and then removed. All
+    /// results that it has delivered for the job and that are not final become void.
+    BrokeOff { job: JobId, worker: PeerId },
+    /// A job has ended.
+    Closed {
+        job: JobId,
+        end: End,
+        /// The wall-clock time of the end.
+        at: UnixTime,
+    },
+    /// The reduction of a job has ended. Its standard output is a blob in the store.
+    Reduced {
+        job: JobId,
+        outcome: Result<Outcome, ReduceError>,
+    },
+    /// The outputs of an ended job need not be kept any more.
+    Released {
+        job: JobId,
+        /// The wall-clock time of the decision.
+        at: UnixTime,
+        /// Whether the owner has removed the job. Otherwise the owner has fetched its result.
+        removed: bool,
+    },
+    /// The driver keeps the results of a job that has ended and is paid. This record sums them up,
+    /// and the next checkpoint drops the records that list them.
+    Compacted {
+        job: JobId,
+        /// The tasks whose results are final, as half-open ranges.
+        finals: Vec<(TaskIndex, TaskIndex)>,
+        counts: Counts,
+        /// The mean fuel of a task, if any has an outcome.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        mean_fuel: Option<Fuel>,
+        /// The size of the results.
+        bytes: u64,
+    },
+    /// Written by a checkpoint: what the records before it have shown of other peers. It replaces
+    /// what follows from any older record that is kept.
+    Reputation {
+        /// How audit windows ended.
+        windows: Windows,
+        /// In the order in which they were last seen, the most recent one last.
+        peers: Vec<Remembered>,
+    },
+}
+
+/// A task with a final outcome.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FinalTask {
+    pub task: TaskIndex,
+    /// `None` if the task could not be decided.
+    pub outcome: Option<Outcome>,
+    /// Standard output, if it is small. Otherwise it is a blob, or empty.
+    pub stdout: Option<Bytes>,
+    /// Standard error, likewise.
+    pub stderr: Option<Bytes>,
+    /// Workers whose claims agreed with the outcome.
+    pub workers: Vec<PeerId>,
+    /// The length of its input in bytes, which is paid for together with its outputs.
+    #[serde(default, skip_serializing_if = "bytes::is_zero")]
+    pub input_len: u64,
+}
+
+fn is_zero(number: &u16) -> bool {
+    *number == 0
+}
+
+/// How a job ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum End {
+    /// Every task has a final outcome.
+    Complete,
+    /// Some tasks could not be decided.
+    Partial,
+    /// Its owner stopped it.
+    Stopped,
+    /// Its deadline passed. Some tasks are not done.
+    Expired,
+}
+
+/// Why a reduction failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+pub enum ReduceError {
+    /// A run of the program failed, or this device could not prepare it. The driver says why.
+    #[error("{0}")]
+    Failed(String),
+    #[error("it was stopped")]
+    Stopped,
+    /// The job has failed tasks, and its owner did not ask to merge the outputs all the same.
+    #[error("{0} of the tasks failed, and a merged output would not show that")]
+    TasksFailed(TaskIndex),
+    #[error("the budget does not cover job {}, which it has to read", .0.short())]
+    BudgetSpent(JobId),
+    #[error("the disk has lost results of job {}, which it has to read", .0.short())]
+    ResultsLost(JobId),
+}

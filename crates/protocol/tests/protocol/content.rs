@@ -201,11 +201,13 @@ fn bind(ballot: &mut Ballot, number: u8) {
         digest_only: false,
         late: false,
     };
-    ballot.seats.insert(lease(number), seat);
+    ballot.sit(lease(number), seat);
 }
 
 fn claim(ballot: &mut Ballot, number: u8, says: Outcome) {
-    ballot.seats.get_mut(&lease(number)).unwrap().stage = Stage::Claimed(ClaimId::default(), says);
+    let seat = ballot.leave(&lease(number)).unwrap();
+    let stage = Stage::Claimed(ClaimId::default(), says);
+    ballot.sit(lease(number), Seat { stage, ..seat });
 }
 
 /// Asks these workers to reveal. Returns those that need not attach their outputs.
@@ -227,12 +229,12 @@ fn ask(ballot: &mut Ballot, wanted: usize, numbers: &[u8]) -> Vec<u8> {
 fn the_first_worker_asked_attaches_the_outputs_and_the_next_if_it_is_lost() {
     let mut ballot = Ballot::default();
     assert_eq!(ask(&mut ballot, 2, &[2, 1]), [1]);
-    ballot.seats.remove(&lease(1));
+    ballot.leave(&lease(1));
     assert_eq!(ask(&mut ballot, 2, &[3]), [3], "the first is still asked");
     claim(&mut ballot, 2, outcome("right"));
-    ballot.seats.remove(&lease(3));
+    ballot.leave(&lease(3));
     assert_eq!(ask(&mut ballot, 2, &[4]), [4], "or has claimed");
-    ballot.seats.remove(&lease(2));
+    ballot.leave(&lease(2));
     assert_eq!(ask(&mut ballot, 2, &[5]), [0; 0], "it is lost");
     assert_eq!(ask(&mut Ballot::default(), 1, &[1]), [0; 0], "alone");
     assert_eq!(ask(&mut Ballot::default(), 3, &[1, 2, 3]), [2, 3]);
@@ -254,10 +256,8 @@ fn fewer_workers_than_must_agree_omit_their_outputs() {
 
 #[test]
 fn nobody_attaches_outputs_that_are_already_here() {
-    let mut ballot = Ballot {
-        own: Some(outcome("right")),
-        ..Ballot::default()
-    };
+    let mut ballot = Ballot::default();
+    ballot.on_own_outcome(outcome("right"), Vec::new());
     assert_eq!(
         ask(&mut ballot, 2, &[1, 2]),
         [1, 2],

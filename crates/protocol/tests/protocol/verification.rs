@@ -13,8 +13,8 @@ use pocketmesh_protocol::{
     },
 };
 use pocketmesh_types::{
-    Bytes, ClaimId, Credits, Exit, Fuel, Hash, Instant, JobId, LeaseId, Outcome, Output, PeerId,
-    Policy, Prefix, Regime, Target, limits,
+    BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, Instant, JobId, LeaseId, Outcome, Output,
+    PeerId, Policy, Prefix, Regime, Target, limits,
 };
 use pocketmesh_wire::message::{Claimed, EndReason, verdict::commitment};
 use std::collections::BTreeSet;
@@ -412,25 +412,38 @@ fn lease(number: u8) -> LeaseId {
 /// A ballot whose seats are in these stages. Seat `n`, from 1 on, belongs to worker `n` under lease
 /// `n`, since second `n`.
 fn ballot(stages: &[Stage]) -> Ballot {
-    let seat = |(number, stage): (u8, &Stage)| {
-        let assigned = Instant(u64::from(number) * 1_000_000);
-        (
-            lease(number),
-            Seat {
-                worker: PeerId([number; 32]),
-                is_member: false,
-                assigned,
-                stage: stage.clone(),
-                paid: false,
-                digest_only: false,
-                late: false,
-            },
-        )
-    };
-    Ballot {
-        seats: (1..).zip(stages).map(seat).collect(),
-        ..Ballot::default()
+    let mut ballot = Ballot::default();
+    for (number, stage) in (1..).zip(stages) {
+        let seat = Seat {
+            worker: PeerId([number; 32]),
+            is_member: false,
+            assigned: Instant(u64::from(number) * 1_000_000),
+            stage: stage.clone(),
+            paid: false,
+            digest_only: false,
+            late: false,
+        };
+        ballot.sit(lease(number), seat);
     }
+    ballot
+}
+
+/// The same after our own run and after a decision, each if it has an outcome.
+fn judged(stages: &[Stage], own: Option<Outcome>, decided: Option<Outcome>) -> Ballot {
+    let mut ballot = ballot(stages);
+    if let Some(own) = own {
+        ballot.on_own_outcome(own, Vec::new());
+    }
+    if let Some(decided) = decided {
+        ballot.decide(decided);
+    }
+    ballot
+}
+
+fn change_seat(ballot: &mut Ballot, number: u8, change: impl FnOnce(&mut Seat)) {
+    let mut seat = ballot.leave(&lease(number)).unwrap();
+    change(&mut seat);
+    ballot.sit(lease(number), seat);
 }
 
 fn claimed(outcome: Outcome) -> Stage {
@@ -478,11 +491,7 @@ fn every_ballot_leads_to_its_step() {
         (Some(right), Some(wrong), Step::Decide(right)),
         (Some(right), Some(right), Step::Wait),
     ] {
-        let ballot = Ballot {
-            own,
-            decided,
-            ..ballot(&[says("right"), says("right")])
-        };
+        let ballot = judged(&[says("right"), says("right")], own, decided);
         assert_eq!(two.step(&ballot), step, "{own:?} {decided:?}");
     }
 }
@@ -493,7 +502,7 @@ fn a_claim_of_a_member_decides_unless_somebody_contradicts_it() {
     let two = Rule::replicas(2);
     let of_member = |stages: &[Stage]| {
         let mut ballot = ballot(stages);
-        ballot.seats.get_mut(&lease(1)).unwrap().is_member = true;
+        change_seat(&mut ballot, 1, |seat| seat.is_member = true);
         ballot
     };
     let rows: [(&[Stage], Step); 6] = [
@@ -516,7 +525,7 @@ fn a_claim_of_a_member_decides_unless_somebody_contradicts_it() {
     assert!(ballot.delivery(&right).is_some());
     assert_eq!(claim(&mut ballot, right, None), Ok(()));
     assert_eq!(ballot.delivery(&right), None, "so nobody audits the result");
-    ballot.is_ours = true;
+    ballot.take_here();
     assert_eq!(
         two.step(&ballot),
         Step::Decide(right),
@@ -562,11 +571,8 @@ fn every_ballot_of_an_audit_leads_to_its_step() {
             agreed,
             since,
         };
-        let ballot = Ballot {
-            own,
-            audit: Some(audit),
-            ..ballot(stages)
-        };
+        let mut ballot = judged(stages, own, None);
+        ballot.begin_audit(audit);
         assert_eq!(
             Rule::replicas(1).step(&ballot),
             step,
@@ -583,8 +589,8 @@ fn a_late_commitment_is_revealed_even_after_the_decision() {
         Step::AddSeat,
         "one of three is not enough to ask"
     );
-    let outcome = Some(outcome("right"));
-    (ballot.own, ballot.decided) = (outcome, outcome);
+    ballot.on_own_outcome(outcome("right"), Vec::new());
+    ballot.decide(outcome("right"));
     assert_eq!(
         Rule::replicas(3).step(&ballot),
         Step::Reveal(vec![lease(1)])
@@ -601,13 +607,13 @@ fn a_commitment_after_a_reveal_does_not_count_towards_the_quorum() {
     };
     let mut ballot = ballot(&[BOUND, BOUND, RUNNING]);
     ballot.ask(&[lease(1), lease(2)], &terms);
-    ballot.seats.remove(&lease(2));
+    ballot.leave(&lease(2));
     assert_eq!(
         two.step(&ballot),
         Step::Wait,
         "the first worker has not claimed yet"
     );
-    ballot.seats.get_mut(&lease(1)).expect("seated").stage = claimed(right);
+    change_seat(&mut ballot, 1, |seat| seat.stage = claimed(right));
     assert_eq!(
         two.step(&ballot),
         Step::RunHere,
@@ -620,24 +626,20 @@ fn a_commitment_after_a_reveal_does_not_count_towards_the_quorum() {
         Step::Reveal(vec![lease(3)]),
         "its claim is still accepted"
     );
-    ballot.seats.get_mut(&lease(3)).expect("seated").stage = claimed(right);
+    change_seat(&mut ballot, 3, |seat| seat.stage = claimed(right));
     assert_eq!(
         two.step(&ballot),
         Step::RunHere,
         "two claims, one of them late"
     );
-    let unable = Ballot {
-        is_revealed: true,
-        counts_late_seats: true,
-        seats: ballot.seats.clone(),
-        ..Ballot::default()
-    };
+    let mut unable = ballot.clone();
+    unable.count_late_seats();
     assert_eq!(
         two.step(&unable),
         Step::Decide(right),
         "a requester that cannot run it has no other choice"
     );
-    ballot.own = Some(right);
+    ballot.on_own_outcome(right, Vec::new());
     assert_eq!(two.step(&ballot), Step::Decide(right));
 }
 
@@ -650,7 +652,8 @@ fn a_requested_claim_that_never_arrived_may_have_been_copied() {
     };
     let mut ballot = ballot(&[BOUND, BOUND]);
     ballot.ask(&[lease(1), lease(2)], &terms);
-    ballot.seats.clear();
+    ballot.leave(&lease(1));
+    ballot.leave(&lease(2));
     assert_eq!(
         Rule::replicas(2).step(&ballot),
         Step::RunHere,
@@ -736,7 +739,7 @@ fn a_claim_must_match_its_commitment() {
     );
     assert_eq!(claim(&mut ballot, outcome, Some(salt)), Ok(()));
     assert_eq!(
-        ballot.seats[&lease(2)].stage,
+        ballot.seats()[&lease(2)].stage,
         BOUND,
         "other seats are not affected"
     );
@@ -763,20 +766,14 @@ fn claims_are_grouped_by_outcome() {
     );
     assert_eq!(ballot.delivery(&wrong), delivery(first));
     assert_eq!(ballot.running_since(), Some(Instant(3_000_000)));
-    ballot.own = Some(right);
+    ballot.on_own_outcome(right, Vec::new());
     assert_eq!(ballot.delivery(&right), None, "our own run has decided it");
 }
 
 #[test]
 fn a_dispute_needs_two_different_claims() {
     let (right, wrong) = (outcome("right"), outcome("wrong"));
-    let of = |claims: &[Stage], decided| {
-        Ballot {
-            decided,
-            ..ballot(claims)
-        }
-        .is_disputed()
-    };
+    let of = |claims: &[Stage], decided| judged(claims, None, decided).is_disputed();
     assert!(!of(&[RUNNING], None) && !of(&[claimed(right), RUNNING, claimed(right)], Some(right)));
     assert!(of(&[claimed(right), claimed(wrong)], None) && of(&[claimed(wrong)], Some(right)));
 }
@@ -787,16 +784,10 @@ fn every_agreeing_worker_is_heard_and_paid_once() {
     let mut ballot = ballot(&[claimed(right), claimed(wrong), RUNNING]);
     assert_eq!(ballot.pay(), [], "nothing is decided");
     assert!(ballot.is_open());
-    ballot.decided = Some(right);
+    ballot.decide(right);
     assert_eq!(ballot.pay(), [(lease(1), right)]);
     assert!(ballot.is_open(), "one is still at work");
-    ballot.seats.insert(
-        lease(3),
-        Seat {
-            stage: claimed(right),
-            ..ballot.seats[&lease(3)].clone()
-        },
-    );
+    change_seat(&mut ballot, 3, |seat| seat.stage = claimed(right));
     assert!(ballot.is_open(), "it is not paid yet");
     assert_eq!(
         ballot.pay(),
@@ -807,7 +798,7 @@ fn every_agreeing_worker_is_heard_and_paid_once() {
         !ballot.is_open(),
         "a worker with another outcome is owed nothing"
     );
-    ballot.checking = true;
+    ballot.queue_own_run();
     assert!(ballot.is_open());
 }
 
@@ -816,7 +807,7 @@ fn only_small_outputs_that_the_claim_names_are_kept() {
     let mut ballot = Ballot::default();
     let [small, other] = [b"small", b"other"].map(|text| Bytes(text.to_vec()));
     let attached = [&small, &other]
-        .map(|bytes| (pocketmesh_types::BlobId::of(bytes), bytes.clone()))
+        .map(|bytes| (BlobId::of(bytes), bytes.clone()))
         .into();
     let mut outcome = outcome("small");
     outcome.stderr = Output {
@@ -824,5 +815,6 @@ fn only_small_outputs_that_the_claim_names_are_kept() {
         ..Output::of(b"other")
     };
     ballot.keep_inline(&outcome, &attached);
-    assert_eq!(ballot.inline.into_values().collect::<Vec<_>>(), [small]);
+    let kept = [&small, &other].map(|bytes| ballot.inline(&BlobId::of(bytes)));
+    assert_eq!(kept, [Some(&small), None]);
 }

@@ -64,16 +64,16 @@ pub fn is_audited(job: JobView<'_>, task: TaskIndex) -> bool {
     let numbers = [task].into_iter().chain(job.spec().check_of(task));
     numbers
         .filter_map(|number| job.ballots().get(&number))
-        .any(|ballot| ballot.audit.is_some())
+        .any(|ballot| ballot.audit().is_some())
 }
 
 fn stage_of(ballot: &Ballot) -> TaskStage {
-    let mut seats = ballot.seats.values();
-    if ballot.decided.is_some() || seats.any(|seat| seat.stage != Stage::Running) {
+    let mut seats = ballot.seats().values();
+    if ballot.decided().is_some() || seats.any(|seat| seat.stage != Stage::Running) {
         TaskStage::Claimed
-    } else if ballot.was_voided {
+    } else if ballot.was_voided() {
         TaskStage::Void
-    } else if ballot.checking || !ballot.seats.is_empty() {
+    } else if ballot.is_checking() || !ballot.seats().is_empty() {
         TaskStage::Running
     } else {
         TaskStage::Waiting

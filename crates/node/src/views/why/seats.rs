@@ -82,8 +82,8 @@ impl Seats {
         stored: Option<FinalTask>,
     ) -> TaskSeats {
         let ballot = job.ballots().get(&task);
-        let seated = ballot.iter().flat_map(|ballot| ballot.seats.values());
-        let own = ballot.filter(|ballot| ballot.checking).map(|_| me);
+        let seated = ballot.iter().flat_map(|ballot| ballot.seats().values());
+        let own = ballot.filter(|ballot| ballot.is_checking()).map(|_| me);
         let present: Vec<PeerId> = seated.map(|seat| seat.worker).chain(own).collect();
         let digest = stored
             .as_ref()

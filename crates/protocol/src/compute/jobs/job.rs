@@ -333,7 +333,7 @@ impl Job {
             // If a second worker still runs the task as a hedge, we wait for it, and pay it if it
             // is right.
             let ballot = self.tally.get(task);
-            if ballot.is_some_and(|ballot| ballot.seats.is_empty()) {
+            if ballot.is_some_and(|ballot| ballot.seats().is_empty()) {
                 self.finals().forget(task);
             }
             let batch = batches
@@ -515,9 +515,9 @@ impl Job {
         let Some(ballot) = self.tally.get_mut(task) else {
             return false;
         };
-        let seat = ballot.seats.get(lease);
+        let seat = ballot.seats().get(lease);
         let has_claimed = seat.is_some_and(|seat| matches!(seat.stage, Stage::Claimed(..)));
-        if has_claimed && (!is_void || ballot.settled.is_some()) {
+        if has_claimed && (!is_void || ballot.is_settled()) {
             return false;
         }
         if has_claimed {

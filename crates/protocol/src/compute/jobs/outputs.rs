@@ -38,9 +38,9 @@ impl Outputs {
         let fetched = self.fetched.get(&task);
         let is_here = |(item, output): &(Item, Output)| {
             output.len == 0
-                || ballot.own.is_some()
+                || ballot.own().is_some()
                 || fetched.is_some_and(|fetched| fetched.contains(item))
-                || matches!(item, Item::Blob(blob) if ballot.inline.contains_key(blob))
+                || matches!(item, Item::Blob(blob) if ballot.inline(blob).is_some())
         };
         let outputs = [
             (Item::Blob(outcome.stdout.id), outcome.stdout),

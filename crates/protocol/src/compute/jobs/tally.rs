@@ -115,7 +115,7 @@ impl Tally {
 
     /// One worker's seat in a task.
     pub fn seat(&self, task: TaskIndex, lease: &LeaseId) -> Option<&Seat> {
-        self.ballots.get(&task)?.seats.get(lease)
+        self.ballots.get(&task)?.seats().get(lease)
     }
 
     /// Gives the holder of a lease a seat in a task.
@@ -129,20 +129,20 @@ impl Tally {
             digest_only: false,
             late: false,
         };
-        self.open(task).seats.insert(lease, seat);
+        self.open(task).sit(lease, seat);
         self.rate(task);
     }
 
     /// Removes a worker's seat in a task.
     pub fn leave(&mut self, task: TaskIndex, lease: &LeaseId) -> Option<Seat> {
-        self.ballots.get_mut(&task)?.seats.remove(lease)
+        self.ballots.get_mut(&task)?.leave(lease)
     }
 
     /// Notes whether a task wants another seat.
     pub fn rate(&mut self, task: TaskIndex) {
         let ballot = self.ballots.get(&task);
         let wants = ballot.is_some_and(|ballot| self.rule.step(ballot) == Step::AddSeat);
-        let is_audit = ballot.is_some_and(|ballot| ballot.audit.is_some());
+        let is_audit = ballot.is_some_and(|ballot| ballot.audit().is_some());
         if wants && !is_audit {
             self.wanting.insert(task);
         } else {
@@ -160,16 +160,16 @@ impl Tally {
     pub fn next_step(&mut self, task: TaskIndex, is_busy: bool) -> Option<Step> {
         let ballot = self.ballots.get_mut(&task)?;
         let step = self.rule.step(ballot);
-        if step != Step::RunHere || !is_busy || ballot.checking || ballot.is_disputed() {
+        if step != Step::RunHere || !is_busy || ballot.is_checking() || ballot.is_disputed() {
             return Some(step);
         }
-        ballot.counts_late_seats = true;
+        ballot.count_late_seats();
         Some(self.rule.step(ballot))
     }
 
     /// This device takes a task. Returns whether it was not going to run it already.
     pub fn take_here(&mut self, task: TaskIndex) -> bool {
-        self.open(task).is_ours = true;
+        self.open(task).take_here();
         let is_new = self.check(task);
         self.rate(task);
         is_new
@@ -177,26 +177,19 @@ impl Tally {
 
     /// A task that this device had taken has no outcome here. Returns whether it was one.
     pub fn release_here(&mut self, task: TaskIndex) -> bool {
-        let ballot = self.ballots.get_mut(&task);
-        ballot.is_some_and(|ballot| core::mem::take(&mut ballot.is_ours))
+        self.get_mut(task).is_some_and(Ballot::release_here)
     }
 
     /// Whether this device may take a task that workers have: it is not going to run the task
     /// already, and has not tried in vain.
     pub fn may_take_here(&self, task: TaskIndex) -> bool {
         let ballot = self.ballots.get(&task);
-        ballot.is_some_and(|ballot| !ballot.checking && ballot.own_failures == 0)
+        ballot.is_some_and(|ballot| !ballot.is_checking() && ballot.own_failures() == 0)
     }
 
     /// Marks a task to be run here. Returns whether it was not marked before.
     pub fn check(&mut self, task: TaskIndex) -> bool {
-        match self.ballots.get_mut(&task) {
-            Some(ballot) if !ballot.checking => {
-                ballot.checking = true;
-                true
-            }
-            _ => false,
-        }
+        self.get_mut(task).is_some_and(Ballot::queue_own_run)
     }
 
     /// Whether a task that was to be run here still has to be. Other claims may have resolved its
@@ -205,16 +198,20 @@ impl Tally {
         let Some(ballot) = self.ballots.get_mut(&task) else {
             return false;
         };
-        let is_undecided = ballot.returned >= RETURNED_MAX && ballot.decided.is_none();
-        ballot.checking = is_undecided || self.rule.step(ballot) == Step::RunHere;
-        ballot.checking
+        let is_undecided = ballot.returned() >= RETURNED_MAX && ballot.decided().is_none();
+        if is_undecided || self.rule.step(ballot) == Step::RunHere {
+            ballot.queue_own_run();
+        } else {
+            ballot.cancel_own_run();
+        }
+        ballot.is_checking()
     }
 
     /// A seat came back without a result. Returns whether the task has to run here now.
     pub fn add_returned(&mut self, task: TaskIndex) -> bool {
         self.ballots.get_mut(&task).is_some_and(|ballot| {
-            ballot.returned = ballot.returned.saturating_add(1);
-            ballot.returned >= RETURNED_MAX && ballot.decided.is_none()
+            ballot.on_returned();
+            ballot.returned() >= RETURNED_MAX && ballot.decided().is_none()
         })
     }
 
@@ -223,8 +220,8 @@ impl Tally {
         let ballot = self
             .ballots
             .get(&task)
-            .filter(|ballot| ballot.own_failures < OWN_FAILURES_MAX && !ballot.checking)?;
-        ballot.audit.filter(|audit| !audit.own && !audit.agreed)
+            .filter(|ballot| ballot.own_failures() < OWN_FAILURES_MAX && !ballot.is_checking())?;
+        ballot.audit().filter(|audit| !audit.own && !audit.agreed)
     }
 
     /// The first task from `from` on, in a circle, that wants a seat and may have it.
@@ -238,9 +235,9 @@ impl Tally {
     pub fn overdue(&self, now: Instant, slow: Duration) -> Vec<TaskIndex> {
         let since = |ballot: &Ballot| {
             let since = ballot.running_since()?;
-            let may_hedge = ballot.decided.is_none()
-                && ballot.seats.len() <= self.seats()
-                && ballot.audit.is_none();
+            let may_hedge = ballot.decided().is_none()
+                && ballot.seats().len() <= self.seats()
+                && ballot.audit().is_none();
             (may_hedge && now.since(since) > slow).then_some(since)
         };
         let mut overdue: Vec<(Instant, TaskIndex)> = self
@@ -256,7 +253,7 @@ impl Tally {
     pub fn is_any_asked(&self) -> bool {
         self.ballots
             .values()
-            .flat_map(|ballot| ballot.seats.values())
+            .flat_map(|ballot| ballot.seats().values())
             .any(|seat| matches!(seat.stage, Stage::Asked(..)))
     }
 
@@ -273,7 +270,7 @@ impl Tally {
         self.auditors.remove(task);
         self.ballots
             .remove(&task)
-            .map(|ballot| ballot.seats.into_keys().collect())
+            .map(|ballot| ballot.seats().keys().copied().collect())
             .unwrap_or_default()
     }
 

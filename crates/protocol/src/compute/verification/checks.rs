@@ -38,7 +38,7 @@ impl Method {
 /// The next step for the ballot of a check.
 pub(super) fn step(ballot: &Ballot, audit: &Audit) -> Step {
     let claimed = ballot.claims().map(|(_, _, outcome)| outcome).next();
-    match (ballot.own, claimed) {
+    match (ballot.own(), claimed) {
         _ if audit.agreed => Step::Wait,
         (Some(own), _) => Step::Checked(own),
         _ if audit.own => Step::RunHere,
@@ -47,7 +47,7 @@ pub(super) fn step(ballot: &Ballot, audit: &Audit) -> Step {
         }
         // Otherwise an auditor could make us run whole tasks, or bill output, at no risk.
         (_, Some(_)) => Step::RunHere,
-        _ if ballot.seats.is_empty() => Step::AddSeat,
+        _ if ballot.seats().is_empty() => Step::AddSeat,
         _ => Step::Wait,
     }
 }

@@ -104,7 +104,7 @@ impl Auditing<'_> {
             self.tally.leave(task, &lease);
         }
         if let Some(ballot) = self.tally.get_mut(task) {
-            ballot.delivered = Some((held.lease, outcome));
+            ballot.on_held(held.lease, outcome);
         }
         Some(held.window)
     }
@@ -183,7 +183,7 @@ impl Auditing<'_> {
                 let (number, method) = self
                     .draw_check(context, *task, &outcome)
                     .unwrap_or((*task, Method::Rerun));
-                self.tally.open(number).audit = Some(Audit {
+                self.tally.open(number).begin_audit(Audit {
                     window,
                     owner,
                     outcome,
@@ -200,7 +200,7 @@ impl Auditing<'_> {
     }
 
     fn is_audited(&self, task: TaskIndex, window: WindowId) -> bool {
-        let audit_of = |number| self.tally.get(number)?.audit;
+        let audit_of = |number| self.tally.get(number)?.audit();
         let check = self.spec.check_of(task).and_then(audit_of);
         audit_of(task).is_some() || check.is_some_and(|check| check.window == window)
     }
@@ -210,12 +210,9 @@ impl Auditing<'_> {
         let Some(ballot) = self.tally.get_mut(task) else {
             return;
         };
-        let Some(audit) = &mut ballot.audit else {
+        let Some(audit) = ballot.agree() else {
             return;
         };
-        audit.agreed = true;
-        let audit = *audit;
-        ballot.decided = Some(audit.outcome);
         let row = Row::of(task, &audit.outcome, self.parts.len(task));
         for (lease, _) in ballot.agreeing(&audit.outcome) {
             // The auditor has finished the task. It must not get fewer tasks because this result
@@ -316,7 +313,7 @@ impl Auditing<'_> {
     /// The worker that should have done an audit by now.
     fn late_auditor(&self, now: Instant, task: TaskIndex, usual: Duration) -> Option<LeaseId> {
         let audit = self.tally.open_audit(task)?;
-        let seated = || self.tally.get(task)?.seats.keys().next().copied();
+        let seated = || self.tally.get(task)?.seats().keys().next().copied();
         let lease = self.tally.auditors().of(task).or_else(seated)?;
         let own = self.roster.get(&lease)?.usual().unwrap_or_default();
         let patience = (usual.max(own) * SLOW_AUDITOR).max(SLOW_AUDITOR_MIN);
@@ -351,9 +348,8 @@ impl Auditing<'_> {
     }
 
     fn run_here(&mut self, task: TaskIndex) {
-        let ballot = self.tally.get_mut(task);
-        if let Some(audit) = ballot.and_then(|ballot| ballot.audit.as_mut()) {
-            audit.own = true;
+        if let Some(ballot) = self.tally.get_mut(task) {
+            ballot.take_audit();
         }
         if self.tally.check(task) {
             self.own_runs.request(task);

@@ -40,11 +40,7 @@ impl Auditing<'_> {
         outcome: Option<Outcome>,
     ) -> Option<TaskIndex> {
         let waiting = self.waiting_for(check);
-        let ballot = self.tally.get_mut(check)?;
-        ballot.audit.as_mut()?.agreed = true;
-        // An auditor is paid even if we cannot repeat its check. Its word then confirms nothing.
-        let claimed = ballot.claims().map(|(_, _, claimed)| claimed).next();
-        ballot.decided = outcome.or(claimed);
+        self.tally.get_mut(check)?.end_check(outcome)?;
         self.own_runs.withdraw(check);
         let (task, audit) = waiting?;
         if outcome.is_some_and(|outcome| outcome.is_success()) {
@@ -52,7 +48,7 @@ impl Auditing<'_> {
             self.confirm(context, &audit, task);
             return None;
         }
-        self.tally.open(task).audit = Some(Audit {
+        self.tally.open(task).begin_audit(Audit {
             own: true,
             method: Method::Rerun,
             failed_check: outcome.is_some(),

@@ -81,12 +81,13 @@ impl Finals<'_> {
         if self.phase != Phase::Running {
             return;
         }
-        let ballot = self.tally.get_mut(task);
-        let Some(ballot) = ballot.filter(|ballot| ballot.settled != Some(*outcome)) else {
+        let Some(ballot) = self.tally.get_mut(task) else {
             return;
         };
-        ballot.settled = Some(*outcome);
-        let inline = |output: &Output| ballot.inline.get(&output.id).cloned();
+        if !ballot.settle(*outcome) {
+            return;
+        }
+        let inline = |output: &Output| ballot.inline(&output.id).cloned();
         let workers = ballot.agreeing(outcome).into_iter();
         let result = FinalTask {
             task,
@@ -116,7 +117,7 @@ impl Finals<'_> {
     /// remains.
     pub fn give_up(&mut self, task: TaskIndex) {
         let ballot = self.tally.get(task);
-        let is_settled = ballot.is_some_and(|ballot| ballot.settled.is_some());
+        let is_settled = ballot.is_some_and(|ballot| ballot.is_settled());
         self.audits.release(task);
         self.forget(task);
         if !is_settled && self.phase == Phase::Running {

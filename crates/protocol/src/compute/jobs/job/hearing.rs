@@ -104,7 +104,7 @@ impl Hearing<'_> {
             outcome: refutation.outcome,
         };
         let ballot = self.tally.get(task).into_iter();
-        let seats = ballot.flat_map(|ballot| ballot.seats.values());
+        let seats = ballot.flat_map(|ballot| ballot.seats().values());
         // A worker whose result is held has no seat any more.
         let held = self.audits.get(task).into_iter().flat_map(Held::seats);
         let holders = held.filter_map(|lease| self.roster.get(&lease));
@@ -124,7 +124,7 @@ impl Hearing<'_> {
         let outcome = self.trials.unconfirmed(task)?;
         let ballot = self.tally.get(task)?;
         let seated = ballot.agreeing(&outcome).into_iter();
-        let delivered = ballot.delivered.filter(|(_, said)| *said == outcome);
+        let delivered = ballot.delivered().filter(|(_, said)| *said == outcome);
         seated
             .map(|(lease, _)| lease)
             .chain(delivered.map(|(lease, _)| lease))

@@ -264,10 +264,8 @@ impl Job {
     /// The result of a task was dropped, so workers run the task again.
     pub(super) fn reopen(&mut self, context: &mut Context, task: TaskIndex) {
         let ballot = self.tally.open(task);
-        ballot.audit = None;
-        ballot.void_decision();
-        ballot.settled = None;
-        let seats = ballot.seats.iter();
+        ballot.reopen();
+        let seats = ballot.seats().iter();
         let gone: Vec<LeaseId> = seats
             .filter(|(_, seat)| self.roster.is_excluded(&seat.worker))
             .map(|(&lease, _)| lease)
@@ -302,7 +300,7 @@ impl Job {
             return false;
         };
         for task in awaited.tasks {
-            let Some(outcome) = self.tally.get(task).and_then(|ballot| ballot.decided) else {
+            let Some(outcome) = self.tally.get(task).and_then(|ballot| ballot.decided()) else {
                 continue;
             };
             if is_found {
@@ -311,7 +309,7 @@ impl Job {
                 self.on_undelivered(context, task, &outcome, &awaited.asked);
             }
             let ballot = self.tally.get(task);
-            if ballot.is_some_and(|ballot| ballot.decided == Some(outcome)) {
+            if ballot.is_some_and(|ballot| ballot.decided() == Some(outcome)) {
                 self.finals().settle_or_fetch(context, task, &outcome);
             }
         }
@@ -335,7 +333,7 @@ impl Job {
         if seats.is_empty() {
             return;
         }
-        ballot.decided = None;
+        ballot.withdraw_decision();
         for (lease, worker) in seats {
             self.unseat(task, &lease);
             if context.mesh.is_connected(&worker) {
@@ -386,7 +384,7 @@ impl Job {
                     self.on_audited_here(context, task, own);
                 }
                 Step::Decide(outcome) => {
-                    self.tally.open(task).decided = Some(outcome);
+                    self.tally.open(task).decide(outcome);
                     self.finals().settle_or_fetch(context, task, &outcome);
                 }
                 Step::Agree => self.auditing().agree(context, task),
@@ -436,21 +434,19 @@ impl Job {
         let Some(ballot) = self.tally.get_mut(task) else {
             return;
         };
-        ballot.checking = false;
         match result {
             Ok(executed) => {
-                ballot.own = Some(executed.outcome);
-                let inline = executed.inline.into_iter();
-                ballot
-                    .inline
-                    .extend(inline.map(|bytes| (BlobId::of(&bytes), bytes)));
+                ballot.on_own_outcome(executed.outcome, executed.inline);
                 self.steps(context, &[task]);
                 self.settle_late(context, &[task]);
             }
-            Err(_) if is_check => self.end_check(context, task, None),
+            Err(_) if is_check => {
+                ballot.cancel_own_run();
+                self.end_check(context, task, None);
+            }
             Err(_) => {
-                ballot.own_failures += 1;
-                if ballot.own_failures < OWN_FAILURES_MAX {
+                ballot.on_own_failure();
+                if ballot.own_failures() < OWN_FAILURES_MAX {
                     self.run_here(task);
                 } else if !self.leave_to_others(context, task) {
                     self.finals().give_up(task);
@@ -477,11 +473,11 @@ impl Job {
             self.market.drop_award();
             return false;
         }
-        if let Some(audit) = &mut ballot.audit {
+        if let Some(audit) = ballot.audit() {
             if audit.failed_check {
                 return false;
             }
-            if core::mem::take(&mut audit.own) {
+            if ballot.delegate_audit() {
                 self.audits.plan_mut().delegate();
             }
             self.tally.rate(task);
@@ -497,8 +493,8 @@ impl Job {
             self.hiring().hurry(context);
             return true;
         }
-        ballot.counts_late_seats = true;
-        let can_others = ballot.returned < RETURNED_MAX && rule.step(ballot) != Step::RunHere;
+        ballot.count_late_seats();
+        let can_others = ballot.returned() < RETURNED_MAX && rule.step(ballot) != Step::RunHere;
         if can_others {
             self.steps(context, &[task]);
         }
@@ -538,7 +534,7 @@ impl Job {
     /// Refutes the claims that differ from our own run of a task, if there was one.
     fn refute_dissenters(&mut self, context: &mut Context, task: TaskIndex) {
         let ballot = self.tally.get(task);
-        let Some(outcome) = ballot.and_then(|ballot| ballot.own) else {
+        let Some(outcome) = ballot.and_then(|ballot| ballot.own()) else {
             return;
         };
         let dissenters = ballot.map(|ballot| ballot.dissenters(&outcome));
@@ -580,8 +576,7 @@ impl Job {
         let owner = self.audits.owner(held.window);
         self.audits.release(task);
         if let Some(ballot) = self.tally.get_mut(task) {
-            ballot.audit = None;
-            ballot.settled = None;
+            ballot.drop_held();
         }
         if let Some(worker) = owner {
             let refutation = Refutation {

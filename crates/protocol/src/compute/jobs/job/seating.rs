@@ -298,9 +298,9 @@ impl Seating<'_> {
         let Some(ballot) = self.tally.get_mut(task) else {
             return true;
         };
-        ballot.checking = false;
-        let needed = if ballot.audit.is_some() { 1 } else { seats };
-        if is_own || ballot.seats.len() < needed {
+        ballot.cancel_own_run();
+        let needed = if ballot.audit().is_some() { 1 } else { seats };
+        if is_own || ballot.seats().len() < needed {
             return false;
         }
         self.tally.rate(task);
@@ -535,7 +535,7 @@ impl Seating<'_> {
         };
         let worker = granted.worker();
         let held = self.audits.get(self.spec.checked_by(task).unwrap_or(task));
-        let audits_itself = ballot.audit.is_some_and(|audit| audit.owner == worker)
+        let audits_itself = ballot.audit().is_some_and(|audit| audit.owner == worker)
             || held
                 .and_then(|held| held.beside)
                 .is_some_and(|(_, other)| other == worker);
@@ -546,10 +546,10 @@ impl Seating<'_> {
         let prefix = granted.holder().prefix;
         let prefix_of = |lease: LeaseId| self.roster.get(&lease)?.holder().prefix;
         let audited = held
-            .filter(|_| ballot.audit.is_some())
+            .filter(|_| ballot.audit().is_some())
             .into_iter()
             .flat_map(Held::seats);
-        let mut seats = ballot.seats.keys().copied().chain(audited);
+        let mut seats = ballot.seats().keys().copied().chain(audited);
         prefix.is_some() && seats.any(|lease| prefix_of(lease) == prefix)
     }
 

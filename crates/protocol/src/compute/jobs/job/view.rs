@@ -264,7 +264,7 @@ impl<'a> JobView<'a> {
             tasks: self.spec().tasks,
             done: self.finals().len(),
             held: TaskIndex::try_from(self.held()).unwrap_or(TaskIndex::MAX),
-            running: ballots.filter(|ballot| ballot.decided.is_none()).count(),
+            running: ballots.filter(|ballot| ballot.decided().is_none()).count(),
             workers: self.0.roster.employed().count(),
             counts: self.counts(),
         }

@@ -167,6 +167,11 @@ impl Home {
         Seed::read(&self.dir.join(KEY))
     }
 
+    /// Writes the identity to a new file that only its owner can read.
+    pub fn export_key(&self, path: &Path) -> Result<(), KeyError> {
+        export::write(path, &self.config.network, &self.seed()?)
+    }
+
     /// Reads the key of the fleet that this device owns. `None` if it has never begun one.
     pub fn fleet_key(&self) -> Result<Option<Seed>, KeyError> {
         let path = self.dir.join(FLEET_KEY);

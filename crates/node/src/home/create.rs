@@ -6,7 +6,7 @@
 
 use super::config::{self, Config, ConfigError, DEFAULT_NETWORK};
 use super::folder::{CONFIG, Folder, KEY, LAYOUT, NETWORK, OpenError, VERSION};
-use super::{Home, KeyError, Seed, key};
+use super::{Home, KeyError, Seed, export, key};
 use pocketmesh_store::atomic_file::{self, Access};
 use pocketmesh_store::{FolderLock, LockError};
 use std::ffi::{OsStr, OsString};
@@ -92,11 +92,17 @@ impl Home {
         Self::create(lock, options, &Seed::draw()?)
     }
 
-    pub(super) fn create(
-        lock: &FolderLock,
-        options: InitOptions,
-        seed: &Seed,
-    ) -> Result<Self, InitError> {
+    /// Creates a peer in `dir` with the identity and the network of an exported key.
+    pub fn import_key(dir: &Path, path: &Path) -> Result<Self, InitError> {
+        let (network, seed) = export::read(path)?;
+        let options = InitOptions {
+            network: Some(network),
+        };
+        Self::check_new(dir, &options)?;
+        Self::create(&FolderLock::acquire(dir.to_owned())?, options, &seed)
+    }
+
+    fn create(lock: &FolderLock, options: InitOptions, seed: &Seed) -> Result<Self, InitError> {
         let dir = lock.path();
         // Another process may have created a peer just before the folder was locked.
         Self::check_new(dir, &options)?;

@@ -11,7 +11,7 @@ mod story;
 mod timeline;
 
 use super::run::progress::Progress;
-use super::{job, receipts};
+use super::{receipts, run::state_text};
 use crate::cli::Demo;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
@@ -148,7 +148,7 @@ async fn round(context: &Context, mesh: &Mesh) -> Result<Round, Error> {
     if !detail.summary.state.has_result() {
         return Err(Error::failed(format!(
             "the job ended as {}",
-            job::state_text(&detail.summary)
+            state_text(&detail.summary)
         )));
     }
     Ok(Round {

@@ -3,7 +3,7 @@
 mod logs;
 mod submit;
 
-use super::run::{self, Then, forecast};
+use super::run::{self, Then, forecast, state_text};
 use crate::cli::{Job, Rerun};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
@@ -221,19 +221,6 @@ async fn remove(context: &Context, jobs: &[String]) -> Outcome {
         output::json(&ids)?;
     }
     Ok(Exit::Complete)
-}
-
-/// A job's state with its reason, without repeating the state.
-pub fn state_text(job: &JobSummary) -> String {
-    let message = one_line(&job.message);
-    if message.is_empty() || message.starts_with(job.state.name()) {
-        return if message.is_empty() {
-            job.state.to_string()
-        } else {
-            message
-        };
-    }
-    format!("{}: {message}", job.state)
 }
 
 fn jobs_table(jobs: &[JobSummary], wide: bool) -> Table {

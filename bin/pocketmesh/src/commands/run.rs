@@ -9,7 +9,6 @@ pub mod progress;
 #[cfg(test)]
 mod tests;
 
-use super::job;
 use crate::activity::Activity;
 use crate::cli::{Cli, Run, Submitting};
 use crate::context::Context;
@@ -18,6 +17,7 @@ use crate::result_folder::ResultFolder;
 use crate::terminal::one_line;
 use crate::{failed, job_files, output, quantity, wait};
 use clap::{ArgMatches, CommandFactory};
+pub use ending::state_text;
 use forecast::Forecast;
 use futures::future::OptionFuture;
 pub use plan::Plan;
@@ -237,7 +237,7 @@ async fn finish(
         let describe = command(context, "job describe", id);
         return Err(Error::failed(format!(
             "the job was {}: see `{describe}`",
-            job::state_text(&last)
+            state_text(&last)
         )));
     }
     // The job may be older than this command.

@@ -2,13 +2,26 @@
 //! and where it is. Each takes one line.
 
 use super::row;
-use crate::{quantity, spending, trust};
+use crate::{quantity, spending, terminal::one_line, trust};
 use pocketmesh_api::{JobSummary, Promise, Spending};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// A shorter wait around a job is not worth a mention.
 const NOTICEABLE: Duration = Duration::from_secs(2);
+
+/// A job's state with its reason, without repeating the state.
+pub fn state_text(job: &JobSummary) -> String {
+    let message = one_line(&job.message);
+    if message.is_empty() || message.starts_with(job.state.name()) {
+        return if message.is_empty() {
+            job.state.to_string()
+        } else {
+            message
+        };
+    }
+    format!("{}: {message}", job.state)
+}
 
 /// Says how many tasks have a result, and where they ran.
 pub fn done(job: &JobSummary, took: Duration) -> String {

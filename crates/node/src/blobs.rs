@@ -17,8 +17,8 @@ mod streams;
 pub mod trees;
 
 pub use holders::Holders;
-pub use streams::PROTOCOL;
 
+use crate::services::StreamHandler;
 use access::AccessControl;
 use announcements::{ANNOUNCED_BYTES_MIN, Announcements};
 use fault::ItemFault;
@@ -31,8 +31,8 @@ use pocketmesh_blobs::{
     FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted, fetch,
     serve, store::PutError,
 };
-use pocketmesh_network::{Handle, Stream};
-use pocketmesh_protocol::Item;
+use pocketmesh_network::{Event, Handle, Stream};
+use pocketmesh_protocol::{Input, Item};
 use pocketmesh_types::{BlobId, Outcome, Output, PeerId, Prefix, Tree, limits};
 use queue::{Cause, FetchQueue, FetchRequest};
 use slots::Slots;
@@ -71,7 +71,7 @@ pub struct FetchEnded {
 /// The exchange of blobs with other peers.
 ///
 /// [`fetch`](Self::fetch) queues what the protocol needs, and
-/// [`fetch_for_owner`](Self::fetch_for_owner) what the owner asks for. [`serve`](Self::serve)
+/// [`fetch_for_owner`](Self::fetch_for_owner) what the owner asks for. [`accept`](Self::accept)
 /// answers a peer that opened a stream. Clones share all state.
 ///
 /// An exchange never trusts a peer's word on a length: a blob whose length differs from the
@@ -98,6 +98,40 @@ impl From<PutError> for ItemFault {
             PutError::QuotaExceeded { needed_bytes, .. } => Self::NoRoom(needed_bytes),
             _ => Self::Missing,
         }
+    }
+}
+
+impl StreamHandler for Exchange {
+    fn protocol() -> &'static str {
+        streams::PROTOCOL
+    }
+
+    fn accept(&mut self, peer: PeerId, mut stream: Stream) {
+        // A stale announcement can mislead only peers that ask for blobs. So this is the time to
+        // withdraw it.
+        self.announcements.sweep();
+        let is_stranger = self.uplink.promised_to(&peer) == 0;
+        let Some(slot) = self.slots.take(peer, is_stranger) else {
+            tracing::debug!(%peer, "refused a blob stream: too many are being served");
+            return;
+        };
+        let this = self.clone();
+        tokio::spawn(async move {
+            let admits = |blob| this.admits(peer, blob);
+            if let Err(error) = serve(
+                &mut stream,
+                peer,
+                &this.store,
+                &this.uplink,
+                admits,
+                streams::PATIENCE,
+            )
+            .await
+            {
+                tracing::debug!(%peer, %error, "a blob stream ended early");
+            }
+            drop(slot);
+        });
     }
 }
 
@@ -366,35 +400,6 @@ impl Exchange {
         }
     }
 
-    /// Serves blobs to a peer that opened a stream.
-    pub fn serve(&self, peer: PeerId, mut stream: Stream) {
-        // A stale announcement can mislead only peers that ask for blobs. So this is the time to
-        // withdraw it.
-        self.announcements.sweep();
-        let is_stranger = self.uplink.promised_to(&peer) == 0;
-        let Some(slot) = self.slots.take(peer, is_stranger) else {
-            tracing::debug!(%peer, "refused a blob stream: too many are being served");
-            return;
-        };
-        let this = self.clone();
-        tokio::spawn(async move {
-            let admits = |blob| this.admits(peer, blob);
-            if let Err(error) = serve(
-                &mut stream,
-                peer,
-                &this.store,
-                &this.uplink,
-                admits,
-                streams::PATIENCE,
-            )
-            .await
-            {
-                tracing::debug!(%peer, %error, "a blob stream ended early");
-            }
-            drop(slot);
-        });
-    }
-
     /// Sets whether strangers get blobs. Peers to which we have promised some always do.
     pub fn serve_strangers(&self, are_served: bool) {
         self.access.lock().serve_strangers(are_served);
@@ -451,17 +456,28 @@ impl Exchange {
         }
     }
 
-    /// A peer has connected.
-    pub fn on_connected(&self, peer: PeerId, prefix: Option<Prefix>) {
-        if let Some(prefix) = prefix {
-            self.prefixes.lock().insert(peer, prefix);
+    /// Follows which peers are connected, and from which prefix.
+    pub fn on_network(&self, event: &Event) {
+        match event {
+            Event::Connected {
+                peer,
+                prefix: Some(prefix),
+                ..
+            } => {
+                self.prefixes.lock().insert(*peer, *prefix);
+            }
+            Event::Disconnected { peer } => {
+                self.streams.forget(peer);
+                self.prefixes.lock().remove(peer);
+            }
+            _ => {}
         }
     }
 
-    /// A peer has disconnected, and its streams are closed.
-    pub fn on_disconnected(&self, peer: &PeerId) {
-        self.streams.forget(peer);
-        self.prefixes.lock().remove(peer);
+    /// Tells the protocol how many bytes each peer has got.
+    pub fn report(&self) -> impl Iterator<Item = Input> {
+        let sent = self.sent().into_iter();
+        sent.map(|(peer, bytes)| Input::Sent { peer, bytes })
     }
 
     /// Fetches a blob for the owner, from these peers and from others that announce it.

@@ -5,6 +5,7 @@ pub mod input_names;
 pub mod job_blobs;
 pub mod local;
 pub mod models;
+mod outputs;
 pub mod parts;
 pub mod pins;
 pub mod proofs;
@@ -13,5 +14,376 @@ pub mod reduce;
 pub mod results;
 pub mod retention;
 pub mod runner;
+pub mod runs;
 pub mod sandbox;
 pub mod split;
+
+use crate::{
+    blobs::{Exchange, access::bytes_announced},
+    home::Config,
+    views::job_notes::{JobNotes, NotesTable, describe},
+};
+use outputs::Outputs;
+use parts::{InputReader, InputsRead};
+use pocketmesh_blobs::{Store, store::Usage};
+use pocketmesh_protocol::{
+    Peer,
+    compute::{
+        Effect, Event, Executed, FanIn, Gathered, Input, NoOutcome, Record,
+        jobs::{Jobs, view::JobView},
+    },
+};
+use pocketmesh_types::{JobId, PeerId};
+use pocketmesh_wire::{Message, Verified, envelope, message::Void};
+use proofs::{Claims, Parts, ProofStore};
+use provisional::{Transcript, Transcripts};
+use results::{ResultFilter, Results};
+use runner::Finished;
+use runs::Runs;
+use std::io;
+use tokio::sync::{mpsc, watch};
+
+/// Prepared inputs that wait for the event loop. Beyond this number, reading waits.
+const PREPARED_MAX: usize = 64;
+
+/// Inputs for a job of ours, which another thread has prepared.
+pub enum Prepared {
+    /// For its tasks or its checks.
+    Parts(JobId, InputsRead),
+    /// For its reduction, or why that failed.
+    Gathered(JobId, Result<Gathered, String>),
+}
+
+impl Prepared {
+    pub fn has_failed(&self) -> bool {
+        match self {
+            Self::Parts(_, read) => read.parts.iter().any(|(_, input)| input.is_none()),
+            Self::Gathered(_, result) => result.is_err(),
+        }
+    }
+}
+
+/// What the last run has left of its jobs, beside the protocol's state.
+pub struct Kept {
+    pub notes: NotesTable,
+    /// Results, final and held.
+    pub results: Results,
+    /// Claims that may still be refuted.
+    pub claims: Claims,
+    pub proof_store: ProofStore,
+}
+
+/// Carries out the protocol's effects on tasks, and keeps the bytes that jobs need.
+///
+/// It only reads the [`Peer`]. What takes time runs on another thread, and reaches the event loop
+/// as [`Finished`] or [`Prepared`]. The loop brings it back here, and tells the protocol.
+pub struct Compute {
+    store: Store,
+    exchange: Exchange,
+    runs: Runs,
+    input_reader: InputReader,
+    prepared: mpsc::Sender<Prepared>,
+    outputs: Outputs,
+    transcripts: Transcripts,
+    claims: Claims,
+    proof_store: ProofStore,
+    notes: NotesTable,
+    /// Counts the ends of jobs and of their tasks, for everybody who waits for one.
+    ends: watch::Sender<u64>,
+}
+
+impl Compute {
+    pub fn new(
+        store: Store,
+        exchange: Exchange,
+        runs: Runs,
+        kept: Kept,
+    ) -> (Self, mpsc::Receiver<Prepared>) {
+        let (prepared, receiver) = mpsc::channel(PREPARED_MAX);
+        let compute = Self {
+            input_reader: InputReader::new(store.clone()),
+            outputs: Outputs::new(store.clone(), kept.results),
+            store,
+            exchange,
+            runs,
+            prepared,
+            transcripts: Transcripts::default(),
+            claims: kept.claims,
+            proof_store: kept.proof_store,
+            notes: kept.notes,
+            ends: watch::Sender::new(0),
+        };
+        (compute, receiver)
+    }
+
+    pub fn perform(&mut self, effect: Effect, peer: &Peer, config: &Config) {
+        match effect {
+            Effect::Execute(run) => self.runs.execute(run, peer, config, &self.transcripts),
+            Effect::Cancel(run) => self.runs.cancel(run),
+            Effect::Suspend(run) => self.runs.suspend(run),
+            Effect::Resume(run) => self.runs.resume(run),
+            Effect::Discard { item, len } => self.outputs.discard(item, len),
+            Effect::ReadParts { job, table, tasks } => {
+                self.read(job, move |reader| {
+                    reader.read(parts::owner(&job), table, &tasks)
+                });
+            }
+            Effect::ReadChecks { job, table, checks } => {
+                let results = self.results().filtered(ResultFilter::all());
+                self.read(job, move |reader| {
+                    reader.read_checks(&job, table, &results, &checks)
+                });
+            }
+            Effect::ReleaseParts { job, blobs } => {
+                let owner = parts::owner(&job);
+                for blob in blobs {
+                    self.store.unpin(blob, owner);
+                }
+            }
+            Effect::Gather { job, from, fan_in } => self.gather(job, from, fan_in, peer.jobs()),
+            Effect::KeepClaim { job, claim } => self.claims.keep(job, claim),
+        }
+    }
+
+    /// Reads inputs for one of our jobs, without blocking the loop.
+    fn read(&self, job: JobId, read: impl FnOnce(&InputReader) -> InputsRead + Send + 'static) {
+        let reader = self.input_reader.clone();
+        let done = self.prepared.clone();
+        // Sending fails only when the daemon stops.
+        tokio::task::spawn_blocking(move || {
+            done.blocking_send(Prepared::Parts(job, read(&reader))).ok()
+        });
+    }
+
+    /// Gathers the outputs of the job `from` for the reduction of `job`.
+    fn gather(&self, job: JobId, from: JobId, fan_in: FanIn, jobs: &Jobs) {
+        let Some(finals) = jobs.get(&from).map(|from| from.finals()) else {
+            return;
+        };
+        let results = self.results().filtered(ResultFilter::finals(finals));
+        let store = self.store.clone();
+        let done = self.prepared.clone();
+        tokio::spawn(async move {
+            let result = reduce::gather(store, results, job, from, fan_in).await;
+            // The receiver is gone only when the daemon stops. The next run then repeats this step.
+            let _ = done.send(Prepared::Gathered(job, result)).await;
+        });
+    }
+
+    pub fn on_prepared(&mut self, prepared: Prepared) -> Input {
+        match prepared {
+            Prepared::Parts(job, InputsRead { parts, problem }) => {
+                if let Some(problem) = problem {
+                    let text = format!(
+                        "tasks cannot be run, because their input is not available: {problem}"
+                    );
+                    self.notes.note_once(job, text);
+                }
+                Input::PartsRead { job, parts }
+            }
+            Prepared::Gathered(job, result) => Input::Gathered { job, result },
+        }
+    }
+
+    /// Returns what the protocol is to be told. `None` if the task runs again when there is room.
+    pub fn on_finished(
+        &mut self,
+        finished: Finished,
+        peer: &Peer,
+    ) -> Option<Result<Executed, NoOutcome>> {
+        if let (run, Ok(executed)) = &finished
+            && let Some(requester) = peer.client_of(*run)
+        {
+            self.exchange.restrict(&executed.outcome, requester);
+        }
+        self.runs.end(finished, peer.jobs(), &mut self.notes)
+    }
+
+    /// The protocol is about to handle a message, and may ask to keep it, until
+    /// [`on_handled`](Self::on_handled).
+    pub fn on_received(
+        &mut self,
+        from: PeerId,
+        message: &Verified<Message>,
+        sealed: Vec<u8>,
+        peer: &Peer,
+    ) {
+        if let Message::Piece(piece) = &message.content {
+            self.transcripts.on_piece(peer.jobs(), from, piece);
+        }
+        self.claims.begin(message, sealed);
+    }
+
+    pub fn on_handled(&mut self) {
+        self.claims.end();
+    }
+
+    /// A message is about to be sent, as the bytes `sealed`.
+    pub fn on_sent(&mut self, to: PeerId, message: &Message, sealed: &[u8], peer: &Peer) {
+        self.exchange.promise(to, bytes_announced(message));
+        if let Message::Void(void) = message {
+            self.prove(to, void, sealed, peer);
+        }
+    }
+
+    /// Writes a proof that anybody can replay. specs/proofs.md.
+    fn prove(&mut self, worker: PeerId, void: &Void, sealed: &[u8], peer: &Peer) {
+        let Some(job) = peer.jobs().get(&void.job).map(|view| view.spec().clone()) else {
+            return;
+        };
+        let place = self.proof_store.place(&void.job, void.task, &worker);
+        let Some(place) = self
+            .notes
+            .of_mut(void.job)
+            .refute(worker, void.task, place)
+            .cloned()
+        else {
+            return;
+        };
+        let Some(claim) = self.claims.get(void.job, void.claim) else {
+            tracing::warn!(
+                %worker,
+                task = void.task,
+                "cannot prove a refuted claim, because the claim was not kept"
+            );
+            return;
+        };
+        let parts = Parts {
+            job,
+            claim,
+            void: sealed.to_vec(),
+            task: void.task,
+            input: void.input.clone(),
+        };
+        let proof_store = self.proof_store.clone();
+        let store = self.store.clone();
+        tokio::task::spawn_blocking(move || {
+            if let Err(error) = proof_store.write(&place, &store, parts) {
+                tracing::warn!(%error, "failed to write a fraud proof");
+            }
+        });
+    }
+
+    /// Pins the blobs that a record names, before it goes to the journal. Results also go to the
+    /// files from which they are read, and only that can fail.
+    pub fn on_record(&mut self, record: &Record, jobs: &Jobs) -> io::Result<()> {
+        match record {
+            Record::Final { job, tasks } | Record::Delivered { job, tasks, .. } => {
+                self.outputs.keep(job, tasks)?;
+            }
+            Record::Submitted {
+                job,
+                inputs,
+                level_of,
+                ..
+            } => {
+                let id = JobId(envelope::id(&job.clone().into()));
+                self.notes.of_mut(id).inputs = *inputs;
+                if let Some(parent) = level_of {
+                    pins::pin_inputs(&self.store, job, &id);
+                    self.store.unpin_all(pins::gathered_for(parent));
+                }
+            }
+            Record::Reduced {
+                job,
+                outcome: Ok(outcome),
+            } => pins::pin_outcome(&self.store, outcome, job),
+            Record::Closed { job, .. } => {
+                self.notes.of_mut(*job).lacked_room = self.lacks_room(job, jobs);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Notes an event for the owner of its job, and releases what the job does not need any more.
+    pub fn on_event(&mut self, event: &Event, peer: &Peer) {
+        let jobs = peer.jobs();
+        if let Some((job, text)) = describe(event, jobs) {
+            self.notes.note(job, text);
+        }
+        match event {
+            Event::JobClosed { job, .. } => {
+                self.transcripts.close(job);
+                self.stop_needless_fetches(peer);
+                self.claims.sweep(jobs);
+                self.store.unpin_all(parts::owner(job));
+                for job in jobs.parent_of(job).iter().chain([job]) {
+                    pins::release(&self.store, jobs, job);
+                }
+                self.ends.send_modify(|ends| *ends += 1);
+            }
+            Event::Reduced { job, .. } => {
+                self.store.unpin_all(pins::gathered_for(job));
+                pins::release(&self.store, jobs, job);
+                self.ends.send_modify(|ends| *ends += 1);
+            }
+            &Event::Released { job, removed } => {
+                if removed {
+                    self.notes.forget(&job);
+                }
+                self.outputs.release(job, removed);
+            }
+            _ => {}
+        }
+    }
+
+    /// Forgets the jobs that a checkpoint of the journal has dropped.
+    pub fn forget(&mut self, jobs: Vec<JobId>) {
+        if jobs.is_empty() {
+            return;
+        }
+        tracing::info!(jobs = jobs.len(), "forgot old jobs and their results");
+        jobs.iter().for_each(|job| self.notes.forget(job));
+        self.outputs.forget(jobs);
+    }
+
+    /// Drops the claims that cannot be refuted any more.
+    pub fn sweep_claims(&mut self, jobs: &Jobs) {
+        self.claims.sweep(jobs);
+    }
+
+    pub fn stop_needless_fetches(&self, peer: &Peer) {
+        self.exchange.retain(&peer.awaited());
+    }
+
+    /// Continues the runs and the fetches for which the store may have room by now.
+    pub fn use_room(&mut self) {
+        self.exchange.use_room();
+        self.runs.use_room();
+    }
+
+    /// Whether an output of this job waits for room in the store.
+    pub fn lacks_room(&self, job: &JobId, jobs: &Jobs) -> bool {
+        let is_fetching = jobs.get(job).is_some_and(|view| view.awaits_data());
+        self.runs.lacks_room(job, jobs) || (is_fetching && self.exchange.lacking_bytes().is_some())
+    }
+
+    /// Tells the protocol how much processor time its executions have used.
+    pub fn processor_time(&self) -> Input {
+        Input::ProcessorTime(self.runs.processor_times())
+    }
+
+    pub fn store_usage(&self) -> Usage {
+        self.store.usage()
+    }
+
+    /// Results, final and held.
+    pub fn results(&self) -> &Results {
+        self.outputs.results()
+    }
+
+    pub fn notes(&self, job: &JobId) -> Option<&JobNotes> {
+        self.notes.of(job)
+    }
+
+    /// The provisional output of a job, while it has one.
+    pub fn transcript(&self, job: JobView<'_>) -> Option<Transcript> {
+        self.transcripts.of(job)
+    }
+
+    /// Changes whenever the tasks of a job, or its reduction, have ended.
+    pub fn ends(&self) -> watch::Receiver<u64> {
+        self.ends.subscribe()
+    }
+}

@@ -1,17 +1,20 @@
-//! Reads the accounts in a data folder's journal: audits them, lists their history, and exports
-//! receipts. No daemon has to run.
+//! Credit in a data folder: audits the accounts in its journal, lists their history, and exports
+//! receipts.
 //!
-//! Everything here reads the journal only. It takes no lock and changes nothing.
-//! `pocketmesh-protocol` decides what is owed and who is to be paid.
+//! The public modules only read the journal. They need no daemon, take no lock and change nothing.
+//! A daemon seals its payments in `payments`. `pocketmesh-protocol` decides what is owed and who is
+//! to be paid.
 
 pub mod audit;
 pub mod history;
+pub(crate) mod payments;
 pub mod receipts;
 pub mod recent;
 #[cfg(test)]
 mod rig;
 #[cfg(test)]
 mod tests;
+pub(crate) mod warnings;
 
 use crate::{
     disk::journal::Entry,

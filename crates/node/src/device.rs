@@ -1,8 +1,11 @@
 //! Keeps the owner's rules up to date: reads the sensors when they are due, counts traffic, and
-//! saves what a restart must not lose. `driver/rules.rs` acts on the verdict. specs/device.md.
+//! saves what a restart must not lose. [`Enforcer`] acts on the verdict. specs/device.md.
 
+mod enforcer;
 pub mod settings;
 pub mod words;
+
+pub use enforcer::{Enforcer, RulesReply};
 
 use crate::{
     clock::{Clock, wall},

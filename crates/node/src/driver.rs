@@ -2,161 +2,78 @@
 //! order.
 
 mod assemble;
-mod checkpoint;
-mod disk;
+mod checks;
 mod gossip;
-mod inputs;
 mod mesh;
-mod payment_log;
-mod payments;
-mod prove;
-mod records;
-mod reduce;
 mod requests;
-mod rules;
-mod runs;
 
 pub use assemble::{Opened, assemble};
 pub use requests::Request;
 
 use crate::{
-    blobs::{Exchange, FetchEnded, Holders, access::bytes_announced},
+    blobs::{FetchEnded, Holders},
     clock::{Clock, wall},
-    compute::{
-        parts::{self, InputReader, InputsRead},
-        pins,
-        proofs::{Claims, ProofStore},
-        provisional::{PieceSender, Transcripts},
-        results::Results,
-        runner::{Finished, TaskRunner},
-    },
-    device::{Device, settings::Settings},
-    disk::{
-        housekeeping::Housekeeper,
-        journal::{Appender, HighWaterMark, Stored, condense::Forgotten},
-        peers,
-        space::DiskMonitor,
-    },
+    compute::{Compute, Prepared, runner::Finished, runs::next_finished},
+    credit::payments::Payments,
+    device::Enforcer,
+    disk::{Disk, Written, journal::Stored},
     home::Home,
-    services::chain,
-    views::{
-        job_notes::{NotesTable, describe},
-        owner_log::OwnerLog,
-        why::Observer,
-    },
+    services::Services,
+    views::{event_log, owner_log::OwnerLog, why::Observer},
 };
 use futures::future::BoxFuture;
-use gossip::{GossipFilter, PendingGossip, RawGossip};
-use payment_log::PaymentLog;
-use pocketmesh_blobs::Store;
-use pocketmesh_network::{DisconnectReason, Event, Events, Handle};
-use pocketmesh_protocol::{
-    self as protocol, Command, CommandId, Effect, Gathered, Input, Peer, Reply, RunId,
-    compute::{self, Event as PeerEvent},
-};
-use pocketmesh_sandbox::Executor;
-use pocketmesh_store::{Index, journal};
-use pocketmesh_types::{Bytes, JobId, OfferId, PeerId};
-use pocketmesh_wire::{Envelope, Key, Message, OpenError};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::sync::{mpsc, oneshot, watch};
+use gossip::RawGossip;
+use mesh::Mesh;
+use pocketmesh_network::{Event, Events};
+use pocketmesh_protocol::{self as protocol, Effect, Input, Peer, Record, RecordId, compute};
+use pocketmesh_store::journal;
+use pocketmesh_types::{Bytes, PeerId};
+use pocketmesh_wire::{Message, OpenError};
+use requests::Commands;
+use std::time::Duration;
+use tokio::sync::mpsc;
 
 /// How often the protocol is told the wall-clock time, and known peers are saved.
 const HOUSEKEEPING: Duration = Duration::from_secs(15);
 /// The first time for this comes soon, so that even a short run leaves known peers for the next
 /// one.
 const FIRST_SAVE: Duration = Duration::from_secs(2);
-/// Task inputs that were read and wait for the loop. Beyond this number, reading waits.
-const PARTS_MAX: usize = 64;
-/// Requests of the control API that wait for the loop.
-const REQUESTS_MAX: usize = 256;
-
-/// Inputs that were read for a job of ours.
-type PartsRead = (JobId, InputsRead);
-
-/// Outputs that were gathered for the reduction of this job, or why that failed.
-type OutputsGathered = (JobId, Result<Gathered, String>);
 
 /// The channels on which events reach the loop.
 pub struct EventSources {
     network: Events,
     /// `None` if the journal is damaged.
     journal: Option<journal::Events>,
-    finished: mpsc::Receiver<Finished>,
-    fetched: mpsc::Receiver<FetchEnded>,
-    parts: mpsc::Receiver<PartsRead>,
-    requests: mpsc::Receiver<Request>,
-    gathered: mpsc::Receiver<OutputsGathered>,
-}
-
-/// The state of the daemon, and everything with which it carries out effects.
-///
-/// Only the event loop changes it. [`run`](Self::run) takes one event at a time: it passes an
-/// [`Input`] to [`Peer::handle`] and carries out the resulting [`Effect`]s in their order. An
-/// effect that takes time, such as a fetch or an execution, runs on another task or thread and
-/// reports its end through one of the [`EventSources`].
-///
-/// The driver never decides anything about leases, results or credit. What it does decide is local:
-/// when the disk is full, what is logged, and what the owner is shown.
-pub struct Driver {
-    pub home: Home,
-    pub peer: Peer,
-    key: Arc<Key>,
-    pub clock: Clock,
-    pub network: Handle,
-    pub store: Store,
-    pub exchange: Exchange,
-    /// Reads the task inputs of our jobs.
-    input_reader: InputReader,
-    /// Reports task inputs that were read.
-    parts: mpsc::Sender<PartsRead>,
-    runner: TaskRunner,
-    pub transcripts: Transcripts,
-    piece_sender: Arc<PieceSender>,
-    own_runs: BTreeMap<RunId, runs::OwnRun>,
-    /// Checks programs. The executor of `runner` may be another one.
-    pub executor: Arc<dyn Executor>,
-    pub journal: Appender,
-    /// The journal's position, as the next start will compare it.
-    pub high_water_mark: HighWaterMark,
-    /// Jobs that the journal's checkpoints have dropped.
-    forgotten: Forgotten,
-    /// Payments on their way to the disk, and warnings about payments.
-    pub payment_log: PaymentLog,
-    /// `None` in a daemon that knows no chain.
-    chain: Option<chain::Inbox>,
-    /// The free space on the disk.
-    pub space: DiskMonitor,
-    housekeeper: Housekeeper,
-    pub device: Device,
-    settings: Settings,
-    /// Requests that wait for the sensors.
-    rules_replies: Vec<rules::RulesReply>,
     /// Why payments are stopped from the start on, if they are.
     damage: Option<String>,
-    index: Arc<Index>,
-    /// Results, final and held.
-    pub results: Results,
-    /// Claims that may still be refuted.
-    claims: Claims,
-    proof_store: ProofStore,
-    /// Notes on our jobs.
-    pub job_notes: NotesTable,
+    finished: mpsc::Receiver<Finished>,
+    prepared: mpsc::Receiver<Prepared>,
+    fetched: mpsc::Receiver<FetchEnded>,
+    requests: mpsc::Receiver<Request>,
+}
+
+/// Joins the protocol with the parts of the daemon that carry out its effects.
+///
+/// [`run`](Self::run) takes one event at a time: it passes an [`Input`] to [`Peer::handle`], and
+/// each resulting [`Effect`] to the part that it concerns, in their order. An effect that takes
+/// time, such as a fetch or an execution, runs on another task or thread and reports its end
+/// through one of the [`EventSources`].
+///
+/// Each part owns its state. It may read the peer, but only the driver changes it: a part that has
+/// news returns an input. No part decides anything about leases, results or credit.
+pub struct Driver {
+    home: Home,
+    clock: Clock,
+    peer: Peer,
+    mesh: Mesh,
+    disk: Disk,
+    payments: Payments,
+    compute: Compute,
+    services: Services,
+    rules: Enforcer,
+    observer: Observer,
     owner_log: OwnerLog,
-    pub observer: Observer,
-    /// Commands whose reply somebody waits for.
-    replies: BTreeMap<CommandId, oneshot::Sender<Reply>>,
-    /// Reports outputs that were gathered for reductions.
-    gathered: mpsc::Sender<OutputsGathered>,
-    /// Counts the ends of jobs and of their tasks, for everybody who waits for one.
-    pub ends: watch::Sender<u64>,
-    /// Limits the signature checks that each neighbour may cause.
-    gossip_filter: GossipFilter,
-    /// The gossip that the protocol is judging.
-    pending_gossip: PendingGossip,
-    commands: u64,
-    /// Whether the work of others need not wait for the owner's programs.
-    dedicated: bool,
+    commands: Commands,
     stopping: bool,
 }
 
@@ -178,72 +95,75 @@ impl Driver {
         sources: &mut EventSources,
         mut stop: BoxFuture<'_, ()>,
     ) -> Result<(), LoopError> {
-        let effects = self.peer.handle(self.clock.now(), Input::WallClock(wall()));
-        self.perform(effects).await?;
-        self.report_mesh().await?;
+        self.tell(Input::WallClock(wall())).await;
+        self.report_mesh().await;
         self.check_device().await?;
-        if let Some(reason) = self.damage.take() {
-            self.tell(Input::CreditFailed { reason }).await?;
+        if let Some(reason) = sources.damage.take() {
+            self.tell(Input::CreditFailed { reason }).await;
         }
         let effects = self.peer.resume(self.clock.now());
-        self.perform(effects).await?;
+        self.perform(effects).await;
         let mut housekeeping =
             tokio::time::interval_at(tokio::time::Instant::now() + FIRST_SAVE, HOUSEKEEPING);
         let mut checked = self.clock.now();
         while !self.stopping {
-            if let Some(failed) = self.on_journal_failure() {
-                self.tell(failed).await?;
+            if let Some(reason) = self.disk.take_failure() {
+                self.commands.refuse_all(&reason);
+                let failed = self.payments.on_journal_failure(reason);
+                self.tell(failed).await;
             }
             let deadline = self.peer.next_deadline().map(|at| self.clock.at(at));
-            let next_check = self.clock.at(checked + self.check_interval());
+            let interval = self.rules.check_interval(&self.peer, self.home.config());
+            let next_check = self.clock.at(checked + interval);
             tokio::select! {
                 () = &mut stop => return Ok(()),
                 event = sources.network.recv() => {
-                    self.on_network(event.ok_or(LoopError::Network)?).await?;
+                    self.on_network(event.ok_or(LoopError::Network)?).await;
                 }
-                event = next_of(&mut sources.journal), if !self.journal.is_broken() => {
-                    self.on_journal(event).await?;
+                event = next_of(&mut sources.journal), if !self.disk.is_journal_broken() => {
+                    self.on_journal(event).await;
                 }
-                Some(runs) = runs::next_finished(&mut sources.finished) => {
-                    self.on_finished(runs).await?;
-                }
-                Some(read) = sources.parts.recv() => self.on_parts_read(read).await?,
+                Some(runs) = next_finished(&mut sources.finished) => self.on_finished(runs).await?,
+                Some(prepared) = sources.prepared.recv() => self.on_prepared(prepared).await?,
                 Some(ended) = sources.fetched.recv() => self.on_fetched(ended).await?,
                 Some(request) = sources.requests.recv() => {
                     let effects = self.on_request(request);
-                    self.perform(effects).await?;
+                    self.perform(effects).await;
                 }
-                Some((job, result)) = sources.gathered.recv() => {
-                    if !(result.is_err() && self.is_out_of_space().await?) {
-                        self.tell(compute::Input::Gathered { job, result }).await?;
-                    }
-                }
-                () = sleep_until(deadline) => self.tell(Input::DeadlineReached).await?,
+                () = sleep_until(deadline) => self.tell(Input::DeadlineReached).await,
                 () = tokio::time::sleep_until(next_check) => {
                     checked = self.clock.now();
                     self.check_device().await?;
                 }
-                () = self.device.has_read() => self.on_readings().await?,
-                _ = housekeeping.tick() => self.run_housekeeping().await?,
+                () = self.rules.has_read() => {
+                    let effects = self.enforce_rules();
+                    self.perform(effects).await;
+                    self.rules.answer();
+                }
+                _ = housekeeping.tick() => self.run_housekeeping().await,
             }
         }
         Ok(())
     }
 
-    /// Passes an input to the protocol, and carries out the effects.
-    pub async fn tell(&mut self, input: impl Into<Input>) -> Result<(), LoopError> {
-        let effects = self.peer.handle(self.clock.now(), input.into());
-        self.perform(effects).await
-    }
-
     /// Saves what is only counted in memory, before the daemon stops.
     pub fn save_counts(&mut self) {
-        self.high_water_mark.save();
-        self.device.count(self.network.traffic());
-        self.device.save_count();
+        self.disk.save_mark();
+        self.rules.save_count();
     }
 
-    async fn perform(&mut self, effects: Vec<Effect>) -> Result<(), LoopError> {
+    /// Passes an input to the protocol, and carries out the effects.
+    async fn tell(&mut self, input: impl Into<Input>) {
+        let effects = self.handle(input.into());
+        self.perform(effects).await;
+    }
+
+    #[must_use]
+    fn handle(&mut self, input: Input) -> Vec<Effect> {
+        self.peer.handle(self.clock.now(), input)
+    }
+
+    async fn perform(&mut self, effects: Vec<Effect>) {
         for effect in effects {
             match effect {
                 Effect::Send {
@@ -255,19 +175,15 @@ impl Driver {
                     message,
                     near,
                     depth,
-                } => self.publish(&message, near, depth).await,
-                Effect::Connect { peer, contacts } => {
-                    let contacts = contacts.into_iter().map(|contact| contact.0).collect();
-                    // This fails only when the network has stopped, which the loop notices by
-                    // itself.
-                    let _ = self.network.reach(peer, contacts).await;
+                } => {
+                    let auctions = &mut self.observer.auctions;
+                    auctions.on_published(wall(), self.peer.me(), near, &message);
+                    self.mesh.publish(&message, near, depth).await;
                 }
+                Effect::Connect { peer, contacts } => self.mesh.connect(peer, contacts).await,
+                Effect::Disconnect { peer, reason } => self.mesh.ban(peer, reason).await,
                 Effect::ReportGossip { token, acceptance } => {
-                    if let Some(token) = self.pending_gossip.take(token) {
-                        // This fails only when the network has stopped, which the loop notices by
-                        // itself.
-                        let _ = self.network.report(token, acceptance).await;
-                    }
+                    self.mesh.report_gossip(token, acceptance).await;
                 }
                 Effect::Fetch {
                     item,
@@ -277,101 +193,88 @@ impl Driver {
                     co_fetchers,
                     is_of_task,
                 } => {
-                    // A worker of ours has delivered. If there is no room here, it is not to blame.
-                    let waits_for_room = self.peer.jobs().awaits(&item);
                     let holders = Holders {
                         is_private: is_of_task || from.iter().any(|peer| self.peer.is_member(peer)),
                         from,
                         co_fetchers,
-                        waits_for_room,
+                        // A worker of ours has delivered. If there is no room, it is not to blame.
+                        waits_for_room: self.peer.jobs().awaits(&item),
                     };
-                    self.exchange.fetch(item, len, files_max, holders);
+                    self.services.blobs.fetch(item, len, files_max, holders);
                 }
-                Effect::Store { id, record } => self.store_record(id, record),
+                Effect::Compute(effect) => {
+                    self.observer.on_effect(&self.peer, &effect);
+                    self.compute.perform(effect, &self.peer, self.home.config());
+                }
+                Effect::ExtendRelay { client, bytes } => self.services.relay.extend(client, bytes),
+                Effect::Store { id, record } => self.store(id, record),
                 Effect::Pay {
                     id,
                     receipts,
                     voucher,
-                } => self.pay(id, receipts, voucher),
-                Effect::StoreCredit { id, content } => self.store_credit(id, content),
-                Effect::AckPayment(ack) => self.acknowledge(ack),
-                Effect::ExtendRelay { client, bytes } => self.network.extend_relay(&client, bytes),
-                Effect::Reply { command, reply } => {
-                    if let Some(waiting) = self.replies.remove(&command) {
-                        // The caller may have disconnected.
-                        let _ = waiting.send(reply);
-                    }
+                } => {
+                    let content = self.payments.seal(id, receipts, voucher);
+                    self.disk.append_credit(id, content);
                 }
-                Effect::Disconnect { peer, reason } => self.ban(peer, reason).await,
-                Effect::Notify(protocol::Event::Credit(event)) => self.on_credit_event(event),
-                Effect::Notify(protocol::Event::Compute(event)) => self.on_event(event),
-                Effect::Compute(effect) => self.perform_compute(effect),
+                Effect::StoreCredit { id, content } => {
+                    self.payments.on_credit_record(&content);
+                    self.disk.append_credit(id, content);
+                }
+                Effect::AckPayment(ack) => {
+                    let message = self.payments.acknowledgement(ack);
+                    self.mesh
+                        .send(ack.client, self.mesh.seal(&message, Vec::new()));
+                }
+                Effect::Reply { command, reply } => self.commands.reply(command, reply),
+                Effect::Notify(event) => self.on_event(event),
             }
         }
-        self.journal.push_waiting();
-        Ok(())
-    }
-
-    fn perform_compute(&mut self, effect: compute::Effect) {
-        match effect {
-            compute::Effect::Execute(run) => self.execute(run),
-            compute::Effect::Cancel(run) => self.cancel(run),
-            compute::Effect::Suspend(run) => self.runner.suspend(run),
-            compute::Effect::Resume(run) => self.runner.resume(run),
-            compute::Effect::Discard { item, len } => self.discard(item, len),
-            compute::Effect::ReadParts { job, table, tasks } => self.read_parts(job, table, tasks),
-            compute::Effect::ReadChecks { job, table, checks } => {
-                self.read_checks(job, table, checks)
-            }
-            compute::Effect::ReleaseParts { job, blobs } => self.release_parts(job, blobs),
-            compute::Effect::Gather { job, from, fan_in } => self.gather(job, from, fan_in),
-            compute::Effect::KeepClaim { job, claim } => self.claims.keep(job, claim),
-        }
+        self.disk.push_waiting();
     }
 
     fn send(&mut self, to: PeerId, message: &Message, attached: Vec<Bytes>) {
         self.observer.on_sent(&self.peer, to, message);
-        self.exchange.promise(to, bytes_announced(message));
-        let bytes = Envelope::seal(message, attached, &*self.key).encode();
-        if let Message::Void(void) = message {
-            self.prove(to, void, &bytes);
-        }
-        if let Err(error) = self.network.send(to, bytes) {
-            tracing::debug!(peer = %to, %error, "failed to send a message");
-        }
+        let sealed = self.mesh.seal(message, attached);
+        self.compute.on_sent(to, message, &sealed, &self.peer);
+        self.mesh.send(to, sealed);
     }
 
-    /// Reads task inputs for one of our jobs, without blocking the loop.
-    async fn on_fetched(&mut self, ended: FetchEnded) -> Result<(), LoopError> {
-        let FetchEnded { item, found, .. } = ended;
-        if !found && self.peer.jobs().awaits(&item) && self.is_out_of_space().await? {
-            return Ok(());
-        }
-        if ended.lacks_room {
-            self.tell(Input::NoRoom(item)).await?;
-        }
-        self.tell(Input::Fetched { item, found }).await
-    }
-
-    async fn publish(&mut self, message: &Message, near: OfferId, depth: u8) {
-        let me = self.peer.me();
-        self.observer
-            .auctions
-            .on_published(wall(), me, near, message);
-        let bytes = Envelope::seal(message, Vec::new(), &*self.key).encode();
-        if let Err(error) = self.network.publish(near.0.0, depth, bytes).await {
-            tracing::warn!(%error, "failed to gossip an offer");
-        }
-    }
-
-    async fn on_network(&mut self, event: Event) -> Result<(), LoopError> {
-        match event {
-            Event::Connected { peer, prefix, .. } => self.on_connected(peer, prefix).await,
-            Event::Disconnected { peer } => {
-                self.report_relayed().await?;
-                self.exchange.on_disconnected(&peer);
-                self.tell(Input::PeerDisconnected { peer }).await
+    fn store(&mut self, id: RecordId, record: Record) {
+        if let Some(record) = record.as_compute() {
+            if let Err(error) = self.compute.on_record(record, self.peer.jobs()) {
+                tracing::error!(%error, "failed to write results; a restart restores them");
+                self.disk.require_restart();
             }
+            self.payments.on_record(record);
+        }
+        self.disk.append_record(id, record);
+    }
+
+    fn on_event(&mut self, event: protocol::Event) {
+        match event {
+            protocol::Event::Credit(event) => self.payments.on_event(event),
+            protocol::Event::Compute(event) => {
+                self.compute.on_event(&event, &self.peer);
+                self.observer
+                    .auctions
+                    .on_event(wall(), self.peer.me(), &event);
+                self.owner_log.on_event(&event, &self.peer);
+                event_log::log(&event);
+            }
+        }
+    }
+
+    async fn on_network(&mut self, event: Event) {
+        let inputs = self.services.on_network(&event, self.home.config());
+        for input in inputs {
+            self.tell(input).await;
+        }
+        match event {
+            Event::Connected { peer, prefix, .. } => {
+                self.tell(Input::PeerConnected { peer, prefix }).await;
+                self.owner_log.on_connected(&self.peer);
+            }
+            Event::Disconnected { peer } => self.tell(Input::PeerDisconnected { peer }).await,
             Event::Message { from, bytes } => self.on_message(from, bytes).await,
             Event::Gossip {
                 token,
@@ -384,208 +287,104 @@ impl Driver {
                     depth,
                     bytes: &bytes,
                 };
-                match self.gossip_filter.open(&self.peer, self.clock.now(), raw) {
-                    Ok(message) => {
-                        let token = self.pending_gossip.put(token);
-                        self.tell(Input::GossipHeard {
-                            token,
-                            depth,
-                            message,
-                        })
-                        .await
-                    }
-                    Err(verdict) => {
-                        tracing::debug!(%source, depth, ?verdict, "refused gossip");
-                        let _ = self.network.report(token, verdict).await;
-                        Ok(())
-                    }
+                let now = self.clock.now();
+                if let Some(heard) = self.mesh.on_gossip(token, raw, &self.peer, now).await {
+                    self.tell(heard).await;
                 }
             }
             Event::Stream {
                 peer,
                 protocol,
                 stream,
-            } => {
-                match &mut self.chain {
-                    Some(inbox) if protocol == chain::PROTOCOL => inbox.receive(peer, stream),
-                    _ => self.exchange.serve(peer, stream),
-                }
-                Ok(())
-            }
-            Event::Learned { peer, via } => {
-                tracing::info!(%peer, ?via, "learned of a peer");
-                Ok(())
-            }
+            } => self.services.accept(protocol, peer, stream),
+            Event::Learned { peer, via } => tracing::info!(%peer, ?via, "learned of a peer"),
             Event::Double => self.tell(Input::Double).await,
-            Event::Misbehaved { .. } => Ok(()),
-            Event::Relayed => self.report_relayed().await,
             Event::Reachability => {
                 // The device may have left its Wi-Fi.
-                self.device.read(&self.home.config().rules);
-                self.report_mesh().await
+                self.rules.read(self.home.config());
+                self.report_mesh().await;
             }
+            // The rest concerns at most a service.
+            _ => {}
         }
     }
 
-    async fn on_message(&mut self, from: PeerId, bytes: Vec<u8>) -> Result<(), LoopError> {
+    async fn on_message(&mut self, from: PeerId, bytes: Vec<u8>) {
         match gossip::open_direct(from, &bytes) {
             Ok(message) => {
                 let signatures = gossip::further_signatures(&message.content);
                 self.observer
                     .on_received(&self.peer, from, &message.content);
-                if let Message::Piece(piece) = &message.content {
-                    self.transcripts.on_piece(self.peer.jobs(), from, piece);
-                }
-                self.claims.begin(&message, bytes);
-                let result = self.tell(Input::MessageReceived { from, message }).await;
-                self.claims.end();
-                result?;
-                self.network
-                    .record_work(from, signatures, self.peer.done_with(&from));
-                Ok(())
+                self.compute.on_received(from, &message, bytes, &self.peer);
+                self.tell(Input::MessageReceived { from, message }).await;
+                self.compute.on_handled();
+                let done = self.peer.done_with(&from);
+                self.mesh.network().record_work(from, signatures, done);
             }
-            Err(OpenError::Kind) => {
-                tracing::debug!(%from, "ignored a message of an unknown kind");
-                Ok(())
-            }
-            Err(error) => {
-                self.ban(from, gossip::fault_of(&error)).await;
-                Ok(())
-            }
+            Err(OpenError::Kind) => tracing::debug!(%from, "ignored a message of an unknown kind"),
+            Err(error) => self.mesh.ban(from, gossip::fault_of(&error)).await,
         }
     }
 
-    async fn on_journal(&mut self, event: Option<journal::Event>) -> Result<(), LoopError> {
-        match event {
-            Some(journal::Event::Stored(tokens)) => {
-                self.high_water_mark.advance(tokens.len());
-                self.journal.push_waiting();
-                for stored in Appender::stored(&tokens) {
+    async fn on_journal(&mut self, event: Option<journal::Event>) {
+        match self.disk.on_journal(event) {
+            Written::Entries(entries) => {
+                for stored in entries {
                     let input = match stored {
                         Stored::Record(record) => Input::Stored { record },
-                        Stored::Credit(id) => {
-                            self.high_water_mark.save();
-                            self.on_credit_stored(id)
-                        }
+                        Stored::Credit(id) => self
+                            .payments
+                            .on_stored(id, self.peer.settlement().accounts()),
                     };
-                    self.tell(input).await?;
+                    self.tell(input).await;
                 }
             }
-            Some(journal::Event::Checkpoint(next_sequence)) => self.on_checkpoint(next_sequence),
-            Some(journal::Event::Failed(failure)) => self.journal.fail(failure),
-            None => self.journal.fail(journal::Failure {
-                step: "written",
-                reason: "its writer has ended".into(),
-                disk_full: false,
-            }),
+            Written::Checkpoint(mut dropped) => {
+                dropped.retain(|job| self.peer.forget(job));
+                self.compute.forget(dropped);
+            }
+            Written::Nothing => {}
+        }
+    }
+
+    async fn on_finished(&mut self, finished: Vec<Finished>) -> Result<(), LoopError> {
+        let mut runs = Vec::with_capacity(finished.len());
+        for (run, result) in finished {
+            let is_lost = result.is_err() && self.peer.jobs().runs_here(&run);
+            if is_lost && self.is_out_of_space().await? {
+                continue;
+            }
+            if let Some(end) = self.compute.on_finished((run, result), &self.peer) {
+                if let Ok(executed) = &end {
+                    self.observer
+                        .on_executed(&self.peer, run, &executed.outcome);
+                }
+                runs.push((run, end));
+            }
+        }
+        self.tell(compute::Input::ExecutionsFinished(runs)).await;
+        Ok(())
+    }
+
+    async fn on_prepared(&mut self, prepared: Prepared) -> Result<(), LoopError> {
+        if !(prepared.has_failed() && self.is_out_of_space().await?) {
+            let input = self.compute.on_prepared(prepared);
+            self.tell(input).await;
         }
         Ok(())
     }
 
-    async fn ban(&self, peer: PeerId, reason: &'static str) {
-        let _ = self
-            .network
-            .disconnect(peer, DisconnectReason::Misbehaved(reason))
-            .await;
-    }
-
-    fn on_event(&mut self, event: PeerEvent) {
-        if let Some((job, text)) = describe(&event, self.peer.jobs()) {
-            self.job_notes.note(job, text);
+    /// Tells the protocol how a fetch has ended, unless a full disk has lost a worker's output.
+    async fn on_fetched(&mut self, ended: FetchEnded) -> Result<(), LoopError> {
+        let FetchEnded { item, found, .. } = ended;
+        if !found && self.peer.jobs().awaits(&item) && self.is_out_of_space().await? {
+            return Ok(());
         }
-        self.observer
-            .auctions
-            .on_event(wall(), self.peer.me(), &event);
-        self.owner_log.on_event(&event, &self.peer);
-        match event {
-            PeerEvent::JobClosed { job, .. } => {
-                self.transcripts.close(&job);
-                self.exchange.retain(&self.peer.awaited());
-                self.claims.sweep(self.peer.jobs());
-                self.store.unpin_all(parts::owner(&job));
-                let jobs = self.peer.jobs();
-                for job in jobs.parent_of(&job).iter().chain([&job]) {
-                    pins::release(&self.store, jobs, job);
-                }
-                self.ends.send_modify(|ends| *ends += 1);
-            }
-            PeerEvent::Reduced { job, .. } => self.on_reduced(&job),
-            PeerEvent::Released { job, removed } => self.on_released(job, removed),
-            PeerEvent::BidAnswered {
-                offer,
-                standing,
-                honest,
-                ..
-            } => {
-                tracing::info!(offer = %offer.short(), ?standing, "bid answered");
-                if !honest {
-                    tracing::warn!(
-                        offer = %offer.short(),
-                        "the requester's account of the auction is inconsistent"
-                    );
-                }
-            }
-            PeerEvent::Accused {
-                requester,
-                job,
-                task,
-            } => {
-                tracing::warn!(
-                    %requester,
-                    job = %job.short(),
-                    task,
-                    "a requester claims to have refuted our result"
-                );
-            }
-            PeerEvent::Contested {
-                requester,
-                job,
-                task,
-            } => {
-                tracing::warn!(
-                    %requester,
-                    job = %job.short(),
-                    task,
-                    "a second execution confirms our result: this requester is no longer served"
-                );
-            }
-            PeerEvent::Erred { job, task } => {
-                tracing::error!(
-                    job = %job.short(),
-                    task,
-                    "this device produced two outcomes for one task: run `pocketmesh doctor`"
-                );
-            }
-            other => tracing::debug!(?other, "protocol"),
+        if ended.lacks_room {
+            self.tell(Input::NoRoom(item)).await;
         }
-    }
-
-    async fn run_housekeeping(&mut self) -> Result<(), LoopError> {
-        // Data that can wait is not written while the disk is nearly full.
-        if !self.space.is_full() {
-            tokio::spawn(peers::save(self.network.clone(), Arc::clone(&self.index)));
-            self.high_water_mark.save();
-        }
-        // If the journal is damaged, the jobs are unknown. Sweeping would then delete claims that
-        // are still needed.
-        if !self.journal.is_broken() {
-            self.claims.sweep(self.peer.jobs());
-        }
-        self.exchange.retain(&self.peer.awaited());
-        self.owner_log.look(&self.peer);
-        self.tell(Input::WallClock(wall())).await?;
-        self.begin_chores();
-        self.report_mesh().await
-    }
-
-    /// Passes a command to the protocol. The reply comes once the loop has carried out the returned
-    /// effects.
-    pub fn command(&mut self, command: Command, reply: oneshot::Sender<Reply>) -> Vec<Effect> {
-        self.commands += 1;
-        let id = CommandId(self.commands);
-        self.replies.insert(id, reply);
-        self.peer
-            .handle(self.clock.now(), Input::Command { id, command })
+        self.tell(Input::Fetched { item, found }).await;
+        Ok(())
     }
 }
 

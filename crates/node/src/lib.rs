@@ -4,7 +4,21 @@
 //! its effects and reports their results. Nothing here decides who works, which result is right, or
 //! what is owed.
 //!
-//! The other public modules need no running daemon: they read a data folder, or run a single task.
+//! [`chain`] plugs into a running daemon. The other public modules need none: they read a data
+//! folder, or run a single task.
+//!
+//! | folder | subject |
+//! | --- | --- |
+//! | `driver` | the event loop, which alone changes the protocol's state |
+//! | `compute` | inputs, executions, results and proofs of tasks |
+//! | `services` | what else is offered to peers, and the handlers of streams |
+//! | `blobs` | fetching and serving blobs |
+//! | `credit` | payments, their history and their audit |
+//! | `disk` | the journal, recovery, free space and upgrades |
+//! | `device` | the owner's rules, and changes of the settings |
+//! | `home` | the data folder, its key and its configuration |
+//! | `control` | the server of the control API |
+//! | `views` | what the owner is shown |
 
 mod blobs;
 mod clock;

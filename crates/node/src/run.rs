@@ -17,7 +17,7 @@ use crate::{
     disk::{peers, recover::recover, space::DiskMonitor, upgrade},
     driver::{Opened, assemble},
     home::Home,
-    services::chain,
+    services::{Protocols, chain},
 };
 use futures::FutureExt;
 use pocketmesh_api::Listener;
@@ -118,9 +118,11 @@ pub async fn run(
 
     let device = Device::open(&home).await;
     let mut network_config = network_config(&options)?;
+    let protocols = Protocols::new(options.chain.clone());
+    network_config.streams = protocols.names();
     network_config.rules = device.network_rules(false);
     network_config.seed = zeroize::Zeroizing::new(*seed.bytes());
-    network_config.known = peers::load(&recovered.index.tree(peers::TREE)?);
+    network_config.known = peers::load(&recovered.files.index.tree(peers::TREE)?);
     let (network, network_events) = pocketmesh_network::start(network_config).await?;
     let socket = home.place_socket()?;
     let listener = Listener::bind(&socket)?;
@@ -131,7 +133,7 @@ pub async fn run(
         Some(wrap) => wrap(Arc::clone(&executor), loader(&store)),
         None => Arc::clone(&executor),
     };
-    let index = Arc::clone(&recovered.index);
+    let index = Arc::clone(&recovered.files.index);
     let (mut driver, mut sources, server) = assemble(Opened {
         home,
         space,
@@ -139,6 +141,7 @@ pub async fn run(
         key,
         network: network.clone(),
         network_events,
+        protocols,
         store,
         models,
         executor,
@@ -264,10 +267,6 @@ fn network_config(options: &Options) -> Result<pocketmesh_network::Config, RunEr
     network.relay = config.provide.relay_limits();
     network.mdns = options.mdns;
     network.frugal = config.frugal;
-    network.streams = vec![blobs::PROTOCOL];
-    network
-        .streams
-        .extend(options.chain.as_ref().map(|_| chain::PROTOCOL));
     network.limits.unproven = Some(limits::UNPROVEN_MESSAGES);
     Ok(network)
 }

@@ -1,3 +1,130 @@
-//! The services of the daemon beside batch computing.
+//! What the daemon offers to other peers beside batch computing.
+//!
+//! A service is a module that owns its IO and reads its own settings. The event loop knows only
+//! [`Services`]. A new service is one line in each list of this file that concerns it.
 
 pub mod chain;
+mod relay;
+
+use crate::{blobs::Exchange, home::Config};
+use chain::{Inbox, Plugin};
+use pocketmesh_network::{Event, Handle, Stream};
+use pocketmesh_protocol::Input;
+use pocketmesh_types::PeerId;
+use relay::Relay;
+use std::{collections::BTreeMap, sync::Arc};
+
+/// Takes the streams that other peers open for one protocol.
+pub trait StreamHandler: Send + Sync + 'static {
+    /// The protocol's name and version, such as `blobs/2`.
+    fn protocol() -> &'static str
+    where
+        Self: Sized;
+
+    /// This runs in the event loop, so it must not block. Dropping the stream refuses it.
+    fn accept(&mut self, peer: PeerId, stream: Stream);
+}
+
+/// Makes the handler of a protocol from the service that it belongs to.
+type MakeHandler = Box<dyn FnOnce(&Services) -> Box<dyn StreamHandler> + Send>;
+
+/// The protocols of a daemon's streams.
+///
+/// The network announces their names from its first connection on, but a handler may need the
+/// network. So handlers register before it starts, and [`Services::new`] makes them afterwards.
+pub struct Protocols(BTreeMap<&'static str, MakeHandler>);
+
+impl Protocols {
+    pub fn new(chain: Option<Arc<dyn Plugin>>) -> Self {
+        let mut protocols = Self(BTreeMap::new());
+        protocols.register(|services| services.blobs.clone());
+        if let Some(plugin) = chain {
+            protocols.register(|_| Inbox::new(plugin));
+        }
+        protocols
+    }
+
+    fn register<H: StreamHandler>(&mut self, make: impl FnOnce(&Services) -> H + Send + 'static) {
+        let make: MakeHandler = Box::new(|services| Box::new(make(services)));
+        let earlier = self.0.insert(H::protocol(), make);
+        assert!(earlier.is_none(), "a protocol has one handler");
+    }
+
+    /// The names that the network accepts and announces.
+    pub fn names(&self) -> Vec<&'static str> {
+        self.0.keys().copied().collect()
+    }
+}
+
+/// All services of a daemon.
+pub struct Services {
+    pub blobs: Exchange,
+    pub relay: Relay,
+    handlers: BTreeMap<&'static str, Box<dyn StreamHandler>>,
+}
+
+impl Services {
+    pub fn new(protocols: Protocols, network: &Handle, blobs: Exchange) -> Self {
+        let mut services = Self {
+            blobs,
+            relay: Relay::new(network.clone()),
+            handlers: BTreeMap::new(),
+        };
+        for (protocol, make) in protocols.0 {
+            let handler = make(&services);
+            services.handlers.insert(protocol, handler);
+        }
+        services
+    }
+
+    /// Passes a stream to the handler of its protocol.
+    pub fn accept(&mut self, protocol: &str, peer: PeerId, stream: Stream) {
+        if let Some(handler) = self.handlers.get_mut(protocol) {
+            handler.accept(peer, stream);
+        }
+    }
+
+    /// Returns what the protocol has to know before it hears of this event.
+    pub fn on_network(&mut self, event: &Event, config: &Config) -> Vec<Input> {
+        let mut inputs = Vec::new();
+        self.blobs.on_network(event);
+        inputs.extend(self.relay.on_network(event, config));
+        inputs
+    }
+
+    /// Returns what the services have counted. The loop asks at regular times.
+    pub fn report(&mut self, config: &Config) -> Vec<Input> {
+        let mut inputs = Vec::new();
+        inputs.extend(self.blobs.report());
+        inputs.push(self.relay.report(config));
+        inputs
+    }
+
+    /// Puts the owner's settings in force. The loop calls this after each report.
+    pub async fn configure(&mut self, config: &Config) {
+        self.relay.configure(config).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Refuser;
+
+    impl StreamHandler for Refuser {
+        fn protocol() -> &'static str {
+            "refuse/1"
+        }
+
+        fn accept(&mut self, _: PeerId, _: Stream) {}
+    }
+
+    #[test]
+    fn only_protocols_with_a_handler_are_announced() {
+        let mut protocols = Protocols::new(None);
+        assert_eq!(protocols.names(), ["blobs/2"]);
+        protocols.register(|_| Refuser);
+        assert_eq!(protocols.names(), ["blobs/2", "refuse/1"]);
+    }
+}

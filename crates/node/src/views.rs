@@ -2,6 +2,7 @@
 
 pub mod detail;
 pub mod estimate;
+pub mod event_log;
 pub mod job_notes;
 pub mod owner_log;
 pub mod promise;

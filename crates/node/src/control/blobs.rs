@@ -184,7 +184,7 @@ async fn collect(server: &ControlServer, request: CollectBlobs) -> Answer<Collec
 /// Describes the owner's models, the programs of jobs, and the blobs that jobs still need.
 async fn roles(server: &ControlServer) -> Answer<BTreeMap<BlobId, String>> {
     let jobs = server.with_driver(|driver| {
-        let jobs = driver.peer.jobs().iter();
+        let jobs = driver.peer().jobs().iter();
         jobs.map(|job| (job.id(), job.spec().clone()))
             .collect::<Vec<_>>()
     });

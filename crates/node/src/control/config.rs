@@ -12,7 +12,7 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 }
 
 async fn config(server: &ControlServer, (): ()) -> Answer<Configuration> {
-    let rules = server.with_driver(|driver| driver.rules()).await?;
+    let rules = server.with_driver(|driver| driver.rules().report()).await?;
     Ok(Configuration {
         settings: server.home().settings().map_err(failure_of)?,
         needs_restart: rules.needs_restart,

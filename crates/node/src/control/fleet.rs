@@ -76,10 +76,10 @@ async fn command_fleet(server: &ControlServer, command: FleetCommand) -> Answer<
 }
 
 fn fleet_of(driver: &Driver) -> Fleet {
-    let Some(list) = driver.peer.fleet().list() else {
+    let Some(list) = driver.peer().fleet().list() else {
         return Fleet::default();
     };
-    let me = driver.peer.me();
+    let me = driver.peer().me();
     let members = list
         .members
         .iter()
@@ -89,7 +89,7 @@ fn fleet_of(driver: &Driver) -> Fleet {
             peer: member.peer,
             is_owner: at == 0,
             is_here: member.peer == me,
-            is_connected: driver.peer.peers().any(|peer| *peer == member.peer),
+            is_connected: driver.peer().peers().any(|peer| *peer == member.peer),
         });
     Fleet {
         members: members.collect(),

@@ -34,10 +34,10 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 pub(super) async fn list(server: &ControlServer, (): ()) -> Answer<Vec<JobSummary>> {
     let list = |driver: &Driver| -> Vec<JobSummary> {
         driver
-            .peer
+            .peer()
             .jobs()
             .iter()
-            .filter_map(|job| detail::summary(driver, &job.id()))
+            .filter_map(|job| detail::summary(driver.job_facts(), &job.id()))
             .collect()
     };
     let mut jobs = server.with_driver(list).await?;
@@ -54,8 +54,12 @@ pub(super) async fn list(server: &ControlServer, (): ()) -> Answer<Vec<JobSummar
 }
 
 async fn describe(server: &ControlServer, id: JobId) -> Answer<JobDetail> {
-    let look =
-        move |driver: &Driver| Some((detail::detail(driver, &id)?, TaskLister::of(driver, &id)?));
+    let look = move |driver: &Driver| {
+        Some((
+            detail::detail(driver.job_facts(), &id)?,
+            TaskLister::of(driver.peer().jobs(), &id, driver.compute().notes(&id))?,
+        ))
+    };
     let (detail, lister) = server
         .with_driver(look)
         .await?

@@ -31,10 +31,10 @@ pub(super) async fn updates(server: &ControlServer, id: JobId) -> Answer<Items<U
     server.summary(id).await?;
     let mut seen = 0;
     let look = move |driver: &Driver| {
-        let summary = detail::summary(driver, &id)?;
+        let summary = detail::summary(driver.job_facts(), &id)?;
         let is_last = summary.state.is_final();
         let mut items = Vec::new();
-        if let Some(notes) = driver.job_notes.of(&id) {
+        if let Some(notes) = driver.compute().notes(&id) {
             let fresh = notes
                 .events
                 .iter()
@@ -64,7 +64,7 @@ pub(super) async fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> 
     let permit = permit(server)?;
     let mut next = 0;
     let look = move |driver: &Driver| {
-        let jobs = driver.peer.jobs();
+        let jobs = driver.peer().jobs();
         let job = jobs.get(&id).filter(|_| jobs.reduction(&id).is_none())?;
         let first = std::mem::replace(&mut next, job.finals().first_gap(0));
         let is_last = job.is_over();

@@ -18,7 +18,7 @@ use std::io::{self, Read};
 pub(super) async fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> {
     let open = move |driver: &Driver| {
         let job = driver
-            .peer
+            .peer()
             .jobs()
             .shown(&id)
             .ok_or_else(|| Failure::no_job(&id))?;
@@ -26,20 +26,29 @@ pub(super) async fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> 
             let message = format!("job {} was submitted without `stream`", id.short());
             return Err(Failure::new(Code::NotFound, message));
         }
-        Ok(driver.transcripts.of(job).unwrap_or_default().reader())
+        let transcript = driver.compute().transcript(job);
+        Ok(transcript.unwrap_or_default().reader())
     };
     let reader = server.with_driver(open).await??;
-    let state = Some((reader, server.requests.clone(), live::permit(server)?));
+    let state = Some((
+        reader,
+        server.requests.clone(),
+        server.store.clone(),
+        live::permit(server)?,
+    ));
     let parts = stream::try_unfold(state, move |state| async move {
-        let Some((mut reader, requests, permit)) = state else {
+        let Some((mut reader, requests, store, permit)) = state else {
             return Ok(None);
         };
         if let Some(piece) = reader.next().await {
             let item = stream::iter([Ok(piece.into())]);
-            return Ok(Some((item.boxed(), Some((reader, requests, permit)))));
+            return Ok(Some((
+                item.boxed(),
+                Some((reader, requests, store, permit)),
+            )));
         }
         let finals = ask(&requests, move |driver| finals_of(driver, &id)).await;
-        let (finals, store) = finals.ok_or_else(stopping)??;
+        let finals = finals.ok_or_else(stopping)??;
         let rest =
             tokio::task::spawn_blocking(move || rest(&finals, &store, &id, &reader.into_read()));
         Answer::Ok(Some((rest.await.map_err(Failure::internal)??, None)))
@@ -47,14 +56,14 @@ pub(super) async fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> 
     Ok(parts.map_err(io::Error::other).try_flatten().boxed())
 }
 
-fn finals_of(driver: &Driver, id: &JobId) -> Answer<(FilteredResults, Store)> {
+fn finals_of(driver: &Driver, id: &JobId) -> Answer<FilteredResults> {
     let job = driver
-        .peer
+        .peer()
         .jobs()
         .get(id)
         .ok_or_else(|| Failure::no_job(id))?;
-    let finals = driver.results.filtered(ResultFilter::finals(job.finals()));
-    Ok((finals, driver.store.clone()))
+    let finals = ResultFilter::finals(job.finals());
+    Ok(driver.compute().results().filtered(finals))
 }
 
 /// What a reader that got the bytes `shown` still lacks of the final output. Blocks on the disk.

@@ -57,7 +57,7 @@ pub async fn trial(server: &ControlServer, request: SubmitJob) -> Answer<Option<
         return Ok(None);
     }
     let workers = server
-        .with_driver(|driver| driver.peer.peers().count())
+        .with_driver(|driver| driver.peer().peers().count())
         .await?;
     Ok(measure(server, job.clone())
         .await
@@ -71,8 +71,8 @@ async fn assess(server: &ControlServer, prepared: &PreparedJob) -> Answer<Promis
     prepared.check()?;
     let JobSpec { tasks, policy, .. } = prepared.job;
     let has_check = prepared.job.check.is_some();
-    let promise =
-        server.with_driver(move |driver| promise::beforehand(driver, tasks, policy, has_check));
+    let promise = server
+        .with_driver(move |driver| promise::beforehand(driver.peer(), tasks, policy, has_check));
     promise.await
 }
 

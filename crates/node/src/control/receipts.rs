@@ -18,7 +18,7 @@ pub(super) async fn receipts(server: &ControlServer, id: JobId) -> Answer<Chunks
         // If the time is up, the file holds the receipts that exist by now.
         let _ = tokio::time::timeout(SETTLED_WITHIN, settled(server, id)).await;
     }
-    let recent = server.with_driver(move |driver| driver.payment_log.tail.since(id));
+    let recent = server.with_driver(move |driver| driver.payments().since(id));
     if let Some(recent) = recent.await? {
         let me = server.network.peer_id();
         let gathered = tokio::task::spawn_blocking(move || receipts::gather_recent(me, id, recent));
@@ -38,10 +38,10 @@ pub(super) async fn receipts(server: &ControlServer, id: JobId) -> Answer<Chunks
 
 async fn settled(server: &ControlServer, id: JobId) -> Answer<()> {
     let next_payment = move |driver: &crate::driver::Driver| {
-        let is_here = |worker: &PeerId| driver.peer.peers().any(|peer| peer == worker);
+        let is_here = |worker: &PeerId| driver.peer().peers().any(|peer| peer == worker);
         let comes =
-            driver.peer.settlement().pays_soon(&id, is_here) && driver.credit_stopped().is_none();
-        comes.then(|| driver.payment_log.stored.subscribe())
+            driver.peer().settlement().pays_soon(&id, is_here) && driver.credit_stopped().is_none();
+        comes.then(|| driver.payments().stored())
     };
     while let Some(mut stored) = server.with_driver(next_payment).await? {
         let _ = tokio::time::timeout(SETTLED_POLL, stored.changed()).await;

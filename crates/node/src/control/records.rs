@@ -19,14 +19,16 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 }
 
 async fn wallet(server: &ControlServer, (): ()) -> Answer<Wallet> {
-    server.with_driver(wallet::wallet).await
+    server
+        .with_driver(|driver| wallet::wallet(driver.peer(), driver.payments().warnings()))
+        .await
 }
 
 async fn reputation(server: &ControlServer, (): ()) -> Answer<Vec<Reputation>> {
     let proof_store = server.proof_store.clone();
     let proofs = from_disk(move || proof_store.list()).await?;
     server
-        .with_driver(move |driver| reputation::list(driver, &proofs))
+        .with_driver(move |driver| reputation::list(driver.peer(), &proofs))
         .await
 }
 

@@ -86,7 +86,7 @@ pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> 
 impl Earlier {
     /// `None` if there is no such job, and a failure if it has not ended.
     fn of(driver: &Driver, id: &JobId) -> Option<Answer<Self>> {
-        let jobs = driver.peer.jobs();
+        let jobs = driver.peer().jobs();
         let job = jobs.shown(id)?;
         if !job.is_over() {
             let message = format!(
@@ -95,7 +95,7 @@ impl Earlier {
             );
             return Some(Err(Failure::new(Code::NotFinished, message)));
         }
-        let notes = driver.job_notes.of(id);
+        let notes = driver.compute().notes(id);
         Some(Ok(Self {
             spec: job.spec().clone(),
             inputs: notes.map(|notes| notes.inputs).unwrap_or_default(),

@@ -40,7 +40,7 @@ async fn list_files(
     server: &ControlServer,
     (id, scope): (JobId, ResultScope),
 ) -> Answer<Items<TaskFiles>> {
-    let look = move |driver: &Driver| Some(driver.peer.jobs().get(&id)?.spec().first_index);
+    let look = move |driver: &Driver| Some(driver.peer().jobs().get(&id)?.spec().first_index);
     let (results, first_index) = server.with_result(id, scope, look).await?;
     Ok(files::lists(results, server.store.clone(), id, first_index))
 }
@@ -50,9 +50,13 @@ pub(super) async fn report(
     (id, scope): (JobId, ResultScope),
 ) -> Answer<Report> {
     let look = move |driver: &Driver| {
-        let is_released = driver.peer.jobs().releases().get(&id).is_some();
-        let lister = TaskLister::of(driver, &id)?;
-        Some((detail::report(driver, &id)?, lister, is_released))
+        let is_released = driver.peer().jobs().releases().get(&id).is_some();
+        let lister = TaskLister::of(driver.peer().jobs(), &id, driver.compute().notes(&id))?;
+        Some((
+            detail::report(driver.job_facts(), &id)?,
+            lister,
+            is_released,
+        ))
     };
     let (results, (report, lister, is_released)) = server.with_result(id, scope, look).await?;
     let store = server.store.clone();
@@ -71,7 +75,7 @@ pub(super) async fn report(
 }
 
 fn reduced_output(driver: &Driver, id: &JobId) -> Option<Output> {
-    match driver.peer.jobs().reduction(id)?.outcome() {
+    match driver.peer().jobs().reduction(id)?.outcome() {
         Some(Ok(outcome)) => Some(outcome.stdout),
         _ => None,
     }

@@ -38,7 +38,7 @@ impl ControlServer {
     /// The owner needs other peers. If the rules keep this device offline, connects it for a while.
     pub(super) async fn go_online(&self) -> Answer<()> {
         if !self
-            .with_driver(|driver| driver.device.verdict().is_offline)
+            .with_driver(|driver| driver.rules().device().verdict().is_offline)
             .await?
         {
             return Ok(());

@@ -93,7 +93,9 @@ impl ControlServer {
 
     /// Fails if the disk is full.
     pub(super) async fn require_room(&self) -> Answer<()> {
-        let shortage = self.with_driver(|driver| driver.space.shortage()).await?;
+        let shortage = self
+            .with_driver(|driver| driver.disk().space().shortage())
+            .await?;
         shortage.map_or(Ok(()), |reason| {
             Err(Failure::new(
                 Code::Quota,
@@ -103,7 +105,7 @@ impl ControlServer {
     }
 
     pub(super) async fn summary(&self, id: JobId) -> Answer<JobSummary> {
-        self.with_driver(move |driver| detail::summary(driver, &id))
+        self.with_driver(move |driver| detail::summary(driver.job_facts(), &id))
             .await?
             .ok_or_else(|| Failure::no_job(&id))
     }
@@ -131,10 +133,10 @@ impl ControlServer {
 
 fn filter_of(driver: &Driver, id: JobId, scope: ResultScope) -> Answer<ResultFilter> {
     let found = driver
-        .peer
+        .peer()
         .jobs()
         .get(&id)
-        .zip(detail::summary(driver, &id));
+        .zip(detail::summary(driver.job_facts(), &id));
     let (job, summary) = found.ok_or_else(|| Failure::no_job(&id))?;
     let here = summary.done + summary.held;
     let not_finished = |why: String| Failure::new(Code::NotFinished, why);

@@ -8,7 +8,8 @@ use crate::{
 };
 use pocketmesh_api::status::{GET_STATUS, STOP_DAEMON};
 use pocketmesh_api::{
-    Answer, Api, JobCounts, JobSpace, JobState, Offers, Provide, Rules, Status, Storage, Work,
+    Answer, Api, JobCounts, JobSpace, JobState, Offers, Provide, Reach, Rules, Status, Storage,
+    Work,
 };
 use pocketmesh_network::Multiaddr;
 use pocketmesh_types::text::count;
@@ -64,37 +65,35 @@ async fn storage(server: &ControlServer) -> Answer<Storage> {
 }
 
 fn status_of(driver: &Driver, network: String) -> Status {
-    let provide = &driver.home.config().provide;
-    let offers = driver.peer.bidding();
-    let work = driver.peer.execution();
-    let (_, running) = driver.peer.load();
-    let rules = driver.rules();
-    let jobs = driver.peer.jobs();
-    let states = jobs
-        .iter()
-        .filter_map(|job| detail::state(driver, &job.id()));
+    let provide = &driver.config().provide;
+    let offers = driver.peer().bidding();
+    let work = driver.peer().execution();
+    let (_, running) = driver.peer().load();
+    let rules = driver.rules().report();
+    let jobs = driver.peer().jobs();
+    let states = jobs.iter().filter_map(|job| detail::state(jobs, &job.id()));
     let (over, active): (Vec<JobState>, Vec<JobState>) = states.partition(|state| state.is_final());
     let stopped = driver.credit_stopped();
-    let disk_full = driver.space.shortage();
-    let peers = driver.peer.peers().count();
+    let disk_full = driver.disk().space().shortage();
+    let peers = driver.peer().peers().count();
     Status {
-        peer: driver.network.peer_id(),
+        peer: driver.network().peer_id(),
         network,
         version: env!("CARGO_PKG_VERSION").into(),
         addresses: driver
-            .network
+            .network()
             .listen_addrs()
             .iter()
             .map(Multiaddr::to_string)
             .collect(),
-        uptime_ms: driver.clock.now().0 / 1000,
+        uptime_ms: driver.now().0 / 1000,
         peers: u32::try_from(peers).unwrap_or(u32::MAX),
-        reach: driver.reach(),
+        reach: reach_of(driver),
         unreached: (peers == 0 && !rules.offline)
-            .then(|| detail::unreached(driver))
+            .then(|| detail::unreached(driver.network()))
             .flatten(),
         provide: Provide {
-            active: driver.peer.capacity().obstacle().is_none(),
+            active: driver.peer().capacity().obstacle().is_none(),
             cores: provide.cores(),
             memory: provide.memory(),
             price: provide.price,
@@ -104,12 +103,17 @@ fn status_of(driver: &Driver, network: String) -> Status {
             reason: provide_reason(driver, &rules),
         },
         rules,
-        why: earning::causes(driver),
+        why: earning::causes(
+            driver.peer(),
+            &driver.observer().auctions,
+            provide,
+            driver.rules().device(),
+        ),
         offers: Offers {
             heard: offers.heard,
             bid: offers.bid,
             won: offers.won,
-            not_bid: driver.peer.not_bid().clone(),
+            not_bid: driver.peer().not_bid().clone(),
         },
         work: Work {
             executed: work.executed,
@@ -124,19 +128,32 @@ fn status_of(driver: &Driver, network: String) -> Status {
         storage: Storage::default(),
         payments_stopped: stopped,
         disk_full,
-        clock_ahead_ms: driver.peer.clock_ahead_ms(),
-        identity_elsewhere: driver.peer.has_double(),
+        clock_ahead_ms: driver.peer().clock_ahead_ms(),
+        identity_elsewhere: driver.peer().has_double(),
+    }
+}
+
+/// How others reach this peer.
+fn reach_of(driver: &Driver) -> Reach {
+    let found = driver.network().reachability();
+    let full = |address| format!("{address}/p2p/{}", driver.peer().me());
+    Reach {
+        nat: found.nat,
+        advertised: found.addresses.iter().map(full).collect(),
+        relays: found.relays,
+        is_relay: found.is_relay,
+        relayed: driver.peer().settlement().relayed(),
     }
 }
 
 /// Why the device works for others or does not, in one sentence.
 fn provide_reason(driver: &Driver, rules: &Rules) -> String {
-    let (leases, _) = driver.peer.load();
-    if !driver.home.config().provide.enabled {
+    let (leases, _) = driver.peer().load();
+    if !driver.config().provide.enabled {
         "switched off in the configuration: provide.enabled = false".into()
     } else if driver.credit_stopped().is_some() {
         "nobody is served while payments are stopped".into()
-    } else if driver.space.is_full() {
+    } else if driver.disk().space().is_full() {
         "nobody is served while the disk is full".into()
     } else if let Some(pause) = &rules.paused {
         format!("paused: {}", pause.text)

@@ -13,7 +13,7 @@ use crate::{
         results::pin_outputs,
         split::{self, SplitError, SplitInput},
     },
-    views::promise,
+    views::{detail, promise},
 };
 use pocketmesh_api::{
     Answer, Attached, Code, Failure, Input, JobPrograms, Refusal, RunJob, Start, SubmitJob,
@@ -225,9 +225,9 @@ pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<
 pub async fn require_disk(server: &ControlServer) -> Answer<()> {
     let obstacle = server.with_driver(|driver| {
         let stopped = driver.credit_stopped();
-        match stopped.filter(|_| driver.journal.is_broken()) {
+        match stopped.filter(|_| driver.disk().is_journal_broken()) {
             Some(reason) => Some((Code::Internal, reason)),
-            None => Some((Code::Quota, driver.space.shortage()?)),
+            None => Some((Code::Quota, driver.disk().space().shortage()?)),
         }
     });
     obstacle.await?.map_or(Ok(()), |(code, reason)| {
@@ -249,10 +249,10 @@ fn own_slots(server: &ControlServer, mesh: bool) -> u16 {
 /// Describes a job that was just accepted.
 async fn submitted(server: &ControlServer, id: JobId, tasks: u32) -> Answer<Submitted> {
     let outlook = move |driver: &crate::driver::Driver| {
-        let view = driver.peer.jobs().get(&id)?;
+        let view = driver.peer().jobs().get(&id)?;
         Some((
-            promise::promise(driver, view),
-            crate::views::wallet::spending(driver, view),
+            promise::promise(driver.peer(), view),
+            detail::spending(driver.job_facts(), view),
         ))
     };
     let (promise, spending) = server

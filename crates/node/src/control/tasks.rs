@@ -31,7 +31,7 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 async fn describe(server: &ControlServer, (id, index): (JobId, u64)) -> Answer<JobTask> {
     let (spec, task) = task_of(server, id, index).await?;
     let finals = server.with_driver(move |driver| {
-        let job = driver.peer.jobs().get(&id)?;
+        let job = driver.peer().jobs().get(&id)?;
         Some(ResultFilter::finals(job.finals()))
     });
     let finals = finals.await?.ok_or_else(|| Failure::no_job(&id))?;
@@ -99,7 +99,7 @@ pub(super) async fn task_of(
     index: u64,
 ) -> Answer<(JobSpec, TaskIndex)> {
     let look = move |driver: &Driver| {
-        let jobs = driver.peer.jobs();
+        let jobs = driver.peer().jobs();
         let job = jobs.shown(&id)?;
         Some(job.spec().clone())
     };

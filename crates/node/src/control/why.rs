@@ -42,7 +42,7 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 
 async fn market(server: &ControlServer, (): ()) -> Answer<Market> {
     server
-        .with_driver(|driver| driver.observer.auctions.market(wall()))
+        .with_driver(|driver| driver.observer().auctions.market(wall()))
         .await
 }
 
@@ -60,15 +60,15 @@ async fn job_seats(server: &ControlServer, (id, index): (JobId, u64)) -> Answer<
         .map_err(Failure::internal)?
         .map_err(Failure::internal)?;
     with_job(server, id, move |driver, job| {
-        let seats = &driver.observer.seats;
-        seats.of(driver.peer.me(), job, task, stage, stored)
+        let seats = &driver.observer().seats;
+        seats.of(driver.peer().me(), job, task, stage, stored)
     })
     .await
 }
 
 async fn job_explain(server: &ControlServer, id: JobId) -> Answer<Explanation> {
     let needs = with_job(server, id, |driver, job| {
-        detail::current(driver, job).needs(wall())
+        detail::current(driver.peer().jobs(), job).needs(wall())
     })
     .await?;
     let mut peers = connected(server).await?;
@@ -94,7 +94,7 @@ async fn job_explain(server: &ControlServer, id: JobId) -> Answer<Explanation> {
         neighbours.sort_by_key(|group| Reverse(group.peers.len()));
         Explanation {
             message,
-            waits_for: detail::wait_of(driver, job),
+            waits_for: detail::wait_of(driver.job_facts(), job),
             neighbours,
         }
     })
@@ -122,14 +122,14 @@ async fn with_job<T: Send + 'static>(
     question: impl FnOnce(&Driver, JobView<'_>) -> T + Send + 'static,
 ) -> Answer<T> {
     server
-        .with_driver(move |driver| Some(question(driver, driver.peer.jobs().shown(&id)?)))
+        .with_driver(move |driver| Some(question(driver, driver.peer().jobs().shown(&id)?)))
         .await?
         .ok_or_else(|| Failure::no_job(&id))
 }
 
 async fn connected(server: &ControlServer) -> Answer<Vec<PeerId>> {
     server
-        .with_driver(|driver| driver.peer.peers().copied().collect())
+        .with_driver(|driver| driver.peer().peers().copied().collect())
         .await
 }
 
@@ -160,7 +160,7 @@ fn finding_of(
     peer: &PeerId,
     reply: Option<ProbeReply>,
 ) -> Finding {
-    if job.is_excluded(peer) || driver.peer.reputation().is_distrusted(peer) {
+    if job.is_excluded(peer) || driver.peer().reputation().is_distrusted(peer) {
         return requester::of_fate(Fate::Ranked(Standing::Distrusted), needs);
     }
     let Some(reply) = reply else {
@@ -169,7 +169,7 @@ fn finding_of(
     if job.is_running() && job.roster().lease_of(peer).is_some() {
         return Neighbour::Working.finding();
     }
-    let last_bid = driver.observer.auctions.last_bid(&job.id(), peer);
+    let last_bid = driver.observer().auctions.last_bid(&job.id(), peer);
     match reply.refusal.map(Fate::Refused).or(last_bid) {
         Some(fate) => requester::of_fate(fate, needs),
         None => Neighbour::Willing.finding(),

@@ -9,7 +9,10 @@ mod tail;
 pub use check::{Paid, PaymentSummary, Refused, check};
 pub use file::{FILE_BYTES_MAX, VERSION};
 pub use gather::{GatherError, gather};
-pub(crate) use {gather::gather_recent, tail::Tail};
+pub(crate) use {
+    gather::gather_recent,
+    tail::{SinceSubmission, Tail},
+};
 
 #[cfg(test)]
 mod tests;

@@ -5,14 +5,17 @@ mod results;
 
 use crate::{
     compute::{
-        job_blobs, pins,
+        Kept, job_blobs, pins,
         proofs::{Claims, ProofStore, claims},
         results::Results,
     },
-    disk::journal::{
-        Appender, Entry, HighWaterMark,
-        checkpoint::Content,
-        condense::{Condenser, Forgotten},
+    disk::{
+        Files,
+        journal::{
+            Appender, Entry, HighWaterMark,
+            checkpoint::Content,
+            condense::{Condenser, Forgotten},
+        },
     },
     home::Home,
     run::error::RunError,
@@ -34,20 +37,10 @@ use std::{io, sync::Arc};
 pub struct Recovered {
     /// The peer, with its jobs and its accounts.
     pub peer: Peer,
-    /// The notes on its jobs.
-    pub job_notes: NotesTable,
-    /// Results, final and held.
-    pub results: Results,
-    /// Claims that may still be refuted.
-    pub claims: Claims,
-    pub journal: Appender,
-    /// The journal's position, as the next start will compare it.
-    pub high_water_mark: HighWaterMark,
+    pub jobs: Kept,
+    pub files: Files,
     /// The journal's events. `None` if the journal is damaged.
     pub events: Option<journal::Events>,
-    pub index: Arc<Index>,
-    /// Receives the jobs that later checkpoints drop.
-    pub forgotten: Forgotten,
     /// Why payments are stopped, if they are.
     pub damage: Option<String>,
     /// Why results of the journal could not be written to their files.
@@ -87,7 +80,7 @@ pub fn recover(
     let marks = index.tree(HighWaterMark::TREE)?;
     let context = crate::disk::journal::context(&home.config().network, &config.me);
     let proof_store = ProofStore::new(Home::proofs_of(home.dir()));
-    let mut replay = Replay::new(config.clone(), &results, store, proof_store);
+    let mut replay = Replay::new(config.clone(), &results, store, proof_store.clone());
     let forgotten = Forgotten::default();
     let condenser = Condenser {
         key: Key::from_seed(home.seed()?.bytes()),
@@ -139,17 +132,21 @@ pub fn recover(
     if let Some(seed) = home.fleet_key()? {
         peer.own_fleet(Key::from_seed(seed.bytes()));
     }
-    let index = Arc::new(index);
     Ok(Recovered {
         peer,
-        job_notes,
-        results,
-        claims,
-        journal,
-        high_water_mark,
-        forgotten,
+        jobs: Kept {
+            notes: job_notes,
+            results,
+            claims,
+            proof_store,
+        },
+        files: Files {
+            journal,
+            high_water_mark,
+            forgotten,
+            index: Arc::new(index),
+        },
         events,
-        index,
         damage,
         unwritten,
     })

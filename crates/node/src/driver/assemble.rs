@@ -1,22 +1,16 @@
 //! Builds the event loop, with everything that is connected to it.
 
-use super::{Driver, EventSources, PARTS_MAX, PaymentLog, REQUESTS_MAX, Request};
+use super::{Commands, Driver, EventSources, Mesh};
 use crate::{
     blobs::Exchange,
     clock::Clock,
-    compute::{
-        models::Models,
-        parts::InputReader,
-        proofs::ProofStore,
-        provisional::{PieceSender, Transcripts},
-        runner::TaskRunner,
-    },
+    compute::{Compute, models::Models, provisional::PieceSender, runner::TaskRunner, runs::Runs},
     control::{ControlServer, LIVE_STREAMS_MAX},
-    device::{Device, settings::Settings},
-    disk::{housekeeping::Housekeeper, recover::Recovered, space::DiskMonitor},
-    driver::gossip::{GossipFilter, PendingGossip},
+    credit::payments::Payments,
+    device::{Device, Enforcer, settings::Settings},
+    disk::{Disk, recover::Recovered, space::DiskMonitor},
     home::{Home, Size},
-    services::chain::{Inbox, Plugin},
+    services::{Protocols, Services, chain::Plugin},
     views::{owner_log::OwnerLog, why::Observer},
 };
 use parking_lot::Mutex;
@@ -24,8 +18,11 @@ use pocketmesh_blobs::{Rates, Store, Strangers, Uplink};
 use pocketmesh_network::{Events, Handle};
 use pocketmesh_sandbox::Executor;
 use pocketmesh_wire::Key;
-use std::{collections::BTreeMap, sync::Arc};
-use tokio::sync::{Semaphore, mpsc, watch};
+use std::sync::Arc;
+use tokio::sync::{Semaphore, mpsc};
+
+/// Requests of the control API that wait for the loop.
+const REQUESTS_MAX: usize = 256;
 
 /// What a daemon opens before its loop starts.
 pub struct Opened {
@@ -35,6 +32,8 @@ pub struct Opened {
     pub key: Key,
     pub network: Handle,
     pub network_events: Events,
+    /// Those that the network was started with.
+    pub protocols: Protocols,
     pub store: Store,
     pub models: Models,
     /// Checks programs.
@@ -57,92 +56,62 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         recovered,
         ..
     } = opened;
-    let (runner, finished) = TaskRunner::new(opened.task_executor, store.clone());
+    let key = Arc::new(opened.key);
     let (exchange, fetched) = Exchange::new(store.clone(), network.clone(), uplink(&home));
     exchange.announcements.add_kept();
+    let (runner, finished) = TaskRunner::new(opened.task_executor, store.clone());
+    let piece_sender = PieceSender::new(network.clone(), Arc::clone(&key));
+    let runs = Runs::new(
+        runner,
+        Arc::clone(&executor),
+        store.clone(),
+        piece_sender,
+        opened.dedicated,
+    );
+    let proof_store = recovered.jobs.proof_store.clone();
+    let (compute, prepared) = Compute::new(store.clone(), exchange.clone(), runs, recovered.jobs);
     let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
-    let (parts, parts_read) = mpsc::channel(PARTS_MAX);
-    let (gathered, outputs_gathered) = mpsc::channel(REQUESTS_MAX);
-    let proof_store = ProofStore::new(Home::proofs_of(home.dir()));
-    let shared_home = Arc::new(Mutex::new(home.clone()));
+    let server = ControlServer {
+        home: Arc::new(Mutex::new(home.clone())),
+        requests,
+        network: network.clone(),
+        store: store.clone(),
+        models: Arc::new(opened.models),
+        exchange: exchange.clone(),
+        results: compute.results().clone(),
+        proof_store,
+        executor: Arc::clone(&executor),
+        chain: opened.chain,
+        ends: compute.ends(),
+        live_streams: Arc::new(Semaphore::new(LIVE_STREAMS_MAX)),
+        followed: Arc::default(),
+    };
+    let settings = Settings::new(Arc::clone(&server.home));
+    let driver = Driver {
+        home,
+        clock: Clock::start(),
+        peer: recovered.peer,
+        mesh: Mesh::new(network.clone(), Arc::clone(&key)),
+        disk: Disk::new(recovered.files, store, opened.space),
+        payments: Payments::new(key),
+        compute,
+        services: Services::new(opened.protocols, &network, exchange.clone()),
+        rules: Enforcer::new(opened.device, settings, network, exchange, executor),
+        observer: Observer::default(),
+        owner_log: OwnerLog::default(),
+        commands: Commands::default(),
+        stopping: false,
+    };
     let sources = EventSources {
         network: opened.network_events,
         journal: recovered.events,
-        finished,
-        fetched,
-        parts: parts_read,
-        requests: request_receiver,
-        gathered: outputs_gathered,
-    };
-    let key = Arc::new(opened.key);
-    let piece_sender = PieceSender::new(network.clone(), Arc::clone(&key));
-    let driver = Driver {
-        home,
-        peer: recovered.peer,
-        key,
-        transcripts: Transcripts::default(),
-        piece_sender,
-        clock: Clock::start(),
-        network,
-        input_reader: InputReader::new(store.clone()),
-        parts,
-        store,
-        exchange,
-        runner,
-        executor,
-        journal: recovered.journal,
-        high_water_mark: recovered.high_water_mark,
-        forgotten: recovered.forgotten,
-        payment_log: PaymentLog::default(),
-        chain: opened.chain.map(Inbox::new),
-        space: opened.space,
-        housekeeper: Housekeeper::default(),
-        device: opened.device,
-        settings: Settings::new(Arc::clone(&shared_home)),
-        rules_replies: Vec::new(),
         damage: recovered.damage,
-        index: recovered.index,
-        results: recovered.results,
-        claims: recovered.claims,
-        proof_store,
-        job_notes: recovered.job_notes,
-        owner_log: OwnerLog::default(),
-        observer: Observer::default(),
-        own_runs: BTreeMap::new(),
-        replies: BTreeMap::new(),
-        gathered,
-        ends: watch::Sender::new(0),
-        gossip_filter: GossipFilter::default(),
-        pending_gossip: PendingGossip::default(),
-        commands: 0,
-        dedicated: opened.dedicated,
-        stopping: false,
+        finished,
+        prepared,
+        fetched,
+        requests: request_receiver,
     };
-    let server = server_of(&driver, shared_home, requests, opened.models);
     (driver, sources, server)
-}
-
-fn server_of(
-    driver: &Driver,
-    home: Arc<Mutex<Home>>,
-    requests: mpsc::Sender<Request>,
-    models: Models,
-) -> ControlServer {
-    ControlServer {
-        home,
-        requests,
-        network: driver.network.clone(),
-        store: driver.store.clone(),
-        models: Arc::new(models),
-        exchange: driver.exchange.clone(),
-        results: driver.results.clone(),
-        proof_store: driver.proof_store.clone(),
-        executor: Arc::clone(&driver.executor),
-        chain: driver.chain.as_ref().map(|inbox| Arc::clone(&inbox.plugin)),
-        ends: driver.ends.subscribe(),
-        live_streams: Arc::new(Semaphore::new(LIVE_STREAMS_MAX)),
-        followed: Arc::default(),
-    }
 }
 
 fn uplink(home: &Home) -> Uplink {

@@ -1,68 +1,110 @@
-//! What the protocol and the network tell each other, apart from messages.
+//! The protocol's side of the network: seals and sends its messages, and lets gossip in.
+//!
+//! A call to the network fails only when the network has stopped. The loop notices that by itself,
+//! so nothing here reports it.
 
-use super::{Driver, LoopError};
-use pocketmesh_api::Reach;
-use pocketmesh_protocol::Input;
-use pocketmesh_types::{Bytes, PeerId, Prefix};
+use super::gossip::{GossipFilter, PendingGossip, RawGossip};
+use pocketmesh_network::{DisconnectReason, GossipToken, Handle};
+use pocketmesh_protocol::{Input, Peer};
+use pocketmesh_types::{Acceptance, Bytes, Instant, OfferId, PeerId};
+use pocketmesh_wire::{Envelope, Key, Message};
+use std::sync::Arc;
 
-impl Driver {
-    /// Tells the protocol, the blob exchange and the owner of a new connection.
-    pub(super) async fn on_connected(
-        &mut self,
-        peer: PeerId,
-        prefix: Option<Prefix>,
-    ) -> Result<(), LoopError> {
-        self.report_relayed().await?;
-        self.exchange.on_connected(peer, prefix);
-        self.tell(Input::PeerConnected { peer, prefix }).await?;
-        self.owner_log.on_connected(&self.peer);
-        Ok(())
+/// The network, with this peer's key.
+pub struct Mesh {
+    network: Handle,
+    key: Arc<Key>,
+    /// Limits the signature checks that each neighbour may cause.
+    gossip_filter: GossipFilter,
+    /// The gossip that the protocol is judging.
+    pending_gossip: PendingGossip,
+}
+
+impl Mesh {
+    pub fn new(network: Handle, key: Arc<Key>) -> Self {
+        Self {
+            network,
+            key,
+            gossip_filter: GossipFilter::default(),
+            pending_gossip: PendingGossip::default(),
+        }
     }
 
-    /// Tells the protocol the size of the mesh, the addresses of this peer, and the bytes that it
-    /// has moved. Tells the network which peers matter, and what it may relay.
-    pub(super) async fn report_mesh(&mut self) -> Result<(), LoopError> {
-        for (peer, bytes) in self.exchange.sent() {
-            self.tell(Input::Sent { peer, bytes }).await?;
+    pub fn network(&self) -> &Handle {
+        &self.network
+    }
+
+    pub fn seal(&self, message: &Message, attached: Vec<Bytes>) -> Vec<u8> {
+        Envelope::seal(message, attached, &*self.key).encode()
+    }
+
+    pub fn send(&self, to: PeerId, sealed: Vec<u8>) {
+        if let Err(error) = self.network.send(to, sealed) {
+            tracing::debug!(peer = %to, %error, "failed to send a message");
         }
-        self.report_relayed().await?;
-        let members = self
-            .peer
-            .fleet()
-            .list()
-            .into_iter()
-            .flat_map(|list| &list.members);
-        let partners = members
-            .map(|member| member.peer)
-            .chain(self.peer.partners())
-            .collect();
-        // These fail only when the network has stopped, which the loop notices by itself.
+    }
+
+    pub async fn publish(&self, message: &Message, near: OfferId, depth: u8) {
+        let sealed = self.seal(message, Vec::new());
+        if let Err(error) = self.network.publish(near.0.0, depth, sealed).await {
+            tracing::warn!(%error, "failed to gossip an offer");
+        }
+    }
+
+    pub async fn connect(&self, peer: PeerId, contacts: Vec<Bytes>) {
+        let contacts = contacts.into_iter().map(|contact| contact.0).collect();
+        let _ = self.network.reach(peer, contacts).await;
+    }
+
+    pub async fn ban(&self, peer: PeerId, reason: &'static str) {
+        let reason = DisconnectReason::Misbehaved(reason);
+        let _ = self.network.disconnect(peer, reason).await;
+    }
+
+    /// Opens gossip for the protocol to judge, or refuses it at once.
+    pub async fn on_gossip(
+        &mut self,
+        token: GossipToken,
+        raw: RawGossip<'_>,
+        peer: &Peer,
+        now: Instant,
+    ) -> Option<Input> {
+        let RawGossip { source, depth, .. } = raw;
+        match self.gossip_filter.open(peer, now, raw) {
+            Ok(message) => Some(Input::GossipHeard {
+                token: self.pending_gossip.put(token),
+                depth,
+                message,
+            }),
+            Err(verdict) => {
+                tracing::debug!(%source, depth, ?verdict, "refused gossip");
+                let _ = self.network.report(token, verdict).await;
+                None
+            }
+        }
+    }
+
+    /// Passes on what the protocol thinks of gossip.
+    pub async fn report_gossip(&mut self, token: u64, acceptance: Acceptance) {
+        if let Some(token) = self.pending_gossip.take(token) {
+            let _ = self.network.report(token, acceptance).await;
+        }
+    }
+
+    /// Tells the network which peers matter.
+    pub async fn note_partners(&self, peer: &Peer) {
+        let fleet = peer.fleet().list().into_iter();
+        let members = fleet
+            .flat_map(|list| &list.members)
+            .map(|member| member.peer);
+        let partners = members.chain(peer.partners()).collect();
         let _ = self.network.note_use(partners).await;
-        let _ = self
-            .network
-            .set_relay(self.home.config().provide.relay_limits())
-            .await;
+    }
+
+    /// The size of the mesh, and the addresses of this peer.
+    pub async fn report(&self) -> Input {
         let peers = self.network.mesh_size().await.unwrap_or_default();
         let contacts = self.network.contacts().into_iter().map(Bytes).collect();
-        self.tell(Input::Mesh { peers, contacts }).await
-    }
-
-    pub(super) async fn report_relayed(&mut self) -> Result<(), LoopError> {
-        let readings = self.network.take_relayed();
-        let per_gib = self.home.config().provide.relay_price;
-        self.tell(Input::Relayed { readings, per_gib }).await
-    }
-
-    /// How others reach this peer, for its owner.
-    pub fn reach(&self) -> Reach {
-        let found = self.network.reachability();
-        let full = |address| format!("{address}/p2p/{}", self.peer.me());
-        Reach {
-            nat: found.nat,
-            advertised: found.addresses.iter().map(full).collect(),
-            relays: found.relays,
-            is_relay: found.is_relay,
-            relayed: self.peer.settlement().relayed(),
-        }
+        Input::Mesh { peers, contacts }
     }
 }

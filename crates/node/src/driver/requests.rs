@@ -3,11 +3,20 @@
 //! A question only reads the driver. Each change that a request can make is a variant of
 //! [`Request`] of its own.
 
-use super::{Driver, rules::RulesReply};
+use super::Driver;
+use crate::{
+    compute::Compute,
+    credit::payments::Payments,
+    device::{Enforcer, RulesReply},
+    disk::Disk,
+    home::Config,
+    views::{detail::JobFacts, why::Observer},
+};
 use pocketmesh_api::SetMode;
 use pocketmesh_ledger::driver::Backing;
-use pocketmesh_protocol::{Command, Effect, Input, Reply};
-use pocketmesh_types::PeerId;
+use pocketmesh_network::Handle;
+use pocketmesh_protocol::{Command, CommandId, Effect, Input, Peer, Reply};
+use pocketmesh_types::{Instant, PeerId};
 use pocketmesh_wire::{
     Key,
     message::{Needs, ProbeReply},
@@ -19,7 +28,7 @@ use tokio::sync::oneshot;
 pub enum Request {
     /// Reads the daemon's state.
     Question(Box<dyn FnOnce(&Driver) + Send>),
-    /// Submits or stops a job.
+    /// Passes a command to the protocol: for a job, or for the fleet.
     Command {
         command: Command,
         reply: oneshot::Sender<Reply>,
@@ -45,6 +54,36 @@ pub enum Request {
     Stop,
 }
 
+/// Numbers the commands to the protocol, and brings each reply to its caller.
+#[derive(Default)]
+pub struct Commands {
+    last_id: u64,
+    waiting: BTreeMap<CommandId, oneshot::Sender<Reply>>,
+}
+
+impl Commands {
+    /// Returns the protocol's input for a command.
+    pub fn open(&mut self, command: Command, caller: Option<oneshot::Sender<Reply>>) -> Input {
+        self.last_id += 1;
+        let id = CommandId(self.last_id);
+        self.waiting.extend(caller.map(|caller| (id, caller)));
+        Input::Command { id, command }
+    }
+
+    pub fn reply(&mut self, id: CommandId, reply: Reply) {
+        if let Some(caller) = self.waiting.remove(&id) {
+            // The caller may have disconnected.
+            let _ = caller.send(reply);
+        }
+    }
+
+    pub fn refuse_all(&mut self, reason: &str) {
+        for caller in std::mem::take(&mut self.waiting).into_values() {
+            let _ = caller.send(Reply::Refused(reason.into()));
+        }
+    }
+}
+
 impl Driver {
     /// Handles a request. The caller has to carry out the returned effects.
     pub(super) fn on_request(&mut self, request: Request) -> Vec<Effect> {
@@ -53,28 +92,90 @@ impl Driver {
                 ask(self);
                 Vec::new()
             }
-            Request::Command { command, reply } => self.command(command, reply),
+            Request::Command { command, reply } => {
+                let input = self.commands.open(command, Some(reply));
+                self.handle(input)
+            }
             Request::OwnFleet(key) => {
                 self.peer.own_fleet(*key);
                 Vec::new()
             }
-            Request::Rules { change, reply } => self.on_rules_request(change, reply),
+            Request::Rules { change, reply } => {
+                self.rules.on_request(change, reply);
+                let mut effects = self.reload_settings();
+                self.rules.read(self.home.config());
+                effects.extend(self.enforce_rules());
+                effects
+            }
             Request::Probe { peer, needs, reply } => {
                 let probe = self.observer.probes.open(peer, needs, reply);
                 self.send(peer, &probe.into(), Vec::new());
                 Vec::new()
             }
             Request::GoOnline => {
-                self.device.stay_online();
+                self.rules.stay_online();
                 self.enforce_rules()
             }
-            Request::Backings(backings) => self
-                .peer
-                .handle(self.clock.now(), Input::Backings(backings)),
+            Request::Backings(backings) => self.handle(Input::Backings(backings)),
             Request::Stop => {
                 self.stopping = true;
                 Vec::new()
             }
         }
+    }
+}
+
+/// What a question can read.
+impl Driver {
+    pub fn peer(&self) -> &Peer {
+        &self.peer
+    }
+
+    pub fn config(&self) -> &Config {
+        self.home.config()
+    }
+
+    pub fn now(&self) -> Instant {
+        self.clock.now()
+    }
+
+    pub fn network(&self) -> &Handle {
+        self.mesh.network()
+    }
+
+    pub fn disk(&self) -> &Disk {
+        &self.disk
+    }
+
+    pub fn payments(&self) -> &Payments {
+        &self.payments
+    }
+
+    pub fn compute(&self) -> &Compute {
+        &self.compute
+    }
+
+    pub fn rules(&self) -> &Enforcer {
+        &self.rules
+    }
+
+    pub fn observer(&self) -> &Observer {
+        &self.observer
+    }
+
+    pub fn job_facts(&self) -> JobFacts<'_> {
+        JobFacts {
+            peer: &self.peer,
+            compute: &self.compute,
+            network: self.network(),
+            now: self.now(),
+            cores: self.config().jobs.cores(),
+        }
+    }
+
+    /// Why payments are stopped, if they are.
+    pub fn credit_stopped(&self) -> Option<String> {
+        let accounts = self.peer.settlement().accounts();
+        accounts.halted().map(str::to_owned)
     }
 }

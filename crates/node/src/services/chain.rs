@@ -3,6 +3,7 @@
 //! This crate knows nothing about any chain. So the heavy libraries for one stay out of the default
 //! build, and turning them on recompiles only the command line.
 
+use super::StreamHandler;
 use crate::control::ask;
 use crate::driver::{Driver, Request};
 use futures::{AsyncReadExt, AsyncWriteExt};
@@ -19,7 +20,7 @@ use std::{
 use tokio::{sync::mpsc, task::JoinHandle, time::timeout};
 
 /// The name of the streams. Each carries one message, in one direction.
-pub(crate) const PROTOCOL: &str = "chain/1";
+const PROTOCOL: &str = "chain/1";
 /// The longest message. A voucher takes some 500 bytes.
 const MESSAGE_BYTES_MAX: u64 = 2 << 10;
 /// The time for sending or receiving one.
@@ -50,7 +51,7 @@ impl Daemon {
     /// The peers that are connected.
     pub async fn connected(&self) -> Option<BTreeSet<PeerId>> {
         ask(&self.requests, |driver| {
-            driver.peer.peers().copied().collect()
+            driver.peer().peers().copied().collect()
         })
         .await
     }
@@ -58,7 +59,7 @@ impl Daemon {
     /// The accounts with these peers. They include only payments that are on disk.
     pub async fn dealings(&self, peers: Vec<PeerId>) -> Option<BTreeMap<PeerId, Dealings>> {
         let question = move |driver: &Driver| {
-            let accounts = driver.peer.settlement().accounts();
+            let accounts = driver.peer().settlement().accounts();
             peers
                 .into_iter()
                 .map(|peer| (peer, accounts.dealings(&peer)))
@@ -85,7 +86,7 @@ impl Daemon {
 
 /// Reads messages from streams, and passes them to the plugin.
 pub(crate) struct Inbox {
-    pub(crate) plugin: Arc<dyn Plugin>,
+    plugin: Arc<dyn Plugin>,
     receiving: Vec<(PeerId, JoinHandle<()>)>,
 }
 
@@ -94,9 +95,15 @@ impl Inbox {
         let receiving = Vec::new();
         Self { plugin, receiving }
     }
+}
+
+impl StreamHandler for Inbox {
+    fn protocol() -> &'static str {
+        PROTOCOL
+    }
 
     /// Drops the stream if too many are open. Whatever matters is sent again.
-    pub(crate) fn receive(&mut self, from: PeerId, stream: Stream) {
+    fn accept(&mut self, from: PeerId, stream: Stream) {
         self.receiving.retain(|(_, task)| !task.is_finished());
         let of_peer = self.receiving.iter().filter(|(peer, _)| *peer == from);
         if of_peer.count() == RECEIVING_PER_PEER_MAX || self.receiving.len() == RECEIVING_MAX {

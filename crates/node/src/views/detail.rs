@@ -2,20 +2,22 @@
 
 use crate::{
     clock::wall,
-    driver::Driver,
+    compute::Compute,
     views::{estimate::estimate, promise, reasons, wallet},
 };
 use pocketmesh_api::{
-    Finding, JobDetail, JobState, JobSummary, OfferRow, Report, ResultRow, WorkerRow, WorkerState,
+    Cost, Finding, JobDetail, JobState, JobSummary, OfferRow, Report, ResultRow, Spending,
+    WorkerRow, WorkerState,
 };
+use pocketmesh_network::Handle;
 use pocketmesh_protocol::{
-    End, ReduceError,
+    End, Peer, ReduceError,
     compute::{
-        jobs::{reduction::Reduction, view::JobView},
+        jobs::{Jobs, reduction::Reduction, view::JobView},
         status::{Phase, WaitReason, WorkerView},
     },
 };
-use pocketmesh_types::{Credits, Fuel, JobId, TaskIndex, outcome::Output, text};
+use pocketmesh_types::{Credits, Fuel, Instant, JobId, TaskIndex, outcome::Output, text};
 use std::time::Duration;
 
 /// How long nobody works on a job that has workers, before its owner is told why.
@@ -23,27 +25,39 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// The most tasks of a job whose results are listed one by one.
 const LISTED_MAX: TaskIndex = 1000;
 
+/// What the description of a job reads.
+#[derive(Clone, Copy)]
+pub struct JobFacts<'a> {
+    pub peer: &'a Peer,
+    /// For the notes on a job, and for whether its outputs find room.
+    pub compute: &'a Compute,
+    /// For why no peer is connected.
+    pub network: &'a Handle,
+    pub now: Instant,
+    /// The cores that the owner allows for own jobs.
+    pub cores: u16,
+}
+
 /// Converts a count, which the API limits to 32 bits.
 fn count(number: impl TryInto<u32>) -> u32 {
     number.try_into().unwrap_or(u32::MAX)
 }
 
 /// Returns the state of a job. `None` if there is no such job, or if its owner has removed it.
-pub fn state(driver: &Driver, id: &JobId) -> Option<JobState> {
-    let jobs = driver.peer.jobs();
+pub fn state(jobs: &Jobs, id: &JobId) -> Option<JobState> {
     let view = jobs.shown(id)?;
     Some(state_of(view, jobs.reduction(id)))
 }
 
 /// Returns a job's row in the list of jobs. `None` if there is no such job, or if its owner has
 /// removed it.
-pub fn summary(driver: &Driver, id: &JobId) -> Option<JobSummary> {
-    let jobs = driver.peer.jobs();
+pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
+    let jobs = facts.peer.jobs();
     let view = jobs.shown(id)?;
-    let reduction = driver.peer.jobs().reduction(id);
+    let reduction = jobs.reduction(id);
     let progress = view.progress();
     let state = state_of(view, reduction);
-    let wait = wait_of(driver, current(driver, view));
+    let wait = wait_of(facts, current(jobs, view));
     Some(JobSummary {
         id: *id,
         name: view.spec().name.clone(),
@@ -57,14 +71,14 @@ pub fn summary(driver: &Driver, id: &JobId) -> Option<JobSummary> {
         failed_tasks: progress.counts.unsuccessful + progress.counts.unresolved,
         executions: progress.counts.executions,
         own_runs: progress.counts.own_runs,
-        owed: wallet::owed(driver, view),
+        owed: wallet::owed(facts.peer, view),
         regime: promise::regime_of(view),
         created: view.submitted_at(),
         finished: view.closed_at().filter(|_| state.is_final()),
-        message: message_of(driver, view, reduction, state, wait.as_ref()),
+        message: message_of(facts, view, reduction, state, wait.as_ref()),
         disk: None,
         waits_for: wait.map(|wait| wait.code),
-        estimate: estimate(driver, view),
+        estimate: estimate(view, facts.now, facts.cores),
     })
 }
 
@@ -93,22 +107,22 @@ fn state_of(view: JobView<'_>, reduction: Option<&Reduction>) -> JobState {
 }
 
 /// The job, or the level of its reduction that runs now.
-pub fn current<'a>(driver: &'a Driver, view: JobView<'a>) -> JobView<'a> {
-    current_level(driver, driver.peer.jobs().reduction(&view.id())).unwrap_or(view)
+pub fn current<'a>(jobs: &'a Jobs, view: JobView<'a>) -> JobView<'a> {
+    current_level(jobs, jobs.reduction(&view.id())).unwrap_or(view)
 }
 
 /// What a job waits for. `None` if somebody works on it, or did a moment ago.
-pub fn wait_of(driver: &Driver, view: JobView<'_>) -> Option<Finding> {
-    if view.is_running() && driver.lacks_room(&view.id()) {
-        return Some(reasons::of_quota(&driver.store.usage()));
+pub fn wait_of(facts: JobFacts<'_>, view: JobView<'_>) -> Option<Finding> {
+    if view.is_running() && facts.compute.lacks_room(&view.id(), facts.peer.jobs()) {
+        return Some(reasons::of_quota(&facts.compute.store_usage()));
     }
-    let wait = driver.peer.wait_of(&view.id())?;
+    let wait = facts.peer.wait_of(&view.id())?;
     let has_nobody = view.progress().workers == 0 && !view.takes_part();
-    (has_nobody || wait.lasts >= PAUSE).then(|| explain(driver, view, &wait.reason))
+    (has_nobody || wait.lasts >= PAUSE).then(|| explain(facts, view, &wait.reason))
 }
 
 fn message_of(
-    driver: &Driver,
+    facts: JobFacts<'_>,
     view: JobView<'_>,
     reduction: Option<&Reduction>,
     state: JobState,
@@ -119,9 +133,9 @@ fn message_of(
             Some(wait) => reasons::line(wait),
             None => standing(view),
         },
-        JobState::Reducing => reducing(driver, reduction, wait),
+        JobState::Reducing => reducing(facts.peer.jobs(), reduction, wait),
         JobState::Complete => "every task has a verified result".into(),
-        JobState::Partial => partial(driver, view, reduction),
+        JobState::Partial => partial(facts, view, reduction),
         JobState::Failed => match reduction.and_then(Reduction::outcome) {
             Some(Err(error)) => format!("the reduce program failed: {error}"),
             _ => "failed".into(),
@@ -137,14 +151,14 @@ fn message_of(
 }
 
 /// Why the last attempt to reach a peer failed.
-pub fn unreached(driver: &Driver) -> Option<String> {
-    driver.network.failure().map(|error| error.to_string())
+pub fn unreached(network: &Handle) -> Option<String> {
+    network.failure().map(|error| error.to_string())
 }
 
 /// Explains a reason to the job's owner.
-fn explain(driver: &Driver, view: JobView<'_>, reason: &WaitReason) -> Finding {
+fn explain(facts: JobFacts<'_>, view: JobView<'_>, reason: &WaitReason) -> Finding {
     let mut finding = reasons::of_job(reason, &view.needs(wall()));
-    if let Some(error) = unreached(driver).filter(|_| *reason == WaitReason::NoPeers) {
+    if let Some(error) = unreached(facts.network).filter(|_| *reason == WaitReason::NoPeers) {
         finding.remedy += &format!("; the last attempt failed: {error}");
     }
     finding
@@ -183,15 +197,15 @@ fn standing(view: JobView<'_>) -> String {
     }
 }
 
-fn partial(driver: &Driver, view: JobView<'_>, reduction: Option<&Reduction>) -> String {
+fn partial(facts: JobFacts<'_>, view: JobView<'_>, reduction: Option<&Reduction>) -> String {
     let left = view.spec().tasks.saturating_sub(view.finals().len());
     if view.phase() == Phase::Over(End::Expired) {
-        let notes = driver.job_notes.of(&view.id());
+        let notes = facts.compute.notes(&view.id());
         let why = if notes.is_some_and(|notes| notes.lacked_room) {
             Some("; the storage quota of this device was full".into())
         } else {
             let reason = view.waited_for();
-            reason.map(|reason| format!("; {}", reasons::line(&explain(driver, view, &reason))))
+            reason.map(|reason| format!("; {}", reasons::line(&explain(facts, view, &reason))))
         };
         return format!(
             "{} without a final result when the deadline passed{}",
@@ -220,8 +234,8 @@ fn partial(driver: &Driver, view: JobView<'_>, reduction: Option<&Reduction>) ->
     message
 }
 
-fn reducing(driver: &Driver, reduction: Option<&Reduction>, wait: Option<&Finding>) -> String {
-    match current_level(driver, reduction) {
+fn reducing(jobs: &Jobs, reduction: Option<&Reduction>, wait: Option<&Finding>) -> String {
+    match current_level(jobs, reduction) {
         None if reduction.is_some_and(|reduction| reduction.ready().is_some()) => {
             "all tasks are done; the reduce program runs when the last worker has stopped, because \
              its pay counts against the budget"
@@ -244,15 +258,15 @@ fn reducing(driver: &Driver, reduction: Option<&Reduction>, wait: Option<&Findin
 }
 
 /// The level of a reduction that is under way.
-fn current_level<'a>(driver: &'a Driver, reduction: Option<&'a Reduction>) -> Option<JobView<'a>> {
+fn current_level<'a>(jobs: &'a Jobs, reduction: Option<&'a Reduction>) -> Option<JobView<'a>> {
     let level = reduction?.levels().last()?;
-    let level = driver.peer.jobs().get(level);
+    let level = jobs.get(level);
     level.filter(|level| level.closed_at().is_none())
 }
 
 /// Returns everything about a job, except its final results and the number of its files.
-pub fn detail(driver: &Driver, id: &JobId) -> Option<JobDetail> {
-    let view = driver.peer.jobs().get(id)?;
+pub fn detail(facts: JobFacts<'_>, id: &JobId) -> Option<JobDetail> {
+    let view = facts.peer.jobs().get(id)?;
     let offers = (1..)
         .zip(view.auctioned())
         .map(|(attempt, auctioned)| OfferRow {
@@ -262,11 +276,11 @@ pub fn detail(driver: &Driver, id: &JobId) -> Option<JobDetail> {
             waited_ms: u64::try_from(auctioned.open_for.as_millis()).unwrap_or(u64::MAX),
         });
     Some(JobDetail {
-        summary: summary(driver, id)?,
+        summary: summary(facts, id)?,
         files: None,
-        promise: promise::promise(driver, view),
-        cost: promise::cost(driver, view),
-        spending: wallet::spending(driver, view),
+        promise: promise::promise(facts.peer, view),
+        cost: cost(facts, view),
+        spending: spending(facts, view),
         workers: view.workers().into_iter().map(row_of).collect(),
         results: (view.spec().tasks <= LISTED_MAX).then(|| {
             let rows = view.delivered().into_iter();
@@ -279,12 +293,21 @@ pub fn detail(driver: &Driver, id: &JobId) -> Option<JobDetail> {
         }),
         failed: Vec::new(),
         offers: offers.collect(),
-        events: driver
-            .job_notes
-            .of(id)
+        events: facts
+            .compute
+            .notes(id)
             .map(|notes| notes.events.iter().cloned().collect())
             .unwrap_or_default(),
     })
+}
+
+/// What a job has cost so far in credits, and its expected total.
+pub fn spending(facts: JobFacts<'_>, view: JobView<'_>) -> Spending {
+    wallet::spending(facts.peer, view, estimate(view, facts.now, facts.cores))
+}
+
+fn cost(facts: JobFacts<'_>, view: JobView<'_>) -> Cost {
+    promise::cost(facts.peer, view, facts.compute.notes(&view.id()), facts.now)
 }
 
 fn row_of(worker: WorkerView) -> WorkerRow {
@@ -323,10 +346,10 @@ fn row_of(worker: WorkerView) -> WorkerRow {
 
 /// Returns the parts of a report that the event loop knows.
 /// [`TaskLister::complete`](crate::views::report::TaskLister::complete) adds the others.
-pub fn report(driver: &Driver, id: &JobId) -> Option<Report> {
-    let view = driver.peer.jobs().get(id)?;
-    let summary = summary(driver, id)?;
-    let reduction = driver.peer.jobs().reduction(id);
+pub fn report(facts: JobFacts<'_>, id: &JobId) -> Option<Report> {
+    let view = facts.peer.jobs().get(id)?;
+    let summary = summary(facts, id)?;
+    let reduction = facts.peer.jobs().reduction(id);
     let workers: Vec<WorkerRow> = view.workers().into_iter().map(row_of).collect();
     let owed = workers
         .iter()
@@ -336,15 +359,15 @@ pub fn report(driver: &Driver, id: &JobId) -> Option<Report> {
         name: summary.name,
         state: summary.state,
         message: summary.message,
-        requester: driver.network.peer_id(),
+        requester: facts.network.peer_id(),
         program: view.spec().program,
         args: view.spec().args.clone(),
         reduce: reduction.map(|reduction| reduction.spec().program),
         profile: view.spec().profile,
         provisional: !summary.state.is_final(),
-        promise: promise::promise(driver, view),
-        cost: promise::cost(driver, view),
-        spending: wallet::spending(driver, view),
+        promise: promise::promise(facts.peer, view),
+        cost: cost(facts, view),
+        spending: spending(facts, view),
         tasks: summary.tasks,
         done: summary.done,
         held: summary.held,

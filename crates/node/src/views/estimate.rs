@@ -3,7 +3,7 @@
 //! The estimate is for the job's owner, and decides nothing. It follows from the first tasks of the
 //! same job, because others may burn far more or less fuel, even with the same program.
 
-use crate::{clock::wall, driver::Driver};
+use crate::clock::wall;
 use pocketmesh_api::Estimate;
 use pocketmesh_protocol::compute::jobs::view::JobView;
 use pocketmesh_types::{Instant, Regime};
@@ -13,21 +13,21 @@ use std::time::Duration;
 /// needs the help of strangers. Guess.
 const AGE_MIN: Duration = Duration::from_secs(1);
 
-/// How long a job takes. `None` while that is unknown, and when the job has ended.
-pub fn estimate(driver: &Driver, view: JobView<'_>) -> Option<Estimate> {
+/// How long a job takes. `None` while that is unknown, and when the job has ended. `cores` are
+/// those that the owner allows for own jobs.
+pub fn estimate(view: JobView<'_>, now: Instant, cores: u16) -> Option<Estimate> {
     let is_young = wall() < view.submitted_at() + AGE_MIN;
     // The first auction decides who works for the job.
     let is_first_auction = view.is_offered() && view.auctioned().is_empty();
     if !view.is_running() || is_young || is_first_auction {
         return None;
     }
-    let now = driver.clock.now();
     let runs = view.own_runs();
     let usual = runs.usual().map(|usual| usual.as_secs_f64());
     let task = usual.or_else(|| usual_elsewhere(view, now))?.max(1e-6);
     let tasks = f64::from(view.spec().tasks);
     let cores = match view.own_slots() {
-        0 => driver.home.config().jobs.cores().max(1),
+        0 => cores.max(1),
         slots => slots,
     };
     // Both are too short. The first ignores the other programs on this device, and the second

@@ -2,9 +2,11 @@
 //!
 //! Nothing is decided here. The protocol says how many audits a window gets.
 
-use crate::{clock::wall, driver::Driver};
+use super::job_notes::JobNotes;
+use crate::clock::wall;
 use pocketmesh_api::{CheckedBy, Cost, Promise, RefutedClaim};
 use pocketmesh_protocol::{
+    Peer,
     compute::{
         jobs::{
             plan::{AuditPlan, BIG_TASKS_PER_WORKER, aim},
@@ -14,7 +16,7 @@ use pocketmesh_protocol::{
     },
     reputation::Windows,
 };
-use pocketmesh_types::{Auditors, Policy, Regime, Target};
+use pocketmesh_types::{Auditors, Instant, Policy, Regime, Target};
 
 /// The most refuted claims that are listed.
 const CLAIMS_LISTED_MAX: usize = 100;
@@ -28,13 +30,13 @@ pub fn regime_of(view: JobView<'_>) -> CheckedBy {
 }
 
 /// The error rate that the owner of a job may rely on.
-pub fn promise(driver: &Driver, view: JobView<'_>) -> Promise {
-    let seen = driver.peer.reputation().windows();
+pub fn promise(peer: &Peer, view: JobView<'_>) -> Promise {
+    let seen = peer.reputation().windows();
     let live = view.live().count() - view.members();
     // Before any worker has a lease, every connected peer may become one.
     let workers = match (live, view.hired()) {
         (0, 0) => {
-            let peers = driver.peer.peers().count();
+            let peers = peer.peers().count();
             peers.clamp(1, view.plan().leases_max())
         }
         (0, hired) => hired,
@@ -63,15 +65,15 @@ pub fn promise(driver: &Driver, view: JobView<'_>) -> Promise {
 
 /// The error rate of a job that is not submitted yet, if it is too long for this device, and all
 /// connected peers work for it at the same pace.
-pub fn beforehand(driver: &Driver, tasks: u32, policy: Policy, has_check: bool) -> Promise {
+pub fn beforehand(peer: &Peer, tasks: u32, policy: Policy, has_check: bool) -> Promise {
     let target = match policy {
         Policy::Replicas(seats) => return of_replicas(seats, assumed(Target::default())),
         Policy::Audited(target) => target,
     };
-    let seen = driver.peer.reputation().windows();
+    let seen = peer.reputation().windows();
     let mut plan = AuditPlan::new(tasks, policy, has_check);
     plan.share_out(seen);
-    let workers = driver.peer.peers().count().clamp(1, plan.leases_max());
+    let workers = peer.peers().count().clamp(1, plan.leases_max());
     plan.outgrow(seen, workers);
     if plan.regime() == Regime::Big {
         Promise {
@@ -221,21 +223,17 @@ fn expected(plan: &AuditPlan, target: Target, seen: Windows, workers: usize) -> 
 }
 
 /// The effort that a job has taken so far.
-pub fn cost(driver: &Driver, view: JobView<'_>) -> Cost {
+pub fn cost(peer: &Peer, view: JobView<'_>, notes: Option<&JobNotes>, now: Instant) -> Cost {
     let (counts, done) = (view.counts(), f64::from(view.finals().len().max(1)));
     let workers = view.workers();
     let paid: u64 = workers.iter().map(|worker| worker.accepted).sum();
     let delivered = workers.iter().filter(|worker| worker.done > 0).count();
     let caught = workers
         .iter()
-        .filter(|worker| driver.peer.reputation().is_distrusted(&worker.worker))
+        .filter(|worker| peer.reputation().is_distrusted(&worker.worker))
         .count();
-    let claims = driver
-        .job_notes
-        .of(&view.id())
-        .map(|notes| &*notes.refuted)
-        .unwrap_or_default();
-    let started = wall().0.saturating_sub(driver.clock.now().0 / 1000);
+    let claims = notes.map(|notes| &*notes.refuted).unwrap_or_default();
+    let started = wall().0.saturating_sub(now.0 / 1000);
     Cost {
         executions: counts.executions,
         own_runs: counts.own_runs,

@@ -11,11 +11,14 @@ use crate::{
         results::{FilteredResults, ResultFilter, stderr_end, stdout_of},
     },
     control::followed::Prefix,
-    driver::Driver,
+    views::job_notes::JobNotes,
 };
 use pocketmesh_api::{FailedTask, InputPart, JobDetail, Report, ResultRow, TaskResult, TaskState};
 use pocketmesh_blobs::Store;
-use pocketmesh_protocol::{FinalTask, compute::jobs::reduction::Reduction};
+use pocketmesh_protocol::{
+    FinalTask,
+    compute::jobs::{Jobs, reduction::Reduction},
+};
 use pocketmesh_types::{
     BlobId, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, TaskIndex, limits,
 };
@@ -53,10 +56,8 @@ pub struct TaskLister {
 
 impl TaskLister {
     /// `None` if there is no such job.
-    pub fn of(driver: &Driver, job: &JobId) -> Option<Self> {
-        let jobs = driver.peer.jobs();
+    pub fn of(jobs: &Jobs, job: &JobId, notes: Option<&JobNotes>) -> Option<Self> {
         let view = jobs.get(job)?;
-        let notes = driver.job_notes.of(job);
         let merged = jobs.reduction(job).and_then(Reduction::outcome);
         Some(Self {
             job: *job,

@@ -1,13 +1,13 @@
 //! Describes the reputation of other peers for the control API.
 
-use crate::driver::Driver;
 use pocketmesh_api::Reputation;
+use pocketmesh_protocol::Peer;
 use pocketmesh_types::PeerId;
 use std::{collections::BTreeMap, path::PathBuf};
 
 /// Lists all peers with a history. Those with a refuted claim come first, then those with the most
 /// accepted executions. `proofs` are the files of all fraud proofs.
-pub fn list(driver: &Driver, proofs: &[PathBuf]) -> Vec<Reputation> {
+pub fn list(peer: &Peer, proofs: &[PathBuf]) -> Vec<Reputation> {
     let mut by_peer: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for path in proofs {
         let worker = path
@@ -19,7 +19,7 @@ pub fn list(driver: &Driver, proofs: &[PathBuf]) -> Vec<Reputation> {
             .or_default()
             .push(path.display().to_string());
     }
-    let seen = driver.peer.reputation();
+    let seen = peer.reputation();
     let row = |peer: &PeerId| {
         let of = seen.of(peer);
         Reputation {

@@ -1,27 +1,26 @@
 //! Describes balances, and the cost of jobs, for the control API.
 
-use crate::{driver::Driver, views::estimate::estimate};
-use pocketmesh_api::{Account, JobEvent, Spending, Wallet};
+use crate::credit::warnings::Warnings;
+use pocketmesh_api::{Account, Estimate, Spending, Wallet};
 use pocketmesh_ledger::{Accounts, accounts::Standing};
-use pocketmesh_protocol::compute::jobs::{reduction::Reduction, view::JobView};
+use pocketmesh_protocol::{
+    Peer,
+    compute::jobs::{reduction::Reduction, view::JobView},
+};
 use pocketmesh_types::{Credits, PeerId, Price, Relayed, Work};
 
 /// Returns the balances with all peers, largest debts first, in either direction.
-pub fn wallet(driver: &Driver) -> Wallet {
-    let accounts = driver.peer.settlement().accounts();
-    let remarks = driver.payment_log.warnings.iter().map(|warning| JobEvent {
-        time: warning.time,
-        text: warning.text.clone(),
-    });
+pub(crate) fn wallet(peer: &Peer, warnings: &Warnings) -> Wallet {
+    let accounts = peer.settlement().accounts();
     let rows = rows(accounts);
     Wallet {
         peer: accounts.me(),
         owed_to_us: sum(rows.iter().map(|row| row.owes_us)),
         owed_by_us: sum(rows.iter().map(|row| row.owed_by_us)),
         accounts: rows,
-        relayed: driver.peer.settlement().relayed(),
-        stopped: driver.credit_stopped(),
-        remarks: remarks.collect(),
+        relayed: peer.settlement().relayed(),
+        stopped: accounts.halted().map(str::to_owned),
+        remarks: warnings.list(),
     }
 }
 
@@ -78,22 +77,21 @@ pub(crate) fn sum(amounts: impl Iterator<Item = Credits>) -> Credits {
 }
 
 /// The cost of a job so far, and its expected total.
-pub fn spending(driver: &Driver, view: JobView<'_>) -> Spending {
+pub fn spending(peer: &Peer, view: JobView<'_>, estimate: Option<Estimate>) -> Spending {
     Spending {
         max_price: view.spec().max_price,
         per_gib: view.spec().per_gib,
         budget: view.spec().budget,
-        owed: owed(driver, view),
-        paid: driver.peer.settlement().paid_for(&view.id()),
-        levels: owed_for_levels(driver, view),
-        per_result: per_result(driver, view),
-        expected: expected(driver, view),
+        owed: owed(peer, view),
+        paid: peer.settlement().paid_for(&view.id()),
+        levels: owed_for_levels(peer, view),
+        per_result: per_result(peer, view),
+        expected: estimate.and_then(|estimate| expected(view, &estimate)),
     }
 }
 
 /// The cost of everything that strangers are expected to run for a job.
-fn expected(driver: &Driver, view: JobView<'_>) -> Option<Credits> {
-    let estimate = estimate(driver, view)?;
+fn expected(view: JobView<'_>, estimate: &Estimate) -> Option<Credits> {
     let each = per_execution(view)?;
     let micros = u128::from(estimate.strangers_ms) * 1000;
     let executions = micros / u128::from(estimate.task_us.max(1));
@@ -125,8 +123,8 @@ fn per_execution(view: JobView<'_>) -> Option<Credits> {
 
 /// The accepted work, plus the fees of the leases: those that are paid while the job runs, and all
 /// that will be paid once it has ended.
-pub fn owed(driver: &Driver, view: JobView<'_>) -> Credits {
-    let settlement = driver.peer.settlement();
+pub fn owed(peer: &Peer, view: JobView<'_>) -> Credits {
+    let settlement = peer.settlement();
     let work = sum(view.workers().into_iter().map(|worker| worker.owed));
     let so_far = work.max(settlement.paid_for(&view.id()));
     if !view.is_over() {
@@ -141,17 +139,17 @@ pub fn owed(driver: &Driver, view: JobView<'_>) -> Credits {
 }
 
 /// The cost of the levels of a job's reduction so far, in atto-credits.
-fn owed_for_levels(driver: &Driver, view: JobView<'_>) -> Credits {
-    let jobs = driver.peer.jobs();
+fn owed_for_levels(peer: &Peer, view: JobView<'_>) -> Credits {
+    let jobs = peer.jobs();
     let levels = jobs
         .reduction(&view.id())
         .map(Reduction::levels)
         .unwrap_or_default();
     let levels = levels.iter().filter_map(|level| jobs.get(level));
-    sum(levels.map(|level| owed(driver, level)))
+    sum(levels.map(|level| owed(peer, level)))
 }
 
-fn per_result(driver: &Driver, view: JobView<'_>) -> Option<Credits> {
+fn per_result(peer: &Peer, view: JobView<'_>) -> Option<Credits> {
     let finals = u128::from(view.progress().done);
-    (finals > 0).then(|| Credits(owed(driver, view).0 / finals))
+    (finals > 0).then(|| Credits(owed(peer, view).0 / finals))
 }

@@ -10,11 +10,11 @@ pub mod probes;
 pub mod seats;
 mod timeline;
 
-use pocketmesh_protocol::Peer;
-use pocketmesh_types::PeerId;
+use pocketmesh_protocol::{Peer, RunId, compute::Effect};
+use pocketmesh_types::{Outcome, PeerId};
 use pocketmesh_wire::Message;
 
-/// Watches the direct messages of a peer.
+/// Watches the direct messages of a peer, and its own executions.
 #[derive(Debug, Default)]
 pub struct Observer {
     pub auctions: auctions::Auctions,
@@ -33,6 +33,23 @@ impl Observer {
             for assigned in &assign.tasks {
                 self.seats.on_assigned(job, assigned.task, to);
             }
+        }
+    }
+
+    /// `peer` may begin a task of its own.
+    pub fn on_effect(&mut self, peer: &Peer, effect: &Effect) {
+        if let Effect::Execute(run) = effect
+            && let Some((job, task)) = peer.jobs().task_of(&run.run)
+            && let Some(job) = peer.jobs().get(&job)
+        {
+            self.seats.on_assigned(job, task, peer.me());
+        }
+    }
+
+    /// `peer` is about to learn the outcome of an execution.
+    pub fn on_executed(&mut self, peer: &Peer, run: RunId, outcome: &Outcome) {
+        if let Some((job, task)) = peer.jobs().task_of(&run) {
+            self.seats.on_claimed((task, job), peer.me(), outcome);
         }
     }
 

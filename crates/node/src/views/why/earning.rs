@@ -1,11 +1,14 @@
 //! Why this device earns what it does: its state now, and what became of the recent offers.
 
+use super::auctions::Auctions;
 use crate::{
     clock::wall,
-    driver::Driver,
+    device::Device,
+    home::Provide,
     views::reasons::worker::{self, State},
 };
 use pocketmesh_api::{Cause, Finding};
+use pocketmesh_protocol::Peer;
 use pocketmesh_types::NoBidReason;
 use std::{cmp::Reverse, time::Duration};
 
@@ -13,40 +16,36 @@ use std::{cmp::Reverse, time::Duration};
 pub const RECENT: Duration = Duration::from_secs(15 * 60);
 
 /// The device's state if it matters, and then the recent offers, the most frequent reason first.
-pub fn causes(driver: &Driver) -> Vec<Cause> {
+pub fn causes(peer: &Peer, auctions: &Auctions, provide: &Provide, device: &Device) -> Vec<Cause> {
     let mut counted: Vec<Cause> = Vec::new();
-    for finding in driver
-        .observer
-        .auctions
-        .recent(wall(), RECENT)
-        .map(worker::of_fate)
-    {
+    for finding in auctions.recent(wall(), RECENT).map(worker::of_fate) {
         match counted.iter_mut().find(|cause| cause.finding == finding) {
             Some(cause) => cause.offers += 1,
             None => counted.push(Cause { finding, offers: 1 }),
         }
     }
     counted.sort_by_key(|cause| Reverse(cause.offers));
-    let state = state(driver, !counted.is_empty()).map(|finding| Cause { finding, offers: 0 });
+    let state = state(peer, provide, device, !counted.is_empty())
+        .map(|finding| Cause { finding, offers: 0 });
     state.into_iter().chain(counted).collect()
 }
 
 /// The first of these that applies. Each explains those after it: a paused device hears no offers,
 /// and may have no peers.
-fn state(driver: &Driver, has_heard: bool) -> Option<Finding> {
-    let (leases, _) = driver.peer.load();
-    let obstacle = driver.peer.capacity().obstacle();
-    if !driver.home.config().provide.enabled {
+fn state(peer: &Peer, provide: &Provide, device: &Device, has_heard: bool) -> Option<Finding> {
+    let (leases, _) = peer.load();
+    let obstacle = peer.capacity().obstacle();
+    if !provide.enabled {
         Some(State::Disabled.finding())
     } else if let Some(reason @ (NoBidReason::JournalFailed | NoBidReason::DiskFull)) = obstacle {
         Some(worker::of_refusal(reason))
-    } else if let Some(pause) = driver.device.report().paused {
+    } else if let Some(pause) = device.report().paused {
         Some(pause)
-    } else if driver.peer.peers().next().is_none() {
+    } else if peer.peers().next().is_none() {
         Some(State::NoPeers.finding())
     } else if leases > 0 {
         Some(State::Working.finding())
-    } else if driver.peer.clock_ahead_ms().is_some() {
+    } else if peer.clock_ahead_ms().is_some() {
         Some(State::ClockWrong.finding())
     } else {
         (!has_heard).then(|| State::NoOffers.finding())

@@ -1,0 +1,171 @@
+//! Enforces the owner's rules and settings on the protocol, the sandbox and the network.
+//! specs/device.md §5.
+
+use super::{Device, settings::Settings};
+use crate::{
+    blobs::Exchange,
+    disk::space,
+    home::{Config, Home},
+};
+use pocketmesh_api::{self as api, Answer, Failure, SetMode};
+use pocketmesh_device::Reason;
+use pocketmesh_network::Handle;
+use pocketmesh_protocol::{Input, Peer};
+use pocketmesh_sandbox::Executor;
+use pocketmesh_types::NoBidReason;
+use std::{sync::Arc, time::Duration};
+use tokio::sync::oneshot;
+
+/// How often a frugal device is checked while nothing happens on it. *Guess*.
+const CHECK_IDLE: Duration = Duration::from_secs(15);
+
+/// Takes the answer to a question about the rules.
+pub type RulesReply = oneshot::Sender<Answer<api::Rules>>;
+
+/// Acts on the verdict of a [`Device`], and on changes of the [`Settings`].
+pub struct Enforcer {
+    device: Device,
+    settings: Settings,
+    /// Requests that wait for the sensors.
+    replies: Vec<RulesReply>,
+    network: Handle,
+    exchange: Exchange,
+    executor: Arc<dyn Executor>,
+}
+
+impl Enforcer {
+    pub fn new(
+        device: Device,
+        settings: Settings,
+        network: Handle,
+        exchange: Exchange,
+        executor: Arc<dyn Executor>,
+    ) -> Self {
+        Self {
+            device,
+            settings,
+            replies: Vec::new(),
+            network,
+            exchange,
+            executor,
+        }
+    }
+
+    /// The time from one check of the device to the next.
+    pub fn check_interval(&self, peer: &Peer, config: &Config) -> Duration {
+        let may_rest = config.frugal
+            && !has_leases(peer)
+            && !self.has_own_work(peer)
+            && !self.device.lingers()
+            && !self.exchange.is_serving();
+        if may_rest {
+            CHECK_IDLE
+        } else {
+            space::CHECK_EVERY
+        }
+    }
+
+    /// Returns the folder with its new configuration, if the file has changed and is valid.
+    pub fn reload_settings(&mut self) -> Option<Home> {
+        let home = self.settings.reload()?;
+        self.executor
+            .set_cpu_share(home.config().rules.cpu_usage_limit);
+        Some(home)
+    }
+
+    /// Begins to read the sensors.
+    pub fn read(&mut self, config: &Config) {
+        self.device.read(&config.rules);
+    }
+
+    pub fn read_if_due(&mut self, peer: &Peer, config: &Config) {
+        self.device.read_if_due(&config.rules, has_leases(peer));
+    }
+
+    /// Completes when a reading has ended. It is safe to cancel.
+    pub async fn has_read(&mut self) {
+        self.device.has_read().await;
+    }
+
+    /// The owner asks what the rules allow, and may change the mode. The change holds at once. The
+    /// reply waits for [`answer`](Self::answer), and so for fresh readings.
+    pub fn on_request(&mut self, change: Option<SetMode>, reply: RulesReply) {
+        if let Some(Err(error)) = change.map(|change| self.device.set_mode(change)) {
+            let message = format!("the mode holds only until the daemon stops: {error}");
+            // The caller may have disconnected.
+            let _ = reply.send(Err(Failure::internal(message)));
+        } else {
+            self.replies.retain(|reply| !reply.is_closed());
+            self.replies.push(reply);
+        }
+    }
+
+    pub fn answer(&mut self) {
+        for reply in std::mem::take(&mut self.replies) {
+            // The caller may have disconnected.
+            let _ = reply.send(Ok(self.report()));
+        }
+    }
+
+    /// What the rules allow, by the last readings.
+    pub fn report(&self) -> api::Rules {
+        api::Rules {
+            config_error: self.settings.error(),
+            needs_restart: self.settings.needing_restart(),
+            ..self.device.report()
+        }
+    }
+
+    pub fn device(&self) -> &Device {
+        &self.device
+    }
+
+    /// Connects a device that its rules keep offline, for a few seconds.
+    pub fn stay_online(&mut self) {
+        self.device.stay_online();
+    }
+
+    /// Passes the current verdict to the network, and returns what is news to the protocol.
+    pub fn enforce(&mut self, peer: &Peer) -> Vec<Input> {
+        self.device.count(self.network.traffic());
+        let verdict = self.device.verdict();
+        let capacity = peer.capacity();
+        let has_own_work = self.has_own_work(peer);
+        // A lease counts only until its tasks are returned. Otherwise a requester could keep this
+        // device on a metered network by never acknowledging a result.
+        if has_own_work || (has_leases(peer) && capacity.slots() > 0) {
+            self.device.stay_online();
+        }
+        self.network
+            .set_rules(self.device.network_rules(has_own_work));
+        self.exchange.serve_strangers(verdict.pause.is_none());
+
+        let is_finishing = verdict.pause == Some(Reason::Finish);
+        let may_run = verdict.pause.is_none() || is_finishing;
+        let slots = if may_run { self.settings.slots() } else { 0 };
+        // A device that offers nothing has no reason to speak of its battery.
+        let pause = verdict.pause.filter(|_| self.settings.slots() > 0);
+        let reason = pause.map_or(NoBidReason::Paused, Reason::disclosed);
+        let changes = [
+            (reason != capacity.pause_reason()).then_some(Input::PauseReason(reason)),
+            (slots != capacity.reported_slots()).then_some(Input::DeviceChanged { slots }),
+            (is_finishing != capacity.is_finishing()).then_some(Input::Finishing(is_finishing)),
+        ];
+        changes.into_iter().flatten().collect()
+    }
+
+    /// Saves today's traffic, before the daemon stops.
+    pub fn save_count(&mut self) {
+        self.device.count(self.network.traffic());
+        self.device.save_count();
+    }
+
+    fn has_own_work(&self, peer: &Peer) -> bool {
+        !peer.jobs().are_over() || self.exchange.fetches_for_owner()
+    }
+}
+
+fn has_leases(peer: &Peer) -> bool {
+    let (leases, _) = peer.load();
+    leases > 0
+}

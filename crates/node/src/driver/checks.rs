@@ -1,0 +1,139 @@
+//! What the event loop checks at regular times: the device, the settings, the disk and the mesh.
+
+use super::{Driver, LoopError};
+use crate::{clock::wall, compute::retention};
+use pocketmesh_protocol::{
+    Effect, Input,
+    compute::{self, Command},
+};
+
+impl Driver {
+    /// Checks the running tasks, the configuration, the rules and the disk.
+    pub(super) async fn check_device(&mut self) -> Result<(), LoopError> {
+        self.tell(self.compute.processor_time()).await;
+        let mut effects = self.reload_settings();
+        self.rules.read_if_due(&self.peer, self.home.config());
+        effects.extend(self.enforce_rules());
+        self.perform(effects).await;
+        self.check_folder().await;
+        self.check_disk().await?;
+        self.compute.use_room();
+        Ok(())
+    }
+
+    /// The caller has to carry out the returned effects.
+    pub(super) fn reload_settings(&mut self) -> Vec<Effect> {
+        let Some(home) = self.rules.reload_settings() else {
+            return Vec::new();
+        };
+        self.home = home;
+        let config = self.home.config();
+        self.disk.set_keep_free(config.storage.keep_free);
+        let terms = Input::TermsChanged(config.provide.terms());
+        let admission = Input::AdmissionChanged(config.admission());
+        let mut effects = self.handle(admission);
+        effects.extend(self.handle(terms));
+        effects
+    }
+
+    /// Passes the current verdict on. The caller has to carry out the returned effects.
+    pub(super) fn enforce_rules(&mut self) -> Vec<Effect> {
+        let changes = self.rules.enforce(&self.peer);
+        self.owner_log.on_pause(self.rules.device().report().paused);
+        let mut effects = Vec::new();
+        for input in changes {
+            effects.extend(self.handle(input));
+            // The inputs of returned tasks need not be downloaded any more.
+            self.compute.stop_needless_fetches(&self.peer);
+        }
+        effects
+    }
+
+    /// Acts on the last round of chores, and begins the next one if it cannot wait.
+    async fn check_folder(&mut self) {
+        let quota = self.home.config().storage.quota;
+        if let Some(chores) = self.disk.take_chores(&self.peer, quota) {
+            for (job, bytes) in chores.synced {
+                self.tell(compute::Input::ResultsSynced { job, bytes })
+                    .await;
+            }
+            self.remove_expired_jobs(chores.lacks_room).await;
+        }
+        if self.disk.needs_chores(&self.peer) {
+            self.disk
+                .begin_chores(&self.home, &self.peer, self.compute.results());
+        }
+    }
+
+    /// Removes the jobs whose results were kept long enough, or whose space is needed.
+    async fn remove_expired_jobs(&mut self, lacks_room: bool) {
+        // A wrong clock must not cost anybody a result. If the journal has failed, no removal would
+        // ever be stored, and each look would begin all of them again.
+        if self.peer.clock_ahead_ms().is_some() || self.disk.is_journal_broken() {
+            return;
+        }
+        let storage = &self.home.config().storage;
+        let mut expired = retention::expired(self.peer.jobs(), wall(), storage);
+        // One at a time, because only the next round of chores shows what that has freed.
+        if expired.is_empty() && lacks_room {
+            expired.extend(retention::first_fetched(self.peer.jobs()));
+        }
+        for job in expired {
+            tracing::info!(job = %job.short(), lacks_room, "removing an old job");
+            let input = self
+                .commands
+                .open(Command::Release { job, remove: true }.into(), None);
+            self.tell(input).await;
+        }
+    }
+
+    /// Tells the protocol whether there is space for work. specs/journal.md §7.
+    async fn check_disk(&mut self) -> Result<(), LoopError> {
+        let change = self.disk.measure(self.home.config().storage.quota);
+        if let Some(is_full) = change {
+            self.tell(Input::DiskFull(is_full)).await;
+        }
+        if self.disk.recover_space(change.is_some()).await {
+            return Err(LoopError::DiskHasRoom);
+        }
+        Ok(())
+    }
+
+    /// Whether something failed because the disk is full. In that case, the protocol must not be
+    /// told of the failure: it would blame a worker, or give up a task. The daemon restarts once
+    /// there is space, and then tries again.
+    pub(super) async fn is_out_of_space(&mut self) -> Result<bool, LoopError> {
+        self.check_disk().await?;
+        let is_full = self.disk.space().is_full();
+        if is_full {
+            self.disk.require_restart();
+        }
+        Ok(is_full)
+    }
+
+    pub(super) async fn run_housekeeping(&mut self) {
+        self.disk.save_hints(self.mesh.network());
+        // If the journal is damaged, the jobs are unknown. Sweeping would then delete claims that
+        // are still needed.
+        if !self.disk.is_journal_broken() {
+            self.compute.sweep_claims(self.peer.jobs());
+        }
+        self.compute.stop_needless_fetches(&self.peer);
+        self.owner_log.look(&self.peer);
+        self.tell(Input::WallClock(wall())).await;
+        self.disk
+            .begin_chores(&self.home, &self.peer, self.compute.results());
+        self.report_mesh().await;
+    }
+
+    /// Brings the protocol, the services and the network up to date with each other.
+    pub(super) async fn report_mesh(&mut self) {
+        for input in self.services.report(self.home.config()) {
+            self.tell(input).await;
+        }
+        self.mesh.note_partners(&self.peer).await;
+        self.services.configure(self.home.config()).await;
+        let mesh = self.mesh.report().await;
+        self.tell(mesh).await;
+    }
+}

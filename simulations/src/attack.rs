@@ -3,13 +3,13 @@
 //! An attacker's state machine is the real one. Only what goes in and what comes out is changed.
 
 use crate::{
-    node::Task,
+    engine::{self, MS, SECOND, sandbox::Conduct},
     plant::Plant,
+    sandbox::Task,
     scenario::Behaviour,
     sealing, truth,
-    world::{MS, SECOND, Scheduled, World},
+    world::{Scheduled, World},
 };
-use pocketmesh_protocol::Executed;
 use pocketmesh_types::{
     Bytes, ClaimId, JobId, LeaseId, Outcome, Signed, Statement, TaskIndex, TaskInput,
 };
@@ -23,14 +23,6 @@ use std::collections::{BTreeMap, BTreeSet};
 const PATIENCE: u64 = 2 * SECOND;
 /// The wrong result that all members of the clique agree on.
 const CLIQUE_TWIST: u64 = 0xc11c;
-
-/// What a peer does when a task has finished.
-#[derive(Debug)]
-pub enum Conduct {
-    Never,
-    Wait(u64),
-    Claim(Executed),
-}
 
 /// What an attacker learns that sees every message. Recorded only while there are copiers, or a
 /// planted bug needs it.
@@ -259,13 +251,14 @@ impl World {
     }
 
     fn schedule_new_identity(&mut self, at: u32) {
-        let incarnation = self.nodes[at as usize].incarnation;
-        self.schedule(100 * MS, Scheduled::NewIdentity { at, incarnation });
+        let incarnation = self.core.host(at).incarnation;
+        self.core
+            .schedule(100 * MS, Scheduled::NewIdentity { at, incarnation });
     }
 
     /// A planted bug: a copy of a bid, from a peer that does not exist.
     pub(crate) fn phantom_bid(&mut self, to: u32, from: u32, bid: Bid) {
-        let mut name = self.nodes[from as usize].id;
+        let mut name = self.core.host(from).id;
         name.0[0] ^= 0xff;
         let message = Verified {
             signer: name,
@@ -273,7 +266,8 @@ impl World {
             content: bid.into(),
             attached: Vec::new(),
         };
-        self.handle_input(
+        engine::handle_input(
+            self,
             to,
             pocketmesh_protocol::Input::MessageReceived {
                 from: name,

@@ -3,133 +3,108 @@
 //! A journal is a sequence. A crash loses its newest records, never one from the middle.
 
 use crate::{
+    engine::{
+        MS, SECOND,
+        disk::{Disk, Entry, Write},
+    },
     plant::Plant,
     seen::Observation,
-    world::{MS, SECOND, Scheduled, World},
+    world::{Scheduled, World},
 };
-use pocketmesh_protocol::{Input, Record, RecordId, compute};
+use pocketmesh_ledger::{self as ledger, record::Content};
+use pocketmesh_protocol::{self as protocol, compute::Record};
 
 /// How long it takes to write a record, at least and at most.
 const WRITE: (u64, u64) = (MS, 8 * MS);
 
-impl World {
-    /// Stores a record. The peer may crash before it is written, or after, but before the peer is
-    /// informed.
-    pub(crate) fn store(&mut self, at: u32, id: RecordId, record: Record) {
+impl Disk for World {
+    /// The peer may crash before the entry is written, or after, but before the peer is informed.
+    fn write(&mut self, at: u32, entry: Entry) {
         let rng = &mut self.rng.faults;
         let crashes = rng.chance(self.faults.crash_per_record);
         let before = crashes && rng.chance(0.5);
-        let took = rng.between(WRITE.0, WRITE.1);
-        let incarnation = self.nodes[at as usize].incarnation;
+        let mut done = self.core.now + rng.between(WRITE.0, WRITE.1);
         if before {
             return self.crash(at);
         }
-        let overtakes = self.plant == Some(Plant::WritesOvertake) && is_result(&record);
-        // Planted: the peer is informed before the record is on disk.
-        if self.plant == Some(Plant::StoredEarly) {
-            self.schedule(
-                0,
-                Scheduled::RecordWritten {
-                    at,
-                    incarnation,
-                    id,
-                    record: Box::new(record.clone()),
-                    notify: true,
-                },
-            );
-            self.schedule(
-                took + SECOND,
-                Scheduled::RecordWritten {
-                    at,
-                    incarnation,
-                    id,
-                    record: Box::new(record),
-                    notify: false,
-                },
-            );
-            return;
+        if self.plant == Some(Plant::StoredEarly) && matches!(entry, Entry::Record(..)) {
+            return self.report_early(at, entry, self.core.now, done + SECOND);
         }
         let node = &mut self.nodes[at as usize];
-        let done = (self.now + took).max(node.disk_idle_at);
+        done = done.max(node.disk_idle_at);
         node.disk_idle_at = done;
-        let late = if overtakes { 5 * SECOND } else { 0 };
-        // Planted: the peer is informed in time, but a result reaches the disk after later records.
-        if overtakes {
-            self.queue.push(
-                done,
-                Scheduled::RecordWritten {
-                    at,
-                    incarnation,
-                    id,
-                    record: Box::new(record.clone()),
-                    notify: true,
-                },
-            );
+        if self.plant == Some(Plant::WritesOvertake) && is_result(&entry) {
+            self.report_early(at, entry, done, done + 5 * SECOND);
+        } else {
+            let is_end = matches!(entry.as_compute(), Some(Record::Closed { .. }));
+            let is_withheld = is_end && self.plant == Some(Plant::NeverStored);
+            let write = Write {
+                is_kept: !self.is_lost(&entry),
+                is_reported: !crashes && !is_withheld,
+                entry,
+            };
+            self.core.write_at(at, done, write);
         }
-        let notify = !crashes && !overtakes;
-        self.queue.push(
-            done + late,
-            Scheduled::RecordWritten {
-                at,
-                incarnation,
-                id,
-                record: Box::new(record),
-                notify,
-            },
-        );
         if crashes {
-            // The record is on disk, but the peer crashes before it learns of it.
-            self.queue.push(done, Scheduled::Crash { at, incarnation });
+            let incarnation = self.core.host(at).incarnation;
+            self.core
+                .schedule_at(done, Scheduled::Crash { at, incarnation });
         }
     }
 
-    /// A record has reached the disk, unless its peer has crashed meanwhile.
-    pub(crate) fn record_written(
-        &mut self,
-        at: u32,
-        incarnation: u32,
-        id: RecordId,
-        mut record: Record,
-        notify: bool,
-    ) {
-        if !self.is_current(at, incarnation) {
-            return;
-        }
-        let is_end = matches!(record.as_compute(), Some(compute::Record::Closed { .. }));
-        let notify_only = notify && matches!(self.plant, Some(Plant::StoredEarly))
-            || notify && self.plant == Some(Plant::WritesOvertake) && is_result(&record);
-        if !notify_only {
-            match &mut record {
-                Record::Compute(record) => self.on_written(at, record),
-                Record::Fleet(record) => self.observe(&Observation::FleetStored { at, record }),
+    fn on_written(&mut self, at: u32, entry: &mut Entry) {
+        match entry {
+            Entry::Credit(_, record) => self.observe(&Observation::CreditStored { at, record }),
+            Entry::Record(_, protocol::Record::Fleet(record)) => {
+                self.observe(&Observation::FleetStored { at, record })
             }
-            self.nodes[at as usize].disk.push(record);
-        }
-        if notify && !(is_end && self.plant == Some(Plant::NeverStored)) {
-            self.handle_input(at, Input::Stored { record: id });
-        }
-    }
-
-    fn on_written(&mut self, at: u32, record: &mut compute::Record) {
-        self.rot(record);
-        self.note_level(record);
-        self.observe(&Observation::Stored { at, record });
-        if let Some((job, tasks)) = self.journal.take(record) {
-            self.observe(&Observation::Final {
-                at,
-                job,
-                tasks: &tasks,
-            });
+            Entry::Record(_, protocol::Record::Compute(record)) => {
+                self.rot(record);
+                self.note_level(record);
+                self.observe(&Observation::Stored { at, record });
+                if let Some((job, tasks)) = self.journal.take(record) {
+                    let tasks = &tasks;
+                    self.observe(&Observation::Final { at, job, tasks });
+                }
+            }
         }
     }
 
-    fn rot(&mut self, record: &mut compute::Record) {
+    fn on_journal_refused(&mut self, _reason: &str) {
+        self.meter.journals_refused += 1;
+    }
+}
+
+impl World {
+    /// A planted bug: the peer is informed before the entry is on disk.
+    fn report_early(&mut self, at: u32, entry: Entry, reported_at: u64, kept_at: u64) {
+        for (due, is_kept) in [(reported_at, false), (kept_at, true)] {
+            let write = Write {
+                entry: entry.clone(),
+                is_kept,
+                is_reported: !is_kept,
+            };
+            self.core.write_at(at, due, write);
+        }
+    }
+
+    /// Whether a planted bug keeps an entry from the disk.
+    fn is_lost(&self, entry: &Entry) -> bool {
+        let Entry::Credit(_, record) = entry else {
+            return false;
+        };
+        match record.content {
+            Content::Paid(_) => self.plant == Some(Plant::PaymentsLost),
+            Content::Received(_) => self.plant == Some(Plant::ReceiptsLost),
+            _ => false,
+        }
+    }
+
+    fn rot(&mut self, record: &mut Record) {
         if self.plant != Some(Plant::BitRot) {
             return;
         }
-        if let compute::Record::Final { tasks, .. } | compute::Record::Delivered { tasks, .. } =
-            record
-        {
+        if let Record::Final { tasks, .. } | Record::Delivered { tasks, .. } = record {
             for task in tasks {
                 if self.rng.faults.chance(0.02)
                     && let Some(outcome) = &mut task.outcome
@@ -140,21 +115,20 @@ impl World {
         }
     }
 
-    /// What a peer reads from its disk when it starts.
-    pub(crate) fn journal_of(&self, at: u32) -> Vec<Record> {
-        let disk = &self.nodes[at as usize].disk;
+    /// The protocol records that a peer reads from its disk when it starts.
+    pub(crate) fn journal_of(&self, at: u32) -> Vec<protocol::Record> {
+        let disk = &self.core.host(at).disk;
         let mut records = disk.clone();
         match self.plant {
             Some(Plant::RecordLost) if disk.len() > 1 => drop(records.pop()),
             Some(Plant::OldJournal) => records.truncate(disk.len().div_ceil(2)),
-            Some(Plant::DrawRepeated) => records.retain(|record| {
-                !matches!(record.as_compute(), Some(compute::Record::Drawn { .. }))
-            }),
-            Some(Plant::ReductionForgotten) => records.retain(|record| {
-                !matches!(record.as_compute(), Some(compute::Record::Reduced { .. }))
-            }),
+            Some(Plant::DrawRepeated) => {
+                records.retain(|record| !matches!(record.as_compute(), Some(Record::Drawn { .. })))
+            }
+            Some(Plant::ReductionForgotten) => records
+                .retain(|record| !matches!(record.as_compute(), Some(Record::Reduced { .. }))),
             Some(Plant::AuditsForgotten) => records.iter_mut().for_each(|record| {
-                if let Record::Compute(compute::Record::Drawn { audits, .. }) = record {
+                if let protocol::Record::Compute(Record::Drawn { audits, .. }) = record {
                     audits.clear();
                 }
             }),
@@ -162,11 +136,25 @@ impl World {
         }
         records
     }
+
+    /// The credit records that a peer reads from its disk when it starts.
+    pub(crate) fn credit_of(&self, at: u32) -> Vec<ledger::Record> {
+        let mut records = self.core.host(at).credit.clone();
+        if self.plant == Some(Plant::PaymentsForgotten) {
+            records.retain(|record| {
+                !matches!(
+                    record.content,
+                    Content::Paid(_) | Content::Acknowledged(_) | Content::Closed(_)
+                )
+            });
+        }
+        records
+    }
 }
 
-fn is_result(record: &Record) -> bool {
+fn is_result(entry: &Entry) -> bool {
     matches!(
-        record.as_compute(),
-        Some(compute::Record::Final { .. } | compute::Record::WindowFinal { .. })
+        entry.as_compute(),
+        Some(Record::Final { .. } | Record::WindowFinal { .. })
     )
 }

@@ -2,10 +2,14 @@
 //! later. specs/fleet.md.
 
 use crate::{
+    engine::{
+        self, SECOND,
+        disk::{self, Entry, Write},
+    },
     plant::Plant,
-    world::{SECOND, Scheduled, World},
+    world::{Scheduled, World},
 };
-use pocketmesh_protocol::{Command, CommandId, FleetCommand, Input, Record, RecordId, fleet};
+use pocketmesh_protocol::{Command, FleetCommand, Record, RecordId, fleet};
 use pocketmesh_types::limits;
 use pocketmesh_wire::{
     Key,
@@ -25,15 +29,16 @@ impl World {
         let list = self.list_of(&members, 1);
         for &member in &members {
             let list = Some(list.clone());
-            self.nodes[member as usize]
+            self.core
+                .host_mut(member)
                 .disk
                 .push(Record::Fleet(fleet::Record { list }));
         }
-        let is_removed = |&member: &u32| plan.removes.as_deref() == Some(self.group_of(member));
+        let is_removed = |&member: &u32| plan.removes.as_ref() == Some(&self.group(member).name);
         let removed: Vec<u32> = members.into_iter().filter(is_removed).collect();
         for member in removed {
-            self.queue
-                .push(plan.at_s * SECOND, Scheduled::RemoveMember { member });
+            self.core
+                .schedule_at(plan.at_s * SECOND, Scheduled::RemoveMember { member });
         }
     }
 
@@ -50,15 +55,15 @@ impl World {
         if self.plant == Some(Plant::RemovalUnheard) {
             members.retain(|&other| other != member);
             let list = Some(self.list_of(&members, u64::MAX));
-            let incarnation = self.nodes[owner as usize].incarnation;
-            let record = Record::Fleet(fleet::Record { list });
-            return self.record_written(owner, incarnation, RecordId(0), record, false);
+            let write = Write {
+                entry: Entry::Record(RecordId(0), Record::Fleet(fleet::Record { list })),
+                is_kept: self.core.host(owner).is_up(),
+                is_reported: false,
+            };
+            return disk::written(self, owner, write);
         }
-        let name = self.nodes[member as usize].id.to_string();
-        self.commands += 1;
-        let id = CommandId(self.commands);
-        let command = Command::Fleet(FleetCommand::Remove(name));
-        self.handle_input(owner, Input::Command { id, command });
+        let name = self.core.host(member).id.to_string();
+        engine::command(self, owner, Command::Fleet(FleetCommand::Remove(name)));
     }
 
     /// All that ever were members. The first one is the owner's device.
@@ -66,19 +71,17 @@ impl World {
         let groups = self.plan.fleet.iter().flat_map(|fleet| &fleet.groups);
         let peers = 0..self.nodes.len() as u32;
         groups
-            .flat_map(|group| peers.clone().filter(move |&at| self.group_of(at) == group))
+            .flat_map(|group| {
+                peers
+                    .clone()
+                    .filter(move |&at| self.group(at).name == *group)
+            })
             .collect()
-    }
-
-    /// The name of a peer's group.
-    fn group_of(&self, at: u32) -> &str {
-        let group = self.truth.peers[at as usize].group;
-        &self.plan.peers[usize::from(group)].name
     }
 
     fn list_of(&self, members: &[u32], serial: u64) -> SignedList {
         let member = |&at: &u32| Member {
-            peer: self.nodes[at as usize].id,
+            peer: self.core.host(at).id,
             name: format!("device-{at}"),
         };
         let list = MemberList {

@@ -1,12 +1,12 @@
 //! Gossip: how offers and notices reach the part of the mesh that they are for.
 
 use crate::{
+    engine::{SECOND, network::Flight},
     links, overlay,
     plant::Plant,
     seen::Observation,
-    world::{GossipFlight, SECOND, Scheduled, World},
+    world::World,
 };
-use pocketmesh_protocol::Input;
 use pocketmesh_types::OfferId;
 use pocketmesh_wire::{Message, Verified, envelope};
 
@@ -25,16 +25,16 @@ const ENTRY_POINTS: u64 = 3;
 
 impl World {
     /// Publishes a gossip message: the topic's subscribers receive it one after the other.
-    pub(crate) fn publish(&mut self, from: u32, message: Message, near: OfferId, depth: u8) {
+    pub(crate) fn gossip(&mut self, from: u32, message: Message, near: OfferId, depth: u8) {
         self.observe(&Observation::Published {
             from,
             message: &message,
         });
         let is_lost = self.plant == Some(Plant::OffersLost)
-            && self.now > 15 * SECOND
+            && self.core.now > 15 * SECOND
             && matches!(message, Message::Offer(_));
         // A peer without connections reaches nobody.
-        if is_lost || self.nodes[from as usize].links.is_empty() {
+        if is_lost || self.core.host(from).links.is_empty() {
             return;
         }
         let audience = self.key_space.near(near.0.to_u64(), depth);
@@ -46,30 +46,24 @@ impl World {
         self.meter.on_gossip_published(message.kind());
         let bytes = (message.encode_body().len() + FRAME_BYTES) as u32;
         let message = Verified {
-            signer: self.nodes[from as usize].id,
+            signer: self.core.host(from).id,
             id: envelope::id(&message),
             content: message,
             attached: Vec::new(),
         };
-        let Some(&(first, _)) = arrivals.first() else {
-            return;
-        };
-        let published_at = self.now + found;
-        let flight = Box::new(GossipFlight {
+        self.core.spread(Box::new(Flight {
             message,
             bytes,
             depth,
-            published_at,
-            arrivals,
-            next: 0,
-        });
-        self.schedule(found + u64::from(first), Scheduled::Gossip(flight));
+            published_at: self.core.now + found,
+            arrivals: arrivals.into_iter(),
+        }));
     }
 
     /// How long it takes until a publisher knows a subscriber; `None` if it finds none. It may be
     /// one itself, or be connected to one. Otherwise it looks some up and connects to them.
     fn find_subscriber(&mut self, from: u32, audience: &[u32], depth: u8) -> Option<u64> {
-        let knows = |peer: &u32| *peer == from || self.nodes[from as usize].link(*peer).is_some();
+        let knows = |peer: &u32| *peer == from || self.core.host(from).link(*peer).is_some();
         if audience.iter().any(knows) {
             return Some(0);
         }
@@ -87,32 +81,5 @@ impl World {
         let trip = 2 * links::latency(&self.links, rng);
         let found = rounds == 0 || rng.chance(lookup.success_min);
         found.then(|| rounds * trip + links::connecting(&self.links, rng))
-    }
-
-    /// Delivers a gossip message to its next receiver, if that is up and on the author's side of a
-    /// partition. Then schedules the one after it.
-    pub(crate) fn deliver_gossip(&mut self, mut flight: Box<GossipFlight>) {
-        let (_, to) = flight.arrivals[flight.next];
-        flight.next += 1;
-        let author = crate::truth::index_of(&flight.message.signer);
-        if self.nodes[to as usize].peer.is_some() && !self.are_apart(author, to) {
-            self.meter
-                .on_gossip_received(flight.message.content.kind(), flight.bytes);
-            for _ in 0..1 + u32::from(self.rng.gossip.chance(self.faults.replay)) {
-                self.tokens += 1;
-                self.handle_input(
-                    to,
-                    Input::GossipHeard {
-                        token: self.tokens,
-                        depth: flight.depth,
-                        message: flight.message.clone(),
-                    },
-                );
-            }
-        }
-        if let Some(&(after, _)) = flight.arrivals.get(flight.next) {
-            let at = flight.published_at + u64::from(after);
-            self.queue.push(at.max(self.now), Scheduled::Gossip(flight));
-        }
     }
 }

@@ -2,15 +2,18 @@
 //!
 //! Each peer is the real state machine of `pocketmesh-protocol`. Everything around it is a model:
 //! links, gossip, disks, sandboxes and clocks. One seed decides all that is random, so the same
-//! scenario and seed repeat a run to the last message.
+//! scenario and seed repeat a run to the last message. The [`engine`] drives the peers, here and in
+//! the protocol's tests; the [`World`] is its model of a scenario.
 //!
 //! Nothing here reads a clock, a socket or the machine's randomness. Only the command line measures
 //! how long a run took.
 
 pub mod attack;
+pub mod blobs;
 pub mod checkers;
 pub mod compare;
 pub mod disk;
+pub mod engine;
 pub mod fleet;
 pub mod gossip;
 pub mod grid;
@@ -22,9 +25,6 @@ pub mod node;
 pub mod overlay;
 pub mod plant;
 pub mod plot;
-pub mod purse;
-pub mod queue;
-pub mod reductions;
 pub mod report;
 pub mod rng;
 pub mod sandbox;

@@ -1,15 +1,19 @@
 //! How peers start, crash, leave and return, and the other faults of a phase.
 
 use crate::{
-    node::{Link, Sandbox},
+    engine::{
+        self, MS, SECOND,
+        host::{self, Boot},
+        network::Link,
+    },
     plant::Plant,
     rng::SimRng,
     seen::Observation,
     truth,
-    world::{MS, SECOND, Scheduled, World},
+    world::{Scheduled, World},
 };
 use pocketmesh_ledger::driver::Embedded;
-use pocketmesh_protocol::{Config, Input, Peer, Record};
+use pocketmesh_protocol::{Config, Input};
 use pocketmesh_types::{Bytes, Credits, Hash, PerGib, Price, ProfileId};
 use std::time::Duration;
 
@@ -27,23 +31,6 @@ pub fn profile() -> ProfileId {
     ProfileId(Hash::of(b"simulated"))
 }
 
-/// Restores a peer from a checkpoint of `read`, as a restart does when the disk holds nothing else.
-fn from_checkpoint(read: &Peer, config: Config, records: Vec<Record>) -> Peer {
-    let jobs = read.jobs().kept(read.settlement());
-    let (credit, reputation) = read.checkpoint(&jobs);
-    let mut peer = Peer::new(config);
-    for content in credit {
-        let taken = peer.restore_credit(&pocketmesh_ledger::Record::new(content));
-        taken.expect("a checkpoint is consistent with its journal");
-    }
-    records
-        .into_iter()
-        .filter_map(|record| read.carried(record, &jobs))
-        .for_each(|record| peer.restore(record));
-    peer.restore(reputation);
-    peer
-}
-
 /// How long after its start a peer first learns the size of the mesh. The daemon estimates it in
 /// its first housekeeping.
 const ESTIMATES_MESH_AFTER: u64 = 2 * SECOND;
@@ -51,70 +38,55 @@ const ESTIMATES_MESH_AFTER: u64 = 2 * SECOND;
 impl World {
     /// Starts a peer from what is on its disk.
     pub(crate) fn start(&mut self, at: u32) {
-        if self.nodes[at as usize].peer.is_some() || self.nodes[at as usize].away {
+        if self.core.host(at).is_up() || self.nodes[at as usize].away {
             return;
         }
-        let wall = self.wall(at);
-        let node = &mut self.nodes[at as usize];
-        node.incarnation += 1;
-        node.started_at = self.now;
-        node.armed_deadline = u64::MAX;
-        node.sandbox = Sandbox::default();
-        let config = self.config(at);
-        let mut peer = Box::new(Peer::new(config.clone()));
-        let records = self.journal_of(at);
-        records
-            .iter()
-            .for_each(|record| peer.restore(record.clone()));
-        let mut effects = self.restore_credit(at, &mut peer);
-        // Every restart goes through a checkpoint, to test that a checkpoint loses nothing. If the
-        // journal was refused, a checkpoint would hide the damage.
-        let is_halted = peer.settlement().accounts().halted().is_some();
-        if self.plant.is_none() && self.nodes[at as usize].incarnation > 1 && !is_halted {
-            peer = Box::new(from_checkpoint(&peer, config, records));
+        host::start(self, at);
+        for edge in 0..self.edges[at as usize].len() {
+            let b = self.edges[at as usize][edge];
+            let wait = self.rng.churn.below(CONNECT_WITHIN);
+            self.core.schedule(wait, Scheduled::Connect { a: at, b });
         }
-        if let Some(key) = self.fleet_key(at) {
-            peer.own_fleet(key);
-        }
-        effects.extend(peer.handle(Default::default(), Input::WallClock(wall)));
-        let nobody_yet = Input::Mesh {
-            peers: 0,
-            contacts: vec![Bytes(at.to_le_bytes().to_vec())],
-        };
-        effects.extend(peer.handle(Default::default(), nobody_yet));
-        effects.extend(peer.resume(Default::default()));
-        let name = self.nodes[at as usize].id;
-        let disk = std::mem::take(&mut self.nodes[at as usize].disk);
+    }
+
+    /// Shows the checkers that a peer starts, and says what it starts with.
+    pub(crate) fn prepare_start(&mut self, at: u32) -> Boot {
+        let name = self.core.host(at).id;
+        let disk = std::mem::take(&mut self.core.host_mut(at).disk);
         self.observe(&Observation::Started {
             at,
             name,
             disk: &disk,
         });
-        let node = &mut self.nodes[at as usize];
-        node.disk = disk;
-        node.peer = Some(peer);
-        let incarnation = node.incarnation;
-        self.schedule(
+        self.core.host_mut(at).disk = disk;
+        let incarnation = self.core.host(at).incarnation;
+        self.core.schedule(
             ESTIMATES_MESH_AFTER,
             Scheduled::EstimateMesh { at, incarnation },
         );
-        self.perform(at, effects);
-        for edge in 0..self.edges[at as usize].len() {
-            let b = self.edges[at as usize][edge];
-            let wait = self.rng.churn.below(CONNECT_WITHIN);
-            self.schedule(wait, Scheduled::Connect { a: at, b });
+        let nobody_yet = Input::Mesh {
+            peers: 0,
+            contacts: vec![Bytes(at.to_le_bytes().to_vec())],
+        };
+        Boot {
+            config: self.config(at),
+            records: self.journal_of(at),
+            credit: self.credit_of(at),
+            checkpoints: usize::from(self.plant.is_none() && incarnation > 1),
+            fleet_key: self.fleet_key(at),
+            inputs: vec![Input::WallClock(self.wall(at)), nobody_yet],
         }
     }
 
     /// The configuration that a peer starts with.
     fn config(&self, at: u32) -> Config {
-        let group = &self.plan.peers[usize::from(self.truth.peers[at as usize].group)];
-        let node = &self.nodes[at as usize];
+        let group = self.group(at);
+        let host = self.core.host(at);
         let same = self.plant == Some(Plant::SameRng);
         let (incarnation, name) = if same {
             (0, [0; 32])
         } else {
-            (node.incarnation, node.id.0)
+            (host.incarnation, host.id.0)
         };
         let mut settlement = self.plan.settlement();
         if self.plant == Some(Plant::CreditIgnored) {
@@ -126,7 +98,7 @@ impl World {
             };
         }
         Config {
-            me: node.id,
+            me: host.id,
             profile: profile(),
             ask: Price(group.ask),
             floor_per_gib: PerGib(0),
@@ -140,7 +112,7 @@ impl World {
                 &[&self.seed.to_le_bytes(), &name, &incarnation.to_le_bytes()],
             )
             .0,
-            salt_key: Hash::of_parts("simulated salt", &[&node.id.0]).0,
+            salt_key: Hash::of_parts("simulated salt", &[&host.id.0]).0,
             settlement,
         }
     }
@@ -155,7 +127,8 @@ impl World {
         } else {
             (others as f64 * error) as usize
         };
-        self.handle_input(
+        engine::handle_input(
+            self,
             at,
             Input::Mesh {
                 peers,
@@ -166,21 +139,17 @@ impl World {
 
     /// Stops a peer at once. Others notice after a moment, or much later if it left silently.
     pub(crate) fn kill(&mut self, at: u32, silent: bool) {
-        let node = &mut self.nodes[at as usize];
-        if node.peer.take().is_none() {
+        if !self.core.host(at).is_up() {
             return;
         }
-        node.incarnation += 1;
-        node.sandbox = Sandbox::default();
-        node.disk_idle_at = 0;
-        let links = std::mem::take(&mut node.links);
-        for Link { peer, epoch, .. } in links {
+        self.nodes[at as usize].disk_idle_at = 0;
+        for Link { peer, epoch, .. } in self.core.host_mut(at).stop() {
             let wait = if silent {
                 self.rng.churn.between(NOTICED_AFTER.0, NOTICED_AFTER.1)
             } else {
                 MS
             };
-            self.schedule(
+            self.core.schedule(
                 wait,
                 Scheduled::NoticeDisconnect {
                     at: peer,
@@ -200,7 +169,7 @@ impl World {
             .rng
             .faults
             .between(SECOND / 10, self.faults.down_s.max(1) * SECOND);
-        self.schedule(down, Scheduled::Start { at });
+        self.core.schedule(down, Scheduled::Start { at });
     }
 
     /// Crashes a random peer, and schedules the next crash of this phase.
@@ -220,13 +189,13 @@ impl World {
     pub(crate) fn schedule_random(&mut self, per_hour: f64, event: Scheduled) {
         if per_hour > 0.0 {
             let wait = self.rng.faults.exponential(3_600.0 / per_hour);
-            self.schedule((wait * SECOND as f64) as u64, event);
+            self.core.schedule((wait * SECOND as f64) as u64, event);
         }
     }
 
     /// Makes a peer leave or return, and schedules the next change.
     pub(crate) fn churn(&mut self, at: u32, leaves: bool) {
-        let churn = self.plan.peers[usize::from(self.truth.peers[at as usize].group)].churn;
+        let churn = self.group(at).churn;
         let Some(profile) = churn.profile() else {
             return;
         };
@@ -235,9 +204,10 @@ impl World {
             if self.rng.churn.chance(profile.silent) {
                 self.kill(at, true);
             } else {
-                self.handle_input(at, Input::DeviceChanged { slots: 0 });
-                let incarnation = self.nodes[at as usize].incarnation;
-                self.schedule(SECOND, Scheduled::Departed { at, incarnation });
+                engine::handle_input(self, at, Input::DeviceChanged { slots: 0 });
+                let incarnation = self.core.host(at).incarnation;
+                self.core
+                    .schedule(SECOND, Scheduled::Departed { at, incarnation });
             }
         } else if !leaves {
             self.nodes[at as usize].away = false;
@@ -248,7 +218,7 @@ impl World {
 
     /// Schedules the next time that a peer leaves or returns.
     pub(crate) fn plan_churn(&mut self, at: u32, is_away: bool) {
-        let churn = self.plan.peers[usize::from(self.truth.peers[at as usize].group)].churn;
+        let churn = self.group(at).churn;
         let Some(profile) = churn.profile() else {
             return;
         };
@@ -258,7 +228,7 @@ impl World {
             profile.session_s
         };
         let wait = 2.0 + self.rng.churn.exponential(median / std::f64::consts::LN_2);
-        self.schedule(
+        self.core.schedule(
             (wait * SECOND as f64) as u64,
             Scheduled::Churn {
                 at,
@@ -271,14 +241,14 @@ impl World {
     pub(crate) fn take_new_identity(&mut self, at: u32) {
         self.meter.renamed += 1;
         self.kill(at, false);
-        let seed = self.seed;
         let node = &mut self.nodes[at as usize];
         node.generation += 1;
-        node.id = truth::identity_of(seed, at, node.generation);
-        node.disk.clear();
-        node.credit.clear();
         node.delivered = 0;
-        self.schedule(SECOND, Scheduled::Start { at });
+        let host = self.core.host_mut(at);
+        host.id = truth::identity_of(self.seed, at, node.generation);
+        host.disk.clear();
+        host.credit.clear();
+        self.core.schedule(SECOND, Scheduled::Start { at });
     }
 
     /// Splits the mesh into two random halves, or heals it.
@@ -288,9 +258,9 @@ impl World {
             for a in 0..self.nodes.len() as u32 {
                 for edge in 0..self.edges[a as usize].len() {
                     let b = self.edges[a as usize][edge];
-                    if a < b && self.nodes[a as usize].link(b).is_none() {
+                    if a < b && self.core.host(a).link(b).is_none() {
                         let wait = self.rng.churn.below(CONNECT_WITHIN);
-                        self.schedule(wait, Scheduled::Connect { a, b });
+                        self.core.schedule(wait, Scheduled::Connect { a, b });
                     }
                 }
             }
@@ -302,7 +272,7 @@ impl World {
                     .collect();
                 self.break_links_across(&sides);
                 self.sides = Some(sides);
-                self.schedule(
+                self.core.schedule(
                     self.faults.partition_s * SECOND,
                     Scheduled::Partition { heals: true, phase },
                 );
@@ -321,7 +291,9 @@ impl World {
         for a in 0..self.nodes.len() as u32 {
             let across =
                 |link: &&Link| a < link.peer && sides[a as usize] != sides[link.peer as usize];
-            let cut: Vec<Link> = self.nodes[a as usize]
+            let cut: Vec<Link> = self
+                .core
+                .host(a)
                 .links
                 .iter()
                 .filter(across)
@@ -330,7 +302,7 @@ impl World {
             for link in cut {
                 for (one, other) in [(a, link.peer), (link.peer, a)] {
                     let wait = self.rng.faults.below(NOTICED_AFTER.1);
-                    self.schedule(
+                    self.core.schedule(
                         wait,
                         Scheduled::NoticeDisconnect {
                             at: one,
@@ -350,7 +322,8 @@ impl World {
             let span = self.faults.clock_jump_s as i64 * 1_000;
             let skew = self.rng.faults.below(2 * span as u64 + 1) as i64 - span;
             self.set_clock(at, skew);
-            self.schedule(CLOCK_WRONG_FOR, Scheduled::ClockCorrection { at });
+            self.core
+                .schedule(CLOCK_WRONG_FOR, Scheduled::ClockCorrection { at });
             self.schedule_random(
                 self.faults.clock_jumps_per_hour * self.nodes.len() as f64,
                 Scheduled::ClockJump { phase },
@@ -362,6 +335,6 @@ impl World {
     pub(crate) fn set_clock(&mut self, at: u32, skew_ms: i64) {
         self.nodes[at as usize].skew_ms = skew_ms;
         let wall = self.wall(at);
-        self.handle_input(at, Input::WallClock(wall));
+        engine::handle_input(self, at, Input::WallClock(wall));
     }
 }

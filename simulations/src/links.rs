@@ -6,15 +6,17 @@
 //! and across connections: the protocol promises to tolerate that.
 
 use crate::{
-    node::Link,
+    engine::{
+        MS, SECOND,
+        network::{self, ANY_EPOCH, Flight, Link, Network},
+    },
     plant::Plant,
     rng::SimRng,
     seen::Observation,
     truth,
-    world::{MS, SECOND, Scheduled, World},
+    world::{Scheduled, World},
 };
-use pocketmesh_protocol::Input;
-use pocketmesh_types::{Bytes, Hash, PeerId};
+use pocketmesh_types::{Bytes, Hash, OfferId, PeerId, Prefix};
 use pocketmesh_wire::{
     Kind, Message, Verified,
     message::{Bid, Reveal, Verdicts},
@@ -36,8 +38,6 @@ const REFUSED_FOR: u64 = 600 * SECOND;
 const IDLE: u64 = 60 * SECOND;
 /// The traffic of setting up a connection: handshakes, and the introduction of both peers. Guess.
 pub(crate) const CONNECT_BYTES: u64 = 6_000;
-/// The epoch of replayed messages: they accept any connection.
-const ANY_EPOCH: u32 = 0;
 /// What an envelope and a signature add to a message body. Measured: by the test of `sized` below.
 const ENVELOPE_BYTES: usize = 34;
 const SEAL_BYTES: usize = 116;
@@ -63,10 +63,9 @@ fn sized(kind: Kind, body: &[u8], attached: &[Bytes]) -> (usize, Hash) {
     (body.len() + ENVELOPE_BYTES + seal + attached, id)
 }
 
-impl World {
-    /// Sends a direct message, as a peer's protocol asked for.
-    pub(crate) fn send(&mut self, from: u32, to: PeerId, message: Message, attached: Vec<Bytes>) {
-        let name = self.nodes[from as usize].id;
+impl Network for World {
+    fn send(&mut self, from: u32, to: PeerId, message: Message, attached: Vec<Bytes>) {
+        let name = self.core.host(from).id;
         self.observe(&Observation::Sent {
             from,
             name: &name,
@@ -78,7 +77,7 @@ impl World {
         };
         self.eavesdrop(from, &message);
         let receiver = truth::index_of(&to);
-        if self.nodes[receiver as usize].id != to {
+        if self.core.host(receiver).id != to {
             return;
         }
         if let Some((message, receiver)) = self.apply_planted_bugs(from, receiver, message) {
@@ -86,6 +85,86 @@ impl World {
         }
     }
 
+    fn publish(&mut self, from: u32, message: Message, near: OfferId, depth: u8) {
+        self.gossip(from, message, near, depth);
+    }
+
+    /// Connects a peer to another one in order to bid. The offer contains the address.
+    fn dial(&mut self, at: u32, peer: PeerId, _contacts: &[Bytes]) {
+        let other = truth::index_of(&peer);
+        if self.core.host(other).id != peer {
+            return;
+        }
+        self.meter.on_overhead(CONNECT_BYTES);
+        let wait = connecting(&self.links, &mut self.rng.links);
+        self.core
+            .schedule(wait, Scheduled::Connect { a: at, b: other });
+        self.core.schedule(
+            wait + IDLE,
+            Scheduled::CloseIfIdle {
+                a: at,
+                b: other,
+                epoch: ANY_EPOCH,
+            },
+        );
+    }
+
+    /// Bans a peer: closes the connection and refuses new ones for a while.
+    fn ban(&mut self, at: u32, peer: PeerId, _reason: &'static str) {
+        let other = truth::index_of(&peer);
+        self.meter.banned += 1;
+        if self.core.host(other).id == peer
+            && let Some(epoch) = self.core.host(at).link(other).map(|link| link.epoch)
+        {
+            self.refused.insert((at, peer), self.core.now + REFUSED_FOR);
+            self.core.schedule(
+                0,
+                Scheduled::BreakLink {
+                    a: at,
+                    b: other,
+                    epoch,
+                },
+            );
+            self.core
+                .schedule(REFUSED_FOR, Scheduled::Connect { a: at, b: other });
+        }
+    }
+
+    fn prefix(&self, at: u32) -> Option<Prefix> {
+        let prefix = self.truth.peers[at as usize].prefix;
+        prefix.filter(|_| self.plant != Some(Plant::PrefixHidden))
+    }
+
+    fn on_message(&mut self, to: u32, from: u32, message: &Verified<Message>) {
+        self.observe(&Observation::Received {
+            to,
+            from,
+            name: &message.signer,
+            message: &message.content,
+        });
+        self.overhear(to, message);
+    }
+
+    /// A message that runs into a partition breaks its connection.
+    fn passes(&mut self, to: u32, from: u32) -> bool {
+        let are_apart = self.are_apart(to, from);
+        if are_apart && let Some(link) = self.core.host(to).link(from) {
+            self.break_link(to, from, link.epoch);
+        }
+        !are_apart
+    }
+
+    fn times_heard(&mut self, to: u32, flight: &Flight) -> u32 {
+        if self.are_apart(truth::index_of(&flight.message.signer), to) {
+            return 0;
+        }
+        self.meter
+            .on_gossip_received(flight.message.content.kind(), flight.bytes);
+        1 + u32::from(self.rng.gossip.chance(self.faults.replay))
+    }
+}
+
+impl World {
     /// Applies the planted bugs that change messages.
     fn apply_planted_bugs(
         &mut self,
@@ -106,7 +185,9 @@ impl World {
             }
             (Some(Plant::VoidAstray), Message::Void(void)) => {
                 let honest = |link: &&Link| link.peer != to && self.truth.is_honest(link.peer);
-                let other = self.nodes[from as usize]
+                let other = self
+                    .core
+                    .host(from)
                     .links
                     .iter()
                     .find(honest)
@@ -142,12 +223,12 @@ impl World {
         let body = message.encode_body();
         let (bytes, id) = sized(kind, &body, &attached);
         self.meter.on_sent(kind, &body, bytes);
-        let Some(&Link { epoch, last, .. }) = self.nodes[from as usize].link(to) else {
+        let Some(link) = self.core.host(from).link(to) else {
             return;
         };
         let faults = self.faults;
         let rng = &mut self.rng.links;
-        let mut arrival = self.now + latency(&self.links, rng);
+        let mut arrival = self.core.now + latency(&self.links, rng);
         let mut sent = 1;
         // Each lost transmission delays the message. Too many of them break the connection.
         while rng.chance(faults.loss) {
@@ -159,12 +240,12 @@ impl World {
         }
         if sent > SENT_MAX || rng.chance(faults.cut) {
             self.meter.lost += 1;
-            return self.queue.push(
+            return self.core.schedule_at(
                 arrival,
                 Scheduled::BreakLink {
                     a: from,
                     b: to,
-                    epoch,
+                    epoch: link.epoch,
                 },
             );
         }
@@ -175,76 +256,23 @@ impl World {
         if rng.chance(faults.reorder) {
             arrival += rng.below(LATE_BY);
         } else {
-            arrival = arrival.max(last);
-            if let Some(link) = self.nodes[from as usize].link_mut(to) {
-                link.last = arrival;
-            }
+            arrival = self.core.host_mut(from).keep_order(to, arrival);
         }
-        let signer = self.nodes[from as usize].id;
-        let message = Box::new(Verified {
-            signer,
+        let message = Verified {
+            signer: self.core.host(from).id,
             id,
             content: message,
             attached,
-        });
+        };
         if let Some(again) = replays {
             self.meter.replayed += 1;
-            self.queue.push(
-                again,
-                Scheduled::Message {
-                    to,
-                    from,
-                    epoch: ANY_EPOCH,
-                    message: message.clone(),
-                },
-            );
+            let any = Link {
+                epoch: ANY_EPOCH,
+                ..link
+            };
+            self.core.deliver_at(again, from, any, message.clone());
         }
-        self.queue.push(
-            arrival,
-            Scheduled::Message {
-                to,
-                from,
-                epoch,
-                message,
-            },
-        );
-    }
-
-    /// Delivers a message, if its connection still exists.
-    pub(crate) fn deliver_message(
-        &mut self,
-        to: u32,
-        from: u32,
-        epoch: u32,
-        message: Box<Verified<Message>>,
-    ) {
-        let link = self.nodes[to as usize].link(from).copied();
-        let there = link.is_some_and(|link| epoch == ANY_EPOCH || link.epoch == epoch);
-        if let Some(link) = link
-            && self.are_apart(to, from)
-        {
-            return self.break_link(to, from, link.epoch);
-        }
-        if !there
-            || self.nodes[to as usize].peer.is_none()
-            || self.nodes[from as usize].id != message.signer
-        {
-            return;
-        }
-        self.observe(&Observation::Received {
-            to,
-            from,
-            name: &message.signer,
-            message: &message.content,
-        });
-        self.overhear(to, &message);
-        self.handle_input(
-            to,
-            Input::MessageReceived {
-                from: message.signer,
-                message: *message,
-            },
-        );
+        self.core.deliver_at(arrival, from, link, message);
     }
 
     /// Whether a partition separates two peers.
@@ -256,72 +284,29 @@ impl World {
 
     /// Connects two peers if both are up and nothing separates them.
     pub(crate) fn connect(&mut self, a: u32, b: u32) {
-        let up = |at: u32| self.nodes[at as usize].peer.is_some();
+        let up = |at: u32| self.core.host(at).is_up();
         if a == b || !up(a) || !up(b) || self.are_apart(a, b) || self.is_refused(a, b) {
             return;
         }
-        let known =
-            |one: u32, other: u32| self.nodes[one as usize].link(other).map(|link| link.epoch);
+        let known = |one: u32, other: u32| self.core.host(one).link(other).map(|link| link.epoch);
         match (known(a, b), known(b, a)) {
             (Some(one), Some(other)) if one == other => return,
             (one, other) => {
                 // A peer can restart before the other has noticed that it was gone. The old
                 // connection ends first.
                 one.into_iter()
-                    .for_each(|epoch| self.notice_disconnect(a, b, epoch));
+                    .for_each(|epoch| network::close(self, a, b, epoch));
                 other
                     .into_iter()
-                    .for_each(|epoch| self.notice_disconnect(b, a, epoch));
+                    .for_each(|epoch| network::close(self, b, a, epoch));
             }
         }
-        self.epochs += 1;
-        let epoch = self.epochs;
-        for (one, other) in [(a, b), (b, a)] {
-            self.nodes[one as usize].insert_link(Link {
-                peer: other,
-                epoch,
-                last: self.now,
-            });
-        }
-        for (one, other) in [(a, b), (b, a)] {
-            let prefix = self.truth.peers[other as usize]
-                .prefix
-                .filter(|_| self.plant != Some(Plant::PrefixHidden));
-            let peer = self.nodes[other as usize].id;
-            if self.nodes[one as usize]
-                .link(other)
-                .is_some_and(|link| link.epoch == epoch)
-            {
-                self.handle_input(one, Input::PeerConnected { peer, prefix });
-            }
-        }
-    }
-
-    /// Connects a peer to another one in order to bid. The offer contains the address.
-    pub(crate) fn connect_for_bid(&mut self, at: u32, peer: &PeerId) {
-        let other = truth::index_of(peer);
-        if self.nodes[other as usize].id != *peer {
-            return;
-        }
-        self.meter.on_overhead(CONNECT_BYTES);
-        let wait = connecting(&self.links, &mut self.rng.links);
-        self.schedule(wait, Scheduled::Connect { a: at, b: other });
-        self.schedule(
-            wait + IDLE,
-            Scheduled::CloseIfIdle {
-                a: at,
-                b: other,
-                epoch: ANY_EPOCH,
-            },
-        );
+        network::open(self, a, b);
     }
 
     /// Closes a connection that was made for a bid, once it has been idle for long enough.
     pub(crate) fn close_if_idle(&mut self, a: u32, b: u32, epoch: u32) {
-        let ends = (
-            self.nodes[a as usize].link(b).copied(),
-            self.nodes[b as usize].link(a).copied(),
-        );
+        let ends = (self.core.host(a).link(b), self.core.host(b).link(a));
         let (Some(one), Some(other)) = ends else {
             return;
         };
@@ -329,11 +314,11 @@ impl World {
             return;
         }
         let quiet_from = one.last.max(other.last);
-        if quiet_from + IDLE <= self.now {
-            self.notice_disconnect(a, b, one.epoch);
-            self.notice_disconnect(b, a, other.epoch);
+        if quiet_from + IDLE <= self.core.now {
+            network::close(self, a, b, one.epoch);
+            network::close(self, b, a, other.epoch);
         } else {
-            self.queue.push(
+            self.core.schedule_at(
                 quiet_from + IDLE,
                 Scheduled::CloseIfIdle {
                     a,
@@ -344,52 +329,26 @@ impl World {
         }
     }
 
-    /// Tells one end that its connection is gone.
-    pub(crate) fn notice_disconnect(&mut self, at: u32, lost: u32, epoch: u32) {
-        if self.nodes[at as usize].remove_link(lost, Some(epoch)) {
-            let peer = self.nodes[lost as usize].id;
-            self.handle_input(at, Input::PeerDisconnected { peer });
-        }
-    }
-
     /// Breaks a connection. Both ends notice, and neighbours reconnect.
     pub(crate) fn break_link(&mut self, a: u32, b: u32, epoch: u32) {
-        let there = self.nodes[a as usize]
+        let there = self
+            .core
+            .host(a)
             .link(b)
             .is_some_and(|link| link.epoch == epoch);
-        self.notice_disconnect(a, b, epoch);
-        self.notice_disconnect(b, a, epoch);
+        network::close(self, a, b, epoch);
+        network::close(self, b, a, epoch);
         if there && self.edges[a as usize].contains(&b) {
             let wait = self.rng.links.between(RECONNECT.0, RECONNECT.1);
-            self.schedule(wait, Scheduled::Connect { a, b });
-        }
-    }
-
-    /// Bans a peer: closes the connection and refuses new ones for a while.
-    pub(crate) fn ban(&mut self, at: u32, peer: &PeerId) {
-        let other = truth::index_of(peer);
-        self.meter.banned += 1;
-        if self.nodes[other as usize].id == *peer
-            && let Some(epoch) = self.nodes[at as usize].link(other).map(|link| link.epoch)
-        {
-            self.refused.insert((at, *peer), self.now + REFUSED_FOR);
-            self.schedule(
-                0,
-                Scheduled::BreakLink {
-                    a: at,
-                    b: other,
-                    epoch,
-                },
-            );
-            self.schedule(REFUSED_FOR, Scheduled::Connect { a: at, b: other });
+            self.core.schedule(wait, Scheduled::Connect { a, b });
         }
     }
 
     /// Whether one of two peers refuses the other.
     fn is_refused(&self, a: u32, b: u32) -> bool {
         [(a, b), (b, a)].into_iter().any(|(one, other)| {
-            let until = self.refused.get(&(one, self.nodes[other as usize].id));
-            until.is_some_and(|&until| self.now < until)
+            let until = self.refused.get(&(one, self.core.host(other).id));
+            until.is_some_and(|&until| self.core.now < until)
         })
     }
 }
@@ -409,7 +368,7 @@ pub(crate) fn latency(links: &crate::scenario::Links, rng: &mut SimRng) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pocketmesh_types::{LeaseId, OfferId, UnixTime};
+    use pocketmesh_types::{LeaseId, UnixTime};
     use pocketmesh_wire::{
         Envelope, Signer, envelope,
         message::{Decline, DeclineReason, OfferClosed},

@@ -4,15 +4,16 @@
 //! Counting never changes what happens.
 
 use crate::{
+    engine::{self, Local, SECOND},
     seen::Observation,
     truth::Truth,
-    world::{SECOND, Scheduled},
+    world::Scheduled,
 };
 use pocketmesh_protocol::{
     Reply,
     compute::{Event, Record},
 };
-use pocketmesh_types::{Acceptance, JobId};
+use pocketmesh_types::JobId;
 use pocketmesh_wire::{Kind, Message};
 use std::collections::BTreeMap;
 
@@ -95,14 +96,15 @@ fn mix(fingerprint: u64, word: u64) -> u64 {
 
 impl Meter {
     /// Counts an event that is about to be processed.
-    pub fn on_event(&mut self, at: u64, event: &Scheduled) {
+    pub fn on_event(&mut self, at: u64, event: &engine::Event<Scheduled>) {
         self.events += 1;
         let who = match event {
-            Scheduled::Message { to, from, .. } => u64::from(*to) << 32 | u64::from(*from),
-            Scheduled::RecordWritten { at, .. }
-            | Scheduled::CreditWritten { at, .. }
-            | Scheduled::ExecutionFinished { at, .. }
-            | Scheduled::Deadline { at, .. } => u64::from(*at),
+            engine::Event::Message { to, from, .. } => u64::from(*to) << 32 | u64::from(*from),
+            engine::Event::Local {
+                at,
+                event: Local::Written(_) | Local::Finished(_) | Local::Deadline,
+                ..
+            } => u64::from(*at),
             _ => u64::MAX,
         };
         self.fingerprint = mix(mix(self.fingerprint, at), who);
@@ -141,9 +143,6 @@ impl Meter {
         self.now.messages += 1;
         self.now.gossip_bytes += u64::from(bytes);
     }
-
-    /// Receives the protocol's verdict on a gossip message; not counted yet.
-    pub fn on_acceptance(&mut self, _judgement: Acceptance) {}
 
     /// Counts the answer to a command.
     pub fn on_reply(&mut self, reply: &Reply) {

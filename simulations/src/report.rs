@@ -87,7 +87,7 @@ impl Report {
             fingerprint: format!("{:016x}", world.meter.fingerprint),
             contents: format!("{:016x}", world.meter.contents),
             peers: world.nodes.len() as u64,
-            seconds: world.now as f64 / 1e6,
+            seconds: world.core.now as f64 / 1e6,
             figures,
             samples,
             direct: kinds
@@ -208,10 +208,10 @@ const STUCK_SHOWN: usize = 3;
 
 fn stuck(world: &World, job: &JobId) -> Option<String> {
     let facts = world.truth.job(job)?;
-    let node = &world.nodes[facts.requester as usize];
-    let view = node.peer.as_ref().and_then(|peer| peer.jobs().get(job));
+    let host = world.core.host(facts.requester);
+    let view = host.peer.as_ref().and_then(|peer| peer.jobs().get(job));
     let progress = view.map(|view| view.progress());
-    let links = node.links.len();
+    let links = host.links.len();
     // The ballot of one open task says more than the number of open tasks.
     let ballot = view.and_then(|view| {
         view.ballots()

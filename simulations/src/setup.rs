@@ -2,22 +2,22 @@
 
 use crate::{
     attack::{Clique, Wiretap},
+    blobs,
     checkers::Checkers,
+    engine::{self, Core, SECOND, host::Host},
     journal::Journal,
     life,
     meter::Meter,
     node::Node,
     overlay::{self, KeySpace, Overlay},
     plant::Plant,
-    queue::Queue,
-    reductions,
     rng::SimRng,
     scenario::{Arch, Behaviour, Faults, JobGroup, Scenario},
     trace::Trace,
-    truth::{FUEL_PER_MS, JobFacts, PeerFacts, Truth},
-    world::{SECOND, Scheduled, Streams, World},
+    truth::{self, FUEL_PER_MS, JobFacts, PeerFacts, Truth},
+    world::{Scheduled, Streams, World},
 };
-use pocketmesh_protocol::{CommandId, Input, Inputs, JobOptions, Submission, compute::Command};
+use pocketmesh_protocol::{Inputs, JobOptions, Submission, compute::Command};
 use pocketmesh_types::{
     BlobId, Credits, Fuel, JobId, Output, PerGib, Prefix, Price, UnixTime,
     job::{JobSpec, TaskLimits},
@@ -36,12 +36,11 @@ impl World {
     /// Builds the world of a scenario, before any event.
     pub fn new(plan: Scenario, seed: u64, plant: Option<Plant>) -> Self {
         let rng = |purpose: &str| SimRng::new(seed, purpose);
+        let ids = (0..plan.peer_count()).map(|index| truth::identity_of(seed, index, 0));
         let mut world = Self {
-            now: 0,
+            core: Core::new(ids.map(Host::new).collect()),
             seed,
-            nodes: (0..plan.peer_count())
-                .map(|index| Node::new(seed, index))
-                .collect(),
+            nodes: vec![Node::default(); plan.peer_count() as usize],
             truth: Truth::default(),
             checkers: Checkers::for_scenario(&plan),
             meter: Meter::default(),
@@ -68,10 +67,6 @@ impl World {
                 faults: rng("faults"),
                 jobs: rng("jobs"),
             },
-            queue: Queue::default(),
-            epochs: 0,
-            tokens: 0,
-            commands: 0,
             sampled: 0,
             jobs_wanted: true,
         };
@@ -154,7 +149,7 @@ impl World {
 
     fn plan_starts(&mut self) {
         for at in 0..self.nodes.len() as u32 {
-            let churn = self.plan.peers[usize::from(self.truth.peers[at as usize].group)].churn;
+            let churn = self.group(at).churn;
             let away = churn.profile().is_some_and(|profile| {
                 let share = profile.absence_s / (profile.session_s + profile.absence_s);
                 self.rng.churn.chance(share)
@@ -162,11 +157,11 @@ impl World {
             self.nodes[at as usize].away = away;
             if !away {
                 let wait = self.rng.churn.below(START_WITHIN);
-                self.schedule(wait, Scheduled::Start { at });
+                self.core.schedule(wait, Scheduled::Start { at });
             }
             self.plan_churn(at, away);
         }
-        self.schedule(SECOND, Scheduled::Sample);
+        self.core.schedule(SECOND, Scheduled::Sample);
     }
 
     fn plan_jobs(&mut self) {
@@ -174,15 +169,12 @@ impl World {
         for job_group in 0..self.plan.jobs.len() {
             let plan = self.plan.jobs[job_group].clone();
             let by: Vec<u32> = (0..self.nodes.len() as u32)
-                .filter(|&at| {
-                    self.plan.peers[usize::from(self.truth.peers[at as usize].group)].name
-                        == plan.by
-                })
+                .filter(|&at| self.group(at).name == plan.by)
                 .collect();
             for nth in 0..plan.count {
                 let by = by[nth as usize % by.len()];
                 let at = (plan.at_s + u64::from(nth)) * SECOND;
-                self.queue.push(
+                self.core.schedule_at(
                     at,
                     Scheduled::Submit {
                         by,
@@ -194,7 +186,7 @@ impl World {
             for by in by.into_iter().filter(|_| per_second > 0.0) {
                 let mut at = 5.0 + self.rng.jobs.exponential(1.0 / per_second);
                 while at < span as f64 {
-                    self.queue.push(
+                    self.core.schedule_at(
                         (at * SECOND as f64) as u64,
                         Scheduled::Submit {
                             by,
@@ -209,10 +201,11 @@ impl World {
 
     /// Submits a job at a peer, if that is up.
     pub(crate) fn submit(&mut self, by: u32, job_group: u16) {
-        if self.nodes[by as usize].peer.is_none() {
+        if !self.core.host(by).is_up() {
             // The owner tries again until the phases are over.
             if self.jobs_wanted {
-                self.schedule(RESUBMIT_AFTER, Scheduled::Submit { by, job_group });
+                self.core
+                    .schedule(RESUBMIT_AFTER, Scheduled::Submit { by, job_group });
             } else {
                 self.meter.not_submitted += 1;
             }
@@ -221,7 +214,7 @@ impl World {
         let plan = &self.plan.jobs[usize::from(job_group)];
         let mut job = job_of(plan, job_group, self.truth.jobs.len(), self.wall(by));
         let budget = job.budget;
-        let reduce = plan.fan_in.map(reductions::spec);
+        let reduce = plan.fan_in.map(blobs::reduce_spec);
         if self.plant == Some(Plant::BudgetDoubled) {
             job.budget = budget.map(|budget| Credits(2 * budget.0));
         }
@@ -237,11 +230,10 @@ impl World {
             fuel: Fuel(plan.task_ms * FUEL_PER_MS),
             task_us: plan.task_ms * 1_000,
             output_bytes: plan.output_bytes,
-            at: self.now,
+            at: self.core.now,
         };
         self.nodes[by as usize].programs.insert(job.program);
         self.truth.add_job(facts);
-        self.commands += 1;
         let command = Command::Submit(Box::new(Submission {
             job,
             inputs: Inputs::None,
@@ -254,13 +246,7 @@ impl World {
             results: Vec::new(),
             blobs: Vec::new(),
         }));
-        self.handle_input(
-            by,
-            Input::Command {
-                id: CommandId(self.commands),
-                command: command.into(),
-            },
-        );
+        engine::command(self, by, command);
     }
 
     /// Runs all phases, and then until every job has settled.
@@ -314,13 +300,13 @@ impl World {
             self.nodes[at as usize].away = false;
             self.set_clock(at, 0);
             let wait = self.rng.churn.below(START_WITHIN);
-            self.schedule(wait, Scheduled::Start { at });
+            self.core.schedule(wait, Scheduled::Start { at });
         }
         self.meter.phases_end = end;
         let settled = self.plan.settle_s * SECOND;
         self.run_until(end + 30 * SECOND, |_| false);
         self.run_until(end + settled, |world| world.checkers.all_settled());
-        self.checkers.end(&self.truth, self.now);
+        self.checkers.end(&self.truth, self.core.now);
     }
 }
 

@@ -260,7 +260,10 @@ fn forbidden_imports_of<'a>(
 }
 
 fn judge(package: &Package, rule: &Rule, dependency: &Dependency) -> Option<Finding> {
-    let is_free = dependency.used_in == Use::Tests && FREE_IN_TESTS.contains(&rule.package);
+    // The protocol's tests run on the simulator's engine, so that there is only one.
+    let is_engine = rule.package == PROTOCOL && dependency.name == "pocketmesh-sim";
+    let is_free =
+        dependency.used_in == Use::Tests && (is_engine || FREE_IN_TESTS.contains(&rule.package));
     if is_free || rule.may_import.contains(&dependency.name.as_str()) {
         return None;
     }
@@ -389,6 +392,13 @@ mod tests {
     fn rules_apply_to_tests_of_lower_crates_but_not_of_the_top_ones() {
         assert_eq!(found(NETWORK, BLOBS, Use::Tests).len(), 1);
         assert!(found("pocketmesh", NETWORK, Use::Tests).is_empty());
+    }
+
+    #[test]
+    fn only_the_tests_of_the_protocol_import_the_simulator() {
+        assert!(found(PROTOCOL, "pocketmesh-sim", Use::Tests).is_empty());
+        assert_eq!(found(PROTOCOL, "pocketmesh-sim", Use::Build).len(), 1);
+        assert_eq!(found(PROTOCOL, NODE, Use::Tests).len(), 1);
     }
 
     #[test]

@@ -5,10 +5,10 @@
 
 use super::{Checker, Violations};
 use crate::{
+    engine::{MS, SECOND},
     scenario::Behaviour,
     seen::Observation,
     truth::{Truth, index_of},
-    world::{MS, SECOND},
 };
 use pocketmesh_protocol::{
     Peer,

@@ -36,7 +36,7 @@ fn a_denial_ends_a_lease_whether_it_runs_or_is_on_its_way() {
         let (mut world, requester, workers) = World::mesh(520, 1);
         let worker = workers[0];
         let id = world.submit(requester, &job("long", 10, 1), Inputs::None);
-        assert!(world.run_until(world.now + seconds(5), |world| {
+        assert!(world.run_until(world.now() + seconds(5), |world| {
             let peer = world.peer(worker);
             peer.bidding().bid == 1 && (peer.load().1 > 0) == is_running
         }));

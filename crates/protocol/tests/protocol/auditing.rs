@@ -53,7 +53,7 @@ pub fn run(world: &mut World, requester: PeerId, job: &JobSpec) -> (JobId, Count
 
 fn drawn(world: &World, requester: PeerId) -> BTreeMap<u32, (BTreeSet<TaskIndex>, bool)> {
     let mut drawn: BTreeMap<u32, (BTreeSet<TaskIndex>, bool)> = BTreeMap::new();
-    for record in &world.node(requester).disk {
+    for record in world.records(requester) {
         let Record::Drawn {
             window,
             audits,
@@ -153,7 +153,7 @@ fn the_first_results_of_each_worker_are_audited_at_once() {
     let mut first_windows: BTreeMap<PeerId, u32> = BTreeMap::new();
     let mut before_draw: BTreeMap<u32, usize> = BTreeMap::new();
     let mut drawn = BTreeSet::new();
-    for record in &world.node(requester).disk {
+    for record in world.records(requester) {
         match record {
             Record::Delivered {
                 window,
@@ -302,14 +302,10 @@ fn a_run_that_exposes_a_lie_and_a_large_job_finalises_its_task_once() {
         world.node_mut(requester).speed = millis(200);
         let job = audited(job("once", 1_700, 1), target(Auditors::Mesh));
         run(&mut world, requester, &job);
-        let finals = world
-            .node(requester)
-            .disk
-            .iter()
-            .filter_map(|record| match record {
-                Record::Final { tasks, .. } => Some(tasks),
-                _ => None,
-            });
+        let finals = world.records(requester).filter_map(|record| match record {
+            Record::Final { tasks, .. } => Some(tasks),
+            _ => None,
+        });
         let mut said = BTreeSet::new();
         for task in finals.flatten() {
             assert!(
@@ -350,14 +346,10 @@ fn no_window_is_final_before_its_audits_and_none_without() {
     let job = audited(job("big", 5_000, 1), target(Auditors::Own));
     run(&mut world, requester, &job);
     let drawn = drawn(&world, requester);
-    let finals = world
-        .node(requester)
-        .disk
-        .iter()
-        .filter_map(|record| match record {
-            Record::WindowFinal { window, .. } => Some(window.0),
-            _ => None,
-        });
+    let finals = world.records(requester).filter_map(|record| match record {
+        Record::WindowFinal { window, .. } => Some(window.0),
+        _ => None,
+    });
     let finals: Vec<u32> = finals.collect();
     assert_eq!(
         finals.iter().copied().collect::<BTreeSet<u32>>(),
@@ -388,14 +380,14 @@ fn a_requester_that_crashes_at_any_record_continues_the_same_audits() {
     let job = audited(job("big", 3_600, 1), target(Auditors::Mesh));
     let id = world.submit(requester, &job, Inputs::None);
     world.finish(requester, id, seconds(600));
-    let records = world.node(requester).disk.len();
+    let records = world.host(requester).disk.len();
     for at in (1..records).step_by(records / 24 + 1) {
         for crash in [Crash::Before(at), Crash::After(at)] {
             let (mut world, requester, workers) = fast_mesh(8, 3, &[]);
             world.node_mut(requester).crash = Some(crash);
             let id = world.submit(requester, &job, Inputs::None);
-            let end = world.now + seconds(300);
-            world.run_until(end, |world| world.node(requester).peer.is_none());
+            let end = world.now() + seconds(300);
+            world.run_until(end, |world| world.host(requester).peer.is_none());
             let drawn_before = drawn(&world, requester);
             world.restart(requester, seconds(1));
             workers
@@ -424,7 +416,7 @@ fn a_requester_that_voids_a_correct_result_is_no_longer_served() {
     let unjust = job("unjust", 200, 1);
     let unjust = audited(unjust, target(Auditors::Own));
     let id = world.submit(requester, &unjust, Inputs::None);
-    let end = world.now + seconds(60);
+    let end = world.now() + seconds(60);
     world.run_until(end, |_| false);
     assert_eq!(world.end_of(requester, id), None, "it has lost its workers");
     for &worker in &workers {
@@ -440,8 +432,8 @@ fn a_requester_that_voids_a_correct_result_is_no_longer_served() {
             "{worker} stands by its claim"
         );
         assert!(
-            node.disk
-                .iter()
+            world
+                .records(worker)
                 .any(|record| matches!(record, Record::Contested { .. }))
         );
     }
@@ -467,7 +459,7 @@ fn a_worker_that_was_wrong_does_not_accuse_its_requester() {
     let (mut world, requester, workers) = fast_mesh(10, 4, &[(0, Behaviour::Wrong)]);
     let job = audited(job("big", 6_000, 1), target(Auditors::Own));
     world.submit(requester, &job, Inputs::None);
-    world.run_until(world.now + seconds(20), |world| {
+    world.run_until(world.now() + seconds(20), |world| {
         !refuted(world, requester).is_empty()
     });
     // Its device works again when it re-runs the task.
@@ -479,7 +471,7 @@ fn a_worker_that_was_wrong_does_not_accuse_its_requester() {
 }
 
 fn convicted(world: &World, requester: PeerId) -> BTreeSet<PeerId> {
-    let records = world.node(requester).disk.iter();
+    let records = world.records(requester);
     records
         .filter_map(|record| {
             if let Record::Convicted { worker, .. } = record {

@@ -124,7 +124,7 @@ fn requesters_that_answer_no_bid_take_few_and_none_from_an_honest_one() {
             "{:?}",
             mutes.iter().map(taken).collect::<Vec<_>>()
         );
-        let begun = world.now;
+        let begun = world.now();
         let id = world.submit(requester, &job("count", 100, 1), Inputs::None);
         assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
         assert_eq!(
@@ -132,7 +132,7 @@ fn requesters_that_answer_no_bid_take_few_and_none_from_an_honest_one() {
             Some(&4),
             "every worker has bid at once"
         );
-        world.now.since(begun)
+        world.now().since(begun)
     };
     let (alone, beside) = (time_of(0), time_of(6));
     assert!(beside <= alone * 3 / 2, "{beside:?}, and {alone:?} alone");
@@ -304,7 +304,7 @@ fn strangers_connect_in_order_to_bid() {
 fn in_a_large_mesh_an_offer_goes_to_a_part_of_it_and_brings_as_many_bids_as_wanted() {
     let (mut world, requester, workers) = sparse(87, 4_000, 10);
     let id = world.submit(requester, &job("count", 40, 2), Inputs::None);
-    world.run_until(world.now + seconds(8), |world| {
+    world.run_until(world.now() + seconds(8), |world| {
         world
             .node(requester)
             .events

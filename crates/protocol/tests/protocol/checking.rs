@@ -149,13 +149,13 @@ fn no_crash_lets_a_result_of_a_small_job_pass_unchecked() {
     let start = || fast_mesh(22, 2, &[(1, Behaviour::Sometimes(0.2))]);
     let (mut world, requester, _) = start();
     assert!(run(&mut world, requester, &job).1.refuted > 0);
-    for at in 2..world.node(requester).disk.len() {
+    for at in 2..world.host(requester).disk.len() {
         for crash in [Crash::Before(at), Crash::After(at)] {
             let (mut world, requester, workers) = start();
             world.node_mut(requester).crash = Some(crash);
             let id = world.submit(requester, &job, Inputs::None);
-            world.run_until(world.now + seconds(60), |world| {
-                world.node(requester).peer.is_none()
+            world.run_until(world.now() + seconds(60), |world| {
+                world.host(requester).peer.is_none()
             });
             world.restart(requester, seconds(1));
             for &worker in &workers {

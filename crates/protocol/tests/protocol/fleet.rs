@@ -35,7 +35,7 @@ pub fn fleet_of(members: usize, others: usize) -> (World, PeerId, Vec<PeerId>) {
 pub fn ask(world: &mut World, device: PeerId, command: FleetCommand) -> Reply {
     let before = world.node(device).replies.len();
     world.command(device, Command::Fleet(command));
-    let end = world.now + seconds(60);
+    let end = world.now() + seconds(60);
     assert!(world.run_until(end, |world| world.node(device).replies.len() > before));
     world.node(device).replies.last().unwrap().clone()
 }
@@ -123,9 +123,9 @@ fn a_secret_is_good_for_one_device_and_for_a_quarter_of_an_hour() {
         secret: Hash([1; 32]),
         ..invite(&mut world, owner)
     };
-    let asked = world.now;
+    let asked = world.now();
     assert_eq!(join(&mut world, devices[1], wrong), not_accepted);
-    assert!(world.now <= asked + seconds(6));
+    assert!(world.now() <= asked + seconds(6));
 
     let old = invite(&mut world, owner);
     world.run_for(limits::FLEET_INVITATION_LIFE + seconds(1));
@@ -243,10 +243,10 @@ fn a_restart_keeps_the_fleet_and_the_owners_device_renews_it() {
     tell_time(&mut world);
     world.run_for(seconds(1));
     assert!(expiry(&world, devices[0]) > first);
-    let stored = world.node(owner).lists.len();
+    let stored = world.host(owner).disk.len();
     tell_time(&mut world);
     world.run_for(seconds(1));
-    assert_eq!(world.node(owner).lists.len(), stored, "once is enough");
+    assert_eq!(world.host(owner).disk.len(), stored, "once is enough");
 }
 
 #[test]

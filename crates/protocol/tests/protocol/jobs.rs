@@ -259,7 +259,7 @@ fn an_impossible_job_is_refused() {
             .iter()
             .all(|reply| matches!(reply, Reply::Refused(_)))
     );
-    assert!(world.node(requester).disk.is_empty());
+    assert!(world.host(requester).disk.is_empty());
 }
 
 #[test]
@@ -329,7 +329,7 @@ fn records_of(seed: u64) -> usize {
     let (mut world, requester, _) = World::mesh(seed, 3);
     let id = world.submit(requester, &job("count", 30, 2), Inputs::None);
     world.finish(requester, id, seconds(60));
-    world.node(requester).disk.len() + world.node(requester).credit.len()
+    world.stored(requester)
 }
 
 #[test]
@@ -342,8 +342,8 @@ fn a_requester_that_crashes_at_any_record_continues_and_repeats_nothing_final() 
         let neighbours = world.neighbours(requester);
         world.node_mut(requester).crash = Some(crash);
         let id = world.submit(requester, &job, Inputs::None);
-        let died = world.run_until(world.now + seconds(60), |world| {
-            world.node(requester).peer.is_none()
+        let died = world.run_until(world.now() + seconds(60), |world| {
+            world.host(requester).peer.is_none()
         });
         assert!(died, "{crash:?}");
         let final_then = world.finals(requester, id);
@@ -370,9 +370,7 @@ fn a_requester_that_crashes_at_any_record_continues_and_repeats_nothing_final() 
             );
         }
         let ends = world
-            .node(requester)
-            .disk
-            .iter()
+            .records(requester)
             .filter(|record| matches!(record, Record::Closed { .. }))
             .count();
         assert_eq!(ends, 1, "{crash:?}");

@@ -585,8 +585,8 @@ fn a_worker_keeps_a_bounded_number_of_tasks() {
         );
     }
     world.tell(workers[0], Input::PeerDisconnected { peer: requester });
-    let now = world.now;
-    let peer = world.node_mut(workers[0]).peer.as_mut().unwrap();
+    let now = world.now();
+    let peer = world.host_mut(workers[0]).peer.as_mut().unwrap();
     let backlog = peer
         .handle(
             now,
@@ -637,8 +637,8 @@ fn answer_to(change: fn(&mut Lease)) -> Option<DeclineReason> {
     change(&mut lease);
     let (before, message) = (world.peer(workers[0]).load().0, Message::from(lease));
     let id = LeaseId(pocketmesh_wire::envelope::id(&message));
-    let wall = world.now;
-    let peer: &mut Peer = world.node_mut(workers[0]).peer.as_mut().unwrap();
+    let wall = world.now();
+    let peer: &mut Peer = world.host_mut(workers[0]).peer.as_mut().unwrap();
     let message = pocketmesh_wire::Verified {
         signer: requester,
         id: id.0,

@@ -89,7 +89,7 @@ fn a_restart_at_any_record_costs_no_result() {
             let job = audited(job("count", 20, 1), Target::default());
             let id = submit_here(&mut world, requester, &job);
             world.run_for(seconds(2));
-            if world.node(requester).peer.is_none() {
+            if world.host(requester).peer.is_none() {
                 world.restart(requester, millis(10));
             }
             if world.peer(requester).jobs().get(&id).is_none() {

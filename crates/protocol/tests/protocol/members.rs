@@ -94,7 +94,7 @@ fn members_share_a_job_without_auctions_audits_and_credit() {
     );
     world.run_for(seconds(30));
     for device in devices.all() {
-        let records = &world.node(device).credit;
+        let records = &world.host(device).credit;
         let is_end = |record: &pocketmesh_ledger::Record| record.content == Content::Closed(id);
         assert!(records.iter().all(is_end), "nothing is owed: {records:?}");
         assert_eq!(world.peer(device).load().0, 0, "no lease is left");
@@ -227,7 +227,7 @@ fn what_a_removed_member_delivered_does_not_count_before_it_is_final() {
     // Its outputs are fetched after the claim.
     let job = checked("large", 40);
     let id = submit(&mut world, owner, &job);
-    let end = world.now + seconds(10);
+    let end = world.now() + seconds(10);
     assert!(world.run_until(end, |world| world.node(owner).heard.contains_key("claim")));
     world.command(owner, Command::Fleet(remove(member)));
     assert_eq!(world.finish(owner, id, seconds(60)), End::Complete);
@@ -265,10 +265,10 @@ fn a_member_that_pauses_is_hired_again_when_it_can_work() {
 
 /// How long a job of the owner's device takes, all of whose tasks the member runs.
 fn time_at_member(world: &mut World, owner: PeerId) -> Duration {
-    let begun = world.now;
+    let begun = world.now();
     let id = world.submit(owner, &job("count", 200, 1), Inputs::None);
     assert_eq!(world.finish(owner, id, seconds(200)), End::Complete);
-    world.now.since(begun)
+    world.now().since(begun)
 }
 
 #[test]
@@ -293,7 +293,7 @@ fn devices_with_busy_member() -> (World, Devices) {
 /// Restarts the owner's device if it has crashed, and connects it to the member.
 fn repair(world: &mut World, devices: &Devices) {
     world.run_for(seconds(2));
-    if world.node(devices.owner).peer.is_none() {
+    if world.host(devices.owner).peer.is_none() {
         world.restart(devices.owner, millis(10));
         world.connect(devices.owner, devices.members[0]);
     }
@@ -306,9 +306,8 @@ fn crashes(count: usize) -> impl Iterator<Item = Crash> {
 
 /// Lets a device crash, counting from the records that it has now.
 fn crash(world: &mut World, device: PeerId, at: Crash) {
-    let node = world.node_mut(device);
-    let stored = node.stored();
-    node.crash = Some(match at {
+    let stored = world.stored(device);
+    world.node_mut(device).crash = Some(match at {
         Crash::Before(record) => Crash::Before(stored + record),
         Crash::After(record) => Crash::After(stored + record),
     });

@@ -128,7 +128,7 @@ fn inputs_that_vanish_end_the_job_and_keep_its_results() {
             target.map_or(plain.clone(), |target| audited(plain, target)),
         );
         let id = world.submit(requester, &job, inputs);
-        world.run_until(world.now + seconds(60), |world| {
+        world.run_until(world.now() + seconds(60), |world| {
             world.finals(requester, id).len() >= 50
         });
         let before = world.finals(requester, id);

@@ -38,7 +38,7 @@ fn receipts(payment: &Payment) -> impl Iterator<Item = Receipt> + '_ {
 fn paid_seats(world: &World, requester: PeerId, job: JobId) -> BTreeMap<PeerId, RangeSet> {
     let mut audit = Audit::new(requester);
     let mut seats: BTreeMap<PeerId, RangeSet> = BTreeMap::new();
-    for (sequence, record) in (0..).zip(&world.node(requester).credit) {
+    for (sequence, record) in (0..).zip(&world.host(requester).credit) {
         audit
             .take(sequence, record, &crate::world::sealing::open)
             .unwrap();
@@ -91,7 +91,7 @@ fn bytes_paid(world: &World, requester: PeerId, job: JobId) -> u64 {
         input + finals[&task].outcome.unwrap().bytes()
     };
     let paid = world
-        .node(requester)
+        .host(requester)
         .credit
         .iter()
         .filter_map(|record| match &record.content {
@@ -162,7 +162,7 @@ fn every_accepted_seat_is_paid_with_its_fee_and_no_other() {
     let closed = |record: &pocketmesh_ledger::Record| record.content == Content::Closed(id);
     assert_eq!(
         world
-            .node(requester)
+            .host(requester)
             .credit
             .iter()
             .filter(|record| closed(record))
@@ -194,7 +194,7 @@ fn a_big_job_is_paid_while_its_windows_fill_and_its_audits_too() {
             .map(|&worker| world.paid(requester, worker).0)
             .sum::<u128>()
     };
-    let early = world.run_until(world.now + seconds(60), |world| given(world) > 0);
+    let early = world.run_until(world.now() + seconds(60), |world| given(world) > 0);
     assert!(
         early && world.end_of(requester, id).is_none(),
         "nothing is final yet"
@@ -228,8 +228,8 @@ fn each_seat_is_paid_once_whatever_record_the_requester_crashes_at() {
         let (job, inputs) = moving(&mut world, job("count", 60, 2));
         world.node_mut(requester).crash = Some(crash);
         let id = world.submit(requester, &job, inputs);
-        let died = world.run_until(world.now + seconds(60), |world| {
-            world.node(requester).peer.is_none()
+        let died = world.run_until(world.now() + seconds(60), |world| {
+            world.host(requester).peer.is_none()
         });
         if !died {
             assert!(number > 30, "{crash:?}");
@@ -350,7 +350,7 @@ fn a_refuted_worker_forfeits_unpaid_results() {
     let liar = workers[1];
     let forfeited =
         world
-            .node(requester)
+            .host(requester)
             .credit
             .iter()
             .filter_map(|record| match &record.content {
@@ -512,7 +512,7 @@ fn nobody_waits_for_a_payment_to_a_worker_that_is_gone() {
         let is_here = |worker: &PeerId| peer.peers().any(|other| other == worker);
         !peer.settlement().pays_soon(&id, is_here)
     };
-    assert!(world.run_until(world.now + seconds(60), has_paid_others));
+    assert!(world.run_until(world.now() + seconds(60), has_paid_others));
     assert!(!world.peer(requester).settlement().is_settled(&id));
 }
 

@@ -86,10 +86,10 @@ fn cases() -> Vec<Case> {
 /// Runs until the reduction has ended, and returns its result.
 fn merge(world: &mut World, requester: PeerId, id: JobId) -> Merged {
     let merged = |world: &World| {
-        let jobs = world.node(requester).peer.as_ref()?.jobs();
+        let jobs = world.host(requester).peer.as_ref()?.jobs();
         jobs.reduction(&id)?.outcome().cloned()
     };
-    let end = world.now + seconds(120);
+    let end = world.now() + seconds(120);
     assert!(world.run_until(end, |world| merged(world).is_some()));
     merged(world).unwrap()
 }
@@ -105,7 +105,7 @@ fn levels(peer: &Peer, id: JobId) -> Vec<TaskIndex> {
 }
 
 fn count(world: &World, requester: PeerId, is_meant: fn(&Record) -> bool) -> usize {
-    let disk = world.node(requester).disk.iter();
+    let disk = world.records(requester);
     disk.filter(|record| is_meant(record)).count()
 }
 
@@ -130,15 +130,15 @@ fn a_requester_that_crashes_at_any_record_reduces_its_job_once() {
         let id = world.submit_reduced(requester, &case.job, case.fan_in);
         let merged = merge(&mut world, requester, id);
         assert!((case.is_expected)(&merged), "case {number}: {merged:?}");
-        let records = world.node(requester).disk.len() + world.node(requester).credit.len();
+        let records = world.stored(requester);
         for crash in (1..=records).flat_map(|record| [Crash::Before(record), Crash::After(record)])
         {
             let (mut world, requester, _) = World::mesh(502, 3);
             let neighbours = world.neighbours(requester);
             world.node_mut(requester).crash = Some(crash);
             world.submit_reduced(requester, &case.job, case.fan_in);
-            let died = world.run_until(world.now + seconds(120), |world| {
-                world.node(requester).peer.is_none()
+            let died = world.run_until(world.now() + seconds(120), |world| {
+                world.host(requester).peer.is_none()
             });
             assert!(died, "case {number}, {crash:?}");
             world.run_for(millis(700));
@@ -202,7 +202,7 @@ fn a_level_waits_for_late_workers_if_their_pay_counts_against_the_budget() {
 fn stopping_a_job_that_is_being_reduced_stops_its_level() {
     let (mut world, requester, _) = World::mesh(504, 3);
     let id = world.submit_reduced(requester, &job("short", TASKS, 2), FanIn::Count(4));
-    let end = world.now + seconds(60);
+    let end = world.now() + seconds(60);
     assert!(world.run_until(end, |world| {
         world.peer(requester).jobs().level_under_way(&id).is_some()
     }));
@@ -253,7 +253,7 @@ fn a_job_that_lost_results_is_not_reduced() {
             };
             let (own, level) = (job("short", 2, 1), job("short-reduce-1", 2, 1));
             let id = id_of(&own);
-            let reduce = crate::world::merging::reduce(FanIn::Sizes);
+            let reduce = crate::world::reduce(FanIn::Sizes);
             let mut disk = vec![submitted(&own, Some(reduce), None)];
             if is_level {
                 disk.extend(over(&own, 2, End::Complete));
@@ -263,7 +263,7 @@ fn a_job_that_lost_results_is_not_reduced() {
                 disk.extend(over(&own, finals, end));
             }
             world.kill(requester);
-            world.node_mut(requester).disk = disk;
+            world.set_records(requester, disk);
             world.start(requester);
             let lacks = if is_level { level_lacks } else { own_lacks };
             let merged = merge(&mut world, requester, id);

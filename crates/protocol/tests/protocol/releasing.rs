@@ -2,9 +2,9 @@
 //! a job that takes over results of an earlier one.
 
 use crate::world::{
-    World, audited, id_of, job, merging, millis,
+    World, audited, id_of, job, millis,
     model::{right, run_of},
-    seconds,
+    reduce, seconds,
 };
 use pocketmesh_protocol::{
     End, FanIn, FinalTask, Inputs, Item, JobOptions, ReduceError, ReduceSpec, Reply, Submission,
@@ -70,7 +70,7 @@ fn a_job_is_released_once_it_has_ended_and_a_restart_remembers_it() {
     }
     world.finish(requester, id, seconds(60));
     let is_paid = |world: &World| world.peer(requester).settlement().is_settled(&id);
-    assert!(world.run_until(world.now + seconds(60), is_paid));
+    assert!(world.run_until(world.now() + seconds(60), is_paid));
 
     for _ in 0..2 {
         let reply = ask(&mut world, requester, fetched.clone());
@@ -78,7 +78,7 @@ fn a_job_is_released_once_it_has_ended_and_a_restart_remembers_it() {
     }
     world.run_for(seconds(1));
     let is_release = |record: &&Record| matches!(record, Record::Released { .. });
-    let releases = world.node(requester).disk.iter().filter(is_release);
+    let releases = world.records(requester).filter(is_release);
     assert_eq!(releases.count(), 1, "the second command changes nothing");
     world.restart(requester, millis(100));
     let release = release_of(&world, requester, id).unwrap();
@@ -140,7 +140,7 @@ fn only_a_paid_job_is_compacted_and_a_restart_finds_it_unchanged() {
     world.run_for(seconds(60));
     assert_eq!(state(&world), before);
 
-    let records = world.node(requester).disk.iter().cloned().map(Into::into);
+    let records = world.records(requester).cloned().map(Into::into);
     let carried = records.filter_map(|record| world.peer(requester).carried(record, &[id].into()));
     // The submission, three leases, the end and the summary.
     assert_eq!(carried.count(), 6);
@@ -155,7 +155,7 @@ fn a_removed_job_takes_the_levels_of_its_reduction_along() {
         jobs.reduction(&id)
             .is_some_and(|reduction| reduction.outcome().is_some())
     };
-    assert!(world.run_until(world.now + seconds(120), is_reduced));
+    assert!(world.run_until(world.now() + seconds(120), is_reduced));
     let removed = Command::Release {
         job: id,
         remove: true,
@@ -172,7 +172,7 @@ fn outputs_of_failed_tasks_are_merged_only_on_request() {
         let (mut world, requester, _) = World::mesh(603, 3);
         let reduce = ReduceSpec {
             partial,
-            ..merging::reduce(FanIn::All)
+            ..reduce(FanIn::All)
         };
         let failing = job("failing", 12, 2);
         let program = Item::Blob(reduce.program);
@@ -182,7 +182,7 @@ fn outputs_of_failed_tasks_are_merged_only_on_request() {
             let jobs = world.peer(requester).jobs();
             jobs.reduction(&id)?.outcome().cloned()
         };
-        assert!(world.run_until(world.now + seconds(60), |world| merged(world).is_some()));
+        assert!(world.run_until(world.now() + seconds(60), |world| merged(world).is_some()));
         let is_refused = merged(&world) == Some(Err(ReduceError::TasksFailed(12)));
         assert_eq!(is_refused, !partial, "{:?}", merged(&world));
     }
@@ -230,7 +230,7 @@ fn after_a_restart_only_the_corrected_result_counts() {
         };
         let end = End::Complete;
         world.kill(requester);
-        world.node_mut(requester).disk = vec![
+        let disk = vec![
             Record::Submitted {
                 job: job.clone(),
                 inputs: Inputs::None,
@@ -246,6 +246,7 @@ fn after_a_restart_only_the_corrected_result_counts() {
             result(last),
             Record::Closed { job: id, end, at },
         ];
+        world.set_records(requester, disk);
         world.start(requester);
         let counts = world.peer(requester).jobs().get(&id).unwrap().counts();
         assert_eq!(counts.unsuccessful, failed);

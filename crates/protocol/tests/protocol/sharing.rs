@@ -37,10 +37,10 @@ fn submit(world: &mut World, requester: PeerId, job: &JobSpec) -> JobId {
 
 /// How long a new job takes.
 fn time_of(world: &mut World, requester: PeerId, job: &JobSpec) -> Duration {
-    let begun = world.now;
+    let begun = world.now();
     let id = submit(world, requester, job);
     assert_eq!(world.finish(requester, id, seconds(600)), End::Complete);
-    world.now.since(begun)
+    world.now().since(begun)
 }
 
 #[test]

@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 
 /// The workers that the requester has refuted, by its journal.
 pub fn refuted(world: &World, requester: PeerId) -> BTreeSet<PeerId> {
-    let records = world.node(requester).disk.iter();
+    let records = world.records(requester);
     records
         .filter_map(|record| {
             if let Record::Refuted { worker, .. } = record {
@@ -375,14 +375,10 @@ fn a_late_dissent_corrects_a_final_result_while_the_job_runs() {
         ran.keys()
             .all(|(_, task)| finals[task].outcome == Some(right(task).outcome))
     );
-    let twice = world
-        .node(requester)
-        .disk
-        .iter()
-        .filter_map(|record| match record {
-            Record::Final { tasks, .. } => Some(tasks.len()),
-            _ => None,
-        });
+    let twice = world.records(requester).filter_map(|record| match record {
+        Record::Final { tasks, .. } => Some(tasks.len()),
+        _ => None,
+    });
     assert!(twice.sum::<usize>() > 100, "some were corrected");
     let owed = world.node(slow).owed[&(requester, id)];
     assert_eq!(

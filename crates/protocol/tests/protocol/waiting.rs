@@ -260,5 +260,5 @@ fn a_job_says_that_its_workers_are_silent_before_it_gives_them_up() {
         let wait = world.peer(requester).wait_of(&id);
         wait.is_some_and(|wait| wait.reason == WaitReason::Silent { workers: 1 })
     };
-    assert!(world.run_until(world.now + seconds(12), is_told));
+    assert!(world.run_until(world.now() + seconds(12), is_told));
 }

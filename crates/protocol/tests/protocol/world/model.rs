@@ -11,14 +11,16 @@ use pocketmesh_wire::{
     Message, envelope,
     message::{Claimed, Committed, Decline, DeclineReason, ReturnReason, ReturnTasks},
 };
+use rand_chacha::rand_core::Rng;
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
 /// The behaviour of a peer.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub enum Behaviour {
+    #[default]
     Honest,
     /// Every result is wrong, and differs from those of all others.
     Wrong,
@@ -69,12 +71,6 @@ pub enum Behaviour {
     Chatters,
     /// Honest in tasks, but answers every check with this exit code, without running it.
     Guesses(i32),
-}
-
-impl Behaviour {
-    pub fn serves(self) -> bool {
-        self != Self::KeepsOutputs
-    }
 }
 
 /// Messages of others that copiers can repeat.
@@ -248,7 +244,7 @@ impl World {
         if run.program == checking_program().id {
             return Some((check(run, behaviour), span / 10));
         }
-        let rng = self.chance();
+        let rng = self.rng.next_u64() as f64 / u64::MAX as f64;
         let (mut executed, items) = match behaviour {
             Behaviour::Wrong => wrong(run, &at.to_string()),
             Behaviour::Colluding => wrong(run, "the clique"),
@@ -280,91 +276,62 @@ impl World {
         }
     }
 
-    /// The messages that a peer really sends when its protocol wants to send this one.
+    /// The message that a peer really sends when its protocol wants to send this one.
     pub fn tamper(
         &mut self,
         from: PeerId,
         to: PeerId,
-        message: Message,
-        attached: Vec<Bytes>,
+        mut message: Message,
+        mut attached: Vec<Bytes>,
     ) -> Option<(Message, Vec<Bytes>)> {
+        let behaviour = self.node(from).behaviour;
+        let seen = &mut self.tampering;
         if let Message::Lease(_) = &message {
-            self.tampering.leases.push(LeaseId(envelope::id(&message)));
-            self.tampering.leased.insert(to);
+            seen.leases.push(LeaseId(envelope::id(&message)));
+            seen.leased.insert(to);
         }
-        let leased = self.tampering.leased.contains(&from);
-        match (self.node(from).behaviour, message) {
-            (Behaviour::Silent, _) if leased => None,
-            (Behaviour::Withholds, Message::Claim(_)) => None,
-            (Behaviour::NeverAnswers, Message::Closing(_) | Message::Lease(_)) => None,
-            (Behaviour::Underpays, Message::Lease(mut lease)) => {
-                lease.price.0 -= 1;
-                Some((lease.into(), attached))
-            }
-            (Behaviour::Reneges, Message::Claim(mut claim)) => {
-                claim
-                    .results
-                    .iter_mut()
-                    .for_each(|row| row.outcome.fuel = Fuel(row.outcome.fuel.0 + 1));
-                Some((claim.into(), attached))
-            }
-            (Behaviour::Equivocates, Message::Commit(mut commit)) => {
-                let again: Vec<Committed> = commit
-                    .commits
-                    .iter()
-                    .map(|row| Committed {
-                        commitment: Hash::of(b""),
-                        ..*row
-                    })
-                    .collect();
-                commit.commits.extend(again);
-                Some((commit.into(), attached))
-            }
-            (Behaviour::Copies, Message::Commit(mut commit)) => {
-                for row in &mut commit.commits {
-                    *row = self
-                        .tampering
-                        .commits
-                        .get(&row.task)
-                        .copied()
-                        .unwrap_or(*row);
-                }
-                Some((commit.into(), attached))
-            }
-            (Behaviour::Copies, Message::Claim(mut claim)) => {
+        match (behaviour, &mut message) {
+            (Behaviour::Silent, _) if seen.leased.contains(&from) => return None,
+            (Behaviour::Withholds, Message::Claim(_))
+            | (Behaviour::NeverAnswers, Message::Closing(_) | Message::Lease(_))
+            | (Behaviour::HandsBack, Message::Heartbeat(_)) => return None,
+            (Behaviour::Underpays, Message::Lease(lease)) => lease.price.0 -= 1,
+            (Behaviour::Reneges, Message::Claim(claim)) => {
                 for row in &mut claim.results {
-                    *row = self
-                        .tampering
-                        .claims
-                        .get(&row.task)
-                        .copied()
-                        .unwrap_or(*row);
+                    row.outcome.fuel.0 += 1;
                 }
-                Some((claim.into(), attached))
+            }
+            (Behaviour::Equivocates, Message::Commit(commit)) => {
+                let commitment = Hash::of(b"");
+                let again = commit.commits.clone().into_iter();
+                commit
+                    .commits
+                    .extend(again.map(|row| Committed { commitment, ..row }));
+            }
+            (Behaviour::Copies, Message::Commit(commit)) => {
+                for row in &mut commit.commits {
+                    *row = seen.commits.get(&row.task).copied().unwrap_or(*row);
+                }
+            }
+            (Behaviour::Copies, Message::Claim(claim)) => {
+                for row in &mut claim.results {
+                    *row = seen.claims.get(&row.task).copied().unwrap_or(*row);
+                }
             }
             (_, Message::Commit(commit)) => {
-                self.tampering
-                    .commits
+                seen.commits
                     .extend(commit.commits.iter().map(|row| (row.task, *row)));
-                Some((commit.into(), attached))
             }
-            (behaviour, Message::Claim(claim)) => {
-                let attached = if behaviour == Behaviour::Mute {
-                    Vec::new()
-                } else {
-                    attached
-                };
-                self.tampering
-                    .claims
+            (_, Message::Claim(claim)) => {
+                if behaviour == Behaviour::Mute {
+                    attached.clear();
+                }
+                seen.claims
                     .extend(claim.results.iter().map(|row| (row.task, *row)));
-                Some((claim.into(), attached))
             }
-            (Behaviour::HandsBack, Message::Heartbeat(_)) => None,
-            (_, message) => {
-                self.react(from, to, &message);
-                Some((message, attached))
-            }
+            (_, message) => self.react(from, to, message),
         }
+        Some((message, attached))
     }
 
     /// Lets workers of some behaviours decline or return their tasks as soon as they are assigned.
@@ -377,19 +344,12 @@ impl World {
                     tasks,
                     reason: ReturnReason::DevicePaused,
                 };
-                self.say(to, from, back.into());
+                self.transmit(to, from, back.into(), Vec::new());
             }
             (Behaviour::Declines, Message::Lease(_)) => {
                 let lease = LeaseId(envelope::id(message));
-                self.say(
-                    to,
-                    from,
-                    Decline {
-                        lease,
-                        reason: DeclineReason::Busy,
-                    }
-                    .into(),
-                );
+                let reason = DeclineReason::Busy;
+                self.transmit(to, from, Decline { lease, reason }.into(), Vec::new());
             }
             _ => {}
         }

@@ -64,16 +64,6 @@ impl<T> Queue<T> {
         }
         self.heap.pop().map(|entry| (entry.at, entry.event))
     }
-
-    /// The number of scheduled events.
-    pub fn len(&self) -> usize {
-        self.heap.len()
-    }
-
-    /// Whether no event is scheduled.
-    pub fn is_empty(&self) -> bool {
-        self.heap.is_empty()
-    }
 }
 
 #[cfg(test)]
@@ -89,6 +79,6 @@ mod tests {
         let order: String = std::iter::from_fn(|| queue.pop_until(8))
             .map(|(_, event)| event)
             .collect();
-        assert_eq!((order.as_str(), queue.len()), ("abcd", 1));
+        assert_eq!((order.as_str(), queue.heap.len()), ("abcd", 1));
     }
 }

@@ -5,7 +5,8 @@ use crate::endpoint::{ClientInput, Endpoint, Input, Job, Lines, Raw};
 use crate::server::{Incoming, Operation};
 use crate::{Answer, Report, TaskFiles};
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use serde_json::json;
 
 /// That of all tasks in task order, or that of the reduce program.
 pub const GET_STDOUT: Endpoint<(Job, ResultScope), Raw> =
@@ -53,7 +54,7 @@ pub const MARK_FETCHED: Endpoint<Job, ()> = Endpoint::post(
 const LINE_BYTES_MAX: usize = 4 << 20;
 
 /// Selects the results that a request for a job's output returns.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ResultScope {
     /// The results of a finished job, all of them final.
@@ -66,7 +67,7 @@ pub enum ResultScope {
     SoFar,
 }
 
-#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Scope {
     results: ResultScope,
@@ -87,7 +88,11 @@ impl Input for ResultScope {
 impl ClientInput for ResultScope {
     type Given<'a> = Self;
 
-    fn write(results: Self, request: &mut Outgoing) -> Reply<()> {
-        request.query(&Scope { results })
+    fn write(scope: Self, request: &mut Outgoing) -> Reply<()> {
+        match scope {
+            Self::Final => Ok(()),
+            Self::Provisional => request.query(&json!({ "results": "provisional" })),
+            Self::SoFar => request.query(&json!({ "results": "so-far" })),
+        }
     }
 }

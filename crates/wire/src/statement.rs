@@ -29,6 +29,9 @@ enum Kind {
     Voucher,
     #[serde(rename = "payment-ack")]
     PaymentAck,
+    /// An acknowledgement in a data folder of version 1. Its signature covers this name.
+    #[serde(rename = "quittance")]
+    FirstAck,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +73,7 @@ impl Kind {
             Self::Receipt => "receipt",
             Self::Voucher => "voucher",
             Self::PaymentAck => "payment-ack",
+            Self::FirstAck => "quittance",
         }
     }
 }
@@ -124,14 +128,18 @@ pub fn open(bytes: &[u8], verifier: &impl Verifier) -> Result<Signed, OpenError>
     let statement = match sealed.kind {
         Kind::Receipt => Statement::Receipt(cbor::decode::<Receipt>(&sealed.body, max)?),
         Kind::Voucher => Statement::Voucher(cbor::decode::<Voucher>(&sealed.body, max)?),
-        Kind::PaymentAck => Statement::PaymentAck(cbor::decode::<PaymentAck>(&sealed.body, max)?),
+        Kind::PaymentAck | Kind::FirstAck => {
+            Statement::PaymentAck(cbor::decode::<PaymentAck>(&sealed.body, max)?)
+        }
     };
     if statement.signer() != sealed.signer {
         return Err(OpenError::Signer);
     }
     statement.check()?;
-    Ok(Signed {
-        id: Hash::of(&signed),
-        statement,
-    })
+    let id = match sealed.kind {
+        // A statement has one id, under whichever name it was signed.
+        Kind::FirstAck => id(&statement),
+        _ => Hash::of(&signed),
+    };
+    Ok(Signed { id, statement })
 }

@@ -51,6 +51,7 @@ mod peers;
 mod position;
 mod providers;
 mod read_budget;
+mod security;
 mod self_report;
 mod session;
 mod start;

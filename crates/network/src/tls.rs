@@ -5,7 +5,7 @@
 //! and checks the certificates.
 
 use crate::muxer::FRAME_BYTES;
-use futures::{AsyncRead, AsyncWrite, FutureExt, future::BoxFuture};
+use futures::{AsyncRead, AsyncWrite};
 use futures_rustls::{
     TlsAcceptor, TlsConnector, TlsStream,
     rustls::{
@@ -28,7 +28,6 @@ use futures_rustls::{
 };
 use libp2p::{
     PeerId,
-    core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo},
     identity::Keypair,
     tls::certificate::{self, GenError, P2pCertificate},
 };
@@ -78,6 +77,28 @@ impl Tls {
             server: server.into(),
         })
     }
+
+    /// The listener's side of the handshake.
+    pub(crate) async fn accept<S>(self, socket: S) -> io::Result<(PeerId, TlsStream<S>)>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let handshake = TlsAcceptor::from(self.server)
+            .accept_with(socket, |tls| tls.set_buffer_limit(UNSENT_BYTES_MAX));
+        identify(handshake.await?.into())
+    }
+
+    /// The dialler's side.
+    pub(crate) async fn connect<S>(self, socket: S) -> io::Result<(PeerId, TlsStream<S>)>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        // libp2p forbids a server name, and none is sent for an address.
+        let name = ServerName::from(Ipv4Addr::UNSPECIFIED);
+        let handshake = TlsConnector::from(self.client)
+            .connect_with(name, socket, |tls| tls.set_buffer_limit(UNSENT_BYTES_MAX));
+        identify(handshake.await?.into())
+    }
 }
 
 fn has_aes_instructions() -> bool {
@@ -87,41 +108,6 @@ fn has_aes_instructions() -> bool {
     return std::arch::is_aarch64_feature_detected!("aes");
     #[cfg(not(any(target_arch = "x86", target_arch = "x86_64", target_arch = "aarch64")))]
     false
-}
-
-impl UpgradeInfo for Tls {
-    type Info = &'static str;
-    type InfoIter = [&'static str; 1];
-
-    fn protocol_info(&self) -> Self::InfoIter {
-        ["/tls/1.0.0"]
-    }
-}
-
-impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<S> for Tls {
-    type Output = (PeerId, TlsStream<S>);
-    type Error = io::Error;
-    type Future = BoxFuture<'static, io::Result<Self::Output>>;
-
-    fn upgrade_inbound(self, socket: S, _: Self::Info) -> Self::Future {
-        let handshake = TlsAcceptor::from(self.server)
-            .accept_with(socket, |tls| tls.set_buffer_limit(UNSENT_BYTES_MAX));
-        handshake.map(|stream| identify(stream?.into())).boxed()
-    }
-}
-
-impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgrade<S> for Tls {
-    type Output = (PeerId, TlsStream<S>);
-    type Error = io::Error;
-    type Future = BoxFuture<'static, io::Result<Self::Output>>;
-
-    fn upgrade_outbound(self, socket: S, _: Self::Info) -> Self::Future {
-        // libp2p forbids a server name, and none is sent for an address.
-        let name = ServerName::from(Ipv4Addr::UNSPECIFIED);
-        let handshake = TlsConnector::from(self.client)
-            .connect_with(name, socket, |tls| tls.set_buffer_limit(UNSENT_BYTES_MAX));
-        handshake.map(|stream| identify(stream?.into())).boxed()
-    }
 }
 
 /// Reads the peer's id from its certificate. The swarm compares it with the one that was dialled.
@@ -203,8 +189,8 @@ mod tests {
         let dial = net::TcpStream::connect(listener.local_addr().unwrap());
         let (dialled, accepted) = join(dial, listener.accept()).await;
         join(
-            client.upgrade_outbound(TcpStream(dialled.unwrap()), ""),
-            server.upgrade_inbound(TcpStream(accepted.unwrap().0), ""),
+            client.connect(TcpStream(dialled.unwrap())),
+            server.accept(TcpStream(accepted.unwrap().0)),
         )
         .await
     }

@@ -5,7 +5,7 @@ use crate::{
     config::HANDSHAKE_TIMEOUT,
     identity,
     muxer::Yamux,
-    tls::Tls,
+    security::Security,
     traffic::{Metered, Meters},
 };
 use futures::{AsyncRead, AsyncWrite, FutureExt, future::BoxFuture, io::BufReader};
@@ -18,7 +18,6 @@ use libp2p::{
     },
     identity::Keypair,
     quic, relay, tcp,
-    tls::certificate::GenError,
 };
 use std::{
     io,
@@ -47,8 +46,8 @@ pub(crate) fn build(
     key: &Keypair,
     circuits: relay::client::Transport,
     meters: Arc<Meters>,
-) -> Result<Connections, GenError> {
-    let tls = Tls::new(key)?;
+) -> io::Result<Connections> {
+    let security = Security::new(key)?;
     let mut config = quic::Config::new(key);
     config.handshake_timeout = CONNECT_TIMEOUT;
     config.keep_alive_interval = QUIC_KEEP_ALIVE;
@@ -58,9 +57,9 @@ pub(crate) fn build(
     let quic = quic::tokio::Transport::new(config)
         .map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)));
     let tcp = Tcp::default().map(|socket, _| BufReader::with_capacity(TCP_READ_BYTES, socket));
-    let direct = secure(tcp.boxed(), tls.clone()).or_transport(quic);
+    let direct = secure(tcp.boxed(), security.clone()).or_transport(quic);
     let direct = direct.map(|either, _| either.into_inner());
-    let all = secure(circuits.boxed(), tls).or_transport(direct);
+    let all = secure(circuits.boxed(), security).or_transport(direct);
     let metered = all.map(move |either, endpoint| {
         let (id, connection) = either.into_inner();
         // The gate refuses other keys before any stream is opened.
@@ -83,13 +82,13 @@ pub(crate) fn build(
 }
 
 /// Adds encryption and multiplexing, which QUIC has built in.
-fn secure<S>(plain: Boxed<S>, tls: Tls) -> Connections
+fn secure<S>(plain: Boxed<S>, security: Security) -> Connections
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     plain
         .upgrade(Version::V1Lazy)
-        .authenticate(tls)
+        .authenticate(security)
         .multiplex(Yamux)
         .timeout(HANDSHAKE_TIMEOUT)
         .boxed()

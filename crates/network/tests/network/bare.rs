@@ -4,8 +4,10 @@
 use futures::StreamExt;
 use libp2p::{
     Multiaddr, PeerId, StreamProtocol, Swarm, SwarmBuilder, identify,
+    identity::Keypair,
     kad::{self, store::MemoryStore},
-    swarm::{NetworkBehaviour, SwarmEvent},
+    relay::client,
+    swarm::{NetworkBehaviour, SwarmEvent, behaviour::toggle::Toggle},
     tcp, tls, yamux,
 };
 use std::time::Duration;
@@ -21,16 +23,13 @@ pub struct Behaviour {
     identify: identify::Behaviour,
     pub streams: libp2p_stream::Behaviour,
     pub kademlia: kad::Behaviour<MemoryStore>,
+    circuits: Toggle<client::Behaviour>,
 }
 
 /// A peer that accepts messages without reading them. It can look up others but does not appear in
 /// their tables.
 pub fn swarm(network: &str) -> Swarm<Behaviour> {
-    let protocol = |name: &str| {
-        StreamProtocol::try_from_owned(format!("/pocketmesh/{network}/{name}/1"))
-            .expect("the name starts with a slash")
-    };
-    let mut swarm = SwarmBuilder::with_new_identity()
+    let swarm = SwarmBuilder::with_new_identity()
         .with_tokio()
         .with_tcp(
             tcp::Config::default().nodelay(true),
@@ -38,22 +37,35 @@ pub fn swarm(network: &str) -> Swarm<Behaviour> {
             yamux::Config::default,
         )
         .expect("a transport")
-        .with_behaviour(|key| {
-            let me = key.public().to_peer_id();
-            let mut config = kad::Config::new(protocol("kad"));
-            config
-                .set_query_timeout(QUERY_TIMEOUT)
-                .set_periodic_bootstrap_interval(None);
-            let about = identify::Config::new(format!("/pocketmesh/{network}/1"), key.public());
-            Behaviour {
-                identify: identify::Behaviour::new(about),
-                streams: libp2p_stream::Behaviour::new(),
-                kademlia: kad::Behaviour::with_config(me, MemoryStore::new(me), config),
-            }
-        })
+        .with_behaviour(|key| behaviour(network, key, None))
         .expect("a behaviour")
-        .with_swarm_config(|config| config.with_idle_connection_timeout(IDLE_TIMEOUT))
-        .build();
+        .with_swarm_config(|config| config.with_idle_connection_timeout(IDLE_TIMEOUT));
+    accepting(network, swarm.build())
+}
+
+fn protocol(network: &str, name: &str) -> StreamProtocol {
+    StreamProtocol::try_from_owned(format!("/pocketmesh/{network}/{name}/1"))
+        .expect("the name starts with a slash")
+}
+
+/// With `circuits`, a peer can also dial through relays.
+pub fn behaviour(network: &str, key: &Keypair, circuits: Option<client::Behaviour>) -> Behaviour {
+    let me = key.public().to_peer_id();
+    let mut config = kad::Config::new(protocol(network, "kad"));
+    config
+        .set_query_timeout(QUERY_TIMEOUT)
+        .set_periodic_bootstrap_interval(None);
+    let about = identify::Config::new(format!("/pocketmesh/{network}/1"), key.public());
+    Behaviour {
+        identify: identify::Behaviour::new(about),
+        streams: libp2p_stream::Behaviour::new(),
+        kademlia: kad::Behaviour::with_config(me, MemoryStore::new(me), config),
+        circuits: circuits.into(),
+    }
+}
+
+/// Makes a swarm a client of the DHT that accepts message streams.
+pub fn accepting(network: &str, mut swarm: Swarm<Behaviour>) -> Swarm<Behaviour> {
     swarm
         .behaviour_mut()
         .kademlia
@@ -62,7 +74,7 @@ pub fn swarm(network: &str) -> Swarm<Behaviour> {
         .behaviour()
         .streams
         .new_control()
-        .accept(protocol("direct"))
+        .accept(protocol(network, "direct"))
         .expect("accepted once");
     // Peers keep a message stream open to each of their neighbours, and disconnect those that do
     // not accept it.

@@ -14,4 +14,5 @@ mod node;
 mod overlay;
 mod providers;
 mod relays;
+mod security;
 mod starting;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 const MIB: u64 = 1 << 20;
 
 /// A relay that carries `free` bytes for each peer without payment.
-async fn relay(free: u64) -> Node {
+pub async fn relay(free: u64) -> Node {
     let mut config = config(1);
     // Its clients use the address at which it has answered them.
     config.announce = vec!["/ip4/192.0.2.1/tcp/1".parse().expect("an address")];
@@ -25,7 +25,7 @@ async fn relay(free: u64) -> Node {
 }
 
 /// A peer that listens nowhere, and its address through the relay.
-async fn hidden(seed: u8, relay: &Node) -> (Node, Multiaddr) {
+pub async fn hidden(seed: u8, relay: &Node) -> (Node, Multiaddr) {
     let mut config = config(seed);
     config.listen.clear();
     let mut node = Node::join(config, relay.address()).await;

@@ -15,19 +15,20 @@ use crate::{
     address::{self, ADDRESSES_PER_PEER_MAX, DialFilter, split_peer},
     answer,
     crowd::Crowds,
+    forward::forward,
     position::Position,
     providers::{self, Provider, Providers},
 };
 use libp2p::{
     Multiaddr, PeerId, StreamProtocol,
-    core::{Endpoint, transport::PortUse},
+    core::Endpoint,
     kad::{
         self, KadPeer, RecordKey,
         store::{MemoryStore, RecordStore},
     },
     swarm::{
         ConnectionDenied, ConnectionHandler, ConnectionId, FromSwarm, NetworkBehaviour,
-        NotifyHandler, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
+        NotifyHandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
     },
 };
 use pocketmesh_types::Prefix;
@@ -384,26 +385,7 @@ impl NetworkBehaviour for Behaviour {
     type ConnectionHandler = <Inner as NetworkBehaviour>::ConnectionHandler;
     type ToSwarm = Event;
 
-    fn handle_pending_inbound_connection(
-        &mut self,
-        connection: ConnectionId,
-        local: &Multiaddr,
-        remote: &Multiaddr,
-    ) -> Result<(), ConnectionDenied> {
-        self.inner
-            .handle_pending_inbound_connection(connection, local, remote)
-    }
-
-    fn handle_established_inbound_connection(
-        &mut self,
-        connection: ConnectionId,
-        peer: PeerId,
-        local: &Multiaddr,
-        remote: &Multiaddr,
-    ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.inner
-            .handle_established_inbound_connection(connection, peer, local, remote)
-    }
+    forward!(inner: pending_inbound, established);
 
     fn handle_pending_outbound_connection(
         &mut self,
@@ -416,18 +398,6 @@ impl NetworkBehaviour for Behaviour {
             .inner
             .handle_pending_outbound_connection(connection, peer, addresses, role)?;
         Ok(self.dial_filter.filter(found))
-    }
-
-    fn handle_established_outbound_connection(
-        &mut self,
-        connection: ConnectionId,
-        peer: PeerId,
-        address: &Multiaddr,
-        role: Endpoint,
-        port: PortUse,
-    ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.inner
-            .handle_established_outbound_connection(connection, peer, address, role, port)
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {

@@ -36,6 +36,7 @@ mod discovery;
 mod dns;
 mod driver;
 mod event;
+mod forward;
 mod frame;
 mod gate;
 mod gossip;

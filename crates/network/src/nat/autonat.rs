@@ -5,14 +5,14 @@
 //! choose, and is not polled after the round.
 
 use super::HasLeft;
-use crate::address::Socket;
+use crate::{address::Socket, forward::forward};
 use libp2p::{
-    Multiaddr, PeerId,
+    PeerId,
     autonat::v2::client::{self, Behaviour as Inner},
-    core::{ConnectedPoint, Endpoint, transport::PortUse},
+    core::ConnectedPoint,
     swarm::{
-        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, NewExternalAddrCandidate,
-        THandler, THandlerInEvent, THandlerOutEvent, ToSwarm, behaviour::ConnectionEstablished,
+        ConnectionId, FromSwarm, NetworkBehaviour, NewExternalAddrCandidate, THandler,
+        THandlerInEvent, THandlerOutEvent, ToSwarm, behaviour::ConnectionEstablished,
         derive_prelude::Either,
     },
 };
@@ -85,28 +85,7 @@ impl NetworkBehaviour for Behaviour {
     type ConnectionHandler = THandler<Inner>;
     type ToSwarm = client::Event;
 
-    fn handle_established_inbound_connection(
-        &mut self,
-        connection: ConnectionId,
-        peer: PeerId,
-        local: &Multiaddr,
-        remote: &Multiaddr,
-    ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.inner
-            .handle_established_inbound_connection(connection, peer, local, remote)
-    }
-
-    fn handle_established_outbound_connection(
-        &mut self,
-        connection: ConnectionId,
-        peer: PeerId,
-        address: &Multiaddr,
-        role: Endpoint,
-        port: PortUse,
-    ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.inner
-            .handle_established_outbound_connection(connection, peer, address, role, port)
-    }
+    forward!(inner: established);
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
         match event {

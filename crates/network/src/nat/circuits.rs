@@ -3,13 +3,13 @@
 //! A relay says when a reservation expires, and libp2p adds that to its clock without a check. The
 //! overflow would end the connection's task unnoticed, and its slot would never be free again.
 
+use crate::forward::forward;
 use libp2p::{
-    Multiaddr, PeerId,
-    core::{Endpoint, transport::PortUse},
+    PeerId,
     relay::client,
     swarm::{
-        ConnectionDenied, ConnectionHandler, ConnectionHandlerEvent, ConnectionId, FromSwarm,
-        NetworkBehaviour, SubstreamProtocol, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
+        ConnectionHandler, ConnectionHandlerEvent, ConnectionId, NetworkBehaviour,
+        SubstreamProtocol, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
         handler::ConnectionEvent,
     },
 };
@@ -37,34 +37,7 @@ impl NetworkBehaviour for Behaviour {
     type ConnectionHandler = Contained<THandler<client::Behaviour>>;
     type ToSwarm = Result<client::Event, PeerId>;
 
-    fn handle_established_inbound_connection(
-        &mut self,
-        connection: ConnectionId,
-        peer: PeerId,
-        local: &Multiaddr,
-        remote: &Multiaddr,
-    ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.inner
-            .handle_established_inbound_connection(connection, peer, local, remote)
-            .map(Contained::new)
-    }
-
-    fn handle_established_outbound_connection(
-        &mut self,
-        connection: ConnectionId,
-        peer: PeerId,
-        address: &Multiaddr,
-        role: Endpoint,
-        port: PortUse,
-    ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.inner
-            .handle_established_outbound_connection(connection, peer, address, role, port)
-            .map(Contained::new)
-    }
-
-    fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
-        self.inner.on_swarm_event(event);
-    }
+    forward!(inner: established(Contained::new), swarm_event);
 
     fn on_connection_handler_event(
         &mut self,

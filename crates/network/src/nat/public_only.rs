@@ -4,13 +4,12 @@
 //! owner's private network, or to flood a host with dials.
 
 use super::autonat;
-use crate::address::Socket;
+use crate::{address::Socket, forward::forward};
 use libp2p::{
     Multiaddr, PeerId,
-    core::{Endpoint, transport::PortUse},
+    core::Endpoint,
     swarm::{
-        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
-        THandlerOutEvent, ToSwarm,
+        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandlerInEvent, ToSwarm,
     },
 };
 use pocketmesh_types::fairness::{Bucket, Rate};
@@ -83,6 +82,8 @@ impl<B: NetworkBehaviour> NetworkBehaviour for PublicOnly<B> {
     type ConnectionHandler = B::ConnectionHandler;
     type ToSwarm = B::ToSwarm;
 
+    forward!(inner: established, handler_event);
+
     fn handle_pending_outbound_connection(
         &mut self,
         connection: ConnectionId,
@@ -98,29 +99,6 @@ impl<B: NetworkBehaviour> NetworkBehaviour for PublicOnly<B> {
         Ok(Vec::new())
     }
 
-    fn handle_established_inbound_connection(
-        &mut self,
-        connection: ConnectionId,
-        peer: PeerId,
-        local: &Multiaddr,
-        remote: &Multiaddr,
-    ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.inner
-            .handle_established_inbound_connection(connection, peer, local, remote)
-    }
-
-    fn handle_established_outbound_connection(
-        &mut self,
-        connection: ConnectionId,
-        peer: PeerId,
-        address: &Multiaddr,
-        role: Endpoint,
-        port: PortUse,
-    ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.inner
-            .handle_established_outbound_connection(connection, peer, address, role, port)
-    }
-
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
         match event {
             FromSwarm::NewExternalAddrCandidate(_) => return,
@@ -133,16 +111,6 @@ impl<B: NetworkBehaviour> NetworkBehaviour for PublicOnly<B> {
             _ => {}
         }
         self.inner.on_swarm_event(event);
-    }
-
-    fn on_connection_handler_event(
-        &mut self,
-        peer: PeerId,
-        connection: ConnectionId,
-        event: THandlerOutEvent<Self>,
-    ) {
-        self.inner
-            .on_connection_handler_event(peer, connection, event);
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<B::ToSwarm, THandlerInEvent<Self>>> {

@@ -10,6 +10,7 @@ pub mod durable;
 pub mod exposure;
 pub mod finality;
 pub mod fleets;
+pub mod meters;
 pub mod paid_once;
 pub mod payment;
 pub mod queues;
@@ -115,6 +116,7 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(exposure::Exposure::default()),
         Box::new(finality::Finality::default()),
         Box::new(fleets::Fleets::default()),
+        Box::new(meters::Meters::default()),
         Box::new(paid_once::PaidOnce::default()),
         Box::new(payment::Payment::default()),
         Box::new(queues::Queues::default()),

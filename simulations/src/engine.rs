@@ -260,7 +260,7 @@ fn perform(model: &mut impl Model, at: u32, effect: Effect) {
         Effect::Compute(effect) => perform_compute(model, at, effect),
         // The peer expects no answer to these. A model that cares intercepts them.
         Effect::ReportGossip { .. }
-        | Effect::ExtendRelay { .. }
+        | Effect::Relay(_)
         | Effect::Reply { .. }
         | Effect::Notify(_) => {}
     }

@@ -25,6 +25,7 @@ pub mod node;
 pub mod overlay;
 pub mod plant;
 pub mod plot;
+pub mod relays;
 pub mod report;
 pub mod rng;
 pub mod sandbox;

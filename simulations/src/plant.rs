@@ -90,6 +90,10 @@ plants! {
         "a payee is told that a payment is stored, but it never reaches the disk";
     CreditIgnored, "credit-ignored", found_by: "service",
         "peers allow everybody any debt";
+    RefusedConfirmed, "refused-confirmed", found_by: "meters",
+        "the clients of relays confirm the bytes of connections that they have refused";
+    ReleaseIgnored, "release-ignored", found_by: "meters",
+        "peers believe that every neighbour knows every service";
     RunsPileUp, "runs-pile-up", found_by: "queues",
         "a cancelled execution is queued again and again";
 }

@@ -6,10 +6,10 @@ mod behaviour;
 
 pub use behaviour::Behaviour;
 
-use crate::sealing;
+use crate::{relays::Relaying, sealing};
 use pocketmesh_ledger::{
     driver::Embedded,
-    service::{Rates, Unpaid},
+    priority::{Rates, Unpaid},
 };
 use pocketmesh_protocol::settlement::SettlementConfig;
 use pocketmesh_types::{Auditors, Credits, Policy, Target};
@@ -25,6 +25,9 @@ pub struct Scenario {
     /// The jobs that are submitted.
     #[serde(default)]
     pub jobs: Vec<JobGroup>,
+    /// Who relays for whom.
+    #[serde(default)]
+    pub relaying: Vec<Relaying>,
     /// The latency of direct messages.
     #[serde(default)]
     pub links: Links,
@@ -165,6 +168,9 @@ pub struct PeerGroup {
     /// other things.
     #[serde(default = "PeerGroup::load_default")]
     pub load: f64,
+    /// Whether their release is older than meters, and knows no service by name.
+    #[serde(default)]
+    pub is_old: bool,
     /// How they leave and return.
     #[serde(default)]
     pub churn: Churn,
@@ -438,6 +444,16 @@ impl Scenario {
             anyhow::ensure!(
                 scenario.peers.iter().any(|peers| peers.name == *group),
                 "there is no group of peers `{group}`, but it is in the fleet: check `groups`"
+            );
+        }
+        for group in scenario
+            .relaying
+            .iter()
+            .flat_map(|plan| [&plan.relays, &plan.clients])
+        {
+            anyhow::ensure!(
+                scenario.peers.iter().any(|peers| peers.name == *group),
+                "there is no group of peers `{group}`: check [[relaying]]"
             );
         }
         anyhow::ensure!(

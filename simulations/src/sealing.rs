@@ -2,7 +2,7 @@
 //! `pocketmesh-wire` cover real signatures.
 
 use pocketmesh_ledger::record::Payment;
-use pocketmesh_types::{Bytes, Hash, PeerId, Receipt, Signed, Statement};
+use pocketmesh_types::{Bytes, Hash, PeerId, Receipt, Signed, Statement, TaskCharge};
 use pocketmesh_wire::{Signer, Verifier, statement};
 
 struct HashSigner(PeerId);
@@ -41,6 +41,14 @@ pub fn receipts(payment: &Payment) -> impl Iterator<Item = Receipt> + '_ {
             }) => Some(receipt),
             _ => None,
         })
+}
+
+/// The receipts of a payment that pay for tasks, each with what it pays.
+pub fn task_receipts(payment: &Payment) -> impl Iterator<Item = (Receipt, TaskCharge)> + '_ {
+    receipts(payment).filter_map(|receipt| {
+        let charge = receipt.tasks()?.clone();
+        Some((receipt, charge))
+    })
 }
 
 /// Seals a statement in the name of the peer that has to sign it.

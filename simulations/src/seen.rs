@@ -1,8 +1,8 @@
 //! What the checkers, the meter and the trace observe: everything that crosses the seam between
 //! protocol and driver, and some of what happens behind it.
 
-use pocketmesh_protocol::{FinalTask, Peer, Record, compute, fleet};
-use pocketmesh_types::{JobId, PeerId, TaskIndex};
+use pocketmesh_protocol::{FinalTask, Peer, Record, compute, fleet, settlement::Agreement};
+use pocketmesh_types::{JobId, PeerId, Service, TaskIndex};
 use pocketmesh_wire::Message;
 
 /// Something that happened.
@@ -62,6 +62,20 @@ pub enum Observation<'a> {
         /// The number of the job.
         job: u32,
         task: TaskIndex,
+    },
+    /// A payee has served units for which its client should pay.
+    Served {
+        service: Service,
+        payee: PeerId,
+        client: PeerId,
+        units: u64,
+        /// Whether the payee bills no more than it has served.
+        is_honest: bool,
+    },
+    /// A client leaves a payee, because of its bills.
+    Overbilled {
+        client: PeerId,
+        agreement: Agreement,
     },
     /// A peer notifies its owner.
     Notified { at: u32, event: &'a compute::Event },

@@ -11,6 +11,7 @@ use crate::{
     node::Node,
     overlay::{self, KeySpace, Overlay},
     plant::Plant,
+    relays,
     rng::SimRng,
     scenario::{Arch, Behaviour, Faults, JobGroup, Scenario},
     trace::Trace,
@@ -19,7 +20,7 @@ use crate::{
 };
 use pocketmesh_protocol::{Inputs, JobOptions, Submission, compute::Command};
 use pocketmesh_types::{
-    BlobId, Credits, Fuel, JobId, Output, PerGib, Prefix, Price, UnixTime,
+    BlobId, Credits, Fuel, JobId, Output, PerGib, Prefix, Price, ServiceSet, UnixTime,
     job::{JobSpec, TaskLimits},
 };
 use pocketmesh_wire::envelope;
@@ -75,6 +76,7 @@ impl World {
         world.connect_neighbours(seed);
         world.plan_starts();
         world.plan_jobs();
+        relays::carry(&mut world);
         world
     }
 
@@ -106,6 +108,11 @@ impl World {
                 arch,
                 prefix,
                 whitewash,
+                services: if plan.is_old {
+                    ServiceSet::default()
+                } else {
+                    ServiceSet::all()
+                },
             });
         }
         self.wiretap.on = self

@@ -6,7 +6,7 @@ use crate::scenario::{Arch, Behaviour, CheckPolicy};
 use pocketmesh_protocol::{Executed, Run, RunId};
 use pocketmesh_types::{
     BlobId, Bytes, Credits, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, PeerId, Prefix,
-    TaskIndex, TaskInput, Work, limits,
+    ServiceSet, TaskIndex, TaskInput, Work, limits,
 };
 use std::{collections::BTreeMap, time::Duration};
 
@@ -25,6 +25,8 @@ pub struct PeerFacts {
     pub prefix: Option<Prefix>,
     /// Whether it returns under a new identity after a refutation.
     pub whitewash: bool,
+    /// The services that its release knows.
+    pub services: ServiceSet,
 }
 
 /// The facts about a job.

@@ -12,6 +12,7 @@ use crate::{
     node::Node,
     overlay::{KeySpace, Overlay},
     plant::Plant,
+    relays,
     rng::SimRng,
     sandbox::Task,
     scenario::{Faults, Links, Mesh, PeerGroup},
@@ -19,7 +20,7 @@ use crate::{
     trace::Trace,
     truth::Truth,
 };
-use pocketmesh_protocol::{self as protocol, Effect, Input, Item, compute};
+use pocketmesh_protocol::{self as protocol, Effect, Input, Item, compute, settlement};
 use pocketmesh_types::{Credits, PeerId, UnixTime};
 use std::collections::BTreeMap;
 
@@ -107,6 +108,8 @@ pub enum Scheduled {
     },
     /// Checkers inspect a few peers, and the meter starts a new second.
     Sample,
+    /// Relays carry the traffic of one second.
+    Relay,
 }
 
 /// One random stream for each model.
@@ -201,6 +204,11 @@ impl Model for World {
             Effect::Notify(protocol::Event::Compute(event)) => {
                 self.observe(&Observation::Notified { at, event })
             }
+            Effect::Notify(protocol::Event::Credit(settlement::Event::Overbilled(found))) => {
+                let client = self.core.host(at).id;
+                let agreement = found.agreement;
+                self.observe(&Observation::Overbilled { client, agreement });
+            }
             Effect::Pay { voucher, .. } if self.plant == Some(Plant::Overpays) => {
                 voucher.cumulative = Credits(voucher.cumulative.0 * 2);
             }
@@ -259,6 +267,7 @@ impl Model for World {
             Scheduled::ClockCorrection { at } => self.set_clock(at, 0),
             Scheduled::RandomCrash { phase } => self.crash_random_peer(phase),
             Scheduled::Sample => self.sample(),
+            Scheduled::Relay => relays::carry(self),
             _ => {}
         }
     }

@@ -75,5 +75,5 @@ pub use submit::{
 };
 pub use task::{JobTask, RerunJob, TaskStream};
 pub use verification::{CheckedBy, Cost, Promise, RefutedClaim};
-pub use wallet::{Account, Spending, Wallet};
+pub use wallet::{Account, ServiceTurnover, Spending, Wallet};
 pub use why::{Cause, Explanation, Finding, Neighbours, Ping, Pong};

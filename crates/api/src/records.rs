@@ -1,7 +1,7 @@
 //! What a daemon has on record about other peers: payments, and proofs of fraud.
 
 use crate::endpoint::{Endpoint, Parameter, Path, Raw};
-use pocketmesh_types::{Credits, JobId, PeerId, UnixTime};
+use pocketmesh_types::{Credits, JobId, PeerId, Service, UnixTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -32,14 +32,16 @@ pub struct Balance {
     pub owed_by_us: Credits,
 }
 
-/// The payments to or from one peer for one job.
+/// The payments to or from one peer for one job or one service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PaymentSum {
     /// The time of the last of them.
     pub time: UnixTime,
     pub peer: PeerId,
-    /// Absent for relayed bytes.
+    /// Absent for a service.
     pub job: Option<JobId>,
+    /// Absent for a job.
+    pub service: Option<Service>,
     /// Whether the peer paid us. Otherwise we paid it.
     pub earned: bool,
     pub tasks: u64,

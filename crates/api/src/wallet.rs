@@ -2,7 +2,7 @@
 
 use crate::JobEvent;
 use crate::endpoint::Endpoint;
-use pocketmesh_types::{Credits, PeerId, PerGib, Price, Relayed};
+use pocketmesh_types::{Credits, PeerId, PerGib, Price, Relayed, Service, Unit};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,10 @@ pub struct Wallet {
     pub owed_to_us: Credits,
     /// The sum of what we owe to other peers.
     pub owed_by_us: Credits,
+    /// What was paid for each service since the daemon started. It is part of the accounts. Empty
+    /// if no daemon runs.
+    #[serde(default)]
+    pub services: Vec<ServiceTurnover>,
     /// Relayed bytes since the daemon started. What was paid for them is part of the accounts.
     /// Left out if there are none.
     #[serde(default, skip_serializing_if = "is_none")]
@@ -28,6 +32,20 @@ pub struct Wallet {
     pub stopped: Option<String>,
     /// The latest remarks about payments, oldest first.
     pub remarks: Vec<JobEvent>,
+}
+
+/// What was paid for one service, in both directions. Amounts are in atto-credits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ServiceTurnover {
+    pub service: Service,
+    /// What `sold` and `bought` count.
+    pub unit: Unit,
+    /// The units that others have paid us for.
+    pub sold: u64,
+    pub earned: Credits,
+    /// The units that we have paid for.
+    pub bought: u64,
+    pub spent: Credits,
 }
 
 /// The balance with one peer. Amounts are in atto-credits.

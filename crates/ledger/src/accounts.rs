@@ -11,6 +11,7 @@ pub use opening::{LaneState, Opening};
 pub use standing::Standing;
 
 use crate::{
+    agreements::Agreements,
     books::{Account, Book, Books, Refused, ReservationId, Series, Transfer},
     driver::Dealings,
     lanes::{Broken, Lane, Step},
@@ -19,7 +20,7 @@ use crate::{
 };
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use pocketmesh_types::{
-    Credits, JobId, PaymentAck, PeerId, RangeSet, Receipt, ReceiptId, TaskIndex, Voucher, limits,
+    AgreementId, Credits, JobId, PaymentAck, PeerId, RangeSet, Service, TaskIndex, Voucher, limits,
     payment::Invalid,
 };
 
@@ -44,6 +45,7 @@ pub struct Accounts {
     /// Lanes of vouchers that we received, by client and lane.
     received: BTreeMap<PeerId, BTreeMap<u32, Lane>>,
     seats: Seats,
+    agreements: Agreements,
     /// The reservation for delivered, unpaid results with each peer, by the side that will pay.
     under_way: BTreeMap<(PeerId, Debtor), ReservationId>,
     halted: Option<String>,
@@ -73,6 +75,8 @@ pub enum Wrong {
     Receipt { at: usize, source: Invalid },
     #[error("receipt {at} cannot be paid: {source}")]
     Seat { at: usize, source: Taken },
+    #[error("receipt {at} cannot be paid: the units before {next} were paid before")]
+    Units { at: usize, next: u64 },
     #[error("forfeited tasks were paid or forfeited before, or are not valid ranges")]
     Forfeit,
     #[error("the voucher does not follow: {0}")]
@@ -102,6 +106,7 @@ impl Accounts {
             given: BTreeMap::new(),
             received: BTreeMap::new(),
             seats: Seats::forgetful(),
+            agreements: Agreements::default(),
             under_way: BTreeMap::new(),
             halted: None,
         }
@@ -184,6 +189,11 @@ impl Accounts {
     /// neither is still owed after a restart.
     pub fn is_seat_taken(&self, worker: &PeerId, job: JobId, task: TaskIndex) -> bool {
         self.seats.is_taken(worker, job, *worker, task)
+    }
+
+    /// The first unit of an agreement with `other` that `by` can still pay.
+    pub fn next_unit(&self, other: &PeerId, by: Debtor, service: Service, id: AgreementId) -> u64 {
+        self.agreements.next(other, by, service, id)
     }
 
     /// Whether our job `job` has ended, so that no more of its results are paid.
@@ -329,7 +339,7 @@ impl Accounts {
             .entry(payee)
             .or_default()
             .insert(lane.0, (next, acknowledged));
-        self.take_seats(payee, &payment.receipts);
+        self.take_charges(payee, payment);
         self.net(payee);
         Ok(Applied::Now)
     }
@@ -364,7 +374,7 @@ impl Accounts {
             .entry(client)
             .or_default()
             .insert(lane.0, next);
-        self.take_seats(client, &payment.receipts);
+        self.take_charges(client, payment);
         self.net(client);
         Ok(Applied::Now)
     }
@@ -411,25 +421,26 @@ impl Accounts {
         {
             Step::Same => Ok(None),
             Step::Next(next, added) => {
-                self.check_seats(other, &payment.receipts)?;
+                self.check_seats(other, payment)?;
+                self.check_units(other, payment)?;
                 Ok(Some((next, added)))
             }
         }
     }
 
-    fn check_seats(&self, other: PeerId, receipts: &[(ReceiptId, Receipt)]) -> Result<(), Wrong> {
+    fn check_seats(&self, other: PeerId, payment: &Opened) -> Result<(), Wrong> {
         // Two receipts of one payment may not name the same seat either.
         let mut together: BTreeMap<JobId, RangeSet> = BTreeMap::new();
-        for (at, (_, receipt)) in receipts.iter().enumerate() {
-            if receipt.is_for_relaying() {
+        for (at, (_, receipt)) in payment.receipts.iter().enumerate() {
+            let Some(charge) = receipt.tasks() else {
                 continue;
-            }
-            let job = receipt.job;
+            };
+            let job = charge.job;
             self.seats
-                .check(other, job, receipt.payee, &receipt.tasks)
+                .check(other, job, receipt.payee, &charge.tasks)
                 .map_err(|source| Wrong::Seat { at, source })?;
             let tasks = together.entry(job).or_default();
-            for &(start, end) in &receipt.tasks {
+            for &(start, end) in &charge.tasks {
                 if !tasks.insert_range(start..end) {
                     return Err(Wrong::Seat {
                         at,
@@ -441,13 +452,41 @@ impl Accounts {
         Ok(())
     }
 
-    fn take_seats(&mut self, other: PeerId, receipts: &[(ReceiptId, Receipt)]) {
-        for (_, receipt) in receipts
-            .iter()
-            .filter(|(_, receipt)| !receipt.is_for_relaying())
-        {
+    fn check_units(&self, other: PeerId, payment: &Opened) -> Result<(), Wrong> {
+        let by = self.debtor_of(payment);
+        // Two receipts of one payment may not name the same unit either.
+        let mut together = BTreeMap::new();
+        for (at, (_, receipt)) in payment.receipts.iter().enumerate() {
+            let Some(usage) = receipt.usage().filter(|usage| usage.names_its_units()) else {
+                continue;
+            };
+            let next = together
+                .insert((usage.service, usage.agreement), usage.units.end)
+                .unwrap_or_else(|| self.next_unit(&other, by, usage.service, usage.agreement));
+            if usage.units.start < next {
+                return Err(Wrong::Units { at, next });
+            }
+        }
+        Ok(())
+    }
+
+    /// Marks the seats and the units of a payment as paid.
+    fn take_charges(&mut self, other: PeerId, payment: &Opened) {
+        for charge in payment.tasks() {
             self.seats
-                .take(other, receipt.job, receipt.payee, &receipt.tasks);
+                .take(other, charge.job, payment.voucher.payee, &charge.tasks);
+        }
+        let by = self.debtor_of(payment);
+        for usage in payment.usages() {
+            self.agreements.pay(other, by, usage);
+        }
+    }
+
+    fn debtor_of(&self, payment: &Opened) -> Debtor {
+        if payment.voucher.client == self.me {
+            Debtor::Us
+        } else {
+            Debtor::Them
         }
     }
 

@@ -1,43 +1,11 @@
-//! The interface to a settlement chain: how much of a debt is secured, and whether a voucher can be
-//! cashed. specs/settlement.md §6.
+//! What backs a debt: trust, and what a vault on a chain has secured. specs/settlement.md §6.
 //!
-//! [`Embedded`] is the default and needs no chain. A voucher is then a promise signed with the
-//! identity key, nothing is secured, and mutual debts cancel out. [`WithVault`] adds what a vault
-//! on a chain has secured and paid.
+//! [`Embedded`] needs no chain. A voucher is then a promise signed with the identity key, nothing
+//! is secured, and mutual debts cancel out. [`WithVault`] adds what a vault has secured and paid.
 
-use crate::{accounts::Standing, record::Debtor, service::Credit};
-use alloc::{collections::BTreeMap, string::String};
-use pocketmesh_types::{Credits, Hash, PeerId, Voucher};
-
-/// Decides how far a peer's vouchers can be relied upon.
-pub trait SettlementDriver {
-    /// The debt of `peer` that we accept on trust.
-    fn exposure_limit(&self, peer: &PeerId, standing: &Standing) -> Credits;
-    /// The amount that `peer` has set aside for us and that is not used up.
-    fn secured(&self, peer: &PeerId) -> Credits;
-    /// Checks that a voucher is valid where it would be cashed. Called for each voucher of a client
-    /// that the accounts accept.
-    fn on_voucher(&mut self, voucher: &Voucher) -> Result<(), Declined>;
-
-    /// The part of our debt to `peer` that it can collect elsewhere, whatever the accounts set off
-    /// against it. It covers no work for that peer.
-    fn signed_away(&self, _peer: &PeerId, _standing: &Standing) -> Credits {
-        Credits::default()
-    }
-
-    /// The credit that orders service for `peer`.
-    fn credit(&self, peer: &PeerId, standing: &Standing) -> Credit {
-        Credit {
-            secured: self.secured(peer),
-            exposure_limit: self.exposure_limit(peer, standing),
-        }
-    }
-}
-
-/// A voucher that could not be cashed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the voucher cannot be cashed: {0}")]
-pub struct Declined(pub String);
+use crate::{accounts::Standing, priority::Credit, record::Debtor};
+use alloc::collections::BTreeMap;
+use pocketmesh_types::{Credits, Hash, PeerId};
 
 /// The driver without a chain: credit between peers, limited by what each has done for us.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,18 +18,11 @@ pub struct Embedded {
     pub max: Credits,
 }
 
-impl SettlementDriver for Embedded {
-    fn exposure_limit(&self, _: &PeerId, standing: &Standing) -> Credits {
+impl Embedded {
+    /// The debt that we accept on trust from a peer with this standing.
+    pub fn exposure_limit(&self, standing: &Standing) -> Credits {
         let earned = standing.contributed().0 / 1_000 * u128::from(self.per_mille.min(1_000));
         Credits(self.base.0.saturating_add(earned)).min(self.max)
-    }
-
-    fn secured(&self, _: &PeerId) -> Credits {
-        Credits::default()
-    }
-
-    fn on_voucher(&mut self, _: &Voucher) -> Result<(), Declined> {
-        Ok(())
     }
 }
 
@@ -74,19 +35,27 @@ pub struct WithVault {
     pub backings: BTreeMap<PeerId, Backing>,
 }
 
-impl SettlementDriver for WithVault {
-    fn exposure_limit(&self, peer: &PeerId, standing: &Standing) -> Credits {
-        self.credit.exposure_limit(peer, standing)
+impl WithVault {
+    /// The driver of a peer that has heard nothing from a chain.
+    pub fn new(credit: Embedded) -> Self {
+        Self {
+            credit,
+            backings: BTreeMap::new(),
+        }
     }
 
-    fn secured(&self, peer: &PeerId) -> Credits {
-        self.backings
-            .get(peer)
-            .map(|backing| backing.secured)
-            .unwrap_or_default()
+    /// The credit that orders service for `peer`.
+    pub fn credit(&self, peer: &PeerId, standing: &Standing) -> Credit {
+        let backing = self.backings.get(peer);
+        Credit {
+            secured: backing.map(|backing| backing.secured).unwrap_or_default(),
+            exposure_limit: self.credit.exposure_limit(standing),
+        }
     }
 
-    fn signed_away(&self, peer: &PeerId, standing: &Standing) -> Credits {
+    /// The part of our debt to `peer` that it can collect elsewhere, whatever the accounts set off
+    /// against it. It covers no work for that peer.
+    pub fn signed_away(&self, peer: &PeerId, standing: &Standing) -> Credits {
         let backing = self.backings.get(peer).copied().unwrap_or_default();
         let ours = backing
             .signed_by_us
@@ -94,11 +63,6 @@ impl SettlementDriver for WithVault {
             .saturating_sub(standing.settled_by_us.0);
         let theirs = backing.paid_to_us.0.saturating_sub(standing.settled.0);
         Credits(ours.saturating_sub(theirs))
-    }
-
-    /// The voucher for the vault follows this one. Until it does, little counts as secured.
-    fn on_voucher(&mut self, _: &Voucher) -> Result<(), Declined> {
-        Ok(())
     }
 }
 

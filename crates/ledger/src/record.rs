@@ -11,7 +11,7 @@ use crate::accounts::Opening;
 use alloc::{boxed::Box, string::String, vec::Vec};
 use pocketmesh_types::{
     Bytes, Credits, Hash, JobId, PaymentAck, PeerId, Receipt, ReceiptId, Signed, Statement,
-    TaskIndex, Voucher, limits,
+    TaskCharge, TaskIndex, Usage, Voucher, limits,
 };
 use serde::{Deserialize, Serialize};
 
@@ -119,6 +119,22 @@ pub enum Entry {
 pub struct Opened {
     pub receipts: Vec<(ReceiptId, Receipt)>,
     pub voucher: Voucher,
+}
+
+impl Opened {
+    /// What its receipts for tasks pay.
+    pub fn tasks(&self) -> impl Iterator<Item = &TaskCharge> {
+        self.receipts
+            .iter()
+            .filter_map(|(_, receipt)| receipt.tasks())
+    }
+
+    /// What its receipts for services pay.
+    pub fn usages(&self) -> impl Iterator<Item = &Usage> {
+        self.receipts
+            .iter()
+            .filter_map(|(_, receipt)| receipt.usage())
+    }
 }
 
 /// A record that could not be opened.

@@ -20,6 +20,8 @@ pub enum Event {
         address: Multiaddr,
         /// The prefix of that address; `None` unless it is globally routable.
         prefix: Option<Prefix>,
+        /// Those of [`Config::streams`](crate::Config::streams) that the peer accepts too.
+        protocols: Vec<&'static str>,
     },
     /// The last event of this session with the peer. Unanswered messages may have been lost.
     Disconnected { peer: PeerId },
@@ -54,7 +56,7 @@ pub enum Event {
     Misbehaved { peer: PeerId, reason: Misbehaviour },
     /// [`Handle::reachability`](crate::Handle::reachability) has changed.
     Reachability,
-    /// It is time to call [`Handle::take_relayed`](crate::Handle::take_relayed).
+    /// It is time to read [`Handle::relayed`](crate::Handle::relayed).
     Relayed,
     /// A neighbour says that another device is connected to it with our identity.
     Double,

@@ -9,15 +9,15 @@ use crate::{
     providers::{FOUND_MAX, Provider},
     read_budget::ReadBudgets,
     streams::{self, OpenError},
-    traffic::{Meters, RelayLimits, Traffic},
+    traffic::{Meters, RelayLimits, RelayMeter, Traffic},
 };
 use libp2p::{Multiaddr, Stream, multiaddr::Protocol};
 use parking_lot::Mutex;
 use pocketmesh_types::{
-    Acceptance, Direction, Nat, PeerId, Relayed, Via,
+    Acceptance, Direction, Nat, PeerId, Via,
     limits::{CONTACTS_MAX, OFFER_BYTES_MAX, OFFER_DEPTH_MAX},
 };
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// The network has been shut down.
@@ -324,15 +324,9 @@ impl Handle {
         self.command(Command::Relay(limits)).await
     }
 
-    /// The bytes that were relayed since the last call, for each client and each relay of ours.
-    pub fn take_relayed(&self) -> BTreeMap<PeerId, Relayed> {
-        self.shared.meters.relayed.take()
-    }
-
-    /// Reports that a client has paid for relayed bytes, which no longer count towards its
-    /// [free share](RelayLimits::free).
-    pub fn extend_relay(&self, client: &PeerId, bytes: u64) {
-        self.shared.meters.relayed.on_paid(client, bytes);
+    /// The meter of relayed bytes.
+    pub fn relayed(&self) -> &RelayMeter {
+        &self.shared.meters.relayed
     }
 
     /// The estimated number of other peers in the mesh. Exact while there are few.

@@ -73,4 +73,4 @@ pub use position::max_depth;
 pub use providers::Provider;
 pub use start::{StartError, start};
 pub use streams::OpenError;
-pub use traffic::{RelayLimits, Traffic};
+pub use traffic::{RelayDay, RelayLimits, RelayMeter, Traffic};

@@ -107,6 +107,8 @@ pub(crate) struct Peer {
     /// Consecutive sessions that broke early. The delay before the next one grows with it.
     pub(crate) broken: u32,
     pub(crate) agent: String,
+    /// Those of our stream protocols that it accepts too.
+    pub(crate) protocols: Vec<&'static str>,
     /// Whether it offers to relay.
     pub(crate) is_relay: bool,
     pub(crate) reservation: Reservation,
@@ -136,6 +138,7 @@ impl Peer {
             early: None,
             broken: 0,
             agent: String::new(),
+            protocols: Vec::new(),
             is_relay: false,
             reservation: Reservation::None,
             reservations_ended: 0,

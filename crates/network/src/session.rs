@@ -43,6 +43,7 @@ pub(crate) struct Session {
     pub(crate) peer: PeerId,
     pub(crate) address: Multiaddr,
     pub(crate) prefix: Option<Prefix>,
+    pub(crate) protocols: Vec<&'static str>,
     pub(crate) outbound: Stream,
     /// Yields the peer's stream, from which we read, once the peer opens it.
     pub(crate) inbound: oneshot::Receiver<Stream>,
@@ -82,6 +83,7 @@ impl Session {
             peer,
             address: self.address.clone(),
             prefix: self.prefix,
+            protocols: self.protocols.clone(),
         };
         if events.direct(connected).await.is_err() {
             return (peer, End::ReceiverDropped);

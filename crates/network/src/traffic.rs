@@ -3,16 +3,17 @@
 //! Every stream of every protocol passes through here, so no kind of traffic can escape the owner's
 //! limits. A relayed connection runs inside such a stream, and is not counted again.
 
+mod circuit;
 mod negotiation;
 mod pacer;
 mod relayed;
 mod stream;
 
-pub use relayed::RelayLimits;
+pub(crate) use circuit::Counted;
+pub use relayed::{RelayDay, RelayLimits, RelayMeter};
 pub(crate) use stream::Metered;
 
 use pacer::Pacer;
-use relayed::RelayMeter;
 
 /// Bytes since the start, without the headers of packets.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

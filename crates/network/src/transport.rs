@@ -6,7 +6,7 @@ use crate::{
     identity,
     muxer::Yamux,
     security::Security,
-    traffic::{Metered, Meters},
+    traffic::{Counted, Metered, Meters},
 };
 use futures::{AsyncRead, AsyncWrite, FutureExt, future::BoxFuture, io::BufReader};
 use libp2p::{
@@ -59,6 +59,9 @@ pub(crate) fn build(
     let tcp = Tcp::default().map(|socket, _| BufReader::with_capacity(TCP_READ_BYTES, socket));
     let direct = secure(tcp.boxed(), security.clone()).or_transport(quic);
     let direct = direct.map(|either, _| either.into_inner());
+    let counting = Arc::clone(&meters);
+    let circuits =
+        circuits.map(move |circuit, endpoint| Counted::new(circuit, &endpoint, counting));
     let all = secure(circuits.boxed(), security).or_transport(direct);
     let metered = all.map(move |either, endpoint| {
         let (id, connection) = either.into_inner();

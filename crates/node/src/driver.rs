@@ -18,7 +18,7 @@ use crate::{
     device::Enforcer,
     disk::{Disk, Written, journal::Stored},
     home::Home,
-    services::Services,
+    services::{self, Services},
     views::{event_log, owner_log::OwnerLog, why::Observer},
 };
 use futures::future::BoxFuture;
@@ -150,6 +150,7 @@ impl Driver {
     pub fn save_counts(&mut self) {
         self.disk.save_mark();
         self.rules.save_count();
+        self.services.save();
     }
 
     /// Passes an input to the protocol, and carries out the effects.
@@ -206,7 +207,7 @@ impl Driver {
                     self.observer.on_effect(&self.peer, &effect);
                     self.compute.perform(effect, &self.peer, self.home.config());
                 }
-                Effect::ExtendRelay { client, bytes } => self.services.relay.extend(client, bytes),
+                Effect::Relay(effect) => self.services.relay.perform(effect),
                 Effect::Store { id, record } => self.store(id, record),
                 Effect::Pay {
                     id,
@@ -270,8 +271,19 @@ impl Driver {
             self.tell(input).await;
         }
         match event {
-            Event::Connected { peer, prefix, .. } => {
-                self.tell(Input::PeerConnected { peer, prefix }).await;
+            Event::Connected {
+                peer,
+                prefix,
+                protocols,
+                ..
+            } => {
+                let services = services::announced(&protocols);
+                self.tell(Input::PeerConnected {
+                    peer,
+                    prefix,
+                    services,
+                })
+                .await;
                 self.owner_log.on_connected(&self.peer);
             }
             Event::Disconnected { peer } => self.tell(Input::PeerDisconnected { peer }).await,

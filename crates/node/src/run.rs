@@ -17,7 +17,7 @@ use crate::{
     disk::{peers, recover::recover, space::DiskMonitor, upgrade},
     driver::{Opened, assemble},
     home::Home,
-    services::{Protocols, chain},
+    services::{self, Protocols, chain},
 };
 use futures::FutureExt;
 use pocketmesh_api::Listener;
@@ -264,7 +264,7 @@ fn network_config(options: &Options) -> Result<pocketmesh_network::Config, RunEr
     network.bootstrap = addresses(options.bootstrap.iter().chain(&config.bootstrap))?;
     network.announce = addresses(&config.announce)?;
     network.port_mapping = config.port_mapping;
-    network.relay = config.provide.relay_limits();
+    network.relay = services::relay::limits(config);
     network.mdns = options.mdns;
     network.frugal = config.frugal;
     network.limits.unproven = Some(limits::UNPROVEN_MESSAGES);

@@ -4,15 +4,21 @@
 //! [`Services`]. A new service is one line in each list of this file that concerns it.
 
 pub mod chain;
-mod relay;
+pub mod relay;
 
-use crate::{blobs::Exchange, home::Config};
+use crate::{
+    blobs::Exchange,
+    home::{Config, Home},
+};
 use chain::{Inbox, Plugin};
 use pocketmesh_network::{Event, Handle, Stream};
 use pocketmesh_protocol::Input;
-use pocketmesh_types::PeerId;
+use pocketmesh_types::{PeerId, Service, ServiceSet};
 use relay::Relay;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// Takes the streams that other peers open for one protocol.
 pub trait StreamHandler: Send + Sync + 'static {
@@ -50,10 +56,21 @@ impl Protocols {
         assert!(earlier.is_none(), "a protocol has one handler");
     }
 
-    /// The names that the network accepts and announces.
+    /// The names that the network accepts and announces. That of a service without streams only tells
+    /// others that this peer knows the service.
     pub fn names(&self) -> Vec<&'static str> {
-        self.0.keys().copied().collect()
+        let services = Service::ALL.iter().map(|service| service.name());
+        let names: BTreeSet<_> = self.0.keys().copied().chain(services).collect();
+        names.into_iter().collect()
     }
+}
+
+/// The services of a peer that accepts these protocols.
+pub fn announced(protocols: &[&str]) -> ServiceSet {
+    let services = Service::ALL.iter().copied();
+    services
+        .filter(|service| protocols.contains(&service.name()))
+        .collect()
 }
 
 /// All services of a daemon.
@@ -64,10 +81,10 @@ pub struct Services {
 }
 
 impl Services {
-    pub fn new(protocols: Protocols, network: &Handle, blobs: Exchange) -> Self {
+    pub fn new(protocols: Protocols, home: &Home, network: &Handle, blobs: Exchange) -> Self {
         let mut services = Self {
             blobs,
-            relay: Relay::new(network.clone()),
+            relay: Relay::new(network.clone(), home),
             handlers: BTreeMap::new(),
         };
         for (protocol, make) in protocols.0 {
@@ -103,6 +120,11 @@ impl Services {
     /// Puts the owner's settings in force. The loop calls this after each report.
     pub async fn configure(&mut self, config: &Config) {
         self.relay.configure(config).await;
+    }
+
+    /// Saves what is only counted in memory, before the daemon stops.
+    pub fn save(&mut self) {
+        self.relay.save();
     }
 }
 

@@ -14,8 +14,8 @@ use crate::{
 };
 use alloc::vec::Vec;
 use core::time::Duration;
-use pocketmesh_ledger::service::Applicant;
-use pocketmesh_ledger::service::Unpaid;
+use pocketmesh_ledger::priority::Applicant;
+use pocketmesh_ledger::priority::Unpaid;
 use pocketmesh_types::{
     Arch, BlobId, Bytes, Hash, Instant, Output, PeerId, PerGib, Price, ProfileId, UnixTime, limits,
 };
@@ -245,7 +245,7 @@ impl Context {
 
     /// Takes out all effects of the current input, in order.
     pub fn take_effects(&mut self) -> Vec<Effect> {
-        for effect in self.settlement.take_effects() {
+        for effect in self.settlement.take_effects(self.now) {
             self.emit(effect);
         }
         core::mem::take(&mut self.effects)

@@ -7,6 +7,7 @@ use crate::{
     compute,
     input::{CommandId, Item},
     record::{Record, RecordId},
+    services::relay,
     settlement::{self, StoreId},
 };
 use alloc::{string::String, vec::Vec};
@@ -99,11 +100,6 @@ pub enum Effect {
     /// Sign this acknowledgement, and send it to the client as the only statement of a
     /// [`Payment`].
     AckPayment(PaymentAck),
-    /// Relay this many more bytes for a client, because it has paid for them.
-    ExtendRelay {
-        client: PeerId,
-        bytes: u64,
-    },
     /// Answer a command.
     Reply {
         command: CommandId,
@@ -118,6 +114,7 @@ pub enum Effect {
     /// Report an event for the log.
     Notify(Event),
     Compute(compute::Effect),
+    Relay(relay::Effect),
 }
 
 impl From<settlement::Effect> for Effect {
@@ -139,18 +136,6 @@ impl From<settlement::Effect> for Effect {
                 attached: Vec::new(),
             },
             settlement::Effect::AckPayment(ack) => Self::AckPayment(ack),
-            settlement::Effect::Bill { to, bill } => Self::Send {
-                to,
-                message: bill.into(),
-                attached: Vec::new(),
-            },
-            settlement::Effect::ExtendRelay { client, bytes } => {
-                Self::ExtendRelay { client, bytes }
-            }
-            settlement::Effect::LeaveRelay(peer) => Self::Disconnect {
-                peer,
-                reason: "a bill for bytes that it did not relay",
-            },
             settlement::Effect::Notify(event) => Self::Notify(Event::Credit(event)),
         }
     }

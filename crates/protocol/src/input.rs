@@ -4,11 +4,12 @@
 //! counterpart.
 
 use crate::{
-    admission::Admission, compute, context::Terms, fleet, record::RecordId, settlement::StoreId,
+    admission::Admission, compute, context::Terms, fleet, record::RecordId, services::relay,
+    settlement::StoreId,
 };
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use pocketmesh_ledger::{driver::Backing, record::Payment};
-use pocketmesh_types::{BlobId, Bytes, NoBidReason, PeerId, PerGib, Prefix, Relayed, UnixTime};
+use pocketmesh_types::{BlobId, Bytes, NoBidReason, PeerId, Prefix, ServiceSet, UnixTime};
 use pocketmesh_wire::{Message, Verified};
 
 /// Identifies a command, so that its reply reaches the person who gave it.
@@ -45,6 +46,8 @@ pub enum Input {
         peer: PeerId,
         /// The prefix of its address, if that is public.
         prefix: Option<Prefix>,
+        /// The services that it has announced.
+        services: ServiceSet,
     },
     /// Direct messages can no longer be exchanged with this peer.
     PeerDisconnected {
@@ -90,13 +93,6 @@ pub enum Input {
         peer: PeerId,
         /// The total since the start.
         bytes: u64,
-    },
-    /// What the meters of relayed bytes have counted since the last such input. The driver reports
-    /// it from time to time, even if that is nothing, and before a peer connects or disconnects.
-    Relayed {
-        readings: BTreeMap<PeerId, Relayed>,
-        /// What this peer asks as a relay.
-        per_gib: PerGib,
     },
     /// A record is on disk, synced.
     Stored {
@@ -150,6 +146,7 @@ pub enum Input {
     /// The time of [`Peer::next_deadline`](crate::Peer::next_deadline) has come.
     DeadlineReached,
     Compute(compute::Input),
+    Relay(relay::Input),
 }
 
 /// What the owner can ask for.

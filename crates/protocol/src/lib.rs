@@ -37,6 +37,7 @@ pub mod mesh;
 pub mod peer;
 pub mod record;
 pub mod reputation;
+pub mod services;
 pub mod settlement;
 pub mod timers;
 

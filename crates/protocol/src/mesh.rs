@@ -2,23 +2,29 @@
 //! many others there are, and how they can reach this peer.
 
 use alloc::{collections::BTreeMap, vec::Vec};
-use pocketmesh_types::{Bytes, PeerId, Prefix, limits};
+use pocketmesh_types::{Bytes, PeerId, Prefix, Service, ServiceSet, limits};
 
 /// The other peers, as the driver has reported them.
 #[derive(Debug, Default)]
 pub struct Mesh {
-    /// Connected peers, with the prefixes of their public addresses.
-    connected: BTreeMap<PeerId, Option<Prefix>>,
+    connected: BTreeMap<PeerId, Neighbour>,
     /// The network's estimate of the number of other peers; 0 until there is one.
     estimate: usize,
     contacts: Vec<Bytes>,
     members: BTreeMap<PeerId, u16>,
 }
 
+#[derive(Debug)]
+struct Neighbour {
+    /// That of its address, if that is public.
+    prefix: Option<Prefix>,
+    services: ServiceSet,
+}
+
 impl Mesh {
     /// A peer has connected.
-    pub fn on_connected(&mut self, peer: PeerId, prefix: Option<Prefix>) {
-        self.connected.insert(peer, prefix);
+    pub fn on_connected(&mut self, peer: PeerId, prefix: Option<Prefix>, services: ServiceSet) {
+        self.connected.insert(peer, Neighbour { prefix, services });
     }
 
     /// A peer has disconnected.
@@ -59,7 +65,14 @@ impl Mesh {
 
     /// The prefix of a connected peer's address, if that is public.
     pub fn prefix_of(&self, peer: &PeerId) -> Option<Prefix> {
-        self.connected.get(peer).copied().flatten()
+        self.connected.get(peer)?.prefix
+    }
+
+    /// Whether a peer is connected, and has announced a service. No message may name a service to
+    /// any other peer: it could not decode the message, and would ban us.
+    pub fn knows(&self, peer: &PeerId, service: Service) -> bool {
+        let neighbour = self.connected.get(peer);
+        neighbour.is_some_and(|neighbour| neighbour.services.contains(service))
     }
 
     /// The estimated number of peers that this one is not connected to. The network's estimate is

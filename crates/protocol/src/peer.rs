@@ -16,18 +16,15 @@ use crate::{
     fleet::{self, Fleet},
     input::{Command, CommandId, Input},
     record::{Owner, Record, RecordId},
-    settlement::Refusal,
+    services::Services,
+    settlement::{Refusal, StoreId},
     timers::Timer,
 };
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    string::String,
-    vec::Vec,
-};
+use alloc::{collections::BTreeSet, string::String, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::record::Content;
-use pocketmesh_types::{Acceptance, Hash, Instant, JobId, PeerId, PerGib, Prefix, Relayed};
-use pocketmesh_wire::{Key, Message, Verified};
+use pocketmesh_types::{Acceptance, Hash, Instant, JobId, PeerId, Prefix, ServiceSet};
+use pocketmesh_wire::{Key, Message, Verified, message::Bill};
 
 /// The interval after which an unacknowledged payment is sent again for the first time.
 const RETRANSMIT_AFTER: Duration = Duration::from_secs(1);
@@ -79,6 +76,7 @@ pub struct Peer {
     double: Double,
     fleet: Fleet,
     compute: compute::State,
+    services: Services,
 }
 
 impl Peer {
@@ -90,6 +88,7 @@ impl Peer {
             double: Double::default(),
             fleet: Fleet::default(),
             compute: compute::State::default(),
+            services: Services::default(),
         }
     }
 
@@ -164,7 +163,11 @@ impl Peer {
         // Time never goes back for the machines, even if it does for the driver.
         self.context.now = self.context.now.max(now);
         match input {
-            Input::PeerConnected { peer, prefix } => self.on_connected(peer, prefix),
+            Input::PeerConnected {
+                peer,
+                prefix,
+                services,
+            } => self.on_connected(peer, prefix, services),
             Input::PeerDisconnected { peer } => self.on_disconnected(peer),
             Input::MessageReceived { from, message } => self.on_message(from, message),
             Input::GossipHeard {
@@ -179,16 +182,12 @@ impl Peer {
             Input::Double => self.double.notice(self.context.now),
             Input::NoRoom(item) => self.compute.on_no_room(&mut self.context, item),
             Input::Sent { peer, bytes } => self.context.reputation.sent(peer, bytes),
-            Input::Relayed { readings, per_gib } => self.on_relayed(readings, per_gib),
             Input::Stored { record } => self.on_stored(record),
             Input::Paid { id, payment } => {
                 self.context.settlement.on_paid(id, payment);
                 self.retransmit_soon();
             }
-            Input::CreditStored { id } => {
-                self.context.settlement.on_stored(id);
-                self.compute.on_credit_stored(&mut self.context);
-            }
+            Input::CreditStored { id } => self.on_credit_stored(id),
             Input::Backings(backings) => self.context.settlement.on_backings(backings),
             Input::CreditFailed { reason } => self.on_credit_failed(reason),
             Input::DeviceChanged { slots } => {
@@ -210,6 +209,7 @@ impl Peer {
             Input::Command { id, command } => self.on_command(id, command),
             Input::DeadlineReached => {}
             Input::Compute(input) => self.compute.handle(&mut self.context, input),
+            Input::Relay(input) => self.services.relay.handle(&mut self.context, input),
         }
         if self.fleet.take_change() {
             self.on_fleet_changed();
@@ -268,6 +268,13 @@ impl Peer {
         }
     }
 
+    fn on_credit_stored(&mut self, id: StoreId) {
+        for paid in self.context.settlement.on_stored(id) {
+            self.services.on_paid(&mut self.context, paid);
+        }
+        self.compute.on_credit_stored(&mut self.context);
+    }
+
     fn on_credit_failed(&mut self, reason: String) {
         self.context.settlement.on_journal_failed(reason);
         self.context.capacity.on_credit_failed();
@@ -296,8 +303,8 @@ impl Peer {
         }
     }
 
-    fn on_connected(&mut self, peer: PeerId, prefix: Option<Prefix>) {
-        self.context.mesh.on_connected(peer, prefix);
+    fn on_connected(&mut self, peer: PeerId, prefix: Option<Prefix>, services: ServiceSet) {
+        self.context.mesh.on_connected(peer, prefix, services);
         if self.context.settlement.on_connected(peer) {
             self.retransmit_soon();
         }
@@ -307,19 +314,10 @@ impl Peer {
 
     fn on_disconnected(&mut self, peer: PeerId) {
         self.context.mesh.on_disconnected(&peer);
-        self.context.settlement.on_disconnected(&peer);
+        self.services.on_disconnected(&mut self.context, peer);
         self.clocks.forget(&peer);
         self.compute.on_disconnected(&mut self.context, peer);
         self.fleet.on_disconnected(&peer);
-    }
-
-    /// Bytes outside of a session are not billed: the two meters would disagree about them.
-    fn on_relayed(&mut self, mut readings: BTreeMap<PeerId, Relayed>, per_gib: PerGib) {
-        let context = &mut self.context;
-        readings.retain(|peer, _| context.mesh.is_connected(peer));
-        context
-            .settlement
-            .on_relayed(readings, per_gib, context.now);
     }
 
     fn on_gossip(&mut self, token: u64, depth: u8, message: Verified<Message>) {
@@ -342,7 +340,8 @@ impl Peer {
                     .on_statements(from, payment.statements, context.now, &open);
                 self.compute.on_payment(context, from);
             }
-            Message::RelayBill(bill) => context.settlement.on_relay_bill(from, bill),
+            Message::Bill(Bill(usage)) => self.services.on_bill(context, from, &usage),
+            Message::RelayBill(bill) => self.services.on_bill(context, from, &bill.into()),
             Message::FleetJoin(join) => self.fleet.on_join(context, from, join),
             Message::FleetList(list) => self.fleet.on_list(context, from, list),
             _ => {

@@ -12,21 +12,22 @@
 //! | `outgoing.rs` | as a client: payments that are not acknowledged yet |
 //! | `spent.rs` | as a client: what its jobs have cost |
 //! | `worker.rs` | as a worker: what is unpaid, and which payments match its results |
-//! | `service.rs` | as a worker: whom it serves without payment, and who comes first |
-//! | `relaying.rs` | as a relay or its client: what was metered, billed and paid |
+//! | `priority.rs` | as a worker: whom it serves without payment, and who comes first |
+//! | `meters.rs` | as the payee or the client of a service: what was served, billed and paid |
 
 mod bookkeeper;
 mod config;
 mod effect;
 mod granted;
+mod meters;
 mod outgoing;
-mod relaying;
-mod service;
+mod priority;
 mod spent;
 mod worker;
 
 pub use config::SettlementConfig;
 pub use effect::{Effect, Event, Refusal, StoreId};
+pub use meters::{Agreement, Meters, Overbilled, Paid, PurchaseTerms, SaleTerms, Turnover};
 pub use worker::{Begin, first_cost};
 
 use alloc::{
@@ -39,18 +40,15 @@ use granted::Granted;
 use outgoing::{Outgoing, Sent};
 use pocketmesh_ledger::{
     Accounts, Entry, Record,
-    driver::{Backing, SettlementDriver, WithVault},
-    record::{Content, Open, Payment, Unreadable},
-    service::{Allowances, Applicant, Owner, Priority, Unpaid},
+    driver::{Backing, Embedded},
+    priority::{Allowances, Applicant, Owner, Priority, Unpaid},
+    record::{Content, Debtor, Open, Payment, Unreadable},
     slices::{Payer, Row, Terms, WindowId},
 };
 use pocketmesh_types::{
-    Bytes, Credits, Fuel, Instant, JobId, LeaseId, PeerId, PerGib, Receipt, Relayed, Statement,
-    Tariff, TaskIndex, limits,
+    Bytes, Credits, Fuel, Instant, JobId, LeaseId, PeerId, Statement, Tariff, TaskIndex, limits,
 };
-use pocketmesh_wire::message::RelayBill;
-use relaying::Relaying;
-use service::Service;
+use priority::Priorities;
 use spent::Spent;
 use worker::Worker;
 
@@ -62,6 +60,8 @@ use worker::Worker;
 /// [`on_granted`](Self::on_granted), [`on_delivered`](Self::on_delivered),
 /// [`on_accepted`](Self::on_accepted) and so on; the worker's side calls
 /// [`on_taken`](Self::on_taken), [`on_begin`](Self::on_begin) and [`on_claimed`](Self::on_claimed).
+/// A service opens its agreements with [`sell`](Self::sell) and [`buy`](Self::buy), and reports to
+/// the [`Meters`].
 /// Messages of other peers arrive through [`on_statements`](Self::on_statements).
 /// [`take_effects`](Self::take_effects) then pays what has become due, and returns what the caller
 /// has to do.
@@ -82,43 +82,38 @@ use worker::Worker;
 ///
 /// # What it never does
 ///
-/// It never pays a seat twice. Unless a job is stopped, it pays for no result before the audits
+/// It never pays a seat or a unit twice. Unless a job is stopped, it pays for no result before the audits
 /// drawn with it have agreed. It never executes more than one slice and the reserve without being
 /// paid. If the journal fails, it makes and accepts no more payments
 /// ([`on_journal_failed`](Self::on_journal_failed)).
 #[derive(Debug)]
-pub struct State<D = WithVault> {
-    bookkeeper: Bookkeeper<D>,
+pub struct State {
+    bookkeeper: Bookkeeper,
     granted: Granted,
     outgoing: Outgoing,
     spent: Spent,
     worker: Worker,
-    service: Service,
-    relaying: Relaying,
+    priorities: Priorities,
+    meters: Meters,
 }
 
 impl State {
-    /// Takes what a chain says about all peers, and books the payments that are new.
-    pub fn on_backings(&mut self, backings: BTreeMap<PeerId, Backing>) {
-        for (&peer, backing) in &backings {
-            self.bookkeeper.book(peer, backing);
-        }
-        self.bookkeeper.driver_mut().backings = backings;
-    }
-}
-
-impl<D: SettlementDriver + 'static> State<D> {
     /// The state of a peer without any accounts.
-    pub fn new(me: PeerId, driver: D, unpaid: Unpaid, allowances: Allowances) -> Self {
+    pub fn new(me: PeerId, driver: Embedded, unpaid: Unpaid, allowances: Allowances) -> Self {
         Self {
             bookkeeper: Bookkeeper::new(me, driver),
             granted: Granted::default(),
             outgoing: Outgoing::default(),
             spent: Spent::default(),
             worker: Worker::default(),
-            relaying: Relaying::default(),
-            service: Service::new(unpaid, allowances),
+            priorities: Priorities::new(unpaid, allowances),
+            meters: Meters::default(),
         }
+    }
+
+    /// Takes what a chain says about all peers, and books the payments that are new.
+    pub fn on_backings(&mut self, backings: BTreeMap<PeerId, Backing>) {
+        self.bookkeeper.on_backings(backings);
     }
 
     /// The accounts, for reading.
@@ -128,17 +123,19 @@ impl<D: SettlementDriver + 'static> State<D> {
 
     /// Pays what has become due, and returns the effects since the last call.
     #[must_use]
-    pub fn take_effects(&mut self) -> Vec<Effect> {
+    pub fn take_effects(&mut self, now: Instant) -> Vec<Effect> {
         if self.accounts().halted().is_none() {
-            self.settle();
+            self.settle(now);
         }
         self.bookkeeper.take_effects()
     }
 
     /// Pays everybody to whom something is due, and closes jobs that have ended and are fully paid.
-    fn settle(&mut self) {
+    fn settle(&mut self, now: Instant) {
         let me = self.accounts().me();
-        for worker in self.granted.take_unsettled() {
+        let mut unsettled = self.granted.take_unsettled();
+        unsettled.append(&mut self.meters.take_unsettled());
+        for worker in unsettled {
             for (job, void) in self.granted.take_void(worker) {
                 self.bookkeeper.forfeit(worker, job, &void);
             }
@@ -146,15 +143,11 @@ impl<D: SettlementDriver + 'static> State<D> {
             if !self.bookkeeper.is_paying(&worker) && !self.outgoing.is_paying(&worker) {
                 let lane = self.outgoing.lane(&worker);
                 let mut receipts = self.granted.take_due(me, worker, lane);
-                let is_new = self.accounts().standing(&worker).given == Credits::default();
-                if receipts.len() < limits::RECEIPTS_PER_VOUCHER_MAX
-                    && let Some((bytes, per_gib)) = self.relaying.take_due(&worker, is_new)
-                {
-                    let previous = self.accounts().given(&worker, lane).0.root();
-                    receipts.push(Receipt::for_relaying(
-                        me, worker, lane, bytes, per_gib, previous,
-                    ));
-                }
+                let room = limits::RECEIPTS_PER_VOUCHER_MAX - receipts.len();
+                receipts.extend(
+                    self.meters
+                        .take_due(&self.bookkeeper, worker, lane, room, now),
+                );
                 self.bookkeeper.pay(worker, lane, receipts);
             }
             let unpaid = self.granted.owed_to(&worker);
@@ -234,7 +227,7 @@ impl<D: SettlementDriver + 'static> State<D> {
                 };
                 self.worker.on_payment(
                     &mut self.bookkeeper,
-                    &self.relaying,
+                    &self.meters,
                     from,
                     payment,
                     now,
@@ -262,6 +255,7 @@ impl<D: SettlementDriver + 'static> State<D> {
         let payee = opened.voucher.payee;
         let sent = Sent::new(payment, &opened);
         self.spent.on_paid(&opened);
+        opened.usages().for_each(|usage| self.meters.on_paid(usage));
         if let Err(wrong) = self.bookkeeper.apply(&Entry::Paid(opened)) {
             return self.bookkeeper.refuse(payee, wrong.into());
         }
@@ -270,50 +264,43 @@ impl<D: SettlementDriver + 'static> State<D> {
     }
 
     /// A record that [`Effect::Store`] asked for is on disk. If it is a payment to us, we can rely
-    /// on it now.
-    pub fn on_stored(&mut self, id: StoreId) {
+    /// on it now. Returns the bills that it pays.
+    pub fn on_stored(&mut self, id: StoreId) -> Vec<Paid> {
         let Some(opened) = self.bookkeeper.on_received(id) else {
-            return;
+            return Vec::new();
         };
         self.worker.on_received(&mut self.bookkeeper, &opened);
         let client = opened.voucher.client;
-        if let Some(bytes) = self.relaying.on_paid(&opened)
-            && self.service.trusts(&self.bookkeeper, &client)
-        {
-            self.bookkeeper.emit(Effect::ExtendRelay { client, bytes });
-        }
+        let paid = opened.usages().filter_map(|usage| {
+            Some(Paid {
+                agreement: Agreement::of(client, usage),
+                units: self.meters.on_received(client, usage)?,
+                is_trusted: self.priorities.trusts(&self.bookkeeper, &client),
+            })
+        });
+        paid.collect()
     }
 
-    /// Takes new readings of the meters for relayed bytes. Bills our clients at `per_gib`, and
-    /// checks the bills of our relays.
-    pub fn on_relayed(
-        &mut self,
-        readings: BTreeMap<PeerId, Relayed>,
-        per_gib: PerGib,
-        now: Instant,
-    ) {
-        for (peer, reading) in readings {
-            self.relaying
-                .on_metered(&mut self.bookkeeper, peer, reading, per_gib);
-            self.granted.mark_unsettled(peer);
-        }
-        self.relaying.compare_meters(&mut self.bookkeeper, now);
+    /// Opens the meter of an agreement under which we serve, unless it is open.
+    pub fn sell(&mut self, agreement: Agreement, terms: SaleTerms) {
+        let next = self.bookkeeper.next_unit(&agreement, Debtor::Them);
+        self.meters.sell(agreement, terms, next);
     }
 
-    /// A relay asks for payment. It gets no more than our own meter confirms.
-    pub fn on_relay_bill(&mut self, from: PeerId, bill: RelayBill) {
-        self.relaying.on_bill(from, bill);
-        self.granted.mark_unsettled(from);
+    /// Opens the meter of an agreement under which we pay, unless it is open.
+    pub fn buy(&mut self, agreement: Agreement, terms: PurchaseTerms) {
+        let next = self.bookkeeper.next_unit(&agreement, Debtor::Us);
+        self.meters.buy(agreement, terms, next);
     }
 
-    /// A session has ended. Relayed bytes that are unpaid by now stay so.
-    pub fn on_disconnected(&mut self, peer: &PeerId) {
-        self.relaying.on_disconnected(peer);
+    /// The meters, for reading.
+    pub fn meters(&self) -> &Meters {
+        &self.meters
     }
 
-    /// All relayed bytes since the start.
-    pub fn relayed(&self) -> Relayed {
-        self.relaying.total()
+    /// The meters, for a service that reports to them.
+    pub fn meters_mut(&mut self) -> &mut Meters {
+        &mut self.meters
     }
 
     /// Resends unacknowledged payments to connected payees: after one interval, then after two,
@@ -466,7 +453,7 @@ impl<D: SettlementDriver + 'static> State<D> {
     /// unpaid, nor beyond what we do for this client without payment.
     pub fn on_begin(&mut self, lease: &LeaseId, task: TaskIndex, now: Instant) -> Begin {
         self.worker
-            .on_begin(&mut self.service, &self.bookkeeper, lease, task, now)
+            .on_begin(&mut self.priorities, &self.bookkeeper, lease, task, now)
     }
 
     /// Whether another execution may begin under this lease without a further payment.
@@ -487,7 +474,7 @@ impl<D: SettlementDriver + 'static> State<D> {
     /// The outcome of a task was claimed. Corrects what its execution has drawn from the allowance.
     pub fn on_claimed(&mut self, lease: &LeaseId, row: Row, now: Instant) {
         self.worker
-            .on_claimed(&mut self.service, &mut self.bookkeeper, lease, row, now);
+            .on_claimed(&mut self.priorities, &mut self.bookkeeper, lease, row, now);
     }
 
     /// A lease that we work under has ended. Only the sum of its unpaid results is kept.
@@ -510,7 +497,7 @@ impl<D: SettlementDriver + 'static> State<D> {
         cost: Credits,
         now: Instant,
     ) -> Option<Priority> {
-        self.service
+        self.priorities
             .priority(&self.bookkeeper, applicant, cost, now)
     }
 
@@ -521,23 +508,23 @@ impl<D: SettlementDriver + 'static> State<D> {
         cost: Credits,
         now: Instant,
     ) -> Option<Priority> {
-        self.service
+        self.priorities
             .would_serve(&self.bookkeeper, applicant, cost, now)
     }
 
     /// Orders clients by how soon their tasks run. The least comes first.
     pub fn rank(&self, client: &PeerId) -> (Priority, Credits) {
-        self.service.rank(&self.bookkeeper, client)
+        self.priorities.rank(&self.bookkeeper, client)
     }
 
     /// Changes how peers without credit are served.
     pub fn set_unpaid(&mut self, unpaid: Unpaid) {
-        self.service.set_unpaid(unpaid);
+        self.priorities.set_unpaid(unpaid);
     }
 
     /// Whether a peer has never worked for us, and has no credit with us.
     pub fn is_stranger(&self, peer: &PeerId) -> bool {
-        service::is_stranger(&self.bookkeeper, peer)
+        priority::is_stranger(&self.bookkeeper, peer)
     }
 
     /// The owner to whom work for a peer is attributed.

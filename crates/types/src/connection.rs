@@ -1,6 +1,7 @@
 //! Connections to other peers: which side opened one, how we learned of the peer, and where it is.
 
 use crate::PeerId;
+use core::ops::AddAssign;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +37,7 @@ pub enum Via {
 /// The part of a public address that one owner usually controls.
 ///
 /// Peers behind one prefix count as one owner. Private addresses have no prefix.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Prefix {
     /// The first 24 bits of an IPv4 address.
     V4([u8; 3]),
@@ -70,6 +71,19 @@ pub struct Relayed {
     pub by_us: u64,
     /// This peer was the client of a relay.
     pub for_us: u64,
+    /// The part of `for_us` that belongs to connections which this peer has accepted. It pays for
+    /// no other.
+    #[serde(default)]
+    pub accepted: u64,
     /// The number of streams in which it was the client.
     pub streams: u64,
+}
+
+impl AddAssign for Relayed {
+    fn add_assign(&mut self, more: Self) {
+        self.by_us += more.by_us;
+        self.for_us += more.for_us;
+        self.accepted += more.accepted;
+        self.streams += more.streams;
+    }
 }

@@ -133,6 +133,8 @@ macro_rules! ids {
 }
 
 ids! {
+    /// The agreement under which one peer sells a service to another. Their service chooses it.
+    AgreementId
     /// A blob, by the hash of its bytes. Programs and inputs are blobs.
     BlobId
     /// A job, by the hash of its signed bytes.

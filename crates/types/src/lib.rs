@@ -24,6 +24,7 @@ pub mod payment;
 pub mod peer;
 pub mod placeholder;
 pub mod range_set;
+pub mod service;
 pub mod size;
 pub mod span;
 pub mod text;
@@ -36,14 +37,16 @@ pub use connection::{Direction, Nat, Prefix, Relayed, Via};
 pub use credits::{Credits, Fuel, PerGib, Price, Tariff, Work};
 pub use gossip::Acceptance;
 pub use id::{
-    BlobId, ClaimId, Hash, JobId, LeaseId, NetworkId, OfferId, ProfileId, ReceiptId, VoucherId,
+    AgreementId, BlobId, ClaimId, Hash, JobId, LeaseId, NetworkId, OfferId, ProfileId, ReceiptId,
+    VoucherId,
 };
 pub use job::{Auditors, JobSpec, Policy, Regime, Target, TaskIndex, TaskInput};
 pub use no_bid::NoBidReason;
 pub use outcome::{Exit, Outcome, Output};
-pub use payment::{Lane, PaymentAck, Receipt, Signed, Statement, Voucher};
+pub use payment::{Charge, Lane, PaymentAck, Receipt, Signed, Statement, TaskCharge, Voucher};
 pub use peer::PeerId;
 pub use placeholder::Placeholder;
 pub use range_set::RangeSet;
+pub use service::{Service, ServiceSet, Unit, UnitPrice, Usage};
 pub use time::{Instant, UnixTime};
 pub use tree::Tree;

@@ -126,6 +126,9 @@ pub const BALANCE_MAX: u128 = 1 << 100;
 /// The highest price for moved data, in nano-credits per GiB: a million credits. Then even the most
 /// expensive receipt, for 256 tasks that move two GiB each, stays below 2⁹⁰ atto-credits.
 pub const PER_GIB_MAX: u64 = 1_000_000_000_000_000;
+/// Agreements of one service with one peer, in one direction, whose paid units the accounts
+/// remember. Beyond that they forget the one that was not paid for the longest time. Guess.
+pub const AGREEMENTS_PER_PEER_MAX: usize = 64;
 /// The size of a receipt, voucher or acknowledgement with its signature.
 pub const STATEMENT_BYTES_MAX: usize = 4 << 10;
 /// Receipts that one voucher pays. They travel with the voucher in one message.

@@ -5,8 +5,8 @@
 //! the journal, and can be shown to others.
 
 use crate::{
-    Credits, Fuel, Hash, JobId, LeaseId, PeerId, PerGib, Price, Tariff, TaskIndex, VoucherId, Work,
-    bytes, limits,
+    AgreementId, Credits, Fuel, Hash, JobId, LeaseId, PeerId, PerGib, Price, Tariff, TaskIndex,
+    Usage, VoucherId, Work, limits,
 };
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
@@ -17,27 +17,44 @@ use serde::{Deserialize, Serialize};
 #[serde(transparent)]
 pub struct Lane(pub u32);
 
-/// The client's statement that it accepted the results of one slice, and what they cost.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The client's statement of what it has accepted from a payee, and at which price.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Receipt {
-    pub job: JobId,
-    pub lease: LeaseId,
     /// The payer, who signs the receipt.
     pub client: PeerId,
     pub payee: PeerId,
     /// The lane whose vouchers pay this receipt.
     pub lane: Lane,
+    pub charge: Charge,
+}
+
+/// What a receipt pays for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Charge {
+    Tasks(TaskCharge),
+    Usage {
+        usage: Usage,
+        /// What has convinced the client, in the terms of the service. Zeros if that was its own
+        /// count. Without a named agreement it is the root over the lane's earlier receipts, which
+        /// makes this one unique.
+        evidence: Hash,
+    },
+}
+
+/// The results of one slice, and what they cost.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TaskCharge {
+    pub job: JobId,
+    pub lease: LeaseId,
     /// Half-open ranges in order. Neighbouring ranges must be merged.
     pub tasks: Vec<(TaskIndex, TaskIndex)>,
     /// The fuel of all its tasks.
     pub fuel: Fuel,
-    /// The bytes moved for all its tasks. Left out of the encoding if zero.
-    #[serde(default, skip_serializing_if = "bytes::is_zero")]
+    /// The bytes moved for all its tasks.
     pub bytes: u64,
     /// The price of fuel.
     pub price: Price,
-    /// The price of moved bytes. Left out of the encoding if zero.
-    #[serde(default, skip_serializing_if = "PerGib::is_zero")]
+    /// The price of moved bytes.
     pub per_gib: PerGib,
     /// The fee for fetching and compiling the program. It is part of a lease's first receipt.
     pub fee: Credits,
@@ -98,6 +115,8 @@ pub enum Invalid {
         max = limits::SLICE_TASKS_MAX
     )]
     Tasks,
+    #[error("it must name an agreement, and at least one unit")]
+    Units,
     #[error("its total exceeds the limit")]
     TooMuch,
     #[error("client and payee are the same peer")]
@@ -105,45 +124,51 @@ pub enum Invalid {
 }
 
 impl Receipt {
-    /// A receipt for relayed bytes. It has no tasks, and its job and its lease are all zeros.
-    /// `previous` is the root over the lane's earlier receipts, which makes this one unique.
-    pub fn for_relaying(
-        client: PeerId,
-        payee: PeerId,
-        lane: Lane,
-        bytes: u64,
-        per_gib: PerGib,
-        previous: Hash,
-    ) -> Self {
-        Self {
-            job: JobId(Hash([0; 32])),
-            lease: LeaseId(Hash([0; 32])),
-            client,
-            payee,
-            lane,
-            tasks: Vec::new(),
-            fuel: Fuel(0),
-            bytes,
-            price: Price(0),
-            per_gib,
-            fee: Credits(0),
-            results: previous,
+    /// The tasks that it pays, unless it pays for a service.
+    pub fn tasks(&self) -> Option<&TaskCharge> {
+        match &self.charge {
+            Charge::Tasks(charge) => Some(charge),
+            Charge::Usage { .. } => None,
         }
     }
 
-    /// Whether it pays a relay, and not a worker.
-    pub fn is_for_relaying(&self) -> bool {
-        *self
-            == Self::for_relaying(
-                self.client,
-                self.payee,
-                self.lane,
-                self.bytes,
-                self.per_gib,
-                self.results,
-            )
+    /// The units of a service that it pays, unless it pays for tasks.
+    pub fn usage(&self) -> Option<&Usage> {
+        match &self.charge {
+            Charge::Tasks(_) => None,
+            Charge::Usage { usage, .. } => Some(usage),
+        }
     }
 
+    /// The total, rounded down, or `None` if it overflows.
+    pub fn total(&self) -> Option<Credits> {
+        match &self.charge {
+            Charge::Tasks(charge) => charge.total(),
+            Charge::Usage { usage, .. } => usage.total(),
+        }
+    }
+
+    /// Checks all bounds that the encoding does not enforce.
+    pub fn check(&self) -> Result<(), Invalid> {
+        match &self.charge {
+            Charge::Tasks(charge) => charge.check_tasks()?,
+            Charge::Usage { usage, .. } => {
+                if usage.agreement != AgreementId::UNNAMED && usage.units.is_empty() {
+                    return Err(Invalid::Units);
+                }
+            }
+        }
+        if self
+            .total()
+            .is_none_or(|total| total.0 > limits::BALANCE_MAX)
+        {
+            return Err(Invalid::TooMuch);
+        }
+        check_parties(self.client, self.payee)
+    }
+}
+
+impl TaskCharge {
     /// The number of tasks. The ranges must be in order.
     pub fn count(&self) -> u64 {
         self.tasks
@@ -152,7 +177,7 @@ impl Receipt {
             .sum()
     }
 
-    /// The rates of the receipt.
+    /// The prices of fuel and of moved bytes.
     pub fn tariff(&self) -> Tariff {
         Tariff {
             price: self.price,
@@ -169,24 +194,16 @@ impl Receipt {
         self.tariff().checked_cost(work)?.checked_add(self.fee)
     }
 
-    /// Checks all bounds that the encoding does not enforce.
-    pub fn check(&self) -> Result<(), Invalid> {
+    fn check_tasks(&self) -> Result<(), Invalid> {
         let in_order = self.tasks.iter().all(|(start, end)| start < end);
         let apart = self.tasks.windows(2).all(|pair| pair[0].1 < pair[1].0);
-        let in_bounds = self.tasks.last().map_or_else(
-            || self.is_for_relaying(),
-            |&(_, end)| end <= limits::TASKS_PER_JOB_MAX,
-        );
-        if !(in_bounds && in_order && apart && self.count() <= u64::from(limits::SLICE_TASKS_MAX)) {
-            return Err(Invalid::Tasks);
+        let last = self.tasks.last();
+        let in_bounds = last.is_some_and(|&(_, end)| end <= limits::TASKS_PER_JOB_MAX);
+        if in_bounds && in_order && apart && self.count() <= u64::from(limits::SLICE_TASKS_MAX) {
+            Ok(())
+        } else {
+            Err(Invalid::Tasks)
         }
-        if self
-            .total()
-            .is_none_or(|total| total.0 > limits::BALANCE_MAX)
-        {
-            return Err(Invalid::TooMuch);
-        }
-        check_parties(self.client, self.payee)
     }
 }
 

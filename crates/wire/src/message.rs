@@ -3,6 +3,7 @@
 pub mod auction;
 pub mod fleet;
 pub mod lease;
+pub mod meter;
 pub mod probe;
 pub mod relay;
 pub mod verdict;
@@ -13,6 +14,7 @@ pub use lease::{
     Assign, Assigned, Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport,
     Piece, ReturnReason, ReturnTasks,
 };
+pub use meter::Bill;
 pub use probe::{Needs, Probe, ProbeReply, Refusal};
 pub use relay::RelayBill;
 pub use verdict::{Claim, ClaimAck, Claimed, Commit, Committed, Reveal, Verdicts, Void};
@@ -150,7 +152,7 @@ messages! {
     FleetJoin, "fleet-join", sealed: false, max: limits::BID_BYTES_MAX;
     /// The members of a fleet, with the signature of its owner.
     FleetList, "fleet-list", sealed: false, max: 2 * limits::BID_BYTES_MAX;
-    /// A relay asks its client to pay.
+    /// A relay asks a client that is older than meters to pay.
     RelayBill, "relay-bill", sealed: false, max: limits::BID_BYTES_MAX;
     /// Asks a neighbour whether it is there, and whether it would bid for a job.
     Probe, "probe", sealed: false, max: limits::BID_BYTES_MAX;
@@ -158,6 +160,8 @@ messages! {
     ProbeReply, "probe-reply", sealed: false, max: limits::BID_BYTES_MAX;
     /// Standard output of a task that still runs.
     Piece, "piece", sealed: false, max: 2 * limits::INLINE_BYTES_MAX;
+    /// The payee of a service asks its client to pay.
+    Bill, "bill", sealed: false, max: limits::BID_BYTES_MAX;
 }
 
 /// Checks the bounds of one kind of message. Every opened envelope has passed this check.

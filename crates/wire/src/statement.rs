@@ -4,11 +4,14 @@
 //! acknowledgements are stored for years, by both sides, and shown to third parties. So each
 //! statement is sealed separately, and a [`Payment`] carries the sealed bytes.
 
+pub mod receipt;
+
 use crate::{Signer, Verifier, cbor};
 use alloc::{format, string::String, vec::Vec};
 use pocketmesh_types::{
-    Bytes, Hash, PaymentAck, PeerId, Receipt, Signed, Statement, Voucher, limits, payment::Invalid,
+    Bytes, Hash, PaymentAck, PeerId, Signed, Statement, Voucher, limits, payment::Invalid,
 };
+use receipt::{Body, TasksBody, UsageBody};
 use serde::{Deserialize, Serialize};
 
 /// The version of the sealed form.
@@ -25,6 +28,8 @@ pub const PAYMENT_BYTES_MAX: usize = STATEMENTS_MAX * limits::STATEMENT_BYTES_MA
 enum Kind {
     #[serde(rename = "receipt")]
     Receipt,
+    #[serde(rename = "usage")]
+    Usage,
     #[serde(rename = "voucher")]
     Voucher,
     #[serde(rename = "payment-ack")]
@@ -71,6 +76,7 @@ impl Kind {
     fn name(self) -> &'static str {
         match self {
             Self::Receipt => "receipt",
+            Self::Usage => "usage",
             Self::Voucher => "voucher",
             Self::PaymentAck => "payment-ack",
             Self::FirstAck => "quittance",
@@ -80,7 +86,10 @@ impl Kind {
 
 fn body_of(statement: &Statement) -> (Kind, Vec<u8>) {
     match statement {
-        Statement::Receipt(receipt) => (Kind::Receipt, cbor::encode(receipt)),
+        Statement::Receipt(receipt) => match receipt.clone().into() {
+            Body::Tasks(body) => (Kind::Receipt, cbor::encode(&body)),
+            Body::Usage(body) => (Kind::Usage, cbor::encode(&body)),
+        },
         Statement::Voucher(voucher) => (Kind::Voucher, cbor::encode(voucher)),
         Statement::PaymentAck(ack) => (Kind::PaymentAck, cbor::encode(ack)),
     }
@@ -126,7 +135,15 @@ pub fn open(bytes: &[u8], verifier: &impl Verifier) -> Result<Signed, OpenError>
     }
     let max = limits::STATEMENT_BYTES_MAX;
     let statement = match sealed.kind {
-        Kind::Receipt => Statement::Receipt(cbor::decode::<Receipt>(&sealed.body, max)?),
+        Kind::Receipt => Statement::Receipt(cbor::decode::<TasksBody>(&sealed.body, max)?.into()),
+        Kind::Usage => {
+            let body: UsageBody = cbor::decode(&sealed.body, max)?;
+            // Without a name the same receipt has the other body, and another id.
+            if !body.usage.names_its_units() {
+                return Err(Invalid::Units.into());
+            }
+            Statement::Receipt(body.into())
+        }
         Kind::Voucher => Statement::Voucher(cbor::decode::<Voucher>(&sealed.body, max)?),
         Kind::PaymentAck | Kind::FirstAck => {
             Statement::PaymentAck(cbor::decode::<PaymentAck>(&sealed.body, max)?)

@@ -4,12 +4,12 @@
 
 use super::{Checker, Violations};
 use crate::{
-    sealing::receipts,
+    sealing::task_receipts,
     seen::Observation,
     truth::{Truth, index_of},
 };
 use pocketmesh_ledger::record::Content;
-use pocketmesh_types::{Credits, JobId, PeerId, Receipt, TaskIndex};
+use pocketmesh_types::{Credits, JobId, PeerId, TaskCharge, TaskIndex};
 use pocketmesh_wire::{Message, message::Claim};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,34 +39,40 @@ impl Budget {
         }
     }
 
-    fn on_receipt(&mut self, truth: &Truth, receipt: &Receipt, violations: &mut Violations) {
-        let Some(facts) = truth.job(&receipt.job) else {
+    fn on_receipt(
+        &mut self,
+        truth: &Truth,
+        payee: PeerId,
+        charge: &TaskCharge,
+        violations: &mut Violations,
+    ) {
+        let Some(facts) = truth.job(&charge.job) else {
             return;
         };
-        let total = receipt.total().unwrap_or(Credits(u128::MAX)).0;
-        if u128::from(receipt.fuel.0)
-            > u128::from(facts.job.limits.fuel.0) * u128::from(receipt.count())
+        let total = charge.total().unwrap_or(Credits(u128::MAX)).0;
+        if u128::from(charge.fuel.0)
+            > u128::from(facts.job.limits.fuel.0) * u128::from(charge.count())
         {
             violations.add(|| {
                 format!(
                     "peer {} is paid for more fuel than its tasks were allowed to burn",
-                    index_of(&receipt.payee)
+                    index_of(&payee)
                 )
             });
         }
-        let sum = self.by_job.entry(receipt.job).or_default();
+        let sum = self.by_job.entry(charge.job).or_default();
         *sum = sum.saturating_add(total);
         if facts.job.budget.is_some_and(|budget| *sum > budget.0) {
-            let number = truth.number_of(&receipt.job).unwrap_or_default();
+            let number = truth.number_of(&charge.job).unwrap_or_default();
             violations
                 .add(|| format!("job {number} promised {sum}, which is more than its budget"));
         }
-        *self.by_peer.entry(index_of(&receipt.payee)).or_default() += total;
-        let tasks = receipt.tasks.iter().flat_map(|&(start, end)| start..end);
+        *self.by_peer.entry(index_of(&payee)).or_default() += total;
+        let tasks = charge.tasks.iter().flat_map(|&(start, end)| start..end);
         let wrong = tasks
-            .filter(|&task| self.wrong.contains(&(receipt.job, task, receipt.payee)))
+            .filter(|&task| self.wrong.contains(&(charge.job, task, payee)))
             .count();
-        self.for_wrong += total / u128::from(receipt.count().max(1)) * wrong as u128;
+        self.for_wrong += total / u128::from(charge.count().max(1)) * wrong as u128;
     }
 
     /// The average promised to each liar, or to each honest worker.
@@ -116,7 +122,9 @@ impl Checker for Budget {
                 let Content::Paid(payment) = &record.content else {
                     return;
                 };
-                receipts(payment).for_each(|receipt| self.on_receipt(truth, &receipt, violations));
+                task_receipts(payment).for_each(|(receipt, charge)| {
+                    self.on_receipt(truth, receipt.payee, &charge, violations)
+                });
             }
             _ => {}
         }

@@ -11,7 +11,7 @@
 
 use super::{Checker, Violations};
 use crate::{
-    sealing::receipts,
+    sealing::task_receipts,
     seen::Observation,
     truth::{Truth, index_of},
 };
@@ -20,7 +20,7 @@ use pocketmesh_ledger::{
     slices::Terms,
 };
 use pocketmesh_protocol::compute::{Record, verification::windows::WindowId};
-use pocketmesh_types::{JobId, LeaseId, PeerId, RangeSet, Receipt, Tariff, TaskIndex};
+use pocketmesh_types::{JobId, LeaseId, PeerId, RangeSet, Tariff, TaskCharge, TaskIndex};
 use pocketmesh_wire::{Message, envelope, message::Claim};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,9 +78,9 @@ impl Exposure {
     }
 
     fn on_received(&mut self, payment: &Payment) {
-        for receipt in receipts(payment) {
-            if let Some(unpaid) = self.unpaid.get_mut(&receipt.lease) {
-                for task in tasks(&receipt) {
+        for (_, charge) in task_receipts(payment) {
+            if let Some(unpaid) = self.unpaid.get_mut(&charge.lease) {
+                for task in tasks(&charge) {
                     unpaid.remove(&task);
                 }
             }
@@ -88,12 +88,12 @@ impl Exposure {
     }
 
     fn on_paid(&mut self, truth: &Truth, payment: &Payment, violations: &mut Violations) {
-        for receipt in receipts(payment) {
-            let Some(held) = self.held.get(&receipt.job) else {
+        for (receipt, charge) in task_receipts(payment) {
+            let Some(held) = self.held.get(&charge.job) else {
                 continue;
             };
-            let ahead = self.ahead.entry((receipt.job, receipt.payee)).or_default();
-            for (owner, window) in tasks(&receipt).filter_map(|task| held.get(&task)) {
+            let ahead = self.ahead.entry((charge.job, receipt.payee)).or_default();
+            for (owner, window) in tasks(&charge).filter_map(|task| held.get(&task)) {
                 if *owner == receipt.payee {
                     *ahead.entry(*window).or_default() += 1;
                 }
@@ -102,7 +102,7 @@ impl Exposure {
             if ahead.len() > 1 {
                 let client = index_of(&receipt.client);
                 let payee = index_of(&receipt.payee);
-                let job = truth.number_of(&receipt.job).unwrap_or_default();
+                let job = truth.number_of(&charge.job).unwrap_or_default();
                 let windows: Vec<u32> = ahead.keys().map(|window| window.0).collect();
                 violations.add(|| {
                     format!(
@@ -158,8 +158,8 @@ impl Exposure {
     }
 }
 
-fn tasks(receipt: &Receipt) -> impl Iterator<Item = TaskIndex> + '_ {
-    receipt.tasks.iter().flat_map(|&(start, end)| start..end)
+fn tasks(charge: &TaskCharge) -> impl Iterator<Item = TaskIndex> + '_ {
+    charge.tasks.iter().flat_map(|&(start, end)| start..end)
 }
 
 impl Checker for Exposure {

@@ -3,7 +3,7 @@
 
 use super::{Checker, Violations};
 use crate::{
-    sealing::receipts,
+    sealing::task_receipts,
     seen::Observation,
     truth::{Truth, index_of},
 };
@@ -102,7 +102,7 @@ impl Checker for Fleets {
                 let Content::Paid(payment) = &record.content else {
                     return;
                 };
-                for receipt in receipts(payment) {
+                for (receipt, _) in task_receipts(payment) {
                     if self.is_member(*at, &receipt.payee) {
                         let payee = index_of(&receipt.payee);
                         violations.add(|| format!("peer {at} pays peer {payee} of its own fleet"));

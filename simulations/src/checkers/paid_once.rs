@@ -3,12 +3,12 @@
 
 use super::{Checker, Violations};
 use crate::{
-    sealing::receipts,
+    sealing::task_receipts,
     seen::Observation,
     truth::{Truth, index_of},
 };
 use pocketmesh_ledger::record::Content;
-use pocketmesh_types::{JobId, PeerId, RangeSet, Receipt};
+use pocketmesh_types::{JobId, PeerId, RangeSet, TaskCharge};
 use std::collections::BTreeMap;
 
 /// The seats that were paid, by what is on the payers' disks.
@@ -20,31 +20,37 @@ pub struct PaidOnce {
 }
 
 impl PaidOnce {
-    fn on_receipt(&mut self, truth: &Truth, receipt: &Receipt, violations: &mut Violations) {
+    fn on_receipt(
+        &mut self,
+        truth: &Truth,
+        payee: PeerId,
+        charge: &TaskCharge,
+        violations: &mut Violations,
+    ) {
         self.receipts += 1;
-        self.seats += receipt.count();
-        let number = truth.number_of(&receipt.job).unwrap_or_default();
-        let paid = self.paid.entry((receipt.job, receipt.payee)).or_default();
-        for &(start, end) in &receipt.tasks {
+        self.seats += charge.count();
+        let number = truth.number_of(&charge.job).unwrap_or_default();
+        let paid = self.paid.entry((charge.job, payee)).or_default();
+        for &(start, end) in &charge.tasks {
             if !paid.insert_range(start..end) {
                 violations.add(|| {
                     format!(
                         "peer {} was paid twice for tasks {start} to {end} of job {number}",
-                        index_of(&receipt.payee)
+                        index_of(&payee)
                     )
                 });
             }
         }
-        let Some(facts) = truth.job(&receipt.job) else {
+        let Some(facts) = truth.job(&charge.job) else {
             return;
         };
-        if receipt.fuel.0 != facts.fuel.0 * receipt.count() {
+        if charge.fuel.0 != facts.fuel.0 * charge.count() {
             violations.add(|| {
                 format!("a receipt of job {number} has another fuel than its tasks burned")
             });
         }
-        if receipt.bytes != facts.work().bytes * receipt.count()
-            || receipt.per_gib != facts.job.per_gib
+        if charge.bytes != facts.work().bytes * charge.count()
+            || charge.per_gib != facts.job.per_gib
         {
             violations.add(|| {
                 format!(
@@ -73,7 +79,9 @@ impl Checker for PaidOnce {
         let Content::Paid(payment) = &record.content else {
             return;
         };
-        receipts(payment).for_each(|receipt| self.on_receipt(truth, &receipt, violations));
+        task_receipts(payment).for_each(|(receipt, charge)| {
+            self.on_receipt(truth, receipt.payee, &charge, violations)
+        });
     }
 
     fn figures(&self) -> Vec<(&'static str, f64)> {

@@ -2,10 +2,10 @@
 //! specs/jobs.md §9.
 
 use super::{Checker, Violations};
-use crate::{sealing::receipts, seen::Observation, truth::Truth};
+use crate::{sealing::task_receipts, seen::Observation, truth::Truth};
 use pocketmesh_ledger::record::Content;
 use pocketmesh_protocol::{End, FanIn, compute::Record};
-use pocketmesh_types::{Credits, JobId, JobSpec, Receipt, TaskIndex};
+use pocketmesh_types::{Credits, JobId, JobSpec, TaskCharge, TaskIndex};
 use pocketmesh_wire::envelope;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,12 +74,12 @@ impl Reductions {
         self.merged += u64::from(!has_failed);
     }
 
-    fn on_receipt(&mut self, truth: &Truth, receipt: &Receipt, violations: &mut Violations) {
-        let job = self.parents.get(&receipt.job).unwrap_or(&receipt.job);
+    fn on_receipt(&mut self, truth: &Truth, charge: &TaskCharge, violations: &mut Violations) {
+        let job = self.parents.get(&charge.job).unwrap_or(&charge.job);
         let Some((reduction, facts)) = self.by_job.get_mut(job).zip(truth.job(job)) else {
             return;
         };
-        let total = receipt.total().unwrap_or(Credits(u128::MAX)).0;
+        let total = charge.total().unwrap_or(Credits(u128::MAX)).0;
         reduction.promised = reduction.promised.saturating_add(total);
         let budget = facts.job.budget;
         if budget.is_some_and(|budget| reduction.promised > budget.0) {
@@ -144,8 +144,8 @@ impl Checker for Reductions {
             }
             Observation::CreditStored { record, .. } => {
                 if let Content::Paid(payment) = &record.content {
-                    receipts(payment)
-                        .for_each(|receipt| self.on_receipt(truth, &receipt, violations));
+                    task_receipts(payment)
+                        .for_each(|(_, charge)| self.on_receipt(truth, &charge, violations));
                 }
             }
             _ => {}

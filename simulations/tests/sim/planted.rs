@@ -11,6 +11,7 @@ fn scenario_for(plant: Plant) -> &'static str {
         "budget" => "inflating",
         "exposure" => "planted-credit",
         "reductions" => "reduction",
+        "meters" => "relay-mixed",
         "fleets" => "fleet-thief",
         _ => "planted",
     }
@@ -37,6 +38,8 @@ fn the_same_scenarios_pass_without_a_bug() {
     for seed in 1..=3 {
         passes("planted", seed);
         passes("reduction", seed);
+        passes("relay", seed);
+        passes("relay-mixed", seed);
     }
     passes("planted-windows", 1);
     passes("planted-credit", 1);

@@ -7,10 +7,9 @@ use crate::spending::REDEEMABLE;
 use crate::table::{self, Table};
 use crate::terminal::one_line;
 use crate::{output, quantity, wait};
-use pocketmesh_api::{ClientError, Wallet as Accounts, wallet::GET_WALLET};
+use pocketmesh_api::{ClientError, ServiceTurnover, Wallet as Accounts, wallet::GET_WALLET};
 use pocketmesh_node::credit::{self, audit, history};
-use pocketmesh_node::{home::Size, wallet};
-use pocketmesh_types::Relayed;
+use pocketmesh_node::wallet;
 use std::collections::VecDeque;
 
 /// Printed below every table of amounts.
@@ -114,13 +113,7 @@ pub fn balance_text(accounts: &Accounts) -> String {
         table.row(cells);
         text += &format!("{table}{ABOUT_CREDIT}, {REDEEMABLE}\n");
     }
-    if accounts.relayed != Relayed::default() {
-        text += &format!(
-            "bandwidth since the daemon started: {} relayed by us, {} for us\n",
-            Size(accounts.relayed.by_us),
-            Size(accounts.relayed.for_us)
-        );
-    }
+    text += &services_text(&accounts.services);
     if let Some(reason) = &accounts.stopped {
         text += &format!("PAYMENTS ARE STOPPED: {}\n", one_line(reason));
     }
@@ -132,6 +125,34 @@ pub fn balance_text(accounts: &Accounts) -> String {
         );
     }
     text
+}
+
+/// A row for each service that was paid since the daemon started.
+fn services_text(services: &[ServiceTurnover]) -> String {
+    let is_used = |row: &&ServiceTurnover| row.sold > 0 || row.bought > 0;
+    if !services.iter().any(|row| is_used(&row)) {
+        return String::new();
+    }
+    let mut table = Table::new(&["service", ">sold", ">earned", ">bought", ">spent"]);
+    for row in services.iter().filter(is_used) {
+        table.row([
+            row.service.to_string(),
+            row.unit.show(row.sold),
+            quantity::nano(row.earned),
+            row.unit.show(row.bought),
+            quantity::nano(row.spent),
+        ]);
+    }
+    format!("\nsince the daemon started:\n{table}")
+}
+
+/// The job of a row, or its service and how much of that.
+fn subject(row: &history::Row) -> String {
+    match (row.job, row.service.zip(row.units)) {
+        (Some(job), _) => job.to_string()[..12].to_owned(),
+        (_, Some((service, units))) => format!("{service}, {}", service.unit().show(units)),
+        _ => String::new(),
+    }
 }
 
 fn show_history(context: &Context, last: usize) -> Outcome {
@@ -176,10 +197,7 @@ fn show_history(context: &Context, last: usize) -> Outcome {
             quantity::utc(row.at),
             name(row.what).into(),
             table::peer(&row.peer),
-            row.job
-                .map(|job| job.to_string()[..12].to_owned())
-                .or(row.bytes.map(|bytes| format!("bandwidth, {}", Size(bytes))))
-                .unwrap_or_default(),
+            subject(row),
             row.tasks.map(|tasks| tasks.to_string()).unwrap_or_default(),
             quantity::nano(row.amount),
             quantity::signed(row.owes_us, row.owed_by_us),
@@ -202,8 +220,8 @@ fn name(what: history::RowKind) -> &'static str {
 
 /// The columns of the CSV. Amounts are in nano-credits with all nine decimals. `sum_after` is what
 /// the peer owes us minus what we owe it.
-const COLUMNS: &str =
-    "record,time_utc,what,peer,job,receipt,lane,tasks,fuel,price,bytes,per_gib,amount,sum_after";
+const COLUMNS: &str = "record,time_utc,what,peer,job,receipt,lane,tasks,fuel,price,bytes,per_gib,\
+                       amount,sum_after,service,units";
 
 fn export(context: &Context) -> Outcome {
     let home = context.home()?;
@@ -254,6 +272,10 @@ fn csv_line(row: &history::Row) -> String {
             .unwrap_or_default(),
         quantity::nano_exact(row.amount),
         quantity::signed_exact(row.owes_us, row.owed_by_us),
+        row.service
+            .map(|service| service.to_string())
+            .unwrap_or_default(),
+        row.units.map(|units| units.to_string()).unwrap_or_default(),
     ];
     fields.join(",")
 }
@@ -276,7 +298,7 @@ mod tests {
             line.starts_with("7,2025-11-25 01:42:57,written off,12D3KooW"),
             "{line}"
         );
-        assert!(line.ends_with(",1.500000001,-0.000000001"), "{line}");
+        assert!(line.ends_with(",1.500000001,-0.000000001,,"), "{line}");
     }
 
     #[test]
@@ -298,7 +320,8 @@ mod tests {
             owed_to_us: Credits(5_000_000_000),
             owed_by_us: Credits(2_000_000_000),
             stopped: Some("the disk is gone".into()),
-            relayed: Relayed::default(),
+            services: Vec::new(),
+            relayed: Default::default(),
             remarks: Vec::new(),
         };
         let text = balance_text(&wallet);

@@ -200,6 +200,7 @@ mod tests {
             owed_to_us: nano(owes_us),
             owed_by_us: nano(owed_by_us),
             stopped: None,
+            services: Vec::new(),
             relayed: Default::default(),
             remarks: Vec::new(),
         }

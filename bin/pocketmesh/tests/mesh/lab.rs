@@ -157,6 +157,14 @@ impl Lab {
         let process = Testnet::started(command);
         Device { home, process }
     }
+
+    /// Stops a daemon, and starts it again without arguments.
+    pub fn restart(&self, mut device: Device) -> Device {
+        device.signal("-TERM");
+        device.process.0.wait().expect("it ends");
+        let host = device.home.file_name().and_then(|name| name.to_str());
+        self.start(host.expect("the folder is named after its host"), &[])
+    }
 }
 
 impl Drop for Lab {

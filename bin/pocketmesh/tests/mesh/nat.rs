@@ -76,7 +76,7 @@ fn two_homes_work_for_each_other_through_a_punched_hole() {
 #[test]
 fn behind_symmetric_nats_a_job_passes_through_the_relay_which_is_paid() {
     let Some(lab) = Lab::new() else { return };
-    let relay = relay(&lab);
+    let mut relay = relay(&lab);
     let [a, b] = [2, 3].map(|site| at_home(&lab, site, SYMMETRIC));
     let report = a.json(&["status"]);
     assert_eq!(report["reach"]["nat"], "symmetric");
@@ -120,9 +120,23 @@ fn behind_symmetric_nats_a_job_passes_through_the_relay_which_is_paid() {
                 .all(|other| other.abs_diff(bytes[0]) < bytes[0] / 100)
     });
     println!("requester, worker, relay, paid: {:?}", readings());
-    assert!(relay.ok(&["wallet", "history"]).contains("bandwidth"));
+    assert!(relay.ok(&["wallet", "history"]).contains("relay, "));
+    let balance = relay.ok(&["wallet", "balance"]);
+    assert!(balance.contains("\nrelay "), "{balance}");
+    let sold = &relay.json(&["wallet", "balance"])["services"][0]["sold"];
+    assert!(sold.as_u64() > Some(48 << 20), "{sold}");
     for device in [&relay, &a, &b] {
         device.ok(&["ledger", "audit"]);
+    }
+
+    // It has carried more than this today, and a restart must not make it forget that.
+    for (per_day, is_relay) in [("40MiB", false), ("1GiB", true)] {
+        relay.ok(&["config", "set", "provide.relay_per_day", per_day]);
+        relay = lab.restart(relay);
+        poll(LIMIT, "the relay knows that it can be reached", || {
+            relay.json(&["status"])["reach"]["nat"] == "open"
+        });
+        assert_eq!(relay.json(&["status"])["reach"]["is_relay"], is_relay);
     }
 }
 

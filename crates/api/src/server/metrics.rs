@@ -118,6 +118,23 @@ impl Metrics {
             "1 if payments are stopped",
             wallet.stopped.is_some(),
         );
+        let units = Family::<[(&str, &str); 2], Counter>::default();
+        let credits = Family::<[(&str, &str); 2], Counter<f64>>::default();
+        for row in &wallet.services {
+            let sides = [
+                ("sold", row.sold, row.earned),
+                ("bought", row.bought, row.spent),
+            ];
+            for (side, count, amount) in sides {
+                let labels = [("service", row.service.name()), ("side", side)];
+                units.get_or_create(&labels).inc_by(count);
+                credits.get_or_create(&labels).inc_by(whole(amount));
+            }
+        }
+        self.0
+            .register("service_units", "Units of a service that were paid", units);
+        self.0
+            .register("service_credits", "What was paid for a service", credits);
     }
 
     fn gauge(&mut self, name: &str, help: &str, value: impl Into<u64>) {
@@ -129,10 +146,14 @@ impl Metrics {
         self.0.register(name, help, ConstCounter::new(value));
     }
 
-    fn credits(&mut self, name: &str, help: &str, Credits(atto): Credits) {
-        self.0
-            .register(name, help, ConstGauge::new(atto as f64 / 1e18));
+    fn credits(&mut self, name: &str, help: &str, amount: Credits) {
+        self.0.register(name, help, ConstGauge::new(whole(amount)));
     }
+}
+
+/// An amount in credits, the base unit that Prometheus expects.
+fn whole(Credits(atto): Credits) -> f64 {
+    atto as f64 / 1e18
 }
 
 impl Output for Metrics {

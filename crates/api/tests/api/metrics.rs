@@ -19,6 +19,7 @@ async fn metrics_have_the_numbers_of_the_status() {
     let text = scrape().await;
     for expected in [
         "pocketmesh_peers 2.0",
+        "pocketmesh_service_units_total{service=\"relay\",side=\"bought\"} 7",
         "pocketmesh_tasks_executed_total 9",
         "pocketmesh_offers_not_bid_total{reason=\"price_too_low\"} 1",
     ] {

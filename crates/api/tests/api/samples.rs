@@ -3,7 +3,7 @@
 use pocketmesh_api::*;
 use pocketmesh_types::{
     Auditors, BlobId, Credits, Exit, Fuel, Hash, JobId, JobSpec, NoBidReason, Outcome, Output,
-    PeerId, PerGib, Policy, Price, ProfileId, Regime, UnixTime, job::TaskLimits,
+    PeerId, PerGib, Policy, Price, ProfileId, Regime, Service, Unit, UnixTime, job::TaskLimits,
 };
 use std::collections::BTreeMap;
 
@@ -280,6 +280,14 @@ pub fn wallet() -> Wallet {
         owed_to_us: account.owes_us,
         owed_by_us: none,
         stopped: Some("the journal could not be synced".into()),
+        services: vec![ServiceTurnover {
+            service: Service::Relay,
+            unit: Unit::Bytes,
+            sold: 1 << 30,
+            earned: Credits(5_000 * Credits::NANO.0),
+            bought: 7,
+            spent: Credits(0),
+        }],
         relayed: Default::default(),
         remarks,
     }

@@ -12,7 +12,9 @@ use pocketmesh_chain::rpc::{Endpoint, RpcError};
 use pocketmesh_chain::wallet::{Action, Wallet};
 use pocketmesh_chain::{Tokens, unix_seconds};
 use pocketmesh_ledger::{Accounts, Entry, accounts::Standing, driver::Backing, record::Opened};
-use pocketmesh_types::{Credits, Hash, JobId, Lane, PeerId, Receipt, ReceiptId, Voucher};
+use pocketmesh_types::{
+    Charge, Credits, Hash, JobId, Lane, PeerId, Receipt, ReceiptId, TaskCharge, Voucher,
+};
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -173,22 +175,24 @@ impl Mesh {
         let from = &self.peers[client];
         let number = Hash::of_parts("a test", &[&from.id.0, &from.journal.len().to_be_bytes()]);
         let receipt = Receipt {
-            job: JobId(number),
-            lease: Default::default(),
             client: from.id,
             payee: payee_id,
             lane: Lane(0),
-            tasks: vec![(0, 1)],
-            fuel: Default::default(),
-            bytes: 0,
-            price: Default::default(),
-            per_gib: Default::default(),
-            fee: Credits(amount.0),
-            results: number,
+            charge: Charge::Tasks(TaskCharge {
+                job: JobId(number),
+                lease: Default::default(),
+                tasks: vec![(0, 1)],
+                fuel: Default::default(),
+                bytes: 0,
+                price: Default::default(),
+                per_gib: Default::default(),
+                fee: Credits(amount.0),
+                results: number,
+            }),
         };
         let before = from.accounts.given(&payee_id, Lane(0)).0;
         let lane = before
-            .with([(ReceiptId(number), receipt.fee)])
+            .with([(ReceiptId(number), Credits(amount.0))])
             .expect("a lane");
         let voucher = Voucher {
             client: from.id,

@@ -2,9 +2,9 @@
 
 import { answer, api } from "../api";
 import { useChain } from "../chain";
-import { ago, count, credits, nano, signed } from "../format";
+import { ago, bytes, count, credits, nano, signed } from "../format";
 import { SELDOM_MS, usePoll } from "../hooks";
-import type { Account, PaymentSum, Wallet } from "../schema";
+import type { Account, PaymentSum, ServiceTurnover, Wallet } from "../schema";
 import { Card, Empty, Figure, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
 import { JobName, PeerName } from "../ui/text";
@@ -22,7 +22,8 @@ export function Credit() {
   );
 }
 
-function Balances({ wallet: { owed_to_us, owed_by_us, accounts } }: { wallet: Wallet }) {
+function Balances({ wallet }: { wallet: Wallet }) {
+  const { owed_to_us, owed_by_us, accounts, services = [] } = wallet;
   // The daemon reads its journal for this, so we ask only when a balance has changed.
   const recent = usePoll(() => answer(api.GET("/v1/wallet/recent")), Infinity, [
     owed_to_us,
@@ -63,6 +64,7 @@ function Balances({ wallet: { owed_to_us, owed_by_us, accounts } }: { wallet: Wa
           )
         }
       </Loaded>
+      <Services services={services.filter(({ sold, bought }) => sold + bought > 0)} />
       <Accounts accounts={accounts} />
     </>
   );
@@ -84,13 +86,13 @@ function Payments({ items }: { items: PaymentSum[] }) {
         columns={[
           {
             title: "For",
-            cell: ({ job, tasks }) =>
+            cell: ({ job, tasks, service }) =>
               job ? (
                 <>
                   {count(tasks, "task")} of <JobName id={job} jobs={jobs} />
                 </>
               ) : (
-                "Relayed data"
+                service
               ),
           },
           { title: "With", cell: ({ peer }) => <PeerName peer={peer} /> },
@@ -100,6 +102,26 @@ function Payments({ items }: { items: PaymentSum[] }) {
             kind: "number",
             cell: ({ earned, amount }) => <Amount value={earned ? nano(amount) : -nano(amount)} />,
           },
+        ]}
+      />
+    </Card>
+  );
+}
+
+const UNITS: Record<ServiceTurnover["unit"], (units: number) => string> = { bytes };
+
+function Services({ services }: { services: ServiceTurnover[] }) {
+  if (services.length === 0) return null;
+  return (
+    <Card title="Services" about="What was paid since the daemon started.">
+      <Table
+        rows={services}
+        columns={[
+          { title: "Service", cell: ({ service }) => service },
+          { title: "Sold", kind: "number", cell: ({ unit, sold }) => UNITS[unit](sold) },
+          { title: "Earned", kind: "number", cell: ({ earned }) => credits(earned) },
+          { title: "Bought", kind: "number", cell: ({ unit, bought }) => UNITS[unit](bought) },
+          { title: "Spent", kind: "number", cell: ({ spent }) => credits(spent) },
         ]}
       />
     </Card>

@@ -4,8 +4,14 @@ use crate::targets::{
     any_signer::{AnySigner, open},
     vectors,
 };
-use pocketmesh_types::{PaymentAck, Receipt, Signed, Statement, Voucher, limits};
-use pocketmesh_wire::{cbor, statement};
+use pocketmesh_types::{PaymentAck, Signed, Statement, TaskCharge, Voucher, limits};
+use pocketmesh_wire::{
+    cbor,
+    statement::{
+        self,
+        receipt::{Body, TasksBody, UsageBody},
+    },
+};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// The first byte selects what the rest is: the body of a receipt, voucher or acknowledgement, or a
@@ -15,9 +21,10 @@ pub fn run(bytes: &[u8]) {
         return;
     };
     match what {
-        0 => take_body(rest, Statement::Receipt),
+        0 => take_body(rest, |body: TasksBody| Statement::Receipt(body.into())),
         1 => take_body(rest, Statement::Voucher),
         2 => take_body(rest, Statement::PaymentAck),
+        3 => take_body(rest, |body: UsageBody| Statement::Receipt(body.into())),
         _ => {
             if let Ok(signed) = open(rest) {
                 check(&signed);
@@ -54,7 +61,7 @@ fn check(signed: &Signed) {
     );
     if let Statement::Receipt(receipt) = &signed.statement {
         assert!(
-            receipt.count() <= u64::from(limits::SLICE_TASKS_MAX),
+            receipt.tasks().map_or(0, TaskCharge::count) <= u64::from(limits::SLICE_TASKS_MAX),
             "a receipt covers one slice at most"
         );
         assert!(
@@ -70,7 +77,10 @@ fn check(signed: &Signed) {
 pub fn seeds() -> Vec<Vec<u8>> {
     let of_sealed = |bytes: Vec<u8>| {
         let body = open(&bytes).ok().map(|signed| match signed.statement {
-            Statement::Receipt(receipt) => body::<Receipt>(0, &receipt),
+            Statement::Receipt(receipt) => match receipt.into() {
+                Body::Tasks(tasks) => body(0, &tasks),
+                Body::Usage(usage) => body(3, &usage),
+            },
             Statement::Voucher(voucher) => body::<Voucher>(1, &voucher),
             Statement::PaymentAck(ack) => body::<PaymentAck>(2, &ack),
         });

@@ -2,6 +2,7 @@
 
 use super::{Accounts, Applied, Standing, Wrong};
 use crate::{
+    agreements::PaidUntil,
     books::Sums,
     lanes::Lane,
     record::{Content, Payment},
@@ -27,6 +28,9 @@ pub struct Opening {
     pub newest: Option<Bytes>,
     /// Our last payment, if the peer has not acknowledged it.
     pub unacknowledged: Option<Payment>,
+    /// How far the agreements with it are paid, the most recently paid one last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub agreements: Vec<PaidUntil>,
 }
 
 /// The state of one lane of vouchers.
@@ -103,6 +107,7 @@ impl Accounts {
                 .collect(),
             newest: None,
             unacknowledged: None,
+            agreements: self.agreements.with(&peer).to_vec(),
         }
     }
 
@@ -122,6 +127,7 @@ impl Accounts {
             return Err(Wrong::Parties);
         }
         self.books.open(opening.peer, &opening.sums)?;
+        self.agreements.set(opening.peer, &opening.agreements);
         if !given.is_empty() {
             self.given.insert(opening.peer, given);
         }
@@ -170,6 +176,7 @@ impl Accounts {
         self.books.close(peer)?;
         self.received.remove(peer);
         self.seats.forget(peer);
+        self.agreements.set(*peer, &[]);
         Ok(Applied::Now)
     }
 }

@@ -5,7 +5,7 @@ use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
-use pocketmesh_types::{Credits, Fuel, PerGib, Price, Receipt, Tariff, TaskIndex, Work, merkle};
+use pocketmesh_types::{Credits, Fuel, PerGib, Price, Tariff, TaskCharge, TaskIndex, Work, merkle};
 
 /// What one lease owes its worker.
 ///
@@ -98,45 +98,45 @@ impl Earner {
     }
 
     /// Checks that a receipt matches results that were delivered and are not paid.
-    pub fn check(&self, receipt: &Receipt) -> Result<(), Dispute> {
+    pub fn check(&self, charge: &TaskCharge) -> Result<(), Dispute> {
         let Tariff { price, per_gib } = self.tariff;
-        if receipt.price != price {
+        if charge.price != price {
             return Err(Dispute::Price {
-                found: receipt.price,
+                found: charge.price,
                 leased: price,
             });
         }
-        if receipt.per_gib != per_gib {
+        if charge.per_gib != per_gib {
             return Err(Dispute::PerGib {
-                found: receipt.per_gib,
+                found: charge.per_gib,
                 leased: per_gib,
             });
         }
         let mut rows = Vec::new();
-        for task in receipt.tasks.iter().flat_map(|&(start, end)| start..end) {
+        for task in charge.tasks.iter().flat_map(|&(start, end)| start..end) {
             rows.push(self.unpaid.get(&task).ok_or(Dispute::Task(task))?);
         }
         let delivered = Fuel(
             rows.iter()
                 .fold(0, |sum: u64, row| sum.saturating_add(row.fuel.0)),
         );
-        if delivered != receipt.fuel {
+        if delivered != charge.fuel {
             return Err(Dispute::Fuel {
-                found: receipt.fuel,
+                found: charge.fuel,
                 delivered,
             });
         }
         let moved = rows
             .iter()
             .fold(0, |sum: u64, row| sum.saturating_add(row.bytes));
-        if moved != receipt.bytes {
+        if moved != charge.bytes {
             return Err(Dispute::Bytes {
-                found: receipt.bytes,
+                found: charge.bytes,
                 moved,
             });
         }
         let results = merkle::results_root(rows.iter().map(|row| (row.task, row.digest)));
-        if results == receipt.results {
+        if results == charge.results {
             Ok(())
         } else {
             Err(Dispute::Results)
@@ -144,8 +144,8 @@ impl Earner {
     }
 
     /// Records that a checked receipt is paid. Call this once its voucher is stored.
-    pub fn on_paid(&mut self, receipt: &Receipt) {
-        for task in receipt.tasks.iter().flat_map(|&(start, end)| start..end) {
+    pub fn on_paid(&mut self, charge: &TaskCharge) {
+        for task in charge.tasks.iter().flat_map(|&(start, end)| start..end) {
             if let Some(row) = self.unpaid.remove(&task) {
                 self.at_stake = self
                     .at_stake

@@ -10,8 +10,8 @@ use pocketmesh_ledger::{
     seats::Taken,
 };
 use pocketmesh_types::{
-    Credits, Fuel, Hash, JobId, Lane, LeaseId, PaymentAck, PeerId, PerGib, Price, Receipt,
-    ReceiptId, Voucher, VoucherId, limits,
+    AgreementId, Charge, Credits, Fuel, Hash, JobId, Lane, LeaseId, PaymentAck, PeerId, PerGib,
+    Price, Receipt, ReceiptId, Service, TaskCharge, Usage, Voucher, VoucherId, limits,
 };
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -366,20 +366,23 @@ fn job(number: u8) -> JobId {
 }
 
 fn receipt(client: u8, payee: u8, of: u8, tasks: Vec<(u32, u32)>, fuel: u64) -> Receipt {
-    let lease = LeaseId(Hash::of(&[client, payee]));
+    receipt_in(job(of), client, payee, tasks, fuel)
+}
+
+fn receipt_in(job: JobId, client: u8, payee: u8, tasks: Vec<(u32, u32)>, fuel: u64) -> Receipt {
     Receipt {
-        job: job(of),
-        lease,
         client: peer(client),
         payee: peer(payee),
         lane: Lane(0),
-        tasks,
-        fuel: Fuel(fuel),
-        bytes: 0,
-        price: Price(3),
-        per_gib: PerGib(0),
-        fee: Credits(0),
-        results: Hash::of(b"results"),
+        charge: Charge::Tasks(TaskCharge {
+            job,
+            lease: LeaseId(Hash::of(&[client, payee])),
+            tasks,
+            fuel: Fuel(fuel),
+            price: Price(3),
+            results: Hash::of(b"results"),
+            ..TaskCharge::default()
+        }),
     }
 }
 
@@ -509,7 +512,11 @@ fn a_payment_that_does_not_follow_is_refused_with_its_reason() {
         },
     };
     assert_eq!(
-        refusal(|payment| payment.receipts[0].1.tasks = vec![(4, 9)]),
+        refusal(|payment| {
+            if let Charge::Tasks(charge) = &mut payment.receipts[0].1.charge {
+                charge.tasks = vec![(4, 9)];
+            }
+        }),
         seat(4, 9)
     );
 }
@@ -646,13 +653,7 @@ fn a_client_of_many_jobs_is_never_refused_and_ended_jobs_make_room_at_the_client
     let mut payee = Accounts::new(peer(2));
     let of = |number: usize| JobId(Hash::of(&number.to_le_bytes()));
     for number in 0..3 * limits::JOBS_PER_PEER_MAX {
-        let paid = payment(
-            &payer,
-            vec![Receipt {
-                job: of(number),
-                ..receipt(1, 2, 0, vec![(0, 1)], 1)
-            }],
-        );
+        let paid = payment(&payer, vec![receipt_in(of(number), 1, 2, vec![(0, 1)], 1)]);
         assert_eq!(
             payer.apply(&Entry::Paid(paid.clone())),
             Ok(Applied::Now),
@@ -673,10 +674,7 @@ fn a_client_of_many_jobs_is_never_refused_and_ended_jobs_make_room_at_the_client
             "no seat of an ended job is paid"
         );
     }
-    let open = |number| Receipt {
-        job: of(number),
-        ..receipt(1, 2, 0, vec![(0, 1)], 1)
-    };
+    let open = |number| receipt_in(of(number), 1, 2, vec![(0, 1)], 1);
     let last = (9_000..10_000).find(|&number| {
         let paid = payment(&payer, vec![open(number)]);
         payer.apply(&Entry::Paid(paid))
@@ -813,4 +811,70 @@ proptest! {
             prop_assert!(received <= given, "{received} received of {given} given");
         }
     }
+}
+
+/// A receipt of peer 1 to peer 2 for units of a service.
+fn usage(agreement: usize, units: std::ops::Range<u64>) -> Receipt {
+    let usage = Usage {
+        service: Service::Relay,
+        agreement: AgreementId(Hash::of(&agreement.to_le_bytes())),
+        units,
+        price: PerGib(1 << 30).into(),
+    };
+    let evidence = Hash::default();
+    Receipt {
+        charge: Charge::Usage { usage, evidence },
+        ..receipt(1, 2, 0, Vec::new(), 0)
+    }
+}
+
+/// The accounts as a restart restores them from a checkpoint.
+fn checkpointed(accounts: &Accounts) -> Accounts {
+    let mut restored = Accounts::new(accounts.me());
+    for content in accounts.openings() {
+        let no_statement = |_: &[u8]| Err(String::new());
+        let entry = pocketmesh_ledger::Record::new(content).open(&no_statement);
+        restored.apply(&entry.unwrap()).unwrap();
+    }
+    restored
+}
+
+#[test]
+fn a_unit_is_paid_once_on_both_sides_and_across_a_checkpoint() {
+    let mut client = Accounts::new(peer(1));
+    let mut payee = Accounts::new(peer(2));
+    let paid = payment(&client, vec![usage(0, 0..10), usage(0, 10..15)]);
+    client.apply(&Entry::Paid(paid.clone())).unwrap();
+    payee.apply(&Entry::Received(paid)).unwrap();
+    assert_eq!(payee.standing(&peer(1)).owes_us.0, 15 * Credits::NANO.0);
+    for side in [checkpointed(&client), checkpointed(&payee), payee] {
+        let check = |receipts| side.check_payment(&payment(&client, receipts));
+        assert_eq!(
+            check(vec![usage(0, 14..20)]),
+            Err(Wrong::Units { at: 0, next: 15 })
+        );
+        assert_eq!(
+            check(vec![usage(0, 15..20), usage(0, 19..30)]),
+            Err(Wrong::Units { at: 1, next: 20 })
+        );
+        assert_eq!(
+            check(vec![usage(0, 15..20), usage(1, 0..20)]),
+            Ok(Applied::Now)
+        );
+    }
+}
+
+#[test]
+fn the_agreement_that_was_not_paid_for_the_longest_time_is_forgotten() {
+    let mut client = Accounts::new(peer(1));
+    for other in 1..=limits::AGREEMENTS_PER_PEER_MAX {
+        let unit = other as u64;
+        let paid = payment(&client, vec![usage(0, unit..unit + 1), usage(other, 0..1)]);
+        client.apply(&Entry::Paid(paid)).unwrap();
+    }
+    let is_remembered = |agreement| {
+        let again = payment(&client, vec![usage(agreement, 0..1)]);
+        client.check_payment(&again).is_err()
+    };
+    assert_eq!([0, 1, 2].map(is_remembered), [true, false, true]);
 }

@@ -3,13 +3,13 @@
 
 use pocketmesh_ledger::{
     accounts::Standing,
-    driver::{Embedded, SettlementDriver},
-    service::{self, Allowances, Applicant, Credit, Priority, Rates, Unpaid},
+    driver::{Embedded, WithVault},
+    priority::{self, Allowances, Applicant, Credit, Priority, Rates, Unpaid},
     slices::{Dispute, Earner, Payer, Row, Slice, Terms},
 };
 use pocketmesh_types::{
-    Credits, Fuel, Hash, Instant, JobId, Lane, LeaseId, PeerId, PerGib, Prefix, Price, Receipt,
-    Tariff, limits,
+    Credits, Fuel, Hash, Instant, JobId, LeaseId, PeerId, PerGib, Prefix, Price, Tariff,
+    TaskCharge, limits,
 };
 use serde::{
     Deserialize,
@@ -47,7 +47,7 @@ fn terms(slice_tasks: u32, hold_back_tasks: u32) -> Terms {
     }
 }
 
-fn receipt_of(slice: &Slice) -> Receipt {
+fn receipt_of(slice: &Slice) -> TaskCharge {
     let Slice {
         tasks,
         fuel,
@@ -56,12 +56,9 @@ fn receipt_of(slice: &Slice) -> Receipt {
         ..
     } = slice.clone();
     let Tariff { price, per_gib } = TARIFF;
-    Receipt {
+    TaskCharge {
         job: JobId(Hash::of(b"job")),
         lease: LeaseId(Hash::of(b"lease")),
-        client: PeerId([1; 32]),
-        payee: PeerId([2; 32]),
-        lane: Lane(0),
         tasks,
         fuel,
         bytes,
@@ -215,7 +212,7 @@ fn a_receipt_that_does_not_match_the_delivered_results_is_disputed() {
     let good = receipt_of(&payer.next_due().unwrap());
     assert_eq!(good.tasks, [(1, 4), (9, 10)]);
     assert_eq!(earner.check(&good), Ok(()));
-    let of = |change: fn(&mut Receipt)| {
+    let of = |change: fn(&mut TaskCharge)| {
         let mut receipt = good.clone();
         change(&mut receipt);
         earner.check(&receipt).unwrap_err()
@@ -323,7 +320,7 @@ fn moved_bytes_are_at_stake_and_paid_like_fuel() {
     );
     let slice = payer.next_due().unwrap();
     assert_eq!((slice.fuel, slice.bytes), (Fuel(20), 304));
-    let receipt = Receipt {
+    let receipt = TaskCharge {
         per_gib: tariff.per_gib,
         ..receipt_of(&slice)
     };
@@ -725,7 +722,7 @@ fn credit_decides_the_order_and_only_none_refuses_service() {
         exposure_limit: Credits(60),
     };
     let of = |unpaid, standing: &Standing, credit, cost, draw: fn(Credits) -> bool| {
-        service::priority(unpaid, standing, credit, Credits(cost), draw)
+        priority::priority(unpaid, standing, credit, Credits(cost), draw)
     };
     for unpaid in [Unpaid::Idle, Unpaid::Allowance, Unpaid::None] {
         assert_eq!(
@@ -783,7 +780,7 @@ fn waiting_peers_are_served_by_priority_then_debt_then_arrival() {
         (Priority::Idle, owing(1), "second small debtor"),
         (Priority::Trusted, owing(5), "trusted"),
     ];
-    service::order(&mut waiting);
+    priority::order(&mut waiting);
     let names = waiting.map(|(_, _, name)| name);
     assert_eq!(
         names,
@@ -805,7 +802,7 @@ fn the_embedded_driver_counts_work_and_not_promises() {
         max: Credits(5_000),
     };
     let peer = PeerId([1; 32]);
-    let limit = |standing| driver.exposure_limit(&peer, &standing);
+    let limit = |standing| driver.exposure_limit(&standing);
     assert_eq!(
         limit(Standing {
             received: Credits(1 << 90),
@@ -827,5 +824,6 @@ fn the_embedded_driver_counts_work_and_not_promises() {
         }),
         Credits(5_000)
     );
-    assert_eq!(driver.secured(&peer), Credits(0));
+    let credit = WithVault::new(driver).credit(&peer, &Standing::default());
+    assert_eq!(credit.secured, Credits(0));
 }

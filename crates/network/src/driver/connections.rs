@@ -178,6 +178,10 @@ impl Driver {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
+        entry.protocols.clone_from(&self.shared.streams);
+        entry
+            .protocols
+            .retain(|name| info.protocols.contains(&self.names.protocol(name)));
         entry.is_relay = info.protocols.contains(&relay::HOP_PROTOCOL_NAME);
         entry.agent = peers::printable(&info.agent_version);
         if !entry.self_reports.record(
@@ -230,6 +234,9 @@ impl Driver {
             return;
         };
         link.is_identified = true;
+        if let Some(relay) = address::relay_of(&link.address) {
+            self.shared.meters.relayed.accept(relay, peer);
+        }
         if !link.is_relayed() {
             let seen_at = Socket::of(seen_at).filter(Socket::is_public);
             link.observation = link

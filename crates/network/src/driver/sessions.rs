@@ -153,6 +153,7 @@ impl Driver {
             peer,
             address: link.address.clone(),
             prefix: link.prefix,
+            protocols: entry.protocols.clone(),
             outbound,
             inbound,
             queue,

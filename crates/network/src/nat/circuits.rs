@@ -5,11 +5,12 @@
 
 use crate::forward::forward;
 use libp2p::{
-    PeerId,
+    Multiaddr, PeerId,
+    core::{Endpoint, transport::PortUse},
     relay::client,
     swarm::{
-        ConnectionHandler, ConnectionHandlerEvent, ConnectionId, NetworkBehaviour,
-        SubstreamProtocol, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
+        ConnectionDenied, ConnectionHandler, ConnectionHandlerEvent, ConnectionId,
+        NetworkBehaviour, SubstreamProtocol, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
         handler::ConnectionEvent,
     },
 };
@@ -33,11 +34,43 @@ impl Behaviour {
     }
 }
 
+/// A peer's address with its name. libp2p makes the address of an inbound circuit from that of its
+/// relay, and we learn only from there whom to pay.
+fn named(address: &Multiaddr, peer: PeerId) -> Multiaddr {
+    address.clone().with_p2p(peer).unwrap_or_else(|other| other)
+}
+
 impl NetworkBehaviour for Behaviour {
     type ConnectionHandler = Contained<THandler<client::Behaviour>>;
     type ToSwarm = Result<client::Event, PeerId>;
 
-    forward!(inner: established(Contained::new), swarm_event);
+    forward!(inner: swarm_event);
+
+    fn handle_established_inbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        local: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.inner
+            .handle_established_inbound_connection(connection, peer, local, &named(remote, peer))
+            .map(Contained::new)
+    }
+
+    fn handle_established_outbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        remote: &Multiaddr,
+        role: Endpoint,
+        port: PortUse,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        let remote = named(remote, peer);
+        self.inner
+            .handle_established_outbound_connection(connection, peer, &remote, role, port)
+            .map(Contained::new)
+    }
 
     fn on_connection_handler_event(
         &mut self,

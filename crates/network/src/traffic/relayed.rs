@@ -2,7 +2,8 @@
 
 use libp2p::relay::{HOP_PROTOCOL_NAME, STOP_PROTOCOL_NAME};
 use parking_lot::Mutex;
-use pocketmesh_types::{Direction, PeerId, Prefix, Relayed};
+use pocketmesh_types::{Direction, PeerId, Prefix, Relayed, UnixTime};
+use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
@@ -34,7 +35,7 @@ pub(super) struct Remote {
     pub(super) prefix: Option<Prefix>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 enum Owner {
     Prefix(Prefix),
     Peer(PeerId),
@@ -55,7 +56,7 @@ pub(super) enum Role {
 
 /// The relayed bytes of all connections.
 #[derive(Debug, Default)]
-pub(crate) struct RelayMeter {
+pub struct RelayMeter {
     state: Mutex<State>,
     /// Fires when it is time to [`take`](Self::take) a reading.
     pub(crate) due: Notify,
@@ -68,26 +69,91 @@ struct State {
     today: Today,
     /// The relays that may open circuits to us at our expense.
     relays: BTreeSet<PeerId>,
+    /// Our connections through relays, by a number that is never used again.
+    circuits: BTreeMap<u64, Circuit>,
+    next_circuit: u64,
     unread: BTreeMap<PeerId, Relayed>,
     unread_bytes: u64,
+}
+
+/// One of our connections through a relay.
+#[derive(Debug)]
+struct Circuit {
+    relay: PeerId,
+    /// The other end. Until the handshake is over, we have only the relay's word for it.
+    peer: PeerId,
+    /// Its bytes so far. `None` once we have accepted it: then they go into the readings.
+    unaccepted: Option<u64>,
 }
 
 /// What counts towards the limits.
 #[derive(Debug, Default)]
 struct Today {
-    began: Option<Instant>,
-    unpaid: BTreeMap<PeerId, u64>,
+    ends: Option<Instant>,
+    unpaid: BTreeMap<PeerId, Unpaid>,
     per_owner: BTreeMap<Owner, u64>,
     total: u64,
 }
 
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Unpaid {
+    bytes: u64,
+    has_paid: bool,
+}
+
+/// The counts of a relay's current day, in a form that outlasts its process.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RelayDay {
+    ends: UnixTime,
+    unpaid: Vec<(PeerId, u64)>,
+    per_owner: Vec<(Owner, u64)>,
+    total: u64,
+}
+
 impl RelayMeter {
+    /// The counts of the current day, or `None` if nothing was relayed in it. `wall` is the time of
+    /// the wall clock.
+    pub fn day(&self, wall: UnixTime) -> Option<RelayDay> {
+        let today = &self.state.lock().today;
+        let left = today.ends?.saturating_duration_since(Instant::now());
+        // A restart ends all agreements, so nobody could pay what is under way. A client that does
+        // pay must not lose its free share by that.
+        let unpaid = today.unpaid.iter().filter(|(_, unpaid)| !unpaid.has_paid);
+        (today.total > 0).then(|| RelayDay {
+            ends: wall + left,
+            unpaid: unpaid.map(|(peer, unpaid)| (*peer, unpaid.bytes)).collect(),
+            per_owner: today.per_owner.clone().into_iter().collect(),
+            total: today.total,
+        })
+    }
+
+    /// Goes on with the day of an earlier process, unless that is over.
+    pub fn resume(&self, day: RelayDay, wall: UnixTime) {
+        // If the clock was set back, the day still lasts no longer than a day.
+        let left = Duration::from_millis(day.ends.0.saturating_sub(wall.0)).min(DAY);
+        if left.is_zero() {
+            return;
+        }
+        let today = &mut self.state.lock().today;
+        today.ends = Some(Instant::now() + left);
+        add(&mut today.total, day.total);
+        for (peer, bytes) in day.unpaid {
+            add(&mut entry(&mut today.unpaid, peer).bytes, bytes);
+        }
+        for (owner, bytes) in day.per_owner {
+            add(entry(&mut today.per_owner, owner), bytes);
+        }
+    }
+
     /// Sets the limits. With `None`, all circuits through this peer break.
     pub(crate) fn set_limits(&self, limits: Option<RelayLimits>, now: Instant) {
         let mut state = self.state.lock();
         state.limits = limits;
-        if now >= *state.today.began.get_or_insert(now) + DAY {
-            state.today = Today::default();
+        if now >= *state.today.ends.get_or_insert(now + DAY) {
+            state.today = Today {
+                ends: Some(now + DAY),
+                ..Today::default()
+            };
         }
     }
 
@@ -105,7 +171,10 @@ impl RelayMeter {
         let State { limits, today, .. } = &*self.state.lock();
         let limits = limits.as_ref()?;
         let used = today.per_owner.get(&client.owner()).copied().unwrap_or(0);
-        let unpaid = today.unpaid.get(&client.peer).copied().unwrap_or(0);
+        let unpaid = today
+            .unpaid
+            .get(&client.peer)
+            .map_or(0, |unpaid| unpaid.bytes);
         let left = limits.per_peer.saturating_sub(used);
         let left = left.min(limits.total.saturating_sub(today.total));
         (left > 0).then(|| left.min(limits.free.saturating_sub(unpaid)))
@@ -145,9 +214,12 @@ impl RelayMeter {
             Role::Client => unread.for_us += bytes,
             Role::Relay => {
                 unread.by_us += bytes;
-                state.today.total += bytes;
-                *entry(&mut state.today.unpaid, remote.peer) += bytes;
-                *entry(&mut state.today.per_owner, remote.owner()) += bytes;
+                add(&mut state.today.total, bytes);
+                add(
+                    &mut entry(&mut state.today.unpaid, remote.peer).bytes,
+                    bytes,
+                );
+                add(entry(&mut state.today.per_owner, remote.owner()), bytes);
             }
         }
         state.unread_bytes += bytes;
@@ -157,10 +229,51 @@ impl RelayMeter {
         }
     }
 
-    /// A client has paid for these bytes.
-    pub(crate) fn on_paid(&self, client: &PeerId, bytes: u64) {
+    /// Notes a new connection with `peer` through `relay`. Returns its number.
+    pub(super) fn open_circuit(&self, relay: PeerId, peer: PeerId) -> u64 {
+        let state = &mut *self.state.lock();
+        state.next_circuit += 1;
+        let circuit = Circuit {
+            relay,
+            peer,
+            unaccepted: Some(0),
+        };
+        state.circuits.insert(state.next_circuit, circuit);
+        state.next_circuit
+    }
+
+    pub(super) fn count_circuit(&self, number: u64, bytes: u64) {
+        let state = &mut *self.state.lock();
+        let Some(circuit) = state.circuits.get_mut(&number) else {
+            return;
+        };
+        match &mut circuit.unaccepted {
+            Some(unaccepted) => *unaccepted += bytes,
+            None => entry(&mut state.unread, circuit.relay).accepted += bytes,
+        }
+    }
+
+    /// We accept the connection that `peer` has with us through `relay`, and will pay for it from
+    /// its first byte. That does not hold for a later one, which anybody can open in that name.
+    pub(crate) fn accept(&self, relay: PeerId, peer: PeerId) {
+        let state = &mut *self.state.lock();
+        for circuit in state.circuits.values_mut() {
+            if (circuit.relay, circuit.peer) == (relay, peer) {
+                entry(&mut state.unread, relay).accepted += circuit.unaccepted.take().unwrap_or(0);
+            }
+        }
+    }
+
+    pub(super) fn close_circuit(&self, number: u64) {
+        self.state.lock().circuits.remove(&number);
+    }
+
+    /// A client has paid for these bytes, which no longer count towards its
+    /// [free share](RelayLimits::free).
+    pub fn on_paid(&self, client: &PeerId, bytes: u64) {
         if let Some(unpaid) = self.state.lock().today.unpaid.get_mut(client) {
-            *unpaid = unpaid.saturating_sub(bytes);
+            unpaid.bytes = unpaid.bytes.saturating_sub(bytes);
+            unpaid.has_paid = true;
         }
     }
 
@@ -169,10 +282,15 @@ impl RelayMeter {
         self.state.lock().unread.keys().copied().collect()
     }
 
-    /// The bytes since the last call, by peer.
-    pub(crate) fn take(&self) -> BTreeMap<PeerId, Relayed> {
+    /// The bytes since the last call, for each client and each relay of ours.
+    pub fn take(&self) -> BTreeMap<PeerId, Relayed> {
         std::mem::take(&mut self.state.lock().unread)
     }
+}
+
+/// Counts from a file can have any size.
+fn add(count: &mut u64, bytes: u64) {
+    *count = count.saturating_add(bytes);
 }
 
 fn entry<K: Ord + Copy, V: Ord + Default>(table: &mut BTreeMap<K, V>, key: K) -> &mut V {
@@ -227,5 +345,41 @@ mod tests {
         assert!(!meter.is_open());
         meter.set_limits(Some(LIMITS), now + DAY);
         assert_eq!(drain(&meter, 1, 1), Some(10));
+    }
+
+    #[test]
+    fn the_counts_of_a_day_outlast_a_restart_but_not_the_day() {
+        let meter = RelayMeter::default();
+        meter.set_limits(Some(LIMITS), Instant::now());
+        assert_eq!(meter.day(UnixTime(0)), None);
+        drain(&meter, 1, 1);
+        drain(&meter, 2, 1);
+        meter.on_paid(&PeerId([2; 32]), 1);
+        let day = meter.day(UnixTime(0)).expect("it has relayed");
+        let restarted_at = |wall| {
+            let meter = RelayMeter::default();
+            meter.set_limits(Some(LIMITS), Instant::now());
+            meter.resume(day.clone(), wall);
+            [(1, 1), (2, 1), (3, 2), (4, 3)].map(|(name, network)| drain(&meter, name, network))
+        };
+        // The free share of 1 is used up, 2 gets the rest of their prefix, and 4 that of the day.
+        let hour = Duration::from_secs(3600);
+        assert_eq!(restarted_at(UnixTime(0) + hour), [0, 5, 10, 5].map(Some));
+        assert_eq!(restarted_at(UnixTime(0) + DAY), [10; 4].map(Some));
+    }
+
+    #[test]
+    fn a_circuit_is_paid_from_its_first_byte_but_only_if_it_is_accepted() {
+        let meter = RelayMeter::default();
+        let [relay, friend, stranger] = [1, 2, 3].map(|name| PeerId([name; 32]));
+        let accepted = meter.open_circuit(relay, friend);
+        let refused = meter.open_circuit(relay, stranger);
+        meter.count_circuit(accepted, 1);
+        meter.accept(relay, friend);
+        let forged = meter.open_circuit(relay, friend);
+        for (circuit, bytes) in [(accepted, 2), (refused, 4), (forged, 8)] {
+            meter.count_circuit(circuit, bytes);
+        }
+        assert_eq!(meter.take()[&relay].accepted, 3);
     }
 }

@@ -6,7 +6,9 @@ use crate::{
 };
 use futures::{AsyncReadExt, AsyncWriteExt, StreamExt, future::join_all};
 use libp2p::{relay::HOP_PROTOCOL_NAME, swarm::SwarmEvent};
-use pocketmesh_network::{DialError, Event, Multiaddr, Participation, RelayLimits, Rules, Stream};
+use pocketmesh_network::{
+    DialError, DisconnectReason, Event, Multiaddr, Participation, RelayLimits, Rules, Stream,
+};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 const MIB: u64 = 1 << 20;
@@ -28,7 +30,10 @@ pub async fn relay(free: u64) -> Node {
 pub async fn hidden(seed: u8, relay: &Node) -> (Node, Multiaddr) {
     let mut config = config(seed);
     config.listen.clear();
-    let mut node = Node::join(config, relay.address()).await;
+    reserved(Node::join(config, relay.address()).await).await
+}
+
+async fn reserved(mut node: Node) -> (Node, Multiaddr) {
     while node.handle.reachability().relays.is_empty() {
         node.next().await;
     }
@@ -71,15 +76,56 @@ async fn a_peer_gets_its_free_share_and_what_it_pays_for_and_no_more() {
     let (a, mut b) = relayed_pair(&relay).await;
     let mut stream = flood(&a, &mut b).await;
     assert_eq!(drain(&mut stream, MIB).await, MIB);
-    relay.handle.extend_relay(&a.id(), MIB);
-    relay.handle.extend_relay(&b.id(), MIB);
+    relay.handle.relayed().on_paid(&a.id(), MIB);
+    relay.handle.relayed().on_paid(&b.id(), MIB);
     let rest = drain(&mut stream, 9 * MIB).await;
     assert!((MIB * 19 / 10..2 * MIB).contains(&rest), "{rest}");
-    let carried = relay.handle.take_relayed();
+    let carried = relay.handle.relayed().take();
     assert_eq!(
         carried.values().map(|bytes| bytes.by_us).max(),
         Some(3 * MIB)
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_counts_as_accepted_only_the_connections_that_it_keeps() {
+    let relay = relay(u64::MAX).await;
+    // A bootstrap address need not name the relay.
+    let mut config = config(3);
+    config.listen.clear();
+    let client = Node::join(config, relay.bare_address()).await;
+    let (mut client, address) = reserved(client).await;
+    let counted = |client: &Node| client.handle.relayed().take()[&relay.id()];
+
+    let (banned, _) = hidden(4, &relay).await;
+    let reason = DisconnectReason::Misbehaved("a test");
+    client
+        .handle
+        .disconnect(banned.id(), reason)
+        .await
+        .expect("it runs");
+    assert!(banned.handle.dial(address.clone()).await.is_err());
+    let refused = counted(&client);
+    assert!(
+        refused.for_us > 1_000 && refused.accepted == 0,
+        "{refused:?}"
+    );
+
+    let (friend, _) = hidden(5, &relay).await;
+    assert_eq!(friend.handle.dial(address).await, Ok(client.id()));
+    client.until_connected(friend.id()).await;
+    assert_eq!(
+        drain(&mut flood(&friend, &mut client).await, MIB).await,
+        MIB
+    );
+    for end in [&client, &friend] {
+        let bytes = counted(end);
+        let nearly_all = bytes.for_us * 99 / 100..=bytes.for_us;
+        assert!(
+            bytes.for_us > MIB && nearly_all.contains(&bytes.accepted),
+            "{bytes:?}"
+        );
+    }
 }
 
 /// Only the lower bound of the time is checked, which holds on the slowest machine.

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{blobs::trees, home::Config, views::job_notes::NotesTable};
 use pocketmesh_blobs::Store;
-use pocketmesh_ledger::service::Unpaid;
+use pocketmesh_ledger::priority::Unpaid;
 use pocketmesh_protocol::{
     Peer,
     compute::{Executed, NoOutcome, Run, RunId, jobs::Jobs},

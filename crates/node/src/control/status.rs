@@ -142,7 +142,7 @@ fn reach_of(driver: &Driver) -> Reach {
         advertised: found.addresses.iter().map(full).collect(),
         relays: found.relays,
         is_relay: found.is_relay,
-        relayed: driver.peer().settlement().relayed(),
+        relayed: driver.peer().services().relay.total(),
     }
 }
 

@@ -8,7 +8,10 @@ use pocketmesh_ledger::{
     accounts::Standing,
     record::{Debtor, Opened},
 };
-use pocketmesh_types::{Credits, Fuel, JobId, Lane, PeerId, PerGib, Price, ReceiptId, UnixTime};
+use pocketmesh_types::{
+    Charge, Credits, Fuel, JobId, Lane, PeerId, PerGib, Price, Receipt, ReceiptId, Service, Unit,
+    UnixTime,
+};
 use serde::Serialize;
 
 /// The kind of a row.
@@ -40,14 +43,16 @@ pub struct Row {
     pub peer: PeerId,
     /// The amount in atto-credits. For an acknowledgement, the sum of all payments on the lane.
     pub amount: Credits,
-    /// A receipt without a job is for relayed bytes.
+    /// A receipt has either a job, or a service and a number of its units.
     pub job: Option<JobId>,
+    pub service: Option<Service>,
+    pub units: Option<u64>,
     pub receipt: Option<ReceiptId>,
     pub lane: Option<Lane>,
     pub tasks: Option<u64>,
     /// The fuel that the tasks took.
     pub fuel: Option<Fuel>,
-    /// The bytes that were moved for the tasks.
+    /// The bytes that were moved for the tasks, or by a service that counts bytes.
     pub bytes: Option<u64>,
     /// The price of the fuel.
     pub price: Option<Price>,
@@ -77,6 +82,8 @@ impl Row {
             peer,
             amount,
             job: None,
+            service: None,
+            units: None,
             receipt: None,
             lane: None,
             tasks: None,
@@ -119,6 +126,31 @@ pub fn visit(home: &Home, mut show: impl FnMut(Row)) -> Result<u64, ReadError> {
     )
 }
 
+/// Adds what a receipt pays for to its row.
+fn with_charge(row: Row, charge: &Charge) -> Row {
+    match charge {
+        Charge::Tasks(charge) => Row {
+            job: Some(charge.job),
+            tasks: Some(charge.count()),
+            fuel: Some(charge.fuel),
+            bytes: Some(charge.bytes),
+            price: Some(charge.price),
+            per_gib: Some(charge.per_gib),
+            ..row
+        },
+        // Programs expect a fuel and a price in the row of every receipt.
+        Charge::Usage { usage, .. } => Row {
+            service: Some(usage.service),
+            units: Some(usage.count()),
+            fuel: Some(Fuel(0)),
+            bytes: (usage.service.unit() == Unit::Bytes).then_some(usage.count()),
+            price: Some(Price(0)),
+            per_gib: usage.price.per_gib(),
+            ..row
+        },
+    }
+}
+
 fn rows(record: u64, at: UnixTime, entry: &Entry, accounts: &Accounts) -> Vec<Row> {
     let row = |what, peer, amount| {
         let Standing {
@@ -129,16 +161,13 @@ fn rows(record: u64, at: UnixTime, entry: &Entry, accounts: &Accounts) -> Vec<Ro
         Row::new(record, at, what, peer, amount, owes_us, owed_by_us)
     };
     let of_payment = |what, peer, payment: &Opened| {
-        let slice = |(id, receipt): &(ReceiptId, pocketmesh_types::Receipt)| Row {
-            job: (!receipt.is_for_relaying()).then_some(receipt.job),
-            receipt: Some(*id),
-            lane: Some(receipt.lane),
-            tasks: Some(receipt.count()).filter(|tasks| *tasks > 0),
-            fuel: Some(receipt.fuel),
-            bytes: Some(receipt.bytes),
-            price: Some(receipt.price),
-            per_gib: Some(receipt.per_gib),
-            ..row(what, peer, receipt.total().unwrap_or_default())
+        let slice = |(id, receipt): &(ReceiptId, Receipt)| {
+            let row = Row {
+                receipt: Some(*id),
+                lane: Some(receipt.lane),
+                ..row(what, peer, receipt.total().unwrap_or_default())
+            };
+            with_charge(row, &receipt.charge)
         };
         payment.receipts.iter().map(slice).collect()
     };

@@ -6,7 +6,7 @@ use crate::{home::Home, views::wallet::sum};
 use pocketmesh_api::{Balance, PaymentSum, RecentPayments};
 use pocketmesh_ledger::{Accounts, Entry, record::Opened};
 use pocketmesh_store::journal::BoxError;
-use pocketmesh_types::{Credits, JobId, PeerId, UnixTime};
+use pocketmesh_types::{Credits, JobId, PeerId, Service, TaskCharge, UnixTime};
 use std::{cmp::Reverse, collections::BTreeMap};
 
 /// The newest segment may have just begun. The two before it have thousands of payments.
@@ -43,8 +43,8 @@ struct Reader {
     /// Only the last balance of each interval is kept. The interval grows until they fit.
     interval_ms: u64,
     balances: Vec<Balance>,
-    /// By job, client and payee.
-    items: BTreeMap<(Option<JobId>, PeerId, PeerId), PaymentSum>,
+    /// By job or service, client and payee.
+    items: BTreeMap<(Option<JobId>, Option<Service>, PeerId, PeerId), PaymentSum>,
 }
 
 impl Reader {
@@ -74,20 +74,24 @@ impl Reader {
         let payee = payment.voucher.payee;
         let earned = payee == self.accounts.me();
         for (_, receipt) in &payment.receipts {
-            let job = (!receipt.is_for_relaying()).then_some(receipt.job);
+            let job = receipt.tasks().map(|charge| charge.job);
+            let service = receipt.usage().map(|usage| usage.service);
             let item = self
                 .items
-                .entry((job, client, payee))
+                .entry((job, service, client, payee))
                 .or_insert(PaymentSum {
                     time,
                     peer: if earned { client } else { payee },
                     job,
+                    service,
                     earned,
                     tasks: 0,
                     amount: Credits::default(),
                 });
             item.time = time;
-            item.tasks = item.tasks.saturating_add(receipt.count());
+            item.tasks = item
+                .tasks
+                .saturating_add(receipt.tasks().map_or(0, TaskCharge::count));
             item.amount = sum(receipt.total().into_iter().chain([item.amount]));
         }
     }

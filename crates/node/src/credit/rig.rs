@@ -18,8 +18,8 @@ use pocketmesh_store::{
     journal::{Condense, Event, Opened},
 };
 use pocketmesh_types::{
-    Bytes, Fuel, Hash, JobId, Lane, LeaseId, PaymentAck, PeerId, Price, Receipt, ReceiptId,
-    Statement, UnixTime, Voucher, VoucherId,
+    Bytes, Charge, Fuel, Hash, JobId, Lane, LeaseId, PaymentAck, PeerId, Price, Receipt, ReceiptId,
+    Statement, TaskCharge, UnixTime, Voucher, VoucherId,
 };
 use pocketmesh_wire::{Key, Signer, statement};
 use std::collections::BTreeMap;
@@ -83,18 +83,20 @@ impl Books {
         slices: &[(JobId, (u32, u32))],
     ) -> (Payment, Voucher) {
         let receipt = |&(job, tasks): &(JobId, (u32, u32))| Receipt {
-            job,
-            lease: LeaseId(Hash::of(b"lease")),
             client: client.peer(),
             payee,
             lane: Lane(0),
-            tasks: vec![tasks],
-            fuel: Fuel(1_000_000_000 * u64::from(tasks.1 - tasks.0)),
-            bytes: 0,
-            price: Price(100),
-            per_gib: pocketmesh_types::PerGib(0),
-            fee: pocketmesh_types::Credits(0),
-            results: Hash::of(b"results"),
+            charge: Charge::Tasks(TaskCharge {
+                job,
+                lease: LeaseId(Hash::of(b"lease")),
+                tasks: vec![tasks],
+                fuel: Fuel(1_000_000_000 * u64::from(tasks.1 - tasks.0)),
+                bytes: 0,
+                price: Price(100),
+                per_gib: pocketmesh_types::PerGib(0),
+                fee: pocketmesh_types::Credits(0),
+                results: Hash::of(b"results"),
+            }),
         };
         let receipts: Vec<Receipt> = slices.iter().map(receipt).collect();
         let me = self.me();

@@ -1,8 +1,8 @@
 //! The warnings about payments that the owner gets to see.
 
-use crate::{clock::wall, home::Size};
+use crate::clock::wall;
 use pocketmesh_api::JobEvent;
-use pocketmesh_protocol::settlement::Event;
+use pocketmesh_protocol::settlement::{Agreement, Event};
 use pocketmesh_types::{PeerId, UnixTime};
 use std::collections::VecDeque;
 
@@ -38,17 +38,14 @@ impl Warnings {
             Event::Refused { peer, why } => {
                 (Some(peer), format!("rejected a payment of {peer}: {why}"))
             }
-            Event::Overbilled {
-                relay,
-                billed,
-                metered,
-            } => {
+            Event::Overbilled(found) => {
+                let Agreement { peer, service, .. } = found.agreement;
                 let text = format!(
-                    "left the relay {relay}: it billed {}, but carried only {}",
-                    Size(billed),
-                    Size(metered)
+                    "left the {service} {peer}: it billed {}, but this device has confirmed only {}",
+                    service.unit().show(found.billed),
+                    service.unit().show(found.confirmed)
                 );
-                (Some(relay), text)
+                (Some(peer), text)
             }
             Event::Behind {
                 payee,

@@ -87,6 +87,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         followed: Arc::default(),
     };
     let settings = Settings::new(Arc::clone(&server.home));
+    let services = Services::new(opened.protocols, &home, &network, exchange.clone());
     let driver = Driver {
         home,
         clock: Clock::start(),
@@ -95,7 +96,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         disk: Disk::new(recovered.files, store, opened.space),
         payments: Payments::new(key),
         compute,
-        services: Services::new(opened.protocols, &network, exchange.clone()),
+        services,
         rules: Enforcer::new(opened.device, settings, network, exchange, executor),
         observer: Observer::default(),
         owner_log: OwnerLog::default(),

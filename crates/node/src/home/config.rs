@@ -4,8 +4,8 @@
 use super::address::{self, AddressError};
 use super::{Size, Span};
 use pocketmesh_device::Rules;
-use pocketmesh_ledger::service::Unpaid;
-use pocketmesh_network::{RelayLimits, check_network_name};
+use pocketmesh_ledger::priority::Unpaid;
+use pocketmesh_network::check_network_name;
 use pocketmesh_protocol::{
     Terms,
     admission::{Admission, List},
@@ -33,9 +33,6 @@ const DEFAULT_QUOTA: Size = Size(10 << 30);
 const DEFAULT_STRANGERS: Size = Size(8 << 20);
 /// Two of the largest blobs, because one stranger gets at most half of it. *Guess*.
 const DEFAULT_STRANGERS_PER_DAY: Size = Size(2 << 30);
-/// What a relay carries for a peer in a day without payment: enough to keep a transfer going while
-/// its payments are under way.
-const RELAY_FREE_BYTES: u64 = 16 << 20;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Assumed if the device does not tell how much memory it has.
 const MEMORY_IF_UNKNOWN: u64 = 512 << 20;
@@ -273,15 +270,6 @@ impl Default for Storage {
 }
 
 impl Provide {
-    /// The limits of this device as a relay. `None` if it is none.
-    pub fn relay_limits(&self) -> Option<RelayLimits> {
-        self.relay.then_some(RelayLimits {
-            free: RELAY_FREE_BYTES,
-            per_peer: self.relay_per_peer.0,
-            total: self.relay_per_day.0,
-        })
-    }
-
     /// The number of tasks of others to run at once. Zero unless `enabled` is set.
     pub(crate) fn slots(&self) -> u16 {
         if self.enabled {

@@ -1,13 +1,14 @@
 //! Describes balances, and the cost of jobs, for the control API.
 
 use crate::credit::warnings::Warnings;
-use pocketmesh_api::{Account, Estimate, Spending, Wallet};
+use pocketmesh_api::{Account, Estimate, ServiceTurnover, Spending, Wallet};
 use pocketmesh_ledger::{Accounts, accounts::Standing};
 use pocketmesh_protocol::{
     Peer,
     compute::jobs::{reduction::Reduction, view::JobView},
+    settlement::Meters,
 };
-use pocketmesh_types::{Credits, PeerId, Price, Relayed, Work};
+use pocketmesh_types::{Credits, PeerId, Price, Relayed, Service, Work};
 
 /// Returns the balances with all peers, largest debts first, in either direction.
 pub(crate) fn wallet(peer: &Peer, warnings: &Warnings) -> Wallet {
@@ -18,7 +19,8 @@ pub(crate) fn wallet(peer: &Peer, warnings: &Warnings) -> Wallet {
         owed_to_us: sum(rows.iter().map(|row| row.owes_us)),
         owed_by_us: sum(rows.iter().map(|row| row.owed_by_us)),
         accounts: rows,
-        relayed: peer.settlement().relayed(),
+        services: services(peer.settlement().meters()),
+        relayed: peer.services().relay.total(),
         stopped: accounts.halted().map(str::to_owned),
         remarks: warnings.list(),
     }
@@ -36,10 +38,26 @@ pub fn from_standings(me: PeerId, standings: &[(PeerId, Standing)]) -> Wallet {
         owed_to_us: sum(rows.iter().map(|row| row.owes_us)),
         owed_by_us: sum(rows.iter().map(|row| row.owed_by_us)),
         accounts: rows,
+        services: Vec::new(),
         relayed: Relayed::default(),
         stopped: None,
         remarks: Vec::new(),
     }
+}
+
+fn services(meters: &Meters) -> Vec<ServiceTurnover> {
+    let row = |&service: &Service| {
+        let turnover = meters.turnover(service);
+        ServiceTurnover {
+            service,
+            unit: service.unit(),
+            sold: turnover.sold,
+            earned: turnover.earned,
+            bought: turnover.bought,
+            spent: turnover.spent,
+        }
+    };
+    Service::ALL.iter().map(row).collect()
 }
 
 fn rows(accounts: &Accounts) -> Vec<Account> {

@@ -51,7 +51,7 @@ async fn a_relay_that_inflates_its_meter_loses_both_ends() {
     let mut job = rig::job(program, Input::Range { start: 0, end: 2 }, &["{index}"]);
     job.verification = Default::default();
     mesh.run(0, job).await;
-    let carried = relay.take_relayed();
+    let carried = relay.relayed().take();
     for (&client, reading) in &carried {
         assert!(reading.by_us > 5 << 20, "{reading:?}");
         let bill = RelayBill {

@@ -23,7 +23,7 @@ use alloc::collections::BTreeMap;
 use backoff::Backoffs;
 use core::time::Duration;
 use no_bids::NoBids;
-use pocketmesh_ledger::service::Priority;
+use pocketmesh_ledger::priority::Priority;
 use pocketmesh_types::{JobId, NoBidReason, OfferId, PeerId, Tariff, fairness::FairQueue, limits};
 use pocketmesh_wire::{
     Message, Verified, envelope,

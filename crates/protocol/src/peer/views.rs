@@ -11,6 +11,7 @@ use crate::{
     fleet::Fleet,
     input::Item,
     reputation::Reputation,
+    services::Services,
     settlement,
 };
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -30,6 +31,11 @@ impl Peer {
     /// The devices of this peer's owner.
     pub fn fleet(&self) -> &Fleet {
         &self.fleet
+    }
+
+    /// The services that are sold by the unit.
+    pub fn services(&self) -> &Services {
+        &self.services
     }
 
     /// What this peer has observed of others.

@@ -1,19 +1,19 @@
 //! What all machines of settlement need: the accounts, payments on their way into the journal, and
 //! the list of effects.
 
-use super::{Effect, Event, Refusal, StoreId};
+use super::{Agreement, Effect, Event, Refusal, StoreId};
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use pocketmesh_ledger::{
     Accounts, Entry,
     accounts::{Applied, Standing, Wrong},
     books::Refused,
-    driver::{Backing, Declined, SettlementDriver},
+    driver::{Backing, Embedded, WithVault},
+    priority::{Applicant, Credit},
     record::{Content, Debtor, Opened, Payment},
-    service::{Applicant, Credit},
 };
 use pocketmesh_types::{
     Bytes, Credits, JobId, Lane, LeaseId, PaymentAck, PeerId, RangeSet, Receipt, ReceiptId,
-    Statement, TaskIndex, Voucher, VoucherId,
+    Statement, TaskCharge, TaskIndex, Voucher, VoucherId,
 };
 use pocketmesh_wire::statement;
 
@@ -22,11 +22,8 @@ use pocketmesh_wire::statement;
 /// [`State`](super::State) owns it and lends it to the machine that acts. It holds each payment
 /// until the journal has it. Nobody may rely on a payment before [`on_paid`](Self::on_paid) or
 /// [`on_received`](Self::on_received) returns it.
-///
-/// The machines borrow it as a plain `Bookkeeper`, whatever its driver is. The compiler allows that
-/// because the driver is the last field.
 #[derive(Debug)]
-pub(super) struct Bookkeeper<D: ?Sized = dyn SettlementDriver> {
+pub(super) struct Bookkeeper {
     accounts: Accounts,
     /// Our payments that are being written to the journal, at most one to each payee.
     giving: BTreeMap<PeerId, Giving>,
@@ -37,7 +34,7 @@ pub(super) struct Bookkeeper<D: ?Sized = dyn SettlementDriver> {
     effects: Vec<Effect>,
     next_id: u64,
     /// What backs the vouchers.
-    driver: D,
+    driver: WithVault,
 }
 
 /// A payment of ours that is being signed and written to the journal.
@@ -56,9 +53,9 @@ struct Receiving {
     voucher: Bytes,
 }
 
-impl<D> Bookkeeper<D> {
+impl Bookkeeper {
     /// The bookkeeper of a peer without any accounts.
-    pub(super) fn new(me: PeerId, driver: D) -> Self {
+    pub(super) fn new(me: PeerId, credit: Embedded) -> Self {
         Self {
             accounts: Accounts::new(me),
             giving: BTreeMap::new(),
@@ -66,12 +63,10 @@ impl<D> Bookkeeper<D> {
             newest: BTreeMap::new(),
             effects: Vec::new(),
             next_id: 0,
-            driver,
+            driver: WithVault::new(credit),
         }
     }
-}
 
-impl<D: SettlementDriver + ?Sized> Bookkeeper<D> {
     /// The accounts, for reading.
     pub(super) fn accounts(&self) -> &Accounts {
         &self.accounts
@@ -126,13 +121,16 @@ impl<D: SettlementDriver + ?Sized> Bookkeeper<D> {
         is_applied
     }
 
-    /// What backs the vouchers.
-    pub(super) fn driver_mut(&mut self) -> &mut D {
-        &mut self.driver
+    /// Takes what a chain says about all peers, and books the payments that are new.
+    pub(super) fn on_backings(&mut self, backings: BTreeMap<PeerId, Backing>) {
+        for (&peer, backing) in &backings {
+            self.book(peer, backing);
+        }
+        self.driver.backings = backings;
     }
 
     /// Books what a vault has paid between us and a peer, unless that is done already.
-    pub(super) fn book(&mut self, peer: PeerId, backing: &Backing) {
+    fn book(&mut self, peer: PeerId, backing: &Backing) {
         // A payment that is being written comes first in the journal, but is applied later here. It
         // may set off the debt, and a replay would then refuse this record. The chain reports
         // again.
@@ -171,7 +169,10 @@ impl<D: SettlementDriver + ?Sized> Bookkeeper<D> {
     /// Sets what we owe a payee beyond what the journal says: `unpaid`, and the payment that is
     /// being written.
     pub(super) fn set_owed_to(&mut self, payee: PeerId, unpaid: Credits) {
-        let receipts = self.being_paid(&payee).iter();
+        let receipts = self
+            .being_paid(&payee)
+            .into_iter()
+            .flat_map(|opened| &opened.receipts);
         let storing = receipts.filter_map(|(_, receipt)| receipt.total());
         let owed = storing.fold(unpaid.0, |sum, total| sum.saturating_add(total.0));
         self.accounts
@@ -265,40 +266,53 @@ impl<D: SettlementDriver + ?Sized> Bookkeeper<D> {
     /// Whether the seat of this worker at this task is paid, forfeited, or in a payment that is
     /// being written to the journal.
     pub(super) fn is_seat_taken(&self, worker: &PeerId, job: JobId, task: TaskIndex) -> bool {
-        let is_named = |receipt: &Receipt| {
-            receipt.job == job
-                && receipt
+        let is_named = |charge: &TaskCharge| {
+            charge.job == job
+                && charge
                     .tasks
                     .iter()
                     .any(|&(start, end)| (start..end).contains(&task))
         };
-        let mut receipts = self.being_paid(worker).iter();
-        receipts.any(|(_, receipt)| is_named(receipt))
-            || self.accounts.is_seat_taken(worker, job, task)
+        let mut charges = self.being_paid(worker).into_iter().flat_map(Opened::tasks);
+        charges.any(is_named) || self.accounts.is_seat_taken(worker, job, task)
     }
 
-    /// The receipts of the payment to this payee that is being written to the journal.
-    fn being_paid(&self, payee: &PeerId) -> &[(ReceiptId, Receipt)] {
-        let giving = self.giving.get(payee);
-        giving.map_or(&[], |giving| &giving.opened.receipts)
+    /// The first unit of an agreement that `by` has not paid, not even in a payment that is being
+    /// written to the journal.
+    pub(super) fn next_unit(&self, agreement: &Agreement, by: Debtor) -> u64 {
+        let Agreement { peer, service, id } = *agreement;
+        let written = match by {
+            Debtor::Us => self.being_paid(&peer),
+            Debtor::Them => self.receiving.get(&peer).map(|receiving| &receiving.opened),
+        };
+        let usages = written.into_iter().flat_map(Opened::usages);
+        usages
+            .filter(|usage| usage.names_its_units() && Agreement::of(peer, usage) == *agreement)
+            .map(|usage| usage.units.end)
+            .fold(self.accounts.next_unit(&peer, by, service, id), u64::max)
+    }
+
+    /// The payment to this payee that is being written to the journal.
+    fn being_paid(&self, payee: &PeerId) -> Option<&Opened> {
+        self.giving.get(payee).map(|giving| &giving.opened)
     }
 
     /// The number of tasks that this payment pays for under a lease.
     pub(super) fn tasks_of(&self, payee: &PeerId, lease: &LeaseId) -> u64 {
-        let receipts = self.being_paid(payee).iter();
-        receipts
-            .filter(|(_, receipt)| receipt.lease == *lease)
-            .map(|(_, receipt)| receipt.count())
+        let charges = self.being_paid(payee).into_iter().flat_map(Opened::tasks);
+        charges
+            .filter(|charge| charge.lease == *lease)
+            .map(TaskCharge::count)
             .sum()
     }
 
     /// Whether a payment for this job is being written to the journal.
     pub(super) fn is_paying_for(&self, job: &JobId) -> bool {
-        let mut receipts = self
+        let mut charges = self
             .giving
             .values()
-            .flat_map(|giving| &giving.opened.receipts);
-        receipts.any(|(_, receipt)| receipt.job == *job)
+            .flat_map(|giving| giving.opened.tasks());
+        charges.any(|charge| charge.job == *job)
     }
 
     /// Returns the payment of ours that had this id, which is on disk now. The caller applies it.
@@ -365,11 +379,6 @@ impl<D: SettlementDriver + ?Sized> Bookkeeper<D> {
         Some(opened)
     }
 
-    /// Asks the settlement driver whether it accepts a client's voucher.
-    pub(super) fn check_voucher(&mut self, voucher: &Voucher) -> Result<(), Declined> {
-        self.driver.on_voucher(voucher)
-    }
-
     /// Acknowledges a payment to its client.
     pub(super) fn acknowledge(&mut self, opened: &Opened) {
         let voucher = VoucherId(statement::id(&Statement::Voucher(opened.voucher)));
@@ -410,7 +419,7 @@ impl<D: SettlementDriver + ?Sized> Bookkeeper<D> {
         if self.accounts.has_room_for(&peer, entering) {
             return true;
         }
-        let waived = self.driver.exposure_limit(&peer, &Standing::default());
+        let waived = self.driver.credit.exposure_limit(&Standing::default());
         let is_paying = |client: &PeerId| self.receiving.contains_key(client);
         let Some((idle, amount)) = self.accounts.idlest(waived, is_paying) else {
             return false;

@@ -1,10 +1,10 @@
 //! How a peer handles payments, and what it does for others without payment by default.
 
 use super::State;
-use alloc::{collections::BTreeMap, string::String};
+use alloc::string::String;
 use pocketmesh_ledger::{
-    driver::{Embedded, WithVault},
-    service::{Allowances, Rates, Unpaid},
+    driver::Embedded,
+    priority::{Allowances, Rates, Unpaid},
 };
 use pocketmesh_types::{Credits, Instant, PeerId, Signed};
 
@@ -55,13 +55,9 @@ impl SettlementConfig {
     }
 
     pub(crate) fn accounts_of(self, me: PeerId) -> State {
-        let driver = WithVault {
-            credit: self.driver,
-            backings: BTreeMap::new(),
-        };
         State::new(
             me,
-            driver,
+            self.driver,
             self.unpaid,
             Allowances::new(self.rates, Instant::default()),
         )

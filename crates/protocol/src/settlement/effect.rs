@@ -1,14 +1,13 @@
 //! What settlement asks its caller to do, and what it reports.
 
+use super::Overbilled;
 use alloc::vec::Vec;
 use pocketmesh_ledger::{
     accounts::Wrong,
-    driver::Declined,
     record::{Content, Unreadable},
     slices::Dispute,
 };
 use pocketmesh_types::{Bytes, Credits, Lane, LeaseId, PaymentAck, PeerId, Receipt, Voucher};
-use pocketmesh_wire::message::RelayBill;
 
 /// Identifies a record that is being written to the journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,12 +30,6 @@ pub enum Effect {
     Send { to: PeerId, statements: Vec<Bytes> },
     /// Sign this acknowledgement and send it to its client.
     AckPayment(PaymentAck),
-    /// Send this bill to a peer for which we relay.
-    Bill { to: PeerId, bill: RelayBill },
-    /// Relay this many more bytes for a client, because it has paid for them.
-    ExtendRelay { client: PeerId, bytes: u64 },
-    /// Stop using this relay.
-    LeaveRelay(PeerId),
     /// Report an event for the log.
     Notify(Event),
 }
@@ -53,12 +46,8 @@ pub enum Event {
     },
     /// A payment is invalid, or does not follow from those before it. We reject it.
     Refused { peer: PeerId, why: Refusal },
-    /// A relay has billed far more bytes than we have metered.
-    Overbilled {
-        relay: PeerId,
-        billed: u64,
-        metered: u64,
-    },
+    /// We have left the payee of a service.
+    Overbilled(Overbilled),
     /// A payee holds a voucher of ours that is missing from our journal, because somebody restored
     /// an older copy of it. We continue on another lane.
     Behind {
@@ -87,7 +76,4 @@ pub enum Refusal {
     /// start. The limit keeps others from filling the journal with them.
     #[error("it pays for unknown leases, and no more such payments are accepted before a restart")]
     UnknownLeases,
-    /// The settlement driver does not accept the voucher.
-    #[error(transparent)]
-    Declined(#[from] Declined),
 }

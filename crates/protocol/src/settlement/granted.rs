@@ -12,7 +12,8 @@ use pocketmesh_ledger::{
     slices::{Payer, Row, Slice, Terms, WindowId},
 };
 use pocketmesh_types::{
-    Credits, Fuel, JobId, Lane, LeaseId, PeerId, RangeSet, Receipt, Tariff, TaskIndex, limits,
+    Charge, Credits, Fuel, JobId, Lane, LeaseId, PeerId, RangeSet, Receipt, Tariff, TaskCharge,
+    TaskIndex, limits,
 };
 
 /// Everything that has become due to workers, or may become due, until their jobs are closed.
@@ -197,12 +198,12 @@ impl Granted {
     pub(super) fn restore(&mut self, entry: &Entry) {
         match entry {
             Entry::Paid(opened) => {
-                for (_, receipt) in &opened.receipts {
-                    self.drop_taken(receipt.job, receipt.payee, &receipt.tasks);
-                    if let Some(paying) = self.leases.get_mut(&receipt.lease) {
-                        paying.fee = paying.fee.checked_sub(receipt.fee).unwrap_or_default();
+                for charge in opened.tasks() {
+                    self.drop_taken(charge.job, opened.voucher.payee, &charge.tasks);
+                    if let Some(paying) = self.leases.get_mut(&charge.lease) {
+                        paying.fee = paying.fee.checked_sub(charge.fee).unwrap_or_default();
                     }
-                    self.add_cost(receipt.job, receipt.total().unwrap_or_default());
+                    self.add_cost(charge.job, charge.total().unwrap_or_default());
                 }
             }
             Entry::Forfeited {
@@ -288,23 +289,25 @@ impl Granted {
                 let fee = core::mem::take(&mut paying.fee);
                 let Tariff { price, per_gib } = paying.tariff;
                 receipts.push(Receipt {
-                    job,
-                    lease,
                     client,
                     payee,
                     lane,
-                    tasks,
-                    fuel,
-                    bytes,
-                    price,
-                    per_gib,
-                    fee,
-                    results,
+                    charge: Charge::Tasks(TaskCharge {
+                        job,
+                        lease,
+                        tasks,
+                        fuel,
+                        bytes,
+                        price,
+                        per_gib,
+                        fee,
+                        results,
+                    }),
                 });
             }
         }
-        for receipt in &receipts {
-            self.add_cost(receipt.job, receipt.fee);
+        for charge in receipts.iter().filter_map(Receipt::tasks) {
+            self.add_cost(charge.job, charge.fee);
         }
         receipts
     }

@@ -35,8 +35,8 @@ pub(super) struct Sent {
 impl Sent {
     pub(super) fn new(payment: Payment, opened: &Opened) -> Self {
         let mut tasks = BTreeMap::new();
-        for (_, receipt) in &opened.receipts {
-            *tasks.entry(receipt.lease).or_default() += receipt.count();
+        for charge in opened.tasks() {
+            *tasks.entry(charge.lease).or_default() += charge.count();
         }
         Self {
             payment,

@@ -35,9 +35,9 @@ impl Spent {
 
     /// Adds a payment to what its jobs have cost.
     pub(super) fn on_paid(&mut self, opened: &Opened) {
-        for (_, receipt) in &opened.receipts {
-            let Paid { amount, .. } = self.jobs.entry(receipt.job).or_default();
-            *amount = receipt
+        for charge in opened.tasks() {
+            let Paid { amount, .. } = self.jobs.entry(charge.job).or_default();
+            *amount = charge
                 .total()
                 .and_then(|total| amount.checked_add(total))
                 .unwrap_or(*amount);

@@ -3,18 +3,18 @@
 //!
 //! [`State`](super::State) describes the functions that it calls here under the same names.
 
-use super::{Effect, Event, Refusal, bookkeeper::Bookkeeper, relaying::Relaying, service::Service};
+use super::{Effect, Event, Refusal, bookkeeper::Bookkeeper, meters::Meters, priority::Priorities};
 use alloc::collections::BTreeMap;
 use pocketmesh_ledger::{
     accounts::{Applied, Wrong},
     books::Refused,
     lanes::Broken,
+    priority::{self, Applicant},
     record::{Open, Opened, Payment},
-    service::{self, Applicant},
     slices::{Earner, Row, Terms},
 };
 use pocketmesh_types::{
-    Credits, Fuel, Instant, LeaseId, PeerId, Receipt, Tariff, TaskIndex, Work,
+    Credits, Fuel, Instant, LeaseId, PeerId, Tariff, TaskCharge, TaskIndex, Work,
     fairness::{Buckets, Rate},
     limits,
 };
@@ -154,7 +154,7 @@ impl Worker {
 
     pub(super) fn on_begin(
         &mut self,
-        service: &mut Service,
+        priorities: &mut Priorities,
         bookkeeper: &Bookkeeper,
         lease: &LeaseId,
         task: TaskIndex,
@@ -173,8 +173,9 @@ impl Worker {
         let draws = cost.checked_sub(unused_draw).unwrap_or_default();
         // specs/settlement.md §5: only work that is not covered draws from the allowance, and only
         // where this device grants one.
-        let is_free = service.is_unlimited() || self.is_covered(bookkeeper, &applicant.peer, cost);
-        if !is_free && !service.draw(bookkeeper, applicant, draws, now) {
+        let is_free =
+            priorities.is_unlimited() || self.is_covered(bookkeeper, &applicant.peer, cost);
+        if !is_free && !priorities.draw(bookkeeper, applicant, draws, now) {
             return Begin::Never;
         }
         let Some(earning) = self.earning.get_mut(lease) else {
@@ -204,7 +205,7 @@ impl Worker {
             .0
             .saturating_add(under_way.fold(0, u128::saturating_add));
         let (standing, credit) = bookkeeper.standing_and_credit(client);
-        service::is_covered(&standing, credit, Credits(cost))
+        priority::is_covered(&standing, credit, Credits(cost))
     }
 
     pub(super) fn may_begin(&self, lease: &LeaseId) -> bool {
@@ -246,7 +247,7 @@ impl Worker {
 
     pub(super) fn on_claimed(
         &mut self,
-        service: &mut Service,
+        priorities: &mut Priorities,
         bookkeeper: &mut Bookkeeper,
         lease: &LeaseId,
         row: Row,
@@ -267,7 +268,7 @@ impl Worker {
         if let Some((applicant, missing)) = missing.flatten() {
             // The work is already done. If the allowance is too small for it, the next task will
             // not begin.
-            service.draw(bookkeeper, applicant, missing, now);
+            priorities.draw(bookkeeper, applicant, missing, now);
         }
     }
 
@@ -306,14 +307,14 @@ impl Worker {
 
     /// A client has paid for an ended lease. The payment for its last result clears the debt,
     /// whatever rounding has left.
-    fn on_ended_paid(&mut self, bookkeeper: &mut Bookkeeper, client: PeerId, receipt: &Receipt) {
+    fn on_ended_paid(&mut self, bookkeeper: &mut Bookkeeper, client: PeerId, charge: &TaskCharge) {
         let Some(unpaid) = self.ended.get_mut(&client) else {
             return;
         };
         let before = unpaid.cost;
-        unpaid.tasks = unpaid.tasks.saturating_sub(receipt.count());
+        unpaid.tasks = unpaid.tasks.saturating_sub(charge.count());
         let remaining = before
-            .checked_sub(receipt.total().unwrap_or_default())
+            .checked_sub(charge.total().unwrap_or_default())
             .unwrap_or_default();
         unpaid.cost = if unpaid.tasks == 0 {
             Credits::default()
@@ -331,9 +332,11 @@ impl Worker {
     /// enough work, or if its client has not sent many small ones recently. A client resends what
     /// we do not accept, so nothing is lost.
     fn is_worth_recording(&mut self, client: PeerId, opened: &Opened, now: Instant) -> bool {
-        let receipts = || opened.receipts.iter().map(|(_, receipt)| receipt);
-        let tasks: u64 = receipts().map(Receipt::count).sum();
-        let fuel = receipts().fold(0, |sum: u64, receipt| sum.saturating_add(receipt.fuel.0));
+        let tasks: u64 = opened.tasks().map(TaskCharge::count).sum();
+        let fuel = opened
+            .tasks()
+            .map(|charge| charge.fuel.0)
+            .fold(0, u64::saturating_add);
         tasks >= LARGE_PAYMENT_TASKS
             || fuel >= LARGE_PAYMENT_FUEL.0
             || self.small_payments.take(client, 1, now)
@@ -344,7 +347,7 @@ impl Worker {
     pub(super) fn on_payment(
         &mut self,
         bookkeeper: &mut Bookkeeper,
-        relaying: &Relaying,
+        meters: &Meters,
         from: PeerId,
         payment: Payment,
         now: Instant,
@@ -373,19 +376,15 @@ impl Worker {
         if bookkeeper.is_receiving(&from) || !self.is_for_our_work(bookkeeper, from, &opened) {
             return;
         }
-        if let Err(declined) = bookkeeper.check_voucher(&opened.voucher) {
-            return bookkeeper.refuse(from, declined.into());
-        }
-        let is_billed = relaying.paid_by(&opened).is_some();
+        let is_billed = meters.is_billed(&opened);
         if !is_billed && !self.is_worth_recording(from, &opened, now) {
             return;
         }
         let is_expected = is_billed
             || self.ended.contains_key(&from)
             || opened
-                .receipts
-                .iter()
-                .any(|(_, receipt)| self.earning.contains_key(&receipt.lease));
+                .tasks()
+                .any(|charge| self.earning.contains_key(&charge.lease));
         // A restart forgets leases, so such payments can be honest. Their number is bounded,
         // because each costs a record.
         if !is_expected {
@@ -409,18 +408,18 @@ impl Worker {
         client: PeerId,
         opened: &Opened,
     ) -> bool {
-        for (_, receipt) in &opened.receipts {
-            let Some(earning) = self.earning.get(&receipt.lease) else {
+        for charge in opened.tasks() {
+            let Some(earning) = self.earning.get(&charge.lease) else {
                 continue;
             };
             if earning.applicant.peer != client {
                 bookkeeper.refuse(client, Refusal::Sender);
                 return false;
             }
-            if let Err(why) = earning.earner.check(receipt) {
+            if let Err(why) = earning.earner.check(charge) {
                 bookkeeper.emit(Effect::Notify(Event::Disputed {
                     client,
-                    lease: receipt.lease,
+                    lease: charge.lease,
                     why,
                 }));
                 return false;
@@ -431,13 +430,13 @@ impl Worker {
 
     /// A payment to us is on disk. We rely on it now, and acknowledge it.
     pub(super) fn on_received(&mut self, bookkeeper: &mut Bookkeeper, opened: &Opened) {
-        for (_, receipt) in &opened.receipts {
-            let known = self.change_earning(bookkeeper, &receipt.lease, |earning| {
-                earning.earner.on_paid(receipt);
+        for charge in opened.tasks() {
+            let known = self.change_earning(bookkeeper, &charge.lease, |earning| {
+                earning.earner.on_paid(charge);
                 earning.waiting_since = None;
             });
-            if known.is_none() && !receipt.is_for_relaying() {
-                self.on_ended_paid(bookkeeper, opened.voucher.client, receipt);
+            if known.is_none() {
+                self.on_ended_paid(bookkeeper, opened.voucher.client, charge);
             }
         }
         bookkeeper.acknowledge(opened);

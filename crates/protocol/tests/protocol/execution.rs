@@ -2,7 +2,7 @@
 //! specs/leases.md §3.
 
 use crate::world::{fuel, id_of, job, millis, profile, sealing::open, seconds};
-use pocketmesh_ledger::service::{Owner, Unpaid};
+use pocketmesh_ledger::priority::{Owner, Unpaid};
 use pocketmesh_protocol::{
     self as protocol, Config, Effect, Executed, Item, NoOutcome, RunId,
     compute::{

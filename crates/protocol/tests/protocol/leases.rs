@@ -6,7 +6,7 @@ use pocketmesh_protocol::{
     Effect, End, Input, Inputs, Peer,
     compute::{Event, LeaseEnded, jobs::view::JobView, status::WorkerView},
 };
-use pocketmesh_types::{Credits, JobId, LeaseId, PeerId, PerGib, Price, TaskInput};
+use pocketmesh_types::{Credits, JobId, LeaseId, PeerId, PerGib, Price, ServiceSet, TaskInput};
 use pocketmesh_wire::{
     Message,
     message::{Assign, Assigned, DeclineReason, EndReason, Lease},
@@ -593,6 +593,7 @@ fn a_worker_keeps_a_bounded_number_of_tasks() {
             Input::PeerConnected {
                 peer: requester,
                 prefix: None,
+                services: ServiceSet::all(),
             },
         )
         .into_iter()

@@ -16,6 +16,7 @@ mod leases;
 mod local;
 mod lottery;
 mod members;
+mod meters;
 mod offers;
 mod parts;
 mod payment;

@@ -1,37 +1,21 @@
 //! Payment between whole peers: every accepted result is paid exactly once, whatever crashes, and
 //! nobody has more at stake than was agreed. specs/settlement.md §4.
 
-use crate::world::{Crash, World, audited, fuel, id_of, job, millis, model::Behaviour, seconds};
-use pocketmesh_ledger::{
-    Audit,
-    driver::Backing,
-    record::{Content, Payment},
-    service::Unpaid,
-    slices::Terms,
+use crate::world::{
+    Crash, World, audited, fuel, id_of, job, millis, model::Behaviour, sealing::task_receipts,
+    seconds,
 };
+use pocketmesh_ledger::{Audit, driver::Backing, priority::Unpaid, record::Content, slices::Terms};
 use pocketmesh_protocol::{
     End, Input, Inputs,
     compute::{Command, Event, LeaseEnded},
 };
 use pocketmesh_types::{
-    Auditors, BlobId, Credits, Fuel, JobId, JobSpec, PeerId, PerGib, Price, RangeSet, Receipt,
-    Signed, Statement, Target, TaskInput, job::TaskLimits, limits,
+    Auditors, BlobId, Credits, Fuel, JobId, JobSpec, PeerId, PerGib, Price, RangeSet, Target,
+    TaskInput, job::TaskLimits, limits,
 };
 use pocketmesh_wire::{Message, message::DeclineReason};
 use std::collections::BTreeMap;
-
-fn receipts(payment: &Payment) -> impl Iterator<Item = Receipt> + '_ {
-    payment
-        .receipts
-        .iter()
-        .map(|sealed| match crate::world::sealing::open(sealed) {
-            Ok(Signed {
-                statement: Statement::Receipt(receipt),
-                ..
-            }) => receipt,
-            other => panic!("no receipt: {other:?}"),
-        })
-}
 
 /// The tasks that a requester has paid, by worker. Checks that no seat is paid twice, and that
 /// every record passes an audit.
@@ -45,10 +29,10 @@ fn paid_seats(world: &World, requester: PeerId, job: JobId) -> BTreeMap<PeerId, 
         let Content::Paid(payment) = &record.content else {
             continue;
         };
-        for receipt in receipts(payment).filter(|receipt| receipt.job == job) {
+        for (receipt, charge) in task_receipts(payment).filter(|(_, charge)| charge.job == job) {
             let paid = seats.entry(receipt.payee).or_default();
             assert!(
-                receipt
+                charge
                     .tasks
                     .iter()
                     .all(|&(start, end)| paid.insert_range(start..end)),
@@ -95,7 +79,7 @@ fn bytes_paid(world: &World, requester: PeerId, job: JobId) -> u64 {
         .credit
         .iter()
         .filter_map(|record| match &record.content {
-            Content::Paid(payment) => Some(receipts(payment)),
+            Content::Paid(payment) => Some(task_receipts(payment).map(|(_, charge)| charge)),
             _ => None,
         });
     let mut sum = 0;

@@ -9,8 +9,8 @@ use pocketmesh_protocol::{
 };
 use pocketmesh_types::{
     Auditors, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, LeaseId,
-    NoBidReason, OfferId, Outcome, Output, PeerId, PerGib, Price, Target, TaskIndex, TaskInput,
-    UnixTime,
+    NoBidReason, OfferId, Outcome, Output, PeerId, PerGib, Price, ServiceSet, Target, TaskIndex,
+    TaskInput, UnixTime,
 };
 use pocketmesh_wire::{
     Message, Verified, envelope,
@@ -487,6 +487,7 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
         0 => Input::PeerConnected {
             peer: stranger,
             prefix: None,
+            services: ServiceSet::all(),
         },
         1 => Input::PeerDisconnected { peer: stranger },
         2 => Input::GossipHeard {

@@ -6,16 +6,14 @@ use pocketmesh_ledger::{
     Audit, Record,
     accounts::Standing,
     driver::Embedded,
+    priority::{Allowances, Applicant, Priority, Rates, Unpaid},
     record::{Content, Payment},
-    service::{Allowances, Applicant, Priority, Rates, Unpaid},
     slices::{Dispute, Row, Terms},
 };
-use pocketmesh_protocol::settlement::{
-    Begin, Effect, Event, Refusal, SettlementConfig, State, StoreId,
-};
+use pocketmesh_protocol::settlement::{Begin, Effect, Event, Refusal, State, StoreId};
 use pocketmesh_types::{
-    Bytes, Credits, Fuel, Hash, Instant, JobId, Lane, LeaseId, PeerId, PerGib, Prefix, Price,
-    Relayed, Statement, Tariff, Voucher, limits, merkle::Frontier,
+    Bytes, Charge, Credits, Fuel, Hash, Instant, JobId, Lane, LeaseId, PeerId, PerGib, Prefix,
+    Price, Statement, Tariff, TaskCharge, Voucher, limits, merkle::Frontier,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -53,7 +51,7 @@ fn cost(tasks: impl IntoIterator<Item = u32>) -> Credits {
     )
 }
 
-fn fresh(me: PeerId, unpaid: Unpaid) -> State<Embedded> {
+fn fresh(me: PeerId, unpaid: Unpaid) -> State {
     let rates = Rates {
         owner_max: Credits(1_000_000),
         owner_per_second: Credits(0),
@@ -77,12 +75,10 @@ enum Waiting {
 struct Node {
     me: PeerId,
     unpaid: Unpaid,
-    state: State<Embedded>,
+    state: State,
     disk: Vec<Record>,
     waiting: Vec<Waiting>,
     events: Vec<Event>,
-    /// Its effects as a relay, or as the client of one.
-    relaying: Vec<Effect>,
 }
 
 impl Node {
@@ -94,7 +90,6 @@ impl Node {
             disk: Vec::new(),
             waiting: Vec::new(),
             events: Vec::new(),
-            relaying: Vec::new(),
         }
     }
 
@@ -206,11 +201,11 @@ impl World {
         (self.rng >> 33) as usize % bound
     }
 
-    fn client(&mut self) -> &mut State<Embedded> {
+    fn client(&mut self) -> &mut State {
         &mut self.nodes.get_mut(&CLIENT).unwrap().state
     }
 
-    fn worker(&mut self) -> &mut State<Embedded> {
+    fn worker(&mut self) -> &mut State {
         &mut self.nodes.get_mut(&WORKER).unwrap().state
     }
 
@@ -236,7 +231,7 @@ impl World {
     /// Carries out effects, and checks that nothing leaves a node before it is on its disk.
     fn perform(&mut self) {
         for (&me, node) in &mut self.nodes {
-            for effect in node.state.take_effects() {
+            for effect in node.state.take_effects(self.now) {
                 match effect {
                     Effect::Pay {
                         id,
@@ -257,9 +252,6 @@ impl World {
                     }
                     Effect::Store { id, content } => {
                         node.waiting.push(Waiting::Stored(id, content))
-                    }
-                    Effect::Bill { .. } | Effect::ExtendRelay { .. } | Effect::LeaveRelay(_) => {
-                        node.relaying.push(effect)
                     }
                     Effect::Send { to, statements } => {
                         assert!(
@@ -706,7 +698,7 @@ fn work_counts_as_history_and_promises_do_not() {
         prefix: Some(Prefix::V6([9; 6])),
         has_history: true,
     };
-    let ask = |state: &mut State<Embedded>, peer, amount| {
+    let ask = |state: &mut State, peer, amount| {
         state.priority(applicant(peer), Credits(amount), Instant(0))
     };
     let stranger = PeerId([3; 32]);
@@ -973,18 +965,20 @@ fn payment_of(client: PeerId, before: Credits, task: u32) -> Vec<Bytes> {
     let (lane, fee, per_gib) = (Lane(0), Credits(0), PerGib(0));
     let (tasks, price) = (vec![(task, task + 1)], PRICE);
     let receipt = Statement::Receipt(pocketmesh_types::Receipt {
-        job,
-        lease,
         client,
         payee: WORKER,
         lane,
-        tasks,
-        fuel,
-        bytes,
-        price,
-        per_gib,
-        fee,
-        results,
+        charge: Charge::Tasks(TaskCharge {
+            job,
+            lease,
+            tasks,
+            fuel,
+            bytes,
+            price,
+            per_gib,
+            fee,
+            results,
+        }),
     });
     let cumulative = Credits(before.0 + cost([task]).0);
     let receipts_root = [pocketmesh_wire::statement::id(&receipt)]
@@ -1045,7 +1039,7 @@ fn clients_that_paid_once_make_room_for_new_ones_and_large_debtors_stay() {
             .on_statements(client, payment_of(client, before, task), now, &open);
         let stored: Vec<(StoreId, Content)> = node
             .state
-            .take_effects()
+            .take_effects(Instant(0))
             .into_iter()
             .filter_map(stored)
             .collect();
@@ -1164,80 +1158,4 @@ fn bytes_are_paid_and_a_receipt_for_others_or_at_another_rate_is_disputed() {
         })
     );
     assert_eq!(world.standings().1, Credits(0));
-}
-
-const MIB: u64 = 1 << 20;
-const RELAY_PRICE: PerGib = PerGib(1_024);
-
-impl World {
-    /// The worker is a relay, and has metered `billed` where the client has metered `carried`.
-    /// Returns what each of them decides.
-    fn relay(&mut self, billed: u64, carried: u64) -> [Vec<Effect>; 2] {
-        self.now = self.now + Duration::from_secs(15);
-        let now = self.now;
-        let reading = |peer, by_us, for_us| {
-            [(
-                peer,
-                Relayed {
-                    by_us,
-                    for_us,
-                    streams: 0,
-                },
-            )]
-            .into()
-        };
-        self.worker()
-            .on_relayed(reading(CLIENT, billed, 0), RELAY_PRICE, now);
-        for effect in self.worker().take_effects() {
-            if let Effect::Bill { bill, .. } = effect {
-                self.client().on_relay_bill(WORKER, bill);
-            }
-        }
-        self.client()
-            .on_relayed(reading(WORKER, 0, carried), RELAY_PRICE, now);
-        self.settle();
-        [WORKER, CLIENT].map(|me| std::mem::take(&mut self.nodes.get_mut(&me).unwrap().relaying))
-    }
-}
-
-#[test]
-fn a_relay_is_paid_and_carries_more_until_the_client_owes_too_much() {
-    let mut world = World::new(1);
-    let base = RELAY_PRICE.cost(5 * MIB);
-    let driver = Embedded {
-        base,
-        per_mille: 0,
-        max: base,
-    };
-    let allowances = Allowances::new(SettlementConfig::new(open).rates, Instant(0));
-    *world.worker() = State::new(WORKER, driver, Unpaid::Idle, allowances);
-    let extended = Effect::ExtendRelay {
-        client: CLIENT,
-        bytes: 2 * MIB,
-    };
-    for expected in [vec![extended.clone()], vec![extended], vec![]] {
-        assert_eq!(world.relay(2 * MIB, 2 * MIB), [expected, vec![]]);
-    }
-    for node in world.nodes.values_mut() {
-        node.audit();
-        node.crash_after_checkpoint();
-    }
-    assert_eq!(
-        world.worker().accounts().standing(&CLIENT).owes_us,
-        RELAY_PRICE.cost(6 * MIB)
-    );
-}
-
-#[test]
-fn a_relay_that_inflates_its_meter_gets_nothing_for_it_and_loses_its_client() {
-    let mut world = World::new(1);
-    // Bytes that are still under way are no fraud.
-    assert_eq!(world.relay(50 * MIB, 40 * MIB)[1], []);
-    assert_eq!(world.relay(0, 10 * MIB)[1], []);
-    assert_eq!(world.relay(55 * MIB, 50 * MIB)[1], []);
-    assert_eq!(world.relay(0, 0)[1], [Effect::LeaveRelay(WORKER)]);
-    assert_eq!(
-        world.client().accounts().standing(&WORKER).owed_by_us,
-        RELAY_PRICE.cost(100 * MIB)
-    );
 }

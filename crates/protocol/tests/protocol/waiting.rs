@@ -5,7 +5,7 @@ use crate::{
     offers::offer,
     world::{World, job, millis, model::Behaviour, seconds},
 };
-use pocketmesh_ledger::service::Unpaid;
+use pocketmesh_ledger::priority::Unpaid;
 use pocketmesh_protocol::{
     End, Input, Inputs, JobOptions,
     compute::{

@@ -11,8 +11,8 @@ use pocketmesh_store::{
     journal::{Event, OpenError},
 };
 use pocketmesh_types::{
-    Bytes, Credits, Fuel, Hash, JobId, Lane, LeaseId, PaymentAck, PerGib, Price, Receipt,
-    ReceiptId, Signed, Statement, Voucher, VoucherId,
+    Bytes, Charge, Credits, Fuel, Hash, JobId, Lane, LeaseId, PaymentAck, PerGib, Price, Receipt,
+    ReceiptId, Signed, Statement, TaskCharge, Voucher, VoucherId,
 };
 use pocketmesh_wire::{Key, Signer, Strict, cbor, statement};
 use std::path::Path;
@@ -34,18 +34,20 @@ fn payment(payer: &Accounts, start: u32) -> Payment {
     let client = client().peer();
     let payee = worker().peer();
     let receipt = Receipt {
-        job: JobId(Hash::of(b"job")),
-        lease: LeaseId(Hash::of(b"lease")),
         client,
         payee,
         lane: Lane(0),
-        tasks: vec![(start, start + 10)],
-        fuel: Fuel(1_000),
-        bytes: 0,
-        price: Price(5),
-        per_gib: PerGib(0),
-        fee: Credits(0),
-        results: Hash::of(b"results"),
+        charge: Charge::Tasks(TaskCharge {
+            job: JobId(Hash::of(b"job")),
+            lease: LeaseId(Hash::of(b"lease")),
+            tasks: vec![(start, start + 10)],
+            fuel: Fuel(1_000),
+            bytes: 0,
+            price: Price(5),
+            per_gib: PerGib(0),
+            fee: Credits(0),
+            results: Hash::of(b"results"),
+        }),
     };
     let id = ReceiptId(statement::id(&Statement::Receipt(receipt.clone())));
     let next = payer

@@ -1,18 +1,18 @@
 //! Which bytes are accepted from another peer, and which are refused. specs/wire.md.
 
 use pocketmesh_types::{
-    Arch, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, LeaseId, NoBidReason,
-    OfferId, Outcome, Output, PeerId, PerGib, Policy, Price, ProfileId, TaskInput, UnixTime,
-    job::TaskLimits, limits,
+    AgreementId, Arch, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, LeaseId,
+    NoBidReason, OfferId, Outcome, Output, PeerId, PerGib, Policy, Price, ProfileId, Service,
+    TaskInput, UnixTime, Usage, job::TaskLimits, limits,
 };
 use pocketmesh_wire::{
     Envelope, Key, Kind, Message, OpenError, Payment, Signer, Strict, cbor, envelope,
     fleet::{Invitation, Member, MemberList, SignedList},
     message::{
-        Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
-        Decline, DeclineReason, EndReason, Ext, FleetJoin, FleetList, Heartbeat, Lease, LeaseEnd,
-        LeaseReport, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply, RelayBill, ReturnReason,
-        ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
+        Assign, Assigned, Bid, BidEntry, Bill, Claim, ClaimAck, Claimed, Closing, Commit,
+        Committed, Decline, DeclineReason, EndReason, Ext, FleetJoin, FleetList, Heartbeat, Lease,
+        LeaseEnd, LeaseReport, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply, RelayBill,
+        ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -267,6 +267,13 @@ fn samples(worker: PeerId) -> Vec<Message> {
             offset: 5,
             bytes: b"token".to_vec().into(),
         }
+        .into(),
+        Bill(Usage {
+            service: Service::Relay,
+            agreement: AgreementId(hash("agreement")),
+            units: 1 << 20..3 << 20,
+            price: PerGib(5_000).into(),
+        })
         .into(),
     ]
 }

@@ -1,8 +1,9 @@
 //! Sealed statements: their golden bytes, and the ones that are refused. specs/settlement.md §2.
 
 use pocketmesh_types::{
-    Bytes, Credits, Fuel, Hash, JobId, Lane, LeaseId, PaymentAck, PeerId, PerGib, Price, Receipt,
-    Statement, Voucher, VoucherId, limits, payment::Invalid,
+    AgreementId, Bytes, Charge, Credits, Fuel, Hash, JobId, Lane, LeaseId, PaymentAck, PeerId,
+    PerGib, Price, Receipt, Service, Statement, TaskCharge, Usage, Voucher, VoucherId, limits,
+    payment::Invalid,
 };
 use pocketmesh_wire::{
     Key, Kind, Message, Payment, Signer, Strict,
@@ -20,12 +21,33 @@ fn payee() -> Key {
 }
 
 fn receipt() -> Receipt {
+    receipt_for(Charge::Tasks(slice()))
+}
+
+fn receipt_for(charge: Charge) -> Receipt {
     Receipt {
-        job: JobId(Hash::of(b"job")),
-        lease: LeaseId(Hash::of(b"lease")),
         client: client().peer(),
         payee: payee().peer(),
         lane: Lane(0),
+        charge,
+    }
+}
+
+fn receipt_of_usage(agreement: AgreementId, units: std::ops::Range<u64>) -> Statement {
+    let usage = Usage {
+        service: Service::Relay,
+        agreement,
+        units,
+        price: PerGib(5_000).into(),
+    };
+    let evidence = Hash::of(b"evidence");
+    Statement::Receipt(receipt_for(Charge::Usage { usage, evidence }))
+}
+
+fn slice() -> TaskCharge {
+    TaskCharge {
+        job: JobId(Hash::of(b"job")),
+        lease: LeaseId(Hash::of(b"lease")),
         tasks: vec![(0, 7), (9, 10)],
         fuel: Fuel(8_000_000),
         bytes: 0,
@@ -55,11 +77,11 @@ fn voucher() -> Voucher {
 /// A receipt for tasks that moved data. The fields for it are left out of other receipts, whose
 /// bytes are therefore the same as before data was paid.
 fn receipt_of_bytes() -> Receipt {
-    Receipt {
+    receipt_for(Charge::Tasks(TaskCharge {
         bytes: 3 << 20,
         per_gib: PerGib(25_000),
-        ..receipt()
-    }
+        ..slice()
+    }))
 }
 
 /// Statements of each kind, with the key that must seal them.
@@ -84,6 +106,16 @@ fn samples() -> Vec<(&'static str, Statement, Key)> {
         ("voucher", Statement::Voucher(voucher()), client()),
         ("payment-ack", Statement::PaymentAck(ack), payee()),
         ("receipt", Statement::Receipt(receipt_of_bytes()), client()),
+        (
+            "usage",
+            receipt_of_usage(AgreementId(Hash::of(b"agreement")), 1 << 20..3 << 20),
+            client(),
+        ),
+        (
+            "receipt",
+            receipt_of_usage(AgreementId::UNNAMED, 0..1 << 20),
+            client(),
+        ),
     ]
 }
 
@@ -154,14 +186,14 @@ fn each_statement_can_be_signed_by_one_party_only() {
     }
 }
 
-fn refused(change: impl FnOnce(&mut Receipt)) -> Option<OpenError> {
-    let mut receipt = receipt();
-    change(&mut receipt);
-    statement::open(
-        &statement::seal(&Statement::Receipt(receipt), &client()),
-        &Strict,
-    )
-    .err()
+fn refused(change: impl FnOnce(&mut TaskCharge)) -> Option<OpenError> {
+    let mut slice = slice();
+    change(&mut slice);
+    refusal_of(&Statement::Receipt(receipt_for(Charge::Tasks(slice))))
+}
+
+fn refusal_of(said: &Statement) -> Option<OpenError> {
+    statement::open(&statement::seal(said, &client()), &Strict).err()
 }
 
 #[test]
@@ -192,7 +224,7 @@ fn receipts_out_of_bounds_are_refused() {
         refused(|receipt| receipt.fee = Credits(u128::MAX)),
         Some(OpenError::Invalid(Invalid::TooMuch))
     );
-    let expensive = |receipt: &mut Receipt| {
+    let expensive = |receipt: &mut TaskCharge| {
         receipt.bytes = u64::MAX;
         receipt.per_gib = PerGib(u64::MAX);
     };
@@ -201,8 +233,15 @@ fn receipts_out_of_bounds_are_refused() {
         Some(OpenError::Invalid(Invalid::TooMuch))
     );
     assert_eq!(
-        refused(|receipt| receipt.payee = client().peer()),
+        refusal_of(&Statement::Receipt(Receipt {
+            payee: client().peer(),
+            ..receipt()
+        })),
         Some(OpenError::Invalid(Invalid::Oneself))
+    );
+    assert_eq!(
+        refusal_of(&receipt_of_usage(AgreementId(Hash::of(b"agreement")), 7..7)),
+        Some(OpenError::Invalid(Invalid::Units))
     );
 }
 
@@ -215,7 +254,7 @@ fn the_longest_receipt_fits_and_a_longer_list_does_not() {
             .collect()
     };
     let max = limits::SLICE_TASKS_MAX;
-    let longest = |receipt: &mut Receipt| {
+    let longest = |receipt: &mut TaskCharge| {
         receipt.bytes = 1 << 40;
         receipt.per_gib = PerGib(1 << 40);
     };

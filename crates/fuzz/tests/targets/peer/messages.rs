@@ -4,19 +4,20 @@ use crate::targets::any_signer::AnySigner;
 use arbitrary::{Error, Result, Unstructured};
 use pocketmesh_ledger::{Accounts, slices::Row};
 use pocketmesh_types::{
-    Auditors, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, Lane, LeaseId,
-    NoBidReason, OfferId, Outcome, Output, PaymentAck, PeerId, PerGib, Policy, Price, ProfileId,
-    RangeSet, Receipt, ReceiptId, Statement, Target, TaskIndex, TaskInput, UnixTime, Voucher,
-    VoucherId, job::TaskLimits, limits, merkle,
+    AgreementId, Auditors, BlobId, Bytes, Charge, ClaimId, Credits, Exit, Fuel, Hash, JobId,
+    JobSpec, Lane, LeaseId, NoBidReason, OfferId, Outcome, Output, PaymentAck, PeerId, PerGib,
+    Policy, Price, ProfileId, RangeSet, Receipt, ReceiptId, Service, Statement, Target, TaskCharge,
+    TaskIndex, TaskInput, UnixTime, Usage, Voucher, VoucherId, job::TaskLimits, limits, merkle,
 };
 use pocketmesh_wire::{
     Key, Message, Payment, envelope,
     fleet::{Member, MemberList, SignedList},
     message::{
-        Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
-        Decline, DeclineReason, EndReason, FleetJoin, FleetList, Heartbeat, Lease, LeaseEnd,
-        LeaseReport, Needs, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply, RelayBill,
-        ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
+        Assign, Assigned, Bid, BidEntry, Bill, Claim, ClaimAck, Claimed, Closing, Commit,
+        Committed, Decline, DeclineReason, EndReason, FleetJoin, FleetList, Heartbeat, Lease,
+        LeaseEnd, LeaseReport, Needs, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply,
+        RelayBill, ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void,
+        verdict::commitment,
     },
     statement,
 };
@@ -237,6 +238,18 @@ pub fn lease(number: usize, offer: OfferId, price: Price) -> Message {
     .into()
 }
 
+/// Units of one of a few agreements.
+fn usage(rng: &mut Unstructured<'_>) -> Result<Usage> {
+    let start = rng.int_in_range(0..=u64::MAX - 1)? >> rng.int_in_range(0..=63)?;
+    let count = u64::from(rng.arbitrary::<u32>()?) + 1;
+    Ok(Usage {
+        service: *rng.choose(Service::ALL)?,
+        agreement: AgreementId(Hash::of(&[rng.int_in_range(0..=2)?])),
+        units: start..start.saturating_add(count),
+        price: PerGib(rng.int_in_range(0..=20_000)?).into(),
+    })
+}
+
 /// Any message that passes the checks of `wire`, because no other message reaches a peer.
 pub fn any_message(
     rng: &mut Unstructured<'_>,
@@ -250,6 +263,7 @@ pub fn any_message(
             *rng.choose(&STRANGERS)?,
             auction_message(rng, known, wall, kind)?,
         ),
+        22 if rng.arbitrary()? => (*rng.choose(&STRANGERS)?, Bill(usage(rng)?).into()),
         22 => {
             let bill = RelayBill {
                 bytes: rng.arbitrary()?,
@@ -538,12 +552,10 @@ fn payment(
     rows.dedup_by_key(|row| row.task);
     rows.truncate(count);
     let sum = |of: fn(&Row) -> u64| rows.iter().map(of).fold(0, u64::saturating_add);
-    let mut receipt = Receipt {
+    let mut lane = Lane(0);
+    let mut charge = TaskCharge {
         job: lease.job,
         lease: lease.id,
-        client: lease.with,
-        payee: ME,
-        lane: Lane(0),
         tasks: rows
             .iter()
             .map(|row| row.task)
@@ -558,20 +570,29 @@ fn payment(
         results: merkle::results_root(rows.iter().map(|row| (row.task, row.digest))),
     };
     match rng.int_in_range(0..=15)? {
-        0 => receipt.tasks = vec![(task(rng)?, task(rng)?)],
-        1 => receipt.fuel = Fuel(rng.arbitrary()?),
-        2 => receipt.fee = Credits(rng.arbitrary()?),
-        3 => receipt.lane = Lane(rng.arbitrary()?),
-        4 => receipt.job = job_id(usize::from(rng.arbitrary::<u8>()?)),
+        0 => charge.tasks = vec![(task(rng)?, task(rng)?)],
+        1 => charge.fuel = Fuel(rng.arbitrary()?),
+        2 => charge.fee = Credits(rng.arbitrary()?),
+        3 => lane = Lane(rng.arbitrary()?),
+        4 => charge.job = job_id(usize::from(rng.arbitrary::<u8>()?)),
         _ => {}
     }
     let signer = AnySigner(lease.with);
-    let receipt = Statement::Receipt(receipt);
-    let total = if let Statement::Receipt(receipt) = &receipt {
-        receipt.total()
-    } else {
-        None
+    let charge = match rng.int_in_range(0..=7)? {
+        0 => Charge::Usage {
+            usage: usage(rng)?,
+            evidence: Hash::default(),
+        },
+        _ => Charge::Tasks(charge),
     };
+    let receipt = Receipt {
+        client: lease.with,
+        payee: ME,
+        lane,
+        charge,
+    };
+    let total = receipt.total();
+    let receipt = Statement::Receipt(receipt);
     let paid = [(
         ReceiptId(statement::id(&receipt)),
         total.ok_or(Error::IncorrectFormat)?,

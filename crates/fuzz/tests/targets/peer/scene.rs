@@ -9,11 +9,12 @@ use pocketmesh_protocol::{
     Command, CommandId, Config, Effect, Executed, FanIn, FleetCommand, Gathered, Groups, Input,
     Inputs, Item, JobOptions, NoOutcome, Peer, RecordId, ReduceSpec, Reply, RunId, Submission,
     compute,
+    services::relay,
     settlement::{SettlementConfig, StoreId},
 };
 use pocketmesh_types::{
     BlobId, Bytes, Hash, Instant, JobId, LeaseId, OfferId, Output, PeerId, PerGib, Prefix, Price,
-    Relayed, Statement, TaskIndex, TaskInput, UnixTime, limits,
+    Relayed, ServiceSet, Statement, TaskIndex, TaskInput, UnixTime, limits,
 };
 use pocketmesh_wire::{Key, Message, Signer, Verified, envelope, fleet::Invitation, statement};
 use std::time::Duration;
@@ -80,6 +81,7 @@ impl Scene {
         self.feed(Input::PeerConnected {
             peer: requester,
             prefix: None,
+            services: ServiceSet::all(),
         });
         let offer = messages::offer(job, 0, self.wall());
         let id = OfferId(envelope::id(&offer));
@@ -107,7 +109,11 @@ impl Scene {
             contacts: Vec::new(),
         });
         for peer in STRANGERS {
-            self.feed(Input::PeerConnected { peer, prefix: None });
+            self.feed(Input::PeerConnected {
+                peer,
+                prefix: None,
+                services: ServiceSet::all(),
+            });
         }
         let command = Command::Compute(compute::Command::Submit(Box::new(Submission {
             job: messages::job(job).clone(),
@@ -152,6 +158,7 @@ impl Scene {
             3 => Input::PeerConnected {
                 peer,
                 prefix: rng.arbitrary::<Option<_>>()?.map(Prefix::V6),
+                services: ServiceSet::all(),
             },
             4 => Input::PeerDisconnected { peer },
             5..=8 => {
@@ -278,19 +285,20 @@ impl Scene {
                 contacts: vec![Bytes(vec![1; 8]); 2],
             },
             5 if rng.arbitrary()? => {
-                let [by_us, for_us] = rng.arbitrary::<[u32; 2]>()?.map(u64::from);
-                Input::Relayed {
+                let [by_us, for_us, accepted] = rng.arbitrary::<[u32; 3]>()?.map(u64::from);
+                Input::Relay(relay::Input::Counted {
                     readings: [(
                         peer,
                         Relayed {
                             by_us,
                             for_us,
+                            accepted,
                             streams: 1,
                         },
                     )]
                     .into(),
                     per_gib: PerGib(1),
-                }
+                })
             }
             5 => Input::Sent {
                 peer,

@@ -151,14 +151,9 @@ impl Check {
             Some(ack) => self.check_ack(ack, &payment.voucher)?,
         };
         let payee = opened.voucher.payee;
-        for (_, receipt) in opened
-            .receipts
-            .iter()
-            .filter(|(_, receipt)| receipt.job == file.job)
-        {
-            self.seats
-                .check(payee, receipt.job, payee, &receipt.tasks)?;
-            self.seats.take(payee, receipt.job, payee, &receipt.tasks);
+        for charge in opened.tasks().filter(|charge| charge.job == file.job) {
+            self.seats.check(payee, charge.job, payee, &charge.tasks)?;
+            self.seats.take(payee, charge.job, payee, &charge.tasks);
             let zero = Credits::default();
             let none = Paid {
                 payee,
@@ -170,11 +165,11 @@ impl Check {
                 acknowledged: zero,
             };
             let paid = self.paid.entry(payee).or_insert(none);
-            let total = receipt.total().ok_or(Fault::Sum)?;
+            let total = charge.total().ok_or(Fault::Sum)?;
             paid.receipts += 1;
-            paid.tasks += receipt.count();
-            paid.fuel += u128::from(receipt.fuel.0);
-            paid.bytes += u128::from(receipt.bytes);
+            paid.tasks += charge.count();
+            paid.fuel += u128::from(charge.fuel.0);
+            paid.bytes += u128::from(charge.bytes);
             paid.amount = paid.amount.checked_add(total).ok_or(Fault::Sum)?;
             if acknowledged {
                 paid.acknowledged = paid.acknowledged.checked_add(total).ok_or(Fault::Sum)?;
@@ -196,11 +191,7 @@ impl Check {
         {
             return Err(Fault::Parties);
         }
-        if !opened
-            .receipts
-            .iter()
-            .any(|(_, receipt)| receipt.job == file.job)
-        {
+        if !opened.tasks().any(|charge| charge.job == file.job) {
             return Err(Fault::OtherJob);
         }
         let mut added = Credits::default();

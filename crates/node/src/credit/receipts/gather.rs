@@ -115,11 +115,7 @@ impl Gathered {
             .iter()
             .for_each(|(id, _)| frontier.push(id.0));
         self.open.remove(&lane);
-        if opened
-            .receipts
-            .iter()
-            .any(|(_, receipt)| receipt.job == job)
-        {
+        if opened.tasks().any(|charge| charge.job == job) {
             self.open.insert(lane, self.payments.len());
             let record::Payment { receipts, voucher } = payment.clone();
             self.payments.push(Payment {

@@ -21,7 +21,7 @@ use alloc::{
     vec::Vec,
 };
 use core::time::Duration;
-use pocketmesh_ledger::service::Owner;
+use pocketmesh_ledger::priority::Owner;
 use pocketmesh_types::{Instant, LeaseId, PeerId, TaskIndex};
 
 /// What this worker can no longer do.

@@ -6,7 +6,7 @@
 use crate::compute::RunId;
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
-use pocketmesh_ledger::service::{Owner, Priority};
+use pocketmesh_ledger::priority::{Owner, Priority};
 use pocketmesh_types::{Instant, LeaseId, PeerId, TaskIndex, fairness::RecentUsage};
 
 /// An owner that has had this much less service than another goes first. This is also the interval

@@ -10,7 +10,7 @@ pub use pocketmesh_sim::sealing;
 pub use surroundings::{check, contact_of};
 
 use model::{Behaviour, Tampering, right};
-use pocketmesh_ledger::service::Unpaid;
+use pocketmesh_ledger::{driver::Embedded, priority::Unpaid};
 use pocketmesh_protocol::{
     Command, End, FanIn, FinalTask, Input, Inputs, Item, JobOptions, Peer, ReduceSpec, Reply, Run,
     RunId, Submission,
@@ -26,8 +26,8 @@ use pocketmesh_sim::{
 };
 use pocketmesh_types::{
     Acceptance, Arch, BlobId, Bytes, ClaimId, Credits, Fuel, Hash, Instant, JobId, JobSpec, Output,
-    PeerId, PerGib, Policy, Prefix, Price, ProfileId, Target, TaskIndex, TaskInput, UnixTime,
-    job::TaskLimits, parts::Sources,
+    PeerId, PerGib, Policy, Prefix, Price, ProfileId, ServiceSet, Target, TaskIndex, TaskInput,
+    UnixTime, job::TaskLimits, parts::Sources,
 };
 use pocketmesh_wire::{Message, Verified, envelope};
 use rand_chacha::{ChaCha8Rng, rand_core::SeedableRng};
@@ -145,6 +145,12 @@ pub struct Node {
     /// The items that it no longer needs. They stay, as they may in a real store.
     pub discarded: BTreeSet<Item>,
     pub unpaid: Unpaid,
+    /// The debts that it accepts on trust, if not the default.
+    pub trust: Option<Embedded>,
+    /// The services that its release knows.
+    pub services: ServiceSet,
+    /// The bytes that its clients have paid it to relay further.
+    pub extended: u64,
     /// The seed of the key with which its owner signs the list of a fleet.
     pub fleet_key: Option<[u8; 32]>,
     pub crash: Option<Crash>,
@@ -237,6 +243,7 @@ impl World {
             ask: Price(100),
             memory_max: 1 << 30,
             unpaid: Unpaid::Idle,
+            services: ServiceSet::all(),
             ..Node::default()
         };
         self.nodes.insert(id, node);

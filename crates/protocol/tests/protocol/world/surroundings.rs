@@ -10,6 +10,7 @@ use pocketmesh_protocol::{
     Inputs, Item, Run,
     compute::{self, Record},
     fleet,
+    services::relay,
     settlement::SettlementConfig,
 };
 use pocketmesh_sim::engine::{
@@ -21,7 +22,7 @@ use pocketmesh_sim::engine::{
     sandbox::{Conduct, Sandbox},
 };
 use pocketmesh_types::{
-    BlobId, Bytes, Hash, JobId, OfferId, Output, PeerId, Prefix, TaskIndex, TaskInput,
+    BlobId, Bytes, Hash, JobId, OfferId, Output, PeerId, Prefix, ServiceSet, TaskIndex, TaskInput,
     parts::Sources,
 };
 use pocketmesh_wire::{Key, Message, Verified, envelope};
@@ -56,6 +57,7 @@ impl Model for World {
     fn boot(&mut self, at: u32) -> Boot {
         let host = self.core.host(at);
         let node = self.node(host.id);
+        let settlement = SettlementConfig::new(open);
         Boot {
             config: Config {
                 me: host.id,
@@ -71,7 +73,8 @@ impl Model for World {
                 salt_key: Hash::of_parts("test salt", &[&host.id.0]).0,
                 settlement: SettlementConfig {
                     unpaid: node.unpaid,
-                    ..SettlementConfig::new(open)
+                    driver: node.trust.unwrap_or(settlement.driver),
+                    ..settlement
                 },
             },
             records: host.disk.clone(),
@@ -98,6 +101,7 @@ impl Model for World {
             Effect::Compute(compute::Effect::ReleaseParts { blobs, .. }) => node
                 .items
                 .retain(|item| !matches!(item, Item::Blob(blob) if blobs.contains(blob))),
+            Effect::Relay(relay::Effect::Extend { bytes, .. }) => node.extended += bytes,
             Effect::Reply { reply, .. } => node.replies.push(reply),
             Effect::Notify(Event::Compute(event)) => node.events.push((now, event)),
             effect => return Some(effect),
@@ -166,6 +170,10 @@ impl Network for World {
 
     fn ban(&mut self, at: u32, peer: PeerId, reason: &'static str) {
         self.node_at_mut(at).banned.push((peer, reason));
+    }
+
+    fn services(&self, at: u32) -> ServiceSet {
+        self.node_at(at).services
     }
 
     fn prefix(&self, at: u32) -> Option<Prefix> {

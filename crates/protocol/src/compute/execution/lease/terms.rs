@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 use core::time::Duration;
-use pocketmesh_ledger::service::Owner;
+use pocketmesh_ledger::priority::Owner;
 use pocketmesh_types::{Bytes, JobId, JobSpec, PeerId};
 use pocketmesh_wire::{envelope, message::Lease};
 

@@ -10,8 +10,8 @@ use pocketmesh_ledger::{
     record::{Content, Opened, Payment},
 };
 use pocketmesh_types::{
-    Bytes, Credits, Fuel, Hash, JobId, LeaseId, PaymentAck, PeerId, PerGib, Price, Receipt,
-    ReceiptId, Signed, Statement, Voucher, VoucherId,
+    Bytes, Charge, Credits, Fuel, Hash, JobId, LeaseId, PaymentAck, PeerId, PerGib, Price, Receipt,
+    ReceiptId, Signed, Statement, TaskCharge, Voucher, VoucherId,
 };
 use pocketmesh_wire::{Signer, Verifier, cbor, statement};
 
@@ -142,18 +142,20 @@ impl RecordGenerator {
             let tasks = vec![(start, start + 3), (start + 4, start + 5)];
             let price = Price(900);
             let receipt = Receipt {
-                job,
-                lease,
                 client,
                 payee,
                 lane: LANE,
-                tasks,
-                fuel,
-                bytes: 0,
-                price,
-                per_gib: PerGib(0),
-                fee: Credits(0),
-                results,
+                charge: Charge::Tasks(TaskCharge {
+                    job,
+                    lease,
+                    tasks,
+                    fuel,
+                    bytes: 0,
+                    price,
+                    per_gib: PerGib(0),
+                    fee: Credits(0),
+                    results,
+                }),
             };
             receipts.push((
                 ReceiptId(statement::id(&Statement::Receipt(receipt.clone()))),

@@ -1,7 +1,7 @@
 //! Whom this device works for without payment, and whose tasks run first. specs/settlement.md §5.
 
 use super::bookkeeper::Bookkeeper;
-use pocketmesh_ledger::service::{self, Allowances, Applicant, Priority, Unpaid};
+use pocketmesh_ledger::priority::{self, Allowances, Applicant, Priority, Unpaid};
 use pocketmesh_types::{Credits, Instant, PeerId};
 
 /// The smallest cost. A peer that is not covered even for this has no credit with us.
@@ -9,13 +9,13 @@ const LEAST: Credits = Credits(1);
 
 /// What this device does for peers without credit.
 #[derive(Debug)]
-pub(super) struct Service {
+pub(super) struct Priorities {
     /// What its owner has decided.
     unpaid: Unpaid,
     allowances: Allowances,
 }
 
-impl Service {
+impl Priorities {
     pub(super) fn new(unpaid: Unpaid, allowances: Allowances) -> Self {
         Self { unpaid, allowances }
     }
@@ -37,7 +37,7 @@ impl Service {
             self.allowances
                 .draw(bookkeeper.with_history(applicant), cost, now)
         };
-        service::priority(self.unpaid, &standing, credit, cost, draw)
+        priority::priority(self.unpaid, &standing, credit, cost, draw)
     }
 
     /// The same without drawing.
@@ -53,20 +53,20 @@ impl Service {
             self.allowances
                 .holds(bookkeeper.with_history(applicant), cost, now)
         };
-        service::priority(self.unpaid, &standing, credit, cost, holds)
+        priority::priority(self.unpaid, &standing, credit, cost, holds)
     }
 
     pub(super) fn rank(&self, bookkeeper: &Bookkeeper, client: &PeerId) -> (Priority, Credits) {
         let (standing, credit) = bookkeeper.standing_and_credit(client);
-        let priority = service::priority(self.unpaid, &standing, credit, LEAST, |_| true);
+        let priority = priority::priority(self.unpaid, &standing, credit, LEAST, |_| true);
         (priority.unwrap_or(Priority::Idle), standing.debt())
     }
 
     /// Whether a client's debt is covered, or within what we accept on trust. Beyond that its
-    /// vouchers buy no more relaying, since promises cost nothing.
+    /// vouchers buy no more of a service, since promises cost nothing.
     pub(super) fn trusts(&self, bookkeeper: &Bookkeeper, client: &PeerId) -> bool {
         let (standing, credit) = bookkeeper.standing_and_credit(client);
-        match service::priority(Unpaid::Idle, &standing, credit, LEAST, |_| false) {
+        match priority::priority(Unpaid::Idle, &standing, credit, LEAST, |_| false) {
             Some(Priority::Covered) => true,
             Some(Priority::Trusted) => self.unpaid != Unpaid::None,
             Some(Priority::Idle) | None => false,
@@ -98,5 +98,5 @@ impl Service {
 /// Whether a peer has never worked for us, and has no credit with us.
 pub(super) fn is_stranger(bookkeeper: &Bookkeeper, peer: &PeerId) -> bool {
     let (standing, credit) = bookkeeper.standing_and_credit(peer);
-    standing.contributed() == Credits::default() && !service::is_covered(&standing, credit, LEAST)
+    standing.contributed() == Credits::default() && !priority::is_covered(&standing, credit, LEAST)
 }

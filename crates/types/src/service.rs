@@ -1,0 +1,180 @@
+//! The services that peers sell to each other by the unit, and the words that all of them share.
+//! specs/meters.md.
+//!
+//! Batch computing is not among them: it is paid by the task, after audits.
+
+use crate::{AgreementId, Credits, Hash, PerGib, size::Size};
+use alloc::string::{String, ToString};
+use core::{fmt, ops::Range};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+macro_rules! services {
+    ($($(#[$doc:meta])* $name:ident, $text:literal, $unit:ident;)*) => {
+        /// A service that is sold by the unit.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        #[derive(Serialize, Deserialize, JsonSchema)]
+        pub enum Service {
+            $($(#[$doc])* #[serde(rename = $text)] $name,)*
+        }
+
+        impl Service {
+            pub const ALL: &[Self] = &[$(Self::$name),*];
+
+            /// The name in receipts and tables. A peer announces that it knows the service by
+            /// accepting the stream protocol of this name.
+            pub fn name(self) -> &'static str {
+                match self { $(Self::$name => $text,)* }
+            }
+
+            /// What its meters count.
+            pub fn unit(self) -> Unit {
+                match self { $(Self::$name => Unit::$unit,)* }
+            }
+        }
+    };
+}
+
+services! {
+    /// Carrying connections between peers that cannot dial each other.
+    Relay, "relay", Bytes;
+}
+
+impl fmt::Display for Service {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+/// The services that a peer knows. One of an older release knows fewer.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ServiceSet(u32);
+
+impl ServiceSet {
+    /// Those of this release.
+    pub fn all() -> Self {
+        Service::ALL.iter().copied().collect()
+    }
+
+    /// Whether `service` is among them.
+    pub fn contains(self, service: Service) -> bool {
+        self.0 & (1 << service as u32) != 0
+    }
+}
+
+impl FromIterator<Service> for ServiceSet {
+    fn from_iter<I: IntoIterator<Item = Service>>(services: I) -> Self {
+        let bits = services.into_iter().map(|service| 1 << service as u32);
+        Self(bits.fold(0, |all, bit| all | bit))
+    }
+}
+
+/// What the meters of a service count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Unit {
+    Bytes,
+}
+
+impl Unit {
+    /// An amount as people read it, such as `3 MiB`.
+    pub fn show(self, units: u64) -> String {
+        match self {
+            Self::Bytes => Size(units).to_string(),
+        }
+    }
+}
+
+/// The price of a service: `nano` nano-credits for `per` units.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnitPrice {
+    pub nano: u64,
+    pub per: u64,
+}
+
+impl UnitPrice {
+    /// The cost of this many units, rounded down. `None` if it overflows, or if `per` is zero.
+    pub fn cost(self, units: u64) -> Option<Credits> {
+        let atto = u128::from(self.nano) * Credits::NANO.0;
+        let whole = atto.checked_mul(units.checked_div(self.per)?.into())?;
+        let rest = atto.checked_mul((units % self.per).into())? / u128::from(self.per);
+        whole.checked_add(rest).map(Credits)
+    }
+
+    /// Whether a unit costs more at this price than at `other`.
+    pub fn exceeds(self, other: Self) -> bool {
+        u128::from(self.nano) * u128::from(other.per)
+            > u128::from(other.nano) * u128::from(self.per)
+    }
+
+    /// The same price for a GiB, if it is stated for that many units.
+    pub fn per_gib(self) -> Option<PerGib> {
+        (self.per == GIB).then_some(PerGib(self.nano))
+    }
+}
+
+const GIB: u64 = 1 << 30;
+
+impl From<PerGib> for UnitPrice {
+    fn from(PerGib(nano): PerGib) -> Self {
+        Self { nano, per: GIB }
+    }
+}
+
+impl AgreementId {
+    /// Stands in for the agreement with a peer that knows none, because its release is older than
+    /// meters. Its bills and receipts state how many units they are for, but not which.
+    pub const UNNAMED: Self = Self(Hash([0; 32]));
+}
+
+/// A range of the units that one peer has served another under an agreement, and their price. A
+/// bill asks for it, and a receipt pays it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Usage {
+    pub service: Service,
+    pub agreement: AgreementId,
+    /// Units are numbered from 0 in each agreement.
+    pub units: Range<u64>,
+    pub price: UnitPrice,
+}
+
+impl Usage {
+    /// The number of units.
+    pub fn count(&self) -> u64 {
+        self.units.end.saturating_sub(self.units.start)
+    }
+
+    /// The cost, rounded down, or `None` if it overflows.
+    pub fn total(&self) -> Option<Credits> {
+        self.price.cost(self.count())
+    }
+
+    /// Whether it says which units it is about: there are some, and its agreement has a name.
+    pub fn names_its_units(&self) -> bool {
+        self.agreement != AgreementId::UNNAMED && !self.units.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_price_for_a_gib_costs_the_same_as_a_unit_price() {
+        for nano in [0, 1, 5_000, u64::MAX] {
+            for bytes in [0, 1, GIB - 1, GIB, 3 * GIB + 7, u64::MAX] {
+                let price = PerGib(nano);
+                assert_eq!(UnitPrice::from(price).cost(bytes), Some(price.cost(bytes)));
+            }
+        }
+    }
+
+    #[test]
+    fn an_absurd_price_has_no_cost() {
+        let price = |nano, per| UnitPrice { nano, per };
+        assert_eq!(price(1, 0).cost(1), None);
+        assert_eq!(price(u64::MAX, 1).cost(u64::MAX), None);
+        assert!(price(1, 0).exceeds(price(u64::MAX, 1)));
+        assert!(!price(6, 3).exceeds(price(2, 1)) && price(7, 3).exceeds(price(2, 1)));
+    }
+}

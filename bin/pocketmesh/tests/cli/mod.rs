@@ -17,5 +17,6 @@ mod jobs;
 pub mod lone;
 mod no_daemon;
 pub mod program;
+mod references;
 mod usage;
 mod wrong_uses;

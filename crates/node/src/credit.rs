@@ -17,7 +17,7 @@ mod tests;
 pub(crate) mod warnings;
 
 use crate::{
-    disk::journal::Entry,
+    disk::{journal::Entry, upgrade::version_1::translating},
     home::{Home, KeyError},
 };
 use pocketmesh_ledger::Record;
@@ -94,7 +94,7 @@ fn scan_last(
     segments.drain(..segments.len().saturating_sub(count));
     for found in &mut segments {
         let segment = found.first_sequence;
-        found.scan(context, |sequence, payload| {
+        let visit = translating(|sequence, payload| {
             if !Entry::is_credit(payload) {
                 return Ok(());
             }
@@ -107,7 +107,8 @@ fn scan_last(
                 }),
                 _ => Ok(()),
             }
-        })?;
+        });
+        found.scan(context, visit)?;
     }
     Ok(segments.first().map_or(0, |first| first.first_sequence))
 }

@@ -1,16 +1,17 @@
 //! What a data folder keeps, drops, and takes over from earlier releases. specs/housekeeping.md.
 
-use crate::rig::{DAEMON, Killed, LIMIT, Testnet, command, guest, poll};
+use crate::rig::{BINARY, DAEMON, Killed, LIMIT, Testnet, command, guest, poll};
 use pocketmesh_node::home::{LAYOUT, OLDEST_LAYOUT};
 use serde_json::Value;
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
     process::Command,
     time::Instant,
 };
 
-const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/releases");
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
 
 /// A data folder, with or without a daemon.
 struct Folder(PathBuf);
@@ -156,12 +157,8 @@ fn the_quota_holds_for_the_whole_folder_and_costs_no_unfetched_result() {
 #[test]
 fn the_folder_of_every_release_comes_up_as_it_was() {
     for version in OLDEST_LAYOUT..=LAYOUT {
-        let release = format!("{RELEASES}/{version}");
-        let expected = |name: &str| -> Value {
-            let text = fs::read(format!("{release}/{name}.json")).expect("run `make-release`");
-            serde_json::from_slice(&text).expect("JSON")
-        };
-        let scratch = unpack(version);
+        let expected = |name| said_by(version, name);
+        let scratch = folders_of(version);
         let [neighbour, folder] =
             ["peer-0", "peer-1"].map(|name| Folder(scratch.path().join(name)));
         let known = expected("neighbour");
@@ -173,15 +170,16 @@ fn the_folder_of_every_release_comes_up_as_it_was() {
         for version in [version, LAYOUT] {
             assert_eq!(folder.json(&["upgrade", "check"])["version"], version);
             let _daemon = folder.start();
-            assert_eq!(folder.json(&["wallet", "balance"]), expected("wallet"));
+            assert_includes(
+                &folder.json(&["wallet", "balance"]),
+                &expected("wallet"),
+                "wallet",
+            );
             assert_eq!(folder.json(&["status"])["provide"]["price"], 123);
-            let jobs = folder.json(&["job", "list"]);
-            for key in ["id", "state", "done"] {
-                assert_eq!(
-                    [&jobs[0][key], &jobs[1][key]],
-                    [&expected("jobs")[0][key], &expected("jobs")[1][key]]
-                );
-            }
+            let mut jobs = folder.json(&["job", "list"]);
+            let listed = jobs.as_array_mut().expect("a list");
+            listed.retain(|job| !job["name"].to_string().contains("-reduce-"));
+            assert_includes(&jobs, &expected("jobs"), "jobs");
             poll(LIMIT, "the known peer is back", || {
                 folder.json(&["peers", "list"])[0]["peer"] == known["peer"]
             });
@@ -189,30 +187,129 @@ fn the_folder_of_every_release_comes_up_as_it_was() {
             folder.ok(&["stop"]);
         }
         let _daemon = folder.start();
+        let newest = folder.newest();
+        let newest = newest["id"].as_str().expect("an id");
+        assert!(folder.stdout_of(newest).len() > 30_000);
+        let receipts = scratch.path().join("receipts.cbor");
+        let receipts = receipts.to_str().expect("text");
+        folder.ok(&["receipts", "export", newest, "-o", receipts]);
+        let paid = &folder.json(&["receipts", "verify", receipts])["paid"][0];
         assert!(
-            folder
-                .stdout_of(folder.newest()["id"].as_str().expect("an id"))
-                .len()
-                > 30_000
+            paid["tasks"] == 2 && paid["acknowledged"] == paid["amount"],
+            "{paid}"
         );
+        folder.ok(&["ledger", "audit"]);
     }
 }
 
+#[test]
+fn version_1_loses_nothing_to_a_full_disk_a_repeated_upgrade_or_a_checkpoint() {
+    let scratch = folders_of(1);
+    let folder = Folder(scratch.path().join("peer-1"));
+    let read = |name| fs::read(folder.0.join(name)).expect("read");
+    let before = ["version", "config.toml", "journal"].map(read);
+    let full = Command::new("sh")
+        .args([
+            "-c",
+            r#"ulimit -f 1 && exec "$@""#,
+            "sh",
+            BINARY,
+            "--data-dir",
+        ])
+        .arg(&folder.0)
+        .args(DAEMON)
+        .output();
+    assert!(!full.expect("it runs").status.success());
+    assert!(["version", "config.toml", "journal"].map(read) == before);
+
+    // As if the daemon had been killed after each step, before it noted that.
+    drop(folder.start());
+    fs::write(folder.0.join("version"), "1\n").expect("written");
+    let daemon = folder.start();
+    let settings = String::from_utf8(read("config.toml")).expect("text");
+    assert!(
+        settings.contains("\nkeep_results = \"36500d\""),
+        "{settings}"
+    );
+    assert!(read("journal").starts_with(&before[2]));
+
+    folder.run_texts(2_500);
+    folder.wait_for_compaction();
+    drop(daemon);
+    let _daemon = folder.start();
+    assert!(!read("journal").windows(5).any(|name| name == b"Money"));
+    folder.ok(&["ledger", "audit"]);
+    assert_includes(
+        &folder.json(&["wallet", "balance"]),
+        &said_by(1, "wallet"),
+        "wallet",
+    );
+    assert_includes(
+        &folder.json(&["wallet", "export"]),
+        &said_by(1, "history"),
+        "history",
+    );
+
+    let sums = format!("{FIXTURES}/releases/1/results.sha256");
+    let lines = fs::read_to_string(&sums).expect("read");
+    let jobs: BTreeSet<_> = lines
+        .lines()
+        .filter_map(|line| line.split('/').nth(1))
+        .collect();
+    for job in jobs {
+        let result = scratch.path().join(job);
+        folder.ok(&["job", "get", job, "-o", result.to_str().expect("text")]);
+    }
+    let checked = Command::new("sha256sum")
+        .args(["--check", "--quiet", &sums])
+        .current_dir(&scratch)
+        .status();
+    assert!(checked.expect("it runs").success());
+}
+
 /// The data folders that a release has left.
-fn unpack(version: u32) -> tempfile::TempDir {
+fn folders_of(version: u32) -> tempfile::TempDir {
+    unpack(&format!("releases/{version}/folders.tar.gz"))
+}
+
+/// What that release said about its folder.
+fn said_by(version: u32, name: &str) -> Value {
+    let text = fs::read(format!("{FIXTURES}/releases/{version}/{name}.json"));
+    serde_json::from_slice(&text.expect("run `make-release`")).expect("JSON")
+}
+
+/// Unpacks an archive of the fixtures.
+pub fn unpack(archive: &str) -> tempfile::TempDir {
     let scratch = tempfile::tempdir().expect("a folder");
-    let archive = format!("{RELEASES}/{version}/folders.tar.gz");
     let tar = Command::new("tar")
-        .args(["-xzf", &archive])
+        .args(["-xzf", &format!("{FIXTURES}/{archive}")])
         .current_dir(&scratch)
         .status();
     assert!(tar.expect("tar runs").success());
     scratch
 }
 
+/// Asserts that JSON is as an earlier release wrote it, except that objects may have gained fields.
+pub fn assert_includes(now: &Value, then: &Value, path: &str) {
+    match (now, then) {
+        (Value::Object(now), Value::Object(then)) => {
+            for (key, then) in then {
+                assert!(now.contains_key(key), "{path} has lost `{key}`");
+                assert_includes(&now[key], then, &format!("{path}/{key}"));
+            }
+        }
+        (Value::Array(now), Value::Array(then)) if now.len() == then.len() => {
+            for (at, (now, then)) in now.iter().zip(then).enumerate() {
+                assert_includes(now, then, &format!("{path}/{at}"));
+            }
+        }
+        _ => assert_eq!(now, then, "{path}"),
+    }
+}
+
 #[test]
 fn an_upgrade_says_why_it_stops_a_running_job() {
-    let scratch = unpack(OLDEST_LAYOUT);
+    let scratch = folders_of(2);
     let folder = Folder(scratch.path().join("peer-1"));
     assert!(folder.json(&["upgrade", "check"])["stops"][0].is_null());
 

@@ -2,7 +2,10 @@
 
 use super::{ReadError, open_sealed, owner};
 use crate::{
-    disk::journal::{Entry, checkpoint::Content, condense::condense},
+    disk::{
+        journal::{Entry, checkpoint::Content, condense::condense},
+        upgrade::version_1::translating,
+    },
     home::Home,
 };
 use pocketmesh_ledger::{
@@ -100,7 +103,7 @@ fn audit_segment(
     let mut audit = Audit::new(peer);
     let mut signatures = 0;
     let mut checkpoint = (segment.first_sequence > 0).then(Content::default);
-    let scanned = segment.scan(context, |sequence, payload| {
+    let look = translating(|sequence, payload| {
         // Records of other kinds must be readable as well, because they are part of the same chain.
         match Entry::decode(payload).map_err(|error| malformed(sequence, error.to_string()))? {
             Entry::Credit { record, .. } => {
@@ -133,7 +136,7 @@ fn audit_segment(
         }
         Ok(())
     });
-    let scanned = scanned.map_err(bad_record_of)?;
+    let scanned = segment.scan(context, look).map_err(bad_record_of)?;
     if checkpoint.is_some() {
         return Err(malformed(segment.first_sequence, "the checkpoint has no end".into()).into());
     }

@@ -4,6 +4,7 @@
 pub mod checkpoint;
 pub mod condense;
 
+use super::upgrade::version_1::translating;
 use crate::{
     compute::results::batch,
     home::{Home, KeyError},
@@ -144,14 +145,15 @@ pub enum ReadError {
 pub fn read(home: &Home, mut show: impl FnMut(serde_json::Value)) -> Result<(), ReadError> {
     let lock = FolderLock::acquire(home.dir())?;
     let me = Key::from_seed(home.seed()?.bytes()).peer();
-    Journal::open(&lock, context(&home.config().network, &me), |_, payload| {
+    let look = translating(|_, payload| {
         let entry = match Entry::decode(payload)? {
             Entry::Protocol(record) => serde_json::to_value(&*record)?,
             other => serde_json::to_value(&other)?,
         };
         show(entry);
         Ok(())
-    })?;
+    });
+    Journal::open(&lock, context(&home.config().network, &me), look)?;
     Ok(())
 }
 

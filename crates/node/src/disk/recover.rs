@@ -16,6 +16,7 @@ use crate::{
             checkpoint::Content,
             condense::{Condenser, Forgotten},
         },
+        upgrade::version_1::translating,
     },
     home::Home,
     run::error::RunError,
@@ -87,7 +88,7 @@ pub fn recover(
         forgotten: forgotten.clone(),
         is_only_copy: replay.restorer.is_only_copy(),
     };
-    let look = |sequence, payload: &[u8]| replay.take(sequence, payload);
+    let look = translating(|sequence, payload| replay.take(sequence, payload));
     let opened = Journal::open_with_checkpoints(lock, context, look, condenser);
     replay.restore_blobs();
     let Replay {

@@ -4,10 +4,11 @@
 //! take the step again.
 
 pub mod jobs;
+pub(crate) mod version_1;
 
 use crate::{
     compute::results::Results,
-    home::{Home, LAYOUT, OLDEST_LAYOUT},
+    home::{Home, LAYOUT, OLDEST_LAYOUT, Storage},
 };
 use pocketmesh_protocol::FinalTask;
 use pocketmesh_store::{Index, journal::BoxError};
@@ -31,11 +32,16 @@ const ROWS_PER_BATCH: usize = 256;
 pub struct Step {
     /// What changes, for people.
     pub change: &'static str,
-    run: fn(&Home, &Index) -> Result<(), BoxError>,
+    run: fn(&mut Home, &Index) -> Result<(), BoxError>,
 }
 
 /// The length makes a new version without a migration an error of compilation.
 static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
+    Step {
+        change: "`storage.keep_results` is set to 100 years, so that no result expires unfetched; \
+                 but only the newest 256 finished jobs are kept",
+        run: keep_results,
+    },
     Step {
         change: "the results of jobs move from the index into the folder `results`",
         run: move_results,
@@ -61,8 +67,18 @@ pub(crate) fn migrate(home: &mut Home, index: &Index) -> Result<(), BoxError> {
     Ok(())
 }
 
+/// Version 1 kept results permanently. With the default, the first start would remove those of
+/// more than a month ago. The journal stays as it is: [`version_1`] reads its entries.
+fn keep_results(home: &mut Home, _: &Index) -> Result<(), BoxError> {
+    // Version 1 had no such setting, so any other value is the owner's choice for this release.
+    if home.config().storage.keep_results == Storage::default().keep_results {
+        home.change_setting("storage.keep_results", Some("36500d"))?;
+    }
+    Ok(())
+}
+
 /// The start reads the results themselves from the journal. Only the notes on releases must move.
-fn move_results(home: &Home, index: &Index) -> Result<(), BoxError> {
+fn move_results(home: &mut Home, index: &Index) -> Result<(), BoxError> {
     let results = Results::new(home.results());
     for entry in index.tree("results")?.scan_prefix(b"released ") {
         if let Some(&job) = entry?.0.last_chunk() {
@@ -74,7 +90,7 @@ fn move_results(home: &Home, index: &Index) -> Result<(), BoxError> {
 
 /// Converts the results that have a manifest. The start reads all others from the journal.
 /// The old files stay for now, so that the old release can still open the folder if this fails.
-fn encode_batches(home: &Home, _: &Index) -> Result<(), BoxError> {
+fn encode_batches(home: &mut Home, _: &Index) -> Result<(), BoxError> {
     let results = Results::new(home.results());
     for job in results.jobs() {
         let folder = results.folder_of(&job);

@@ -18,7 +18,7 @@ pub(super) const VERSION: &str = "version";
 /// The version that this release writes.
 pub const LAYOUT: u32 = 4;
 /// The oldest version that it opens. The daemon [upgrades](crate::disk::upgrade) older folders.
-pub const OLDEST_LAYOUT: u32 = 2;
+pub const OLDEST_LAYOUT: u32 = 1;
 /// What every data folder has.
 const ESSENTIAL: [&str; 4] = [KEY, CONFIG, NETWORK, VERSION];
 /// What a daemon makes in it.
@@ -191,7 +191,7 @@ mod tests {
         let error = Home::open(home.dir()).expect_err("later").to_string();
         assert!(
             error.contains(
-                "has version 7, and this release opens 2 to 4: use the release that made it"
+                "has version 7, and this release opens 1 to 4: use the release that made it"
             ),
             "{error}"
         );

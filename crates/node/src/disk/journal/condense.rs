@@ -15,11 +15,11 @@ use super::{
     Entry, WithResults,
     checkpoint::{Checkpoint, Content},
 };
-use crate::credit::open_unchecked;
+use crate::{credit::open_unchecked, disk::upgrade::version_1::translating};
 use parking_lot::Mutex;
 use pocketmesh_ledger as ledger;
 use pocketmesh_protocol::{Config, Peer, settlement::SettlementConfig};
-use pocketmesh_store::journal::{BoxError, Condense, Records};
+use pocketmesh_store::journal::{BoxError, Condense, Records, Visitor};
 use pocketmesh_types::{Arch, Hash, JobId, PeerId, PerGib, Price, ProfileId, UnixTime};
 use pocketmesh_wire::{Key, Signer, cbor};
 use std::{
@@ -98,6 +98,7 @@ pub fn condense(
     records: &mut Records<'_>,
     put: &mut dyn FnMut(&[u8]) -> Result<(), BoxError>,
 ) -> Result<(Content, Vec<JobId>), BoxError> {
+    let mut records = |look: &mut Visitor<'_>| records(&mut translating(look));
     let mut restored = Restored::new(me);
     records(&mut |_, payload| restored.take(Entry::decode(payload)?))?;
     let jobs = restored.peer.jobs().kept(restored.peer.settlement());

@@ -1,5 +1,6 @@
 //! Finds the jobs that an upgrade stops.
 
+use super::version_1::translating;
 use crate::{
     credit::ReadError,
     disk::journal::{Entry, context},
@@ -19,7 +20,7 @@ pub fn outdated(home: &Home) -> Result<BTreeSet<JobId>, ReadError> {
     }
     let profile = pocketmesh_sandbox::profile_id();
     let context = context(&home.config().network, &home.seed()?.peer());
-    journal::scan(home.dir(), context, |_, payload| {
+    let look = translating(|_, payload| {
         if let Entry::Protocol(record) = Entry::decode(payload)? {
             match record.as_compute() {
                 Some(Record::Submitted { job, .. }) if job.profile != profile => {
@@ -30,6 +31,7 @@ pub fn outdated(home: &Home) -> Result<BTreeSet<JobId>, ReadError> {
             }
         }
         Ok(())
-    })?;
+    });
+    journal::scan(home.dir(), context, look)?;
     Ok(jobs)
 }

@@ -22,6 +22,7 @@ mod open;
 mod outage;
 mod readme;
 mod reasons;
+mod receipts;
 pub mod rig;
 mod rules;
 mod sharing;

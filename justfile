@@ -141,6 +141,10 @@ attacks:
 nat:
     cargo test --release --locked --test processes -- --include-ignored --nocapture nat::
 
+# This tree beside the last release, which is built once unless BINARY names it. Needs the same.
+mixed *binary:
+    bin/pocketmesh/tests/mixed-mesh "$@"
+
 # Memory, processor time, wake-ups and traffic of an idle phone: fifteen minutes. Needs the same.
 idle:
     cargo test --release --locked --test processes -- --ignored --nocapture an_idle_phone

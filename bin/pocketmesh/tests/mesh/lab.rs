@@ -7,6 +7,7 @@ use crate::rig::{BINARY, Killed, LIMIT, Testnet, poll};
 use serde_json::Value;
 use std::{
     cell::RefCell,
+    collections::BTreeMap,
     env,
     fs::{self, File},
     io::{self, Write},
@@ -25,12 +26,15 @@ pub const SYMMETRIC: &str = "masquerade fully-random";
 pub struct Lab {
     folder: TempDir,
     hosts: RefCell<Vec<String>>,
+    /// The binaries of the hosts that run another release.
+    installed: RefCell<BTreeMap<String, PathBuf>>,
 }
 
 /// A daemon in the lab.
 pub struct Device {
     pub home: PathBuf,
     pub process: Killed,
+    binary: PathBuf,
 }
 
 impl Lab {
@@ -39,6 +43,7 @@ impl Lab {
         let lab = Self {
             folder: tempfile::tempdir().expect("a folder"),
             hosts: RefCell::default(),
+            installed: RefCell::default(),
         };
         let check = "nft add table nat && ip link add type veth && ip link add type bridge";
         let tried = Command::new("unshare")
@@ -145,17 +150,31 @@ impl Lab {
         self.folder.path().join(host)
     }
 
+    /// Makes a host use this binary, for its daemon and its commands.
+    pub fn install(&self, host: &str, binary: PathBuf) {
+        self.installed.borrow_mut().insert(host.into(), binary);
+    }
+
     /// Starts the daemon of a host.
     pub fn start(&self, host: &str, args: &[&str]) -> Device {
         let home = self.folder(host);
         let mut command = self.inside(host);
-        command.args([BINARY, "daemon", "--dedicated"]).args(args);
+        let installed = self.installed.borrow().get(host).cloned();
+        let binary = installed.unwrap_or_else(|| BINARY.into());
+        command
+            .arg(&binary)
+            .args(["daemon", "--dedicated"])
+            .args(args);
         command
             .env("POCKETMESH_HOME", &home)
             .env("XDG_CACHE_HOME", self.folder.path());
         command.stderr(File::create(home.with_extension("log")).expect("a log"));
         let process = Testnet::started(command);
-        Device { home, process }
+        Device {
+            home,
+            process,
+            binary,
+        }
     }
 
     /// Stops a daemon, and starts it again without arguments.
@@ -189,7 +208,7 @@ impl Device {
     /// Runs a command that must succeed, and returns its output.
     pub fn ok(&self, args: &[&str]) -> String {
         succeed(
-            Command::new(BINARY)
+            Command::new(&self.binary)
                 .env("POCKETMESH_HOME", &self.home)
                 .args(args),
         )

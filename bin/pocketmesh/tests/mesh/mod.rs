@@ -16,6 +16,7 @@ mod large;
 mod lost;
 mod manners;
 mod memory;
+mod mixed;
 mod models;
 mod nat;
 mod open;

@@ -12,7 +12,7 @@ use std::{
 };
 
 /// Starts a public peer at site 1 that runs no tasks.
-fn relay(lab: &Lab) -> Device {
+pub fn relay(lab: &Lab) -> Device {
     let host = lab.server(1);
     let config = r#"network = "main"
         listen = ["/ip4/0.0.0.0/tcp/4001", "/ip4/0.0.0.0/udp/4001/quic-v1", "/ip6/::/tcp/4001"]
@@ -22,22 +22,22 @@ fn relay(lab: &Lab) -> Device {
     lab.start(&host, &[])
 }
 
-const JOIN: [&str; 2] = ["--bootstrap", "/ip4/11.0.1.2/tcp/4001"];
+pub const JOIN: [&str; 2] = ["--bootstrap", "/ip4/11.0.1.2/tcp/4001"];
 
 /// Starts a peer with the default settings behind a router, and waits until it has a relay.
-fn at_home(lab: &Lab, site: u8, nat: &str) -> Device {
+pub fn at_home(lab: &Lab, site: u8, nat: &str) -> Device {
     let device = lab.start(&lab.home(site, nat), &JOIN);
     device.address_with("p2p-circuit");
     device
 }
 
-fn is_direct(from: &Device, to: &Device) -> bool {
+pub fn is_direct(from: &Device, to: &Device) -> bool {
     let connection = from.connection(to);
     connection.is_some_and(|row| !row["address"].to_string().contains("p2p-circuit"))
 }
 
 /// Submits a job for other peers, and returns at once.
-fn submit(requester: &Device, tasks: u32) {
+pub fn submit(requester: &Device, tasks: u32) {
     let range = format!("0..{tasks}");
     requester.ok(&[
         "run",
@@ -51,7 +51,7 @@ fn submit(requester: &Device, tasks: u32) {
     ]);
 }
 
-fn wait_for_all(requester: &Device, tasks: u32) {
+pub fn wait_for_all(requester: &Device, tasks: u32) {
     poll(LIMIT, "the job has ended", || {
         requester.count("/jobs/active") == 0
     });

@@ -1,5 +1,5 @@
-//! The functions of WASI preview 1, and how a module in text form imports them. Shared by the
-//! tests.
+//! All functions of WASI preview 1, as its specification lists them, and how a module in text form
+//! imports them. Shared by the tests.
 
 /// Name and parameters of each function (i = i32, l = i64). All except `proc_exit` return an errno.
 pub const FUNCTIONS: [(&str, &str); 46] = [

@@ -1,7 +1,9 @@
 //! The same profile on different backends and settings: the outcomes are equal, fuel included.
 
-use crate::rig::{ENGINE, PULLEY, command, engine, guest, load, task, wat, with_args};
-use pocketmesh_sandbox::{Config, Contents, Deadline, Executed, Task};
+use crate::rig::{
+    ENGINE, PULLEY, command, engine, guest, outcome_in, reading, task, wat, with_args,
+};
+use pocketmesh_sandbox::{Config, Deadline, Executed, Task};
 use pocketmesh_types::{Exit, Fuel};
 
 /// A small task for each shipped program, and programs that end in every possible way.
@@ -11,28 +13,10 @@ fn works() -> Vec<(String, Vec<u8>, Task)> {
     let mut works = vec![
         ("mandelbrot", with_args(&["3", "64", "8"])),
         ("primes", with_args(&["0", "20000000", "200"])),
-        (
-            "wordcount",
-            Task {
-                stdin: text.into(),
-                ..task()
-            },
-        ),
-        (
-            "wordmerge",
-            Task {
-                stdin: listing.into(),
-                ..task()
-            },
-        ),
+        ("wordcount", reading(text)),
+        ("wordmerge", reading(listing)),
         ("textgen", with_args(&["5", "3000"])),
-        (
-            "noop",
-            Task {
-                stdin: (0..64).collect::<Vec<u8>>().into(),
-                ..task()
-            },
-        ),
+        ("noop", reading((0..64).collect::<Vec<u8>>())),
         ("noop", task()),
         ("primes", with_args(&["nonsense"])),
     ]
@@ -98,11 +82,7 @@ const ENDS: [&str; 12] = [
 fn all(engine: &pocketmesh_sandbox::Engine) -> Vec<Executed> {
     works()
         .into_iter()
-        .map(|(_, wasm, task)| {
-            engine
-                .run(&load(engine, &wasm), task, Contents::default())
-                .expect("an outcome")
-        })
+        .map(|(_, wasm, task)| outcome_in(engine, &wasm, task))
         .collect()
 }
 

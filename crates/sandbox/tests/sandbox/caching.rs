@@ -1,6 +1,6 @@
 //! The cache of compiled programs: files are verified, and anything wrong is compiled again.
 
-use crate::rig::{engine, guest, task};
+use crate::rig::{engine, engine_with, guest, reading, task};
 use pocketmesh_sandbox::{Backend, Config, Contents, Engine};
 use pocketmesh_types::{BlobId, Exit};
 use std::fs;
@@ -8,10 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 fn cached(directory: &Path) -> Engine {
-    engine(&Config {
-        cache_dir: Some(directory.join("compiled")),
-        ..Config::default()
-    })
+    engine_with(|config| config.cache_dir = Some(directory.join("compiled")))
 }
 
 /// Runs the no-op program, and returns how often its bytes were read.
@@ -23,20 +20,10 @@ fn reads(engine: &Engine) -> usize {
         Ok(wasm.clone())
     };
     let program = engine.load(BlobId::of(&wasm), &read).expect("a program");
-    let run = engine
-        .run(
-            &program,
-            pocketmesh_sandbox::Task {
-                stdin: vec![9; 64].into(),
-                ..task()
-            },
-            Contents::default(),
-        )
-        .expect("an outcome");
-    assert_eq!(
-        (run.outcome.exit, run.written.stdout),
-        (Exit::Code(0), vec![0; 32])
-    );
+    let run = engine.run(&program, reading([9; 64]), Contents::default());
+    let run = run.expect("an outcome");
+    assert_eq!(run.outcome.exit, Exit::Code(0));
+    assert_eq!(run.written.stdout, vec![0; 32]);
     count.into_inner()
 }
 
@@ -124,19 +111,13 @@ fn nobody_else_can_touch_the_cache() {
 #[test]
 fn programs_run_without_a_cache_if_it_cannot_be_opened() {
     let file = tempfile::NamedTempFile::new().expect("a file, not a directory");
-    let engine = engine(&Config {
-        cache_dir: Some(file.path().into()),
-        ..Config::default()
-    });
+    let engine = engine_with(|config| config.cache_dir = Some(file.path().into()));
     assert_eq!((reads(&engine), reads(&engine)), (1, 0));
 }
 
 #[test]
 fn memory_holds_no_more_programs_than_allowed() {
-    let engine = engine(&Config {
-        programs: 1,
-        ..Config::default()
-    });
+    let engine = engine_with(|config| config.programs = 1);
     assert_eq!((reads(&engine), reads(&engine)), (1, 0));
     engine
         .check(&guest("primes"), &task().limits)

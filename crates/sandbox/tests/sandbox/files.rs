@@ -6,8 +6,9 @@ use crate::files_script::{
     INVAL, ISDIR, MFILE, NAMETOOLONG, NOENT, NOTDIR, NOTEMPTY, NOTSUP, PERM, READ, ROFS, ROOT,
     SPIPE, Script, TRUNCATE, WRITE, entries, names, value,
 };
-use crate::rig::{task, with_files};
-use pocketmesh_sandbox::{CollectedFile, Contents, Task};
+use crate::rig::{ENGINE, load, task, with_files};
+use pocketmesh_sandbox::{CollectedFile, Contents, Failure, Task};
+use pocketmesh_types::Output;
 
 const BOTH: u64 = READ | WRITE;
 
@@ -19,6 +20,13 @@ fn collected(files: &[(&str, &[u8])]) -> Vec<CollectedFile> {
             bytes: bytes.to_vec(),
         })
         .collect()
+}
+
+/// Makes a file that contains its path.
+fn write_own_path(script: &mut Script, path: &str) {
+    script.open(path, CREATE, WRITE, value(4));
+    script.write(4, path, value(path.len() as u64));
+    script.close(4, FINE);
 }
 
 /// A script with many kinds of calls, which leaves some files.
@@ -33,12 +41,9 @@ pub fn busy() -> Script {
         script.close(5, FINE);
     }
     for number in (0..50).step_by(3) {
-        script.rename(
-            &format!("out/a/file-{number}"),
-            &format!("tmp/{number}"),
-            FINE,
-        );
-        script.stat_at(ROOT, format!("tmp/{number}"), 8, FINE);
+        let moved = format!("tmp/{number}");
+        script.rename(&format!("out/a/file-{number}"), &moved, FINE);
+        script.stat_at(ROOT, moved, 8, FINE);
     }
     script.rename("out/a", "out/b", FINE);
     script.readdir(4, 500, 0, value(500));
@@ -51,22 +56,10 @@ pub fn busy() -> Script {
 #[test]
 fn the_root_is_preopened_and_holds_three_directories() {
     let mut script = Script::default();
-    script.call("$prestat (i32.const 3) (i32.const 32)", 32, value(1 << 32));
-    script.call(
-        "$prestat_name (i32.const 3) (i32.const 64) (i32.const 1)",
-        64,
-        value(u64::from(b'/')),
-    );
-    script.call(
-        "$prestat_name (i32.const 3) (i32.const 64) (i32.const 0)",
-        64,
-        NAMETOOLONG,
-    );
-    script.call(
-        "$prestat_name (i32.const 4) (i32.const 64) (i32.const 1)",
-        64,
-        BADF,
-    );
+    script.call("fd_prestat_get 3 32", value(1 << 32));
+    script.call_at("fd_prestat_dir_name 3 64 1", 64, value(u64::from(b'/')));
+    script.call_at("fd_prestat_dir_name 3 64 0", 64, NAMETOOLONG);
+    script.call_at("fd_prestat_dir_name 4 64 1", 64, BADF);
     script.readdir(ROOT, 4096, 0, FINE);
     for (ino, path) in [(1, "."), (2, "in"), (3, "out"), (4, "tmp/")] {
         script.stat_at(ROOT, path, 0, value(1));
@@ -117,13 +110,8 @@ fn input_files_are_numbered_in_the_order_of_the_tree() {
     script.pread(4, u64::MAX, 100, value(0));
     script.mkdir("out/new", FINE);
     script.stat_at(ROOT, "out/new", 8, value(11));
-    assert_eq!(
-        script
-            .run_with(task.clone(), contents.clone())
-            .written
-            .stderr,
-        b"deepep"
-    );
+    let run = script.run_with(task.clone(), contents.clone());
+    assert_eq!(run.written.stderr, b"deepep");
 
     let mut script = Script::default();
     script.open("in", DIRECTORY, READ, value(4));
@@ -197,16 +185,8 @@ fn nothing_can_be_written_under_in_and_the_given_directories_stay() {
     script.open("in/a", CREATE, READ, value(5));
     script.write(5, "x", BADF);
     script.set_size(5, 0, INVAL);
-    script.call(
-        "$allocate (i32.const 5) (i64.const 0) (i64.const 9)",
-        32,
-        INVAL,
-    );
-    script.call(
-        "$times (i32.const 5) (i64.const 0) (i64.const 0) (i32.const 5)",
-        32,
-        ROFS,
-    );
+    script.call("fd_allocate 5 0 9", INVAL);
+    script.call("fd_filestat_set_times 5 0 0 5", ROFS);
     script.read(5, 10, value(5));
     let run = script.run_with(task, contents);
     assert_eq!(run.written.stderr, b"bytes");
@@ -305,36 +285,19 @@ fn names_that_some_systems_lack_cannot_be_created() {
     for depth in 0..8 {
         let text = script.text(&name);
         // Eight names with the slashes between them have 2,047 bytes.
-        script.call(
-            &format!("$mkdir (i32.const {}) {text}", 4 + depth),
-            32,
-            FINE,
-        );
-        script.open_at(
-            4 + depth,
-            &name,
-            DIRECTORY,
-            0,
-            0,
-            value(u64::from(depth) + 5),
-        );
+        script.call(&format!("path_create_directory {} {text}", 4 + depth), FINE);
+        let deeper = value(u64::from(depth) + 5);
+        script.open_at(4 + depth, &name, DIRECTORY, 0, 0, deeper);
     }
     let one = script.text("z");
-    script.call(&format!("$mkdir (i32.const 12) {one}"), 32, NAMETOOLONG);
+    script.call(&format!("path_create_directory 12 {one}"), NAMETOOLONG);
     // A directory that contains long paths cannot move further down either.
     script.mkdir("tmp/d", FINE);
-    script.rename(&format!("tmp/{name}"), "tmp/d/e", FINE);
-    script.rename("tmp/d/e", &format!("tmp/{name}"), FINE);
-    script.rename(
-        &format!("tmp/{name}"),
-        &format!("tmp/d/{name}"),
-        NAMETOOLONG,
-    );
-    script.rename(
-        &format!("tmp/{name}/{name}"),
-        &format!("tmp/d/{name}"),
-        FINE,
-    );
+    let (top, lower) = (format!("tmp/{name}"), format!("tmp/d/{name}"));
+    script.rename(&top, "tmp/d/e", FINE);
+    script.rename("tmp/d/e", &top, FINE);
+    script.rename(&top, &lower, NAMETOOLONG);
+    script.rename(&format!("{top}/{name}"), &lower, FINE);
     script.run();
 }
 
@@ -367,7 +330,7 @@ fn opening_does_what_its_flags_say() {
     script.open("out/f", 0, 0, value(7));
     script.read(7, 1, BADF);
     script.write(7, "x", BADF);
-    script.call("$filestat (i32.const 7) (i32.const 64)", 80, value(4));
+    script.call_at("fd_filestat_get 7 64", 80, value(4));
     script.open("out", 0, READ, value(8));
     script.read(8, 1, ISDIR);
     script.pread(8, 0, 1, ISDIR);
@@ -375,8 +338,8 @@ fn opening_does_what_its_flags_say() {
     script.pwrite(8, 0, "x", BADF);
     script.set_size(8, 0, INVAL);
     script.seek(8, 0, 0, BADF);
-    script.call("$tell (i32.const 8) (i32.const 32)", 32, BADF);
-    script.call("$sync (i32.const 8)", 32, FINE);
+    script.call("fd_tell 8 32", BADF);
+    script.call("fd_sync 8", FINE);
     assert_eq!(script.run().written.stderr, b"123");
 }
 
@@ -386,7 +349,7 @@ fn reading_and_writing_move_the_position_and_seeking_sets_it() {
     script.open("out/f", CREATE, BOTH, value(4));
     script.write(4, "hello", value(5));
     script.write(4, "", value(0));
-    script.call("$tell (i32.const 4) (i32.const 32)", 32, value(5));
+    script.call("fd_tell 4 32", value(5));
     script.seek(4, 1, 0, value(1));
     script.seek(4, 1, 1, value(2));
     script.seek(4, -1, 2, value(4));
@@ -402,7 +365,7 @@ fn reading_and_writing_move_the_position_and_seeking_sets_it() {
     script.stat("out/f", value(5));
     script.write(4, "!", value(1));
     script.pwrite(4, 2, "LL", value(2));
-    script.call("$tell (i32.const 4) (i32.const 32)", 32, value(9));
+    script.call("fd_tell 4 32", value(9));
     script.pread(4, 0, 100, value(9));
     script.pwrite(4, 1 << 63, "x", FBIG);
     script.seek(4, i64::MAX, 0, value(i64::MAX as u64));
@@ -422,13 +385,13 @@ fn appending_goes_to_the_end_whatever_the_position_is() {
     script.write(5, "two ", value(4));
     script.seek(4, 0, 0, value(0));
     script.write(4, "three", value(5));
-    script.call("$tell (i32.const 4) (i32.const 32)", 32, value(13));
-    script.call("$flags (i32.const 4) (i32.const 0)", 32, FINE);
+    script.call("fd_tell 4 32", value(13));
+    script.call("fd_fdstat_set_flags 4 0", FINE);
     script.seek(4, 0, 0, value(0));
     script.write(4, "ONE", value(3));
-    script.call("$flags (i32.const 5) (i32.const 1)", 32, FINE);
+    script.call("fd_fdstat_set_flags 5 1", FINE);
     script.write(5, ".", value(1));
-    script.call("$flags (i32.const 5) (i32.const 32)", 32, INVAL);
+    script.call("fd_fdstat_set_flags 5 32", INVAL);
     assert_eq!(
         script.run().written.files,
         collected(&[("f", b"ONE two three.")])
@@ -443,39 +406,15 @@ fn files_are_truncated_and_extended_with_zeros() {
     script.set_size(4, 5, FINE);
     script.set_size(4, 8, FINE);
     script.pread(4, 0, 100, value(8));
-    script.call(
-        "$allocate (i32.const 4) (i64.const 2) (i64.const 3)",
-        32,
-        FINE,
-    );
+    script.call("fd_allocate 4 2 3", FINE);
     script.stat("out/f", value(8));
-    script.call(
-        "$allocate (i32.const 4) (i64.const 6) (i64.const 4)",
-        32,
-        FINE,
-    );
+    script.call("fd_allocate 4 6 4", FINE);
     script.stat("out/f", value(10));
-    script.call(
-        "$allocate (i32.const 4) (i64.const 6) (i64.const 0)",
-        32,
-        INVAL,
-    );
-    script.call(
-        "$allocate (i32.const 4) (i64.const -1) (i64.const 1)",
-        32,
-        INVAL,
-    );
-    script.call(
-        "$allocate (i32.const 4) (i64.const 0x7fffffffffffffff) (i64.const 1)",
-        32,
-        FBIG,
-    );
+    script.call("fd_allocate 4 6 0", INVAL);
+    script.call("fd_allocate 4 -1 1", INVAL);
+    script.call("fd_allocate 4 0x7fffffffffffffff 1", FBIG);
     script.set_size(4, u64::MAX, FBIG);
-    script.call(
-        "$allocate (i32.const 1) (i64.const 0) (i64.const 1)",
-        32,
-        SPIPE,
-    );
+    script.call("fd_allocate 1 0 1", SPIPE);
     script.set_size(1, 0, INVAL);
     let run = script.run();
     assert_eq!(run.written.stderr, b"hello\0\0\0");
@@ -491,7 +430,7 @@ fn a_removed_file_remains_available_while_it_is_open() {
     script.unlink("tmp/f", NOENT);
     script.stat("tmp/f", NOENT);
     script.pread(4, 0, 100, value(10));
-    script.call("$filestat (i32.const 4) (i32.const 64)", 96, value(10));
+    script.call_at("fd_filestat_get 4 64", 96, value(10));
     script.open("tmp/f", CREATE | EXCLUSIVE, BOTH, value(5));
     script.write(5, "another", value(7));
     script.rename("tmp/f", "tmp/g", FINE);
@@ -543,9 +482,7 @@ fn renaming_replaces_only_the_same_kind() {
         script.mkdir(folder, FINE);
     }
     for file in ["out/f", "out/g", "out/d/e/h"] {
-        script.open(file, CREATE, WRITE, value(4));
-        script.write(4, file, value(file.len() as u64));
-        script.close(4, FINE);
+        write_own_path(&mut script, file);
     }
     let answers = [
         ("out/none", "out/x", NOENT),
@@ -600,13 +537,8 @@ fn a_listing_continues_while_the_directory_changes() {
     for (round, cookie) in cookies.into_iter().enumerate() {
         script.readdir(4, 120, cookie, value(if cookie == 19 { 93 } else { 120 }));
         let first = (cookie as usize).saturating_sub(2);
-        for (number, name) in
-            files
-                .iter()
-                .enumerate()
-                .skip(first)
-                .take(if cookie == 0 { 2 } else { 3 })
-        {
+        let listed = if cookie == 0 { 2 } else { 3 };
+        for (number, name) in files.iter().enumerate().skip(first).take(listed) {
             match number % 2 {
                 0 => script.unlink(&format!("tmp/{name}"), FINE),
                 _ => script.rename(&format!("tmp/{name}"), &format!("tmp/new-{name}"), FINE),
@@ -660,17 +592,17 @@ fn descriptors_are_the_lowest_free_numbers() {
     script.read(0, 1, value(0));
     script.write(77, "x", value(1));
     script.read(0, 1, value(1));
-    script.call("$renumber (i32.const 77) (i32.const 5)", 32, FINE);
+    script.call("fd_renumber 77 5", FINE);
     script.write(77, "x", BADF);
     script.write(5, "y", value(1));
-    script.call("$renumber (i32.const 77) (i32.const 5)", 32, BADF);
-    script.call("$renumber (i32.const 5) (i32.const 77)", 32, BADF);
-    script.call("$renumber (i32.const 5) (i32.const 5)", 32, FINE);
-    script.call("$renumber (i32.const 5) (i32.const -1)", 32, BADF);
+    script.call("fd_renumber 77 5", BADF);
+    script.call("fd_renumber 5 77", BADF);
+    script.call("fd_renumber 5 5", FINE);
+    script.call("fd_renumber 5 -1", BADF);
     script.read(0, 1, value(1));
     // Standard output moves to another number, and writing to 2 reaches it. A file takes its place.
     script.open("out/stderr", CREATE, WRITE, value(77));
-    script.call("$renumber (i32.const 77) (i32.const 2)", 32, FINE);
+    script.call("fd_renumber 77 2", FINE);
     script.write(2, "into the file", value(13));
     script.close(3, FINE);
     script.stat("tmp", BADF);
@@ -695,41 +627,17 @@ fn fdstat_reports_the_possible_operations() {
         (5, 4, file | READ),
         (6, 4, file | READ | more),
     ] {
-        script.call(
-            &format!("$fdstat (i32.const {fd}) (i32.const 64)"),
-            64,
-            value(kind),
-        );
-        script.call(
-            &format!("$fdstat (i32.const {fd}) (i32.const 64)"),
-            72,
-            value(rights),
-        );
-        script.call(
-            &format!("$fdstat (i32.const {fd}) (i32.const 64)"),
-            80,
-            value(0),
-        );
+        script.call_at(&format!("fd_fdstat_get {fd} 64"), 64, value(kind));
+        script.call_at(&format!("fd_fdstat_get {fd} 64"), 72, value(rights));
+        script.call_at(&format!("fd_fdstat_get {fd} 64"), 80, value(0));
     }
     // C libraries pass a directory's inherited rights on when they open a file.
-    script.call("$fdstat (i32.const 3) (i32.const 64)", 64, value(3));
+    script.call_at("fd_fdstat_get 3 64", 64, value(3));
     let folder = 0b1_1001 | (0xfff << 9) | (1 << 21) | (1 << 23) | (0b111 << 24);
-    script.call("$fdstat (i32.const 3) (i32.const 64)", 72, value(folder));
-    script.call(
-        "$fdstat (i32.const 3) (i32.const 64)",
-        80,
-        value(folder | file | READ | more),
-    );
-    script.call(
-        "$rights (i32.const 4) (i64.const 0) (i64.const 0)",
-        32,
-        NOTSUP,
-    );
-    script.call(
-        "$rights (i32.const 9) (i64.const 0) (i64.const 0)",
-        32,
-        BADF,
-    );
+    script.call_at("fd_fdstat_get 3 64", 72, value(folder));
+    script.call_at("fd_fdstat_get 3 64", 80, value(folder | file | READ | more));
+    script.call("fd_fdstat_set_rights 4 0 0", NOTSUP);
+    script.call("fd_fdstat_set_rights 9 0 0", BADF);
     script.run();
 }
 
@@ -740,8 +648,8 @@ fn calls_without_an_effect_succeed() {
     script.mkdir("out/d", FINE);
     script.open("out/d", 0, READ, value(5));
     for fd in [4, 5] {
-        script.call(&format!("$sync (i32.const {fd})"), 32, FINE);
-        script.call(&format!("$datasync (i32.const {fd})"), 32, FINE);
+        script.call(&format!("fd_sync {fd}"), FINE);
+        script.call(&format!("fd_datasync {fd}"), FINE);
         for (which, answer) in [
             (0, FINE),
             (5, FINE),
@@ -751,50 +659,23 @@ fn calls_without_an_effect_succeed() {
             (12, INVAL),
             (16, INVAL),
         ] {
-            script.call(
-                &format!("$times (i32.const {fd}) (i64.const 1) (i64.const 1) (i32.const {which})"),
-                32,
-                answer,
-            );
+            script.call(&format!("fd_filestat_set_times {fd} 1 1 {which}"), answer);
         }
     }
     let file = script.text("out/f");
     let input = script.text("in");
     let none = script.text("out/x");
     for (path, answer) in [(file, FINE), (input, ROFS), (none, NOENT)] {
-        let call = format!(
-            "$path_times (i32.const 3) (i32.const 0) {path} (i64.const 1) (i64.const 1) \
-             (i32.const 1)"
-        );
-        script.call(&call, 32, answer);
+        let call = format!("path_filestat_set_times 3 0 {path} 1 1 1");
+        script.call(&call, answer);
     }
     script.stat_at(ROOT, "out/f", 48, value(1_700_000_000_000_000_000));
-    script.call(
-        "$advise (i32.const 4) (i64.const 0) (i64.const 0) (i32.const 5)",
-        32,
-        FINE,
-    );
-    script.call(
-        "$advise (i32.const 4) (i64.const 0) (i64.const 0) (i32.const 6)",
-        32,
-        INVAL,
-    );
-    script.call(
-        "$advise (i32.const 5) (i64.const 0) (i64.const 0) (i32.const 0)",
-        32,
-        BADF,
-    );
-    script.call(
-        "$advise (i32.const 1) (i64.const 0) (i64.const 0) (i32.const 0)",
-        32,
-        SPIPE,
-    );
-    script.call("$sync (i32.const 1)", 32, INVAL);
-    script.call(
-        "$times (i32.const 1) (i64.const 0) (i64.const 0) (i32.const 0)",
-        32,
-        NOTSUP,
-    );
+    script.call("fd_advise 4 0 0 5", FINE);
+    script.call("fd_advise 4 0 0 6", INVAL);
+    script.call("fd_advise 5 0 0 0", BADF);
+    script.call("fd_advise 1 0 0 0", SPIPE);
+    script.call("fd_sync 1", INVAL);
+    script.call("fd_filestat_set_times 1 0 0 0", NOTSUP);
     script.run();
 }
 
@@ -805,23 +686,11 @@ fn links_do_not_exist() {
     let old = script.text("out/f");
     let new = script.text("out/g");
     let none = script.text("out/none");
-    script.call(
-        &format!("$link (i32.const 3) (i32.const 0) {old} (i32.const 3) {new}"),
-        32,
-        NOTSUP,
-    );
-    script.call(&format!("$symlink {old} (i32.const 3) {new}"), 32, NOTSUP);
-    script.call(&format!("$symlink {old} (i32.const 9) {new}"), 32, BADF);
-    script.call(
-        &format!("$readlink (i32.const 3) {old} (i32.const 64) (i32.const 8) (i32.const 32)"),
-        32,
-        INVAL,
-    );
-    script.call(
-        &format!("$readlink (i32.const 3) {none} (i32.const 64) (i32.const 8) (i32.const 32)"),
-        32,
-        NOENT,
-    );
+    script.call(&format!("path_link 3 0 {old} 3 {new}"), NOTSUP);
+    script.call(&format!("path_symlink {old} 3 {new}"), NOTSUP);
+    script.call(&format!("path_symlink {old} 9 {new}"), BADF);
+    script.call(&format!("path_readlink 3 {old} 64 8 32"), INVAL);
+    script.call(&format!("path_readlink 3 {none} 64 8 32"), NOENT);
     script.run();
 }
 
@@ -835,33 +704,22 @@ fn files_are_always_ready() {
     // The subscription is at the start of the buffer: kind at 8, descriptor at 16. In the event
     // that follows, errno is at 8 and the number of bytes at 16.
     let event = BUFFER + 64;
+    let poll = format!("poll_oneoff {BUFFER} {event} 1 32");
+    let subscribe = |fd: u32, kind: u64| {
+        format!(
+            "(i64.store offset=8 (i32.const {BUFFER}) (i64.const {kind}))
+             (i32.store offset=16 (i32.const {BUFFER}) (i32.const {fd}))"
+        )
+    };
     for (fd, kind, ready) in [(4, 1, 3), (4, 2, 0), (5, 2, 0)] {
-        script.raw(&format!(
-            "(i64.store (i32.const {}) (i64.const {kind}))",
-            BUFFER + 8
-        ));
-        script.raw(&format!(
-            "(i32.store (i32.const {}) (i32.const {fd}))",
-            BUFFER + 16
-        ));
-        let poll =
-            format!("$poll (i32.const {BUFFER}) (i32.const {event}) (i32.const 1) (i32.const 32)");
-        script.call(&poll, 32, value(1));
-        script.call(&poll, event + 8, value(kind << 16));
-        script.call(&poll, event + 16, value(ready));
+        script.raw(&subscribe(fd, kind));
+        script.call(&poll, value(1));
+        script.call_at(&poll, event + 8, value(kind << 16));
+        script.call_at(&poll, event + 16, value(ready));
     }
     for (fd, kind) in [(5, 1), (3, 1), (3, 2), (9, 1)] {
-        script.raw(&format!(
-            "(i64.store (i32.const {}) (i64.const {kind}))",
-            BUFFER + 8
-        ));
-        script.raw(&format!(
-            "(i32.store (i32.const {}) (i32.const {fd}))",
-            BUFFER + 16
-        ));
-        let poll =
-            format!("$poll (i32.const {BUFFER}) (i32.const {event}) (i32.const 1) (i32.const 32)");
-        script.call(&poll, event + 8, value((kind << 16) | 8));
+        script.raw(&subscribe(fd, kind));
+        script.call_at(&poll, event + 8, value((kind << 16) | 8));
     }
     script.run();
 }
@@ -872,66 +730,36 @@ fn pointers_beyond_the_memory_change_nothing() {
     let mut script = Script::default();
     script.open("tmp/f", CREATE, BOTH, value(4));
     let path = script.text("tmp/g");
-    let open = format!(
-        "$open (i32.const 3) (i32.const 0) {path} (i32.const 1) (i64.const -1) (i64.const -1) \
-         (i32.const 0)"
-    );
-    script.call(&format!("{open} (i32.const {})", END - 3), 32, FAULT);
+    let open = format!("path_open 3 0 {path} 1 -1 -1 0");
+    script.call(&format!("{open} {}", END - 3), FAULT);
     script.stat("tmp/g", NOENT);
-    for call in ["mkdir", "rmdir", "unlink"] {
-        script.call(
-            &format!("${call} (i32.const 3) (i32.const -1) (i32.const 5)"),
-            32,
-            FAULT,
-        );
-        script.call(
-            &format!(
-                "${call} (i32.const 3) (i32.const {}) (i32.const 5)",
-                END - 4
-            ),
-            32,
-            FAULT,
-        );
-        script.call(
-            &format!("${call} (i32.const 3) (i32.const 0) (i32.const -1)"),
-            32,
-            NAMETOOLONG,
-        );
+    for call in [
+        "path_create_directory",
+        "path_remove_directory",
+        "path_unlink_file",
+    ] {
+        script.call(&format!("{call} 3 -1 5"), FAULT);
+        script.call(&format!("{call} 3 {} 5", END - 4), FAULT);
+        script.call(&format!("{call} 3 0 -1"), NAMETOOLONG);
     }
     let calls = [
-        format!("$rename (i32.const 3) {path} (i32.const 3) (i32.const -1) (i32.const 1)"),
-        format!(
-            "$stat (i32.const 3) (i32.const 0) {path} (i32.const {})",
-            END - 63
-        ),
-        format!("$filestat (i32.const 4) (i32.const {})", END - 63),
-        format!("$fdstat (i32.const 4) (i32.const {})", END - 23),
-        format!(
-            "$seek (i32.const 4) (i64.const 5) (i32.const 0) (i32.const {})",
-            END - 7
-        ),
-        format!("$tell (i32.const 4) (i32.const {})", END - 7),
-        format!(
-            "$readdir (i32.const 3) (i32.const {}) (i32.const 2) (i64.const 0) (i32.const 32)",
-            END - 1
-        ),
-        format!(
-            "$readdir (i32.const 3) (i32.const 0) (i32.const 2) (i64.const 0) (i32.const {})",
-            END - 3
-        ),
-        "$pwrite (i32.const 4) (i32.const -1) (i32.const 1) (i64.const 0) (i32.const 32)"
-            .to_owned(),
-        format!(
-            "$write (i32.const 4) (i32.const 0) (i32.const 1) (i32.const {})",
-            END - 3
-        ),
-        format!("$prestat (i32.const 3) (i32.const {})", END - 7),
-        format!("$prestat_name (i32.const 3) (i32.const {END}) (i32.const 1)"),
+        format!("path_rename 3 {path} 3 -1 1"),
+        format!("path_filestat_get 3 0 {path} {}", END - 63),
+        format!("fd_filestat_get 4 {}", END - 63),
+        format!("fd_fdstat_get 4 {}", END - 23),
+        format!("fd_seek 4 5 0 {}", END - 7),
+        format!("fd_tell 4 {}", END - 7),
+        format!("fd_readdir 3 {} 2 0 32", END - 1),
+        format!("fd_readdir 3 0 2 0 {}", END - 3),
+        "fd_pwrite 4 -1 1 0 32".to_owned(),
+        format!("fd_write 4 0 1 {}", END - 3),
+        format!("fd_prestat_get 3 {}", END - 7),
+        format!("fd_prestat_dir_name 3 {END} 1"),
     ];
     for call in calls {
-        script.call(&call, 32, FAULT);
+        script.call(&call, FAULT);
     }
-    script.call("$tell (i32.const 4) (i32.const 32)", 32, value(0));
+    script.call("fd_tell 4 32", value(0));
     script.stat("tmp/f", value(0));
     script.run();
 }
@@ -943,9 +771,7 @@ fn files_under_out_are_collected_by_path() {
         script.mkdir(folder, FINE);
     }
     for file in ["out/a/b/c", "out/a-b", "out/z", "tmp/a/t", "out/a/ü"] {
-        script.open(file, CREATE, WRITE, value(4));
-        script.write(4, file, value(file.len() as u64));
-        script.close(4, FINE);
+        write_own_path(&mut script, file);
     }
     script.open("out/gone", CREATE, WRITE, value(4));
     script.unlink("out/gone", FINE);
@@ -959,10 +785,7 @@ fn files_under_out_are_collected_by_path() {
     ]);
     assert_eq!(run.written.files, files);
     let list = run.written.tree().expect("a tree").to_text();
-    assert_eq!(
-        run.outcome.files,
-        pocketmesh_types::Output::of(list.as_bytes())
-    );
+    assert_eq!(run.outcome.files, Output::of(list.as_bytes()));
     assert_eq!(
         run.outcome.files_bytes,
         "out/a-bout/a/b/cout/a/üout/z".len() as u64
@@ -982,9 +805,7 @@ fn files_are_collected_from_where_the_program_starts() {
         "both/hidden",
         "out/both/shown",
     ] {
-        script.open(file, CREATE, WRITE, value(4));
-        script.write(4, file, value(file.len() as u64));
-        script.close(4, FINE);
+        write_own_path(&mut script, file);
     }
     script.open("gone", CREATE, WRITE, value(4));
     script.unlink("gone", FINE);
@@ -1005,12 +826,9 @@ fn contents_of_another_tree_are_refused() {
     let (_, longer) = with_files(&[("a", b"longer than that")]);
     let wasm = Script::default().wasm();
     for contents in [Contents::default(), longer] {
-        let program = crate::rig::load(&crate::rig::ENGINE, &wasm);
-        let result = crate::rig::ENGINE.run(&program, task.clone(), contents);
-        assert!(
-            matches!(&result, Err(pocketmesh_sandbox::Failure::Host(_))),
-            "{result:?}"
-        );
+        let program = load(&ENGINE, &wasm);
+        let result = ENGINE.run(&program, task.clone(), contents);
+        assert!(matches!(&result, Err(Failure::Host(_))), "{result:?}");
     }
 }
 

@@ -1,12 +1,13 @@
 //! The limits on files: memory, number, fuel and output. Each is exact, and the same on every
 //! machine.
 
+use crate::calls::wasi_call;
 use crate::files_script::{
     BUFFER, BUFFER_BYTES, CREATE, DIRECTORY, FINE, NOSPC, READ, Script, WRITE, names, value,
 };
-use crate::rig::{outcome, task, wat, with_files};
+use crate::preview1::{FUNCTIONS, import};
+use crate::rig::{ENGINE, limited, load, outcome, task, wat, with_files};
 use pocketmesh_sandbox::{Contents, Executed, Failure, LoadError, ProgramError, Task};
-use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{Exit, Fuel, limits};
 
 const BOTH: u64 = READ | WRITE;
@@ -14,12 +15,6 @@ const BOTH: u64 = READ | WRITE;
 const PROGRAM_BYTES: u64 = 64 * 65536;
 /// How much a file or directory takes, besides its name and bytes.
 const NODE_BYTES: u64 = 512;
-
-fn limited(change: impl FnOnce(&mut TaskLimits)) -> Task {
-    let mut task = task();
-    change(&mut task.limits);
-    task
-}
 
 /// A task whose memory limit leaves this many bytes for files.
 fn with_room(bytes: u64) -> Task {
@@ -60,12 +55,8 @@ fn files_share_the_memory_limit_to_the_byte() {
     script.open("tmp/f", CREATE, WRITE, value(4));
     script.set_size(4, 100_000, FINE);
     script.set_size(4, 100_001, NOSPC);
-    assert_eq!(
-        run(&script, with_room(NODE_BYTES + 1 + 100_000))
-            .written
-            .stderr,
-        b"\x02y"
-    );
+    let run = run(&script, with_room(NODE_BYTES + 1 + 100_000));
+    assert_eq!(run.written.stderr, b"\x02y");
 }
 
 #[test]
@@ -88,7 +79,7 @@ fn memory_and_files_take_from_each_other() {
     let grow = |pages: i32, result: i32| {
         format!(
             "(if (i32.ne (memory.grow (i32.const {pages})) (i32.const {result})) \
-                (then (call $exit (i32.const 1))))"
+                (then (call $proc_exit (i32.const 1))))"
         )
     };
     let mut script = Script::default();
@@ -139,14 +130,10 @@ fn a_directory_snapshot_takes_memory_while_it_exists() {
 
 /// A command that makes `tmp/aaaa`, `tmp/aaab` and so on until that fails. It writes the number
 /// made, and exits with the errno.
-fn flood(import: &str, call: &str) -> Vec<u8> {
+fn flood(call: &str) -> Vec<u8> {
+    let imports: String = FUNCTIONS.iter().map(import).collect();
     wat(&format!(
-        r#"(module
-            (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
-            (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32)
-                (result i32)))
-            (import "wasi_snapshot_preview1" "fd_close" (func $close (param i32) (result i32)))
-            {import}
+        r#"(module {imports}
             (memory (export "memory") 1)
             (data (i32.const 100) "tmp/aaaa")
             (func (export "_start") (local $made i32) (local $errno i32) (local $digit i32)
@@ -167,43 +154,27 @@ fn flood(import: &str, call: &str) -> Vec<u8> {
                             (br $more))))
                 (i32.store (i32.const 0) (local.get $made))
                 (i32.store (i32.const 16) (i32.const 0)) (i32.store (i32.const 20) (i32.const 4))
-                (drop (call $write (i32.const 1) (i32.const 16) (i32.const 1) (i32.const 24)))
-                (call $exit (local.get $errno))))"#
+                (drop (call $fd_write (i32.const 1) (i32.const 16) (i32.const 1) (i32.const 24)))
+                (call $proc_exit (local.get $errno))))"#
     ))
 }
 
 #[test]
 fn a_flood_of_files_ends_at_a_number() {
-    let mkdir = r#"(import "wasi_snapshot_preview1" "path_create_directory"
-        (func $mkdir (param i32 i32 i32) (result i32)))"#;
-    let run = outcome(
-        &flood(
-            mkdir,
-            "(call $mkdir (i32.const 3) (i32.const 100) (i32.const 8))",
-        ),
-        task(),
-    );
-    assert_eq!(
-        (run.outcome.exit, run.written.stdout),
-        (Exit::Code(51), 65_536u32.to_le_bytes().to_vec())
-    );
+    let wasm = flood(&wasi_call("path_create_directory 3 100 8"));
+    let run = outcome(&wasm, task());
+    assert_eq!(run.outcome.exit, Exit::Code(51));
+    assert_eq!(run.written.stdout, 65_536u32.to_le_bytes().to_vec());
 }
 
 #[test]
 fn a_flood_of_files_ends_at_the_memory_limit() {
-    let open = r#"(import "wasi_snapshot_preview1" "path_open"
-        (func $open (param i32 i32 i32 i32 i32 i64 i64 i32 i32) (result i32)))"#;
-    let call = "(call $open (i32.const 3) (i32.const 0) (i32.const 100) (i32.const 8) (i32.const 1)
-        (i64.const 64)
-        (i64.const 0) (i32.const 0) (i32.const 8)) (drop (call $close (i32.load (i32.const 8))))";
-    let run = outcome(
-        &flood(open, call),
-        limited(|limits| limits.memory = 65536 + 1000 * (NODE_BYTES + 4)),
-    );
-    assert_eq!(
-        (run.outcome.exit, run.written.stdout),
-        (Exit::Code(51), 1000u32.to_le_bytes().to_vec())
-    );
+    let open = wasi_call("path_open 3 0 100 8 1 64 0 0 8");
+    let wasm = flood(&(open + " (drop (call $fd_close (i32.load (i32.const 8))))"));
+    let task = limited(|limits| limits.memory = 65536 + 1000 * (NODE_BYTES + 4));
+    let run = outcome(&wasm, task);
+    assert_eq!(run.outcome.exit, Exit::Code(51));
+    assert_eq!(run.written.stdout, 1000u32.to_le_bytes().to_vec());
 }
 
 #[test]
@@ -213,27 +184,16 @@ fn input_files_that_leave_the_program_no_memory_are_refused_before_the_start() {
     let takes = 3 * (NODE_BYTES + 1) + 1500;
     let script = Script::default().wasm();
     let result = |memory: u64, name: &str| {
-        let program = crate::rig::load(&crate::rig::ENGINE, &script);
-        let limits = TaskLimits {
-            memory,
-            ..inputs.limits
-        };
-        let task = Task {
-            limits,
-            input_name: name.into(),
-            stdin: vec![3; 100].into(),
-            ..inputs.clone()
-        };
-        crate::rig::ENGINE.run(&program, task, contents.clone())
+        let program = load(&ENGINE, &script);
+        let mut task = inputs.clone();
+        task.limits.memory = memory;
+        task.input_name = name.into();
+        task.stdin = vec![3; 100].into();
+        ENGINE.run(&program, task, contents.clone())
     };
     for (name, takes) in [("", takes), ("in.txt", takes + NODE_BYTES + 6 + 100)] {
-        assert_eq!(
-            result(PROGRAM_BYTES + takes, name)
-                .expect("an outcome")
-                .outcome
-                .exit,
-            Exit::Code(0)
-        );
+        let run = result(PROGRAM_BYTES + takes, name).expect("an outcome");
+        assert_eq!(run.outcome.exit, Exit::Code(0));
         for allowed in [PROGRAM_BYTES + takes - 1, PROGRAM_BYTES] {
             let refused = result(allowed, name).expect_err("too little memory");
             let expected = ProgramError::Files {
@@ -263,26 +223,15 @@ fn the_deepest_tree_that_a_job_can_have_is_laid_out() {
         .iter()
         .map(|path| (path.as_str(), b"x".as_slice()))
         .collect();
-    let (inputs, contents) = with_files(&files);
+    let (mut task, contents) = with_files(&files);
     let mut script = Script::default();
     script.stat(format!("in/{}", paths[479]), value(1));
     let takes = 480 * (NODE_BYTES + 3 + 1022 * (NODE_BYTES + 1) + 1);
-    script.run_with(
-        Task {
-            limits: with_room(takes).limits,
-            ..inputs.clone()
-        },
-        contents.clone(),
-    );
-    let program = crate::rig::load(&crate::rig::ENGINE, &script.wasm());
-    let less = Task {
-        limits: with_room(takes - 1).limits,
-        ..inputs
-    };
-    assert!(matches!(
-        crate::rig::ENGINE.run(&program, less, contents),
-        Err(Failure::Load(_))
-    ));
+    task.limits = with_room(takes).limits;
+    script.run_with(task.clone(), contents.clone());
+    task.limits = with_room(takes - 1).limits;
+    let result = ENGINE.run(&load(&ENGINE, &script.wasm()), task, contents);
+    assert!(matches!(result, Err(Failure::Load(_))));
 }
 
 #[test]
@@ -307,30 +256,19 @@ fn two_files() -> Script {
 #[test]
 fn streams_and_files_share_the_output_limit() {
     let exits = |output| {
-        outcome(
-            &two_files().wasm(),
-            limited(|limits| limits.output = output),
-        )
+        let task = limited(|limits| limits.output = output);
+        outcome(&two_files().wasm(), task)
     };
     // Each of the four calls leaves 12 bytes on standard output.
     let exact = exits(48 + 200);
-    assert_eq!(
-        (exact.outcome.exit, exact.written.files.len()),
-        (Exit::Code(0), 2)
-    );
+    assert_eq!(exact.outcome.exit, Exit::Code(0));
+    assert_eq!(exact.written.files.len(), 2);
     let less = exits(48 + 199);
-    assert_eq!(
-        (
-            less.outcome.exit,
-            less.written.files.len(),
-            less.written.stdout.len()
-        ),
-        (Exit::OutputLimit, 0, 48)
-    );
-    assert_eq!(
-        (exact.outcome.files_bytes, less.outcome.files_bytes),
-        (200, 0)
-    );
+    assert_eq!(less.outcome.exit, Exit::OutputLimit);
+    assert_eq!(less.written.files.len(), 0);
+    assert_eq!(less.written.stdout.len(), 48);
+    assert_eq!(exact.outcome.files_bytes, 200);
+    assert_eq!(less.outcome.files_bytes, 0);
     assert_eq!(less.outcome.files, pocketmesh_types::Output::of(b""));
 }
 
@@ -339,14 +277,10 @@ fn oversized_output_files_are_never_assembled() {
     let mut script = Script::default();
     script.open("out/f", CREATE, WRITE, value(4));
     script.set_size(4, 3 << 30, FINE);
-    let run = outcome(
-        &script.wasm(),
-        limited(|limits| limits.memory = limits::TASK_MEMORY_BYTES_MAX),
-    );
-    assert_eq!(
-        (run.outcome.exit, run.written.files.len()),
-        (Exit::OutputLimit, 0)
-    );
+    let task = limited(|limits| limits.memory = limits::TASK_MEMORY_BYTES_MAX);
+    let run = outcome(&script.wasm(), task);
+    assert_eq!(run.outcome.exit, Exit::OutputLimit);
+    assert_eq!(run.written.files.len(), 0);
 }
 
 #[test]
@@ -361,34 +295,28 @@ fn more_files_than_a_tree_may_have_exceed_the_output_limit() {
         outcome(&script.wasm(), task())
     };
     let most = made(limits::TREE_FILES_MAX);
-    assert_eq!(
-        (most.outcome.exit, most.written.files.len()),
-        (Exit::Code(0), limits::TREE_FILES_MAX)
-    );
+    assert_eq!(most.outcome.exit, Exit::Code(0));
+    assert_eq!(most.written.files.len(), limits::TREE_FILES_MAX);
     let many = made(limits::TREE_FILES_MAX + 1);
-    assert_eq!(
-        (many.outcome.exit, many.written.files.len()),
-        (Exit::OutputLimit, 0)
-    );
+    assert_eq!(many.outcome.exit, Exit::OutputLimit);
+    assert_eq!(many.written.files.len(), 0);
 }
 
 #[test]
 fn files_are_part_of_every_outcome_however_it_ends() {
     for (end, exit) in [
         ("unreachable", Exit::Trap),
-        ("(call $exit (i32.const 3))", Exit::Code(3)),
+        ("(call $proc_exit (i32.const 3))", Exit::Code(3)),
         ("(loop $more (br $more))", Exit::OutOfFuel),
         (
-            "(loop $more (drop (call $sync (i32.const 4))) (br $more))",
+            "(loop $more (drop (call $fd_sync (i32.const 4))) (br $more))",
             Exit::OutOfFuel,
         ),
     ] {
         let mut script = two_files();
         script.raw(end);
-        let run = outcome(
-            &script.wasm(),
-            limited(|limits| limits.fuel = Fuel(4_000_000)),
-        );
+        let task = limited(|limits| limits.fuel = Fuel(4_000_000));
+        let run = outcome(&script.wasm(), task);
         assert_eq!(
             (run.outcome.exit, run.written.files.len()),
             (exit, 2),
@@ -403,30 +331,22 @@ fn zeros_are_charged_before_they_are_allocated() {
     let starts = two_files();
     let needs = outcome(&starts.wasm(), task()).outcome.fuel.0;
     for call in [
-        "$set_size (i32.const 4) (i64.const 10000000)",
-        "$allocate (i32.const 4) (i64.const 9000000) (i64.const 1000000)",
-        "$pwrite (i32.const 4) (i32.const 16) (i32.const 1) (i64.const 9999900) (i32.const 32)",
+        "fd_filestat_set_size 4 10000000",
+        "fd_allocate 4 9000000 1000000",
+        "fd_pwrite 4 16 1 9999900 32",
     ] {
         let mut script = two_files();
-        script.call(call, 32, FINE);
+        script.call(call, FINE);
         let run = |fuel| {
-            outcome(
-                &script.wasm(),
-                limited(|limits| (limits.fuel, limits.output) = (Fuel(fuel), 1 << 30)),
-            )
+            let task = limited(|limits| (limits.fuel, limits.output) = (Fuel(fuel), 1 << 30));
+            outcome(&script.wasm(), task)
         };
         let short = run(needs + 9_990_000);
         let enough = run(needs + 10_100_000);
-        assert_eq!(
-            (short.outcome.exit, short.written.files[0].bytes.len()),
-            (Exit::OutOfFuel, 100),
-            "{call}"
-        );
-        assert_eq!(
-            (enough.outcome.exit, enough.written.files[0].bytes.len()),
-            (Exit::Code(0), 10_000_000),
-            "{call}"
-        );
+        assert_eq!(short.outcome.exit, Exit::OutOfFuel, "{call}");
+        assert_eq!(short.written.files[0].bytes.len(), 100, "{call}");
+        assert_eq!(enough.outcome.exit, Exit::Code(0), "{call}");
+        assert_eq!(enough.written.files[0].bytes.len(), 10_000_000, "{call}");
     }
 }
 
@@ -435,10 +355,8 @@ fn moving_costs_fuel_for_each_byte_and_renaming_does_not() {
     let fuel = |change: &dyn Fn(&mut Script)| {
         let mut script = two_files();
         change(&mut script);
-        outcome(&script.wasm(), limited(|limits| limits.output = 1 << 30))
-            .outcome
-            .fuel
-            .0
+        let task = limited(|limits| limits.output = 1 << 30);
+        outcome(&script.wasm(), task).outcome.fuel.0
     };
     let write = |len: usize| fuel(&move |script| script.write_bulk(4, 1, len, FINE));
     // `memory.fill` costs one unit for each byte, too.
@@ -473,46 +391,30 @@ fn one_call_moves_a_limited_number_of_bytes() {
                 (i32.const 1024))))"
     ));
     let moved = value(64 << 20);
-    script.call(
-        &format!("$write (i32.const 4) (i32.const {LIST}) (i32.const 1024) (i32.const 32)"),
-        32,
-        moved,
-    );
-    script.call(
-        &format!("$write (i32.const 4) (i32.const {LIST}) (i32.const 1024) (i32.const 32)"),
-        32,
-        moved,
-    );
+    script.call(&format!("fd_write 4 {LIST} 1024 32"), moved);
+    script.call(&format!("fd_write 4 {LIST} 1024 32"), moved);
     script.stat("tmp/f", value(128 << 20));
-    script.call(
-        &format!(
-            "$pread (i32.const 4) (i32.const {LIST}) (i32.const 1024) (i64.const 1) (i32.const 32)"
-        ),
-        32,
-        moved,
-    );
+    script.call(&format!("fd_pread 4 {LIST} 1024 1 32"), moved);
     run(&script, limited(|limits| limits.memory = 256 << 20));
 }
 
 #[test]
 fn loops_of_file_calls_end() {
     let loops = [
-        "$mkdir (i32.const 3) (i32.const 4096) (i32.const 4096)",
-        "$open (i32.const 3) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i64.const 0) \
-         (i64.const 0) (i32.const 0) (i32.const 0)",
-        "$readdir (i32.const 3) (i32.const 4096) (i32.const 4096) (i64.const 0) (i32.const 0)",
-        "$seek (i32.const 4) (i64.const 0) (i32.const 0) (i32.const 0)",
-        "$read (i32.const 4) (i32.const 0) (i32.const 0) (i32.const 0)",
-        "$renumber (i32.const 4) (i32.const 5)",
-        "$set_size (i32.const 4) (i64.const 0)",
+        "path_create_directory 3 4096 4096",
+        "path_open 3 0 0 0 0 0 0 0 0",
+        "fd_readdir 3 4096 4096 0 0",
+        "fd_seek 4 0 0 0",
+        "fd_read 4 0 0 0",
+        "fd_renumber 4 5",
+        "fd_filestat_set_size 4 0",
     ];
     for call in loops {
         let mut script = two_files();
-        script.raw(&format!("(loop $more (drop (call {call})) (br $more))"));
-        let run = outcome(
-            &script.wasm(),
-            limited(|limits| limits.fuel = Fuel(4_000_000)),
-        );
+        let instruction = wasi_call(call);
+        script.raw(&format!("(loop $more (drop {instruction}) (br $more))"));
+        let task = limited(|limits| limits.fuel = Fuel(4_000_000));
+        let run = outcome(&script.wasm(), task);
         assert_eq!(run.outcome.exit, Exit::OutOfFuel, "{call}");
         let wasm = script.wasm();
         let task =

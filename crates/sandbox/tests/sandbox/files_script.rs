@@ -4,10 +4,11 @@
 //! errno and one number (bytes moved, descriptor opened, position or size). All results are
 //! compared at the end, so a failure names the call.
 
+use crate::calls::wasi_call;
+use crate::preview1::{FUNCTIONS, import};
 use crate::rig::{ENGINE, load, task, wat};
 use pocketmesh_sandbox::{Contents, Engine, Executed, Task};
 use pocketmesh_types::Exit;
-use std::fmt::Write as _;
 
 /// An errno, or success. The number is compared if there is one.
 pub type Answer = Result<Option<u64>, u32>;
@@ -60,64 +61,6 @@ const TEXT: usize = BUFFER + BUFFER_BYTES;
 const PAGES: usize = 0x40;
 const CALLS_MAX: usize = (NUMBERS - ERRNOS) / 4;
 
-/// The functions, under the names that calls use here.
-const IMPORTS: &str = r#"
-    (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
-    (import "wasi_snapshot_preview1" "fd_advise" (func $advise (param i32 i64 i64 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "fd_allocate" (func $allocate (param i32 i64 i64)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "fd_close" (func $close (param i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_datasync" (func $datasync (param i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_fdstat_get" (func $fdstat (param i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_fdstat_set_flags" (func $flags (param i32 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "fd_fdstat_set_rights" (func $rights (param i32 i64 i64)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "fd_filestat_get" (func $filestat (param i32 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "fd_filestat_set_size" (func $set_size (param i32 i64)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "fd_filestat_set_times" (func $times (param i32 i64 i64 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "fd_pread" (func $pread (param i32 i32 i32 i64 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "fd_prestat_dir_name" (func $prestat_name (param i32 i32 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "fd_prestat_get" (func $prestat (param i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_pwrite" (func $pwrite (param i32 i32 i32 i64 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_readdir" (func $readdir (param i32 i32 i32 i64 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "fd_renumber" (func $renumber (param i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_seek" (func $seek (param i32 i64 i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_sync" (func $sync (param i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_tell" (func $tell (param i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "path_create_directory" (func $mkdir (param i32 i32 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "path_filestat_get" (func $stat (param i32 i32 i32 i32 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "path_filestat_set_times"
-        (func $path_times (param i32 i32 i32 i32 i64 i64 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "path_link" (func $link (param i32 i32 i32 i32 i32 i32 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "path_open"
-        (func $open (param i32 i32 i32 i32 i32 i64 i64 i32 i32) (result i32)))
-    (import "wasi_snapshot_preview1" "path_readlink" (func $readlink (param i32 i32 i32 i32 i32 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "path_remove_directory" (func $rmdir (param i32 i32 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "path_rename" (func $rename (param i32 i32 i32 i32 i32 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "path_symlink" (func $symlink (param i32 i32 i32 i32 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "path_unlink_file" (func $unlink (param i32 i32 i32)
-        (result i32)))
-    (import "wasi_snapshot_preview1" "poll_oneoff" (func $poll (param i32 i32 i32 i32)
-        (result i32)))"#;
-
 /// The program under construction.
 #[derive(Default)]
 pub struct Script {
@@ -133,27 +76,25 @@ impl Script {
         self.body.push('\n');
     }
 
+    /// Adds a call, in the notation of [`wasi_call`]. Its number is the one that it stores at 32.
+    pub fn call(&mut self, call: &str, answer: Answer) {
+        self.call_at(call, NUMBER, answer);
+    }
+
     /// Adds a call: its name and arguments as text. `number` is the address of the number that is
     /// compared.
-    pub fn call(&mut self, call: &str, number: usize, answer: Answer) {
+    pub fn call_at(&mut self, call: &str, number: usize, answer: Answer) {
         let index = self.expected.len();
         assert!(index < CALLS_MAX, "a script has {CALLS_MAX} calls at most");
         let errno = ERRNOS + 4 * index;
         let kept = NUMBERS + 8 * index;
-        let body = &mut self.body;
-        writeln!(
-            body,
-            "(i64.store (i32.const {NUMBER}) (i64.const 0)) \
-             (i64.store (i32.const {number}) (i64.const 0))"
-        )
-        .and_then(|()| writeln!(body, "(i32.store (i32.const {errno}) (call {call}))"))
-        .and_then(|()| {
-            writeln!(
-                body,
-                "(i64.store (i32.const {kept}) (i64.load (i32.const {number})))"
-            )
-        })
-        .expect("text grows");
+        let instruction = wasi_call(call);
+        self.raw(&format!(
+            "(i64.store (i32.const {NUMBER}) (i64.const 0))
+             (i64.store (i32.const {number}) (i64.const 0))
+             (i32.store (i32.const {errno}) {instruction})
+             (i64.store (i32.const {kept}) (i64.load (i32.const {number})))"
+        ));
         self.expected.push((call.to_owned(), answer));
     }
 
@@ -161,34 +102,31 @@ impl Script {
     pub fn text(&mut self, bytes: impl AsRef<[u8]>) -> String {
         let at = TEXT + self.text.len();
         self.text.extend_from_slice(bytes.as_ref());
-        format!("(i32.const {at}) (i32.const {})", bytes.as_ref().len())
+        format!("{at} {}", bytes.as_ref().len())
     }
 
-    fn path(&mut self, name: &str, fd: u32, path: impl AsRef<[u8]>, answer: Answer) {
+    fn path(&mut self, name: &str, path: &str, answer: Answer) {
         let text = self.text(path);
-        self.call(&format!("${name} (i32.const {fd}) {text}"), NUMBER, answer);
+        self.call(&format!("{name} {ROOT} {text}"), answer);
     }
 
     pub fn mkdir(&mut self, path: &str, answer: Answer) {
-        self.path("mkdir", ROOT, path, answer);
+        self.path("path_create_directory", path, answer);
     }
 
     pub fn rmdir(&mut self, path: &str, answer: Answer) {
-        self.path("rmdir", ROOT, path, answer);
+        self.path("path_remove_directory", path, answer);
     }
 
     pub fn unlink(&mut self, path: &str, answer: Answer) {
-        self.path("unlink", ROOT, path, answer);
+        self.path("path_unlink_file", path, answer);
     }
 
     pub fn rename(&mut self, from: &str, to: &str, answer: Answer) {
         let from = self.text(from);
         let to = self.text(to);
-        self.call(
-            &format!("$rename (i32.const {ROOT}) {from} (i32.const {ROOT}) {to}"),
-            NUMBER,
-            answer,
-        );
+        let call = format!("path_rename {ROOT} {from} {ROOT} {to}");
+        self.call(&call, answer);
     }
 
     /// Compares the size of a file.
@@ -200,11 +138,8 @@ impl Script {
     /// and 56.
     pub fn stat_at(&mut self, fd: u32, path: impl AsRef<[u8]>, field: usize, answer: Answer) {
         let path = self.text(path);
-        self.call(
-            &format!("$stat (i32.const {fd}) (i32.const 1) {path} (i32.const {STAT})"),
-            STAT + field,
-            answer,
-        );
+        let call = format!("path_filestat_get {fd} 1 {path} {STAT}");
+        self.call_at(&call, STAT + field, answer);
     }
 
     /// Opens a path from `/` with all flags. The result is the descriptor.
@@ -222,38 +157,31 @@ impl Script {
         answer: Answer,
     ) {
         let path = self.text(path);
-        self.call(
-            &format!(
-                "$open (i32.const {fd}) (i32.const 1) {path} (i32.const {how}) (i64.const {rights})
-                 (i64.const -1)
-                    (i32.const {flags}) (i32.const {NUMBER})"
-            ),
-            NUMBER,
-            answer,
-        );
+        let call = format!("path_open {fd} 1 {path} {how} {rights} -1 {flags} {NUMBER}");
+        self.call(&call, answer);
     }
 
     pub fn close(&mut self, fd: u32, answer: Answer) {
-        self.call(&format!("$close (i32.const {fd})"), NUMBER, answer);
+        self.call(&format!("fd_close {fd}"), answer);
     }
 
-    fn vector(&mut self, pointer_and_length: &str) {
-        let (pointer, length) = pointer_and_length.split_once(") (").expect("two arguments");
-        self.raw(&format!("(i32.store (i32.const {VECTOR}) {pointer}))"));
-        self.raw(&format!("(i32.store (i32.const {}) ({length})", VECTOR + 4));
+    /// Adds a call that moves the bytes of one buffer. `call` has the arguments before the list of
+    /// buffers, and `offset` the one after it, if any.
+    fn transfer(&mut self, call: &str, buffer: &str, offset: Option<u64>, answer: Answer) {
+        let (pointer, length) = buffer.split_once(' ').expect("two arguments");
+        self.raw(&format!(
+            "(i32.store (i32.const {VECTOR}) (i32.const {pointer}))
+             (i32.store (i32.const {}) (i32.const {length}))",
+            VECTOR + 4
+        ));
+        let offset = offset.map(|at| at.to_string()).unwrap_or_default();
+        self.call(&format!("{call} {VECTOR} 1 {offset} {NUMBER}"), answer);
     }
 
     /// Writes bytes. The result is their number.
     pub fn write(&mut self, fd: u32, bytes: impl AsRef<[u8]>, answer: Answer) {
         let bytes = self.text(bytes);
-        self.vector(&bytes);
-        self.call(
-            &format!(
-                "$write (i32.const {fd}) (i32.const {VECTOR}) (i32.const 1) (i32.const {NUMBER})"
-            ),
-            NUMBER,
-            answer,
-        );
+        self.transfer(&format!("fd_write {fd}"), &bytes, None, answer);
     }
 
     /// Writes this byte `len` times.
@@ -261,65 +189,32 @@ impl Script {
         self.raw(&format!(
             "(memory.fill (i32.const {BUFFER}) (i32.const {byte}) (i32.const {len}))"
         ));
-        self.vector(&format!("(i32.const {BUFFER}) (i32.const {len})"));
-        self.call(
-            &format!(
-                "$write (i32.const {fd}) (i32.const {VECTOR}) (i32.const 1) (i32.const {NUMBER})"
-            ),
-            NUMBER,
-            answer,
-        );
+        let buffer = format!("{BUFFER} {len}");
+        self.transfer(&format!("fd_write {fd}"), &buffer, None, answer);
     }
 
     pub fn pwrite(&mut self, fd: u32, at: u64, bytes: impl AsRef<[u8]>, answer: Answer) {
         let bytes = self.text(bytes);
-        self.vector(&bytes);
-        self.call(
-            &format!(
-                "$pwrite (i32.const {fd}) (i32.const {VECTOR}) (i32.const 1) (i64.const {at}) \
-                 (i32.const {NUMBER})"
-            ),
-            NUMBER,
-            answer,
-        );
+        self.transfer(&format!("fd_pwrite {fd}"), &bytes, Some(at), answer);
     }
 
     /// Reads, and copies the bytes to standard error.
     pub fn read(&mut self, fd: u32, len: usize, answer: Answer) {
-        self.vector(&format!("(i32.const {BUFFER}) (i32.const {len})"));
-        self.call(
-            &format!(
-                "$read (i32.const {fd}) (i32.const {VECTOR}) (i32.const 1) (i32.const {NUMBER})"
-            ),
-            NUMBER,
-            answer,
-        );
+        let buffer = format!("{BUFFER} {len}");
+        self.transfer(&format!("fd_read {fd}"), &buffer, None, answer);
         self.show();
     }
 
     pub fn pread(&mut self, fd: u32, at: u64, len: usize, answer: Answer) {
-        self.vector(&format!("(i32.const {BUFFER}) (i32.const {len})"));
-        self.call(
-            &format!(
-                "$pread (i32.const {fd}) (i32.const {VECTOR}) (i32.const 1) (i64.const {at}) \
-                 (i32.const {NUMBER})"
-            ),
-            NUMBER,
-            answer,
-        );
+        let buffer = format!("{BUFFER} {len}");
+        self.transfer(&format!("fd_pread {fd}"), &buffer, Some(at), answer);
         self.show();
     }
 
     /// Lists a directory, and copies the entries to standard error.
     pub fn readdir(&mut self, fd: u32, len: usize, cookie: u64, answer: Answer) {
-        self.call(
-            &format!(
-                "$readdir (i32.const {fd}) (i32.const {BUFFER}) (i32.const {len}) \
-                (i64.const {cookie}) (i32.const {NUMBER})"
-            ),
-            NUMBER,
-            answer,
-        );
+        let call = format!("fd_readdir {fd} {BUFFER} {len} {cookie} {NUMBER}");
+        self.call(&call, answer);
         self.show();
     }
 
@@ -331,22 +226,12 @@ impl Script {
     }
 
     pub fn seek(&mut self, fd: u32, offset: i64, whence: u32, answer: Answer) {
-        self.call(
-            &format!(
-                "$seek (i32.const {fd}) (i64.const {offset}) (i32.const {whence}) \
-                (i32.const {NUMBER})"
-            ),
-            NUMBER,
-            answer,
-        );
+        let call = format!("fd_seek {fd} {offset} {whence} {NUMBER}");
+        self.call(&call, answer);
     }
 
     pub fn set_size(&mut self, fd: u32, size: u64, answer: Answer) {
-        self.call(
-            &format!("$set_size (i32.const {fd}) (i64.const {size})"),
-            NUMBER,
-            answer,
-        );
+        self.call(&format!("fd_filestat_set_size {fd} {size}"), answer);
     }
 
     /// The finished program.
@@ -357,14 +242,15 @@ impl Script {
             .map(|byte| format!("\\{byte:02x}"))
             .collect();
         let calls = self.expected.len();
+        let imports: String = FUNCTIONS.iter().map(import).collect();
         wat(&format!(
-            r#"(module {IMPORTS}
+            r#"(module {imports}
                 (memory (export "memory") {PAGES})
                 (data (i32.const {TEXT}) "{text}")
                 (func $put (param $fd i32) (param $at i32) (param $len i32)
                     (i32.store (i32.const {VECTOR}) (local.get $at))
                     (i32.store (i32.const {}) (local.get $len))
-                    (drop (call $write (local.get $fd) (i32.const {VECTOR}) (i32.const 1)
+                    (drop (call $fd_write (local.get $fd) (i32.const {VECTOR}) (i32.const 1)
                         (i32.const 8))))
                 (func (export "_start") (local $i i32) {}
                     (call $put (i32.const 1) (i32.const {ERRNOS}) (i32.const {}))
@@ -397,11 +283,7 @@ impl Script {
 
     fn compare(&self, stdout: &[u8]) {
         let (errnos, numbers) = stdout.split_at(4 * self.expected.len());
-        let errnos = errnos
-            .as_chunks()
-            .0
-            .iter()
-            .map(|bytes| u32::from_le_bytes(*bytes));
+        let errnos = errnos.as_chunks().0.iter().copied().map(u32::from_le_bytes);
         let numbers = numbers
             .as_chunks()
             .0
@@ -427,7 +309,7 @@ impl Script {
     /// The texts that a call's arguments refer to.
     fn strings(&self, call: &str) -> String {
         let numbers: Vec<usize> = call
-            .split(['(', ')', ' '])
+            .split(' ')
             .filter_map(|word| word.parse().ok())
             .collect();
         let texts = numbers.windows(2).filter_map(|pair| {

@@ -1,6 +1,6 @@
 //! The shipped programs: they match the manifest, and give correct results.
 
-use crate::rig::{guest, outcome, task, with_args};
+use crate::rig::{exit, guest, outcome, reading, with_args};
 use pocketmesh_sandbox::Task;
 use pocketmesh_types::Exit;
 use sha2::{Digest as _, Sha256, Sha512};
@@ -54,28 +54,15 @@ fn the_committed_programs_are_those_of_the_manifest() {
     assert_eq!(manifest.lines().count(), 19);
 }
 
-fn reading(stdin: &str) -> Task {
-    Task {
-        stdin: stdin.as_bytes().to_vec().into(),
-        ..task()
-    }
-}
-
 /// Asserts that a program's check accepts the right output, and none of the others.
 fn assert_checks(name: &str, input: &str, right: &str, wrong: &[&str]) {
     assert_eq!(stdout(name, reading(input)), right.as_bytes());
     let check = guest(&format!("{name}-check"));
     let twice = right.repeat(2);
     for &output in [right, "", right.trim_end(), &twice].iter().chain(wrong) {
-        let run = outcome(
-            &check,
-            reading(&format!("{}\n{input}{output}", input.len())),
-        );
-        assert_eq!(
-            run.outcome.exit,
-            Exit::Code((output != right).into()),
-            "{output}"
-        );
+        let task = reading(format!("{}\n{input}{output}", input.len()));
+        let expected = Exit::Code((output != right).into());
+        assert_eq!(exit(&check, task), expected, "{output}");
     }
 }
 
@@ -171,43 +158,24 @@ fn words_of_parts_add_up_to_the_words_of_the_whole() {
         .map(|index| stdout("textgen", with_args(&[&index.to_string(), "20000"])))
         .collect();
     assert_eq!(parts[1], text::generate(1, 20000).into_bytes());
-    let listings = parts.iter().map(|part| {
-        stdout(
-            "wordcount",
-            Task {
-                stdin: part.clone().into(),
-                ..task()
-            },
-        )
-    });
+    let listings = parts
+        .iter()
+        .map(|part| stdout("wordcount", reading(part.clone())));
     let listings: Vec<u8> = listings.flatten().collect();
     assert_eq!(
         words::merge(&listings).map(|counts| words::list(&counts)),
         Ok(words::list(&words::count(&parts.concat())))
     );
-    let merged = stdout(
-        "wordmerge",
-        Task {
-            stdin: listings.into(),
-            ..task()
-        },
-    );
+    let merged = stdout("wordmerge", reading(listings));
     assert_eq!(merged, words::list(&words::count(&parts.concat())));
 }
 
 #[test]
 fn the_no_op_does_next_to_nothing() {
-    let run = outcome(
-        &guest("noop"),
-        Task {
-            stdin: [[0b1100; 32], [0b1010; 32]].concat().into(),
-            ..task()
-        },
-    );
-    assert_eq!(
-        (run.outcome.exit, run.written.stdout),
-        (Exit::Code(0), vec![0b0110; 32])
-    );
+    let stdin: Vec<u8> = [[0b1100; 32], [0b1010; 32]].concat();
+    let run = outcome(&guest("noop"), reading(stdin));
+    assert_eq!(run.outcome.exit, Exit::Code(0));
+    assert_eq!(run.written.stdout, vec![0b0110; 32]);
     // Nearly all of this pays for 17 pages of memory. Most of them are the stack that the linker
     // reserves.
     assert!(run.outcome.fuel.0 < 600_000, "{:?}", run.outcome.fuel);
@@ -242,13 +210,7 @@ fn bad_input_is_an_error_and_code_1() {
         ("noop", b"short".to_vec()),
         ("wordmerge", b"no listing\n".to_vec()),
     ] {
-        let run = outcome(
-            &guest(name),
-            Task {
-                stdin: stdin.into(),
-                ..task()
-            },
-        );
+        let run = outcome(&guest(name), reading(stdin));
         assert_eq!(run.outcome.exit, Exit::Code(1), "{name}");
         assert!(run.written.stderr.starts_with(b"error: "), "{name}");
     }
@@ -265,10 +227,7 @@ fn the_programs_have_their_known_digests() {
         hex(&hasher.finalize())
     };
     let by_index = |index: u64| with_args(&[&index.to_string()]);
-    let by_hash = |index: u64| Task {
-        stdin: Sha512::digest(index.to_le_bytes()).to_vec().into(),
-        ..task()
-    };
+    let by_hash = |index: u64| reading(Sha512::digest(index.to_le_bytes()).to_vec());
     let works = [
         (
             digest("noop", 10_000, &by_hash),

@@ -1,15 +1,8 @@
 //! Limits: which of them lead to an outcome, and which to a failure.
 
-use crate::rig::{PULLEY, command, exit_of, load, outcome, run, task, wat};
-use pocketmesh_sandbox::{Contents, Failure, LoadError, ProgramError, Task};
-use pocketmesh_types::job::TaskLimits;
+use crate::rig::{PULLEY, command, exit, exit_of, limited, load, outcome, run, task, wat};
+use pocketmesh_sandbox::{Contents, Failure, LoadError, ProgramError};
 use pocketmesh_types::{Exit, Fuel, limits};
-
-fn limited(change: impl FnOnce(&mut TaskLimits)) -> Task {
-    let mut task = task();
-    change(&mut task.limits);
-    task
-}
 
 const ENDLESS: &str = "(loop $more (br $more))";
 const ENDLESS_CALLS: [&str; 5] = [
@@ -29,11 +22,8 @@ fn running_out_of_fuel_is_an_outcome_that_costs_the_limit() {
             "(call $put (i32.const 1) (i32.const 0) (i32.const 3)) {body}"
         ));
         let run = outcome(&wasm, limited(|limits| limits.fuel = Fuel(1_000_000)));
-        assert_eq!(
-            (run.outcome.exit, run.outcome.fuel),
-            (Exit::OutOfFuel, Fuel(1_000_000)),
-            "{body}"
-        );
+        assert_eq!(run.outcome.exit, Exit::OutOfFuel, "{body}");
+        assert_eq!(run.outcome.fuel, Fuel(1_000_000), "{body}");
         assert_eq!(run.written.stdout, [0; 3], "earlier output is kept");
     }
 }
@@ -46,10 +36,8 @@ fn the_fuel_limit_is_exact_to_the_unit() {
     );
     let needs = outcome(&wasm, task()).outcome.fuel.0;
     let ends = |fuel| outcome(&wasm, limited(|limits| limits.fuel = Fuel(fuel))).outcome;
-    assert_eq!(
-        (ends(needs + 1).exit, ends(needs + 1).fuel.0),
-        (Exit::Code(0), needs)
-    );
+    assert_eq!(ends(needs + 1).exit, Exit::Code(0));
+    assert_eq!(ends(needs + 1).fuel.0, needs);
     assert_eq!(ends(needs / 2).exit, Exit::OutOfFuel);
 }
 
@@ -100,11 +88,7 @@ fn grower(pages: u32) -> Vec<u8> {
 #[test]
 fn memory_grows_to_the_limit_and_never_beyond() {
     // The command starts with 2 pages and a table of one element. Both count.
-    let grown = |bytes| {
-        outcome(&grower(1), limited(|limits| limits.memory = bytes))
-            .outcome
-            .exit
-    };
+    let grown = |bytes| exit(&grower(1), limited(|limits| limits.memory = bytes));
     assert_eq!(grown(10 * 65536 + 8), Exit::Code(8));
     assert_eq!(
         grown(10 * 65536),
@@ -117,7 +101,7 @@ fn memory_grows_to_the_limit_and_never_beyond() {
 #[test]
 fn memory_beyond_32_bits_is_refused_like_any_other() {
     let all = limited(|limits| limits.memory = limits::TASK_MEMORY_BYTES_MAX);
-    assert_eq!(outcome(&grower(65535), all).outcome.exit, Exit::Code(0));
+    assert_eq!(exit(&grower(65535), all), Exit::Code(0));
     assert_eq!(
         exit_of("(drop (memory.grow (i32.const 1))) (call $exit (memory.grow (i32.const 65535)))"),
         Exit::Code(-1)
@@ -129,18 +113,9 @@ fn memory_within_the_limit_is_available() {
     let wasm = command(
         "(drop (memory.grow (i32.const 4000))) (i32.store8 (i32.const 262000000) (i32.const 1))",
     );
-    assert_eq!(
-        outcome(&wasm, limited(|limits| limits.memory = 256 << 20))
-            .outcome
-            .exit,
-        Exit::Code(0)
-    );
-    assert_eq!(
-        outcome(&wasm, limited(|limits| limits.memory = 128 << 20))
-            .outcome
-            .exit,
-        Exit::Trap
-    );
+    let within = |memory| exit(&wasm, limited(|limits| limits.memory = memory));
+    assert_eq!(within(256 << 20), Exit::Code(0));
+    assert_eq!(within(128 << 20), Exit::Trap);
 }
 
 #[test]
@@ -174,29 +149,13 @@ fn output_is_cut_exactly_at_the_limit() {
         (call $put (i32.const 2) (i32.const 0) (i32.const 1)) (br $more))";
     let run = outcome(&command(flood), limited(|limits| limits.output = 10_000));
     assert_eq!(run.outcome.exit, Exit::OutputLimit);
-    assert_eq!(
-        (run.written.stdout.len(), run.written.stderr.len()),
-        (9_998, 2)
-    );
+    assert_eq!(run.written.stdout.len(), 9_998);
+    assert_eq!(run.written.stderr.len(), 2);
     let exact = command("(call $put (i32.const 1) (i32.const 0) (i32.const 100))");
-    assert_eq!(
-        outcome(&exact, limited(|limits| limits.output = 100))
-            .outcome
-            .exit,
-        Exit::Code(0)
-    );
-    assert_eq!(
-        outcome(&exact, limited(|limits| limits.output = 99))
-            .outcome
-            .exit,
-        Exit::OutputLimit
-    );
-    assert_eq!(
-        outcome(&command(""), limited(|limits| limits.output = 0))
-            .outcome
-            .exit,
-        Exit::Code(0)
-    );
+    let within = |wasm: &[u8], output| exit(wasm, limited(|limits| limits.output = output));
+    assert_eq!(within(&exact, 100), Exit::Code(0));
+    assert_eq!(within(&exact, 99), Exit::OutputLimit);
+    assert_eq!(within(&command(""), 0), Exit::Code(0));
 }
 
 #[test]
@@ -205,10 +164,8 @@ fn a_trap_keeps_the_output_before_it() {
         &command("(call $put (i32.const 1) (i32.const 0) (i32.const 5)) unreachable"),
         task(),
     );
-    assert_eq!(
-        (run.outcome.exit, run.written.stdout.len()),
-        (Exit::Trap, 5)
-    );
+    assert_eq!(run.outcome.exit, Exit::Trap);
+    assert_eq!(run.written.stdout.len(), 5);
 }
 
 #[test]
@@ -219,14 +176,12 @@ fn a_trap_says_which_it_was_and_in_which_functions() {
         (func (export "_start") (call $main)))"#);
     let line = "wasm trap: integer divide by zero in mean, called by main, called by function 2\n";
     for room in [1 << 20, 9, 0] {
-        let run = outcome(&wasm, limited(|limits| limits.output = room));
+        let task = limited(|limits| limits.output = room);
+        let run = outcome(&wasm, task.clone());
         assert_eq!(run.outcome.exit, Exit::Trap);
         let fits = line.len().min(room as usize);
         assert_eq!(run.written.stderr, line.as_bytes()[..fits], "{room} bytes");
-        assert!(
-            run.outcome
-                .is_possible(&limited(|limits| limits.output = room).limits)
-        );
+        assert!(run.outcome.is_possible(&task.limits));
     }
 }
 
@@ -276,9 +231,7 @@ fn a_start_function_counts_as_part_of_the_program() {
                 (memory (export "memory") 1) (func $first {body}) (start $first)
                 (func (export "_start")))"#
         ));
-        outcome(&wasm, limited(|limits| limits.fuel = Fuel(1_000_000)))
-            .outcome
-            .exit
+        exit(&wasm, limited(|limits| limits.fuel = Fuel(1_000_000)))
     };
     assert_eq!(started("unreachable"), Exit::Trap);
     assert_eq!(started("(call $exit (i32.const 5))"), Exit::Code(5));
@@ -289,7 +242,7 @@ fn a_start_function_counts_as_part_of_the_program() {
 #[test]
 fn data_that_does_not_fit_is_a_trap() {
     let wasm = wat(r#"(module (memory 1) (data (i32.const 65536) "x") (func (export "_start")))"#);
-    assert_eq!(outcome(&wasm, task()).outcome.exit, Exit::Trap);
+    assert_eq!(exit(&wasm, task()), Exit::Trap);
 }
 
 #[test]
@@ -308,7 +261,7 @@ fn a_task_sees_no_memory_of_the_previous_one() {
     let other = command(&format!("{soil} (drop (i32.const 0))"));
     for _ in 0..40 {
         for wasm in [&one, &other] {
-            assert_eq!(outcome(wasm, task()).outcome.exit, Exit::Code(0));
+            assert_eq!(exit(wasm, task()), Exit::Code(0));
         }
     }
 }

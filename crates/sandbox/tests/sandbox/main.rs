@@ -3,6 +3,8 @@
 
 mod backends;
 mod caching;
+#[path = "../preview1/calls.rs"]
+mod calls;
 mod files;
 mod files_limits;
 mod files_model;

@@ -1,7 +1,9 @@
 //! Mapped files and snapshots change no outcome, and leave nothing behind. specs/memory.md.
 
 use crate::memory_vectors::{OTHER, data, program, result, task, vectors};
-use crate::rig::{self, ENGINE, engine, load, outcome, wat, with_files};
+use crate::rig::{
+    self, ENGINE, engine, engine_with, exit, load, outcome, outcome_in, wat, with_files,
+};
 use pocketmesh_sandbox::{Backend, Config, Contents, Failure, LoadError, ProgramError, Task};
 use pocketmesh_types::{BlobId, Exit};
 use std::path::PathBuf;
@@ -28,13 +30,9 @@ fn check_vectors(config: Config, is_mapped: bool) {
         Contents::on_heap
     };
     let open = |id| {
-        Ok(if id == BlobId::of(OTHER) {
-            OTHER
-        } else {
-            &data
-        }
-        .to_vec()
-        .into())
+        let is_other = id == BlobId::of(OTHER);
+        let bytes = if is_other { OTHER } else { &data };
+        Ok(bytes.to_vec().into())
     };
     let files = read(&task.files, &open).expect("room for them");
     let run = |wasm: &[u8]| {
@@ -92,10 +90,7 @@ fn with_warm_up(body: &str) -> Vec<u8> {
 
 #[test]
 fn the_warm_up_runs_once_for_the_same_files() {
-    let engine = engine(&Config {
-        slots: 1,
-        ..Config::default()
-    });
+    let engine = engine_with(|config| config.slots = 1);
     let wasm = with_warm_up("(call $read (i32.const 0x100) (i64.const 0) (i32.const 1))");
     let program = load(&engine, &wasm);
     // Contents that are not those of the tree show whether the warm-up has read them.
@@ -128,12 +123,9 @@ fn a_job_that_the_warm_up_can_tell_apart_gets_its_own_snapshot() {
         let mut task = rig::task();
         outcome(&wasm, task.clone());
         change(&mut task);
-        let fresh = engine(&Config {
-            slots: 1,
-            ..Config::default()
-        });
-        let cold = fresh.run(&load(&fresh, &wasm), task.clone(), Contents::default());
-        assert_eq!(outcome(&wasm, task), cold.expect("an outcome"));
+        let fresh = engine_with(|config| config.slots = 1);
+        let cold = outcome_in(&fresh, &wasm, task.clone());
+        assert_eq!(outcome(&wasm, task), cold);
     }
 }
 
@@ -142,7 +134,7 @@ fn an_endless_warm_up_ends_with_the_fuel_or_the_time() {
     let wasm = with_warm_up("(loop (br 0))");
     let mut task = rig::task();
     task.limits.fuel.0 = 1_000_000;
-    assert_eq!(outcome(&wasm, task.clone()).outcome.exit, Exit::OutOfFuel);
+    assert_eq!(exit(&wasm, task.clone()), Exit::OutOfFuel);
     task.limits.fuel.0 = u64::MAX;
     task.limits.wall_ms = 1;
     assert!(matches!(rig::run(&wasm, task), Err(Failure::WallClock)));
@@ -153,11 +145,11 @@ fn the_warm_up_and_the_task_share_the_limits() {
     let wasm = with_warm_up("(call $grow)");
     let mut task = rig::task();
     task.limits.fuel.0 = outcome(&wasm, rig::task()).outcome.fuel.0 - 1000;
-    assert_eq!(outcome(&wasm, task).outcome.exit, Exit::OutOfFuel);
+    assert_eq!(exit(&wasm, task), Exit::OutOfFuel);
 
     let mut task = rig::task();
     task.limits.memory = 34 << 16;
-    assert_eq!(outcome(&wasm, task.clone()).outcome.exit, Exit::Code(0));
+    assert_eq!(exit(&wasm, task.clone()), Exit::Code(0));
     task.input_name = "input".into();
     assert!(matches!(
         rig::run(&wasm, task),

@@ -17,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// More messages than any test leaves in a channel.
 const ROOM: usize = 64;
 
-type Result = std::result::Result<Executed, Failure>;
+type Result<T = Executed> = std::result::Result<T, Failure>;
 
 fn pool(threads: usize, queue: usize, loader: Loader) -> Pool {
     let threads = NonZeroUsize::new(threads).expect("at least one thread");
@@ -41,14 +41,12 @@ fn submission(wasm: &[u8], done: &SyncSender<Result>) -> Submission {
     };
     task.limits.fuel = Fuel(limits::TASK_FUEL_MAX);
     let done = done.clone();
-    let on_done = Box::new(
-        move |result: std::result::Result<Executed<OutputData>, Failure>| {
-            let here = |executed: Executed<OutputData>| {
-                executed.into_inline().expect("all output is in memory")
-            };
-            done.send(result.map(here)).expect("the test listens");
-        },
-    );
+    let on_done = Box::new(move |result: Result<Executed<OutputData>>| {
+        let here = |executed: Executed<OutputData>| {
+            executed.into_inline().expect("all output is in memory")
+        };
+        done.send(result.map(here)).expect("the test listens");
+    });
     Submission {
         task,
         priority: Priority::Idle,
@@ -120,14 +118,11 @@ fn a_panic_ends_only_its_own_task() {
     let (done, results) = sync_channel(ROOM);
     let served = good.clone();
     let cursed = BlobId::of(&bad);
-    let pool = pool(
-        1,
-        8,
-        Arc::new(move |id| {
-            assert_ne!(id, cursed, "this program is cursed");
-            Ok(served.clone().into())
-        }),
-    );
+    let loader: Loader = Arc::new(move |id| {
+        assert_ne!(id, cursed, "this program is cursed");
+        Ok(served.clone().into())
+    });
+    let pool = pool(1, 8, loader);
     submit(&pool, &bad, &done);
     let result = next(&results);
     assert!(
@@ -149,19 +144,17 @@ fn a_callback_may_drop_the_pool() {
     let (release, gate) = sync_channel::<()>(ROOM);
     let held = Arc::clone(&pool);
     let last = done.clone();
-    let on_done = Box::new(
-        move |result: std::result::Result<Executed<OutputData>, Failure>| {
-            gate.recv_timeout(TIMEOUT).expect("a release");
-            assert_eq!(
-                Arc::strong_count(&held),
-                1,
-                "there is no other handle to the pool"
-            );
-            drop(held);
-            last.send(result.map(|executed| executed.into_inline().expect("here")))
-                .expect("the test listens");
-        },
-    );
+    let on_done = Box::new(move |result: Result<Executed<OutputData>>| {
+        gate.recv_timeout(TIMEOUT).expect("a release");
+        assert_eq!(
+            Arc::strong_count(&held),
+            1,
+            "there is no other handle to the pool"
+        );
+        drop(held);
+        last.send(result.map(|executed| executed.into_inline().expect("here")))
+            .expect("the test listens");
+    });
     pool.submit(Submission {
         on_done,
         ..submission(&wasm, &done)
@@ -180,18 +173,15 @@ fn a_full_queue_gives_the_task_back() {
     let (release, gate) = sync_channel::<()>(ROOM);
     let served = wasm.clone();
     let gate = Mutex::new(gate);
-    let pool = pool(
-        1,
-        2,
-        Arc::new(move |_| {
-            reached.send(()).expect("the test listens");
-            gate.lock()
-                .expect("one thread")
-                .recv_timeout(TIMEOUT)
-                .expect("a release");
-            Ok(served.clone().into())
-        }),
-    );
+    let loader: Loader = Arc::new(move |_| {
+        reached.send(()).expect("the test listens");
+        gate.lock()
+            .expect("one thread")
+            .recv_timeout(TIMEOUT)
+            .expect("a release");
+        Ok(served.clone().into())
+    });
+    let pool = pool(1, 2, loader);
     submit(&pool, &wasm, &done);
     at_loader
         .recv_timeout(TIMEOUT)
@@ -244,21 +234,17 @@ fn a_prepared_program_is_not_read_again() {
     let (done, results) = sync_channel(ROOM);
     let served = Mutex::new(Some(wasm.clone()));
     let (told, ready) = sync_channel(ROOM);
-    let pool = pool(
-        1,
-        8,
-        Arc::new(move |_| {
-            served
-                .lock()
-                .expect("one thread")
-                .take()
-                .map(Vec::into)
-                .ok_or_else(|| std::io::Error::other("read twice"))
-        }),
-    );
-    let prepared = Box::new(move |result: std::result::Result<(), Failure>| {
-        told.send(result.is_ok()).expect("the test listens")
+    let loader: Loader = Arc::new(move |_| {
+        served
+            .lock()
+            .expect("one thread")
+            .take()
+            .map(Vec::into)
+            .ok_or_else(|| std::io::Error::other("read twice"))
     });
+    let pool = pool(1, 8, loader);
+    let prepared =
+        Box::new(move |result: Result<()>| told.send(result.is_ok()).expect("the test listens"));
     pool.prepare(BlobId::of(&wasm), prepared)
         .expect("room in the queue");
     assert_eq!(ready.recv_timeout(TIMEOUT), Ok(true));

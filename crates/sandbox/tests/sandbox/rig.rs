@@ -9,15 +9,18 @@ use std::sync::{Arc, LazyLock};
 /// The engine that most tests share: pooling, Cranelift, and deadlines checked inside.
 pub static ENGINE: LazyLock<Engine> = LazyLock::new(|| engine(&Config::default()));
 /// The interpreter.
-pub static PULLEY: LazyLock<Engine> = LazyLock::new(|| {
-    engine(&Config {
-        backend: Backend::Pulley,
-        ..Config::default()
-    })
-});
+pub static PULLEY: LazyLock<Engine> =
+    LazyLock::new(|| engine_with(|config| config.backend = Backend::Pulley));
 
 pub fn engine(config: &Config) -> Engine {
     Engine::new(config).expect("an engine on this machine")
+}
+
+/// An engine whose settings differ from the defaults.
+pub fn engine_with(change: impl FnOnce(&mut Config)) -> Engine {
+    let mut config = Config::default();
+    change(&mut config);
+    engine(&config)
 }
 
 /// A task with generous limits, for a program that takes a few milliseconds.
@@ -55,12 +58,23 @@ pub fn run(wasm: &[u8], task: Task) -> Result<Executed, Failure> {
 
 /// Runs a program that must end with an outcome.
 pub fn outcome(wasm: &[u8], task: Task) -> Executed {
-    run(wasm, task).expect("an outcome")
+    outcome_in(&ENGINE, wasm, task)
+}
+
+/// Runs a program that must end with an outcome, in this engine and without files.
+pub fn outcome_in(engine: &Engine, wasm: &[u8], task: Task) -> Executed {
+    let run = engine.run(&load(engine, wasm), task, Contents::default());
+    run.expect("an outcome")
+}
+
+/// The exit of a program that must end with an outcome.
+pub fn exit(wasm: &[u8], task: Task) -> Exit {
+    outcome(wasm, task).outcome.exit
 }
 
 /// The exit of a command with this body.
 pub fn exit_of(body: &str) -> Exit {
-    outcome(&command(body), task()).outcome.exit
+    exit(&command(body), task())
 }
 
 pub fn wat(text: &str) -> Vec<u8> {
@@ -125,13 +139,8 @@ pub fn with_files(files: &[(&str, &[u8])]) -> (Task, Contents) {
         let found = files.iter().find(|(_, bytes)| BlobId::of(bytes) == id);
         Ok(found.expect("its bytes").1.to_vec().into())
     });
-    (
-        Task {
-            files: Arc::new(tree),
-            ..task()
-        },
-        contents.expect("room for them"),
-    )
+    let files = Arc::new(tree);
+    (Task { files, ..task() }, contents.expect("room for them"))
 }
 
 /// A program that is shipped in `crates/guests`.
@@ -146,4 +155,17 @@ pub fn with_args(args: &[&str]) -> Task {
         args: args.iter().map(ToString::to_string).collect(),
         ..task()
     }
+}
+
+/// A task with this standard input.
+pub fn reading(stdin: impl Into<Vec<u8>>) -> Task {
+    let stdin = stdin.into().into();
+    Task { stdin, ..task() }
+}
+
+/// A task with other limits.
+pub fn limited(change: impl FnOnce(&mut TaskLimits)) -> Task {
+    let mut task = task();
+    change(&mut task.limits);
+    task
 }

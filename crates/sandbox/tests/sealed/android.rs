@@ -3,7 +3,7 @@
 use crate::Claim;
 use crate::inside::an_executor_has_nothing_open_but_its_pipes;
 use crate::rig::command;
-use crate::watch::{ROOM, config, honest, next, refusal, start, submit, task_of};
+use crate::watch::{config, honest, refusal, start, task_of};
 use pocketmesh_sandbox::platform::Platform;
 use pocketmesh_sandbox::{Backend, ProgramError};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -11,25 +11,12 @@ use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
     SeccompRule,
 };
-use std::sync::mpsc::sync_channel;
 
-pub const CLAIMS: &[Claim] = &[
-    (
-        "a_call_that_raises_sigsys_costs_only_its_seal",
-        a_call_that_raises_sigsys_costs_only_its_seal,
-    ),
-    (
-        "without_machine_code_the_interpreter_runs",
-        without_machine_code_the_interpreter_runs,
-    ),
-    (
-        "scarce_address_space_is_detected_and_suffices",
-        scarce_address_space_is_detected_and_suffices,
-    ),
-    (
-        "a_killed_compiler_does_not_blame_the_program",
-        a_killed_compiler_does_not_blame_the_program,
-    ),
+pub const CLAIMS: &[Claim] = claims![
+    a_call_that_raises_sigsys_costs_only_its_seal,
+    without_machine_code_the_interpreter_runs,
+    scarce_address_space_is_detected_and_suffices,
+    a_killed_compiler_does_not_blame_the_program,
 ];
 
 /// Runs `test` on a thread that gets `action` for these calls, as does everything that it starts.
@@ -53,9 +40,7 @@ fn runs_a_task(backend: Backend, scarce_address_space: bool) -> bool {
     config.backend = backend;
     config.scarce_address_space = scarce_address_space;
     let sealed = start(config, &[&wasm]);
-    let (done, ends) = sync_channel(ROOM);
-    submit(&sealed, task_of(&wasm), &done);
-    next(&ends).is_ok()
+    sealed.run(task_of(&wasm)).is_ok()
 }
 
 fn a_call_that_raises_sigsys_costs_only_its_seal() {

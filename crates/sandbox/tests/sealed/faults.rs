@@ -4,75 +4,39 @@
 use crate::Claim;
 use crate::rig::{command, guest};
 use crate::watch::{
-    ENDLESS, ROOM, TIMEOUT, children, computing, config, honest, kill, next, refusal, start,
-    submit, task_of,
+    ENDLESS, TIMEOUT, children, computing, config, honest, honest_with, kill, refusal, start,
+    task_of, task_reading,
 };
-use pocketmesh_sandbox::sealed::SealedConfig;
 use pocketmesh_sandbox::{Failure, ProgramError, Task};
 use pocketmesh_types::{Exit, Fuel};
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, ExitCode, Stdio};
-use std::sync::mpsc::sync_channel;
 
-pub const CLAIMS: &[Claim] = &[
-    (
-        "a_task_past_its_time_ends_and_the_next_one_runs",
-        a_task_past_its_time_ends_and_the_next_one_runs,
-    ),
-    (
-        "an_endless_task_does_not_harm_the_others_of_its_batch",
-        an_endless_task_does_not_harm_the_others_of_its_batch,
-    ),
-    (
-        "a_task_whose_executor_was_killed_runs_again",
-        a_task_whose_executor_was_killed_runs_again,
-    ),
-    (
-        "a_task_whose_executor_dies_twice_fails",
-        a_task_whose_executor_dies_twice_fails,
-    ),
-    (
-        "an_idle_executor_that_was_killed_is_replaced",
-        an_idle_executor_that_was_killed_is_replaced,
-    ),
-    (
-        "executors_killed_again_and_again_lose_no_task",
-        executors_killed_again_and_again_lose_no_task,
-    ),
-    (
-        "executors_die_with_the_daemon",
-        executors_die_with_the_daemon,
-    ),
-    (
-        "a_child_that_lies_is_not_believed",
-        a_child_that_lies_is_not_believed,
-    ),
-    (
-        "a_child_that_sleeps_does_not_keep_its_task_for_ever",
-        a_child_that_sleeps_does_not_keep_its_task_for_ever,
-    ),
-    (
-        "a_child_that_is_not_an_executor_is_reported",
-        a_child_that_is_not_an_executor_is_reported,
-    ),
-    (
-        "a_missing_command_is_reported",
-        a_missing_command_is_reported,
-    ),
+pub const CLAIMS: &[Claim] = claims![
+    a_task_past_its_time_ends_and_the_next_one_runs,
+    an_endless_task_does_not_harm_the_others_of_its_batch,
+    a_task_whose_executor_was_killed_runs_again,
+    a_task_whose_executor_dies_twice_fails,
+    an_idle_executor_that_was_killed_is_replaced,
+    executors_killed_again_and_again_lose_no_task,
+    executors_die_with_the_daemon,
+    a_child_that_lies_is_not_believed,
+    a_child_that_sleeps_does_not_keep_its_task_for_ever,
+    a_child_that_is_not_an_executor_is_reported,
+    a_missing_command_is_reported,
 ];
 
 fn a_task_past_its_time_ends_and_the_next_one_runs() {
     let endless = command(ENDLESS);
     let noop = guest("noop");
-    let (done, ends) = sync_channel(ROOM);
     let sealed = start(honest(1), &[&endless, &noop]);
     for _ in 0..3 {
         let mut task = task_of(&endless);
         task.limits.wall_ms = 20;
-        submit(&sealed, task, &done);
-        submit(&sealed, task_of(&noop), &done);
-        assert!(matches!(next(&ends), Err(Failure::WallClock)));
-        assert!(next(&ends).is_ok());
+        sealed.queue(task);
+        sealed.queue(task_of(&noop));
+        assert!(matches!(sealed.next_end(), Err(Failure::WallClock)));
+        assert!(sealed.next_end().is_ok());
     }
     assert!(
         children().iter().all(|child| !child.is_zombie),
@@ -92,15 +56,11 @@ fn an_endless_task_does_not_harm_the_others_of_its_batch() {
     // Short tasks first, so that batches have grown when the endless ones come.
     let wasm = command(ENDLESS_FOR_13);
     let sealed = start(honest(1), &[&wasm]);
-    let (done, ends) = sync_channel(ROOM);
     let submit_all = |inputs: &[u8]| {
         for &input in inputs {
-            let mut task = Task {
-                stdin: vec![input].into(),
-                ..task_of(&wasm)
-            };
+            let mut task = task_reading(&wasm, vec![input]);
             task.limits.wall_ms = 200;
-            submit(&sealed, task, &done);
+            sealed.queue(task);
         }
     };
     submit_all(&[1; 500]);
@@ -109,7 +69,7 @@ fn an_endless_task_does_not_harm_the_others_of_its_batch() {
     let mut exits = Vec::new();
     let mut late = 0;
     for _ in 0..607 {
-        match next(&ends) {
+        match sealed.next_end() {
             Ok(executed) => exits.push(executed.outcome.exit),
             Err(Failure::WallClock) => late += 1,
             Err(other) => panic!("{other}"),
@@ -133,45 +93,34 @@ fn long_task(wasm: &[u8]) -> Task {
 
 fn a_task_whose_executor_was_killed_runs_again() {
     let wasm = command(ENDLESS);
-    let (done, ends) = sync_channel(ROOM);
     let sealed = start(honest(1), &[&wasm]);
-    submit(&sealed, long_task(&wasm), &done);
-    kill(&computing(&ends));
-    let outcome = next(&ends).expect("an outcome").outcome;
-    assert_eq!(
-        (outcome.exit, outcome.fuel),
-        (Exit::OutOfFuel, Fuel(3_000_000_000))
-    );
-    drop((sealed, done));
-    assert!(
-        ends.recv_timeout(TIMEOUT).is_err(),
-        "a task got a second result"
-    );
+    sealed.queue(long_task(&wasm));
+    kill(&computing(&sealed));
+    let outcome = sealed.next_end().expect("an outcome").outcome;
+    assert_eq!(outcome.exit, Exit::OutOfFuel);
+    assert_eq!(outcome.fuel, Fuel(3_000_000_000));
+    sealed.finish();
     assert!(children().is_empty(), "{:?}", children());
 }
 
 fn a_task_whose_executor_dies_twice_fails() {
     let wasm = command(ENDLESS);
     let noop = guest("noop");
-    let (done, ends) = sync_channel(ROOM);
     let sealed = start(honest(1), &[&wasm, &noop]);
-    submit(&sealed, task_of(&wasm), &done);
+    sealed.queue(task_of(&wasm));
     for _ in 0..2 {
-        kill(&computing(&ends));
+        kill(&computing(&sealed));
     }
-    let failure = next(&ends).expect_err("no outcome").to_string();
+    let failure = sealed.next_end().expect_err("no outcome").to_string();
     assert!(failure.contains("its executor died 2 times"), "{failure}");
-    submit(&sealed, task_of(&noop), &done);
-    assert!(next(&ends).is_ok());
+    assert!(sealed.run(task_of(&noop)).is_ok());
 }
 
 fn an_idle_executor_that_was_killed_is_replaced() {
     let noop = guest("noop");
-    let (done, ends) = sync_channel(ROOM);
     let sealed = start(honest(1), &[&noop]);
     for _ in 0..3 {
-        submit(&sealed, task_of(&noop), &done);
-        assert!(next(&ends).is_ok());
+        assert!(sealed.run(task_of(&noop)).is_ok());
         let child = children().pop().expect("a runner");
         kill(&child);
         // The daemon must notice and reap it although there is no task for it.
@@ -186,20 +135,12 @@ fn an_idle_executor_that_was_killed_is_replaced() {
 fn executors_killed_again_and_again_lose_no_task() {
     let wasm = command(ENDLESS_FOR_13);
     let sealed = start(honest(2), &[&wasm]);
-    let (done, ends) = sync_channel(ROOM);
     for _ in 0..3000 {
-        submit(
-            &sealed,
-            Task {
-                stdin: vec![7].into(),
-                ..task_of(&wasm)
-            },
-            &done,
-        );
+        sealed.queue(task_reading(&wasm, vec![7]));
     }
     let mut given_up = 0;
     for number in 0..3000 {
-        match next(&ends) {
+        match sealed.next_end() {
             Ok(executed) => assert_eq!(executed.outcome.exit, Exit::Code(7)),
             Err(failure) => {
                 // On a busy machine, several executors in a row are killed while they start.
@@ -222,11 +163,7 @@ fn executors_killed_again_and_again_lose_no_task() {
         given_up <= 20,
         "two executors died for each, and forty at most were killed: {given_up}"
     );
-    drop((sealed, done));
-    assert!(
-        ends.recv_timeout(TIMEOUT).is_err(),
-        "a task got a second result"
-    );
+    sealed.finish();
     assert!(children().is_empty(), "{:?}", children());
 }
 
@@ -234,11 +171,10 @@ fn executors_killed_again_and_again_lose_no_task() {
 /// killed.
 pub fn daemon() -> ExitCode {
     let wasm = command(ENDLESS);
-    let (done, ends) = sync_channel(ROOM);
     let sealed = start(honest(1), &[&wasm]);
-    submit(&sealed, task_of(&wasm), &done);
-    println!("{}", computing(&ends).pid);
-    drop(ends.recv());
+    sealed.queue(task_of(&wasm));
+    println!("{}", computing(&sealed).pid);
+    drop(sealed.ends.recv());
     ExitCode::FAILURE
 }
 
@@ -280,21 +216,16 @@ fn a_child_that_lies_is_not_believed() {
         "half",
     ] {
         let sealed = start(config(1, &["fake", lie]), &[&wasm]);
-        let (done, ends) = sync_channel(ROOM);
-        submit(&sealed, task_of(&wasm), &done);
-        submit(&sealed, task_of(&wasm), &done);
+        sealed.queue(task_of(&wasm));
+        sealed.queue(task_of(&wasm));
         for _ in 0..2 {
-            let failure = next(&ends).expect_err(lie).to_string();
+            let failure = sealed.next_end().expect_err(lie).to_string();
             assert!(
                 failure.contains("its executor died 2 times"),
                 "{lie}: {failure}"
             );
         }
-        drop((sealed, done));
-        assert!(
-            ends.recv_timeout(TIMEOUT).is_err(),
-            "a task got a second result"
-        );
+        sealed.finish();
         assert!(children().is_empty(), "{lie}: {:?}", children());
     }
 }
@@ -303,11 +234,10 @@ fn a_child_that_sleeps_does_not_keep_its_task_for_ever() {
     // It takes no processor time, so its task never reaches the limit.
     let wasm = guest("noop");
     let sealed = start(config(1, &["fake", "asleep"]), &[&wasm]);
-    let (done, ends) = sync_channel(ROOM);
     let mut task = task_of(&wasm);
     task.limits.wall_ms = 20;
-    submit(&sealed, task, &done);
-    assert!(matches!(next(&ends), Err(Failure::WallClock)));
+    sealed.queue(task);
+    assert!(matches!(sealed.next_end(), Err(Failure::WallClock)));
 }
 
 fn a_child_that_is_not_an_executor_is_reported() {
@@ -326,15 +256,11 @@ fn a_child_that_is_not_an_executor_is_reported() {
 
 fn a_missing_command_is_reported() {
     let wasm = guest("noop");
-    let (done, ends) = sync_channel(ROOM);
-    let sealed = start(
-        SealedConfig {
-            command: "/nowhere/at/all".into(),
-            ..honest(1)
-        },
-        &[&wasm],
-    );
-    submit(&sealed, task_of(&wasm), &done);
-    let failure = next(&ends).expect_err("no executor").to_string();
+    let config = honest_with(|config| config.command = "/nowhere/at/all".into());
+    let sealed = start(config, &[&wasm]);
+    let failure = sealed
+        .run(task_of(&wasm))
+        .expect_err("no executor")
+        .to_string();
     assert!(failure.contains("/nowhere/at/all"), "{failure}");
 }

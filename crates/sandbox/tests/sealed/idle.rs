@@ -2,23 +2,16 @@
 
 use crate::Claim;
 use crate::rig::command;
-use crate::watch::{ROOM, TIMEOUT, children, honest, next, start, submit, task_of};
+use crate::watch::{TIMEOUT, children, honest, start, task_of};
 use pocketmesh_sandbox::Executor as _;
 use pocketmesh_types::{
     Output,
     tree::{File, Tree},
 };
 use std::fs;
-use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant};
 
-pub const CLAIMS: &[Claim] = &[
-    ("without_work_nothing_runs", without_work_nothing_runs),
-    (
-        "large_files_go_to_the_warm_runner",
-        large_files_go_to_the_warm_runner,
-    ),
-];
+pub const CLAIMS: &[Claim] = claims![without_work_nothing_runs, large_files_go_to_the_warm_runner];
 
 fn thread_statuses() -> impl Iterator<Item = String> {
     let threads = fs::read_dir("/proc/self/task").expect("/proc").flatten();
@@ -46,25 +39,23 @@ fn without_work_nothing_runs() {
     sealed.set_cpu_share(50);
     assert!(children().is_empty());
 
-    let (done, ends) = sync_channel(ROOM);
-    let ticket = submit(&sealed, task_of(&wasm), &done);
-    assert!(next(&ends).is_ok());
+    let ticket = sealed.queue(task_of(&wasm));
+    assert!(sealed.next_end().is_ok());
     let deadline = Instant::now() + TIMEOUT;
     while !children().is_empty() {
         assert!(Instant::now() < deadline, "the runner stays");
         // This wakes every thread, but is no work.
         ticket.resume();
-        assert!(ends.recv_timeout(Duration::from_millis(10)).is_err());
+        assert!(sealed.ends.recv_timeout(Duration::from_millis(10)).is_err());
     }
 
     let mut before = Vec::new();
     while before != switches() {
         assert!(Instant::now() < deadline, "a thread keeps waking up");
         before = switches();
-        assert!(ends.recv_timeout(Duration::from_secs(2)).is_err());
+        assert!(sealed.ends.recv_timeout(Duration::from_secs(2)).is_err());
     }
-    submit(&sealed, task_of(&wasm), &done);
-    assert!(next(&ends).is_ok());
+    assert!(sealed.run(task_of(&wasm)).is_ok());
 }
 
 /// Waits until every thread of the executor sleeps.
@@ -87,10 +78,9 @@ fn large_files_go_to_the_warm_runner() {
         content: Output::of(&model),
     };
     task.files = Tree::new(vec![file]).expect("a tree").into();
-    let (done, ends) = sync_channel(ROOM);
     for _ in 0..10 {
-        let ticket = submit(&sealed, task.clone(), &done);
-        assert!(next(&ends).is_ok());
+        let ticket = sealed.queue(task.clone());
+        assert!(sealed.next_end().is_ok());
         // This wakes every thread, and so changes their order.
         ticket.resume();
         wait_until_asleep();

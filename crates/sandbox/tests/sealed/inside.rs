@@ -5,35 +5,19 @@
 
 use crate::Claim;
 use crate::attempts::ATTEMPTS;
-use crate::watch::{ROOM, children, honest, next, start, submit, task_of};
+use crate::watch::{children, honest, start, task_of};
 use pocketmesh_sandbox::sealed::Seal;
 use std::net::{TcpListener, UdpSocket};
 use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::process::Command;
-use std::sync::mpsc::sync_channel;
 
-pub const CLAIMS: &[Claim] = &[
-    (
-        "a_sealed_process_reaches_nothing",
-        a_sealed_process_reaches_nothing,
-    ),
-    (
-        "landlock_refuses_without_the_system_call_filter",
-        landlock_refuses_without_the_system_call_filter,
-    ),
-    (
-        "an_executor_reports_its_seals",
-        an_executor_reports_its_seals,
-    ),
-    (
-        "an_executor_has_nothing_open_but_its_pipes",
-        an_executor_has_nothing_open_but_its_pipes,
-    ),
-    (
-        "an_executor_knows_nothing_of_its_environment",
-        an_executor_knows_nothing_of_its_environment,
-    ),
+pub const CLAIMS: &[Claim] = claims![
+    a_sealed_process_reaches_nothing,
+    landlock_refuses_without_the_system_call_filter,
+    an_executor_reports_its_seals,
+    an_executor_has_nothing_open_but_its_pipes,
+    an_executor_knows_nothing_of_its_environment,
 ];
 
 /// Something in this process that a child may try to read.
@@ -164,9 +148,7 @@ fn an_executor_reports_its_seals() {
 fn runner_with(check: impl FnOnce(&Path)) {
     let wasm = crate::rig::guest("noop");
     let sealed = start(honest(1), &[&wasm]);
-    let (done, ends) = sync_channel(ROOM);
-    submit(&sealed, task_of(&wasm), &done);
-    assert!(next(&ends).is_ok());
+    assert!(sealed.run(task_of(&wasm)).is_ok());
     let child = children().pop().expect("a runner");
     check(Path::new(&format!("/proc/{}", child.pid)));
 }

@@ -5,6 +5,13 @@
 //! lies, or as a process that seals itself and attempts what it should not be able to do. That is
 //! why it has a `main` of its own. Each file covers one concern; `rig` has what they share.
 
+/// A list of tests, each under the name of its function.
+macro_rules! claims {
+    ($($claim:ident),* $(,)?) => {
+        &[$((stringify!($claim), $claim)),*]
+    };
+}
+
 #[cfg(target_os = "linux")]
 mod android;
 mod attempts;

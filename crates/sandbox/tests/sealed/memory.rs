@@ -2,22 +2,15 @@
 
 use crate::Claim;
 use crate::memory_vectors::{OTHER, data, program, task, vectors};
-use crate::watch::{ROOM, computing, honest, next, start, submission, submit};
-use pocketmesh_sandbox::{Executor as _, Priority};
+use crate::watch::{computing, honest, start};
+use pocketmesh_sandbox::Priority;
 use std::fs;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::PathBuf;
-use std::sync::mpsc::sync_channel;
 
-pub const CLAIMS: &[Claim] = &[
-    (
-        "the_vectors_hold_under_the_seals",
-        the_vectors_hold_under_the_seals,
-    ),
-    (
-        "runners_map_one_immutable_file",
-        runners_map_one_immutable_file,
-    ),
+pub const CLAIMS: &[Claim] = claims![
+    the_vectors_hold_under_the_seals,
+    runners_map_one_immutable_file,
 ];
 
 fn the_vectors_hold_under_the_seals() {
@@ -26,11 +19,9 @@ fn the_vectors_hold_under_the_seals() {
     let mut blobs = vec![OTHER, &data];
     blobs.extend(vectors.iter().map(|vector| &vector.wasm[..]));
     let sealed = start(honest(1), &blobs);
-    let (done, ends) = sync_channel(ROOM);
     for vector in vectors.iter().flat_map(|vector| [vector; 2]) {
-        let submission = submission(task(&vector.wasm, &data), Priority::Normal, &done);
-        sealed.submit(submission).expect("room in the queue");
-        vector.check(&next(&ends).expect(vector.name));
+        sealed.queue_as(Priority::Normal, task(&vector.wasm, &data));
+        vector.check(&sealed.next_end().expect(vector.name));
     }
 }
 
@@ -56,14 +47,11 @@ fn runners_map_one_immutable_file() {
             (i64.const 0))"#,
     );
     let sealed = start(honest(1), &[&wasm, OTHER, &data]);
-    let (done, ends) = sync_channel(ROOM);
     let mut task = task(&wasm, &data);
     task.limits.fuel.0 = u64::MAX;
     for priority in [Priority::Normal, Priority::Idle] {
-        sealed
-            .submit(submission(task.clone(), priority, &done))
-            .expect("room in the queue");
-        next(&ends).expect("an outcome");
+        sealed.queue_as(priority, task.clone());
+        sealed.next_end().expect("an outcome");
     }
     let [path] = tree_files().try_into().expect("one file for both runners");
     let file = fs::File::options().write(true).open(path).expect("a file");
@@ -71,11 +59,11 @@ fn runners_map_one_immutable_file() {
 
     // Without input, the task never ends.
     task.stdin = Vec::new().into();
-    submit(&sealed, task, &done);
+    sealed.queue(task);
     let inode = format!(" {} ", file.metadata().expect("a file").ino());
     // Only in a program's memory is the file mapped for writing.
     let is_mapping = |line: &str| line.contains("rw-p") && line.contains(&inode);
-    match fs::read_to_string(format!("/proc/{}/maps", computing(&ends).pid)) {
+    match fs::read_to_string(format!("/proc/{}/maps", computing(&sealed).pid)) {
         Ok(maps) => assert!(maps.lines().any(is_mapping), "the file was copied"),
         Err(_) => println!("skipped: only root may look at an undumpable process"),
     }

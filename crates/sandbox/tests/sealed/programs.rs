@@ -3,84 +3,39 @@
 use crate::Claim;
 use crate::rig::{command, guest, task};
 use crate::watch::{
-    ROOM, TIMEOUT, children, config, honest, kill, next, prepare, refusal, serves, start, submit,
-    task_of, wait_until_childless,
+    ROOM, TIMEOUT, Watched, children, config, honest, honest_with, kill, prepare, refusal, start,
+    start_with, task_of, wait_until_childless,
 };
-use pocketmesh_sandbox::sealed::{Sealed, SealedConfig};
-use pocketmesh_sandbox::{Executor as _, Failure, LoadError, ProgramError, Task};
+use pocketmesh_sandbox::{Executor as _, Failure, LoadError, ProgramError};
 use pocketmesh_types::BlobId;
-use pocketmesh_types::job::TaskLimits;
 use std::path::Path;
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
-pub const CLAIMS: &[Claim] = &[
-    (
-        "a_program_is_compiled_once_and_never_again_after_a_restart",
-        a_program_is_compiled_once_and_never_again_after_a_restart,
-    ),
-    (
-        "a_damaged_entry_is_compiled_again_and_repaired",
-        a_damaged_entry_is_compiled_again_and_repaired,
-    ),
-    (
-        "a_program_damaged_in_use_is_compiled_again_without_losing_a_task",
-        a_program_damaged_in_use_is_compiled_again_without_losing_a_task,
-    ),
-    (
-        "a_program_runs_after_its_cache_file_was_removed",
-        a_program_runs_after_its_cache_file_was_removed,
-    ),
-    (
-        "a_refused_program_is_never_compiled",
-        a_refused_program_is_never_compiled,
-    ),
-    (
-        "refusals_are_explained_as_without_a_sealed_process",
-        refusals_are_explained_as_without_a_sealed_process,
-    ),
-    (
-        "a_program_that_needs_more_memory_than_allowed_is_refused",
-        a_program_that_needs_more_memory_than_allowed_is_refused,
-    ),
-    (
-        "a_missing_program_is_a_failure",
-        a_missing_program_is_a_failure,
-    ),
-    (
-        "bytes_of_another_program_are_a_failure",
-        bytes_of_another_program_are_a_failure,
-    ),
-    ("a_prepared_program_is_ready", a_prepared_program_is_ready),
-    (
-        "a_program_that_takes_too_long_to_compile_is_refused",
-        a_program_that_takes_too_long_to_compile_is_refused,
-    ),
-    (
-        "a_program_that_takes_too_much_memory_to_compile_is_refused",
-        a_program_that_takes_too_much_memory_to_compile_is_refused,
-    ),
-    (
-        "more_programs_than_a_runner_holds_are_run",
-        more_programs_than_a_runner_holds_are_run,
-    ),
+pub const CLAIMS: &[Claim] = claims![
+    a_program_is_compiled_once_and_never_again_after_a_restart,
+    a_damaged_entry_is_compiled_again_and_repaired,
+    a_program_damaged_in_use_is_compiled_again_without_losing_a_task,
+    a_program_runs_after_its_cache_file_was_removed,
+    a_refused_program_is_never_compiled,
+    refusals_are_explained_as_without_a_sealed_process,
+    a_program_that_needs_more_memory_than_allowed_is_refused,
+    a_missing_program_is_a_failure,
+    bytes_of_another_program_are_a_failure,
+    a_prepared_program_is_ready,
+    a_program_that_takes_too_long_to_compile_is_refused,
+    a_program_that_takes_too_much_memory_to_compile_is_refused,
+    more_programs_than_a_runner_holds_are_run,
 ];
 
 /// Runs a task, and returns what was started for it: `R` for a runner, `C` for compiling.
 fn started(directory: &Path, wasm: &[u8]) -> String {
     let notes = directory.join("notes");
     let args = ["fake", "relay", notes.to_str().expect("a UTF-8 path")];
-    let cache_dir = Some(directory.join("compiled"));
-    let sealed = start(
-        SealedConfig {
-            cache_dir,
-            ..config(1, &args)
-        },
-        &[wasm],
-    );
-    let (done, ends) = sync_channel(ROOM);
-    submit(&sealed, task_of(wasm), &done);
-    assert!(next(&ends).is_ok());
+    let mut config = config(1, &args);
+    config.cache_dir = Some(directory.join("compiled"));
+    let sealed = start(config, &[wasm]);
+    assert!(sealed.run(task_of(wasm)).is_ok());
     drop(sealed);
     let noted = std::fs::read_to_string(&notes).expect("notes");
     std::fs::remove_file(&notes).expect("notes");
@@ -104,16 +59,11 @@ fn a_program_is_compiled_once_and_never_again_after_a_restart() {
 }
 
 /// An executor that can run only cached programs, because its compilers never finish.
-fn cached(directory: &Path, wasm: &[u8]) -> Sealed {
-    let cache_dir = Some(directory.join("compiled"));
-    start(
-        SealedConfig {
-            cache_dir,
-            compile_time: Duration::ZERO,
-            ..honest(1)
-        },
-        &[wasm],
-    )
+fn cached(directory: &Path, wasm: &[u8]) -> Watched {
+    let mut config = honest(1);
+    config.cache_dir = Some(directory.join("compiled"));
+    config.compile_time = Duration::ZERO;
+    start(config, &[wasm])
 }
 
 fn a_damaged_entry_is_compiled_again_and_repaired() {
@@ -148,22 +98,12 @@ fn a_program_damaged_in_use_is_compiled_again_without_losing_a_task() {
     let notes = directory.path().join("notes");
     let compiled = directory.path().join("compiled");
     let args = ["fake", "relay", notes.to_str().expect("a UTF-8 path")];
-    let sealed = start(
-        SealedConfig {
-            cache_dir: Some(compiled.clone()),
-            ..config(1, &args)
-        },
-        &[&wasm],
-    );
-    let (done, ends) = sync_channel(ROOM);
-    submit(&sealed, task_of(&wasm), &done);
-    let first = next(&ends).expect("an outcome").outcome;
-    let entry = std::fs::read_dir(&compiled)
-        .expect("the cache")
-        .next()
-        .expect("an entry")
-        .expect("an entry")
-        .path();
+    let mut config = config(1, &args);
+    config.cache_dir = Some(compiled.clone());
+    let sealed = start(config, &[&wasm]);
+    let first = sealed.run(task_of(&wasm)).expect("an outcome").outcome;
+    let mut files = std::fs::read_dir(&compiled).expect("the cache");
+    let entry = files.next().expect("an entry").expect("an entry").path();
     let whole = std::fs::read(&entry).expect("the entry");
     let mut damaged = whole.clone();
     damaged[whole.len() / 2] ^= 1;
@@ -171,8 +111,8 @@ fn a_program_damaged_in_use_is_compiled_again_without_losing_a_task() {
     // The program must be sent again to the next runner.
     children().iter().for_each(kill);
     wait_until_childless();
-    submit(&sealed, task_of(&wasm), &done);
-    assert_eq!(next(&ends).expect("an outcome").outcome, first);
+    sealed.queue(task_of(&wasm));
+    assert_eq!(sealed.next_end().expect("an outcome").outcome, first);
     assert_eq!(std::fs::read_to_string(&notes).expect("notes"), "RCRRC");
     assert_eq!(std::fs::read(&entry).expect("the entry"), whole);
 }
@@ -181,33 +121,23 @@ fn a_program_runs_after_its_cache_file_was_removed() {
     let directory = tempfile::tempdir().expect("a directory");
     let wasm = guest("noop");
     let cache_dir = directory.path().join("compiled");
-    let sealed = start(
-        SealedConfig {
-            cache_dir: Some(cache_dir.clone()),
-            ..honest(1)
-        },
-        &[&wasm],
-    );
-    let (done, ends) = sync_channel(ROOM);
-    submit(&sealed, task_of(&wasm), &done);
-    next(&ends).expect("an outcome");
+    let config = honest_with(|config| config.cache_dir = Some(cache_dir.clone()));
+    let sealed = start(config, &[&wasm]);
+    sealed.run(task_of(&wasm)).expect("an outcome");
     std::fs::remove_dir_all(&cache_dir).expect("a cache to remove");
     children().iter().for_each(kill);
     wait_until_childless();
-    submit(&sealed, task_of(&wasm), &done);
-    next(&ends).expect("an outcome, from the file that is still open");
+    sealed
+        .run(task_of(&wasm))
+        .expect("an outcome, from the file that is still open");
     let other = guest("wordcount");
     drop(sealed);
-    let sealed = start(
-        SealedConfig {
-            cache_dir: Some(cache_dir.clone()),
-            ..honest(1)
-        },
-        &[&other],
-    );
+    let config = honest_with(|config| config.cache_dir = Some(cache_dir.clone()));
+    let sealed = start(config, &[&other]);
     std::fs::remove_dir_all(&cache_dir).expect("a cache to remove");
-    submit(&sealed, task_of(&other), &done);
-    next(&ends).expect("an outcome, although the program could not be cached");
+    sealed
+        .run(task_of(&other))
+        .expect("an outcome, although the program could not be cached");
 }
 
 fn a_refused_program_is_never_compiled() {
@@ -266,37 +196,24 @@ fn refusals_are_explained_as_without_a_sealed_process() {
 fn a_program_that_needs_more_memory_than_allowed_is_refused() {
     let wasm = guest("noop");
     let sealed = start(honest(1), &[&wasm]);
-    let limits = TaskLimits {
-        memory: 65536,
-        ..task().limits
-    };
-    let refused = refusal(&sealed, &wasm, &limits);
+    let mut task = task_of(&wasm);
+    task.limits.memory = 65536;
+    let refused = refusal(&sealed, &wasm, &task.limits);
     assert!(
         matches!(refused, ProgramError::Memory { allowed: 65536, .. }),
         "{refused}"
     );
-    let (done, ends) = sync_channel(ROOM);
-    submit(
-        &sealed,
-        Task {
-            limits,
-            ..task_of(&wasm)
-        },
-        &done,
-    );
-    assert!(
-        matches!(next(&ends), Err(Failure::Load(LoadError::Program(error))) if error == refused)
-    );
+    let end = sealed.run(task);
+    assert!(matches!(end, Err(Failure::Load(LoadError::Program(error))) if error == refused));
 }
 
 fn a_missing_program_is_a_failure() {
     let sealed = start(honest(1), &[]);
-    let (done, ends) = sync_channel(ROOM);
-    submit(&sealed, task_of(b"never stored"), &done);
-    submit(&sealed, task_of(b"never stored"), &done);
+    sealed.queue(task_of(b"never stored"));
+    sealed.queue(task_of(b"never stored"));
     for _ in 0..2 {
         assert_eq!(
-            next(&ends).expect_err("nothing to run").to_string(),
+            sealed.next_end().expect_err("nothing to run").to_string(),
             "failed to read the program: no such blob"
         );
     }
@@ -305,11 +222,10 @@ fn a_missing_program_is_a_failure() {
 fn bytes_of_another_program_are_a_failure() {
     for other in [guest("noop"), b"no program at all".to_vec(), Vec::new()] {
         let loader = std::sync::Arc::new(move |_| Ok(other.clone().into()));
-        let sealed = Sealed::start(honest(1), loader, None).expect("threads");
-        let (done, ends) = sync_channel(ROOM);
-        submit(&sealed, task_of(b"another"), &done);
+        let sealed = start_with(honest(1), loader);
+        sealed.queue(task_of(b"another"));
         assert!(matches!(
-            next(&ends),
+            sealed.next_end(),
             Err(Failure::Load(LoadError::WrongBytes(_)))
         ));
     }
@@ -336,21 +252,15 @@ fn a_prepared_program_is_ready() {
 fn a_program_that_takes_too_long_to_compile_is_refused() {
     let slow = guest("wordcount");
     let fast = guest("noop");
-    let sealed = start(
-        SealedConfig {
-            compile_time: Duration::ZERO,
-            ..honest(1)
-        },
-        &[&slow, &fast],
-    );
+    let config = honest_with(|config| config.compile_time = Duration::ZERO);
+    let sealed = start(config, &[&slow, &fast]);
     assert_eq!(
         refusal(&sealed, &slow, &task().limits),
         ProgramError::TooExpensive
     );
-    let (done, ends) = sync_channel(ROOM);
-    submit(&sealed, task_of(&slow), &done);
+    sealed.queue(task_of(&slow));
     assert!(matches!(
-        next(&ends),
+        sealed.next_end(),
         Err(Failure::Load(LoadError::Program(
             ProgramError::TooExpensive
         )))
@@ -367,13 +277,8 @@ fn long_function() -> Vec<u8> {
 fn a_program_that_takes_too_much_memory_to_compile_is_refused() {
     let bomb = long_function();
     let good = guest("noop");
-    let sealed = start(
-        SealedConfig {
-            compile_memory: 160 << 20,
-            ..honest(1)
-        },
-        &[&bomb, &good],
-    );
+    let config = honest_with(|config| config.compile_memory = 160 << 20);
+    let sealed = start(config, &[&bomb, &good]);
     assert_eq!(
         refusal(&sealed, &bomb, &task().limits),
         ProgramError::TooExpensive
@@ -386,14 +291,11 @@ fn more_programs_than_a_runner_holds_are_run() {
         .map(|code| command(&format!("(call $exit (i32.const {code}))")))
         .collect();
     let served: Vec<&[u8]> = programs.iter().map(Vec::as_slice).collect();
-    let sealed = Sealed::start(honest(1), serves(&served), None).expect("threads");
-    let (done, ends) = sync_channel(ROOM);
+    let sealed = start(honest(1), &served);
     for wasm in programs.iter().chain(&programs) {
-        submit(&sealed, task_of(wasm), &done);
+        sealed.queue(task_of(wasm));
     }
-    let mut codes: Vec<_> = (0..140)
-        .map(|_| next(&ends).expect("an outcome").outcome.exit)
-        .collect();
+    let mut codes: Vec<_> = (0..140).map(|_| sealed.next_exit()).collect();
     codes.sort_unstable();
     let expected: Vec<_> = (0..140)
         .map(|code| pocketmesh_types::Exit::Code(code / 2))

@@ -2,10 +2,9 @@
 
 use crate::Claim;
 use crate::rig::command;
-use crate::watch::{ENDLESS, ROOM, children, honest, next, start, submit, task_of};
-use pocketmesh_sandbox::{Executor as _, Failure};
+use crate::watch::{ENDLESS, children, honest, start, task_of};
+use pocketmesh_sandbox::Executor as _;
 use pocketmesh_types::Fuel;
-use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant};
 
 pub const CLAIMS: &[Claim] = &[
@@ -42,28 +41,25 @@ fn assert_a_quarter(span: Duration, mut step: impl FnMut()) {
 fn long_task(span: Duration) {
     let wasm = command(ENDLESS);
     let sealed = start(honest(1), &[&wasm]);
-    let (done, ends) = sync_channel(ROOM);
-    let ticket = submit(&sealed, task_of(&wasm), &done);
-    let keeps_running = || assert!(ends.recv_timeout(Duration::from_millis(20)).is_err());
+    let ticket = sealed.queue(task_of(&wasm));
+    let keeps_running = || assert!(sealed.ends.recv_timeout(Duration::from_millis(20)).is_err());
     while ticket.processor_time().is_none() {
         keeps_running();
     }
     sealed.set_cpu_share(25);
     assert_a_quarter(span, keeps_running);
-    ticket.stop();
-    assert!(matches!(next(&ends), Err(Failure::Stopped)));
+    sealed.stop(&ticket);
 }
 
 fn short_tasks(span: Duration) {
     let wasm = command(ENDLESS);
     let sealed = start(honest(1), &[&wasm]);
     sealed.set_cpu_share(25);
-    let (done, ends) = sync_channel(ROOM);
     let mut task = task_of(&wasm);
     task.limits.fuel = Fuel(1_000_000);
     let run_some = || {
-        (0..16).for_each(|_| drop(submit(&sealed, task.clone(), &done)));
-        (0..16).for_each(|_| drop(next(&ends).expect("an outcome")));
+        (0..16).for_each(|_| drop(sealed.queue(task.clone())));
+        (0..16).for_each(|_| drop(sealed.next_end().expect("an outcome")));
     };
     run_some();
     assert_a_quarter(span, run_some);

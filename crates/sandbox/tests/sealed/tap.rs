@@ -2,18 +2,15 @@
 
 use crate::Claim;
 use crate::rig::command;
-use crate::watch::{ENDLESS, ROOM, TIMEOUT, config, honest, next, start, submit, task_of};
+use crate::watch::{ENDLESS, ROOM, TIMEOUT, config, honest, start, task_of};
 use pocketmesh_sandbox::{Tap, Task};
 use pocketmesh_types::limits::PROVISIONAL_BYTES_MAX;
 use std::sync::mpsc::{Receiver, sync_channel};
 
-pub const CLAIMS: &[Claim] = &[
-    ("a_tap_sees_a_running_task", a_tap_sees_a_running_task),
-    (
-        "a_tap_is_bounded_and_changes_nothing",
-        a_tap_is_bounded_and_changes_nothing,
-    ),
-    ("a_runner_cannot_flood_a_tap", a_runner_cannot_flood_a_tap),
+pub const CLAIMS: &[Claim] = claims![
+    a_tap_sees_a_running_task,
+    a_tap_is_bounded_and_changes_nothing,
+    a_runner_cannot_flood_a_tap,
 ];
 
 /// A task, and the offset and length of each piece that its tap receives.
@@ -32,21 +29,19 @@ fn put(descriptor: u8) -> String {
 
 fn a_tap_sees_a_running_task() {
     let wasm = command(ENDLESS);
-    let (done, _ends) = sync_channel(ROOM);
     let sealed = start(honest(1), &[&wasm]);
     let (task, pieces) = tapped(&wasm);
-    submit(&sealed, task, &done);
+    sealed.queue(task);
     assert_eq!(pieces.recv_timeout(TIMEOUT), Ok((0, 1)));
 }
 
 fn a_tap_is_bounded_and_changes_nothing() {
     let wasm = command(&[2, 1, 1, 1, 1].map(put).concat());
     let sealed = start(honest(1), &[&wasm]);
-    let (done, ends) = sync_channel(ROOM);
     let (task, pieces) = tapped(&wasm);
-    submit(&sealed, task, &done);
-    submit(&sealed, task_of(&wasm), &done);
-    assert!(next(&ends).expect("an outcome") == next(&ends).expect("an outcome"));
+    sealed.queue(task);
+    sealed.queue(task_of(&wasm));
+    assert!(sealed.next_end().expect("an outcome") == sealed.next_end().expect("an outcome"));
     let last = (200_000, PROVISIONAL_BYTES_MAX - 200_000);
     assert_eq!(
         Vec::from_iter(pieces.try_iter()),
@@ -57,9 +52,7 @@ fn a_tap_is_bounded_and_changes_nothing() {
 fn a_runner_cannot_flood_a_tap() {
     let wasm = command(&put(1));
     let sealed = start(config(1, &["fake", "repeats"]), &[&wasm]);
-    let (done, ends) = sync_channel(ROOM);
     let (task, _pieces) = tapped(&wasm);
-    submit(&sealed, task, &done);
-    let failure = next(&ends).expect_err("no outcome").to_string();
+    let failure = sealed.run(task).expect_err("no outcome").to_string();
     assert!(failure.contains("its executor died"), "{failure}");
 }

@@ -2,15 +2,12 @@
 //! and tasks can be stopped.
 
 use crate::Claim;
-use crate::rig::{ENGINE, command, guest, load, with_args};
+use crate::rig::{command, guest, outcome, with_args};
 use crate::watch::{
-    ENDLESS, ROOM, TIMEOUT, children, honest, next, start, submission, submit, task_of,
+    ENDLESS, ROOM, TIMEOUT, children, computing, honest, honest_with, serves, start, start_with,
+    submission, task_of, task_reading,
 };
-use pocketmesh_sandbox::sealed::Sealed;
-use pocketmesh_sandbox::{
-    Blob, Contents, Executed, Executor as _, Failure, Loader, OutputData, Priority, Stdin,
-    Submission, Task,
-};
+use pocketmesh_sandbox::{Blob, Executor as _, Failure, Loader, Priority, Stdin, Task};
 use pocketmesh_types::tree::File;
 use pocketmesh_types::{BlobId, Exit, Fuel, Output, Tree};
 use std::collections::BTreeMap;
@@ -18,88 +15,28 @@ use std::num::NonZeroUsize;
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex};
 
-pub const CLAIMS: &[Claim] = &[
-    (
-        "outcomes_are_the_same_as_without_a_sealed_process",
-        outcomes_are_the_same_as_without_a_sealed_process,
-    ),
-    (
-        "the_interpreter_produces_the_same_outcomes",
-        the_interpreter_produces_the_same_outcomes,
-    ),
-    (
-        "batches_keep_each_task_to_its_input",
-        batches_keep_each_task_to_its_input,
-    ),
-    (
-        "every_kind_of_end_is_reported",
-        every_kind_of_end_is_reported,
-    ),
-    (
-        "large_inputs_and_outputs_pass",
-        large_inputs_and_outputs_pass,
-    ),
-    (
-        "each_task_gets_the_file_of_its_own_input",
-        each_task_gets_the_file_of_its_own_input,
-    ),
-    (
-        "blob_inputs_arrive_and_a_missing_one_fails_only_its_task",
-        blob_inputs_arrive_and_a_missing_one_fails_only_its_task,
-    ),
-    (
-        "files_are_read_once_for_all_tasks_of_a_tree",
-        files_are_read_once_for_all_tasks_of_a_tree,
-    ),
-    (
-        "a_missing_file_fails_only_its_task",
-        a_missing_file_fails_only_its_task,
-    ),
-    (
-        "a_stopped_task_ends_at_once_running_or_waiting",
-        a_stopped_task_ends_at_once_running_or_waiting,
-    ),
-    (
-        "stopping_a_task_leaves_the_one_before_it_running",
-        stopping_a_task_leaves_the_one_before_it_running,
-    ),
-    (
-        "a_suspended_task_makes_room_and_resumes_in_its_process",
-        a_suspended_task_makes_room_and_resumes_in_its_process,
-    ),
-    (
-        "tasks_behind_a_suspended_one_run_elsewhere",
-        tasks_behind_a_suspended_one_run_elsewhere,
-    ),
-    (
-        "the_processor_time_of_a_running_task_is_known",
-        the_processor_time_of_a_running_task_is_known,
-    ),
-    (
-        "a_suspended_task_can_be_stopped",
-        a_suspended_task_can_be_stopped,
-    ),
-    (
-        "only_tasks_of_others_wait_for_the_owners_programs",
-        only_tasks_of_others_wait_for_the_owners_programs,
-    ),
-    (
-        "a_full_queue_gives_the_task_back",
-        a_full_queue_gives_the_task_back,
-    ),
-    (
-        "tasks_behind_a_long_one_run_elsewhere_if_a_core_is_free",
-        tasks_behind_a_long_one_run_elsewhere_if_a_core_is_free,
-    ),
-    ("a_callback_may_panic", a_callback_may_panic),
-    (
-        "dropping_the_executor_ends_all_tasks_and_processes",
-        dropping_the_executor_ends_all_tasks_and_processes,
-    ),
-    (
-        "a_task_too_large_for_an_executor_fails",
-        a_task_too_large_for_an_executor_fails,
-    ),
+pub const CLAIMS: &[Claim] = claims![
+    outcomes_are_the_same_as_without_a_sealed_process,
+    the_interpreter_produces_the_same_outcomes,
+    batches_keep_each_task_to_its_input,
+    every_kind_of_end_is_reported,
+    large_inputs_and_outputs_pass,
+    each_task_gets_the_file_of_its_own_input,
+    blob_inputs_arrive_and_a_missing_one_fails_only_its_task,
+    files_are_read_once_for_all_tasks_of_a_tree,
+    a_missing_file_fails_only_its_task,
+    a_stopped_task_ends_at_once_running_or_waiting,
+    stopping_a_task_leaves_the_one_before_it_running,
+    a_suspended_task_makes_room_and_resumes_in_its_process,
+    tasks_behind_a_suspended_one_run_elsewhere,
+    the_processor_time_of_a_running_task_is_known,
+    a_suspended_task_can_be_stopped,
+    only_tasks_of_others_wait_for_the_owners_programs,
+    a_full_queue_gives_the_task_back,
+    tasks_behind_a_long_one_run_elsewhere_if_a_core_is_free,
+    a_callback_may_panic,
+    dropping_the_executor_ends_all_tasks_and_processes,
+    a_task_too_large_for_an_executor_fails,
 ];
 
 const GUESTS: [(&str, &[&str]); 5] = [
@@ -114,7 +51,6 @@ fn compare(config: pocketmesh_sandbox::sealed::SealedConfig, guests: &[(&str, &[
     let programs: Vec<Vec<u8>> = guests.iter().map(|(name, _)| guest(name)).collect();
     let served: Vec<&[u8]> = programs.iter().map(Vec::as_slice).collect();
     let sealed = start(config, &served);
-    let (done, ends) = sync_channel(ROOM);
     for ((name, args), wasm) in guests.iter().zip(&programs) {
         let stdin = b"to be or not to be\n".repeat(4);
         let task = Task {
@@ -122,11 +58,8 @@ fn compare(config: pocketmesh_sandbox::sealed::SealedConfig, guests: &[(&str, &[
             program: BlobId::of(wasm),
             ..with_args(args)
         };
-        let inside = ENGINE
-            .run(&load(&ENGINE, wasm), task.clone(), Contents::default())
-            .expect("an outcome");
-        submit(&sealed, task, &done);
-        let outside = next(&ends).expect("an outcome");
+        let inside = outcome(wasm, task.clone());
+        let outside = sealed.run(task).expect("an outcome");
         assert_eq!(outside.outcome.digest(), inside.outcome.digest(), "{name}");
         assert_eq!(outside, inside, "{name}");
     }
@@ -138,13 +71,7 @@ fn outcomes_are_the_same_as_without_a_sealed_process() {
 
 fn the_interpreter_produces_the_same_outcomes() {
     let pulley = pocketmesh_sandbox::Backend::Pulley;
-    compare(
-        pocketmesh_sandbox::sealed::SealedConfig {
-            backend: pulley,
-            ..honest(1)
-        },
-        &GUESTS[3..],
-    );
+    compare(honest_with(|config| config.backend = pulley), &GUESTS[3..]);
 }
 
 /// Writes its input three times.
@@ -160,35 +87,21 @@ fn batches_keep_each_task_to_its_input() {
     let noop = guest("noop");
     let sealed = start(honest(2), &[&echo, &noop]);
     let told = Arc::new(Mutex::new(BTreeMap::new()));
-    let (done, ends) = sync_channel(ROOM);
+    let (done, numbered) = sync_channel(ROOM);
     for number in 0..3000u32 {
         let wasm = if number % 7 == 0 { &noop } else { &echo };
-        let task = Task {
-            stdin: number.to_le_bytes().to_vec().into(),
-            ..task_of(wasm)
-        };
+        let task = task_reading(wasm, number.to_le_bytes().to_vec());
         let told = Arc::clone(&told);
         let done = done.clone();
-        let on_done = Box::new(move |ended: Result<Executed<OutputData>, Failure>| {
+        let submission = submission(task, Priority::Normal, move |ended| {
             let before = told.lock().expect("no panic").insert(number, ());
             assert!(before.is_none(), "a second result");
-            done.send((
-                number,
-                ended.map(|executed| executed.into_inline().expect("all output is in memory")),
-            ))
-            .expect("the test listens");
+            done.send((number, ended)).expect("the test listens");
         });
-        sealed
-            .submit(Submission {
-                task,
-                priority: Priority::Normal,
-                on_done,
-            })
-            .expect("room in the queue");
+        sealed.submit(submission).expect("room in the queue");
     }
     for _ in 0..3000 {
-        let (number, ended): (u32, crate::watch::Ended) =
-            ends.recv_timeout(TIMEOUT).expect("an end");
+        let (number, ended) = numbered.recv_timeout(TIMEOUT).expect("an end");
         let written = ended.expect("an outcome").written;
         if number % 7 != 0 {
             assert_eq!(
@@ -199,7 +112,7 @@ fn batches_keep_each_task_to_its_input() {
     }
     drop((sealed, done));
     assert!(
-        ends.recv_timeout(TIMEOUT).is_err(),
+        numbered.recv_timeout(TIMEOUT).is_err(),
         "a task got a second result"
     );
 }
@@ -221,43 +134,32 @@ fn every_kind_of_end_is_reported() {
     );
     let served: Vec<&[u8]> = programs.iter().chain([&deep]).map(Vec::as_slice).collect();
     let sealed = start(honest(1), &served);
-    let (done, ends) = sync_channel(ROOM);
     for (wasm, (body, exit)) in programs.iter().zip(ends_with) {
         let mut task = task_of(wasm);
         task.limits.fuel = Fuel(20_000_000);
-        submit(&sealed, task, &done);
-        assert_eq!(
-            next(&ends).expect("an outcome").outcome.exit,
-            exit,
-            "{body}"
-        );
+        sealed.queue(task);
+        assert_eq!(sealed.next_exit(), exit, "{body}");
     }
-    submit(&sealed, task_of(&deep), &done);
-    assert!(matches!(next(&ends), Err(Failure::StackExhausted)));
+    sealed.queue(task_of(&deep));
+    assert!(matches!(sealed.next_end(), Err(Failure::StackExhausted)));
 }
 
 fn large_inputs_and_outputs_pass() {
     let wasm = guest("wordmerge");
     let sealed = start(honest(1), &[&wasm]);
-    let (done, ends) = sync_channel(ROOM);
     let text: String = (0..400_000)
         .map(|number| format!("{number:>7} w{number:07}\n"))
         .collect();
-    let mut task = Task {
-        stdin: text.into_bytes().into(),
-        ..task_of(&wasm)
-    };
+    let mut task = task_reading(&wasm, text.into_bytes());
     task.limits.output = 64 << 20;
-    let inside = ENGINE
-        .run(&load(&ENGINE, &wasm), task.clone(), Contents::default())
-        .expect("an outcome");
+    let inside = outcome(&wasm, task.clone());
     assert!(
         inside.written.stdout.len() > 4 << 20,
         "{} bytes",
         inside.written.stdout.len()
     );
-    submit(&sealed, task, &done);
-    assert_eq!(next(&ends).expect("an outcome"), inside);
+    sealed.queue(task);
+    assert_eq!(sealed.next_end().expect("an outcome"), inside);
 }
 
 fn each_task_gets_the_file_of_its_own_input() {
@@ -272,17 +174,14 @@ fn each_task_gets_the_file_of_its_own_input() {
         let file = std::fs::File::open(path.join(id.to_string()))?;
         Ok(Blob::of_file(file.metadata()?.len(), file))
     });
-    let sealed = Sealed::start(honest(1), loader, None).expect("threads");
-    let (done, ends) = sync_channel(ROOM);
+    let sealed = start_with(honest(1), loader);
     for input in inputs.iter().cycle().take(6) {
-        let with = |stdin| Task {
-            stdin,
-            ..task_of(&wasm)
-        };
-        submit(&sealed, with(Stdin::Blob(Output::of(input))), &done);
-        let from_file = next(&ends).expect("an outcome");
-        submit(&sealed, with(input.clone().into()), &done);
-        assert_eq!(from_file, next(&ends).expect("an outcome"));
+        let with = |stdin: Stdin| task_reading(&wasm, stdin);
+        let from_file = sealed
+            .run(with(Stdin::Blob(Output::of(input))))
+            .expect("an outcome");
+        sealed.queue(with(input.clone().into()));
+        assert_eq!(from_file, sealed.next_end().expect("an outcome"));
     }
 }
 
@@ -290,34 +189,21 @@ fn blob_inputs_arrive_and_a_missing_one_fails_only_its_task() {
     let wasm = guest("wordcount");
     let text = b"to be or not to be\n".repeat(100_000);
     let sealed = start(honest(1), &[&wasm, &text]);
-    let (done, ends) = sync_channel(ROOM);
-    let here = Task {
-        stdin: text.clone().into(),
-        ..task_of(&wasm)
-    };
-    let inside = ENGINE
-        .run(&load(&ENGINE, &wasm), here.clone(), Contents::default())
-        .expect("an outcome");
-    let blob = |output: Output| Task {
-        stdin: Stdin::Blob(output),
-        ..here.clone()
-    };
+    let here = task_reading(&wasm, text.clone());
+    let inside = outcome(&wasm, here);
+    let blob = |output: Output| task_reading(&wasm, Stdin::Blob(output));
     // A blob that exists, one that does not, one of the wrong length, and the first one again.
-    submit(&sealed, blob(Output::of(&text)), &done);
-    assert_eq!(next(&ends).expect("an outcome"), inside);
-    submit(&sealed, blob(Output::of(b"missing")), &done);
-    assert!(matches!(next(&ends), Err(Failure::Load(_))));
-    submit(
-        &sealed,
-        blob(Output {
-            len: 7,
-            ..Output::of(&text)
-        }),
-        &done,
-    );
-    assert!(matches!(next(&ends), Err(Failure::Load(_))));
-    submit(&sealed, blob(Output::of(&text)), &done);
-    assert_eq!(next(&ends).expect("an outcome"), inside);
+    sealed.queue(blob(Output::of(&text)));
+    assert_eq!(sealed.next_end().expect("an outcome"), inside);
+    sealed.queue(blob(Output::of(b"missing")));
+    assert!(matches!(sealed.next_end(), Err(Failure::Load(_))));
+    sealed.queue(blob(Output {
+        len: 7,
+        ..Output::of(&text)
+    }));
+    assert!(matches!(sealed.next_end(), Err(Failure::Load(_))));
+    sealed.queue(blob(Output::of(&text)));
+    assert_eq!(sealed.next_end().expect("an outcome"), inside);
 }
 
 fn tree(contents: &[&[u8]]) -> Arc<Tree> {
@@ -333,28 +219,19 @@ fn files_are_read_once_for_all_tasks_of_a_tree() {
     let large = vec![7; 1 << 20];
     let reads = Arc::new(Mutex::new(Vec::new()));
     let noted = Arc::clone(&reads);
-    let blobs = crate::watch::serves(&[&wasm, &large, b"small"]);
+    let blobs = serves(&[&wasm, &large, b"small"]);
     let loader = Arc::new(move |id| {
         noted.lock().expect("no panic").push(id);
         blobs(id)
     });
-    let sealed =
-        pocketmesh_sandbox::sealed::Sealed::start(honest(1), loader, None).expect("threads");
-    let (done, ends) = sync_channel(ROOM);
+    let sealed = start_with(honest(1), loader);
     for _ in 0..20 {
-        let files = tree(&[&large, b"small"]);
-        submit(
-            &sealed,
-            Task {
-                files,
-                stdin: vec![1; 64].into(),
-                ..task_of(&wasm)
-            },
-            &done,
-        );
+        let mut task = task_reading(&wasm, vec![1; 64]);
+        task.files = tree(&[&large, b"small"]);
+        sealed.queue(task);
     }
     for _ in 0..20 {
-        assert_eq!(next(&ends).expect("an outcome").outcome.exit, Exit::Code(0));
+        assert_eq!(sealed.next_exit(), Exit::Code(0));
     }
     let reads = reads.lock().expect("no panic").clone();
     assert_eq!(
@@ -366,183 +243,113 @@ fn files_are_read_once_for_all_tasks_of_a_tree() {
 fn a_missing_file_fails_only_its_task() {
     let wasm = guest("noop");
     let sealed = start(honest(1), &[&wasm, b"here"]);
-    let (done, ends) = sync_channel(ROOM);
-    submit(
-        &sealed,
-        Task {
-            files: tree(&[b"here", b"gone"]),
-            ..task_of(&wasm)
-        },
-        &done,
-    );
+    let mut task = task_of(&wasm);
+    task.files = tree(&[b"here", b"gone"]);
+    sealed.queue(task.clone());
     assert_eq!(
-        next(&ends).expect_err("no file").to_string(),
+        sealed.next_end().expect_err("no file").to_string(),
         "failed to read the program: no such blob"
     );
-    submit(
-        &sealed,
-        Task {
-            files: tree(&[b"here"]),
-            ..task_of(&wasm)
-        },
-        &done,
-    );
-    assert!(next(&ends).is_ok());
+    task.files = tree(&[b"here"]);
+    assert!(sealed.run(task).is_ok());
 }
 
 fn a_stopped_task_ends_at_once_running_or_waiting() {
     let wasm = command(ENDLESS);
-    let (done, ends) = sync_channel(ROOM);
     let sealed = start(honest(1), &[&wasm]);
-    let running = submit(&sealed, task_of(&wasm), &done);
-    let waiting = submit(&sealed, task_of(&wasm), &done);
-    waiting.stop();
-    assert!(matches!(next(&ends), Err(Failure::Stopped)));
-    crate::watch::computing(&ends);
+    let running = sealed.queue(task_of(&wasm));
+    let waiting = sealed.queue(task_of(&wasm));
+    sealed.stop(&waiting);
+    computing(&sealed);
+    sealed.stop(&running);
     running.stop();
-    assert!(matches!(next(&ends), Err(Failure::Stopped)));
-    running.stop();
-    drop((sealed, done));
-    assert!(
-        ends.recv_timeout(TIMEOUT).is_err(),
-        "a task got a second result"
-    );
+    sealed.finish();
 }
 
 fn stopping_a_task_leaves_the_one_before_it_running() {
     let wasm = command(crate::faults::ENDLESS_FOR_13);
     let sealed = start(honest(1), &[&wasm]);
-    let (done, ends) = sync_channel(ROOM);
-    let submit_input = |input: u8| {
-        submit(
-            &sealed,
-            Task {
-                stdin: vec![input].into(),
-                ..task_of(&wasm)
-            },
-            &done,
-        )
-    };
+    let submit_input = |input: u8| sealed.queue(task_reading(&wasm, vec![input]));
     // Short tasks first, so that the later ones are sent as one batch.
     (0..500).for_each(|_| drop(submit_input(1)));
     let running = submit_input(13);
     let stopped = submit_input(2);
     let _kept = submit_input(3);
     for _ in 0..500 {
-        assert_eq!(next(&ends).expect("an outcome").outcome.exit, Exit::Code(1));
+        assert_eq!(sealed.next_exit(), Exit::Code(1));
     }
-    crate::watch::computing(&ends);
-    stopped.stop();
-    assert!(matches!(next(&ends), Err(Failure::Stopped)));
-    crate::watch::computing(&ends);
-    running.stop();
-    assert!(matches!(next(&ends), Err(Failure::Stopped)));
-    assert_eq!(next(&ends).expect("an outcome").outcome.exit, Exit::Code(3));
+    computing(&sealed);
+    sealed.stop(&stopped);
+    computing(&sealed);
+    sealed.stop(&running);
+    assert_eq!(sealed.next_exit(), Exit::Code(3));
 }
 
 fn a_suspended_task_makes_room_and_resumes_in_its_process() {
     let endless = command(ENDLESS);
     let noop = guest("noop");
-    let (done, ends) = sync_channel(ROOM);
     let sealed = start(honest(1), &[&endless, &noop]);
     assert!(sealed.suspends());
-    let running = submit(&sealed, task_of(&endless), &done);
-    let process = crate::watch::computing(&ends);
+    let running = sealed.queue(task_of(&endless));
+    let process = computing(&sealed);
     for _ in 0..3 {
-        submit(
-            &sealed,
-            Task {
-                stdin: vec![0; 64].into(),
-                ..task_of(&noop)
-            },
-            &done,
-        );
+        sealed.queue(task_reading(&noop, vec![0; 64]));
         running.suspend();
-        assert_eq!(next(&ends).expect("an outcome").outcome.exit, Exit::Code(0));
+        assert_eq!(sealed.next_exit(), Exit::Code(0));
         running.resume();
-        assert_eq!(
-            crate::watch::computing(&ends).pid,
-            process.pid,
-            "nothing of it is lost"
-        );
+        assert_eq!(computing(&sealed).pid, process.pid, "nothing of it is lost");
     }
     assert!(
         children().len() <= 2,
         "one process is in reserve: {:?}",
         children()
     );
-    running.stop();
-    assert!(matches!(next(&ends), Err(Failure::Stopped)));
+    sealed.stop(&running);
 }
 
 fn tasks_behind_a_suspended_one_run_elsewhere() {
     let wasm = command(crate::faults::ENDLESS_FOR_13);
     let sealed = start(honest(1), &[&wasm]);
-    let (done, ends) = sync_channel(ROOM);
-    let submit_input = |input: u8| {
-        submit(
-            &sealed,
-            Task {
-                stdin: vec![input].into(),
-                ..task_of(&wasm)
-            },
-            &done,
-        )
-    };
+    let submit_input = |input: u8| sealed.queue(task_reading(&wasm, vec![input]));
     // Short tasks first, so that the later ones are sent as one batch.
     (0..500).for_each(|_| drop(submit_input(1)));
     let running = submit_input(13);
     let _kept = [submit_input(2), submit_input(3)];
     for _ in 0..500 {
-        assert_eq!(next(&ends).expect("an outcome").outcome.exit, Exit::Code(1));
+        assert_eq!(sealed.next_exit(), Exit::Code(1));
     }
-    crate::watch::computing(&ends);
+    computing(&sealed);
     running.suspend();
-    let exits = [(); 2].map(|()| next(&ends).expect("an outcome").outcome.exit);
+    let exits = [(); 2].map(|()| sealed.next_exit());
     assert_eq!(exits, [Exit::Code(2), Exit::Code(3)]);
     running.resume();
-    crate::watch::computing(&ends);
-    running.stop();
-    assert!(matches!(next(&ends), Err(Failure::Stopped)));
-    drop((sealed, done));
-    assert!(
-        ends.recv_timeout(TIMEOUT).is_err(),
-        "a task got a second result"
-    );
+    computing(&sealed);
+    sealed.stop(&running);
+    sealed.finish();
 }
 
 fn tasks_behind_a_long_one_run_elsewhere_if_a_core_is_free() {
     let wasm = command(crate::faults::ENDLESS_FOR_13);
     let sealed = start(honest(2), &[&wasm]);
     sealed.set_cores(Priority::Idle, NonZeroUsize::MIN);
-    let (done, ends) = sync_channel(ROOM);
     // Short tasks first, so that the last two are in one batch.
     for input in [1; 500].into_iter().chain([13, 2]) {
-        let stdin = vec![input].into();
-        submit(
-            &sealed,
-            Task {
-                stdin,
-                ..task_of(&wasm)
-            },
-            &done,
-        );
+        sealed.queue(task_reading(&wasm, vec![input]));
     }
     for _ in 0..500 {
-        assert_eq!(next(&ends).expect("an outcome").outcome.exit, Exit::Code(1));
+        assert_eq!(sealed.next_exit(), Exit::Code(1));
     }
-    crate::watch::computing(&ends);
-    assert!(ends.try_recv().is_err(), "two tasks ran on one core");
+    computing(&sealed);
+    assert!(sealed.ends.try_recv().is_err(), "two tasks ran on one core");
     sealed.set_cores(Priority::Idle, NonZeroUsize::MAX);
-    assert_eq!(next(&ends).expect("an outcome").outcome.exit, Exit::Code(2));
+    assert_eq!(sealed.next_exit(), Exit::Code(2));
 }
 
 fn the_processor_time_of_a_running_task_is_known() {
     let endless = command(ENDLESS);
-    let (done, ends) = sync_channel(ROOM);
     let sealed = start(honest(1), &[&endless]);
-    let running = submit(&sealed, task_of(&endless), &done);
-    let waiting = submit(&sealed, task_of(&endless), &done);
+    let running = sealed.queue(task_of(&endless));
+    let waiting = sealed.queue(task_of(&endless));
     let deadline = std::time::Instant::now() + TIMEOUT;
     for least in [1, 20, 40].map(std::time::Duration::from_millis) {
         while running.processor_time().is_none_or(|time| time < least) {
@@ -551,106 +358,77 @@ fn the_processor_time_of_a_running_task_is_known() {
         }
     }
     assert_eq!(waiting.processor_time(), None);
-    waiting.stop();
-    assert!(matches!(next(&ends), Err(Failure::Stopped)));
-    running.stop();
-    assert!(matches!(next(&ends), Err(Failure::Stopped)));
+    sealed.stop(&waiting);
+    sealed.stop(&running);
     assert_eq!(running.processor_time(), None);
 }
 
 fn a_suspended_task_can_be_stopped() {
     let endless = command(ENDLESS);
     let noop = guest("noop");
-    let (done, ends) = sync_channel(ROOM);
     let sealed = start(honest(1), &[&endless, &noop]);
-    let suspended = submit(&sealed, task_of(&endless), &done);
-    crate::watch::computing(&ends);
-    submit(&sealed, task_of(&noop), &done);
+    let suspended = sealed.queue(task_of(&endless));
+    computing(&sealed);
+    sealed.queue(task_of(&noop));
     suspended.suspend();
-    assert!(next(&ends).is_ok());
-    suspended.stop();
-    assert!(matches!(next(&ends), Err(Failure::Stopped)));
+    assert!(sealed.next_end().is_ok());
+    sealed.stop(&suspended);
     // Another task is still suspended when the executor is dropped.
-    let suspended = submit(&sealed, task_of(&endless), &done);
-    crate::watch::computing(&ends);
+    let suspended = sealed.queue(task_of(&endless));
+    computing(&sealed);
     suspended.suspend();
-    submit(&sealed, task_of(&noop), &done);
-    assert!(next(&ends).is_ok());
-    drop(sealed);
-    assert!(matches!(next(&ends), Err(Failure::Stopped)));
+    assert!(sealed.run(task_of(&noop)).is_ok());
+    let end = sealed.close().recv_timeout(TIMEOUT);
+    assert!(matches!(end, Ok(Err(Failure::Stopped))));
     assert!(children().is_empty(), "{:?}", children());
 }
 
 fn only_tasks_of_others_wait_for_the_owners_programs() {
     let endless = command(ENDLESS);
-    let (done, ends) = sync_channel(ROOM);
     let sealed = start(honest(1), &[&endless]);
     let own = rustix::process::getpriority_process(None).expect("our own priority");
     for (priority, nice) in [(Priority::Normal, own), (Priority::Idle, 19)] {
-        let running = sealed
-            .submit(submission(task_of(&endless), priority, &done))
-            .expect("room in the queue");
-        assert_eq!(crate::watch::computing(&ends).nice, nice, "{priority:?}");
-        running.stop();
-        assert!(matches!(next(&ends), Err(Failure::Stopped)));
+        let running = sealed.queue_as(priority, task_of(&endless));
+        assert_eq!(computing(&sealed).nice, nice, "{priority:?}");
+        sealed.stop(&running);
     }
 }
 
 fn a_full_queue_gives_the_task_back() {
     let wasm = command(ENDLESS);
-    let (done, ends) = sync_channel(ROOM);
-    let sealed = start(
-        pocketmesh_sandbox::sealed::SealedConfig {
-            queue: 2,
-            ..honest(1)
-        },
-        &[&wasm],
-    );
+    let config = honest_with(|config| config.queue = 2);
+    let sealed = start(config, &[&wasm]);
     // Preparations share the queue of the owner's tasks.
-    let submit = || sealed.submit(submission(task_of(&wasm), Priority::Normal, &done));
-    let running = submit().expect("a runner");
-    crate::watch::computing(&ends);
-    submit().expect("room in the queue");
-    submit().expect("room in the queue");
-    let on_done = Box::new(|_| panic!("no callback may be called"));
-    let back = sealed
-        .submit(Submission {
-            task: task_of(&wasm),
-            priority: Priority::Normal,
-            on_done,
-        })
-        .expect_err("the queue is full");
+    let submit = || sealed.queue_as(Priority::Normal, task_of(&wasm));
+    let running = submit();
+    computing(&sealed);
+    submit();
+    submit();
+    let excess = submission(task_of(&wasm), Priority::Normal, |_| {
+        panic!("no callback may be called")
+    });
+    let back = sealed.submit(excess).expect_err("the queue is full");
     assert_eq!(back.task.program, BlobId::of(&wasm));
     assert!(sealed.prepare(BlobId::of(&wasm), Box::new(|_| {})).is_err());
-    running.stop();
-    assert!(matches!(next(&ends), Err(Failure::Stopped)));
+    sealed.stop(&running);
 }
 
 fn a_callback_may_panic() {
     let wasm = guest("noop");
-    let (done, ends) = sync_channel(ROOM);
     let sealed = start(honest(1), &[&wasm]);
-    let on_done = Box::new(|_| panic!("careless"));
-    sealed
-        .submit(Submission {
-            task: task_of(&wasm),
-            priority: Priority::Normal,
-            on_done,
-        })
-        .expect("room in the queue");
-    submit(&sealed, task_of(&wasm), &done);
-    assert!(next(&ends).is_ok());
+    let careless = submission(task_of(&wasm), Priority::Normal, |_| panic!("careless"));
+    sealed.submit(careless).expect("room in the queue");
+    assert!(sealed.run(task_of(&wasm)).is_ok());
 }
 
 fn dropping_the_executor_ends_all_tasks_and_processes() {
     let wasm = command(ENDLESS);
-    let (done, ends) = sync_channel(ROOM);
     let sealed = start(honest(2), &[&wasm]);
     for _ in 0..4 {
-        submit(&sealed, task_of(&wasm), &done);
+        sealed.queue(task_of(&wasm));
     }
-    crate::watch::computing(&ends);
-    drop(sealed);
+    computing(&sealed);
+    let ends = sealed.close();
     for _ in 0..4 {
         assert!(matches!(ends.try_recv(), Ok(Err(Failure::Stopped))));
     }
@@ -659,16 +437,11 @@ fn dropping_the_executor_ends_all_tasks_and_processes() {
 
 fn a_task_too_large_for_an_executor_fails() {
     let wasm = guest("noop");
-    let (done, ends) = sync_channel(ROOM);
     let sealed = start(honest(1), &[&wasm]);
-    submit(
-        &sealed,
-        Task {
-            args: vec!["x".repeat(9 << 20)],
-            ..task_of(&wasm)
-        },
-        &done,
-    );
-    let failure = next(&ends).expect_err("too much").to_string();
+    sealed.queue(Task {
+        args: vec!["x".repeat(9 << 20)],
+        ..task_of(&wasm)
+    });
+    let failure = sealed.next_end().expect_err("too much").to_string();
     assert!(failure.contains("too large for an executor"), "{failure}");
 }

@@ -3,13 +3,14 @@
 use crate::rig::task;
 use pocketmesh_sandbox::sealed::{Sealed, SealedConfig};
 use pocketmesh_sandbox::{
-    Executed, Executor as _, Failure, LoadError, Loader, OutputData, Priority, ProgramError,
+    Executed, Executor as _, Failure, LoadError, Loader, OutputData, Priority, ProgramError, Stdin,
     Submission, Task, Ticket,
 };
 use pocketmesh_types::job::TaskLimits;
-use pocketmesh_types::{BlobId, Fuel, limits};
+use pocketmesh_types::{BlobId, Exit, Fuel, limits};
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
@@ -39,8 +40,85 @@ pub fn honest(executors: usize) -> SealedConfig {
     config(executors, &["executor"])
 }
 
-pub fn start(config: SealedConfig, blobs: &[&[u8]]) -> Sealed {
-    Sealed::start(config, serves(blobs), None).expect("threads")
+/// An honest configuration of one executor, with a change.
+pub fn honest_with(change: impl FnOnce(&mut SealedConfig)) -> SealedConfig {
+    let mut config = honest(1);
+    change(&mut config);
+    config
+}
+
+/// An executor, and the channel in which its tasks end.
+pub struct Watched {
+    // Dropped first, because it reports the tasks that it stops.
+    sealed: Sealed,
+    done: SyncSender<Ended>,
+    pub ends: Receiver<Ended>,
+}
+
+pub fn start(config: SealedConfig, blobs: &[&[u8]]) -> Watched {
+    start_with(config, serves(blobs))
+}
+
+pub fn start_with(config: SealedConfig, loader: Loader) -> Watched {
+    let sealed = Sealed::start(config, loader, None).expect("threads");
+    let (done, ends) = sync_channel(ROOM);
+    Watched { sealed, done, ends }
+}
+
+impl Deref for Watched {
+    type Target = Sealed;
+
+    fn deref(&self) -> &Sealed {
+        &self.sealed
+    }
+}
+
+impl Watched {
+    /// Submits a task of another peer.
+    pub fn queue(&self, task: Task) -> Ticket {
+        self.queue_as(Priority::Idle, task)
+    }
+
+    pub fn queue_as(&self, priority: Priority, task: Task) -> Ticket {
+        let done = self.done.clone();
+        let submission = submission(task, priority, move |ended| {
+            done.send(ended).expect("the test listens");
+        });
+        self.submit(submission).expect("room in the queue")
+    }
+
+    pub fn next_end(&self) -> Ended {
+        self.ends.recv_timeout(TIMEOUT).expect("an end")
+    }
+
+    pub fn next_exit(&self) -> Exit {
+        self.next_end().expect("an outcome").outcome.exit
+    }
+
+    /// Submits a task of another peer, and waits for the next end.
+    pub fn run(&self, task: Task) -> Ended {
+        self.queue(task);
+        self.next_end()
+    }
+
+    /// Stops a task, which must be the next to end.
+    #[track_caller]
+    pub fn stop(&self, ticket: &Ticket) {
+        ticket.stop();
+        assert!(matches!(self.next_end(), Err(Failure::Stopped)));
+    }
+
+    /// Drops the executor, and returns the ends that nobody has looked at.
+    pub fn close(self) -> Receiver<Ended> {
+        self.ends
+    }
+
+    /// Drops the executor, after all its tasks have ended.
+    #[track_caller]
+    pub fn finish(self) {
+        let more = self.close().recv_timeout(TIMEOUT);
+        assert!(more.is_err(), "a task got a second result");
+    }
 }
 
 /// A loader for these blobs only.
@@ -66,18 +144,20 @@ pub fn task_of(wasm: &[u8]) -> Task {
     task
 }
 
-/// Submits a task of another peer.
-pub fn submit(executor: &Sealed, task: Task, done: &SyncSender<Ended>) -> Ticket {
-    executor
-        .submit(submission(task, Priority::Idle, done))
-        .expect("room in the queue")
+/// A task with this standard input.
+pub fn task_reading(wasm: &[u8], stdin: impl Into<Stdin>) -> Task {
+    let mut task = task_of(wasm);
+    task.stdin = stdin.into();
+    task
 }
 
-pub fn submission(task: Task, priority: Priority, done: &SyncSender<Ended>) -> Submission {
-    let done = done.clone();
+pub fn submission(
+    task: Task,
+    priority: Priority,
+    on_end: impl FnOnce(Ended) + Send + 'static,
+) -> Submission {
     let on_done = Box::new(move |ended: Result<Executed<OutputData>, Failure>| {
-        let ended = ended.map(|executed| executed.into_inline().expect("all output is in memory"));
-        done.send(ended).expect("the test listens");
+        on_end(ended.map(|executed| executed.into_inline().expect("all output is in memory")));
     });
     Submission {
         task,
@@ -103,10 +183,6 @@ pub fn refusal(executor: &Sealed, wasm: &[u8], limits: &TaskLimits) -> ProgramEr
         Err(Failure::Load(LoadError::Program(error))) => error,
         other => panic!("no refusal: {other:?}"),
     }
-}
-
-pub fn next(ends: &Receiver<Ended>) -> Ended {
-    ends.recv_timeout(TIMEOUT).expect("an end")
 }
 
 /// A child of this process.
@@ -146,7 +222,7 @@ fn child_of(parent: &str, stat: &str) -> Option<Process> {
 }
 
 /// Waits until a child has used a tick of processor time. It is then in the middle of a task.
-pub fn computing(ends: &Receiver<Ended>) -> Process {
+pub fn computing(sealed: &Watched) -> Process {
     let before: BTreeMap<i32, u64> = children()
         .into_iter()
         .map(|child| (child.pid, child.ticks))
@@ -157,7 +233,7 @@ pub fn computing(ends: &Receiver<Ended>) -> Process {
         if let Some(child) = children().into_iter().find(busy) {
             return child;
         }
-        let early = ends.recv_timeout(Duration::from_millis(5));
+        let early = sealed.ends.recv_timeout(Duration::from_millis(5));
         assert!(
             early.is_err(),
             "it ended before it was seen to run: {early:?}"

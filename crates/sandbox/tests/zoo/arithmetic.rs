@@ -4,18 +4,13 @@ use crate::animal::{Animal, DONE, TRAP, code};
 use crate::text::{command, module};
 
 pub fn animals() -> Vec<Animal> {
-    let mut animals = traps();
-    animals.extend(nans());
-    animals
+    [traps(), nans()].concat()
 }
 
 fn traps() -> Vec<Animal> {
     let traps = |name: &str, sum: &str| {
-        Animal::text(
-            &format!("arithmetic/{name}"),
-            command(&format!("(drop ({sum}))")),
-            TRAP,
-        )
+        let text = command(&format!("(drop ({sum}))"));
+        Animal::text(&format!("arithmetic/{name}"), text, TRAP)
     };
     vec![
         Animal::text("arithmetic/unreachable", command("unreachable"), TRAP),

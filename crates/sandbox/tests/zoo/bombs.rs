@@ -5,31 +5,22 @@
 //! a large number of something.
 
 use crate::animal::{Animal, DONE, Expect, INVALID, MODEST};
-use crate::made::{Parts, command};
+use crate::made::{Parts, command, repeat};
 use wasm_encoder::{BlockType, Catch, InstructionSink, MemArg, MemArgTarget, ValType};
 
 pub fn animals() -> Vec<Animal> {
-    [branches(), values(), thousands(), chains(), sizes()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [branches(), values(), thousands(), chains(), sizes()].concat()
 }
 
 fn bomb(name: &str, make: fn() -> Vec<u8>) -> Animal {
-    Animal::made(
-        &format!("bombs/shape: {name}"),
-        make,
-        Expect::UnlessTooExpensive(DONE),
-    )
-    .with(|limits| limits.fuel.0 = MODEST.fuel.0 << 10)
+    let name = format!("bombs/shape: {name}");
+    Animal::made(&name, make, Expect::UnlessTooExpensive(DONE))
+        .with(|limits| limits.fuel.0 = MODEST.fuel.0 << 10)
 }
 
 fn refused(name: &str, make: fn() -> Vec<u8>) -> Animal {
-    Animal::made(
-        &format!("bombs/shape: {name}"),
-        make,
-        Expect::Always(INVALID),
-    )
+    let name = format!("bombs/shape: {name}");
+    Animal::made(&name, make, Expect::Always(INVALID))
 }
 
 /// A command whose one function has these locals and this body.
@@ -61,23 +52,17 @@ fn branches() -> Vec<Animal> {
         }),
         bomb("65,536 blocks in one another", || {
             body(&[], |code| {
-                nest(code, 65_536, |code| {
-                    code.block(BlockType::Empty);
-                })
+                nest(code, 65_536, |code| code.block(BlockType::Empty))
             })
         }),
         bomb("65,536 loops in one another", || {
             body(&[], |code| {
-                nest(code, 65_536, |code| {
-                    code.loop_(BlockType::Empty);
-                })
+                nest(code, 65_536, |code| code.loop_(BlockType::Empty))
             })
         }),
         bomb("20,000 ifs in one another", || {
             body(&[(1, ValType::I32)], |code| {
-                nest(code, 20_000, |code| {
-                    code.local_get(0).if_(BlockType::Empty);
-                })
+                nest(code, 20_000, |code| code.local_get(0).if_(BlockType::Empty))
             })
         }),
         bomb("20,000 ifs and elses in a row", || {
@@ -95,36 +80,21 @@ fn branches() -> Vec<Animal> {
             })
         }),
         bomb("3,000 handlers around each of 3,000 calls", || {
-            let parts = Parts {
-                functions: 1,
-                ..Parts::default()
-            };
+            let parts = Parts::with(|parts| parts.functions = 1);
             command(parts, &[], |code| {
                 for _ in 0..3000 {
                     code.try_table(BlockType::Empty, [Catch::All { label: 0 }]);
                 }
-                for _ in 0..3000 {
-                    code.call(1);
-                }
-                for _ in 0..3000 {
-                    code.end();
-                }
+                repeat(code, 3000, |code| code.call(1));
+                repeat(code, 3000, |code| code.end());
             })
         }),
         bomb("a branch out of each of 5,000 blocks to every one", || {
             body(&[(1, ValType::I32)], |code| {
-                nest(code, 5000, |code| {
-                    code.block(BlockType::Empty);
-                });
-                (0..5000).for_each(|_| {
-                    code.block(BlockType::Empty);
-                });
-                for _ in 0..10 {
-                    code.local_get(0).br_table(0..5000, 0);
-                }
-                (0..5000).for_each(|_| {
-                    code.end();
-                });
+                nest(code, 5000, |code| code.block(BlockType::Empty));
+                repeat(code, 5000, |code| code.block(BlockType::Empty));
+                repeat(code, 10, |code| code.local_get(0).br_table(0..5000, 0));
+                repeat(code, 5000, |code| code.end());
             })
         }),
     ]
@@ -145,18 +115,14 @@ fn values() -> Vec<Animal> {
             "1,000 locals that change in each of 1,000 nested loops",
             || {
                 body(&[(1000, ValType::I32)], |code| {
-                    (0..1000).for_each(|_| {
-                        code.loop_(BlockType::Empty);
-                    });
+                    repeat(code, 1000, |code| code.loop_(BlockType::Empty));
                     for local in 0..1000 {
                         code.local_get(local)
                             .i32_const(1)
                             .i32_add()
                             .local_set(local);
                     }
-                    for _ in 0..1000 {
-                        code.local_get(0).br_if(0).end();
-                    }
+                    repeat(code, 1000, |code| code.local_get(0).br_if(0).end());
                 })
             },
         ),
@@ -179,9 +145,7 @@ fn values() -> Vec<Animal> {
                 for _ in 0..20_000 {
                     code.local_get(0).i64_const(3).i64_mul().local_tee(0);
                 }
-                (0..19_999).for_each(|_| {
-                    code.i64_xor();
-                });
+                repeat(code, 19_999, |code| code.i64_xor());
                 code.drop();
             })
         }),
@@ -200,25 +164,16 @@ fn thousands() -> Vec<Animal> {
         refused(
             "1,000 results to each of 1,000 targets of a br_table",
             || {
-                let parts = Parts {
-                    results: 1000,
-                    ..Parts::default()
-                };
+                let parts = Parts::with(|parts| parts.results = 1000);
                 command(parts, &[(1, ValType::I32)], |code| {
                     let results = BlockType::FunctionType(1);
-                    (0..1000).for_each(|_| {
-                        code.block(results);
-                    });
+                    repeat(code, 1000, |code| code.block(results));
                     (0..1000).for_each(|number| {
                         code.i32_const(number);
                     });
                     code.local_get(0).br_table(0..1000, 0);
-                    (0..1000).for_each(|_| {
-                        code.end();
-                    });
-                    (0..1000).for_each(|_| {
-                        code.drop();
-                    });
+                    repeat(code, 1000, |code| code.end());
+                    repeat(code, 1000, |code| code.drop());
                 })
             },
         ),
@@ -230,9 +185,7 @@ fn thousands() -> Vec<Animal> {
             };
             command(parts, &[(1, ValType::I32)], |code| {
                 for _ in 0..1000 {
-                    (0..1000).for_each(|_| {
-                        code.local_get(0);
-                    });
+                    repeat(code, 1000, |code| code.local_get(0));
                     code.call(1);
                 }
             })
@@ -240,23 +193,16 @@ fn thousands() -> Vec<Animal> {
     ]
 }
 
-fn thousand_results(branches: u32) -> Vec<u8> {
-    let parts = Parts {
-        results: 1000,
-        ..Parts::default()
-    };
+fn thousand_results(branches: usize) -> Vec<u8> {
+    let parts = Parts::with(|parts| parts.results = 1000);
     command(parts, &[(1, ValType::I32)], |code| {
         code.block(BlockType::FunctionType(1));
         (0..1000).for_each(|number| {
             code.i32_const(number);
         });
-        (0..branches).for_each(|_| {
-            code.local_get(0).br_if(0);
-        });
+        repeat(code, branches, |code| code.local_get(0).br_if(0));
         code.end();
-        (0..1000).for_each(|_| {
-            code.drop();
-        });
+        repeat(code, 1000, |code| code.drop());
     })
 }
 
@@ -274,12 +220,8 @@ fn chains() -> Vec<Animal> {
         }),
         bomb("a sum of 100,000 terms, from the inside out", || {
             body(&[(1, ValType::I32)], |code| {
-                (0..100_000).for_each(|_| {
-                    code.local_get(0);
-                });
-                (0..99_999).for_each(|_| {
-                    code.i32_add();
-                });
+                repeat(code, 100_000, |code| code.local_get(0));
+                repeat(code, 99_999, |code| code.i32_add());
                 code.drop();
             })
         }),
@@ -316,10 +258,7 @@ fn chains() -> Vec<Animal> {
             })
         }),
         bomb("100,000 loads and stores", || {
-            let parts = Parts {
-                pages: 1,
-                ..Parts::default()
-            };
+            let parts = Parts::with(|parts| parts.pages = 1);
             command(parts, &[(1, ValType::I32)], |code| {
                 for number in 0..100_000 {
                     let at = MemArg {
@@ -339,18 +278,12 @@ fn chains() -> Vec<Animal> {
 fn sizes() -> Vec<Animal> {
     vec![
         bomb("a million nops", || {
-            body(&[], |code| {
-                (0..1_000_000).for_each(|_| {
-                    code.nop();
-                })
-            })
+            body(&[], |code| repeat(code, 1_000_000, |code| code.nop()))
         }),
         bomb("a million instructions behind unreachable", || {
             body(&[], |code| {
                 code.unreachable();
-                (0..1_000_000).for_each(|_| {
-                    code.i32_add();
-                });
+                repeat(code, 1_000_000, |code| code.i32_add());
                 code.drop();
             })
         }),
@@ -372,9 +305,12 @@ fn long(instructions: u32) -> Vec<u8> {
     })
 }
 
-fn nest(code: &mut InstructionSink<'_>, depth: usize, open: impl Fn(&mut InstructionSink<'_>)) {
-    (0..depth).for_each(|_| open(code));
-    (0..depth).for_each(|_| {
-        code.end();
-    });
+/// Opens `depth` blocks with `open`, and closes them all.
+fn nest<'code>(
+    code: &mut InstructionSink<'code>,
+    depth: usize,
+    open: impl for<'a> Fn(&'a mut InstructionSink<'code>) -> &'a mut InstructionSink<'code>,
+) {
+    repeat(code, depth, open);
+    repeat(code, depth, |code| code.end());
 }

@@ -2,8 +2,8 @@
 //!
 //! `--figures` measures the first kind relative to [`ordinary`] code.
 
-use crate::animal::{Animal, DONE, Expect, INVALID, OUT_OF_FUEL, code};
-use crate::made::{Parts, Placed, command as made};
+use crate::animal::{Animal, DONE, Expect, INVALID, OUT_OF_FUEL, Wasm, code};
+use crate::made::{Parts, Placed};
 use crate::text::{command, forever, module};
 
 const CACHE_MISSES: &str = "dear/a chase of pointers through 128 MiB";
@@ -13,16 +13,8 @@ const UNWINDING: &str = "dear/an exception through 1,000 calls";
 pub const MEASURED_BY_WORKERS: [&str; 2] = [CACHE_MISSES, UNWINDING];
 
 pub fn animals() -> Vec<Animal> {
-    [
-        memory(),
-        values(),
-        subnormals(),
-        vec![unwinding()],
-        set_up(),
-    ]
-    .into_iter()
-    .flatten()
-    .collect()
+    let unwinding = vec![unwinding()];
+    [memory(), values(), subnormals(), unwinding, set_up()].concat()
 }
 
 /// Trial division: half arithmetic, half branches that are mostly predicted correctly.
@@ -88,12 +80,8 @@ fn values() -> Vec<Animal> {
             r#"(func (export "_start") {values} (loop $more (param {parameters}) {next}
                 (br $more)))"#
         );
-        Animal::text(
-            &format!("dear/a branch that shifts {count} values of {ty} by one"),
-            module(&text),
-            end,
-        )
-        .with(|limits| limits.fuel.0 = 100_000_000)
+        let name = format!("dear/a branch that shifts {count} values of {ty} by one");
+        Animal::text(&name, module(&text), end).with(|limits| limits.fuel.0 = 100_000_000)
     };
     // Most iterations do not take the branch that shifts the locals. It is up to the compiler
     // whether they move anyway.
@@ -145,12 +133,8 @@ fn subnormals() -> Vec<Animal> {
                    (br $more)))"#,
             tiny.repeat(64)
         ));
-        Animal::text(
-            &format!("dear/subnormal numbers: {name}"),
-            text,
-            OUT_OF_FUEL,
-        )
-        .with(|limits| limits.fuel.0 = 50_000_000)
+        let name = format!("dear/subnormal numbers: {name}");
+        Animal::text(&name, text, OUT_OF_FUEL).with(|limits| limits.fuel.0 = 50_000_000)
     };
     let narrow = r"\ff\ff\7f\00";
     let wide = r"\ff\ff\ff\ff\ff\ff\0f\00";
@@ -162,12 +146,8 @@ fn subnormals() -> Vec<Animal> {
         })
     };
     let scalar = |op: &str, other: &str| {
-        endless(
-            op,
-            "f64",
-            wide,
-            &chain(op, "f64", &format!("(f64.const {other})")),
-        )
+        let other = format!("(f64.const {other})");
+        endless(op, "f64", wide, &chain(op, "f64", &other))
     };
     let vector = |op: &str, other: &str| {
         let other = format!("(v128.const f32x4 {other} {other} {other} {other})");
@@ -211,51 +191,34 @@ fn unwinding() -> Animal {
 
 /// Steps that must run before a program starts. The compiler makes one function of all of them.
 fn set_up() -> Vec<Animal> {
-    let refused = |name: &str, make: fn() -> Vec<u8>| {
-        Animal::made(&format!("dear/{name}"), make, Expect::Always(INVALID))
+    let refused = |name: &str, set: fn(&mut Parts)| {
+        let name = format!("dear/{name}");
+        Animal::new(&name, Wasm::Parts(set), Expect::Always(INVALID))
     };
-    let taken = |name: &str, make: fn() -> Vec<u8>| {
-        Animal::made(&format!("dear/{name}"), make, Expect::Always(DONE))
+    let taken = |name: &str, set: fn(&mut Parts)| {
+        let name = format!("dear/{name}");
+        Animal::new(&name, Wasm::Parts(set), Expect::Always(DONE))
             .with(|limits| (limits.memory, limits.fuel.0) = (1 << 30, 1 << 30))
     };
     vec![
-        refused("131,072 elements that are expressions", || {
-            with(Parts {
-                elements: 131_072,
-                placed: Placed::ByExpression,
-                ..Parts::default()
-            })
+        refused("131,072 elements that are expressions", |parts| {
+            parts.elements = 131_072;
+            parts.placed = Placed::ByExpression;
         }),
-        refused("100,000 elements outside of their table", || {
-            with(Parts {
-                elements: 100_000,
-                placed: Placed::Outside,
-                ..Parts::default()
-            })
+        refused("100,000 elements outside of their table", |parts| {
+            parts.elements = 100_000;
+            parts.placed = Placed::Outside;
         }),
-        refused("a byte of data on each of 49,000 pages", || {
-            with(Parts {
-                pages: 49_000,
-                scattered: true,
-                ..Parts::default()
-            })
+        refused("a byte of data on each of 49,000 pages", |parts| {
+            parts.pages = 49_000;
+            parts.scattered = true;
         }),
-        taken("a byte of data on each of 900 pages", || {
-            with(Parts {
-                pages: 900,
-                scattered: true,
-                ..Parts::default()
-            })
+        taken("a byte of data on each of 900 pages", |parts| {
+            parts.pages = 900;
+            parts.scattered = true;
         }),
-        taken("a table of 130,000 functions", || {
-            with(Parts {
-                elements: 130_000,
-                ..Parts::default()
-            })
+        taken("a table of 130,000 functions", |parts| {
+            parts.elements = 130_000
         }),
     ]
-}
-
-fn with(parts: Parts) -> Vec<u8> {
-    made(parts, &[], |_| ())
 }

@@ -12,11 +12,8 @@ pub fn animals() -> Vec<Animal> {
 }
 
 fn animal(name: &str, fields: &str, end: crate::animal::End) -> Animal {
-    Animal::text(
-        &format!("features/{name}"),
-        format!(r#"(module {fields} (func (export "_start")))"#),
-        end,
-    )
+    let text = format!(r#"(module {fields} (func (export "_start")))"#);
+    Animal::text(&format!("features/{name}"), text, end)
 }
 
 /// Proposals that are off, each with the smallest module that needs it.

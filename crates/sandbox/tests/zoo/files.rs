@@ -5,17 +5,16 @@
 
 use crate::animal::{Animal, DONE, End, OUTPUT_LIMIT, code};
 use crate::text::module;
+use crate::wasi::wasi_call;
 
 const MFILE: End = code(33);
 const NOSPC: End = code(51);
+/// Opens a new file in `/tmp` as `$fd`.
+const OPEN: &str = "(local.set $fd (call $create (i32.const 0) (i32.const 9)))";
 
 pub fn animals() -> Vec<Animal> {
-    let mut animals: Vec<Animal> = [floods(), giants(), sizes(), places(), tricks()]
-        .into_iter()
-        .flatten()
-        .collect();
-    animals.extend(storms().into_iter().flatten());
-    animals
+    let storms = storms().concat();
+    [floods(), giants(), sizes(), places(), tricks(), storms].concat()
 }
 
 /// A command with helper functions that exit with the errno if a call fails.
@@ -123,14 +122,7 @@ fn giants() -> Vec<Animal> {
     let folder =
         "(call $must (call $path_create_directory (local.get $fd) (i32.const 131) (i32.const 1)))";
     vec![
-        animal(
-            "a file without end",
-            &format!(
-                "(local.set $fd (call $create (i32.const 0) (i32.const 9))) {}",
-                ever
-            ),
-            NOSPC,
-        ),
+        animal("a file without end", &format!("{OPEN} {ever}"), NOSPC),
         animal(
             "a file without end that has no name any more",
             &format!(
@@ -176,27 +168,11 @@ fn giants() -> Vec<Animal> {
 /// Sizes and positions that no file can have.
 fn sizes() -> Vec<Animal> {
     let sized = |name: &str, call: &str, end: End| {
-        animal(
-            name,
-            &format!(
-                "(local.set $fd (call $create (i32.const 0) (i32.const 9))) \
-                 (call $proc_exit (call ${call}))"
-            ),
-            end,
-        )
+        let call = wasi_call(call);
+        animal(name, &format!("{OPEN} (call $proc_exit {call})"), end)
     };
-    let far = |at: &str| {
-        format!(
-            "fd_pwrite (local.get $fd) (i32.const 300) (i32.const 1) (i64.const {at}) \
-             (i32.const 200)"
-        )
-    };
-    let read = |at: &str| {
-        format!(
-            "fd_pread (local.get $fd) (i32.const 300) (i32.const 1) (i64.const {at}) \
-             (i32.const 200)"
-        )
-    };
+    let far = |at: &str| format!("fd_pwrite $fd 300 1 {at} 200");
+    let read = |at: &str| format!("fd_pread $fd 300 1 {at} 200");
     vec![
         sized(
             "a byte after a terabyte of nothing",
@@ -215,52 +191,35 @@ fn sizes() -> Vec<Animal> {
             DONE,
         ),
         sized("a read at -1", &read("-1"), DONE),
-        sized(
-            "a size of -1",
-            "fd_filestat_set_size (local.get $fd) (i64.const -1)",
-            code(22),
-        ),
+        sized("a size of -1", "fd_filestat_set_size $fd -1", code(22)),
         sized(
             "a size of a terabyte",
-            "fd_filestat_set_size (local.get $fd) (i64.const 0x10000000000)",
+            "fd_filestat_set_size $fd 0x10000000000",
             NOSPC,
         ),
-        sized(
-            "room for 2^64 bytes",
-            "fd_allocate (local.get $fd) (i64.const -1) (i64.const 1)",
-            code(28),
-        ),
+        sized("room for 2^64 bytes", "fd_allocate $fd -1 1", code(28)),
         sized(
             "room for a terabyte",
-            "fd_allocate (local.get $fd) (i64.const 0) (i64.const 0x10000000000)",
+            "fd_allocate $fd 0 0x10000000000",
             NOSPC,
         ),
         sized(
             "a position before the start",
-            "fd_seek (local.get $fd) (i64.const -1) (i32.const 1) (i32.const 200)",
+            "fd_seek $fd -1 1 200",
             code(28),
         ),
         sized(
             "a position beyond all",
-            "fd_seek (local.get $fd) (i64.const 0x7fffffffffffffff) (i32.const 0) (i32.const 200)",
+            "fd_seek $fd 0x7fffffffffffffff 0 200",
             DONE,
         ),
-        sized(
-            "a position from nowhere",
-            "fd_seek (local.get $fd) (i64.const 0) (i32.const -1) (i32.const 200)",
-            code(28),
-        ),
+        sized("a position from nowhere", "fd_seek $fd 0 -1 200", code(28)),
         sized(
             "a listing of a file",
-            "fd_readdir (local.get $fd) (i32.const 1024) (i32.const 1024) (i64.const 0) \
-             (i32.const 200)",
+            "fd_readdir $fd 1024 1024 0 200",
             code(54),
         ),
-        sized(
-            "a descriptor moved far away",
-            "fd_renumber (local.get $fd) (i32.const -1)",
-            code(8),
-        ),
+        sized("a descriptor moved far away", "fd_renumber $fd -1", code(8)),
     ]
 }
 
@@ -268,14 +227,8 @@ fn sizes() -> Vec<Animal> {
 fn places() -> Vec<Animal> {
     let path = |name: &str, path: &str, end: End| {
         let len = wat_len(path);
-        let text = with_path(
-            path,
-            &format!(
-                "(call $proc_exit (call $path_open (i32.const 3) (i32.const 1) (i32.const 1000)
-                (i32.const {len}) (i32.const 1)
-                (i64.const -1) (i64.const -1) (i32.const 0) (i32.const 200)))"
-            ),
-        );
+        let open = wasi_call(&format!("path_open 3 1 1000 {len} 1 -1 -1 0 200"));
+        let text = with_path(path, &format!("(call $proc_exit {open})"));
         Animal::text(&format!("files/a path {name}"), text, end)
     };
     vec![
@@ -391,7 +344,6 @@ fn storms() -> Vec<[Animal; 2]> {
             command(&format!("{first} (loop $more {again} (br $more))")),
         )
     };
-    let open = "(local.set $fd (call $create (i32.const 0) (i32.const 9)))";
     let crowd = "(call $fill (i32.const 4000)) \
         (local.set $fd (call $folder (i32.const 3) (i32.const 100) (i32.const 3)))";
     let list = |cookie: &str, len: u32| {
@@ -428,20 +380,20 @@ fn storms() -> Vec<[Animal; 2]> {
         ),
         storm(
             "a megabyte of nothing given and taken",
-            open,
+            OPEN,
             "(call $must (call $fd_filestat_set_size (local.get $fd) (i64.const 0x100000)))
              (call $must (call $fd_filestat_set_size (local.get $fd) (i64.const 0)))",
         ),
         storm(
             "the last byte of a chunk written and cut off",
-            open,
+            OPEN,
             "(call $must (call $fd_pwrite (local.get $fd) (i32.const 300) (i32.const 1)
                 (i64.const 61000) (i32.const 200)))
              (call $must (call $fd_filestat_set_size (local.get $fd) (i64.const 61001)))",
         ),
         storm(
             "reads at the end",
-            open,
+            OPEN,
             "(call $must (call $fd_read (local.get $fd) (i32.const 300) (i32.const 1) \
                 (i32.const 200)))",
         ),

@@ -9,10 +9,7 @@ const NO_START: End = End::Refused(Refusal::NoStart);
 const WASI: &str = "wasi_snapshot_preview1";
 
 pub fn animals() -> Vec<Animal> {
-    [unknown(), wrong_types(), ways_in()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [unknown_names(), wrong_types(), ways_in()].concat()
 }
 
 fn importing(name: &str, module: &str, item: &str, what: &str, end: End) -> Animal {
@@ -21,58 +18,42 @@ fn importing(name: &str, module: &str, item: &str, what: &str, end: End) -> Anim
     Animal::text(&format!("imports/{name}"), text, end)
 }
 
-fn unknown() -> Vec<Animal> {
+fn unknown_names() -> Vec<Animal> {
+    let unknown = |name, module, item, what| importing(name, module, item, what, UNKNOWN);
     vec![
-        importing(
+        unknown(
             "of an unknown module",
             "env",
             "system",
             "func (param i32) (result i32)",
-            UNKNOWN,
         ),
-        importing(
+        unknown(
             "of an unknown function",
             WASI,
             "fd_open",
             "func (param i32) (result i32)",
-            UNKNOWN,
         ),
-        importing(
+        unknown(
             "of the WASI before",
             "wasi_unstable",
             "fd_write",
             "func (param i32 i32 i32 i32) (result i32)",
-            UNKNOWN,
         ),
-        importing(
-            "of the WASI after",
-            "wasi:cli/run@0.2.0",
-            "run",
-            "func",
-            UNKNOWN,
-        ),
-        importing(
+        unknown("of the WASI after", "wasi:cli/run@0.2.0", "run", "func"),
+        unknown(
             "of threads",
             "wasi",
             "thread-spawn",
             "func (param i32) (result i32)",
-            UNKNOWN,
         ),
-        importing("of a memory", "env", "memory", "memory 1", UNKNOWN),
-        importing("of no name at all", "", "", "func", UNKNOWN),
-        importing(
-            "of a name with a zero in it",
-            WASI,
-            "fd_write\\00",
-            "func",
-            UNKNOWN,
-        ),
-        importing(
+        unknown("of a memory", "env", "memory", "memory 1"),
+        unknown("of no name at all", "", "", "func"),
+        unknown("of a name with a zero in it", WASI, "fd_write\\00", "func"),
+        unknown(
             "of a name that would write on a terminal",
             "\\1b]0;owned\\07",
             "\\1b[2J\\0d\\0a\\e2\\80\\ae",
             "func",
-            UNKNOWN,
         ),
         Animal::made(
             "imports/of names of 100,000 bytes",
@@ -88,62 +69,43 @@ fn unknown() -> Vec<Animal> {
 }
 
 fn wrong_types() -> Vec<Animal> {
+    let mistyped = |name, item, what| importing(name, WASI, item, what, WRONG_TYPE);
     vec![
-        importing(
+        mistyped(
             "of a function with a parameter too few",
-            WASI,
             "fd_write",
             "func (param i32 i32 i32) (result i32)",
-            WRONG_TYPE,
         ),
-        importing(
+        mistyped(
             "of a function with a 64-bit pointer",
-            WASI,
             "random_get",
             "func (param i64 i32) (result i32)",
-            WRONG_TYPE,
         ),
-        importing(
+        mistyped(
             "of a function without its result",
-            WASI,
             "fd_close",
             "func (param i32)",
-            WRONG_TYPE,
         ),
-        importing(
+        mistyped(
             "of a function with a result it has not",
-            WASI,
             "proc_exit",
             "func (param i32) (result i32)",
-            WRONG_TYPE,
         ),
-        importing(
-            "of a memory by a function's name",
-            WASI,
-            "fd_write",
-            "memory 1",
-            WRONG_TYPE,
-        ),
-        importing(
+        mistyped("of a memory by a function's name", "fd_write", "memory 1"),
+        mistyped(
             "of a table by a function's name",
-            WASI,
             "fd_read",
             "table 1 funcref",
-            WRONG_TYPE,
         ),
-        importing(
+        mistyped(
             "of a global by a function's name",
-            WASI,
             "proc_exit",
             "global i32",
-            WRONG_TYPE,
         ),
-        importing(
+        mistyped(
             "of a mutable global by a function's name",
-            WASI,
             "args_get",
             "global (mut i64)",
-            WRONG_TYPE,
         ),
     ]
 }

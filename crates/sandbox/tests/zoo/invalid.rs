@@ -1,14 +1,14 @@
 //! Bytes that are not a module, or that claim a wrong number of items.
 
-use crate::animal::{Animal, DONE, End, Expect, INVALID, OFF, OUT_OF_FUEL, Refusal, TRAP, code};
+use crate::animal::{
+    Animal, DONE, End, Expect, INVALID, OFF, OUT_OF_FUEL, Refusal, TRAP, Wasm, code,
+};
 
 const NOT_WASM: End = End::Refused(Refusal::NotWasm);
 const NO_START: End = End::Refused(Refusal::NoStart);
 const UNKNOWN_IMPORT: End = End::Refused(Refusal::Import);
 const WRONG_TYPE: End = End::Refused(Refusal::ImportType);
 const MAGIC: &[u8] = b"\0asm\x01\0\0\0";
-/// Generates the bytes of an animal.
-type Make = fn() -> Vec<u8>;
 /// The sections of the smallest command: the type `() -> ()`, and one function of it, exported as
 /// `_start`, which does nothing.
 const TYPES: (u8, &[u8]) = (1, &[1, 0x60, 0, 0]);
@@ -25,9 +25,7 @@ pub fn animals() -> Vec<Animal> {
         bodies(),
         herds(),
     ]
-    .into_iter()
-    .flatten()
-    .collect()
+    .concat()
 }
 
 /// A module with these sections.
@@ -47,48 +45,45 @@ fn with_body(body: &[u8]) -> Vec<u8> {
     module(&[TYPES, FUNCTIONS, EXPORTS, (10, &[&[1, len], body].concat())])
 }
 
-fn made(name: &str, make: fn() -> Vec<u8>, end: End) -> Animal {
-    Animal::made(&format!("invalid/{name}"), make, Expect::Always(end))
+fn animal(name: &str, bytes: Vec<u8>, end: End) -> Animal {
+    let name = format!("invalid/{name}");
+    Animal::new(&name, Wasm::Bytes(bytes), Expect::Always(end))
+}
+
+fn invalid(name: &str, bytes: Vec<u8>) -> Animal {
+    animal(name, bytes, INVALID)
 }
 
 /// Files of other formats.
 fn foreign() -> Vec<Animal> {
+    let not_wasm = |name: &str, bytes: &[u8]| animal(name, bytes.to_vec(), NOT_WASM);
     vec![
-        made(
+        animal(
             "the smallest command, which is valid",
-            || module(&[TYPES, FUNCTIONS, EXPORTS, BODIES]),
+            module(&[TYPES, FUNCTIONS, EXPORTS, BODIES]),
             DONE,
         ),
-        made("nothing", Vec::new, NOT_WASM),
-        made("one byte", || vec![0], NOT_WASM),
-        made("the magic number alone", || MAGIC[..4].to_vec(), NOT_WASM),
-        made(
-            "a module of version 2",
-            || b"\0asm\x02\0\0\0".to_vec(),
-            NOT_WASM,
-        ),
-        made("a component", || b"\0asm\x0d\0\x01\0".to_vec(), NOT_WASM),
-        made("text", || b"(module)".to_vec(), NOT_WASM),
-        made(
-            "machine code of Linux",
-            || b"\x7fELF\x02\x01\x01\0".to_vec(),
-            NOT_WASM,
-        ),
-        made("machine code of Windows", || b"MZ\x90\0".to_vec(), NOT_WASM),
-        made("a script", || b"#!/bin/sh\nrm -rf /\n".to_vec(), NOT_WASM),
-        made(
+        not_wasm("nothing", b""),
+        not_wasm("one byte", &[0]),
+        not_wasm("the magic number alone", &MAGIC[..4]),
+        not_wasm("a module of version 2", b"\0asm\x02\0\0\0"),
+        not_wasm("a component", b"\0asm\x0d\0\x01\0"),
+        not_wasm("text", b"(module)"),
+        not_wasm("machine code of Linux", b"\x7fELF\x02\x01\x01\0"),
+        not_wasm("machine code of Windows", b"MZ\x90\0"),
+        not_wasm("a script", b"#!/bin/sh\nrm -rf /\n"),
+        invalid(
             "two modules in a row",
-            || module(&[TYPES, FUNCTIONS, EXPORTS, BODIES]).repeat(2),
-            INVALID,
+            module(&[TYPES, FUNCTIONS, EXPORTS, BODIES]).repeat(2),
         ),
-        made(
-            "a byte more than a program may have",
+        Animal::made(
+            "invalid/a byte more than a program may have",
             || {
                 let mut bytes = MAGIC.to_vec();
                 bytes.resize(pocketmesh_types::limits::PROGRAM_BYTES_MAX as usize + 1, 0);
                 bytes
             },
-            End::Refused(Refusal::TooLarge),
+            Expect::Always(End::Refused(Refusal::TooLarge)),
         ),
     ]
 }
@@ -96,111 +91,84 @@ fn foreign() -> Vec<Animal> {
 /// Sections in the wrong order.
 fn sections() -> Vec<Animal> {
     vec![
-        made(
+        invalid(
             "sections out of order",
-            || module(&[FUNCTIONS, TYPES, EXPORTS, BODIES]),
-            INVALID,
+            module(&[FUNCTIONS, TYPES, EXPORTS, BODIES]),
         ),
-        made(
+        invalid(
             "a section twice",
-            || module(&[TYPES, TYPES, FUNCTIONS, EXPORTS, BODIES]),
-            INVALID,
+            module(&[TYPES, TYPES, FUNCTIONS, EXPORTS, BODIES]),
         ),
-        made(
+        invalid(
             "functions without bodies",
-            || module(&[TYPES, FUNCTIONS, EXPORTS]),
-            INVALID,
+            module(&[TYPES, FUNCTIONS, EXPORTS]),
         ),
-        made(
-            "bodies without functions",
-            || module(&[TYPES, BODIES]),
-            INVALID,
-        ),
-        made(
+        invalid("bodies without functions", module(&[TYPES, BODIES])),
+        invalid(
             "an unknown section",
-            || module(&[TYPES, (14, &[]), FUNCTIONS, EXPORTS, BODIES]),
-            INVALID,
+            module(&[TYPES, (14, &[]), FUNCTIONS, EXPORTS, BODIES]),
         ),
-        made(
+        invalid(
             "a section longer than the file",
-            || [MAGIC, &[1, 127, 1, 0x60, 0, 0]].concat(),
-            INVALID,
+            [MAGIC, &[1, 127, 1, 0x60, 0, 0]].concat(),
         ),
-        made(
+        invalid(
             "a section shorter than its content",
-            || module(&[(1, &[2, 0x60, 0, 0])]),
-            INVALID,
+            module(&[(1, &[2, 0x60, 0, 0])]),
         ),
-        made(
+        invalid(
             "a section longer than its content",
-            || module(&[(1, &[1, 0x60, 0, 0, 0])]),
-            INVALID,
+            module(&[(1, &[1, 0x60, 0, 0, 0])]),
         ),
-        made(
-            "a custom section without a name",
-            || module(&[(0, &[])]),
-            INVALID,
-        ),
-        made(
+        invalid("a custom section without a name", module(&[(0, &[])])),
+        invalid(
             "a custom section whose name is longer than itself",
-            || module(&[(0, &[9, b'x'])]),
-            INVALID,
+            module(&[(0, &[9, b'x'])]),
         ),
-        made(
+        animal(
             "a name section of rubbish, which nobody reads",
-            || {
-                module(&[
-                    TYPES,
-                    FUNCTIONS,
-                    EXPORTS,
-                    BODIES,
-                    (0, b"\x04name\xff\xff\xff\xff\xff"),
-                ])
-            },
+            module(&[
+                TYPES,
+                FUNCTIONS,
+                EXPORTS,
+                BODIES,
+                (0, b"\x04name\xff\xff\xff\xff\xff"),
+            ]),
             DONE,
         ),
-        made(
+        invalid(
             "data without the memory for it",
-            || {
-                module(&[
-                    TYPES,
-                    FUNCTIONS,
-                    EXPORTS,
-                    BODIES,
-                    (11, &[1, 0, 0x41, 0, 0x0b, 0]),
-                ])
-            },
-            INVALID,
+            module(&[
+                TYPES,
+                FUNCTIONS,
+                EXPORTS,
+                BODIES,
+                (11, &[1, 0, 0x41, 0, 0x0b, 0]),
+            ]),
         ),
-        made(
+        invalid(
             "a count of data that is wrong",
-            || module(&[TYPES, FUNCTIONS, EXPORTS, (12, &[1]), BODIES]),
-            INVALID,
+            module(&[TYPES, FUNCTIONS, EXPORTS, (12, &[1]), BODIES]),
         ),
-        made(
+        invalid(
             "a start function that does not exist",
-            || module(&[TYPES, FUNCTIONS, EXPORTS, (8, &[1]), BODIES]),
-            INVALID,
+            module(&[TYPES, FUNCTIONS, EXPORTS, (8, &[1]), BODIES]),
         ),
-        made(
+        invalid(
             "an export of a function that does not exist",
-            || module(&[TYPES, (7, b"\x01\x06_start\0\0")]),
-            INVALID,
+            module(&[TYPES, (7, b"\x01\x06_start\0\0")]),
         ),
-        made(
+        invalid(
             "two exports of one name",
-            || module(&[TYPES, FUNCTIONS, (7, b"\x02\x01a\0\0\x01a\0\0"), BODIES]),
-            INVALID,
+            module(&[TYPES, FUNCTIONS, (7, b"\x02\x01a\0\0\x01a\0\0"), BODIES]),
         ),
-        made(
+        invalid(
             "an export whose name is not UTF-8",
-            || module(&[TYPES, FUNCTIONS, (7, b"\x01\x02\xff\xfe\0\0"), BODIES]),
-            INVALID,
+            module(&[TYPES, FUNCTIONS, (7, b"\x01\x02\xff\xfe\0\0"), BODIES]),
         ),
-        made(
+        invalid(
             "a function of a type that does not exist",
-            || module(&[TYPES, (3, &[1, 7]), BODIES]),
-            INVALID,
+            module(&[TYPES, (3, &[1, 7]), BODIES]),
         ),
     ]
 }
@@ -208,46 +176,34 @@ fn sections() -> Vec<Animal> {
 /// Numbers in encodings that are too long.
 fn numbers() -> Vec<Animal> {
     vec![
-        made(
+        animal(
             "a number longer than it need be, which is allowed",
-            || {
-                module(&[
-                    (1, &[0x81, 0x80, 0x80, 0x80, 0, 0x60, 0, 0]),
-                    FUNCTIONS,
-                    EXPORTS,
-                    BODIES,
-                ])
-            },
+            module(&[
+                (1, &[0x81, 0x80, 0x80, 0x80, 0, 0x60, 0, 0]),
+                FUNCTIONS,
+                EXPORTS,
+                BODIES,
+            ]),
             DONE,
         ),
-        made(
+        invalid(
             "a number longer than it may be",
-            || module(&[(1, &[0x81, 0x80, 0x80, 0x80, 0x80, 0, 0x60, 0, 0])]),
-            INVALID,
+            module(&[(1, &[0x81, 0x80, 0x80, 0x80, 0x80, 0, 0x60, 0, 0])]),
         ),
-        made(
+        invalid(
             "a number beyond 32 bits",
-            || module(&[(1, &[0xff, 0xff, 0xff, 0xff, 0x7f])]),
-            INVALID,
+            module(&[(1, &[0xff, 0xff, 0xff, 0xff, 0x7f])]),
         ),
-        made(
-            "a number that never ends",
-            || module(&[(1, &[0xff; 100])]),
-            INVALID,
-        ),
-        made(
+        invalid("a number that never ends", module(&[(1, &[0xff; 100])])),
+        invalid(
             "a section whose length never ends",
-            || [MAGIC, &[1], &[0xff; 64]].concat(),
-            INVALID,
+            [MAGIC, &[1], &[0xff; 64]].concat(),
         ),
-        made(
+        invalid(
             "a constant beyond 64 bits",
-            || {
-                with_body(&[
-                    0, 0x42, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7e, 0x1a, 0x0b,
-                ])
-            },
-            INVALID,
+            with_body(&[
+                0, 0x42, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7e, 0x1a, 0x0b,
+            ]),
         ),
     ]
 }
@@ -256,120 +212,90 @@ fn numbers() -> Vec<Animal> {
 /// memory.
 fn counts() -> Vec<Animal> {
     const MANY: [u8; 5] = [0xff, 0xff, 0xff, 0xff, 0x0f];
-    let promised: [(&str, Make); 12] = [
-        ("types", || module(&[(1, &MANY)])),
-        ("imports", || module(&[(2, &MANY)])),
-        ("functions", || module(&[TYPES, (3, &MANY)])),
-        ("tables", || module(&[(4, &MANY)])),
-        ("memories", || module(&[(5, &MANY)])),
-        ("globals", || module(&[(6, &MANY)])),
-        ("exports", || module(&[(7, &MANY)])),
-        ("elements", || module(&[(9, &MANY)])),
-        ("bodies", || {
-            module(&[TYPES, FUNCTIONS, EXPORTS, (10, &MANY)])
-        }),
-        ("segments of data", || module(&[(12, &MANY)])),
-        ("parameters", || {
-            module(&[(1, &[&[1, 0x60], MANY.as_slice()].concat())])
-        }),
-        ("bytes of a name", || {
-            module(&[TYPES, (2, &[&[1], MANY.as_slice()].concat())])
-        }),
+    let promised = [
+        ("types", module(&[(1, &MANY)])),
+        ("imports", module(&[(2, &MANY)])),
+        ("functions", module(&[TYPES, (3, &MANY)])),
+        ("tables", module(&[(4, &MANY)])),
+        ("memories", module(&[(5, &MANY)])),
+        ("globals", module(&[(6, &MANY)])),
+        ("exports", module(&[(7, &MANY)])),
+        ("elements", module(&[(9, &MANY)])),
+        ("bodies", module(&[TYPES, FUNCTIONS, EXPORTS, (10, &MANY)])),
+        ("segments of data", module(&[(12, &MANY)])),
+        (
+            "parameters",
+            module(&[(1, &[&[1, 0x60], MANY.as_slice()].concat())]),
+        ),
+        (
+            "bytes of a name",
+            module(&[TYPES, (2, &[&[1], MANY.as_slice()].concat())]),
+        ),
     ];
     promised
-        .map(|(what, make)| made(&format!("2^32-1 {what}"), make, INVALID))
+        .map(|(what, bytes)| invalid(&format!("2^32-1 {what}"), bytes))
         .into()
 }
 
 /// Invalid function bodies.
 fn bodies() -> Vec<Animal> {
     vec![
-        made(
+        invalid(
             "2^32-1 locals",
-            || with_body(&[1, 0xff, 0xff, 0xff, 0xff, 0x0f, 0x7e, 0x0b]),
-            INVALID,
+            with_body(&[1, 0xff, 0xff, 0xff, 0xff, 0x0f, 0x7e, 0x0b]),
         ),
-        made(
+        invalid(
             "locals whose sum is beyond 32 bits",
-            || {
-                with_body(&[
-                    2, 0xff, 0xff, 0xff, 0xff, 0x0f, 0x7e, 0xff, 0xff, 0xff, 0xff, 0x0f, 0x7f, 0x0b,
-                ])
-            },
-            INVALID,
+            with_body(&[
+                2, 0xff, 0xff, 0xff, 0xff, 0x0f, 0x7e, 0xff, 0xff, 0xff, 0xff, 0x0f, 0x7f, 0x0b,
+            ]),
         ),
-        made(
+        invalid(
             "50,001 locals",
-            || with_body(&[1, 0xd1, 0x86, 0x03, 0x7e, 0x0b]),
-            INVALID,
+            with_body(&[1, 0xd1, 0x86, 0x03, 0x7e, 0x0b]),
         ),
-        made(
-            "locals of no type",
-            || with_body(&[1, 1, 0x13, 0x0b]),
-            INVALID,
-        ),
-        made("a body without an end", || with_body(&[0, 0x01]), INVALID),
-        made("an end too many", || with_body(&[0, 0x0b, 0x0b]), INVALID),
-        made("nothing to drop", || with_body(&[0, 0x1a, 0x0b]), INVALID),
-        made(
-            "a value left over",
-            || with_body(&[0, 0x41, 0, 0x0b]),
-            INVALID,
-        ),
-        made(
+        invalid("locals of no type", with_body(&[1, 1, 0x13, 0x0b])),
+        invalid("a body without an end", with_body(&[0, 0x01])),
+        invalid("an end too many", with_body(&[0, 0x0b, 0x0b])),
+        invalid("nothing to drop", with_body(&[0, 0x1a, 0x0b])),
+        invalid("a value left over", with_body(&[0, 0x41, 0, 0x0b])),
+        invalid(
             "a float where an integer belongs",
-            || with_body(&[0, 0x43, 0, 0, 0, 0, 0x45, 0x1a, 0x0b]),
-            INVALID,
+            with_body(&[0, 0x43, 0, 0, 0, 0, 0x45, 0x1a, 0x0b]),
         ),
-        made(
+        invalid(
             "an address of 64 bits",
-            || with_body(&[0, 0x42, 0, 0x28, 0, 0, 0x1a, 0x0b]),
-            INVALID,
+            with_body(&[0, 0x42, 0, 0x28, 0, 0, 0x1a, 0x0b]),
         ),
-        made(
+        invalid(
             "a load without a memory",
-            || with_body(&[0, 0x41, 0, 0x28, 0, 0, 0x1a, 0x0b]),
-            INVALID,
+            with_body(&[0, 0x41, 0, 0x28, 0, 0, 0x1a, 0x0b]),
         ),
-        made(
+        invalid(
             "a branch out of the function",
-            || with_body(&[0, 0x0c, 9, 0x0b]),
-            INVALID,
+            with_body(&[0, 0x0c, 9, 0x0b]),
         ),
-        made(
+        invalid(
             "a call of a function that does not exist",
-            || with_body(&[0, 0x10, 9, 0x0b]),
-            INVALID,
+            with_body(&[0, 0x10, 9, 0x0b]),
         ),
-        made(
+        invalid(
             "a local that does not exist",
-            || with_body(&[0, 0x20, 0, 0x1a, 0x0b]),
-            INVALID,
+            with_body(&[0, 0x20, 0, 0x1a, 0x0b]),
         ),
-        made(
-            "an unknown instruction",
-            || with_body(&[0, 0x27, 0x0b]),
-            INVALID,
-        ),
-        made(
+        invalid("an unknown instruction", with_body(&[0, 0x27, 0x0b])),
+        invalid(
             "an unknown instruction of two bytes",
-            || with_body(&[0, 0xfc, 0x7f, 0x0b]),
-            INVALID,
+            with_body(&[0, 0xfc, 0x7f, 0x0b]),
         ),
-        made(
-            "an else without an if",
-            || with_body(&[0, 0x05, 0x0b]),
-            INVALID,
-        ),
-        made(
+        invalid("an else without an if", with_body(&[0, 0x05, 0x0b])),
+        invalid(
             "a br_table of 2^32-1 targets",
-            || with_body(&[0, 0x41, 0, 0x0e, 0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0x0b]),
-            INVALID,
+            with_body(&[0, 0x41, 0, 0x0e, 0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0x0b]),
         ),
-        made(
+        invalid(
             "rubbish behind unreachable, which counts",
-            || with_body(&[0, 0x00, 0x45, 0x43, 0x0b]),
-            INVALID,
+            with_body(&[0, 0x00, 0x45, 0x43, 0x0b]),
         ),
     ]
 }

@@ -5,10 +5,7 @@ use crate::animal::{Animal, DONE, End, INVALID, OUT_OF_FUEL, TRAP, code};
 use crate::text::module;
 
 pub fn animals() -> Vec<Animal> {
-    let mut animals: Vec<Animal> = endless().into_iter().flatten().collect();
-    animals.extend(exceptions());
-    animals.extend(shapes());
-    animals
+    [endless().concat(), exceptions(), shapes()].concat()
 }
 
 /// A command with this body, and a tag `$t` without values.

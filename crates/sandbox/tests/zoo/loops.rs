@@ -5,13 +5,8 @@ use crate::animal::{Animal, DONE, MODEST, OUT_OF_FUEL, TRAP, code};
 use crate::text::{command, forever, module};
 
 pub fn animals() -> Vec<Animal> {
-    let mut animals: Vec<Animal> = [plain(), bulk(), growing()]
-        .into_iter()
-        .flatten()
-        .flatten()
-        .collect();
-    animals.extend(single_instructions());
-    animals
+    let endless = [plain(), bulk(), growing()].concat();
+    [endless.concat(), single_instructions()].concat()
 }
 
 /// Loops of ordinary instructions.

@@ -41,6 +41,15 @@ pub struct Parts {
     pub custom: usize,
 }
 
+impl Parts {
+    /// No parts but those that `set` sets.
+    pub fn with(set: fn(&mut Self)) -> Self {
+        let mut parts = Self::default();
+        set(&mut parts);
+        parts
+    }
+}
+
 /// How elements get into their table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Placed {
@@ -77,13 +86,7 @@ pub fn command(
     }
     let mut memories = MemorySection::new();
     if parts.pages > 0 {
-        memories.memory(MemoryType {
-            minimum: parts.pages,
-            maximum: None,
-            memory64: false,
-            shared: false,
-            page_size_log2: None,
-        });
+        memories.memory(memory(parts.pages, None));
     }
     module
         .section(&tables)
@@ -177,23 +180,14 @@ fn elements(parts: Parts) -> ElementSection {
     let all = vec![parts.imports; parts.elements];
     match parts.placed {
         _ if all.is_empty() => {}
-        Placed::FromTheStart => {
-            elements.active(
-                None,
-                &ConstExpr::i32_const(0),
-                Elements::Functions(all.into()),
-            );
+        Placed::FromTheStart | Placed::Outside => {
+            let first = i32::from(parts.placed == Placed::Outside);
+            let offset = ConstExpr::i32_const(first);
+            elements.active(None, &offset, Elements::Functions(all.into()));
         }
         Placed::ByExpression => {
             let all: Vec<ConstExpr> = all.into_iter().map(ConstExpr::ref_func).collect();
             elements.passive(Elements::Expressions(RefType::FUNCREF, all.into()));
-        }
-        Placed::Outside => {
-            elements.active(
-                None,
-                &ConstExpr::i32_const(1),
-                Elements::Functions(all.into()),
-            );
         }
     }
     elements
@@ -245,14 +239,34 @@ fn idle(parts: Parts) -> Function {
         code.local_get(parts.parameters as u32 + local).drop();
     }
     if parts.br_table > 0 {
-        (0..parts.br_table).for_each(|_| {
-            code.block(BlockType::Empty);
+        repeat(&mut code, parts.br_table, |code| {
+            code.block(BlockType::Empty)
         });
         code.i32_const(1).br_table(0..parts.br_table as u32, 0);
-        (0..parts.br_table).for_each(|_| {
-            code.end();
-        });
+        repeat(&mut code, parts.br_table, |code| code.end());
     }
     code.end();
     body
+}
+
+/// Writes the same instructions `count` times.
+pub fn repeat<'code>(
+    code: &mut InstructionSink<'code>,
+    count: usize,
+    write: impl for<'a> Fn(&'a mut InstructionSink<'code>) -> &'a mut InstructionSink<'code>,
+) {
+    for _ in 0..count {
+        write(code);
+    }
+}
+
+/// A memory of 32 bits that is not shared.
+pub fn memory(minimum: u64, maximum: Option<u64>) -> MemoryType {
+    MemoryType {
+        minimum,
+        maximum,
+        memory64: false,
+        shared: false,
+        page_size_log2: None,
+    }
 }

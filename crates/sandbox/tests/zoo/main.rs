@@ -38,6 +38,8 @@ mod preview1;
 mod resident;
 mod stack;
 mod text;
+#[path = "../preview1/calls.rs"]
+mod wasi;
 
 use animal::{Animal, Expect};
 use harness::{EXECUTOR, Harness};

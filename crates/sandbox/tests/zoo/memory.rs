@@ -1,6 +1,7 @@
 //! Programs that request more memory than they may have, or initialise it in strange ways.
 
 use crate::animal::{Animal, DONE, End, Expect, INVALID, MODEST, Refusal, TRAP, code};
+use crate::made::memory;
 use crate::text::{command, module};
 use wasm_encoder::{
     CodeSection, ConstExpr, DataSection, ExportKind, ExportSection, Function, FunctionSection,
@@ -12,10 +13,7 @@ const TOO_MANY: End = End::Refused(Refusal::Tables);
 const PAGE: u64 = 1 << 16;
 
 pub fn animals() -> Vec<Animal> {
-    [growth(), initial(), data(), tables()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [growth(), initial(), data(), tables()].concat()
 }
 
 /// The limit is 4 MiB, which is 64 pages.
@@ -71,11 +69,8 @@ fn growth() -> Vec<Animal> {
 /// Memory that a module requests from the start.
 fn initial() -> Vec<Animal> {
     let starts = |name: &str, memory: &str, end: End| {
-        Animal::text(
-            &format!("memory/{name}"),
-            module(&format!(r#"(memory {memory}) (func (export "_start"))"#)),
-            end,
-        )
+        let text = module(&format!(r#"(memory {memory}) (func (export "_start"))"#));
+        Animal::text(&format!("memory/{name}"), text, end)
     };
     let raw = |name: &str, make: fn() -> Vec<u8>| {
         Animal::made(&format!("memory/{name}"), make, Expect::Always(INVALID))
@@ -160,18 +155,9 @@ fn data() -> Vec<Animal> {
             "two segments with 4 GiB between them",
             || {
                 let mut data = DataSection::new();
-                data.active(0, &ConstExpr::i32_const(0), *b"first").active(
-                    0,
-                    &ConstExpr::i32_const(-9),
-                    *b"last",
-                );
-                small(
-                    MemoryType {
-                        minimum: 65536,
-                        ..memory(0, None)
-                    },
-                    Some(&data),
-                )
+                data.active(0, &ConstExpr::i32_const(0), *b"first");
+                data.active(0, &ConstExpr::i32_const(-9), *b"last");
+                small(memory(65536, None), Some(&data))
             },
             DONE,
         )
@@ -182,11 +168,8 @@ fn data() -> Vec<Animal> {
 /// Tables count as memory. They also have limits of their own.
 fn tables() -> Vec<Animal> {
     let tables = |name: &str, tables: &str, end: End| {
-        Animal::text(
-            &format!("memory/{name}"),
-            module(&format!(r#"{tables} (func (export "_start"))"#)),
-            end,
-        )
+        let text = module(&format!(r#"{tables} (func (export "_start"))"#));
+        Animal::text(&format!("memory/{name}"), text, end)
     };
     let grown = |name: &str, table: &str, amount: u32, end: End| {
         let text = module(&format!(
@@ -235,16 +218,6 @@ fn tables() -> Vec<Animal> {
             TRAP,
         ),
     ]
-}
-
-fn memory(minimum: u64, maximum: Option<u64>) -> MemoryType {
-    MemoryType {
-        minimum,
-        maximum,
-        memory64: false,
-        shared: false,
-        page_size_log2: None,
-    }
 }
 
 fn with_memory(minimum: u64, maximum: Option<u64>) -> Vec<u8> {

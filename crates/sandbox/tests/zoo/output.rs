@@ -5,9 +5,7 @@ use crate::animal::{Animal, DONE, End, OUT_OF_FUEL, OUTPUT_LIMIT, code};
 use crate::text::{command, module};
 
 pub fn animals() -> Vec<Animal> {
-    let mut animals = floods();
-    animals.extend(lists());
-    animals
+    [floods(), lists()].concat()
 }
 
 /// A command in which `$put fd len` writes the first `len` bytes of a megabyte of memory.
@@ -26,25 +24,14 @@ fn floods() -> Vec<Animal> {
     let flood = |name: &str, body: &str, end: End| {
         Animal::text(&format!("output/{name}"), writer(body), end)
     };
+    let too_much = |name: &str, body: &str| flood(name, body, OUTPUT_LIMIT);
     let put = |fd: u32, len: u32| format!("(call $put (i32.const {fd}) (i32.const {len}))");
     let endless = |body: &str| format!("(loop $more {body} (br $more))");
     vec![
-        flood(
-            "a flood on standard output",
-            &endless(&put(1, 4096)),
-            OUTPUT_LIMIT,
-        ),
-        flood(
-            "a flood on standard error",
-            &endless(&put(2, 4096)),
-            OUTPUT_LIMIT,
-        ),
-        flood(
-            "a flood on both",
-            &endless(&(put(1, 999) + &put(2, 1001))),
-            OUTPUT_LIMIT,
-        ),
-        flood("a flood byte by byte", &endless(&put(1, 1)), OUTPUT_LIMIT),
+        too_much("a flood on standard output", &endless(&put(1, 4096))),
+        too_much("a flood on standard error", &endless(&put(2, 4096))),
+        too_much("a flood on both", &endless(&(put(1, 999) + &put(2, 1001)))),
+        too_much("a flood byte by byte", &endless(&put(1, 1))),
         flood("a flood of nothing", &endless(&put(1, 0)), OUT_OF_FUEL),
         flood(
             "a flood on standard input",
@@ -52,24 +39,18 @@ fn floods() -> Vec<Animal> {
             OUT_OF_FUEL,
         ),
         flood("all that is allowed", &put(1, 65536), DONE),
-        flood(
+        too_much(
             "one byte more than is allowed",
             &(put(1, 65536) + &put(2, 1)),
-            OUTPUT_LIMIT,
         ),
-        flood("a megabyte at once", &put(1, 1 << 20), OUTPUT_LIMIT),
+        too_much("a megabyte at once", &put(1, 1 << 20)),
         flood(
             "a megabyte at once, without the fuel for it",
             &put(1, 1 << 20),
             OUT_OF_FUEL,
         )
         .with(|limits| limits.fuel.0 = 100_000),
-        flood(
-            "anything where nothing is allowed",
-            &put(1, 1),
-            OUTPUT_LIMIT,
-        )
-        .with(|limits| limits.output = 0),
+        too_much("anything where nothing is allowed", &put(1, 1)).with(|limits| limits.output = 0),
         flood(
             "256 MiB at once, where a gigabyte is allowed and no fuel",
             &format!(

@@ -3,6 +3,7 @@
 
 use crate::animal::{Animal, DONE, End, TRAP, code};
 use crate::text::{answer, command, module};
+use crate::wasi::wasi_call;
 
 const BADF: End = code(8);
 const FAULT: End = code(21);
@@ -16,128 +17,57 @@ pub fn animals() -> Vec<Animal> {
         exits(),
         closings(),
     ]
-    .into_iter()
-    .flatten()
-    .collect()
+    .concat()
 }
 
 fn answers(name: &str, call: &str, end: End) -> Animal {
-    Animal::text(
-        &format!("pointers/{name}"),
-        answer(&format!("(call ${call})")),
-        end,
-    )
+    Animal::text(&format!("pointers/{name}"), answer(&wasi_call(call)), end)
+}
+
+fn faults(name: &str, call: &str) -> Animal {
+    answers(name, call, FAULT)
 }
 
 /// Accesses at the end of the only page, which ends at 65536.
 fn ends_of_memory() -> Vec<Animal> {
     vec![
-        answers(
-            "the last byte filled",
-            "random_get (i32.const 65535) (i32.const 1)",
-            DONE,
-        ),
-        answers(
-            "the byte beyond",
-            "random_get (i32.const 65536) (i32.const 1)",
-            FAULT,
-        ),
-        answers(
-            "nothing at the end",
-            "random_get (i32.const 65536) (i32.const 0)",
-            DONE,
-        ),
-        answers(
-            "nothing beyond the end",
-            "random_get (i32.const 65537) (i32.const 0)",
-            FAULT,
-        ),
+        answers("the last byte filled", "random_get 65535 1", DONE),
+        faults("the byte beyond", "random_get 65536 1"),
+        answers("nothing at the end", "random_get 65536 0", DONE),
+        faults("nothing beyond the end", "random_get 65537 0"),
         answers(
             "a time that fits to the byte",
-            "clock_time_get (i32.const 0) (i64.const 0) (i32.const 65528)",
+            "clock_time_get 0 0 65528",
             DONE,
         ),
-        answers(
-            "a time that does not",
-            "clock_time_get (i32.const 0) (i64.const 0) (i32.const 65529)",
-            FAULT,
-        ),
-        answers(
-            "a stat across the end",
-            "fd_fdstat_get (i32.const 1) (i32.const 65520)",
-            FAULT,
-        ),
-        answers(
-            "a list of arguments across the end",
-            "args_get (i32.const 65530) (i32.const 0)",
-            FAULT,
-        ),
-        answers(
-            "arguments across the end",
-            "args_get (i32.const 0) (i32.const 65530)",
-            FAULT,
-        ),
-        answers(
-            "counts across the end",
-            "args_sizes_get (i32.const 0) (i32.const 65533)",
-            FAULT,
-        ),
-        answers(
-            "events across the end",
-            "poll_oneoff (i32.const 0) (i32.const 65530) (i32.const 1) (i32.const 0)",
-            FAULT,
-        ),
-        answers(
-            "subscriptions across the end",
-            "poll_oneoff (i32.const 65500) (i32.const 0) (i32.const 1) (i32.const 0)",
-            FAULT,
-        ),
+        faults("a time that does not", "clock_time_get 0 0 65529"),
+        faults("a stat across the end", "fd_fdstat_get 1 65520"),
+        faults("a list of arguments across the end", "args_get 65530 0"),
+        faults("arguments across the end", "args_get 0 65530"),
+        faults("counts across the end", "args_sizes_get 0 65533"),
+        faults("events across the end", "poll_oneoff 0 65530 1 0"),
+        faults("subscriptions across the end", "poll_oneoff 65500 0 1 0"),
     ]
 }
 
 /// Additions that overflow 32 bits.
 fn wraps() -> Vec<Animal> {
     vec![
-        answers(
-            "2^32-1 random bytes",
-            "random_get (i32.const 0) (i32.const -1)",
-            FAULT,
-        ),
-        answers(
+        faults("2^32-1 random bytes", "random_get 0 -1"),
+        faults(
             "2^32-1 random bytes at the last address",
-            "random_get (i32.const -1) (i32.const -1)",
-            FAULT,
+            "random_get -1 -1",
         ),
-        answers(
-            "arguments at the last address",
-            "args_get (i32.const 0) (i32.const -1)",
-            FAULT,
-        ),
-        answers(
-            "2^32-1 subscriptions",
-            "poll_oneoff (i32.const 0) (i32.const 0) (i32.const -1) (i32.const 0)",
-            INVAL,
-        ),
+        faults("arguments at the last address", "args_get 0 -1"),
+        answers("2^32-1 subscriptions", "poll_oneoff 0 0 -1 0", INVAL),
         answers(
             "a subscription list that wraps to 0",
-            "poll_oneoff (i32.const 0) (i32.const 0) (i32.const 0x5555556) (i32.const 0)",
+            "poll_oneoff 0 0 0x5555556 0",
             INVAL,
         ),
-        answers(
-            "a read into a list at the last address",
-            "fd_read (i32.const 0) (i32.const -1) (i32.const 2) (i32.const 0)",
-            FAULT,
-        ),
-        answers(
-            "a clock of another world",
-            "clock_time_get (i32.const -1) (i64.const -1) (i32.const 0)",
-            INVAL,
-        ),
-        answers(
-            "a descriptor of 2^32-1",
-            "fd_fdstat_get (i32.const -1) (i32.const 0)",
-            BADF,
-        ),
+        faults("a read into a list at the last address", "fd_read 0 -1 2 0"),
+        answers("a clock of another world", "clock_time_get -1 -1 0", INVAL),
+        answers("a descriptor of 2^32-1", "fd_fdstat_get -1 0", BADF),
         Animal::text(
             "pointers/without any memory to point into",
             module(
@@ -252,25 +182,14 @@ fn closings() -> Vec<Animal> {
         (br_if $close (i32.lt_u (local.tee $i (i32.add (local.get $i) (i32.const 1)))
             (i32.const 64))))";
     let closed = |name: &str, call: &str, end: End| {
-        let body = format!("{close} (call $proc_exit (call ${call}))");
-        Animal::text(
-            &format!("pointers/everything closed, then {name}"),
-            command(&body),
-            end,
-        )
+        let body = format!("{close} (call $proc_exit {})", wasi_call(call));
+        let name = format!("pointers/everything closed, then {name}");
+        Animal::text(&name, command(&body), end)
     };
     vec![
-        closed(
-            "written",
-            "fd_write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)",
-            BADF,
-        ),
-        closed(
-            "read",
-            "fd_read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)",
-            BADF,
-        ),
-        closed("closed", "fd_close (i32.const 1)", BADF),
-        closed("asked", "fd_fdstat_get (i32.const 2) (i32.const 0)", BADF),
+        closed("written", "fd_write 1 0 1 8", BADF),
+        closed("read", "fd_read 0 0 1 8", BADF),
+        closed("closed", "fd_close 1", BADF),
+        closed("asked", "fd_fdstat_get 2 0", BADF),
     ]
 }

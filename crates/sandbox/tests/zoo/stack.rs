@@ -9,18 +9,13 @@ use wasm_encoder::{
 };
 
 pub fn animals() -> Vec<Animal> {
-    let mut animals = endless();
-    animals.extend(deep_and_back());
-    animals
+    [endless(), deep_and_back()].concat()
 }
 
 fn endless() -> Vec<Animal> {
     let exhausted = |name: &str, fields: &str| {
-        Animal::text(
-            &format!("stack/{name}"),
-            module(fields),
-            End::StackExhausted,
-        )
+        let text = module(fields);
+        Animal::text(&format!("stack/{name}"), text, End::StackExhausted)
     };
     let many = |what: &str| what.repeat(1000);
     let wide = format!(

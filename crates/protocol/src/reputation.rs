@@ -383,10 +383,8 @@ mod tests {
 
     #[test]
     fn a_peer_that_takes_far_more_of_our_bytes_than_others_is_scored_lower() {
-        let (mut reputation, [one, other, greedy]) = (
-            Reputation::default(),
-            [1, 2, 3].map(|name| PeerId([name; 32])),
-        );
+        let mut reputation = Reputation::default();
+        let [one, other, greedy] = [1, 2, 3].map(|name| PeerId([name; 32]));
         for peer in [one, other, greedy] {
             (0..100).for_each(|_| reputation.claimed(peer, Duration::from_secs(1)));
         }
@@ -407,10 +405,8 @@ mod tests {
 
     #[test]
     fn a_newcomer_ties_with_reliable_peers_and_ranks_above_those_that_fail() {
-        let (mut reputation, [old, faulty, new]) = (
-            Reputation::default(),
-            [1, 2, 3].map(|name| PeerId([name; 32])),
-        );
+        let mut reputation = Reputation::default();
+        let [old, faulty, new] = [1, 2, 3].map(|name| PeerId([name; 32]));
         (0..100).for_each(|_| reputation.served(old));
         reputation.failed(faulty);
         assert_eq!(reputation.delivery_ppm(&new), reputation.delivery_ppm(&old));

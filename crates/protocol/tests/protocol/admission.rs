@@ -2,7 +2,7 @@
 
 use crate::world::{World, job, millis, seconds};
 use pocketmesh_protocol::{
-    End, Input, Inputs,
+    Input,
     admission::Admission,
     compute::{Event, LeaseEnded},
 };
@@ -35,7 +35,7 @@ fn a_denial_ends_a_lease_whether_it_runs_or_is_on_its_way() {
     for is_running in [false, true] {
         let (mut world, requester, workers) = World::mesh(520, 1);
         let worker = workers[0];
-        let id = world.submit(requester, &job("long", 10, 1), Inputs::None);
+        let id = world.submit_plain(requester, &job("long", 10, 1));
         assert!(world.run_until(world.now() + seconds(5), |world| {
             let peer = world.peer(worker);
             peer.bidding().bid == 1 && (peer.load().1 > 0) == is_running
@@ -49,7 +49,7 @@ fn a_denial_ends_a_lease_whether_it_runs_or_is_on_its_way() {
         assert_eq!(world.events(requester, is_denied), 1);
 
         world.tell(worker, Input::AdmissionChanged(Admission::default()));
-        assert_eq!(world.finish(requester, id, seconds(300)), End::Complete);
+        world.complete(requester, id, seconds(300));
     }
 }
 
@@ -58,7 +58,7 @@ fn a_denied_requester_does_not_learn_the_state_of_the_device() {
     let (mut world, requester, workers) = World::mesh(521, 1);
     world.tell(workers[0], Input::DeviceChanged { slots: 0 });
     world.tell(workers[0], denying(requester));
-    world.submit(requester, &job("count", 10, 1), Inputs::None);
+    world.submit_plain(requester, &job("count", 10, 1));
     world.run_for(seconds(1));
     assert!(
         world
@@ -74,7 +74,7 @@ fn a_flood_of_probes_gets_few_replies() {
     let (mut world, requester, workers) = World::mesh(522, 1);
     for id in 0..100 {
         let probe = Probe { id, needs: None };
-        world.inject(requester, workers[0], probe.into(), Vec::new());
+        world.send(requester, workers[0], probe);
     }
     world.run_for(millis(400));
     assert_eq!(world.node(requester).heard.get("probe-reply"), Some(&16));

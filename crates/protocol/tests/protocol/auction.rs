@@ -1,16 +1,14 @@
 //! Auctions: which bids count, how seats are drawn, what they pay, and which lies a bidder can
 //! prove. specs/auction.md.
 
+use crate::offers::open_offer;
 use core::time::Duration;
 use pocketmesh_protocol::compute::auction::{
     Book, Cheat, Checked, Clearing, PRICE_MAX, SealedBid, Seat, Terms, accepted_of, check, clear,
     co_fetchers, nonce_hash, price_of, score,
 };
-use pocketmesh_types::{
-    BlobId, Hash, Instant, JobId, OfferId, PeerId, Prefix, Price, ProfileId, UnixTime,
-    job::TaskLimits, limits,
-};
-use pocketmesh_wire::message::{BidEntry, Closing, Ext, Offer, Standing};
+use pocketmesh_types::{Hash, Instant, JobId, OfferId, PeerId, Prefix, Price, UnixTime, limits};
+use pocketmesh_wire::message::{BidEntry, Closing, Offer, Standing};
 use rand_chacha::{
     ChaCha8Rng,
     rand_core::{Rng, SeedableRng},
@@ -20,7 +18,7 @@ use std::collections::BTreeMap;
 const CLOSES: Duration = Duration::from_millis(400);
 const OPENED: Instant = Instant(1_000_000);
 
-fn peer(number: u64) -> PeerId {
+pub fn peer(number: u64) -> PeerId {
     PeerId(Hash::of_parts("test peer", &[&number.to_le_bytes()]).0)
 }
 
@@ -58,25 +56,13 @@ fn entry(number: u64, price: u64, delivery_ppm: u32) -> BidEntry {
 fn offer(nonce: &Hash, seats: u16, ceiling: u64, bids_wanted: u16) -> Offer {
     Offer {
         job: JobId(Hash::of(b"job")),
-        program: BlobId::of(b"program"),
-        program_len: 7,
-        profile: ProfileId(Hash::of(b"profile")),
         tasks: 300,
-        input_bytes: 0,
-        limits: TaskLimits::default(),
         ceiling: Price(ceiling),
-        per_gib: pocketmesh_types::PerGib(0),
-        expected_fuel: None,
         seats,
         bids_wanted,
-        depth: 0,
-        fraction: u64::MAX,
-        contacts: Vec::new(),
         nonce_hash: nonce_hash(nonce),
         closes_ms: 400,
-        expires: UnixTime(0),
-        attempt: 0,
-        ext: Ext::new(),
+        ..open_offer(0, UnixTime(0))
     }
 }
 
@@ -91,6 +77,21 @@ fn book(nonce_number: u64, seats: u16, ceiling: u64, bids_wanted: u16) -> (Offer
     );
     assert_eq!(book.nonce_hash(), offer.nonce_hash);
     (offer, book)
+}
+
+/// A peer that always delivers bids as the auction opens.
+fn place(book: &mut Book, number: u64, price: u64) -> Result<(), Standing> {
+    book.on_bid(OPENED, sealed(number, price, 1_000_000))
+}
+
+/// A bidder checks what is disclosed to it.
+fn check_as(number: u64, price: Price, offer: &Offer, told: &Closing) -> Result<Checked, Cheat> {
+    let bidder = peer(number);
+    check(offer, told, bidder, bid_id(bidder, price), price)
+}
+
+fn standing_of(book: &Book, number: u64) -> Standing {
+    book.closing_for(&peer(number)).expect("an answer").standing
 }
 
 struct TestRng(ChaCha8Rng);
@@ -128,15 +129,12 @@ fn a_late_bid_is_ignored() {
     );
     book.close();
     assert_eq!(
-        book.on_bid(OPENED, sealed(3, 10, 1_000_000)),
+        place(&mut book, 3, 10),
         Err(Standing::Late),
         "a closed auction accepts no bids"
     );
     assert_eq!(book.entries().len(), 1);
-    assert_eq!(
-        book.closing_for(&peer(3)).expect("an answer").standing,
-        Standing::Late
-    );
+    assert_eq!(standing_of(&book, 3), Standing::Late);
 }
 
 #[test]
@@ -147,92 +145,59 @@ fn an_auction_closes_at_its_count_whatever_the_bids_cost() {
         assert_eq!(book.on_bid(OPENED, sealed(number, 1_000, 1)), Ok(()));
     }
     assert!(book.is_full());
-    assert_eq!(
-        book.on_bid(OPENED, sealed(5, 0, 1_000_000)),
-        Err(Standing::Late)
-    );
+    assert_eq!(place(&mut book, 5, 0), Err(Standing::Late));
 }
 
 #[test]
 fn a_second_bid_of_a_peer_is_refused_and_the_first_counts() {
     let (_, mut book) = book(1, 2, 1_000, 64);
-    assert_eq!(book.on_bid(OPENED, sealed(1, 500, 1_000_000)), Ok(()));
+    assert_eq!(place(&mut book, 1, 500), Ok(()));
+    assert_eq!(place(&mut book, 1, 1), Err(Standing::SecondBid));
     assert_eq!(
-        book.on_bid(OPENED, sealed(1, 1, 1_000_000)),
-        Err(Standing::SecondBid)
-    );
-    assert_eq!(
-        book.on_bid(OPENED, sealed(1, 500, 1_000_000)),
+        place(&mut book, 1, 500),
         Ok(()),
         "the same bid delivered again is no second bid"
     );
     assert_eq!(book.entries(), [entry(1, 500, 1_000_000)]);
     book.close();
-    assert_eq!(
-        book.on_bid(OPENED, sealed(1, 1, 1_000_000)),
-        Err(Standing::SecondBid)
-    );
-    assert_eq!(
-        book.closing_for(&peer(1)).expect("an answer").standing,
-        Standing::Won
-    );
+    assert_eq!(place(&mut book, 1, 1), Err(Standing::SecondBid));
+    assert_eq!(standing_of(&book, 1), Standing::Won);
 }
 
 #[test]
 fn a_second_bid_from_a_public_prefix_is_refused() {
     let (_, mut book) = book(1, 2, 1_000, 64);
-    let from = |number, prefix| SealedBid {
-        prefix,
-        ..sealed(number, 10, 1_000_000)
-    };
     let here = Some(Prefix::V4([8, 8, 8]));
-    assert_eq!(
-        book.on_bid(
-            OPENED,
-            SealedBid {
-                price: Price(1_001),
-                ..from(0, here)
-            }
-        ),
-        Err(Standing::AboveCeiling)
-    );
-    assert_eq!(
-        book.on_bid(OPENED, from(1, here)),
-        Ok(()),
-        "a bid that did not count takes nobody's place"
-    );
-    assert_eq!(
-        book.on_bid(OPENED, from(2, here)),
-        Err(Standing::SamePrefix)
-    );
-    assert_eq!(
-        book.on_bid(OPENED, from(3, Some(Prefix::V4([8, 8, 9])))),
-        Ok(())
-    );
-    assert_eq!(
-        book.on_bid(OPENED, from(4, None)),
-        Ok(()),
-        "private addresses have no prefix"
-    );
-    assert_eq!(book.on_bid(OPENED, from(5, None)), Ok(()));
+    let bids = [
+        (here, 1_001, Err(Standing::AboveCeiling)),
+        // A bid that did not count takes nobody's place.
+        (here, 10, Ok(())),
+        (here, 10, Err(Standing::SamePrefix)),
+        (Some(Prefix::V4([8, 8, 9])), 10, Ok(())),
+        // Private addresses have no prefix.
+        (None, 10, Ok(())),
+        (None, 10, Ok(())),
+    ];
+    for (number, (prefix, price, answer)) in (0..).zip(bids) {
+        let mut bid = sealed(number, 10, 1_000_000);
+        (bid.prefix, bid.price) = (prefix, Price(price));
+        assert_eq!(book.on_bid(OPENED, bid), answer, "bid {number}");
+    }
 }
 
 #[test]
 fn a_bid_above_the_ceiling_is_refused_and_may_be_lowered() {
     let (_, mut book) = book(1, 2, 1_000, 64);
-    assert_eq!(
-        book.on_bid(OPENED, sealed(1, 1_001, 1_000_000)),
-        Err(Standing::AboveCeiling)
-    );
+    assert_eq!(place(&mut book, 1, 1_001), Err(Standing::AboveCeiling));
     assert_eq!(
         book.on_bid(OPENED, sealed(2, 1_000, 1)),
         Ok(()),
         "the ceiling is for prices, not for scores"
     );
-    assert_eq!(book.on_bid(OPENED, sealed(1, 1_000, 1_000_000)), Ok(()));
+    assert_eq!(place(&mut book, 1, 1_000), Ok(()));
     let (_, mut rich) = self::book(1, 2, u64::MAX, 64);
     assert_eq!(
-        rich.on_bid(OPENED, sealed(1, PRICE_MAX.0 + 1, 1_000_000)),
+        place(&mut rich, 1, PRICE_MAX.0 + 1),
         Err(Standing::AboveCeiling)
     );
     assert_eq!(rich.on_bid(OPENED, sealed(1, PRICE_MAX.0, 1)), Ok(()));
@@ -241,8 +206,7 @@ fn a_bid_above_the_ceiling_is_refused_and_may_be_lowered() {
 #[test]
 fn nothing_is_disclosed_before_the_auction_is_closed() {
     let (_, mut book) = book(1, 2, 1_000, 64);
-    book.on_bid(OPENED, sealed(1, 10, 1_000_000))
-        .expect("a good bid");
+    place(&mut book, 1, 10).expect("a good bid");
     assert_eq!(book.closing_for(&peer(1)), None);
     book.close();
     assert!(book.closing_for(&peer(1)).is_some());
@@ -260,33 +224,21 @@ fn every_losing_bidder_learns_the_reason() {
         };
         book.on_bid(OPENED, bid).expect("a good bid");
         if number == 0 {
-            book.on_bid(OPENED, sealed(10, 2_000, 1_000_000))
-                .expect_err("too high");
-            book.on_bid(
-                OPENED,
-                SealedBid {
-                    prefix: here,
-                    ..sealed(11, 10, 1_000_000)
-                },
-            )
-            .expect_err("same prefix");
+            place(&mut book, 10, 2_000).expect_err("too high");
+            let mut neighbour = sealed(11, 10, 1_000_000);
+            neighbour.prefix = here;
+            book.on_bid(OPENED, neighbour).expect_err("same prefix");
             book.turn_away(peer(13), Standing::Distrusted);
         }
     }
-    book.on_bid(OPENED, sealed(12, 10, 1_000_000))
-        .expect_err("late");
+    place(&mut book, 12, 10).expect_err("late");
     book.close();
     let mut standings = Vec::new();
-    for (number, price) in (0..6).map(|number| (number, 100 + number)).chain([
-        (10, 2_000),
-        (11, 10),
-        (12, 10),
-        (13, 10),
-    ]) {
+    let refused = [(10, 2_000), (11, 10), (12, 10), (13, 10)];
+    for (number, price) in (0..6).map(|number| (number, 100 + number)).chain(refused) {
         let closing = book.closing_for(&peer(number)).expect("an answer");
-        let mine = bid_id(peer(number), Price(price));
         let checked =
-            check(&offer, &closing, peer(number), mine, Price(price)).expect("an honest requester");
+            check_as(number, Price(price), &offer, &closing).expect("an honest requester");
         standings.push(checked.standing);
     }
     let count = |standing| standings.iter().filter(|&&found| found == standing).count();
@@ -313,11 +265,10 @@ fn every_losing_bidder_learns_the_reason() {
 fn a_flood_of_bids_is_held_in_bounded_memory() {
     let (_, mut book) = book(1, 2, 1_000, u16::MAX);
     let taken = (0..2_000)
-        .filter(|&number| book.on_bid(OPENED, sealed(number, 10, 1_000_000)).is_ok())
+        .filter(|&number| place(&mut book, number, 10).is_ok())
         .count();
     for number in 2_000..4_000 {
-        book.on_bid(OPENED, sealed(number, 2_000, 1_000_000))
-            .expect_err("too high, and late");
+        place(&mut book, number, 2_000).expect_err("too high, and late");
     }
     book.close();
     let answered = (0..4_000)
@@ -354,20 +305,16 @@ fn a_price_can_be_recovered_from_its_score() {
 
 #[test]
 fn a_score_is_the_expected_cost_so_reliable_peers_may_ask_more() {
-    assert_eq!(score(Price(900), 1_000_000), 900);
-    assert_eq!(score(Price(900), 900_000), 1_000);
-    assert_eq!(score(Price(901), 900_000), 1_002, "rounded up");
-    assert_eq!(
-        score(Price(7), 0),
-        7_000_000,
-        "a chance of zero counts as the least chance"
-    );
-    assert_eq!(
-        score(Price(7), u32::MAX),
-        7,
-        "a chance above one counts as one"
-    );
-    assert_eq!(score(Price(u64::MAX), 1), u64::MAX, "saturated");
+    for (price, ppm, expected, why) in [
+        (900, 1_000_000, 900, "a sure delivery"),
+        (900, 900_000, 1_000, "nine in ten"),
+        (901, 900_000, 1_002, "rounded up"),
+        (7, 0, 7_000_000, "zero counts as the least chance"),
+        (7, u32::MAX, 7, "a chance above one counts as one"),
+        (u64::MAX, 1, u64::MAX, "saturated"),
+    ] {
+        assert_eq!(score(Price(price), ppm), expected, "{why}");
+    }
 
     let mut bids: Vec<_> = (0..7).map(|number| entry(number, 1_000, 800_000)).collect();
     bids.push(entry(7, 1_100, 1_000_000));
@@ -660,18 +607,12 @@ fn every_accepted_bidder_is_drawn_equally_often() {
         ),
     ];
     for (name, prices) in markets {
-        let bids: Vec<_> = prices
-            .iter()
-            .enumerate()
-            .map(|(n, price)| entry(n as u64, *price, 1_000_000))
-            .collect();
+        let bid = |(number, price)| entry(number, price, 1_000_000);
+        let bids: Vec<_> = (0..).zip(prices).map(bid).collect();
         let (mut accepted, mut drawn) = ([0_f64; 12], [0_f64; 12]);
         for round in 0..10_000 {
-            for (index, outcome) in clear(&nonce(round), 3, Price(1_000), &bids)
-                .outcomes
-                .iter()
-                .enumerate()
-            {
+            let clearing = clear(&nonce(round), 3, Price(1_000), &bids);
+            for (index, outcome) in clearing.outcomes.iter().enumerate() {
                 accepted[index] += f64::from(u8::from(outcome.standing != Standing::TooDear));
                 drawn[index] += f64::from(u8::from(outcome.standing == Standing::Won));
             }
@@ -821,13 +762,7 @@ fn disclosed(standing: Standing) -> (Offer, Closing, u64, Price) {
 fn checked(
     (offer, closing, number, price): &(Offer, Closing, u64, Price),
 ) -> Result<Checked, Cheat> {
-    check(
-        offer,
-        closing,
-        peer(*number),
-        bid_id(peer(*number), *price),
-        *price,
-    )
+    check_as(*number, *price, offer, closing)
 }
 
 #[test]
@@ -840,13 +775,11 @@ fn winner_and_losers_recompute_the_draw_and_their_price() {
         let due = result.price.expect("the bid counted");
         assert_eq!(due >= *price, standing != Standing::TooDear);
         let clearing = clear(&closing.nonce, offer.seats, offer.ceiling, &closing.bids);
-        assert_eq!(
-            clearing
-                .winners
-                .iter()
-                .any(|seat| seat.bidder == peer(*number)),
-            standing == Standing::Won
-        );
+        let has_seat = clearing
+            .winners
+            .iter()
+            .any(|seat| seat.bidder == peer(*number));
+        assert_eq!(has_seat, standing == Standing::Won);
         // ⌈⅔ · 12⌉ = 8 bids are accepted, so the ninth is the first rejected one.
         assert_eq!(
             clearing.first_rejected,
@@ -921,10 +854,8 @@ fn another_standing_is_a_lie() {
 #[test]
 fn a_bid_left_out_replaced_or_rescored_is_a_lie() {
     let case = disclosed(Standing::TooDear);
-    let own = case
-        .1
-        .bids
-        .iter()
+    let mut bids = case.1.bids.iter();
+    let own = bids
         .position(|bid| bid.bidder == peer(case.2))
         .expect("listed");
     let with = |change: fn(&mut Vec<BidEntry>, usize)| {
@@ -950,10 +881,8 @@ fn a_bid_left_out_replaced_or_rescored_is_a_lie() {
 #[test]
 fn a_bid_that_cannot_have_counted_is_a_lie() {
     let case = disclosed(Standing::TooDear);
-    let other = case
-        .1
-        .bids
-        .iter()
+    let mut bids = case.1.bids.iter();
+    let other = bids
         .position(|bid| bid.bidder != peer(case.2))
         .expect("others bid");
     let name = case.1.bids[other].bidder;
@@ -977,14 +906,10 @@ fn a_bid_that_cannot_have_counted_is_a_lie() {
         Err(Cheat::NoSuchScore(name)),
         "9 scores 10, 10 scores 12"
     );
-    assert_eq!(
-        with(&|told| told.bids[other].delivery_ppm = 0),
-        Err(Cheat::NoSuchScore(name))
-    );
-    assert_eq!(
-        with(&|told| told.bids[other].delivery_ppm = 1_000_001),
-        Err(Cheat::NoSuchScore(name))
-    );
+    for ppm in [0, 1_000_001] {
+        let found = with(&|told| told.bids[other].delivery_ppm = ppm);
+        assert_eq!(found, Err(Cheat::NoSuchScore(name)), "{ppm}");
+    }
     assert_eq!(
         with(&|told| told.bids.push(entry(50, 1, 900_000))),
         Err(Cheat::TooManyBids {
@@ -1008,15 +933,7 @@ fn a_bid_that_cannot_have_counted_is_a_lie() {
 fn a_bid_refused_as_above_the_ceiling_must_be_above_it() {
     let (offer, mut closing, ..) = disclosed(Standing::Won);
     closing.standing = Standing::AboveCeiling;
-    let as_stranger = |price| {
-        check(
-            &offer,
-            &closing,
-            peer(77),
-            bid_id(peer(77), Price(price)),
-            Price(price),
-        )
-    };
+    let as_stranger = |price| check_as(77, Price(price), &offer, &closing);
     assert_eq!(as_stranger(1_000), Err(Cheat::NotAboveCeiling));
     assert_eq!(
         as_stranger(1_001),

@@ -2,17 +2,15 @@
 //! specs/verification.md §4.
 
 use crate::{
+    steps::crashes,
     verification::refuted,
     world::{
-        Crash, World, audited, job, millis,
+        World, audited, job, millis,
         model::{Behaviour, checking_program},
         seconds,
     },
 };
-use pocketmesh_protocol::{
-    End, Inputs,
-    compute::{Event, Record, status::Counts},
-};
+use pocketmesh_protocol::compute::{Event, Record, status::Counts};
 use pocketmesh_types::{Arch, Auditors, JobId, JobSpec, PeerId, Regime, Target, TaskIndex};
 use pocketmesh_wire::message::{Decline, DeclineReason};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,31 +22,25 @@ pub fn target(by: Auditors) -> Target {
     }
 }
 
+pub fn audited_by(by: Auditors, name: &str, tasks: TaskIndex) -> JobSpec {
+    audited(job(name, tasks, 1), target(by))
+}
+
 /// Fast workers, so that thousands of tasks take only seconds.
 pub fn fast_mesh(
     seed: u64,
     workers: usize,
     liars: &[(usize, Behaviour)],
 ) -> (World, PeerId, Vec<PeerId>) {
-    let (mut world, requester, workers) = World::mesh(seed, workers);
-    for (at, &worker) in workers.iter().enumerate() {
-        let node = world.node_mut(worker);
-        (node.speed, node.slots) = (millis(1), 16);
-        node.behaviour = liars
-            .iter()
-            .find(|(liar, _)| *liar == at)
-            .map_or(Behaviour::Honest, |&(_, kind)| kind);
-        world.restart(worker, millis(1));
-    }
+    let (mut world, requester, workers) = World::mesh_with(seed, workers, liars);
+    world.refit(&workers, millis(1), 16);
     world.node_mut(requester).speed = millis(1);
     (world, requester, workers)
 }
 
 pub fn run(world: &mut World, requester: PeerId, job: &JobSpec) -> (JobId, Counts) {
-    let id = world.submit(requester, job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(600)), End::Complete);
-    world.assert_right(requester, job, &Inputs::None);
-    (id, world.peer(requester).jobs().get(&id).unwrap().counts())
+    let id = world.run_right(requester, job, seconds(600));
+    (id, world.shown(requester, id).counts())
 }
 
 fn drawn(world: &World, requester: PeerId) -> BTreeMap<u32, (BTreeSet<TaskIndex>, bool)> {
@@ -76,9 +68,9 @@ fn drawn(world: &World, requester: PeerId) -> BTreeMap<u32, (BTreeSet<TaskIndex>
 #[test]
 fn a_big_job_runs_once_and_its_audits_go_to_others() {
     let (mut world, requester, _) = fast_mesh(1, 4, &[]);
-    let job = audited(job("big", 8_000, 1), target(Auditors::Mesh));
+    let job = audited_by(Auditors::Mesh, "big", 8_000);
     let (id, counts) = run(&mut world, requester, &job);
-    let view = world.peer(requester).jobs().get(&id).unwrap();
+    let view = world.shown(requester, id);
     assert_eq!(view.plan().regime(), Regime::Big);
     assert_eq!(counts.own_runs, 0, "{counts:?}");
     assert!(
@@ -102,7 +94,7 @@ fn a_big_job_runs_once_and_its_audits_go_to_others() {
 #[test]
 fn nobody_audits_itself() {
     let (mut world, requester, _) = fast_mesh(2, 3, &[]);
-    let job = audited(job("big", 6_000, 1), target(Auditors::Mesh));
+    let job = audited_by(Auditors::Mesh, "big", 6_000);
     run(&mut world, requester, &job);
     for (worker, node) in &world.nodes {
         assert!(
@@ -117,7 +109,7 @@ fn a_liar_is_found_and_its_windows_are_done_again() {
     for (seed, by) in [(3, Auditors::Mesh), (4, Auditors::Own)] {
         for behaviour in [Behaviour::Wrong, Behaviour::Sometimes(0.1)] {
             let (mut world, requester, workers) = fast_mesh(seed, 4, &[(1, behaviour)]);
-            let job = audited(job("big", 8_000, 1), target(by));
+            let job = audited_by(by, "big", 8_000);
             let (id, counts) = run(&mut world, requester, &job);
             assert_eq!(
                 refuted(&world, requester),
@@ -129,17 +121,11 @@ fn a_liar_is_found_and_its_windows_are_done_again() {
                 counts.voided_windows >= 1 && counts.dropped > 0,
                 "{counts:?}"
             );
-            let rows = world.peer(requester).jobs().get(&id).unwrap().workers();
-            assert!(
-                rows.iter()
-                    .filter(|row| row.worker != workers[1])
-                    .all(|row| row.voided == 0)
-            );
-            let accepted = rows
-                .iter()
-                .filter(|row| row.worker == workers[1])
-                .map(|row| row.accepted)
-                .sum::<u64>();
+            let rows = world.shown(requester, id).workers();
+            let (liars, honest): (Vec<_>, Vec<_>) =
+                rows.iter().partition(|row| row.worker == workers[1]);
+            assert!(honest.iter().all(|row| row.voided == 0));
+            let accepted: u64 = liars.iter().map(|row| row.accepted).sum();
             assert!(accepted == 0 || behaviour != Behaviour::Wrong, "{accepted}");
         }
     }
@@ -148,7 +134,7 @@ fn a_liar_is_found_and_its_windows_are_done_again() {
 #[test]
 fn the_first_results_of_each_worker_are_audited_at_once() {
     let (mut world, requester, _) = fast_mesh(11, 4, &[(2, Behaviour::Wrong)]);
-    let job = audited(job("big", 8_000, 1), target(Auditors::Mesh));
+    let job = audited_by(Auditors::Mesh, "big", 8_000);
     run(&mut world, requester, &job);
     let mut first_windows: BTreeMap<PeerId, u32> = BTreeMap::new();
     let mut before_draw: BTreeMap<u32, usize> = BTreeMap::new();
@@ -185,9 +171,8 @@ fn co_claimants_of_a_held_result_do_not_audit_it() {
     for seed in 0..12 {
         let (mut world, requester, workers) =
             fast_mesh(20 + seed, 3, &[(0, Behaviour::Sometimes(0.02))]);
-        let job = audited(job("held", 3_600, 1), target(Auditors::Mesh));
-        let id = world.submit(requester, &job, Inputs::None);
-        assert_eq!(world.finish(requester, id, seconds(600)), End::Complete);
+        let job = audited_by(Auditors::Mesh, "held", 3_600);
+        world.run_complete(requester, &job, seconds(600));
         for &worker in &workers[1..] {
             let node = world.node(worker);
             assert!(
@@ -201,24 +186,11 @@ fn co_claimants_of_a_held_result_do_not_audit_it() {
 
 #[test]
 fn a_small_job_is_confirmed_here_in_full() {
-    let clique = [
-        (0, Behaviour::Colluding),
-        (1, Behaviour::Colluding),
-        (2, Behaviour::Colluding),
-    ];
+    let clique = [0, 1, 2].map(|at| (at, Behaviour::Colluding));
     let (mut world, requester, _) = fast_mesh(5, 4, &clique);
-    let job = audited(job("small", 300, 1), target(Auditors::Auto));
+    let job = audited_by(Auditors::Auto, "small", 300);
     let (id, counts) = run(&mut world, requester, &job);
-    assert_eq!(
-        world
-            .peer(requester)
-            .jobs()
-            .get(&id)
-            .unwrap()
-            .plan()
-            .regime(),
-        Regime::Small
-    );
+    assert_eq!(world.shown(requester, id).plan().regime(), Regime::Small);
     assert!(
         counts.own_runs >= 300,
         "three of four lie alike, and every result is right: {counts:?}"
@@ -230,11 +202,8 @@ fn a_job_of_any_size_completes_with_a_single_worker() {
     for tasks in [10, 100, 1_000] {
         let (mut world, requester, _) = fast_mesh(6, 1, &[]);
         world.node_mut(requester).speed = seconds(1);
-        run(
-            &mut world,
-            requester,
-            &audited(job("lone", tasks, 1), target(Auditors::Auto)),
-        );
+        let job = audited_by(Auditors::Auto, "lone", tasks);
+        run(&mut world, requester, &job);
     }
 }
 
@@ -242,18 +211,9 @@ fn a_job_of_any_size_completes_with_a_single_worker() {
 fn a_job_too_large_to_confirm_here_gets_a_second_seat() {
     let (mut world, requester, _) = fast_mesh(6, 4, &[(2, Behaviour::Wrong)]);
     world.node_mut(requester).speed = seconds(2);
-    let job = audited(job("middle", 400, 1), target(Auditors::Auto));
+    let job = audited_by(Auditors::Auto, "middle", 400);
     let (id, counts) = run(&mut world, requester, &job);
-    assert_eq!(
-        world
-            .peer(requester)
-            .jobs()
-            .get(&id)
-            .unwrap()
-            .plan()
-            .regime(),
-        Regime::Middle
-    );
+    assert_eq!(world.shown(requester, id).plan().regime(), Regime::Middle);
     assert!(counts.own_runs < 120 && counts.audits > 0, "{counts:?}");
 }
 
@@ -266,9 +226,9 @@ fn a_job_too_large_to_confirm_here_is_audited_if_that_is_cheaper_than_second_sea
     ] {
         let (mut world, requester, workers) = fast_mesh(9, 8, liars);
         world.node_mut(requester).speed = seconds(2);
-        let job = audited(job("cheap", 4_000, 1), target(Auditors::Mesh));
+        let job = audited_by(Auditors::Mesh, "cheap", 4_000);
         let (id, counts) = run(&mut world, requester, &job);
-        let view = world.peer(requester).jobs().get(&id).unwrap();
+        let view = world.shown(requester, id);
         assert_eq!(view.plan().regime(), Regime::Big);
         let own_max = if liars.is_empty() { 100 } else { 400 };
         assert!(
@@ -300,7 +260,7 @@ fn a_run_that_exposes_a_lie_and_a_large_job_finalises_its_task_once() {
             (0..6).map(|at| (at, Behaviour::Sometimes(0.15))).collect();
         let (mut world, requester, _) = fast_mesh(seed, 8, &liars);
         world.node_mut(requester).speed = millis(200);
-        let job = audited(job("once", 1_700, 1), target(Auditors::Mesh));
+        let job = audited_by(Auditors::Mesh, "once", 1_700);
         run(&mut world, requester, &job);
         let finals = world.records(requester).filter_map(|record| match record {
             Record::Final { tasks, .. } => Some(tasks),
@@ -321,9 +281,9 @@ fn a_run_that_exposes_a_lie_and_a_large_job_finalises_its_task_once() {
 fn a_job_gets_no_more_workers_than_keep_its_audits_cheap() {
     let (mut world, requester, _) = fast_mesh(10, 40, &[]);
     world.node_mut(requester).speed = seconds(1);
-    let job = audited(job("shared", 4_000, 1), target(Auditors::Mesh));
+    let job = audited_by(Auditors::Mesh, "shared", 4_000);
     let (id, _) = run(&mut world, requester, &job);
-    let view = world.peer(requester).jobs().get(&id).unwrap();
+    let view = world.shown(requester, id);
     let seen = world.peer(requester).reputation().windows();
     let most = view.plan().leases_for_cheap_audits();
     assert!(
@@ -343,7 +303,7 @@ fn a_job_gets_no_more_workers_than_keep_its_audits_cheap() {
 #[test]
 fn no_window_is_final_before_its_audits_and_none_without() {
     let (mut world, requester, _) = fast_mesh(7, 4, &[]);
-    let job = audited(job("big", 5_000, 1), target(Auditors::Own));
+    let job = audited_by(Auditors::Own, "big", 5_000);
     run(&mut world, requester, &job);
     let drawn = drawn(&world, requester);
     let finals = world.records(requester).filter_map(|record| match record {
@@ -377,34 +337,27 @@ fn no_window_is_final_before_its_audits_and_none_without() {
 #[test]
 fn a_requester_that_crashes_at_any_record_continues_the_same_audits() {
     let (mut world, requester, _) = fast_mesh(8, 3, &[]);
-    let job = audited(job("big", 3_600, 1), target(Auditors::Mesh));
-    let id = world.submit(requester, &job, Inputs::None);
-    world.finish(requester, id, seconds(600));
+    let job = audited_by(Auditors::Mesh, "big", 3_600);
+    world.run_to_end(requester, &job, seconds(600));
     let records = world.host(requester).disk.len();
-    for at in (1..records).step_by(records / 24 + 1) {
-        for crash in [Crash::Before(at), Crash::After(at)] {
-            let (mut world, requester, workers) = fast_mesh(8, 3, &[]);
-            world.node_mut(requester).crash = Some(crash);
-            let id = world.submit(requester, &job, Inputs::None);
-            let end = world.now() + seconds(300);
-            world.run_until(end, |world| world.host(requester).peer.is_none());
-            let drawn_before = drawn(&world, requester);
-            world.restart(requester, seconds(1));
-            workers
-                .iter()
-                .for_each(|&worker| world.connect(requester, worker));
-            if world.peer(requester).jobs().get(&id).is_none() {
-                continue;
-            }
-            assert_eq!(world.finish(requester, id, seconds(600)), End::Complete);
-            world.assert_right(requester, &job, &Inputs::None);
-            let after = drawn(&world, requester);
-            for (window, (audits, _)) in drawn_before {
-                assert!(
-                    after[&window].0.is_superset(&audits),
-                    "every drawn result is audited"
-                );
-            }
+    for crash in crashes((1..records).step_by(records / 24 + 1)) {
+        let (mut world, requester, workers) = fast_mesh(8, 3, &[]);
+        world.node_mut(requester).crash = Some(crash);
+        let id = world.submit_plain(requester, &job);
+        world.run_to_crash(requester, seconds(300));
+        let drawn_before = drawn(&world, requester);
+        world.restart(requester, seconds(1));
+        world.connect_all(requester, &workers);
+        if world.peer(requester).jobs().get(&id).is_none() {
+            continue;
+        }
+        world.complete_right(requester, &job, seconds(600));
+        let after = drawn(&world, requester);
+        for (window, (audits, _)) in drawn_before {
+            assert!(
+                after[&window].0.is_superset(&audits),
+                "every drawn result is audited"
+            );
         }
     }
 }
@@ -413,24 +366,17 @@ fn a_requester_that_crashes_at_any_record_continues_the_same_audits() {
 fn a_requester_that_voids_a_correct_result_is_no_longer_served() {
     let (mut world, requester, workers) = fast_mesh(9, 3, &[]);
     world.node_mut(requester).behaviour = Behaviour::Wrong;
-    let unjust = job("unjust", 200, 1);
-    let unjust = audited(unjust, target(Auditors::Own));
-    let id = world.submit(requester, &unjust, Inputs::None);
-    let end = world.now() + seconds(60);
-    world.run_until(end, |_| false);
+    let unjust = audited_by(Auditors::Own, "unjust", 200);
+    let id = world.submit_plain(requester, &unjust);
+    world.run_for(seconds(60));
     assert_eq!(world.end_of(requester, id), None, "it has lost its workers");
     for &worker in &workers {
-        let node = world.node(worker);
-        let contested = |event: &Event| {
-            matches!(
-                event,
-                Event::Contested { requester: by, .. } if *by == requester
-            )
+        let contested = |event: &Event| match event {
+            Event::Contested { requester: by, .. } => *by == requester,
+            _ => false,
         };
-        assert!(
-            node.events.iter().any(|(_, event)| contested(event)),
-            "{worker} stands by its claim"
-        );
+        let times = world.events(worker, contested);
+        assert!(times > 0, "{worker} stands by its claim");
         assert!(
             world
                 .records(worker)
@@ -442,23 +388,18 @@ fn a_requester_that_voids_a_correct_result_is_no_longer_served() {
     world.node_mut(requester).behaviour = Behaviour::Honest;
     world.restart(workers[0], seconds(1));
     let next = job("next", 20, 1);
-    let id = world.submit(requester, &next, Inputs::None);
+    let id = world.submit_plain(requester, &next);
     world.run_for(seconds(60));
     assert_eq!(world.end_of(requester, id), None);
-    assert!(workers.iter().all(|&worker| {
-        !world
-            .node(worker)
-            .ran
-            .keys()
-            .any(|(name, _)| name == "next")
-    }));
+    let mut ran = workers.iter().flat_map(|&at| world.node(at).ran.keys());
+    assert!(ran.all(|(name, _)| name != "next"));
 }
 
 #[test]
 fn a_worker_that_was_wrong_does_not_accuse_its_requester() {
     let (mut world, requester, workers) = fast_mesh(10, 4, &[(0, Behaviour::Wrong)]);
-    let job = audited(job("big", 6_000, 1), target(Auditors::Own));
-    world.submit(requester, &job, Inputs::None);
+    let job = audited_by(Auditors::Own, "big", 6_000);
+    world.submit_plain(requester, &job);
     world.run_until(world.now() + seconds(20), |world| {
         !refuted(world, requester).is_empty()
     });
@@ -471,16 +412,11 @@ fn a_worker_that_was_wrong_does_not_accuse_its_requester() {
 }
 
 fn convicted(world: &World, requester: PeerId) -> BTreeSet<PeerId> {
-    let records = world.records(requester);
-    records
-        .filter_map(|record| {
-            if let Record::Convicted { worker, .. } = record {
-                Some(*worker)
-            } else {
-                None
-            }
-        })
-        .collect()
+    let workers = world.records(requester).filter_map(|record| match record {
+        Record::Convicted { worker, .. } => Some(*worker),
+        _ => None,
+    });
+    workers.collect()
 }
 
 #[test]
@@ -491,7 +427,7 @@ fn liars_are_convicted_in_jobs_of_any_size() {
         (8_000, Auditors::Own),
     ] {
         let (mut world, requester, workers) = fast_mesh(11, 4, &[(3, Behaviour::Wrong)]);
-        let job = audited(job("any", tasks, 1), target(by));
+        let job = audited_by(by, "any", tasks);
         run(&mut world, requester, &job);
         world.run_for(seconds(40));
         assert_eq!(
@@ -506,17 +442,13 @@ fn liars_are_convicted_in_jobs_of_any_size() {
 fn an_engine_that_is_wrong_on_one_architecture_convicts_nobody() {
     for tasks in [300, 9_000] {
         // All three are honest, but their engine produces another outcome.
-        let faulty = [
-            (0, Behaviour::Colluding),
-            (1, Behaviour::Colluding),
-            (2, Behaviour::Colluding),
-        ];
+        let faulty = [0, 1, 2].map(|at| (at, Behaviour::Colluding));
         let (mut world, requester, workers) = fast_mesh(12, 6, &faulty);
         for &worker in &workers[..3] {
             world.node_mut(worker).arch = Arch::Aarch64;
             world.restart(worker, millis(1));
         }
-        let job = audited(job("any", tasks, 1), target(Auditors::Auto));
+        let job = audited_by(Auditors::Auto, "any", tasks);
         run(&mut world, requester, &job);
         world.run_for(seconds(40));
         assert!(
@@ -531,8 +463,8 @@ fn an_engine_that_is_wrong_on_one_architecture_convicts_nobody() {
 fn a_requester_with_a_broken_host_convicts_nobody() {
     let (mut world, requester, _) = fast_mesh(13, 4, &[]);
     world.node_mut(requester).behaviour = Behaviour::Wrong;
-    let job = audited(job("any", 100, 1), target(Auditors::Auto));
-    world.submit(requester, &job, Inputs::None);
+    let job = audited_by(Auditors::Auto, "any", 100);
+    world.submit_plain(requester, &job);
     world.run_for(seconds(120));
     assert!(!refuted(&world, requester).is_empty());
     assert_eq!(convicted(&world, requester), BTreeSet::new());
@@ -543,7 +475,7 @@ fn a_requester_that_cannot_run_the_tasks_lets_others_audit_them() {
     for tasks in [200, 6_000] {
         let (mut world, requester, _) = fast_mesh(14, 4, &[]);
         world.node_mut(requester).behaviour = Behaviour::BrokenHost;
-        let job = audited(job("any", tasks, 1), target(Auditors::Own));
+        let job = audited_by(Auditors::Own, "any", tasks);
         run(&mut world, requester, &job);
     }
 }
@@ -553,13 +485,11 @@ fn such_a_requester_finds_a_second_worker_long_after_the_auction() {
     for check in [None, Some(checking_program())] {
         let (mut world, requester, workers) = fast_mesh(14, 4, &[]);
         world.node_mut(requester).behaviour = Behaviour::BrokenHost;
-        for &worker in &workers {
-            world.node_mut(worker).speed = seconds(40);
-        }
+        world.set_speed(&workers, seconds(40));
         // The check of this job has no outcome.
-        let job = audited(job("deep", 1, 1), target(Auditors::Auto));
+        let job = audited_by(Auditors::Auto, "deep", 1);
         let (id, _) = run(&mut world, requester, &JobSpec { check, ..job });
-        let view = world.peer(requester).jobs().get(&id).unwrap();
+        let view = world.shown(requester, id);
         assert!(view.plan().has_delegated());
     }
 }
@@ -567,15 +497,11 @@ fn such_a_requester_finds_a_second_worker_long_after_the_auction() {
 #[test]
 fn audits_are_assigned_however_many_one_worker_has_done() {
     let (mut world, requester, workers) = fast_mesh(15, 4, &[]);
-    for &worker in &workers {
-        // They are so slow that at most two tasks are assigned ahead.
-        (world.node_mut(worker).slots, world.node_mut(worker).speed) = (1, millis(300));
-        world.restart(worker, millis(1));
-    }
-    let job = audited(job("big", 8_000, 1), target(Auditors::Mesh));
-    let id = world.submit(requester, &job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(2_000)), End::Complete);
-    let view = world.peer(requester).jobs().get(&id).unwrap();
+    // They are so slow that at most two tasks are assigned ahead.
+    world.refit(&workers, millis(300), 1);
+    let job = audited_by(Auditors::Mesh, "big", 8_000);
+    let id = world.run_complete(requester, &job, seconds(2_000));
+    let view = world.shown(requester, id);
     assert_eq!(
         (view.counts().own_runs, view.leases().len()),
         (0, 4),
@@ -588,31 +514,14 @@ fn a_worker_refuted_in_one_job_loses_its_leases_in_all_jobs() {
     let (mut world, requester, workers) = fast_mesh(16, 4, &[(2, Behaviour::Wrong)]);
     // Two seats for each task expose the liar at once. The audit windows of the other job would
     // take longer.
-    let big = world.submit(
-        requester,
-        &audited(job("big", 40_000, 1), target(Auditors::Mesh)),
-        Inputs::None,
-    );
+    let big = world.submit_plain(requester, &audited_by(Auditors::Mesh, "big", 40_000));
     world.run_for(millis(100));
-    assert!(
-        world
-            .peer(requester)
-            .jobs()
-            .get(&big)
-            .unwrap()
-            .live()
-            .any(|(_, granted)| granted.worker() == workers[2])
-    );
-    let small = world.submit(requester, &job("small", 50, 2), Inputs::None);
+    assert!(world.has_lease(requester, big, workers[2]));
+    let small = world.submit_plain(requester, &job("small", 50, 2));
     world.finish(requester, small, seconds(60));
     assert_eq!(refuted(&world, requester), [workers[2]].into());
-    let view = world.peer(requester).jobs().get(&big).unwrap();
-    assert!(
-        view.is_excluded(&workers[2])
-            && view
-                .live()
-                .all(|(_, granted)| granted.worker() != workers[2])
-    );
+    let view = world.shown(requester, big);
+    assert!(view.is_excluded(&workers[2]) && !world.has_lease(requester, big, workers[2]));
     assert!(!view.has_window(&workers[2]));
 }
 
@@ -620,28 +529,23 @@ fn a_worker_refuted_in_one_job_loses_its_leases_in_all_jobs() {
 fn a_worker_cannot_save_its_held_results_by_leaving_before_it_is_refuted() {
     let (mut world, requester, workers) = fast_mesh(16, 4, &[]);
     let cheat = workers[2];
-    let job_of = audited(job("big", 400_000, 1), target(Auditors::Mesh));
-    let big = world.submit(requester, &job_of, Inputs::None);
+    let job_of = audited_by(Auditors::Mesh, "big", 400_000);
+    let big = world.submit_plain(requester, &job_of);
     world.run_for(millis(500));
-    let view = world.peer(requester).jobs().get(&big).unwrap();
+    let view = world.shown(requester, big);
     let lease = view.roster().leases_of(&cheat)[0];
     let reason = DeclineReason::Busy;
-    world.inject(
-        cheat,
-        requester,
-        Decline { lease, reason }.into(),
-        Vec::new(),
-    );
+    world.send(cheat, requester, Decline { lease, reason });
     world.node_mut(cheat).behaviour = Behaviour::Wrong;
     // The audits of its last results take long, so that these are still held.
     for worker in workers.into_iter().filter(|&worker| worker != cheat) {
         world.node_mut(worker).speed = seconds(30);
     }
     let small = audited(job("small", 200, 1), Target::default());
-    world.submit(requester, &small, Inputs::None);
+    world.submit_plain(requester, &small);
     world.run_for(seconds(3));
     assert_eq!(refuted(&world, requester), [cheat].into());
-    let view = world.peer(requester).jobs().get(&big).unwrap();
+    let view = world.shown(requester, big);
     let leases = view.leases().values();
     let its = leases.filter(|granted| granted.worker() == cheat);
     assert_eq!(its.count(), 1, "it was not hired again");

@@ -1,8 +1,8 @@
 //! The worker's side of the market: for which offers it bids, and when. specs/bidding.md.
 
 use crate::world::{World, contact_of, job, millis, model::Behaviour, seconds};
-use pocketmesh_protocol::{End, Input, Inputs, compute::Event};
-use pocketmesh_types::{JobSpec, PeerId, PerGib, Prefix, Price, job::TaskLimits};
+use pocketmesh_protocol::{End, Input, compute::Event};
+use pocketmesh_types::{PeerId, PerGib, Prefix, Price};
 use pocketmesh_wire::message::{Bid, Standing};
 
 fn bids(world: &World, worker: PeerId) -> u64 {
@@ -10,36 +10,24 @@ fn bids(world: &World, worker: PeerId) -> u64 {
 }
 
 fn answers(world: &World, worker: PeerId) -> Vec<(Standing, bool)> {
-    let events = world
-        .node(worker)
-        .events
-        .iter()
-        .filter_map(|(_, event)| match event {
-            Event::BidAnswered {
-                standing, honest, ..
-            } => Some((*standing, *honest)),
-            _ => None,
-        });
+    let events = world.events_of(worker).filter_map(|event| match event {
+        Event::BidAnswered {
+            standing, honest, ..
+        } => Some((*standing, *honest)),
+        _ => None,
+    });
     events.collect()
 }
 
 #[test]
 fn offers_that_do_not_fit_are_not_bid_for() {
     let fits = job("count", 10, 1);
-    let too_cheap = JobSpec {
-        max_price: Price(99),
-        ..fits.clone()
-    };
-    let too_large = JobSpec {
-        limits: TaskLimits {
-            memory: 2 << 30,
-            ..fits.limits
-        },
-        ..fits.clone()
-    };
+    let (mut too_cheap, mut too_large) = (fits.clone(), fits.clone());
+    too_cheap.max_price = Price(99);
+    too_large.limits.memory = 2 << 30;
     for (job, wanted) in [(fits, 1), (too_cheap, 0), (too_large, 0)] {
         let (mut world, requester, workers) = World::mesh(80, 1);
-        world.submit(requester, &job, Inputs::None);
+        world.submit_plain(requester, &job);
         world.run_for(millis(300));
         assert_eq!(bids(&world, workers[0]), wanted);
         assert_eq!(world.peer(workers[0]).bidding().heard, 1);
@@ -52,14 +40,9 @@ fn a_worker_with_a_floor_for_bytes_bids_only_where_they_are_paid() {
         let (mut world, requester, workers) = World::mesh(80, 1);
         world.node_mut(workers[0]).floor_per_gib = PerGib(10);
         world.restart(workers[0], millis(1));
-        world.submit(
-            requester,
-            &JobSpec {
-                per_gib: PerGib(per_gib),
-                ..job("count", 10, 1)
-            },
-            Inputs::None,
-        );
+        let mut job = job("count", 10, 1);
+        job.per_gib = PerGib(per_gib);
+        world.submit_plain(requester, &job);
         world.run_for(millis(500));
         assert_eq!(bids(&world, workers[0]), wanted, "{per_gib}");
     }
@@ -69,7 +52,7 @@ fn a_worker_with_a_floor_for_bytes_bids_only_where_they_are_paid() {
 fn a_device_that_may_not_work_does_not_bid() {
     let (mut world, requester, workers) = World::mesh(81, 1);
     world.tell(workers[0], Input::DeviceChanged { slots: 0 });
-    let id = world.submit(requester, &job("count", 10, 1), Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 10, 1));
     world.run_for(seconds(10));
     assert_eq!(bids(&world, workers[0]), 0);
     world.tell(workers[0], Input::DeviceChanged { slots: 1 });
@@ -86,7 +69,7 @@ fn a_busy_worker_does_not_bid() {
     world.node_mut(workers[0]).speed = seconds(10);
     world.tell(workers[0], Input::DeviceChanged { slots: 1 });
     for name in ["a", "b", "c", "d", "e", "f"] {
-        world.submit(requester, &job(name, 50, 1), Inputs::None);
+        world.submit_plain(requester, &job(name, 50, 1));
         world.run_for(seconds(1));
     }
     assert_eq!(world.peer(workers[0]).load().0, 4, "four leases a slot");
@@ -100,18 +83,12 @@ fn requesters_that_answer_no_bid_take_few_and_none_from_an_honest_one() {
             .map(|_| world.add(Behaviour::NeverAnswers, 0))
             .collect();
         for &mute in &mutes {
-            workers
-                .iter()
-                .for_each(|&worker| world.connect(mute, worker));
+            world.connect_all(mute, &workers);
         }
         for second in 0..30 {
             for &mute in &mutes {
                 for name in ["one", "other"] {
-                    world.submit(
-                        mute,
-                        &job(&format!("{name} {second} {mute}"), 50, 1),
-                        Inputs::None,
-                    );
+                    world.submit_plain(mute, &job(&format!("{name} {second} {mute}"), 50, 1));
                 }
             }
             world.run_for(seconds(1));
@@ -125,8 +102,7 @@ fn requesters_that_answer_no_bid_take_few_and_none_from_an_honest_one() {
             mutes.iter().map(taken).collect::<Vec<_>>()
         );
         let begun = world.now();
-        let id = world.submit(requester, &job("count", 100, 1), Inputs::None);
-        assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+        world.run_complete(requester, &job("count", 100, 1), seconds(60));
         assert_eq!(
             world.node(requester).heard.get("bid"),
             Some(&4),
@@ -145,15 +121,11 @@ fn an_offer_that_finds_no_room_is_bid_for_when_there_is_some() {
     // The first bid takes the slot. A stranger may have only one open bid, so its other offers wait
     // for the answer.
     for name in ["a", "b", "c"] {
-        world.submit(requester, &job(name, 5, 1), Inputs::None);
+        world.submit_plain(requester, &job(name, 5, 1));
     }
     world.run_for(millis(500));
     assert_eq!(bids(&world, workers[0]), 3);
-    assert_eq!(
-        world.events(requester, |event| matches!(event, Event::Offered { .. })),
-        3,
-        "each was offered once"
-    );
+    assert_eq!(world.offers(requester), 3, "each was offered once");
 }
 
 #[test]
@@ -163,24 +135,20 @@ fn one_requester_with_many_jobs_does_not_keep_others_from_having_a_lease() {
     world.connect(other, workers[0]);
     world.tell(workers[0], Input::DeviceChanged { slots: 1 });
     for name in ["long a", "long b", "long c", "long d", "long e"] {
-        world.submit(requester, &job(name, 50, 1), Inputs::None);
+        world.submit_plain(requester, &job(name, 50, 1));
         world.run_for(seconds(1));
     }
     assert_eq!(world.peer(workers[0]).load().0, 4, "four leases a slot");
-    let id = world.submit(other, &job("count", 10, 1), Inputs::None);
-    assert_eq!(world.finish(other, id, seconds(5)), End::Complete);
+    world.run_complete(other, &job("count", 10, 1), seconds(5));
 }
 
 #[test]
 fn a_strangers_tasks_may_not_exceed_this_devices_time_limit() {
     for (minutes, wanted) in [(10, 1), (11, 0)] {
         let (mut world, requester, workers) = World::mesh(92, 1);
-        let fits = job("count", 10, 1);
-        let limits = TaskLimits {
-            wall_ms: minutes * 60_000,
-            ..fits.limits
-        };
-        world.submit(requester, &JobSpec { limits, ..fits }, Inputs::None);
+        let mut job = job("count", 10, 1);
+        job.limits.wall_ms = minutes * 60_000;
+        world.submit_plain(requester, &job);
         world.run_for(millis(500));
         assert_eq!(bids(&world, workers[0]), wanted, "{minutes}");
     }
@@ -189,49 +157,33 @@ fn a_strangers_tasks_may_not_exceed_this_devices_time_limit() {
 #[test]
 fn a_late_bid_is_ignored_and_its_bidder_told_so() {
     let (mut world, requester, workers) = World::mesh(84, 2);
-    let id = world.submit(requester, &job("count", 500, 1), Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 500, 1));
     world.run_for(seconds(1));
     let late = world.add(Behaviour::Honest, 1);
     world.connect(requester, late);
-    let offer = world
-        .node(workers[0])
-        .events
-        .iter()
-        .find_map(|(_, event)| match event {
-            Event::BidSent { offer } => Some(*offer),
-            _ => None,
-        });
     let expires = world.wall() + seconds(30);
     let bid = Bid {
-        offer: offer.unwrap(),
+        offer: world.first_bid(workers[0]),
         price: Price(1),
         slots: 1,
         arch: Default::default(),
         expires,
         ext: Default::default(),
     };
-    world.inject(late, requester, bid.into(), Vec::new());
+    world.send(late, requester, bid);
     world.run_for(millis(100));
     assert_eq!(
         world.node(late).heard.get("closing"),
         Some(&1),
         "it learns that it is late"
     );
-    assert!(
-        world
-            .peer(requester)
-            .jobs()
-            .get(&id)
-            .unwrap()
-            .live()
-            .all(|(_, granted)| granted.worker() != late)
-    );
+    assert!(!world.has_lease(requester, id, late));
 }
 
 #[test]
 fn every_bidder_learns_how_it_went_and_can_check_it() {
     let (mut world, requester, workers) = World::mesh(85, 12);
-    world.submit(requester, &job("count", 2_000, 2), Inputs::None);
+    world.submit_plain(requester, &job("count", 2_000, 2));
     world.run_for(seconds(1));
     for &worker in &workers {
         let answers = answers(&world, worker);
@@ -248,17 +200,14 @@ fn every_bidder_learns_how_it_went_and_can_check_it() {
 #[test]
 fn one_public_prefix_has_one_lease_a_job() {
     let (mut world, requester, _) = World::mesh(86, 0);
-    let workers: Vec<PeerId> = (0..6).map(|_| world.add(Behaviour::Honest, 2)).collect();
+    let workers = world.add_honest(6, 2);
     for &worker in &workers {
         world.node_mut(worker).prefix = Some(Prefix::V4([8, 8, 8]));
         world.connect(requester, worker);
     }
     let other = world.add(Behaviour::Honest, 2);
     world.connect(requester, other);
-    let job = job("count", 200, 2);
-    let id = world.submit(requester, &job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
-    world.assert_right(requester, &job, &Inputs::None);
+    let id = world.run_right(requester, &job("count", 200, 2), seconds(120));
     for task in world.finals(requester, id).values() {
         assert!(
             task.workers.contains(&other),
@@ -272,28 +221,18 @@ fn one_public_prefix_has_one_lease_a_job() {
 fn sparse(seed: u64, peers: usize, connected: usize) -> (World, PeerId, Vec<PeerId>) {
     let mut world = World::new(seed);
     let requester = world.add(Behaviour::Honest, 0);
-    let workers: Vec<PeerId> = (0..peers)
-        .map(|_| world.add(Behaviour::Honest, 2))
-        .collect();
-    workers[..connected]
-        .iter()
-        .for_each(|&worker| world.connect(requester, worker));
-    world.tell(
-        requester,
-        Input::Mesh {
-            peers,
-            contacts: vec![contact_of(requester)],
-        },
-    );
+    let workers = world.add_honest(peers, 2);
+    world.connect_all(requester, &workers[..connected]);
+    let contacts = vec![contact_of(requester)];
+    world.tell(requester, Input::Mesh { peers, contacts });
     (world, requester, workers)
 }
 
 #[test]
 fn strangers_connect_in_order_to_bid() {
     let (mut world, requester, workers) = sparse(86, 40, 2);
-    let id = world.submit(requester, &job("count", 400, 2), Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
-    let worked = |worker: &&PeerId| world.node(**worker).ran.values().sum::<u32>() > 0;
+    world.run_complete(requester, &job("count", 400, 2), seconds(120));
+    let worked = |worker: &&PeerId| world.runs_at(**worker) > 0;
     assert!(
         workers[2..].iter().filter(worked).count() > 10,
         "most of the work is done by strangers"
@@ -303,13 +242,11 @@ fn strangers_connect_in_order_to_bid() {
 #[test]
 fn in_a_large_mesh_an_offer_goes_to_a_part_of_it_and_brings_as_many_bids_as_wanted() {
     let (mut world, requester, workers) = sparse(87, 4_000, 10);
-    let id = world.submit(requester, &job("count", 40, 2), Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 40, 2));
     world.run_until(world.now() + seconds(8), |world| {
         world
-            .node(requester)
-            .events
-            .iter()
-            .any(|(_, event)| matches!(event, Event::AuctionClosed { .. }))
+            .events_of(requester)
+            .any(|event| matches!(event, Event::AuctionClosed { .. }))
     });
     let heard = workers
         .iter()
@@ -324,46 +261,39 @@ fn in_a_large_mesh_an_offer_goes_to_a_part_of_it_and_brings_as_many_bids_as_want
         "{heard} of 4,000 heard the offer"
     );
     assert!((40..160).contains(&bid), "{bid} bid for it");
-    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
+    world.complete(requester, id, seconds(120));
 }
 
 #[test]
 fn a_requester_that_cannot_be_reached_does_not_keep_a_worker_from_bidding() {
     let (mut world, requester, workers) = World::mesh(88, 1);
     let far = world.add(Behaviour::Honest, 0);
-    world.tell(
-        far,
-        Input::Mesh {
-            peers: 40,
-            contacts: vec![contact_of(requester)],
-        },
-    );
+    let (peers, contacts) = (40, vec![contact_of(requester)]);
+    world.tell(far, Input::Mesh { peers, contacts });
     for name in ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"] {
-        world.submit(far, &job(name, 50, 1), Inputs::None);
+        world.submit_plain(far, &job(name, 50, 1));
     }
     world.run_for(seconds(1));
-    let id = world.submit(requester, &job("busy", 10, 1), Inputs::None);
+    let id = world.submit_plain(requester, &job("busy", 10, 1));
     world.run_for(millis(500));
     assert_eq!(
         bids(&world, workers[0]),
         1,
         "it searches for the others, and bids for the connected one"
     );
-    assert_eq!(world.finish(requester, id, seconds(5)), End::Complete);
+    world.complete(requester, id, seconds(5));
 }
 
 #[test]
 fn a_worker_reconnects_to_a_lost_requester_at_the_offers_contacts() {
     let (mut world, requester, workers) = sparse(89, 1, 1);
-    let id = world.submit(requester, &job("count", 400, 1), Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 400, 1));
     world.run_for(seconds(2));
     assert!(world.peer(workers[0]).load().0 > 0, "it has a lease");
     world.disconnect(requester, workers[0]);
-    assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+    world.complete(requester, id, seconds(60));
     let leases = world
-        .node(requester)
-        .events
-        .iter()
-        .filter(|(_, event)| matches!(event, Event::Leased { .. }));
+        .events_of(requester)
+        .filter(|event| matches!(event, Event::Leased { .. }));
     assert_eq!(leases.count(), 1, "the lease has outlived the connection");
 }

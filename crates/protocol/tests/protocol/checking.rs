@@ -3,14 +3,15 @@
 use crate::{
     auditing::{fast_mesh, run, target},
     payment::settled,
+    steps::crashes,
     verification::refuted,
     world::{
-        Crash, World, audited, job,
+        World, audited, job,
         model::{Behaviour, checking_program},
         seconds,
     },
 };
-use pocketmesh_protocol::{End, Input, Inputs, admission::Admission, compute::Event};
+use pocketmesh_protocol::{Input, admission::Admission, compute::Event};
 use pocketmesh_types::{
     Auditors, JobSpec, Policy, Regime, TaskIndex, TaskInput, job::Invalid, limits,
 };
@@ -47,13 +48,10 @@ fn workers_run_the_checks_of_a_big_job_and_are_paid_for_them() {
         0
     );
     for &worker in &workers {
-        assert!(
-            world.node(worker).ran.values().all(|&times| times == 1),
-            "nobody checks itself"
-        );
+        assert!(world.ran_each_once(worker), "nobody checks itself");
     }
     let paid = settled(&mut world, requester, &workers);
-    let view = world.peer(requester).jobs().get(&id).unwrap();
+    let view = world.shown(requester, id);
     let rows = view.workers();
     assert!(rows.iter().all(|row| row.accepted == row.done), "{rows:?}");
     let due = rows
@@ -67,7 +65,7 @@ fn a_job_that_is_too_long_to_check_here_gets_no_second_seats() {
     let (mut world, requester, _) = fast_mesh(3, 4, &[]);
     world.node_mut(requester).speed *= 25;
     let (id, counts) = run(&mut world, requester, &checked("long", 800));
-    let view = world.peer(requester).jobs().get(&id).unwrap();
+    let view = world.shown(requester, id);
     assert_eq!(view.plan().regime(), Regime::Big);
     assert!(counts.own_runs < 400, "{counts:?}");
 }
@@ -90,7 +88,7 @@ fn lies_about_output_fuel_and_checks_are_all_refuted() {
         let (id, _) = run(&mut world, requester, &checked("lies", tasks));
         assert_eq!(refuted(&world, requester), [workers[1]].into(), "{liar:?}");
         world.run_for(seconds(10));
-        let view = world.peer(requester).jobs().get(&id).unwrap();
+        let view = world.shown(requester, id);
         assert_eq!(view.counts().convicted, 1, "{liar:?}");
         for row in view.workers().iter().filter(|row| !row.excluded) {
             assert!(row.accepted >= row.done, "{liar:?} left {row:?} unpaid");
@@ -107,7 +105,7 @@ fn a_slow_liar_is_convicted_by_the_worker_that_overtook_it() {
     let (id, at_the_end) = run(&mut world, requester, &job);
     assert_eq!(at_the_end.refuted, 0);
     world.run_for(seconds(40));
-    let view = world.peer(requester).jobs().get(&id).unwrap();
+    let view = world.shown(requester, id);
     assert_eq!((view.counts().refuted, view.counts().convicted), (1, 1));
 }
 
@@ -120,7 +118,7 @@ fn the_queued_audit_of_a_void_result_holds_up_no_others() {
         let parts = (0..200).map(|task| TaskInput::Inline(vec![task].into()));
         let (job, inputs) = world.cut(checked("small", 200), parts.collect());
         let id = world.submit(requester, &job, inputs);
-        assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+        world.complete(requester, id, seconds(60));
         assert_eq!(refuted(&world, requester), [workers[1]].into());
     }
 }
@@ -149,22 +147,15 @@ fn no_crash_lets_a_result_of_a_small_job_pass_unchecked() {
     let start = || fast_mesh(22, 2, &[(1, Behaviour::Sometimes(0.2))]);
     let (mut world, requester, _) = start();
     assert!(run(&mut world, requester, &job).1.refuted > 0);
-    for at in 2..world.host(requester).disk.len() {
-        for crash in [Crash::Before(at), Crash::After(at)] {
-            let (mut world, requester, workers) = start();
-            world.node_mut(requester).crash = Some(crash);
-            let id = world.submit(requester, &job, Inputs::None);
-            world.run_until(world.now() + seconds(60), |world| {
-                world.host(requester).peer.is_none()
-            });
-            world.restart(requester, seconds(1));
-            for &worker in &workers {
-                world.connect(requester, worker);
-            }
-            assert_eq!(world.finish(requester, id, seconds(600)), End::Complete);
-            world.assert_right(requester, &job, &Inputs::None);
-            assert!(!refuted(&world, requester).contains(&workers[0]));
-        }
+    for crash in crashes(2..world.host(requester).disk.len()) {
+        let (mut world, requester, workers) = start();
+        world.node_mut(requester).crash = Some(crash);
+        world.submit_plain(requester, &job);
+        world.run_to_crash(requester, seconds(60));
+        world.restart(requester, seconds(1));
+        world.connect_all(requester, &workers);
+        world.complete_right(requester, &job, seconds(600));
+        assert!(!refuted(&world, requester).contains(&workers[0]));
     }
 }
 

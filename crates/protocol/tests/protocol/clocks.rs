@@ -2,7 +2,7 @@
 //! specs/offers.md §4.
 
 use crate::world::{World, job, model::Behaviour, seconds};
-use pocketmesh_protocol::{End, Input, Inputs};
+use pocketmesh_protocol::Input;
 use pocketmesh_types::{NoBidReason, PeerId, UnixTime};
 
 const DAY_MS: i64 = 86_400_000;
@@ -17,11 +17,7 @@ fn beside(requesters: &[i64]) -> (World, PeerId) {
         world.connect(requester, worker);
         let wall = UnixTime(world.wall().0.strict_add_signed(*ahead));
         world.tell(requester, Input::WallClock(wall));
-        world.submit(
-            requester,
-            &job(&format!("count {number}"), 10, 1),
-            Inputs::None,
-        );
+        world.submit_plain(requester, &job(&format!("count {number}"), 10, 1));
     }
     world.run_for(seconds(30));
     (world, worker)
@@ -64,9 +60,9 @@ fn one_peer_or_a_minority_cannot_make_a_clock_look_wrong() {
 #[test]
 fn a_wrong_clock_decides_nothing() {
     let (mut world, requester, workers) = World::mesh(411, 3);
-    let id = world.submit(requester, &job("count", 300, 1), Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 300, 1));
     world.run_for(seconds(3));
     world.tell(workers[0], Input::WallClock(UnixTime(1)));
-    assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+    world.complete(requester, id, seconds(60));
     assert!(world.node(workers[0]).accepted > 50, "its lease goes on");
 }

@@ -1,37 +1,17 @@
 //! Which of several workers that claim a result attaches its outputs: one of them, and another one
 //! if that is lost. specs/verification.md §2.
 
-use crate::world::{World, job, millis, model::Behaviour, seconds};
+use crate::{
+    verification::{ask_terms, change_seat, claimed, lease, outcome, sit},
+    world::{World, job, millis, model::Behaviour, seconds},
+};
 use pocketmesh_protocol::{
-    End, Inputs,
-    compute::{
-        Event, LeaseEnded,
-        verification::{AskTerms, Ballot, Seat, Stage},
-    },
+    compute::verification::{AskTerms, Ballot, Stage},
     input::Item,
 };
-use pocketmesh_types::{
-    BlobId, ClaimId, Exit, Fuel, Hash, Instant, LeaseId, Outcome, Output, PeerId, TaskIndex, limits,
-};
+use pocketmesh_types::{BlobId, Hash, Instant, LeaseId, Outcome, PeerId, TaskIndex, limits};
 use pocketmesh_wire::message::EndReason;
-use std::collections::{BTreeMap, BTreeSet};
-
-/// Workers that lost their leases because they withheld something that they owed.
-fn silent(world: &World, requester: PeerId) -> BTreeSet<PeerId> {
-    let events = world
-        .node(requester)
-        .events
-        .iter()
-        .filter_map(|(_, event)| match event {
-            Event::LeaseEnded {
-                worker,
-                reason: LeaseEnded::Ended(EndReason::Silent),
-                ..
-            } => Some(*worker),
-            _ => None,
-        });
-    events.collect()
-}
+use std::collections::BTreeMap;
 
 /// Runs a job whose outputs are just small enough to attach, and does something every 700 ms.
 fn run(
@@ -42,15 +22,14 @@ fn run(
     mut happens: impl FnMut(&mut World, u32),
 ) {
     let job = job("wordy", tasks, replicas);
-    let id = world.submit(requester, &job, Inputs::None);
+    let id = world.submit_plain(requester, &job);
     let mut times = 0;
     while world.end_of(requester, id).is_none() && times < 40 {
         world.run_for(millis(700));
         happens(world, times);
         times += 1;
     }
-    assert_eq!(world.finish(requester, id, seconds(300)), End::Complete);
-    world.assert_right(requester, &job, &Inputs::None);
+    world.complete_right(requester, &job, seconds(300));
 }
 
 /// How often the outputs of each task were attached.
@@ -117,17 +96,12 @@ fn another_worker_attaches_the_outputs_if_the_first_is_lost() {
             let (mut world, requester, workers) = World::mesh(100 + seed, 7);
             world.node_mut(workers[0]).behaviour = Behaviour::Withholds;
             world.node_mut(workers[1]).behaviour = Behaviour::Moody;
-            run(
-                &mut world,
-                requester,
-                300,
-                replicas,
-                |world, times| match times % 4 {
-                    1 => world.restart(workers[2], millis(50)),
-                    3 => world.restart(workers[3], seconds(4)),
-                    _ => {}
-                },
-            );
+            let restarts = |world: &mut World, times: u32| match times % 4 {
+                1 => world.restart(workers[2], millis(50)),
+                3 => world.restart(workers[3], seconds(4)),
+                _ => {}
+            };
+            run(&mut world, requester, 300, replicas, restarts);
         }
     }
 }
@@ -147,10 +121,11 @@ fn a_restarted_requester_asks_for_the_outputs_again() {
 #[test]
 fn a_worker_that_withholds_requested_outputs_loses_its_lease_and_its_partner_does_not() {
     for replicas in [2, 3] {
-        let (mut world, requester, workers) = World::mesh(82, 5);
-        world.node_mut(workers[1]).behaviour = Behaviour::Mute;
+        let (mut world, requester, workers) = World::mesh_with(82, 5, &[(1, Behaviour::Mute)]);
         run(&mut world, requester, 200, replicas, |_, _| {});
-        assert_eq!(silent(&world, requester), [workers[1]].into());
+        // It has withheld something that it owed.
+        let silent = world.dismissed(requester, EndReason::Silent);
+        assert_eq!(silent, [workers[1]].into());
         assert!(world.brought.keys().all(|(from, _)| *from != workers[1]));
     }
 }
@@ -169,59 +144,25 @@ fn outputs_attached_by_a_liar_do_not_count() {
 
 // One ballot.
 
-fn outcome(text: &str) -> Outcome {
-    let (stdout, empty) = (Output::of(text.as_bytes()), Output::of(b""));
-    Outcome {
-        exit: Exit::Code(0),
-        fuel: Fuel(7),
-        stdout,
-        stderr: empty,
-        files: empty,
-        files_bytes: 0,
-    }
-}
-
-fn lease(number: u8) -> LeaseId {
-    LeaseId(Hash([number; 32]))
-}
-
 fn worker(number: u8) -> PeerId {
     PeerId([number; 32])
 }
 
 /// Worker `number` takes a seat and commits.
 fn bind(ballot: &mut Ballot, number: u8) {
-    let (assigned, stage) = (Instant(0), Stage::Committed(Hash([number; 32])));
-    let seat = Seat {
-        worker: worker(number),
-        is_member: false,
-        assigned,
-        stage,
-        paid: false,
-        digest_only: false,
-        late: false,
-    };
-    ballot.sit(lease(number), seat);
+    let stage = Stage::Committed(Hash([number; 32]));
+    sit(ballot, number, Instant(0), stage);
 }
 
 fn claim(ballot: &mut Ballot, number: u8, says: Outcome) {
-    let seat = ballot.leave(&lease(number)).unwrap();
-    let stage = Stage::Claimed(ClaimId::default(), says);
-    ballot.sit(lease(number), Seat { stage, ..seat });
+    change_seat(ballot, number, |seat| seat.stage = claimed(says));
 }
 
 /// Asks these workers to reveal. Returns those that need not attach their outputs.
 fn ask(ballot: &mut Ballot, wanted: usize, numbers: &[u8]) -> Vec<u8> {
     numbers.iter().for_each(|&number| bind(ballot, number));
     let leases: Vec<LeaseId> = numbers.iter().map(|&number| lease(number)).collect();
-    let digest_only = ballot.ask(
-        &leases,
-        &AskTerms {
-            wanted,
-            is_here: false,
-            now: Instant(1),
-        },
-    );
+    let digest_only = ballot.ask(&leases, &ask_terms(wanted, Instant(1)));
     digest_only.into_iter().map(|lease| lease.0.0[0]).collect()
 }
 

@@ -1,7 +1,10 @@
 //! The worker's side of a lease by itself: what it runs, keeps, sends and gives up.
 //! specs/leases.md §3.
 
-use crate::world::{fuel, id_of, job, millis, profile, sealing::open, seconds};
+use crate::{
+    offers::open_offer,
+    world::{fuel, id_of, job, millis, profile, sealing::open, seconds},
+};
 use pocketmesh_ledger::priority::{Owner, Unpaid};
 use pocketmesh_protocol::{
     self as protocol, Config, Effect, Executed, Item, NoOutcome, RunId,
@@ -18,8 +21,8 @@ use pocketmesh_protocol::{
     settlement::SettlementConfig,
 };
 use pocketmesh_types::{
-    BlobId, Bytes, Credits, Exit, Fuel, Hash, Instant, JobSpec, LeaseId, Outcome, Output, PeerId,
-    PerGib, Price, TaskInput, limits,
+    BlobId, Bytes, Fuel, Hash, Instant, JobSpec, LeaseId, Outcome, Output, PeerId, PerGib, Price,
+    TaskInput, limits,
 };
 use pocketmesh_wire::{
     Message, envelope,
@@ -30,6 +33,7 @@ use pocketmesh_wire::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
+    ops::Range,
     time::Duration,
 };
 
@@ -38,14 +42,9 @@ const REQUESTER: PeerId = PeerId([2; 32]);
 const OTHER: PeerId = PeerId([3; 32]);
 
 fn outcome(text: &str) -> Outcome {
-    let (stdout, empty) = (Output::of(text.as_bytes()), Output::of(b""));
     Outcome {
-        exit: Exit::Code(0),
         fuel: fuel(),
-        stdout,
-        stderr: empty,
-        files: empty,
-        files_bytes: 0,
+        ..crate::verification::outcome(text)
     }
 }
 
@@ -79,21 +78,12 @@ fn held_of(job: &JobSpec) -> HeldOffer {
         program_len: job.program_len,
         profile: job.profile,
         tasks: job.tasks,
-        input_bytes: 0,
         limits: job.limits,
         ceiling: job.max_price,
         per_gib: job.per_gib,
-        expected_fuel: None,
-        seats: 1,
-        bids_wanted: 1,
-        depth: 0,
-        fraction: u64::MAX,
-        contacts: Vec::new(),
         nonce_hash: Default::default(),
         closes_ms: 400,
-        expires: Default::default(),
-        attempt: 0,
-        ext: Default::default(),
+        ..open_offer(0, Default::default())
     };
     let stage = Stage::Bid {
         id: Default::default(),
@@ -144,6 +134,10 @@ struct Done {
 }
 
 impl Done {
+    fn why_declined(&self) -> Option<DeclineReason> {
+        self.declined.first().map(|&(_, reason)| reason)
+    }
+
     fn of(effects: Vec<Effect>) -> Self {
         let mut done = Self::default();
         for effect in effects {
@@ -153,22 +147,14 @@ impl Done {
                 Effect::Compute(compute::Effect::Suspend(run)) => done.suspended.push(run),
                 Effect::Compute(compute::Effect::Resume(run)) => done.resumed.push(run),
                 Effect::Fetch { item, .. } => done.fetched.push(item),
-                Effect::Send {
-                    message: Message::Claim(claim),
-                    ..
-                } => done.claimed.push(claim.results.len()),
-                Effect::Send {
-                    message: Message::Decline(Decline { lease, reason }),
-                    ..
-                } => {
-                    done.declined.push((lease, reason));
-                }
-                Effect::Send {
-                    message: Message::ReturnTasks(back),
-                    ..
-                } => {
-                    done.handed_back.push((back.tasks, back.reason));
-                }
+                Effect::Send { message, .. } => match message {
+                    Message::Claim(claim) => done.claimed.push(claim.results.len()),
+                    Message::Decline(Decline { lease, reason }) => {
+                        done.declined.push((lease, reason))
+                    }
+                    Message::ReturnTasks(back) => done.handed_back.push((back.tasks, back.reason)),
+                    _ => {}
+                },
                 Effect::Notify(protocol::Event::Compute(Event::Contested { .. })) => {
                     done.contested += 1
                 }
@@ -220,13 +206,7 @@ impl Worker {
     }
 
     fn assign(&mut self, from: PeerId, lease: LeaseId, tasks: &[(u32, TaskInput)]) -> Done {
-        let tasks = tasks
-            .iter()
-            .map(|(task, input)| Assigned {
-                task: *task,
-                input: input.clone(),
-            })
-            .collect();
+        let tasks = assigned(tasks);
         self.act(|execution, context| execution.on_assign(context, from, Assign { lease, tasks }))
     }
 
@@ -270,13 +250,31 @@ impl Worker {
         self.act(|execution, context| execution.on_void(context, REQUESTER, &void))
     }
 
+    fn waited(&self) -> u64 {
+        self.execution.counters().waited
+    }
+
     fn fetched(&mut self, blob: BlobId, found: bool) -> Done {
         self.act(|execution, context| execution.on_fetched(context, Item::Blob(blob), found))
     }
 }
 
+fn assigned(tasks: &[(u32, TaskInput)]) -> Vec<Assigned> {
+    let assign = |(task, input)| Assigned { task, input };
+    tasks.iter().cloned().map(assign).collect()
+}
+
+fn verdicts(job: &JobSpec, lease: LeaseId, accepted: Range<u32>) -> Verdicts {
+    Verdicts {
+        job: id_of(job),
+        lease,
+        accepted: accepted.collect(),
+        owed: Default::default(),
+    }
+}
+
 /// These tasks, without inputs.
-fn plain(tasks: std::ops::Range<u32>) -> Vec<(u32, TaskInput)> {
+fn plain(tasks: Range<u32>) -> Vec<(u32, TaskInput)> {
     tasks.map(|task| (task, TaskInput::None)).collect()
 }
 
@@ -344,12 +342,7 @@ fn tasks_that_burn_far_more_than_offered_are_returned_unless_begun() {
             .chain(done.claimed)
             .sum();
         assert_eq!(claimed, 6, "all tasks that had begun are delivered");
-        let verdicts = Verdicts {
-            job: id_of(&job),
-            lease: id,
-            accepted: (0..6).collect(),
-            owed: Default::default(),
-        };
+        let verdicts = verdicts(&job, id, 0..6);
         let done =
             worker.act(|execution, context| execution.on_verdicts(context, REQUESTER, &verdicts));
         assert_eq!(done.declined, [(id, DeclineReason::DearerThanOffered)]);
@@ -390,15 +383,9 @@ fn a_slow_job_is_returned_and_costs_more_from_then_on() {
     );
     // A requester that pays for the time is served like any other.
     let again = JobSpec { tasks: 50, ..job };
-    let (price, fee) = (Price(3000), Price(3000).fee(again.program_len));
-    let (id, _) = worker.grant(
-        Lease {
-            price,
-            fee,
-            ..lease_of(&again, false)
-        },
-        held_of(&again),
-    );
+    let mut lease = lease_of(&again, false);
+    (lease.price, lease.fee) = (Price(3000), Price(3000).fee(again.program_len));
+    let (id, _) = worker.grant(lease, held_of(&again));
     worker.fetched(again.program, true);
     let runs = worker.assign(REQUESTER, id, &plain(0..10)).started;
     assert_eq!(worker.finish_in(runs[0], seconds(30)).handed_back, []);
@@ -432,13 +419,8 @@ fn a_requester_of_several_invalid_programs_is_not_served_for_a_while() {
         "others are served"
     );
     worker.context.now = worker.context.now + seconds(600);
-    assert_eq!(
-        worker
-            .grant(lease_of(&job, false), held_of(&job))
-            .1
-            .declined,
-        []
-    );
+    let (_, done) = worker.grant(lease_of(&job, false), held_of(&job));
+    assert_eq!(done.declined, []);
 }
 
 #[test]
@@ -451,11 +433,7 @@ fn a_lease_that_pays_less_for_bytes_than_its_offer_said_is_declined() {
         let mut held = held_of(&job);
         held.offer.per_gib = PerGib(offered);
         let (_, done) = Worker::new(1).grant(lease_of(&job, false), held);
-        assert_eq!(
-            done.declined.first().map(|&(_, reason)| reason),
-            reason,
-            "{offered}"
-        );
+        assert_eq!(done.why_declined(), reason, "{offered}");
     }
 }
 
@@ -469,13 +447,8 @@ fn accepting_a_lease_fetches_its_program_and_files() {
         };
         let (_, done) = Worker::new(1).grant(lease_of(&job, false), held_of(&job));
         let files = (files == list).then_some(Item::Tree(list.id));
-        assert_eq!(
-            done.fetched,
-            [Item::Blob(job.program)]
-                .into_iter()
-                .chain(files)
-                .collect::<Vec<_>>()
-        );
+        let wanted = [Item::Blob(job.program)].into_iter().chain(files);
+        assert_eq!(done.fetched, wanted.collect::<Vec<_>>());
     }
 }
 
@@ -483,58 +456,34 @@ fn accepting_a_lease_fetches_its_program_and_files() {
 fn a_lease_with_unfair_terms_or_without_credit_is_declined() {
     let job = job("terms", 10, 1);
     let fair = lease_of(&job, false);
+    let changed = |change: fn(&mut Lease)| {
+        let mut lease = fair.clone();
+        change(&mut lease);
+        (lease, Unpaid::Idle)
+    };
+    let unfair = Some(DeclineReason::NotAsOffered);
     let leases = [
-        (fair.clone(), Unpaid::Idle, None),
+        (changed(|_| {}), None),
+        (changed(|lease| lease.fee.0 += 1), None),
+        (changed(|lease| lease.fee.0 -= 1), unfair),
         (
-            Lease {
-                fee: Credits(fair.fee.0 + 1),
-                ..fair.clone()
-            },
-            Unpaid::Idle,
-            None,
+            changed(|lease| lease.slice_tasks = limits::SLICE_TASKS_MAX + 1),
+            unfair,
         ),
         (
-            Lease {
-                fee: Credits(fair.fee.0 - 1),
-                ..fair.clone()
-            },
-            Unpaid::Idle,
-            Some(DeclineReason::NotAsOffered),
+            changed(|lease| lease.hold_back_tasks = limits::HOLD_BACK_TASKS + 1),
+            unfair,
         ),
-        (
-            Lease {
-                slice_tasks: limits::SLICE_TASKS_MAX + 1,
-                ..fair.clone()
-            },
-            Unpaid::Idle,
-            Some(DeclineReason::NotAsOffered),
-        ),
-        (
-            Lease {
-                hold_back_tasks: limits::HOLD_BACK_TASKS + 1,
-                ..fair.clone()
-            },
-            Unpaid::Idle,
-            Some(DeclineReason::NotAsOffered),
-        ),
-        (fair, Unpaid::None, Some(DeclineReason::NoCredit)),
+        ((fair.clone(), Unpaid::None), Some(DeclineReason::NoCredit)),
     ];
-    for (lease, unpaid, reason) in leases {
+    for ((lease, unpaid), reason) in leases {
         let mut worker = Worker::new(1);
-        worker.context = Context::new(Config {
-            settlement: SettlementConfig {
-                unpaid,
-                ..SettlementConfig::new(open)
-            },
-            ..config(1)
-        });
+        let mut config = config(1);
+        config.settlement.unpaid = unpaid;
+        worker.context = Context::new(config);
         let about = format!("{lease:?}, {unpaid:?}");
         let (_, done) = worker.grant(lease, held_of(&job));
-        assert_eq!(
-            done.declined.first().map(|&(_, reason)| reason),
-            reason,
-            "{about}"
-        );
+        assert_eq!(done.why_declined(), reason, "{about}");
     }
 }
 
@@ -568,12 +517,7 @@ fn an_unpaid_lease_is_given_up_after_a_minute() {
         (patience + millis(1), vec![(id, DeclineReason::NoCredit)]),
     ] {
         worker.context.now = waits + waited;
-        assert_eq!(
-            worker
-                .act(|execution, context| execution.heartbeat(context))
-                .declined,
-            declined
-        );
+        assert_eq!(worker.act(Execution::heartbeat).declined, declined);
     }
 }
 
@@ -608,28 +552,19 @@ fn leases_are_served_in_turn() {
     worker.execution.start_runs(&mut worker.context);
     let begun = worker.context.take_effects().into_iter();
     let begun: Vec<String> = begun
-        .filter_map(|effect| {
-            if let Effect::Compute(compute::Effect::Execute(run)) = effect {
-                Some(run.name)
-            } else {
-                None
-            }
+        .filter_map(|effect| match effect {
+            Effect::Compute(compute::Effect::Execute(run)) => Some(run.name),
+            _ => None,
         })
         .collect();
     assert_eq!(begun.len(), 6);
-    assert_eq!(
-        begun[..3]
-            .iter()
-            .map(String::as_str)
-            .collect::<BTreeSet<_>>(),
-        BTreeSet::from(names),
-        "{begun:?}"
-    );
+    let first: BTreeSet<_> = begun[..3].iter().map(String::as_str).collect();
+    assert_eq!(first, BTreeSet::from(names), "{begun:?}");
     assert_eq!(begun[..3], begun[3..]);
 }
 
 /// These tasks, each with an input of its own.
-fn with_inputs(tasks: std::ops::Range<u32>) -> Vec<(u32, TaskInput)> {
+fn with_inputs(tasks: Range<u32>) -> Vec<(u32, TaskInput)> {
     tasks
         .map(|task| (task, TaskInput::Blob(input_of(task), 5_000)))
         .collect()
@@ -756,12 +691,7 @@ fn what_was_executed_accepted_and_refuted_is_counted_once() {
     for run in worker.assign(REQUESTER, lease, &plain(0..3)).started {
         worker.finish(run, "right");
     }
-    let verdicts = Verdicts {
-        job: id_of(&job),
-        lease,
-        accepted: vec![0, 1],
-        owed: Default::default(),
-    };
+    let verdicts = verdicts(&job, lease, 0..2);
     for (from, accepted) in [(OTHER, 0), (REQUESTER, 2), (REQUESTER, 2)] {
         worker.act(|execution, context| execution.on_verdicts(context, from, &verdicts));
         assert_eq!(worker.execution.counters().accepted, accepted);
@@ -782,11 +712,8 @@ fn what_was_executed_accepted_and_refuted_is_counted_once() {
 fn an_input_that_arrives_after_a_slot_went_idle_counts_as_waited_for() {
     let job = job("count", 10, 1);
     let blob = |task: u32| BlobId(Hash([task as u8; 32]));
-    let inputs = |tasks: std::ops::Range<u32>| -> Vec<(u32, TaskInput)> {
-        tasks
-            .map(|task| (task, TaskInput::Blob(blob(task), 10_000)))
-            .collect()
-    };
+    let input = |task| (task, TaskInput::Blob(blob(task), 10_000));
+    let inputs = |tasks: Range<u32>| tasks.map(input).collect::<Vec<_>>();
     let mut worker = Worker::new(2);
     let lease = worker.lease(REQUESTER, &job);
     worker.assign(REQUESTER, lease, &inputs(0..5));
@@ -795,32 +722,23 @@ fn an_input_that_arrives_after_a_slot_went_idle_counts_as_waited_for() {
     let mut runs = Vec::new();
     for (task, waited) in [(0, 1), (1, 2), (2, 2), (3, 2)] {
         runs.extend(worker.fetched(blob(task), true).started);
-        assert_eq!(
-            worker.execution.counters().waited,
-            waited,
-            "after input {task}"
-        );
+        assert_eq!(worker.waited(), waited, "after input {task}");
     }
     for run in runs {
         worker.finish(run, "right");
     }
     worker.fetched(blob(4), false);
     assert_eq!(
-        worker.execution.counters().waited,
+        worker.waited(),
         2,
         "a lost input no longer counts as waited for"
     );
     // Nothing runs, so inputs are waited for again: once for each slot, if several tasks have the
     // same input.
-    worker.assign(
-        REQUESTER,
-        lease,
-        &(5..8)
-            .map(|task| (task, TaskInput::Blob(blob(5), 10_000)))
-            .collect::<Vec<_>>(),
-    );
+    let same = [5, 6, 7].map(|task| (task, TaskInput::Blob(blob(5), 10_000)));
+    worker.assign(REQUESTER, lease, &same);
     worker.fetched(blob(5), true);
-    assert_eq!(worker.execution.counters().waited, 4);
+    assert_eq!(worker.waited(), 4);
     // The same holds for tasks of several leases.
     let mut worker = Worker::new(1);
     for name in ["one", "other"] {
@@ -828,16 +746,12 @@ fn an_input_that_arrives_after_a_slot_went_idle_counts_as_waited_for() {
         worker.assign(REQUESTER, lease, &inputs(0..1));
     }
     worker.fetched(blob(0), true);
-    assert_eq!(worker.execution.counters().waited, 1);
+    assert_eq!(worker.waited(), 1);
 }
 
 #[test]
 fn only_the_unjust_requester_loses_its_leases() {
-    let (first, second, others) = (
-        job("first", 10, 1),
-        job("second", 10, 1),
-        job("other", 10, 1),
-    );
+    let [first, second, others] = ["first", "second", "other"].map(|name| job(name, 10, 1));
     let mut worker = Worker::new(4);
     let leases =
         [(REQUESTER, &first), (REQUESTER, &second), (OTHER, &others)].map(|(from, job)| {
@@ -902,14 +816,8 @@ fn a_void_without_its_input_is_no_evidence_and_few_are_verified_at_once() {
         [Item::Blob(input)]
     );
     for task in 1..4 {
-        assert_eq!(
-            worker
-                .void(&job, lease, task, TaskInput::None, "wrong")
-                .started
-                .len(),
-            1,
-            "it is run again"
-        );
+        let done = worker.void(&job, lease, task, TaskInput::None, "wrong");
+        assert_eq!(done.started.len(), 1, "it is run again");
     }
     assert_eq!(
         worker.void(&job, lease, 4, TaskInput::None, "wrong"),
@@ -986,7 +894,7 @@ fn granted(job: &JobSpec, commit_first: bool) -> WorkerLease {
 }
 
 /// Runs tasks of a lease to their outcome.
-fn work(lease: &mut WorkerLease, tasks: std::ops::Range<u32>, text: &str) {
+fn work(lease: &mut WorkerLease, tasks: Range<u32>, text: &str) {
     for (task, input) in plain(tasks) {
         lease.take_tasks(vec![Assigned { task, input }]);
         assert_eq!(lease.start(RunId(0)).unwrap().0, task);
@@ -997,11 +905,7 @@ fn work(lease: &mut WorkerLease, tasks: std::ops::Range<u32>, text: &str) {
 #[test]
 fn tasks_beyond_the_end_of_the_job_are_ignored() {
     let mut lease = granted(&job("count", 10, 1), false);
-    let assigned = [10, 9].map(|task| Assigned {
-        task,
-        input: TaskInput::None,
-    });
-    lease.take_tasks(assigned.into());
+    lease.take_tasks(assigned(&[(10, TaskInput::None), (9, TaskInput::None)]));
     assert_eq!(lease.backlog().tasks(), [9]);
 }
 
@@ -1040,28 +944,14 @@ fn forgotten_tasks_are_neither_run_nor_waited_for() {
     let blob = TaskInput::Blob(BlobId::of(b"input"), 5_000);
     let large = TaskInput::Blob(BlobId::of(b"another"), 6_000);
     let mut lease = granted(&job("count", 20, 1), false);
-    let tasks = |lease: &mut WorkerLease, inputs: &[(u32, &TaskInput)]| {
-        lease.take_tasks(
-            inputs
-                .iter()
-                .map(|&(task, input)| Assigned {
-                    task,
-                    input: input.clone(),
-                })
-                .collect(),
-        );
+    let tasks = |lease: &mut WorkerLease, inputs: &[(u32, TaskInput)]| {
+        lease.take_tasks(assigned(inputs));
         lease.next_inputs(10)
     };
     work(&mut lease, 0..1, "right");
-    tasks(
-        &mut lease,
-        &[
-            (1, &TaskInput::None),
-            (2, &TaskInput::None),
-            (3, &TaskInput::None),
-        ],
-    );
-    tasks(&mut lease, &[(4, &blob), (5, &blob), (6, &large)]);
+    tasks(&mut lease, &plain(1..4));
+    let blobs = [(4, blob.clone()), (5, blob.clone()), (6, large.clone())];
+    tasks(&mut lease, &blobs);
     assert_eq!(lease.start(RunId(1)).unwrap().0, 1);
     lease.forget(&[0, 1, 2, 4, 6, 19].into());
     assert_eq!(
@@ -1071,7 +961,7 @@ fn forgotten_tasks_are_neither_run_nor_waited_for() {
     );
     assert_eq!(lease.start(RunId(2)).unwrap().0, 3);
     assert_eq!(
-        tasks(&mut lease, &[(4, &blob), (6, &large)]),
+        tasks(&mut lease, &[(4, blob), (6, large)]),
         [(BlobId::of(b"another"), 6_000)],
         "it is fetched again"
     );
@@ -1091,13 +981,11 @@ fn a_salt_depends_on_task_lease_and_peer_and_is_reproducible() {
     let salts = |number: u8, salt_key: [u8; 32]| {
         let mut lease = granted(&job("count", 10, 2), true);
         work(&mut lease, 0..2, "right");
-        let (context, id) = (
-            Context::new(Config {
-                salt_key,
-                ..config(1)
-            }),
-            LeaseId(Hash([number; 32])),
-        );
+        let context = Context::new(Config {
+            salt_key,
+            ..config(1)
+        });
+        let id = LeaseId(Hash([number; 32]));
         lease.next_commit(id, &context);
         lease.reveal(&[0, 1], false);
         match lease.next_claim(id, &context) {
@@ -1120,10 +1008,8 @@ fn a_salt_depends_on_task_lease_and_peer_and_is_reproducible() {
 
 #[test]
 fn outputs_are_attached_only_once_they_are_asked_for() {
-    let (mut lease, context) = (
-        granted(&job("count", 100, 2), true),
-        Context::new(config(1)),
-    );
+    let mut lease = granted(&job("count", 100, 2), true);
+    let context = Context::new(config(1));
     work(&mut lease, 0..40, &"x".repeat(limits::INLINE_BYTES_MAX));
     let next = |lease: &mut WorkerLease| match lease.next_claim(LeaseId::default(), &context) {
         Some((Message::Claim(claim), attached)) => (claim.results.len(), attached.len()),
@@ -1149,22 +1035,17 @@ fn outputs_are_attached_only_once_they_are_asked_for() {
 
 #[test]
 fn a_bounded_number_of_claims_is_kept_for_a_reconnecting_requester() {
-    let (mut lease, context) = (
-        granted(&job("count", 1_025, 1), false),
-        Context::new(config(1)),
-    );
+    let mut lease = granted(&job("count", 1_025, 1), false);
+    let context = Context::new(config(1));
     for task in 0..1_025 {
         work(&mut lease, task..task + 1, "right");
         assert!(lease.next_claim(LeaseId::default(), &context).is_some());
     }
     lease.claim_again();
     let again = std::iter::from_fn(|| lease.next_claim(LeaseId::default(), &context));
-    let rows = again.map(|(message, _)| {
-        if let Message::Claim(claim) = message {
-            claim.results.len()
-        } else {
-            0
-        }
+    let rows = again.map(|(message, _)| match message {
+        Message::Claim(claim) => claim.results.len(),
+        _ => 0,
     });
     assert_eq!(rows.sum::<usize>(), 1_024);
 }

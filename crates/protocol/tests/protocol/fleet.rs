@@ -1,7 +1,7 @@
 //! Who belongs to a fleet, and who learns of it. specs/fleet.md.
 
 use crate::world::{World, contact_of, model::Behaviour, seconds};
-use pocketmesh_protocol::{Command, FleetCommand, Input, Reply, fleet};
+use pocketmesh_protocol::{Command, FleetCommand, Input, Reply, fleet::Refusal};
 use pocketmesh_types::{Hash, PeerId, UnixTime, limits};
 use pocketmesh_wire::{
     Key, Message,
@@ -18,12 +18,8 @@ pub fn fleet_of(members: usize, others: usize) -> (World, PeerId, Vec<PeerId>) {
     let owner = world.add(Behaviour::Honest, 0);
     world.node_mut(owner).fleet_key = Some(OWNER_KEY);
     world.restart(owner, seconds(1));
-    let devices: Vec<PeerId> = (0..others)
-        .map(|_| world.add(Behaviour::Honest, 0))
-        .collect();
-    for &device in &devices {
-        world.connect(owner, device);
-    }
+    let devices = world.add_honest(others, 0);
+    world.connect_all(owner, &devices);
     for &device in &devices[..members] {
         let invitation = invite(&mut world, owner);
         assert_eq!(join(&mut world, device, invitation), Reply::FleetChanged);
@@ -53,7 +49,7 @@ fn join(world: &mut World, device: PeerId, invitation: Invitation) -> Reply {
     ask(world, device, FleetCommand::Join { invitation, name })
 }
 
-fn refusal(refusal: &fleet::Refusal) -> Reply {
+fn refusal(refusal: &Refusal) -> Reply {
     Reply::Refused(refusal.to_string())
 }
 
@@ -61,6 +57,16 @@ fn names(world: &World, device: PeerId) -> Vec<String> {
     let list = world.peer(device).fleet().list();
     let members = list.map_or(&[][..], |list| &list.members[..]);
     members.iter().map(|member| member.name.clone()).collect()
+}
+
+/// A list of one member that never expires.
+fn list_of(peer: PeerId, name: &str, serial: u64) -> MemberList {
+    let name = name.into();
+    MemberList {
+        serial,
+        members: vec![Member { peer, name }],
+        expires: UnixTime(u64::MAX),
+    }
 }
 
 /// Tells every peer the time, as drivers do every few seconds.
@@ -105,10 +111,8 @@ fn an_invited_device_finds_the_owners_device_by_its_address() {
         contacts: Vec::new(),
         ..invitation
     };
-    assert_eq!(
-        join(&mut world, other, nowhere),
-        refusal(&fleet::Refusal::Unreachable)
-    );
+    let reply = join(&mut world, other, nowhere);
+    assert_eq!(reply, refusal(&Refusal::Unreachable));
 }
 
 #[test]
@@ -116,7 +120,7 @@ fn a_secret_is_good_for_one_device_and_for_a_quarter_of_an_hour() {
     let (mut world, owner, devices) = fleet_of(0, 3);
     let used = invite(&mut world, owner);
     join(&mut world, devices[0], used.clone());
-    let not_accepted = refusal(&fleet::Refusal::NotAccepted);
+    let not_accepted = refusal(&Refusal::NotAccepted);
     assert_eq!(join(&mut world, devices[1], used), not_accepted);
 
     let wrong = Invitation {
@@ -135,10 +139,8 @@ fn a_secret_is_good_for_one_device_and_for_a_quarter_of_an_hour() {
     };
     assert_eq!(join(&mut world, devices[1], with_slow_clock), not_accepted);
     world.run_for(limits::CLOCK_SKEW);
-    assert_eq!(
-        join(&mut world, devices[1], old),
-        refusal(&fleet::Refusal::Expired)
-    );
+    let reply = join(&mut world, devices[1], old);
+    assert_eq!(reply, refusal(&Refusal::Expired));
     assert_eq!(names(&world, owner), ["desktop", "phone"]);
 }
 
@@ -149,16 +151,16 @@ fn only_the_owners_device_invites_and_removes() {
     let remove = |name: &str| FleetCommand::Remove(name.into());
     world.node_mut(devices[0]).fleet_key = Some([8; 32]);
     world.restart(devices[0], seconds(1));
-    let not_owner = refusal(&fleet::Refusal::NotOwner("desktop".into()));
+    let not_owner = refusal(&Refusal::NotOwner("desktop".into()));
     assert_eq!(ask(&mut world, devices[0], invite("mine")), not_owner);
     assert_eq!(ask(&mut world, devices[0], remove("phone-2")), not_owner);
     assert_eq!(
         ask(&mut world, owner, remove("desktop")),
-        refusal(&fleet::Refusal::Owner)
+        refusal(&Refusal::Owner)
     );
     assert_eq!(
         ask(&mut world, owner, remove("tablet")),
-        refusal(&fleet::Refusal::NoMember("tablet".into()))
+        refusal(&Refusal::NoMember("tablet".into()))
     );
 }
 
@@ -196,7 +198,7 @@ fn a_device_that_leaves_is_taken_off_the_list() {
     let (mut world, owner, devices) = fleet_of(2, 2);
     assert_eq!(
         ask(&mut world, owner, FleetCommand::Leave),
-        refusal(&fleet::Refusal::Owner)
+        refusal(&Refusal::Owner)
     );
     let left = ask(&mut world, devices[0], FleetCommand::Leave);
     assert_eq!(left, Reply::FleetChanged);
@@ -210,14 +212,7 @@ fn a_device_that_leaves_is_taken_off_the_list() {
 fn forged_and_old_lists_change_nothing() {
     let (mut world, owner, devices) = fleet_of(1, 2);
     let before = world.peer(devices[0]).fleet().list().unwrap().clone();
-    let only = |peer, serial| MemberList {
-        serial,
-        members: vec![Member {
-            peer,
-            name: "thief".into(),
-        }],
-        expires: UnixTime(u64::MAX),
-    };
+    let only = |peer, serial| list_of(peer, "thief", serial);
     let owners = Key::from_seed(&OWNER_KEY);
     let mut forged = SignedList::sign(&only(devices[0], u64::MAX), &Key::from_seed(&[8; 32]));
     let of_another_fleet = forged.clone();
@@ -225,7 +220,7 @@ fn forged_and_old_lists_change_nothing() {
     let old = SignedList::sign(&only(devices[0], before.serial - 1), &owners);
     for list in [Some(of_another_fleet), Some(forged), Some(old), None] {
         let message = Message::from(FleetList { list, slots: 2 });
-        world.inject(devices[1], devices[0], message, Vec::new());
+        world.send(devices[1], devices[0], message);
     }
     world.run_for(seconds(1));
     assert_eq!(world.peer(devices[0]).fleet().list(), Some(&before));
@@ -274,31 +269,19 @@ fn a_stranger_learns_nothing() {
     let stranger = devices[1];
     world.connect(stranger, devices[0]);
     world.run_for(seconds(1));
-    let theirs = MemberList {
-        serial: 1,
-        members: vec![Member {
-            peer: stranger,
-            name: "x".into(),
-        }],
-        expires: UnixTime(u64::MAX),
-    };
+    let theirs = list_of(stranger, "x", 1);
     let join = FleetJoin {
         secret: Hash([1; 32]),
         name: "x".into(),
     };
     world.keep_log = true;
     for to in [owner, devices[0]] {
-        world.inject(stranger, to, join.clone().into(), Vec::new());
+        world.send(stranger, to, join.clone());
         for list in [
             None,
             Some(SignedList::sign(&theirs, &Key::from_seed(&[9; 32]))),
         ] {
-            world.inject(
-                stranger,
-                to,
-                FleetList { list, slots: 2 }.into(),
-                Vec::new(),
-            );
+            world.send(stranger, to, FleetList { list, slots: 2 });
         }
         world.run_for(seconds(60));
         assert!(world.log.is_empty(), "no answer: {:?}", world.log);

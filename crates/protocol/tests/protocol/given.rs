@@ -1,9 +1,13 @@
 //! A worker may only make claims about tasks that it was assigned, and a bounded number of its
 //! claims is kept. specs/proofs.md §2.
 
-use crate::world::{World, audited, id_of, job, millis, model::Behaviour, model::run_of, seconds};
-use pocketmesh_protocol::{End, Inputs};
-use pocketmesh_types::{Auditors, ClaimId, JobSpec, LeaseId, PeerId, Target, TaskIndex, limits};
+use crate::{
+    auditing::target,
+    steps::right_outcome,
+    world::{World, audited, id_of, job, millis, model::Behaviour, seconds},
+};
+use pocketmesh_protocol::Inputs;
+use pocketmesh_types::{Auditors, ClaimId, JobId, JobSpec, LeaseId, PeerId, TaskIndex, limits};
 use pocketmesh_wire::{
     Message, envelope,
     message::{Claim, Claimed},
@@ -11,23 +15,23 @@ use pocketmesh_wire::{
 
 /// The current lease of a worker.
 fn lease_of(world: &World, requester: PeerId, job: &JobSpec, worker: PeerId) -> LeaseId {
-    let view = world.peer(requester).jobs().get(&id_of(job)).unwrap();
-    *view
-        .live()
-        .find(|(_, granted)| granted.worker() == worker)
-        .unwrap()
-        .0
+    let view = world.shown(requester, id_of(job));
+    let lease = view.live().find(|(_, granted)| granted.worker() == worker);
+    *lease.unwrap().0
+}
+
+/// The tasks that were assigned under a lease.
+fn given(world: &World, requester: PeerId, job: JobId, lease: LeaseId) -> Vec<TaskIndex> {
+    let view = world.shown(requester, job);
+    view.leases()[&lease].given().iter().collect()
 }
 
 fn claim(job: &JobSpec, lease: LeaseId, tasks: impl IntoIterator<Item = TaskIndex>) -> Message {
-    let row = |task| {
-        let run = run_of(job, task, &Inputs::None);
-        Claimed {
-            task,
-            input: None,
-            outcome: crate::world::model::right(&run).0.outcome,
-            salt: None,
-        }
+    let row = |task| Claimed {
+        task,
+        input: None,
+        outcome: right_outcome(job, task),
+        salt: None,
     };
     Claim {
         job: id_of(job),
@@ -43,24 +47,18 @@ fn claims_about_unassigned_tasks_cost_the_lease_and_leave_nothing() {
     let (mut world, requester, workers) = World::mesh(400, 3);
     let job = job("count", 100_000, 1);
     world.node_mut(workers[0]).behaviour = Behaviour::Silent;
-    let id = world.submit(requester, &job, Inputs::None);
+    let id = world.submit_plain(requester, &job);
     world.run_for(seconds(3));
     let lease = lease_of(&world, requester, &job, workers[0]);
-    let given = world.peer(requester).jobs().get(&id).unwrap().leases()[&lease]
-        .given()
-        .clone();
+    let given = world.shown(requester, id).leases()[&lease].given().clone();
     let others: Vec<TaskIndex> = (0..job.tasks)
         .filter(|task| !given.contains(*task))
         .take(100_000)
         .collect();
     let before = world.node(requester).claims.clone();
     for tasks in others.chunks(100) {
-        world.inject(
-            workers[0],
-            requester,
-            claim(&job, lease, tasks.iter().copied()),
-            Vec::new(),
-        );
+        let claim = claim(&job, lease, tasks.iter().copied());
+        world.send(workers[0], requester, claim);
     }
     assert_eq!(
         world.node(requester).claims,
@@ -73,7 +71,7 @@ fn claims_about_unassigned_tasks_cost_the_lease_and_leave_nothing() {
         [(workers[0], "a result of a task that it was not given")],
         "after the first claim"
     );
-    let view = world.peer(requester).jobs().get(&id).unwrap();
+    let view = world.shown(requester, id);
     assert!(view.is_excluded(&workers[0]) && view.live().all(|(live, _)| *live != lease));
     assert!(
         view.leases()[&lease].given().is_empty(),
@@ -86,29 +84,21 @@ fn one_unassigned_task_invalidates_a_whole_claim() {
     let (mut world, requester, workers) = World::mesh(401, 2);
     let job = job("count", 1_000, 1);
     world.node_mut(workers[0]).behaviour = Behaviour::Silent;
-    let id = world.submit(requester, &job, Inputs::None);
+    let id = world.submit_plain(requester, &job);
     world.run_for(seconds(3));
     let lease = lease_of(&world, requester, &job, workers[0]);
-    let mut tasks: Vec<TaskIndex> = world.peer(requester).jobs().get(&id).unwrap().leases()[&lease]
-        .given()
-        .iter()
-        .collect();
+    let mut tasks = given(&world, requester, id, lease);
     tasks.push(999);
-    world.inject(workers[0], requester, claim(&job, lease, tasks), Vec::new());
+    world.send(workers[0], requester, claim(&job, lease, tasks));
     assert_eq!(world.node(requester).banned.len(), 1);
-    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
-    world.assert_right(requester, &job, &Inputs::None);
+    world.complete_right(requester, &job, seconds(120));
 }
 
 /// Messages arrive three times, acknowledgements get lost, connections break, and slow workers
 /// claim after others have decided.
 #[test]
 fn repeated_and_late_messages_are_not_misbehaviour() {
-    let target = Target {
-        by: Auditors::Mesh,
-        ..Target::default()
-    };
-    for (number, policy) in [(0, None), (1, Some(target))] {
+    for (number, policy) in [(0, None), (1, Some(target(Auditors::Mesh)))] {
         let (mut world, requester, workers) = World::mesh(402 + number, 4);
         let plain = job("count", 3_000, 2);
         let job = policy.map_or(plain.clone(), |target| audited(plain, target));
@@ -116,14 +106,14 @@ fn repeated_and_late_messages_are_not_misbehaviour() {
         world.lose =
             |message| matches!(message, Message::ClaimAck(ack) if ack.claim.as_bytes()[0] % 2 == 0);
         world.node_mut(workers[1]).behaviour = Behaviour::Moody;
-        let id = world.submit(requester, &job, Inputs::None);
+        let id = world.submit_plain(requester, &job);
         for _ in 0..5 {
             world.run_for(millis(1_300));
             world.disconnect(requester, workers[0]);
             world.run_for(millis(700));
             world.connect(requester, workers[0]);
         }
-        assert_eq!(world.finish(requester, id, seconds(600)), End::Complete);
+        world.complete(requester, id, seconds(600));
         world.run_for(seconds(60));
         world.assert_right(requester, &job, &Inputs::None);
         assert_eq!(world.node(requester).banned, [], "nobody was banned");
@@ -134,37 +124,29 @@ fn repeated_and_late_messages_are_not_misbehaviour() {
 /// Each claim states one new result, and repeats all old ones.
 #[test]
 fn kept_claims_are_bounded_by_the_tasks_that_were_assigned() {
-    let (mut world, requester, workers) = World::mesh(404, 2);
-    world.node_mut(workers[0]).behaviour = Behaviour::Silent;
+    let (mut world, requester, workers) = World::mesh_with(404, 2, &[(0, Behaviour::Silent)]);
     world.node_mut(workers[0]).slots = 64;
     world.restart(workers[0], millis(10));
     let job = job("count", 100_000, 1);
-    let id = world.submit(requester, &job, Inputs::None);
+    let id = world.submit_plain(requester, &job);
     world.run_for(seconds(3));
     let lease = lease_of(&world, requester, &job, workers[0]);
-    let given = |world: &World| -> Vec<TaskIndex> {
-        world.peer(requester).jobs().get(&id).unwrap().leases()[&lease]
-            .given()
-            .iter()
-            .collect()
-    };
     let (mut said, mut kept_rows, mut said_rows) = (Vec::new(), 0, 0);
     for _ in 0..400 {
-        let Some(next) = given(&world).into_iter().find(|task| !said.contains(task)) else {
+        let tasks = given(&world, requester, id, lease);
+        let Some(next) = tasks.into_iter().find(|task| !said.contains(task)) else {
             break;
         };
         said.push(next);
         let message = claim(&job, lease, said.iter().copied());
         let name = ClaimId(envelope::id(&message));
-        world.inject(workers[0], requester, message, Vec::new());
+        world.send(workers[0], requester, message);
         said_rows += said.len();
-        kept_rows += if world.node(requester).claims.contains(&name) {
-            said.len()
-        } else {
-            0
-        };
+        if world.node(requester).claims.contains(&name) {
+            kept_rows += said.len();
+        }
     }
-    let bound = 2 * given(&world).len() + limits::TASKS_PER_MESSAGE_MAX;
+    let bound = 2 * given(&world, requester, id, lease).len() + limits::TASKS_PER_MESSAGE_MAX;
     assert!(
         said_rows > 4 * bound,
         "{said_rows} rows are many more than {bound}"

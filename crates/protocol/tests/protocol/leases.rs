@@ -1,60 +1,36 @@
 //! Leases, from both sides: streaming, silence, hedges, returned tasks, and every way in which a
 //! lease can end. specs/leases.md.
 
-use crate::world::{World, fuel, job, millis, model::Behaviour, seconds};
+use crate::{
+    steps::verified,
+    world::{World, fuel, job, millis, model::Behaviour, seconds},
+};
 use pocketmesh_protocol::{
     Effect, End, Input, Inputs, Peer,
-    compute::{Event, LeaseEnded, jobs::view::JobView, status::WorkerView},
+    compute::{Event, LeaseEnded},
 };
-use pocketmesh_types::{Credits, JobId, LeaseId, PeerId, PerGib, Price, ServiceSet, TaskInput};
+use pocketmesh_types::{Credits, PeerId, PerGib, Price, ServiceSet, TaskInput};
 use pocketmesh_wire::{
     Message,
     message::{Assign, Assigned, DeclineReason, EndReason, Lease},
 };
 
-fn shown(world: &World, requester: PeerId, id: JobId) -> JobView<'_> {
-    world.peer(requester).jobs().get(&id).unwrap()
-}
-
-fn view(world: &World, requester: PeerId, id: JobId, worker: PeerId) -> WorkerView {
-    shown(world, requester, id)
-        .workers()
-        .into_iter()
-        .find(|view| view.worker == worker)
-        .unwrap()
-}
+const SILENT: LeaseEnded = LeaseEnded::Ended(EndReason::Silent);
+const JOB_DONE: LeaseEnded = LeaseEnded::Ended(EndReason::JobDone);
 
 fn over(world: &World, requester: PeerId, worker: PeerId) -> Vec<LeaseEnded> {
-    let events = world
-        .node(requester)
-        .events
-        .iter()
-        .filter_map(|(_, event)| match event {
-            Event::LeaseEnded {
-                worker: who,
-                reason,
-                ..
-            } if *who == worker => Some(*reason),
-            _ => None,
-        });
-    events.collect()
+    let its = world.leases_over(requester).filter(|(of, _)| *of == worker);
+    its.map(|(_, reason)| reason).collect()
 }
 
 #[test]
 fn a_silent_worker_is_replaced() {
     for replicas in [1, 2] {
-        let (mut world, requester, workers) = World::mesh(30, 3);
-        world.node_mut(workers[0]).behaviour = Behaviour::Silent;
-        let job = job("count", 2_000, replicas);
-        let id = world.submit(requester, &job, Inputs::None);
-        assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
-        world.assert_right(requester, &job, &Inputs::None);
+        let (mut world, requester, workers) = World::mesh_with(30, 3, &[(0, Behaviour::Silent)]);
+        let id = world.run_right(requester, &job("count", 2_000, replicas), seconds(120));
+        assert_eq!(over(&world, requester, workers[0])[0], SILENT);
         assert_eq!(
-            over(&world, requester, workers[0])[0],
-            LeaseEnded::Ended(EndReason::Silent)
-        );
-        assert_eq!(
-            view(&world, requester, id, workers[0]).owed,
+            world.worker(requester, id, workers[0]).owed,
             Credits::default()
         );
     }
@@ -63,10 +39,9 @@ fn a_silent_worker_is_replaced() {
 #[test]
 fn a_worker_that_never_finishes_does_not_block_a_job() {
     for replicas in [1, 2] {
-        let (mut world, requester, workers) = World::mesh(31, 4);
-        world.node_mut(workers[0]).behaviour = Behaviour::Sleeper;
+        let (mut world, requester, workers) = World::mesh_with(31, 4, &[(0, Behaviour::Sleeper)]);
         let job = job("count", 20, replicas);
-        let id = world.submit(requester, &job, Inputs::None);
+        let id = world.submit_plain(requester, &job);
         assert_eq!(
             world.finish(requester, id, seconds(20)),
             End::Complete,
@@ -76,7 +51,7 @@ fn a_worker_that_never_finishes_does_not_block_a_job() {
         world.run_for(seconds(200));
         assert_eq!(
             over(&world, requester, workers[0]),
-            [LeaseEnded::Ended(EndReason::Silent)],
+            [SILENT],
             "in the end its lease is ended"
         );
     }
@@ -92,56 +67,42 @@ fn workers_on_busy_devices_get_the_time_that_they_need() {
     }
     let mut job = job("count", 24, 1);
     job.limits.wall_ms = 30_000;
-    let id = world.submit(requester, &job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(6_000)), End::Complete);
-    world.assert_right(requester, &job, &Inputs::None);
-    let silent = LeaseEnded::Ended(EndReason::Silent);
+    world.run_right(requester, &job, seconds(6_000));
     for worker in workers {
-        assert!(!over(&world, requester, worker).contains(&silent));
+        assert!(!over(&world, requester, worker).contains(&SILENT));
     }
 }
 
 #[test]
 fn a_worker_whose_tasks_stand_still_is_found_by_its_heartbeats() {
-    let (mut world, requester, workers) = World::mesh(52, 4);
-    world.node_mut(workers[0]).behaviour = Behaviour::Stalls;
-    world.submit(requester, &job("count", 20, 1), Inputs::None);
+    let (mut world, requester, workers) = World::mesh_with(52, 4, &[(0, Behaviour::Stalls)]);
+    world.submit_plain(requester, &job("count", 20, 1));
     // The first heartbeat comes after 5 s and reports the last progress. Two more report none.
     world.run_for(seconds(13));
     assert_eq!(over(&world, requester, workers[0]), []);
     world.run_for(seconds(4));
-    assert_eq!(
-        over(&world, requester, workers[0]),
-        [LeaseEnded::Ended(EndReason::Silent)]
-    );
+    assert_eq!(over(&world, requester, workers[0]), [SILENT]);
 }
 
 #[test]
 fn a_worker_that_claims_progress_for_ever_is_given_up() {
-    let (mut world, requester, workers) = World::mesh(53, 4);
-    world.node_mut(workers[0]).behaviour = Behaviour::Pretends;
-    let job = job("count", 20, 1);
-    let id = world.submit(requester, &job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(20)), End::Complete);
+    let (mut world, requester, workers) = World::mesh_with(53, 4, &[(0, Behaviour::Pretends)]);
+    world.run_complete(requester, &job("count", 20, 1), seconds(20));
     // Twenty times twice the limit of 20 s and a minute.
     world.run_for(seconds(1_970));
     assert_eq!(over(&world, requester, workers[0]), []);
     world.run_for(seconds(40));
-    assert_eq!(
-        over(&world, requester, workers[0]),
-        [LeaseEnded::Ended(EndReason::Silent)]
-    );
+    assert_eq!(over(&world, requester, workers[0]), [SILENT]);
 }
 
 #[test]
 fn a_worker_that_leaves_is_replaced() {
     let (mut world, requester, workers) = World::mesh(32, 3);
     let job = job("count", 1_000, 2);
-    let id = world.submit(requester, &job, Inputs::None);
+    world.submit_plain(requester, &job);
     world.run_for(seconds(5));
     world.kill(workers[1]);
-    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
-    world.assert_right(requester, &job, &Inputs::None);
+    world.complete_right(requester, &job, seconds(120));
     assert_eq!(
         over(&world, requester, workers[1]),
         [LeaseEnded::Disconnected]
@@ -153,27 +114,23 @@ fn a_worker_that_reconnects_in_time_loses_nothing_and_runs_nothing_twice() {
     for replicas in [1, 2] {
         let (mut world, requester, workers) = World::mesh(33, 3);
         let job = job("count", 1_000, replicas);
-        let id = world.submit(requester, &job, Inputs::None);
+        let id = world.submit_plain(requester, &job);
         for _ in 0..5 {
             world.run_for(millis(1_700));
             world.disconnect(requester, workers[0]);
             world.run_for(millis(1_900));
             world.connect(requester, workers[0]);
         }
-        assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
-        world.assert_right(requester, &job, &Inputs::None);
+        world.complete_right(requester, &job, seconds(120));
         world.run_for(seconds(2));
-        assert_eq!(
-            over(&world, requester, workers[0]),
-            [LeaseEnded::Ended(EndReason::JobDone)]
-        );
+        assert_eq!(over(&world, requester, workers[0]), [JOB_DONE]);
         let ran = &world.node(workers[0]).ran;
         assert!(
             ran.values().all(|&count| count == 1),
             "no task twice at one worker"
         );
         assert_eq!(
-            view(&world, requester, id, workers[0]).accepted,
+            world.worker(requester, id, workers[0]).accepted,
             ran.len() as u64,
             "all that it ran is accepted"
         );
@@ -184,7 +141,7 @@ fn a_worker_that_reconnects_in_time_loses_nothing_and_runs_nothing_twice() {
 fn a_restarted_worker_is_noticed_at_once_and_works_again() {
     let (mut world, requester, workers) = World::mesh(34, 2);
     let job = job("count", 1_000, 2);
-    let id = world.submit(requester, &job, Inputs::None);
+    world.submit_plain(requester, &job);
     world.run_for(seconds(5));
     let accepted = world.node(workers[0]).accepted;
     world.restart(workers[0], millis(100));
@@ -198,8 +155,7 @@ fn a_restarted_worker_is_noticed_at_once_and_works_again() {
         world.node(workers[0]).accepted > accepted + 50,
         "it has a new lease"
     );
-    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
-    world.assert_right(requester, &job, &Inputs::None);
+    world.complete_right(requester, &job, seconds(120));
 }
 
 #[test]
@@ -208,21 +164,21 @@ fn a_hedge_seat_wins_and_the_late_correct_claim_is_paid_too() {
         let (mut world, requester, workers) = World::mesh(35, 4);
         world.node_mut(workers[0]).speed = seconds(15);
         let job = job("count", 60, replicas);
-        let id = world.submit(requester, &job, Inputs::None);
+        let id = world.submit_plain(requester, &job);
         assert_eq!(
             world.finish(requester, id, seconds(10)),
             End::Complete,
             "long before the slow one is done"
         );
         world.assert_right(requester, &job, &Inputs::None);
-        let slow = view(&world, requester, id, workers[0]);
+        let slow = world.worker(requester, id, workers[0]);
         assert_eq!(
             (slow.done, slow.leased),
             (0, true),
             "the requester waits for its seats"
         );
         world.run_for(seconds(40));
-        let slow = view(&world, requester, id, workers[0]);
+        let slow = world.worker(requester, id, workers[0]);
         let ran = world.node(workers[0]).ran.len() as u64;
         assert!(
             ran > 0 && slow.late == ran && slow.accepted == ran,
@@ -235,21 +191,14 @@ fn a_hedge_seat_wins_and_the_late_correct_claim_is_paid_too() {
             owed,
             "and it knows"
         );
-        assert_eq!(
-            over(&world, requester, workers[0]),
-            [LeaseEnded::Ended(EndReason::JobDone)]
-        );
+        assert_eq!(over(&world, requester, workers[0]), [JOB_DONE]);
     }
 }
 
 #[test]
 fn tasks_that_take_long_are_hedged_by_idle_workers_only() {
-    let (mut world, requester, workers) = World::mesh(36, 3);
-    world.node_mut(workers[0]).behaviour = Behaviour::Moody;
-    let job = job("count", 300, 1);
-    let id = world.submit(requester, &job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
-    world.assert_right(requester, &job, &Inputs::None);
+    let (mut world, requester, _) = World::mesh_with(36, 3, &[(0, Behaviour::Moody)]);
+    world.run_right(requester, &job("count", 300, 1), seconds(60));
     assert!(world.executions("count").values().all(|&count| count <= 2));
 }
 
@@ -259,24 +208,18 @@ fn returning_tasks_and_declining_leases_cost_no_reputation() {
         let (mut world, requester, workers) = World::mesh(37, 3);
         world.node_mut(workers[0]).behaviour = behaviour;
         let job = job("count", 300, 2);
-        let id = world.submit(requester, &job, Inputs::None);
+        let id = world.submit_plain(requester, &job);
         assert_eq!(
             world.finish(requester, id, seconds(60)),
             End::Complete,
             "{behaviour:?}"
         );
         world.assert_right(requester, &job, &Inputs::None);
-        let failed = |reason: &LeaseEnded| {
-            matches!(
-                reason,
-                LeaseEnded::Ended(EndReason::Silent | EndReason::Refuted)
-            )
-        };
-        assert!(
-            !over(&world, requester, workers[0]).iter().any(failed),
-            "{behaviour:?}"
-        );
-        assert!(!view(&world, requester, id, workers[0]).excluded);
+        for failure in [EndReason::Silent, EndReason::Refuted] {
+            let failed = world.dismissed(requester, failure);
+            assert!(!failed.contains(&workers[0]), "{behaviour:?}");
+        }
+        assert!(!world.worker(requester, id, workers[0]).excluded);
     }
 }
 
@@ -285,7 +228,7 @@ fn a_paused_device_returns_its_tasks_and_keeps_finished_results() {
     for replicas in [1, 2] {
         let (mut world, requester, workers) = World::mesh(38, 3);
         let job = job("count", 4_000, replicas);
-        let id = world.submit(requester, &job, Inputs::None);
+        let id = world.submit_plain(requester, &job);
         world.run_for(seconds(4));
         world.tell(workers[0], Input::DeviceChanged { slots: 0 });
         world.run_for(seconds(2));
@@ -294,7 +237,7 @@ fn a_paused_device_returns_its_tasks_and_keeps_finished_results() {
             over(&world, requester, workers[0]),
             [LeaseEnded::Declined(DeclineReason::DevicePaused)]
         );
-        let seen = view(&world, requester, id, workers[0]);
+        let seen = world.worker(requester, id, workers[0]);
         assert!(
             seen.done > 20 && seen.accepted == seen.done,
             "all that it had committed to counts: {seen:?}"
@@ -303,11 +246,10 @@ fn a_paused_device_returns_its_tasks_and_keeps_finished_results() {
         world.tell(workers[0], Input::DeviceChanged { slots: 2 });
         world.run_for(seconds(40));
         assert!(
-            view(&world, requester, id, workers[0]).accepted > seen.accepted,
+            world.worker(requester, id, workers[0]).accepted > seen.accepted,
             "it bids again"
         );
-        assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
-        world.assert_right(requester, &job, &Inputs::None);
+        world.complete_right(requester, &job, seconds(120));
     }
 }
 
@@ -317,7 +259,7 @@ fn a_finishing_device_completes_only_the_tasks_that_it_has_begun() {
     let worker = workers[0];
     world.node_mut(worker).speed = seconds(10);
     world.tell(worker, Input::DeviceChanged { slots: 1 });
-    let id = world.submit(requester, &job("count", 20, 1), Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 20, 1));
     world.run_for(seconds(5));
     assert_eq!(
         world.peer(worker).load(),
@@ -329,16 +271,16 @@ fn a_finishing_device_completes_only_the_tasks_that_it_has_begun() {
     world.run_for(seconds(60));
     assert_eq!(world.peer(worker).load(), (0, 0), "it has left");
     assert_eq!(world.peer(worker).bidding().bid, bids);
-    assert_eq!(view(&world, requester, id, worker).accepted, 1);
+    assert_eq!(world.worker(requester, id, worker).accepted, 1);
     world.tell(worker, Input::Finishing(false));
-    assert_eq!(world.finish(requester, id, seconds(600)), End::Complete);
+    world.complete(requester, id, seconds(600));
 }
 
 #[test]
 fn workers_that_leave_at_once_confirm_each_others_results_when_they_are_back() {
     let (mut world, requester, workers) = World::mesh(51, 2);
     let job = job("count", 2_000, 2);
-    let id = world.submit(requester, &job, Inputs::None);
+    let id = world.submit_plain(requester, &job);
     world.run_for(seconds(4));
     let pause = |world: &mut World, slots| {
         for &worker in &workers {
@@ -348,11 +290,10 @@ fn workers_that_leave_at_once_confirm_each_others_results_when_they_are_back() {
     pause(&mut world, 0);
     world.run_for(seconds(2));
     pause(&mut world, 2);
-    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
-    world.assert_right(requester, &job, &Inputs::None);
+    world.complete_right(requester, &job, seconds(120));
     world.run_for(seconds(1));
     for &worker in &workers {
-        let seen = view(&world, requester, id, worker);
+        let seen = world.worker(requester, id, worker);
         assert_eq!(
             (seen.done, seen.accepted),
             (2_000, 2_000),
@@ -368,22 +309,18 @@ fn a_job_goes_on_although_all_its_workers_fail_at_most_tasks() {
     for &worker in &workers {
         world.node_mut(worker).behaviour = Behaviour::FailsMost;
     }
-    let job = job("count", 20, 2);
-    let id = world.submit(requester, &job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(900)), End::Complete);
-    world.assert_right(requester, &job, &Inputs::None);
+    world.run_right(requester, &job("count", 20, 2), seconds(900));
 }
 
 #[test]
 fn a_worker_with_a_full_disk_returns_its_tasks_until_there_is_room() {
     let (mut world, requester, workers) = World::mesh(49, 3);
-    let job = job("count", 6_000, 1);
-    let id = world.submit(requester, &job, Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 6_000, 1));
     world.run_for(seconds(4));
     world.tell(workers[0], Input::DiskFull(true));
     world.run_for(seconds(2));
     assert_eq!(world.peer(workers[0]).load(), (0, 0), "it has left");
-    let left = view(&world, requester, id, workers[0]);
+    let left = world.worker(requester, id, workers[0]);
     assert!(
         left.done > 20 && left.accepted == left.done && !left.excluded,
         "{left:?}"
@@ -391,10 +328,10 @@ fn a_worker_with_a_full_disk_returns_its_tasks_until_there_is_room() {
     world.tell(workers[0], Input::DiskFull(false));
     world.run_for(seconds(40));
     assert!(
-        view(&world, requester, id, workers[0]).accepted > left.accepted,
+        world.worker(requester, id, workers[0]).accepted > left.accepted,
         "it bids again"
     );
-    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
+    world.complete(requester, id, seconds(120));
 }
 
 #[test]
@@ -402,50 +339,40 @@ fn a_requester_with_a_full_disk_assigns_nothing_until_there_is_room() {
     for replicas in [1, 2] {
         let (mut world, requester, workers) = World::mesh(50, 3);
         let job = job("count", 6_000, replicas);
-        let id = world.submit(requester, &job, Inputs::None);
+        let id = world.submit_plain(requester, &job);
         world.run_for(seconds(4));
         world.tell(requester, Input::DiskFull(true));
         world.run_for(seconds(5));
-        let done = shown(&world, requester, id).progress().done;
+        let done = world.shown(requester, id).progress().done;
         world.run_for(seconds(600));
-        let progress = shown(&world, requester, id).progress();
+        let progress = world.shown(requester, id).progress();
         assert!(done > 100 && progress.done == done, "{progress:?}");
         assert_eq!(world.end_of(requester, id), None);
         world.tell(requester, Input::DiskFull(false));
-        assert_eq!(world.finish(requester, id, seconds(240)), End::Complete);
-        world.assert_right(requester, &job, &Inputs::None);
-        assert!(
-            !workers
-                .iter()
-                .any(|&worker| view(&world, requester, id, worker).excluded),
-            "nobody is blamed"
-        );
+        world.complete_right(requester, &job, seconds(240));
+        let is_blamed = |&worker: &PeerId| world.worker(requester, id, worker).excluded;
+        assert!(!workers.iter().any(is_blamed), "nobody is blamed");
     }
 }
 
 #[test]
 fn a_peer_that_cannot_be_paid_serves_nobody() {
     let (mut world, requester, workers) = World::mesh(48, 3);
-    let job = job("count", 4_000, 1);
-    let id = world.submit(requester, &job, Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 4_000, 1));
     world.run_for(seconds(4));
-    world.tell(
-        workers[0],
-        Input::CreditFailed {
-            reason: "the disk is full".into(),
-        },
-    );
+    let reason = "the disk is full".into();
+    world.tell(workers[0], Input::CreditFailed { reason });
     world.run_for(seconds(2));
     assert_eq!(world.peer(workers[0]).load(), (0, 0), "it has left");
-    let left = view(&world, requester, id, workers[0]);
+    let left = world.worker(requester, id, workers[0]);
     assert!(
         left.done > 20 && left.accepted == left.done,
         "what it has done is not lost: {left:?}"
     );
     world.tell(workers[0], Input::DeviceChanged { slots: 2 });
-    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
+    world.complete(requester, id, seconds(120));
     assert_eq!(
-        view(&world, requester, id, workers[0]).accepted,
+        world.worker(requester, id, workers[0]).accepted,
         left.accepted,
         "and it no longer bids"
     );
@@ -454,7 +381,7 @@ fn a_peer_that_cannot_be_paid_serves_nobody() {
 #[test]
 fn lost_acknowledgements_do_not_keep_a_worker_from_leaving() {
     let (mut world, requester, workers) = World::mesh(46, 2);
-    world.submit(requester, &job("count", 4_000, 1), Inputs::None);
+    world.submit_plain(requester, &job("count", 4_000, 1));
     world.run_for(seconds(2));
     world.lose = |message| matches!(message, Message::ClaimAck(_) | Message::Verdicts(_));
     world.run_for(seconds(1));
@@ -470,13 +397,9 @@ fn lost_acknowledgements_do_not_keep_a_worker_from_leaving() {
 
 #[test]
 fn a_host_without_outcomes_gets_no_more_tasks() {
-    let (mut world, requester, workers) = World::mesh(39, 3);
-    world.node_mut(workers[0]).behaviour = Behaviour::NoOutcome;
-    let job = job("count", 300, 1);
-    let id = world.submit(requester, &job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
-    world.assert_right(requester, &job, &Inputs::None);
-    assert!(world.node(workers[0]).ran.values().sum::<u32>() < 20);
+    let (mut world, requester, workers) = World::mesh_with(39, 3, &[(0, Behaviour::NoOutcome)]);
+    world.run_right(requester, &job("count", 300, 1), seconds(60));
+    assert!(world.runs_at(workers[0]) < 20);
 }
 
 #[test]
@@ -485,20 +408,15 @@ fn a_task_returned_three_times_is_run_here() {
     workers
         .iter()
         .for_each(|&worker| world.node_mut(worker).behaviour = Behaviour::NoOutcome);
-    let job = job("count", 3, 1);
-    let id = world.submit(requester, &job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
-    world.assert_right(requester, &job, &Inputs::None);
-    assert_eq!(shown(&world, requester, id).counts().own_runs, 3);
+    let id = world.run_right(requester, &job("count", 3, 1), seconds(60));
+    assert_eq!(world.shown(requester, id).counts().own_runs, 3);
 }
 
 #[test]
 fn a_worker_that_refuses_the_program_gets_no_further_lease() {
     let (mut world, requester, workers) = World::mesh(41, 3);
     world.node_mut(workers[0]).behaviour = Behaviour::RefusesProgram;
-    let job = job("count", 3_000, 2);
-    let id = world.submit(requester, &job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(200)), End::Complete);
+    world.run_complete(requester, &job("count", 3_000, 2), seconds(200));
     let reasons = over(&world, requester, workers[0]);
     assert_eq!(
         reasons,
@@ -509,7 +427,7 @@ fn a_worker_that_refuses_the_program_gets_no_further_lease() {
 #[test]
 fn a_worker_forgets_a_requester_that_does_not_come_back() {
     let (mut world, requester, workers) = World::mesh(42, 2);
-    world.submit(requester, &job("count", 5_000, 2), Inputs::None);
+    world.submit_plain(requester, &job("count", 5_000, 2));
     world.run_for(seconds(3));
     world.kill(requester);
     world.run_for(seconds(10));
@@ -527,7 +445,7 @@ fn an_idle_lease_is_given_up() {
     world.lose = |message| matches!(message, Message::Assign(_));
     let mut job = job("count", 100, 1);
     job.limits.wall_ms = 600_000;
-    world.submit(requester, &job, Inputs::None);
+    world.submit_plain(requester, &job);
     world.run_for(seconds(110));
     assert_eq!(over(&world, requester, workers[0]), []);
     world.run_for(seconds(20));
@@ -542,13 +460,13 @@ fn a_lease_that_pays_less_than_the_auction_says_is_declined() {
     for (behaviour, taken) in [(Behaviour::Honest, 4), (Behaviour::Underpays, 0)] {
         let mut world = World::new(47);
         let requester = world.add(behaviour, 0);
-        let workers: Vec<PeerId> = (0..6).map(|_| world.add(Behaviour::Honest, 1)).collect();
+        let workers = world.add_honest(6, 1);
         for (at, &worker) in workers.iter().enumerate() {
             world.node_mut(worker).ask = Price(100 + 10 * at as u64);
             world.start(worker);
             world.connect(requester, worker);
         }
-        world.submit(requester, &job("count", 1_000, 2), Inputs::None);
+        world.submit_plain(requester, &job("count", 1_000, 2));
         world.run_for(seconds(1));
         let takes = |worker: &PeerId| {
             world.events(*worker, |event| matches!(event, Event::LeaseTaken { .. }))
@@ -565,7 +483,7 @@ fn a_lease_that_pays_less_than_the_auction_says_is_declined() {
 fn a_worker_keeps_a_bounded_number_of_tasks() {
     let (mut world, requester, workers) = World::mesh(48, 1);
     world.lose = |message| matches!(message, Message::Assign(_));
-    world.submit(requester, &job("count", 100_000, 1), Inputs::None);
+    world.submit_plain(requester, &job("count", 100_000, 1));
     world.run_for(millis(200));
     let lease = world.tampering.leases[0];
     for chunk in 0..20 {
@@ -573,58 +491,40 @@ fn a_worker_keeps_a_bounded_number_of_tasks() {
             task,
             input: TaskInput::None,
         });
-        world.inject(
-            requester,
-            workers[0],
-            Assign {
-                lease,
-                tasks: tasks.collect(),
-            }
-            .into(),
-            Vec::new(),
-        );
+        let tasks = tasks.collect();
+        world.send(requester, workers[0], Assign { lease, tasks });
     }
     world.tell(workers[0], Input::PeerDisconnected { peer: requester });
     let now = world.now();
     let peer = world.host_mut(workers[0]).peer.as_mut().unwrap();
-    let backlog = peer
-        .handle(
-            now,
-            Input::PeerConnected {
-                peer: requester,
-                prefix: None,
-                services: ServiceSet::all(),
-            },
-        )
-        .into_iter()
-        .find_map(|effect| match effect {
-            Effect::Send {
-                message: Message::Heartbeat(heartbeat),
-                ..
-            } => Some(heartbeat.leases[0].unfinished),
-            _ => None,
-        });
+    let connected = Input::PeerConnected {
+        peer: requester,
+        prefix: None,
+        services: ServiceSet::all(),
+    };
+    let effects = peer.handle(now, connected);
+    let backlog = effects.into_iter().find_map(|effect| match effect {
+        Effect::Send {
+            message: Message::Heartbeat(heartbeat),
+            ..
+        } => Some(heartbeat.leases[0].unfinished),
+        _ => None,
+    });
     assert_eq!(backlog, Some(4_096));
 }
 
+type Change = fn(&mut Lease);
+
 /// Lets a worker win a lease, and sends it what `change` makes of the real one. Returns why it
 /// declines.
-fn answer_to(change: fn(&mut Lease)) -> Option<DeclineReason> {
+fn answer_to(change: Change) -> Option<DeclineReason> {
     let (mut world, requester, workers) = World::mesh(44, 1);
     world.lose = |message| matches!(message, Message::Lease(_));
     let job = job("count", 10, 1);
-    world.submit(requester, &job, Inputs::None);
+    world.submit_plain(requester, &job);
     world.run_for(millis(100));
-    let offer = world
-        .node(workers[0])
-        .events
-        .iter()
-        .find_map(|(_, event)| match event {
-            Event::BidSent { offer } => Some(*offer),
-            _ => None,
-        });
     let mut lease = Lease {
-        offer: offer.unwrap(),
+        offer: world.first_bid(workers[0]),
         worker: workers[0],
         job,
         price: Price(100),
@@ -637,22 +537,10 @@ fn answer_to(change: fn(&mut Lease)) -> Option<DeclineReason> {
     };
     change(&mut lease);
     let (before, message) = (world.peer(workers[0]).load().0, Message::from(lease));
-    let id = LeaseId(pocketmesh_wire::envelope::id(&message));
     let wall = world.now();
     let peer: &mut Peer = world.host_mut(workers[0]).peer.as_mut().unwrap();
-    let message = pocketmesh_wire::Verified {
-        signer: requester,
-        id: id.0,
-        content: message,
-        attached: Vec::new(),
-    };
-    let effects = peer.handle(
-        wall,
-        Input::MessageReceived {
-            from: requester,
-            message,
-        },
-    );
+    let (from, message) = (requester, verified(requester, message));
+    let effects = peer.handle(wall, Input::MessageReceived { from, message });
     let declined = effects.iter().find_map(|effect| match effect {
         Effect::Send {
             message: Message::Decline(decline),
@@ -670,25 +558,18 @@ fn answer_to(change: fn(&mut Lease)) -> Option<DeclineReason> {
 #[test]
 fn a_lease_that_is_not_as_offered_is_declined() {
     assert_eq!(answer_to(|_| {}), None);
-    let not_as_offered = Some(DeclineReason::NotAsOffered);
-    assert_eq!(answer_to(|lease| lease.price = Price(99)), not_as_offered);
-    assert_eq!(answer_to(|lease| lease.job.tasks = 11), not_as_offered);
-    assert_eq!(
-        answer_to(|lease| lease.job.limits.memory *= 2),
-        not_as_offered
-    );
-    assert_eq!(
-        answer_to(|lease| lease.job.per_gib = PerGib(1)),
-        not_as_offered
-    );
-    assert_eq!(
-        answer_to(|lease| lease.worker = PeerId([9; 32])),
-        not_as_offered
-    );
-    assert_eq!(
-        answer_to(|lease| lease.offer = Default::default()),
-        not_as_offered
-    );
+    let changes: [(&str, Change); 6] = [
+        ("price", |lease| lease.price = Price(99)),
+        ("tasks", |lease| lease.job.tasks = 11),
+        ("memory", |lease| lease.job.limits.memory *= 2),
+        ("bytes", |lease| lease.job.per_gib = PerGib(1)),
+        ("worker", |lease| lease.worker = PeerId([9; 32])),
+        ("offer", |lease| lease.offer = Default::default()),
+    ];
+    for (what, change) in changes {
+        let reason = answer_to(change);
+        assert_eq!(reason, Some(DeclineReason::NotAsOffered), "{what}");
+    }
 }
 
 #[test]
@@ -696,21 +577,12 @@ fn repeated_messages_change_nothing() {
     for replicas in [1, 2] {
         let (mut world, requester, _) = World::mesh(45, 3);
         world.copies = 2;
-        let job = job("count", 200, replicas);
-        let id = world.submit(requester, &job, Inputs::None);
-        assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
-        world.assert_right(requester, &job, &Inputs::None);
-        assert!(
-            world
-                .executions("count")
-                .values()
-                .all(|&count| count == u32::from(replicas))
-        );
-        assert_eq!(
-            shown(&world, requester, id).counts().executions,
-            u64::from(replicas) * 200
-        );
-        assert_eq!(shown(&world, requester, id).counts().refuted, 0);
+        let id = world.run_right(requester, &job("count", 200, replicas), seconds(60));
+        let runs = world.executions("count");
+        assert!(runs.values().all(|&count| count == u32::from(replicas)));
+        let counts = world.shown(requester, id).counts();
+        assert_eq!(counts.executions, u64::from(replicas) * 200);
+        assert_eq!(counts.refuted, 0);
     }
 }
 
@@ -719,8 +591,7 @@ fn repeated_messages_change_nothing() {
 fn equally_fast_workers_cause_no_hedge() {
     for seed in 40..50 {
         let (mut world, requester, _) = World::mesh(seed, 3);
-        let id = world.submit(requester, &job("count", 200, 1), Inputs::None);
-        assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+        world.run_complete(requester, &job("count", 200, 1), seconds(60));
         let executions: u32 = world.executions("count").values().sum();
         assert_eq!(executions, 200, "seed {seed}");
     }
@@ -730,15 +601,13 @@ fn equally_fast_workers_cause_no_hedge() {
 fn no_task_waits_at_one_worker_while_another_is_idle() {
     let (mut world, requester, workers) = World::mesh(1, 2);
     let slots = world.node(workers[0]).slots;
-    for &worker in &workers {
-        world.node_mut(worker).speed = seconds(20);
-    }
+    world.set_speed(&workers, seconds(20));
     let few = job("few", 2 * u32::from(slots), 1);
-    let id = world.submit(requester, &few, Inputs::None);
+    let id = world.submit_plain(requester, &few);
     world.run_for(seconds(5));
     for worker in workers {
         assert_eq!(
-            view(&world, requester, id, worker).running,
+            world.worker(requester, id, worker).running,
             usize::from(slots)
         );
     }

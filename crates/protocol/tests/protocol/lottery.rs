@@ -1,9 +1,10 @@
 //! The bidding lottery. specs/lottery.md.
 
+use crate::auction::peer;
 use pocketmesh_protocol::compute::lottery::{
     EVERYBODY, ROUND, Reach, Turnout, first_share, next_fraction, round_of, ticket, wait, window,
 };
-use pocketmesh_types::{Hash, OfferId, PeerId, Prefix};
+use pocketmesh_types::{Hash, OfferId, Prefix};
 use rand_chacha::{
     ChaCha8Rng,
     rand_core::{Rng, SeedableRng},
@@ -16,10 +17,6 @@ fn to_all(fraction: u64) -> Reach {
 
 fn offer(number: u64) -> OfferId {
     OfferId(Hash::of_parts("test offer", &[&number.to_le_bytes()]))
-}
-
-fn peer(number: u64) -> PeerId {
-    PeerId(Hash::of_parts("test peer", &[&number.to_le_bytes()]).0)
 }
 
 #[test]
@@ -244,16 +241,9 @@ fn the_wanted_number_of_bids_comes_from_10_peers_and_from_100_000() {
         let (mut sent, mut second_rounds) = (0, 0);
         for number in 0..offers {
             let auction = hold(number, peers, 0, share, wanted, &mut rng);
-            assert_eq!(
-                auction.counted,
-                usize::from(wanted),
-                "{peers} peers, offer {number}"
-            );
-            assert!(
-                auction.rounds <= 1,
-                "{peers} peers, offer {number}: {} rounds",
-                auction.rounds
-            );
+            let (what, rounds) = (format!("{peers} peers, offer {number}"), auction.rounds);
+            assert_eq!(auction.counted, usize::from(wanted), "{what}");
+            assert!(rounds <= 1, "{what}: {rounds} rounds");
             sent += auction.sent;
             second_rounds += auction.rounds;
             share = auction.turnout.next_share();
@@ -297,21 +287,11 @@ fn settle(peers: u64, unwilling: u64, start: u64) -> (u64, usize, usize) {
 
 #[test]
 fn a_wrong_start_is_corrected_within_four_offers() {
+    let newcomer = "a newcomer that has heard of one peer in fifty";
+    let shrunk = "a mesh that has shrunk to a hundredth";
     for (peers, unwilling, heard, offers_max, why) in [
-        (
-            100_000,
-            0,
-            2_000,
-            4,
-            "a newcomer that has heard of one peer in fifty",
-        ),
-        (
-            1_000,
-            0,
-            100_000,
-            4,
-            "a mesh that has shrunk to a hundredth",
-        ),
+        (100_000, 0, 2_000, 4, newcomer),
+        (1_000, 0, 100_000, 4, shrunk),
         (10_000, 9, 10_000, 3, "one peer in ten is willing"),
         (10_000, 0, 100, 4, "one heard of in a hundred"),
     ] {

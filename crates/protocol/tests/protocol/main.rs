@@ -27,6 +27,7 @@ mod releasing;
 mod settlement;
 mod sharing;
 mod standing;
+mod steps;
 mod verification;
 mod waiting;
 mod world;

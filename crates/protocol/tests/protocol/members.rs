@@ -2,6 +2,7 @@
 
 use crate::{
     fleet::{ask, fleet_of},
+    steps::crashes,
     world::{Crash, World, audited, id_of, job, millis, model::Behaviour, seconds, with_files},
 };
 use pocketmesh_ledger::record::Content;
@@ -50,11 +51,6 @@ fn checked(name: &str, tasks: u32) -> JobSpec {
     audited(job(name, tasks, 1), Target::default())
 }
 
-/// Executions at one peer.
-fn runs_at(world: &World, peer: PeerId) -> u32 {
-    world.node(peer).ran.values().sum()
-}
-
 /// The number of final results that a peer has delivered.
 fn finals_by(world: &World, owner: PeerId, job: JobId, worker: PeerId) -> usize {
     let finals = world.finals(owner, job).into_values();
@@ -78,20 +74,15 @@ fn members_share_a_job_without_auctions_audits_and_credit() {
     let owner = devices.owner;
     let job = checked("count", 400);
     let id = submit(&mut world, owner, &job);
-    assert_eq!(world.finish(owner, id, seconds(60)), End::Complete);
-    world.assert_right(owner, &job, &Inputs::None);
+    world.complete_right(owner, &job, seconds(60));
     for &member in &devices.members {
         assert!(finals_by(&world, owner, id, member) > 50);
     }
     for &stranger in &devices.strangers {
-        assert_eq!(runs_at(&world, stranger), 0);
+        assert_eq!(world.runs_at(stranger), 0);
     }
-    let offered = |event: &Event| matches!(event, Event::Offered { .. });
-    assert_eq!(world.events(owner, offered), 0);
-    assert_eq!(
-        world.peer(owner).jobs().get(&id).unwrap().counts().audits,
-        0
-    );
+    assert_eq!(world.offers(owner), 0);
+    assert_eq!(world.shown(owner, id).counts().audits, 0);
     world.run_for(seconds(30));
     for device in devices.all() {
         let records = &world.host(device).credit;
@@ -110,7 +101,7 @@ fn only_this_device_knows_of_a_job_that_is_not_on_disk() {
         // A change in the fleet makes jobs hire, as their timers do.
         world.disconnect(owner, members[1]);
         world.run_for(millis(2));
-        assert_eq!(runs_at(&world, owner), u32::from(own_slots));
+        assert_eq!(world.runs_at(owner), u32::from(own_slots));
         assert_eq!(world.node(owner).replies, []);
         assert_eq!(leased(&world, owner, members[0]), 0);
         world.run_for(millis(2));
@@ -126,35 +117,29 @@ fn only_this_device_knows_of_a_job_that_is_not_on_disk() {
 fn a_member_works_for_a_device_that_runs_no_tasks_itself() {
     let (mut world, devices) = devices(1, 1);
     let job = job("count", 100, 2);
-    let id = world.submit(devices.owner, &job, Inputs::None);
-    assert_eq!(world.finish(devices.owner, id, seconds(60)), End::Complete);
-    world.assert_right(devices.owner, &job, &Inputs::None);
-    assert_eq!(runs_at(&world, devices.members[0]), 100);
-    assert_eq!(runs_at(&world, devices.strangers[0]), 0);
+    world.run_right(devices.owner, &job, seconds(60));
+    assert_eq!(world.runs_at(devices.members[0]), 100);
+    assert_eq!(world.runs_at(devices.strangers[0]), 0);
 }
 
 #[test]
 fn a_long_job_for_the_fleet_only_is_never_offered_even_after_a_restart() {
     for own_slots in [0, 2] {
         let (mut world, devices) = devices(1, 3);
-        for device in devices.all() {
-            world.node_mut(device).speed = seconds(5);
-        }
+        world.set_speed(&devices.all(), seconds(5));
         let job = checked("count", 200);
         let options = JobOptions {
             own_slots,
             fleet_only: true,
             deadline: None,
         };
-        let id = world.submit_with(devices.owner, &job, Inputs::None, None, options);
+        world.submit_with(devices.owner, &job, Inputs::None, None, options);
         world.run_for(seconds(30));
         world.restart(devices.owner, seconds(1));
-        assert_eq!(world.finish(devices.owner, id, seconds(900)), End::Complete);
-        world.assert_right(devices.owner, &job, &Inputs::None);
-        let offered = |event: &Event| matches!(event, Event::Offered { .. });
-        assert_eq!(world.events(devices.owner, offered), 0);
+        world.complete_right(devices.owner, &job, seconds(900));
+        assert_eq!(world.offers(devices.owner), 0);
         for &stranger in &devices.strangers {
-            assert_eq!(runs_at(&world, stranger), 0);
+            assert_eq!(world.runs_at(stranger), 0);
         }
     }
 }
@@ -163,17 +148,14 @@ fn a_long_job_for_the_fleet_only_is_never_offered_even_after_a_restart() {
 fn strangers_help_only_if_the_fleet_would_need_more_than_a_minute() {
     for (tasks, is_offered) in [(24, false), (300, true)] {
         let (mut world, devices) = devices(1, 3);
-        for device in devices.all() {
-            world.node_mut(device).speed = seconds(5);
-        }
+        world.set_speed(&devices.all(), seconds(5));
         let job = checked("count", tasks);
-        let id = submit(&mut world, devices.owner, &job);
-        assert_eq!(world.finish(devices.owner, id, seconds(900)), End::Complete);
-        world.assert_right(devices.owner, &job, &Inputs::None);
+        submit(&mut world, devices.owner, &job);
+        world.complete_right(devices.owner, &job, seconds(900));
         let helped = devices
             .strangers
             .iter()
-            .any(|&stranger| runs_at(&world, stranger) > 0);
+            .any(|&stranger| world.runs_at(stranger) > 0);
         assert_eq!(helped, is_offered, "{tasks} tasks");
     }
 }
@@ -182,15 +164,12 @@ fn strangers_help_only_if_the_fleet_would_need_more_than_a_minute() {
 fn a_member_that_a_stranger_contradicts_is_checked_here() {
     let (mut world, devices) = devices(1, 3);
     let member = devices.members[0];
-    for device in devices.all() {
-        world.node_mut(device).speed = seconds(1);
-    }
+    world.set_speed(&devices.all(), seconds(1));
     // It is so slow that strangers run its tasks too, and have decided them before it answers.
     world.node_mut(member).speed = seconds(60);
     world.node_mut(member).behaviour = Behaviour::Wrong;
     let job = job("count", 200, 1);
-    let id = world.submit(devices.owner, &job, Inputs::None);
-    assert_eq!(world.finish(devices.owner, id, seconds(200)), End::Complete);
+    world.run_complete(devices.owner, &job, seconds(200));
     world.run_for(seconds(60));
     world.assert_right(devices.owner, &job, &Inputs::None);
     let is_refuted =
@@ -202,9 +181,7 @@ fn a_member_that_a_stranger_contradicts_is_checked_here() {
 fn a_removed_member_loses_its_lease_and_works_for_the_job_no_more() {
     let (mut world, devices) = devices(1, 0);
     let (owner, member) = (devices.owner, devices.members[0]);
-    for device in devices.all() {
-        world.node_mut(device).speed = seconds(2);
-    }
+    world.set_speed(&devices.all(), seconds(2));
     // This device alone needs more than a minute, so it asks strangers after the removal.
     let job = checked("count", 150);
     let id = submit(&mut world, owner, &job);
@@ -214,8 +191,7 @@ fn a_removed_member_loses_its_lease_and_works_for_the_job_no_more() {
     assert!(before > 0, "what is final stays");
     world.run_for(seconds(1));
     assert_eq!(world.peer(member).load(), (0, 0));
-    assert_eq!(world.finish(owner, id, seconds(300)), End::Complete);
-    world.assert_right(owner, &job, &Inputs::None);
+    world.complete_right(owner, &job, seconds(300));
     assert_eq!(finals_by(&world, owner, id, member), before);
     assert_eq!(leased(&world, owner, member), 1);
 }
@@ -230,8 +206,7 @@ fn what_a_removed_member_delivered_does_not_count_before_it_is_final() {
     let end = world.now() + seconds(10);
     assert!(world.run_until(end, |world| world.node(owner).heard.contains_key("claim")));
     world.command(owner, Command::Fleet(remove(member)));
-    assert_eq!(world.finish(owner, id, seconds(60)), End::Complete);
-    world.assert_right(owner, &job, &Inputs::None);
+    world.complete_right(owner, &job, seconds(60));
     assert_eq!(finals_by(&world, owner, id, member), 0);
 }
 
@@ -240,7 +215,7 @@ fn a_removed_device_is_not_served_without_pay() {
     let (mut world, devices) = devices(1, 0);
     let (owner, member) = (devices.owner, devices.members[0]);
     let job = job("long", 20, 1);
-    world.submit(member, &job, Inputs::None);
+    world.submit_plain(member, &job);
     world.run_for(seconds(5));
     assert_eq!(world.peer(owner).load(), (1, 4), "two run and two wait");
     assert_eq!(ask(&mut world, owner, remove(member)), Reply::FleetChanged);
@@ -260,14 +235,13 @@ fn a_member_that_pauses_is_hired_again_when_it_can_work() {
     world.tell(member, Input::DeviceChanged { slots: 2 });
     world.run_for(seconds(1));
     assert_eq!(leased(&world, owner, member), 2);
-    assert_eq!(world.finish(owner, id, seconds(100)), End::Complete);
+    world.complete(owner, id, seconds(100));
 }
 
 /// How long a job of the owner's device takes, all of whose tasks the member runs.
 fn time_at_member(world: &mut World, owner: PeerId) -> Duration {
     let begun = world.now();
-    let id = world.submit(owner, &job("count", 200, 1), Inputs::None);
-    assert_eq!(world.finish(owner, id, seconds(200)), End::Complete);
+    world.run_complete(owner, &job("count", 200, 1), seconds(200));
     world.now().since(begun)
 }
 
@@ -284,9 +258,9 @@ fn a_member_goes_before_strangers() {
 fn devices_with_busy_member() -> (World, Devices) {
     let (mut world, devices) = devices(1, 1);
     world.connect(devices.members[0], devices.strangers[0]);
-    world.submit(devices.strangers[0], &job("other", 5_000, 1), Inputs::None);
+    world.submit_plain(devices.strangers[0], &job("other", 5_000, 1));
     world.run_for(seconds(5));
-    assert!(runs_at(&world, devices.members[0]) > 0);
+    assert!(world.runs_at(devices.members[0]) > 0);
     (world, devices)
 }
 
@@ -297,11 +271,6 @@ fn repair(world: &mut World, devices: &Devices) {
         world.restart(devices.owner, millis(10));
         world.connect(devices.owner, devices.members[0]);
     }
-}
-
-/// Crashes around each of the next `count` records.
-fn crashes(count: usize) -> impl Iterator<Item = Crash> {
-    (1..=count).flat_map(|record| [Crash::Before(record), Crash::After(record)])
 }
 
 /// Lets a device crash, counting from the records that it has now.
@@ -315,7 +284,7 @@ fn crash(world: &mut World, device: PeerId, at: Crash) {
 
 #[test]
 fn a_restart_at_any_record_costs_no_result_of_a_member() {
-    for at in crashes(8) {
+    for at in crashes(1..=8) {
         let (mut world, devices) = devices(1, 0);
         let job = checked("count", 100);
         crash(&mut world, devices.owner, at);
@@ -334,12 +303,10 @@ fn a_restart_at_any_record_costs_no_result_of_a_member() {
 
 #[test]
 fn a_crash_during_a_removal_leaves_the_device_either_in_the_fleet_or_out_of_it() {
-    for at in crashes(3) {
+    for at in crashes(1..=3) {
         let (mut world, devices) = devices(1, 0);
         let (owner, member) = (devices.owner, devices.members[0]);
-        for device in devices.all() {
-            world.node_mut(device).speed = seconds(1);
-        }
+        world.set_speed(&devices.all(), seconds(1));
         let job = checked("count", 60);
         let id = submit(&mut world, owner, &job);
         world.run_for(millis(10_500));
@@ -349,8 +316,7 @@ fn a_crash_during_a_removal_leaves_the_device_either_in_the_fleet_or_out_of_it()
         let list = world.peer(owner).fleet().list().unwrap();
         let is_member = list.names(&member);
         let before = finals_by(&world, owner, id, member);
-        assert_eq!(world.finish(owner, id, seconds(100)), End::Complete);
-        world.assert_right(owner, &job, &Inputs::None);
+        world.complete_right(owner, &job, seconds(100));
         if !is_member {
             assert_eq!(finals_by(&world, owner, id, member), before, "{at:?}");
         }
@@ -365,13 +331,9 @@ fn the_turns_of_a_chat_go_to_one_member() {
             nonce: [turn; 16],
             ..with_files(checked("count", 1))
         };
-        let id = world.submit(devices.owner, &job, Inputs::None);
-        world.finish(devices.owner, id, seconds(60));
+        world.run_to_end(devices.owner, &job, seconds(60));
         world.run_for(seconds(100));
     }
-    let runs = devices
-        .members
-        .iter()
-        .map(|&member| runs_at(&world, member));
+    let runs = devices.members.iter().map(|&member| world.runs_at(member));
     assert_eq!(runs.max(), Some(6));
 }

@@ -1,18 +1,28 @@
 //! Gossiped offers: which are passed on, dropped, or rejected at their sender's cost.
 //! specs/offers.md.
 
-use crate::world::{World, profile, seconds};
+use crate::{
+    steps::verified,
+    world::{World, profile, seconds},
+};
 use pocketmesh_protocol::Input;
 use pocketmesh_types::{
-    Acceptance, BlobId, Hash, JobId, OfferId, PeerId, Price, UnixTime, job::TaskLimits,
+    Acceptance::{self, Accept, Ignore, Reject},
+    BlobId, Hash, JobId, OfferId, PeerId, Price, UnixTime,
+    job::TaskLimits,
 };
 use pocketmesh_wire::{
-    Message, Verified,
+    Message,
     message::{EndReason, LeaseEnd, Offer, OfferClosed},
 };
 
 /// An offer that everybody may bid for.
 pub fn offer(number: u64, expires: UnixTime) -> Message {
+    open_offer(number, expires).into()
+}
+
+/// The same, before it is a message.
+pub fn open_offer(number: u64, expires: UnixTime) -> Offer {
     Offer {
         job: JobId(Hash::of(&number.to_le_bytes())),
         program: BlobId::of(b"program"),
@@ -35,7 +45,6 @@ pub fn offer(number: u64, expires: UnixTime) -> Message {
         attempt: 0,
         ext: Default::default(),
     }
-    .into()
 }
 
 fn stranger(number: u64) -> PeerId {
@@ -46,11 +55,8 @@ fn stranger(number: u64) -> PeerId {
 fn a_good_offer_is_passed_on_once() {
     let (mut world, peer, _) = World::mesh(90, 1);
     let good = offer(1, world.wall() + seconds(60));
-    assert_eq!(
-        world.gossip(stranger(1), peer, good.clone()),
-        Acceptance::Accept
-    );
-    assert_eq!(world.gossip(stranger(1), peer, good), Acceptance::Ignore);
+    assert_eq!(world.gossip(stranger(1), peer, good.clone()), Accept);
+    assert_eq!(world.gossip(stranger(1), peer, good), Ignore);
 }
 
 #[test]
@@ -60,19 +66,13 @@ fn an_expired_offer_and_one_from_a_clock_far_ahead_are_dropped() {
     let expired = UnixTime(world.wall().0 - 121_000);
     let just_not = UnixTime(world.wall().0 - 119_000);
     let ahead = world.wall() + seconds(721);
-    assert_eq!(
-        world.gossip(stranger(1), peer, offer(1, expired)),
-        Acceptance::Ignore
-    );
+    assert_eq!(world.gossip(stranger(1), peer, offer(1, expired)), Ignore);
     assert_eq!(
         world.gossip(stranger(1), peer, offer(2, just_not)),
-        Acceptance::Accept,
+        Accept,
         "clocks differ"
     );
-    assert_eq!(
-        world.gossip(stranger(1), peer, offer(3, ahead)),
-        Acceptance::Ignore
-    );
+    assert_eq!(world.gossip(stranger(1), peer, offer(3, ahead)), Ignore);
 }
 
 #[test]
@@ -82,13 +82,10 @@ fn messages_that_are_not_gossip_are_rejected() {
         lease: Default::default(),
         reason: EndReason::JobDone,
     };
-    assert_eq!(
-        world.gossip(stranger(1), peer, end.into()),
-        Acceptance::Reject
-    );
+    assert_eq!(world.gossip(stranger(1), peer, end.into()), Reject);
     assert_eq!(
         world.gossip(stranger(1), peer, crate::world::job("count", 1, 1).into()),
-        Acceptance::Reject
+        Reject
     );
 }
 
@@ -96,7 +93,7 @@ fn messages_that_are_not_gossip_are_rejected() {
 fn an_offer_sent_directly_is_against_the_rules() {
     let (mut world, peer, workers) = World::mesh(93, 1);
     let good = offer(1, world.wall() + seconds(60));
-    world.inject(workers[0], peer, good, Vec::new());
+    world.send(workers[0], peer, good);
     assert_eq!(world.node(peer).banned[0].0, workers[0]);
 }
 
@@ -108,9 +105,7 @@ fn one_requesters_flood_of_offers_is_limited_and_others_do_not_suffer() {
         let judged = (0..200).map(|number| {
             world.gossip(stranger(from), peer, offer(1_000 * from + number, expires))
         });
-        judged
-            .filter(|&acceptance| acceptance == Acceptance::Accept)
-            .count()
+        judged.filter(|&acceptance| acceptance == Accept).count()
     };
     assert_eq!(passed(&mut world, 1), 120);
     assert_eq!(passed(&mut world, 2), 120);
@@ -123,14 +118,14 @@ fn one_requesters_flood_of_offers_is_limited_and_others_do_not_suffer() {
         .map(|number| world.gossip(stranger(1), peer, closed(number).into()))
         .collect();
     assert!(
-        judged[..120].iter().all(|&it| it == Acceptance::Accept)
-            && judged[120..].iter().all(|&it| it == Acceptance::Ignore),
+        judged[..120].iter().all(|&it| it == Accept)
+            && judged[120..].iter().all(|&it| it == Ignore),
         "it can close as many offers as it can make, and no more"
     );
     world.run_for(seconds(61));
     assert_eq!(
         world.gossip(stranger(1), peer, offer(9_999, expires)),
-        Acceptance::Accept
+        Accept
     );
 }
 
@@ -141,7 +136,7 @@ fn a_flood_of_names_and_offers_is_held_within_bounds() {
     let mut passed = 0;
     for number in 0..60_000 {
         let judged = world.gossip(stranger(number / 5), workers[0], offer(number, expires));
-        passed += usize::from(judged == Acceptance::Accept);
+        passed += usize::from(judged == Accept);
     }
     assert!(
         passed <= 50_000,
@@ -151,7 +146,7 @@ fn a_flood_of_names_and_offers_is_held_within_bounds() {
     let honest = stranger(1 << 40);
     assert_eq!(
         world.gossip(honest, workers[0], offer(1 << 40, expires)),
-        Acceptance::Accept,
+        Accept,
         "and forgotten after it"
     );
     world.run_for(seconds(61));
@@ -166,23 +161,15 @@ fn a_flood_of_names_and_offers_is_held_within_bounds() {
 fn repeating_an_offer_does_not_suppress_the_original() {
     let (mut world, peer, _) = World::mesh(97, 1);
     let good = offer(1, world.wall() + seconds(60));
-    assert_eq!(
-        world.gossip(stranger(2), peer, good.clone()),
-        Acceptance::Accept
-    );
-    assert_eq!(world.gossip(stranger(1), peer, good), Acceptance::Accept);
+    assert_eq!(world.gossip(stranger(2), peer, good.clone()), Accept);
+    assert_eq!(world.gossip(stranger(1), peer, good), Accept);
 }
 
 #[test]
 fn an_offer_is_passed_on_only_where_its_author_meant_it_to_go() {
     let (mut world, peer, _) = World::mesh(98, 1);
     let expires = world.wall() + seconds(60);
-    let said = |content: Message| Verified {
-        signer: stranger(1),
-        id: pocketmesh_wire::envelope::id(&content),
-        content,
-        attached: Vec::new(),
-    };
+    let said = |content| verified(stranger(1), content);
     let closed = OfferClosed {
         offer: OfferId::default(),
         depth: 2,
@@ -190,31 +177,23 @@ fn an_offer_is_passed_on_only_where_its_author_meant_it_to_go() {
     };
     assert_eq!(
         world.gossip_at(0, peer, said(closed.clone().into())),
-        Acceptance::Reject,
+        Reject,
         "it was spread to more peers"
     );
     assert_eq!(
         world.gossip_at(1, peer, said(offer(1, expires))),
-        Acceptance::Reject,
+        Reject,
         "it was spread to other peers"
     );
-    assert_eq!(
-        world.gossip_at(2, peer, said(closed.into())),
-        Acceptance::Accept
-    );
+    assert_eq!(world.gossip_at(2, peer, said(closed.into())), Accept);
 }
 
 #[test]
 fn an_offer_that_should_have_been_deeper_is_not_passed_on() {
     let (mut world, peer, _) = World::mesh(99, 1);
-    let mut wasteful = offer(1, world.wall() + seconds(60));
-    if let Message::Offer(offer) = &mut wasteful {
-        offer.fraction = u64::MAX / 20;
-    }
-    assert_eq!(
-        world.gossip(stranger(1), peer, wasteful),
-        Acceptance::Ignore
-    );
+    let mut wasteful = open_offer(1, world.wall() + seconds(60));
+    wasteful.fraction = u64::MAX / 20;
+    assert_eq!(world.gossip(stranger(1), peer, wasteful.into()), Ignore);
 }
 
 #[test]
@@ -251,34 +230,21 @@ fn a_closed_notice_stops_only_its_own_requesters_offer() {
         (offer.depth, offer.fraction) = (16, u64::MAX >> 10);
     }
     let id = OfferId(pocketmesh_wire::envelope::id(&waiting));
+    let closed = OfferClosed {
+        offer: id,
+        depth: 16,
+        expires,
+    };
     world.gossip(stranger(1), workers[0], waiting);
     assert!(
         world.peer(workers[0]).next_deadline().is_some(),
         "it waits for its turn"
     );
-    world.gossip(
-        stranger(2),
-        workers[0],
-        OfferClosed {
-            offer: id,
-            depth: 16,
-            expires,
-        }
-        .into(),
-    );
+    world.gossip(stranger(2), workers[0], closed.clone().into());
     assert!(
         world.peer(workers[0]).next_deadline().is_some(),
         "a stranger cannot close it"
     );
-    world.gossip(
-        stranger(1),
-        workers[0],
-        OfferClosed {
-            offer: id,
-            depth: 16,
-            expires,
-        }
-        .into(),
-    );
+    world.gossip(stranger(1), workers[0], closed.clone().into());
     assert_eq!(world.peer(workers[0]).next_deadline(), None);
 }

@@ -1,12 +1,18 @@
 //! Inputs of tasks: the requester reads them when they are needed, and can lose them.
 //! specs/jobs.md §8.
 
-use crate::world::{World, audited, id_of, job, millis, model::Behaviour, seconds};
-use pocketmesh_protocol::{End, Inputs, Item, compute::Event};
+use crate::{
+    auditing::{audited_by, target},
+    world::{World, audited, id_of, job, millis, model::Behaviour, seconds},
+};
+use pocketmesh_protocol::{
+    End, Inputs, Item,
+    compute::{Event, Input},
+};
 use pocketmesh_types::{Auditors, BlobId, JobSpec, Target, TaskInput};
 use std::collections::BTreeSet;
 
-fn blobs(tasks: u32) -> Vec<TaskInput> {
+pub fn blobs(tasks: u32) -> Vec<TaskInput> {
     (0..tasks)
         .map(|task| TaskInput::Blob(BlobId::of(&task.to_le_bytes()), 1 << 20))
         .collect()
@@ -51,7 +57,7 @@ fn a_worker_discards_the_inputs_that_it_has_read_and_the_outputs_that_were_accep
     }
     let (job, inputs) = cut(&mut world, job("large", 60, 1));
     let id = world.submit(requester, &job, inputs);
-    assert_eq!(world.finish(requester, id, seconds(300)), End::Complete);
+    world.complete(requester, id, seconds(300));
     world.run_for(seconds(5));
     let inputs: BTreeSet<_> = (0..60u32)
         .map(|task| Item::Blob(BlobId::of(&task.to_le_bytes())))
@@ -72,11 +78,7 @@ fn audits_and_own_runs_read_their_inputs_again() {
     for by in [Auditors::Own, Auditors::Mesh] {
         let (mut world, requester, workers) = World::mesh(41, 4);
         world.node_mut(workers[0]).behaviour = Behaviour::Sometimes(0.3);
-        let target = Target {
-            by,
-            ..Target::default()
-        };
-        let (job, inputs) = cut(&mut world, audited(job("count", 400, 1), target));
+        let (job, inputs) = cut(&mut world, audited_by(by, "count", 400));
         let id = world.submit(requester, &job, inputs);
         assert_eq!(
             world.finish(requester, id, seconds(600)),
@@ -98,11 +100,9 @@ fn a_task_without_its_input_is_given_up_and_the_others_finish() {
         let (job, inputs) = cut(&mut world, job("count", 300, replicas));
         let lost = |task: usize| task % 3 == 1;
         let parts = world.inputs.get_mut(&id_of(&job)).unwrap();
-        parts
-            .iter_mut()
-            .enumerate()
-            .filter(|(task, _)| lost(*task))
-            .for_each(|(_, part)| *part = None);
+        for task in (0..parts.len()).filter(|&task| lost(task)) {
+            parts[task] = None;
+        }
         let id = world.submit(requester, &job, inputs);
         assert_eq!(world.finish(requester, id, seconds(60)), End::Partial);
         for (task, result) in world.finals(requester, id) {
@@ -113,14 +113,7 @@ fn a_task_without_its_input_is_given_up_and_the_others_finish() {
 
 #[test]
 fn inputs_that_vanish_end_the_job_and_keep_its_results() {
-    for target in [
-        None,
-        Some(Target {
-            by: Auditors::Own,
-            ..Target::default()
-        }),
-        Some(Target::default()),
-    ] {
+    for target in [None, Some(target(Auditors::Own)), Some(Target::default())] {
         let (mut world, requester, _) = World::mesh(43, 4);
         let plain = job("count", 600, 2);
         let (job, inputs) = cut(
@@ -148,7 +141,7 @@ fn inputs_that_vanish_end_the_job_and_keep_its_results() {
 fn a_worker_that_cannot_fetch_an_input_loses_no_task() {
     let (mut world, requester, workers) = World::mesh(44, 3);
     let (job, inputs) = cut(&mut world, job("count", 200, 1));
-    let id = world.submit(requester, &job, inputs);
+    world.submit(requester, &job, inputs);
     for _ in 0..40 {
         world.run_for(millis(50));
         // The requester's disk loses what it has just read. The workers find nothing, and ask
@@ -158,8 +151,7 @@ fn a_worker_that_cannot_fetch_an_input_loses_no_task() {
             .items
             .retain(|item| *item == Item::Blob(job.program));
     }
-    assert_eq!(world.finish(requester, id, seconds(240)), End::Complete);
-    world.assert_right(requester, &job, &inputs);
+    world.complete_right(requester, &job, seconds(240));
     assert_eq!(workers.len(), 3);
 }
 
@@ -169,13 +161,7 @@ fn a_claim_about_an_unassigned_task_is_ignored() {
     let (job, inputs) = cut(&mut world, job("count", 50, 1));
     let id = world.submit(requester, &job, inputs);
     // The driver answers a request that nobody made.
-    world.tell(
-        requester,
-        pocketmesh_protocol::compute::Input::PartsRead {
-            job: id,
-            parts: vec![(7, None), (8, None)],
-        },
-    );
-    assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
-    world.assert_right(requester, &job, &inputs);
+    let parts = vec![(7, None), (8, None)];
+    world.tell(requester, Input::PartsRead { job: id, parts });
+    world.complete_right(requester, &job, seconds(60));
 }

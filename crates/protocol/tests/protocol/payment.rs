@@ -1,9 +1,11 @@
 //! Payment between whole peers: every accepted result is paid exactly once, whatever crashes, and
 //! nobody has more at stake than was agreed. specs/settlement.md §4.
 
-use crate::world::{
-    Crash, World, audited, fuel, id_of, job, millis, model::Behaviour, sealing::task_receipts,
-    seconds,
+use crate::{
+    auditing::{audited_by, fast_mesh, target},
+    world::{
+        Crash, World, audited, fuel, job, millis, model::Behaviour, sealing::task_receipts, seconds,
+    },
 };
 use pocketmesh_ledger::{Audit, driver::Backing, priority::Unpaid, record::Content, slices::Terms};
 use pocketmesh_protocol::{
@@ -12,7 +14,7 @@ use pocketmesh_protocol::{
 };
 use pocketmesh_types::{
     Auditors, BlobId, Credits, Fuel, JobId, JobSpec, PeerId, PerGib, Price, RangeSet, Target,
-    TaskInput, job::TaskLimits, limits,
+    TaskInput, limits,
 };
 use pocketmesh_wire::{Message, message::DeclineReason};
 use std::collections::BTreeMap;
@@ -43,6 +45,22 @@ fn paid_seats(world: &World, requester: PeerId, job: JobId) -> BTreeMap<PeerId, 
     seats
 }
 
+/// The number of seats that a requester has paid, and of those that it has accepted.
+fn paid_and_accepted(world: &World, requester: PeerId, job: JobId) -> (u64, u64) {
+    let paid: u32 = paid_seats(world, requester, job)
+        .values()
+        .map(RangeSet::len)
+        .sum();
+    let leases = world.shown(requester, job).leases().values();
+    let accepted = leases.map(|lease| lease.service().accepted).sum();
+    (paid.into(), accepted)
+}
+
+/// The contents of a peer's records about credit.
+fn booked(world: &World, peer: PeerId) -> impl Iterator<Item = &Content> {
+    world.host(peer).credit.iter().map(|record| &record.content)
+}
+
 /// The rate for a GiB: a multiple of 2²¹, so that every byte costs a whole number of atto-credits.
 const PER_GIB: PerGib = PerGib(1 << 21);
 
@@ -55,13 +73,8 @@ fn moving(world: &mut World, job: JobSpec) -> (JobSpec, Inputs) {
         _ => TaskInput::Blob(BlobId::of(&task.to_le_bytes()), (1 << 20) + u64::from(task)),
     };
     let inputs = (0..job.tasks).map(input).collect();
-    world.cut(
-        JobSpec {
-            per_gib: PER_GIB,
-            ..job
-        },
-        inputs,
-    )
+    let per_gib = PER_GIB;
+    world.cut(JobSpec { per_gib, ..job }, inputs)
 }
 
 /// Checks that every receipt is for the inputs and outputs of its tasks. Returns the total number
@@ -74,14 +87,10 @@ fn bytes_paid(world: &World, requester: PeerId, job: JobId) -> u64 {
             .map_or(0, TaskInput::len);
         input + finals[&task].outcome.unwrap().bytes()
     };
-    let paid = world
-        .host(requester)
-        .credit
-        .iter()
-        .filter_map(|record| match &record.content {
-            Content::Paid(payment) => Some(task_receipts(payment).map(|(_, charge)| charge)),
-            _ => None,
-        });
+    let paid = booked(world, requester).filter_map(|content| match content {
+        Content::Paid(payment) => Some(task_receipts(payment).map(|(_, charge)| charge)),
+        _ => None,
+    });
     let mut sum = 0;
     for receipt in paid.flatten().filter(|receipt| receipt.job == job) {
         let moved: u64 = receipt
@@ -119,7 +128,7 @@ fn every_accepted_seat_is_paid_with_its_fee_and_no_other() {
     let id = world.submit(requester, &job, inputs);
     world.finish(requester, id, seconds(120));
     let paid = settled(&mut world, requester, &workers);
-    let view = world.peer(requester).jobs().get(&id).unwrap();
+    let view = world.shown(requester, id);
     let due = view.leases().values().map(|lease| {
         let fee = if lease.service().accepted > 0 {
             lease.price().expect("a stranger").fee(job.program_len).0
@@ -133,43 +142,16 @@ fn every_accepted_seat_is_paid_with_its_fee_and_no_other() {
         bytes_paid(&world, requester, id) > 200 << 20,
         "each blob went to two"
     );
-    let accepted: u64 = view
-        .leases()
-        .values()
-        .map(|lease| lease.service().accepted)
-        .sum();
-    let seats: u64 = paid_seats(&world, requester, id)
-        .values()
-        .map(|seats| u64::from(seats.len()))
-        .sum();
+    let (seats, accepted) = paid_and_accepted(&world, requester, id);
     assert_eq!(seats, accepted);
-    let closed = |record: &pocketmesh_ledger::Record| record.content == Content::Closed(id);
-    assert_eq!(
-        world
-            .host(requester)
-            .credit
-            .iter()
-            .filter(|record| closed(record))
-            .count(),
-        1
-    );
+    let closed = booked(&world, requester).filter(|content| **content == Content::Closed(id));
+    assert_eq!(closed.count(), 1);
 }
 
 #[test]
 fn a_big_job_is_paid_while_its_windows_fill_and_its_audits_too() {
-    let (mut world, requester, workers) = World::mesh(2, 4);
-    for &worker in &workers {
-        (world.node_mut(worker).speed, world.node_mut(worker).slots) = (millis(1), 16);
-        world.restart(worker, millis(1));
-    }
-    world.node_mut(requester).speed = millis(1);
-    let job = audited(
-        job("big", 8_000, 1),
-        Target {
-            by: Auditors::Mesh,
-            ..Target::default()
-        },
-    );
+    let (mut world, requester, workers) = fast_mesh(2, 4, &[]);
+    let job = audited_by(Auditors::Mesh, "big", 8_000);
     let (job, inputs) = moving(&mut world, job);
     let id = world.submit(requester, &job, inputs);
     let given = |world: &World| {
@@ -183,18 +165,9 @@ fn a_big_job_is_paid_while_its_windows_fill_and_its_audits_too() {
         early && world.end_of(requester, id).is_none(),
         "nothing is final yet"
     );
-    assert_eq!(world.finish(requester, id, seconds(600)), End::Complete);
+    world.complete(requester, id, seconds(600));
     settled(&mut world, requester, &workers);
-    let view = world.peer(requester).jobs().get(&id).unwrap();
-    let accepted: u64 = view
-        .leases()
-        .values()
-        .map(|lease| lease.service().accepted)
-        .sum();
-    let seats: u64 = paid_seats(&world, requester, id)
-        .values()
-        .map(|seats| u64::from(seats.len()))
-        .sum();
+    let (seats, accepted) = paid_and_accepted(&world, requester, id);
     assert_eq!(
         seats, accepted,
         "audits and hedges are seats like any other"
@@ -212,18 +185,14 @@ fn each_seat_is_paid_once_whatever_record_the_requester_crashes_at() {
         let (job, inputs) = moving(&mut world, job("count", 60, 2));
         world.node_mut(requester).crash = Some(crash);
         let id = world.submit(requester, &job, inputs);
-        let died = world.run_until(world.now() + seconds(60), |world| {
-            world.host(requester).peer.is_none()
-        });
+        let died = world.run_to_crash(requester, seconds(60));
         if !died {
             assert!(number > 30, "{crash:?}");
             continue;
         }
         world.run_for(millis(500));
         world.start(requester);
-        workers
-            .iter()
-            .for_each(|&worker| world.connect(requester, worker));
+        world.connect_all(requester, &workers);
         assert_eq!(
             world.finish(requester, id, seconds(120)),
             End::Complete,
@@ -248,8 +217,7 @@ fn an_unpaid_worker_stops_at_its_limit_and_gives_the_lease_up() {
     let (mut world, requester, workers) = World::mesh(3, 1);
     world.node_mut(workers[0]).speed = millis(1);
     world.lose = |message| matches!(message, Message::Payment(_));
-    let job = job("count", 4_000, 1);
-    let id = world.submit(requester, &job, Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 4_000, 1));
     world.run_for(seconds(30));
     let run = world.executions("count").len();
     let most = Terms::default().exposure_tasks(Some(fuel()));
@@ -277,33 +245,25 @@ fn an_unpaid_worker_stops_at_its_limit_and_gives_the_lease_up() {
 /// must also fill it.
 #[test]
 fn workers_with_short_tasks_never_wait_for_a_timer() {
-    let by = |by| Target {
-        by,
-        ..Target::default()
-    };
     // At three times the usual fuel, tasks are still short, and a slice has only 333.
     let plain = |replicas| JobSpec {
         args: vec!["{index}".into(), "3".into()],
         ..job("count", 6_000, replicas)
     };
+    let checked = |by| audited(plain(1), target(by));
     let cases = [
         ("one replica", 1, plain(1)),
         ("two replicas", 2, plain(2)),
-        ("own audits", 2, audited(plain(1), by(Auditors::Own))),
-        ("audits by others", 4, audited(plain(1), by(Auditors::Mesh))),
+        ("own audits", 2, checked(Auditors::Own)),
+        ("audits by others", 4, checked(Auditors::Mesh)),
     ];
     for (name, count, job) in cases {
         let (mut world, requester, workers) = World::mesh(5, count);
         world.node_mut(requester).speed = millis(1);
-        for worker in workers {
-            let node = world.node_mut(worker);
-            (node.speed, node.slots) = (millis(1), 16);
-            world.restart(worker, millis(1));
-        }
+        world.refit(&workers, millis(1), 16);
         world.run_for(seconds(1));
         world.keep_log = true;
-        let id = world.submit(requester, &job, Inputs::None);
-        assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+        world.run_complete(requester, &job, seconds(60));
         let assigns = world.log.iter().filter(|(.., kind, _)| *kind == "assign");
         let times: Vec<_> = assigns.map(|(at, ..)| *at).collect();
         let pauses = times.windows(2).map(|pair| pair[1].since(pair[0]));
@@ -315,32 +275,15 @@ fn workers_with_short_tasks_never_wait_for_a_timer() {
 
 #[test]
 fn a_refuted_worker_forfeits_unpaid_results() {
-    let (mut world, requester, workers) = World::mesh(4, 4);
-    for (at, &worker) in workers.iter().enumerate() {
-        let node = world.node_mut(worker);
-        (node.speed, node.slots) = (millis(1), 16);
-        node.behaviour = if at == 1 {
-            Behaviour::Sometimes(0.1)
-        } else {
-            Behaviour::Honest
-        };
-        world.restart(worker, millis(1));
-    }
-    world.node_mut(requester).speed = millis(1);
+    let (mut world, requester, workers) = fast_mesh(4, 4, &[(1, Behaviour::Sometimes(0.1))]);
     let job = audited(job("big", 8_000, 1), Target::default());
-    let id = world.submit(requester, &job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(600)), End::Complete);
+    let id = world.run_complete(requester, &job, seconds(600));
     settled(&mut world, requester, &workers);
     let liar = workers[1];
-    let forfeited =
-        world
-            .host(requester)
-            .credit
-            .iter()
-            .filter_map(|record| match &record.content {
-                Content::Forfeited { payee, tasks, .. } if *payee == liar => Some(tasks),
-                _ => None,
-            });
+    let forfeited = booked(&world, requester).filter_map(|content| match content {
+        Content::Forfeited { payee, tasks, .. } if *payee == liar => Some(tasks),
+        _ => None,
+    });
     let count: u32 = forfeited.flatten().map(|(start, end)| end - start).sum();
     assert!(count >= limits::HOLD_BACK_TASKS, "{count}");
     paid_seats(&world, requester, id);
@@ -349,16 +292,12 @@ fn a_refuted_worker_forfeits_unpaid_results() {
 #[test]
 fn a_stopped_job_pays_for_what_was_delivered() {
     let (mut world, requester, workers) = World::mesh(5, 3);
-    let job = job("count", 5_000, 1);
-    let id = world.submit(requester, &job, Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 5_000, 1));
     world.run_for(seconds(5));
     world.command(requester, Command::Stop(id));
     assert_eq!(world.finish(requester, id, seconds(30)), End::Stopped);
     settled(&mut world, requester, &workers);
-    let paid: u32 = paid_seats(&world, requester, id)
-        .values()
-        .map(RangeSet::len)
-        .sum();
+    let (paid, _) = paid_and_accepted(&world, requester, id);
     let finals = world
         .finals(requester, id)
         .values()
@@ -372,23 +311,14 @@ fn a_worker_that_demands_credit_accepts_no_work_from_strangers() {
     let (mut world, requester, workers) = World::mesh(6, 2);
     world.node_mut(workers[0]).unpaid = Unpaid::None;
     world.restart(workers[0], millis(1));
-    let job = job("count", 40, 1);
-    world.submit(requester, &job, Inputs::None);
-    assert_eq!(
-        world.finish(requester, id_of(&job), seconds(60)),
-        End::Complete
-    );
+    world.run_complete(requester, &job("count", 40, 1), seconds(60));
     assert_eq!(world.paid(requester, workers[0]), (0, 0));
     assert!(settled(&mut world, requester, &workers) > 0);
     // A peer that has worked for it is served, because the debts cancel out.
     let back = crate::world::job("back", 10, 1);
     world.node_mut(requester).slots = 2;
     world.restart(requester, millis(1));
-    world.submit(workers[1], &back, Inputs::None);
-    assert_eq!(
-        world.finish(workers[1], id_of(&back), seconds(60)),
-        End::Complete
-    );
+    world.run_complete(workers[1], &back, seconds(60));
     world.run_for(seconds(20));
     let standing = world
         .peer(requester)
@@ -404,8 +334,7 @@ fn a_worker_that_demands_credit_accepts_no_work_from_strangers() {
 #[test]
 fn what_a_vault_has_paid_is_booked_once_however_often_it_is_reported() {
     let (mut world, requester, workers) = World::mesh(77, 2);
-    let id = world.submit(requester, &job("count", 40, 2), Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+    world.run_complete(requester, &job("count", 40, 2), seconds(60));
     settled(&mut world, requester, &workers);
     let worker = workers[0];
     let owed = world.paid(requester, worker).1;
@@ -429,18 +358,11 @@ fn what_a_vault_has_paid_is_booked_once_however_often_it_is_reported() {
 fn a_job_stays_within_its_budget_and_ends_with_the_results_it_could_pay() {
     for (seed, policy) in [(7, 1), (8, 2)] {
         let (mut world, requester, workers) = World::mesh(seed, 3);
-        let job = job("count", 200, policy);
+        let mut job = job("count", 200, policy);
         let worst = Price(100).cost(fuel()).0;
-        let limits = TaskLimits {
-            fuel: fuel(),
-            ..job.limits
-        };
-        let job = pocketmesh_types::JobSpec {
-            budget: Some(Credits(20 * worst)),
-            limits,
-            ..job
-        };
-        let id = world.submit(requester, &job, Inputs::None);
+        job.limits.fuel = fuel();
+        job.budget = Some(Credits(20 * worst));
+        let id = world.submit_plain(requester, &job);
         assert_eq!(world.finish(requester, id, seconds(120)), End::Partial);
         assert_eq!(
             world.events(requester, |event| matches!(
@@ -455,19 +377,10 @@ fn a_job_stays_within_its_budget_and_ends_with_the_results_it_could_pay() {
     // The budget must cover what a task may write, and what it reads. A third of the tasks move a
     // MiB, at two thousand nano-credits.
     let (mut world, requester, workers) = World::mesh(7, 3);
-    let limits = TaskLimits {
-        fuel: fuel(),
-        output: 1 << 20,
-        ..job("count", 1, 1).limits
-    };
-    let (dear, inputs) = moving(
-        &mut world,
-        JobSpec {
-            budget: Some(Credits(1 << 46)),
-            limits,
-            ..job("count", 200, 1)
-        },
-    );
+    let mut dear = job("count", 200, 1);
+    (dear.limits.fuel, dear.limits.output) = (fuel(), 1 << 20);
+    dear.budget = Some(Credits(1 << 46));
+    let (dear, inputs) = moving(&mut world, dear);
     let id = world.submit(requester, &dear, inputs);
     assert_eq!(world.finish(requester, id, seconds(120)), End::Partial);
     let paid = settled(&mut world, requester, &workers);
@@ -477,20 +390,19 @@ fn a_job_stays_within_its_budget_and_ends_with_the_results_it_could_pay() {
         budget: Some(Credits(1 << 90)),
         ..job("count", 200, 2)
     };
-    let id = world.submit(requester, &enough, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
+    world.run_complete(requester, &enough, seconds(120));
 }
 
 #[test]
 fn nobody_waits_for_a_payment_to_a_worker_that_is_gone() {
     let (mut world, requester, workers) = World::mesh(12, 3);
-    let id = world.submit(requester, &job("count", 3_000, 1), Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 3_000, 1));
     world.lose = |message| matches!(message, Message::Payment(_));
     world.run_for(seconds(11));
     // Its first payment was lost, and a second one has to wait for the first.
     world.kill(workers[0]);
     world.lose = |_| false;
-    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
+    world.complete(requester, id, seconds(120));
     let has_paid_others = |world: &World| {
         let peer = world.peer(requester);
         let is_here = |worker: &PeerId| peer.peers().any(|other| other == worker);
@@ -505,8 +417,7 @@ fn nobody_waits_for_a_connected_worker_that_acknowledges_no_payment() {
     let (mut world, requester, _) = World::mesh(12, 1);
     world.lose = |message| matches!(message, Message::Payment(_));
     for name in ["paid", "behind the first payment"] {
-        let id = world.submit(requester, &job(name, 2, 1), Inputs::None);
-        world.finish(requester, id, seconds(60));
+        let id = world.run_to_end(requester, &job(name, 2, 1), seconds(60));
         world.run_for(seconds(3));
         let settlement = world.peer(requester).settlement();
         assert_eq!(settlement.is_settled(&id), name == "paid");
@@ -517,15 +428,13 @@ fn nobody_waits_for_a_connected_worker_that_acknowledges_no_payment() {
 #[test]
 fn what_a_program_cost_with_other_arguments_does_not_price_a_job() {
     let (mut world, requester, workers) = World::mesh(11, 2);
-    let id = world.submit(requester, &job("count", 2, 2), Inputs::None);
-    world.finish(requester, id, seconds(60));
+    world.run_to_end(requester, &job("count", 2, 2), seconds(60));
     let dear = JobSpec {
         nonce: [1; 16],
         args: vec!["{index}".into(), "20".into()],
         ..job("count", 200, 2)
     };
-    let id = world.submit(requester, &dear, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+    let id = world.run_complete(requester, &dear, seconds(60));
     let offers = world.expected.iter().filter(|(of, _)| *of == id);
     let expected: Vec<Option<Fuel>> = offers.map(|&(_, expected)| expected).collect();
     let measured = Some(Fuel(20 * fuel().0));

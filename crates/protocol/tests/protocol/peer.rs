@@ -1,19 +1,22 @@
 //! One peer against strangers that send any sequence of valid messages.
 
-use crate::world::{
-    World, audited, check, id_of, job, millis, model::Behaviour, profile, sealing::open, seconds,
+use crate::{
+    auditing::audited_by,
+    execution::config,
+    steps::verified,
+    world::{World, audited, check, id_of, job, millis, model::Behaviour, profile, seconds},
 };
 use pocketmesh_protocol::{
-    Command, Effect, End, Executed, Input, Inputs, Item, JobOptions, NoOutcome, Peer, RecordId,
-    RunId, Submission, compute, record::Owner, settlement::SettlementConfig,
+    Command, Effect, Executed, Input, Inputs, Item, JobOptions, NoOutcome, Peer, RecordId, RunId,
+    Submission, compute, record::Owner,
 };
 use pocketmesh_types::{
     Auditors, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, LeaseId,
-    NoBidReason, OfferId, Outcome, Output, PeerId, PerGib, Price, ServiceSet, Target, TaskIndex,
-    TaskInput, UnixTime,
+    NoBidReason, OfferId, Outcome, Output, PeerId, Price, ServiceSet, Target, TaskIndex, TaskInput,
+    UnixTime,
 };
 use pocketmesh_wire::{
-    Message, Verified, envelope,
+    Message,
     message::{
         Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
         Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport, NoBid, Offer,
@@ -315,24 +318,17 @@ fn play(script: Script, slots: u16, job: JobSpec) -> (World, PeerId, Vec<PeerId>
     let stranger = world.add(Behaviour::Honest, slots);
     let mut targets = workers.clone();
     targets.push(requester);
-    targets
-        .iter()
-        .for_each(|&target| world.connect(stranger, target));
-    for &worker in workers.iter().filter(|_| job.tasks > 1_000) {
-        (world.node_mut(worker).speed, world.node_mut(worker).slots) = (millis(1), 64);
-        world.restart(worker, millis(1));
+    world.connect_all(stranger, &targets);
+    if job.tasks > 1_000 {
+        world.refit(&workers, millis(1), 64);
     }
-    world.submit(requester, &job, Inputs::None);
+    world.submit_plain(requester, &job);
     for (kind, rng, target, delay, gossiped) in script {
         world.run_for(millis(u64::from(delay)));
-        let offers = world
-            .node(workers[0])
-            .events
-            .iter()
-            .filter_map(|(_, event)| match event {
-                compute::Event::OfferHeard { offer, .. } => Some(*offer),
-                _ => None,
-            });
+        let offers = world.events_of(workers[0]).filter_map(|event| match event {
+            compute::Event::OfferHeard { offer, .. } => Some(*offer),
+            _ => None,
+        });
         let names = Names {
             job: job.clone(),
             leases: world.tampering.leases.clone(),
@@ -405,7 +401,7 @@ proptest! {
 
     #[test]
     fn no_stranger_disturbs_audit_windows(script in script(), slots in 0..3_u16) {
-        assert_undisturbed(play(script, slots, audited(job("count", 4_200, 1), by_mesh())));
+        assert_undisturbed(play(script, slots, audited_by(Auditors::Mesh, "count", 4_200)));
     }
 }
 
@@ -418,54 +414,21 @@ fn audits_of_a_worker_that_returned_its_tasks_go_to_others() {
         (54, 13_744_810_889_113_576_843, 60, 58, true),
         (183, 14_674_975_136_505_714_587, 67, 66, false),
     ];
-    assert_undisturbed(play(script, 1, audited(job("count", 4_200, 1), by_mesh())));
-}
-
-fn by_mesh() -> Target {
-    Target {
-        by: Auditors::Mesh,
-        ..Target::default()
-    }
+    assert_undisturbed(play(script, 1, audited_by(Auditors::Mesh, "count", 4_200)));
 }
 
 fn assert_undisturbed((mut world, requester, workers, job): (World, PeerId, Vec<PeerId>, JobSpec)) {
-    assert_eq!(
-        world.finish(requester, id_of(&job), seconds(60)),
-        End::Complete
-    );
-    world.assert_right(requester, &job, &Inputs::None);
-    let views = world
-        .peer(requester)
-        .jobs()
-        .get(&id_of(&job))
-        .unwrap()
-        .workers();
+    world.complete_right(requester, &job, seconds(60));
+    let views = world.shown(requester, id_of(&job)).workers();
     let honest = views.iter().filter(|view| workers.contains(&view.worker));
     honest.for_each(|view| assert!(view.voided == 0 && !view.excluded));
     for &worker in &workers {
-        assert!(
-            world.node(worker).ran.values().all(|&count| count == 1),
-            "nothing is run twice for it"
-        );
+        assert!(world.ran_each_once(worker), "nothing is run twice for it");
     }
 }
 
 fn lone_peer() -> Peer {
-    let config = pocketmesh_protocol::Config {
-        me: PeerId([1; 32]),
-        profile: profile(),
-        ask: Price(100),
-        floor_per_gib: PerGib(0),
-        slots: 2,
-        arch: Default::default(),
-        memory_max: 1 << 40,
-        task_time_max: seconds(600),
-        suspends: true,
-        seed: [3; 32],
-        salt_key: [4; 32],
-        settlement: SettlementConfig::new(open),
-    };
-    let mut peer = Peer::new(config);
+    let mut peer = Peer::new(config(2));
     drop(peer.handle(
         Default::default(),
         Input::WallClock(UnixTime(1_700_000_000_000)),
@@ -474,14 +437,11 @@ fn lone_peer() -> Peer {
 }
 
 fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: PeerId) -> Input {
-    let verified = |content: Message| {
-        let id = envelope::id(&content);
-        Verified {
-            signer: stranger,
-            id,
-            content,
-            attached: Vec::new(),
-        }
+    let finished = |run, result| {
+        Input::Compute(compute::Input::ExecutionsFinished(vec![(
+            RunId(run),
+            result,
+        )]))
     };
     match what % 13 {
         0 => Input::PeerConnected {
@@ -493,22 +453,16 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
         2 => Input::GossipHeard {
             token: 1,
             depth: rng.below(3) as u8,
-            message: verified(forge(kind, rng, names)),
+            message: verified(stranger, forge(kind, rng, names)),
         },
-        3 => Input::Compute(compute::Input::ExecutionsFinished(vec![(
-            RunId(rng.below(20)),
-            Err(NoOutcome::HostFailed),
-        )])),
+        3 => finished(rng.below(20), Err(NoOutcome::HostFailed)),
         4 => {
             let executed = Executed {
                 outcome: rng.outcome(),
                 inline: vec![Bytes(vec![1])],
                 took: Duration::from_micros(rng.below(1_000_000)),
             };
-            Input::Compute(compute::Input::ExecutionsFinished(vec![(
-                RunId(rng.below(20)),
-                Ok(executed),
-            )]))
+            finished(rng.below(20), Ok(executed))
         }
         5 => {
             let blob = BlobId::of(&[rng.below(5) as u8]);
@@ -560,7 +514,7 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
         }
         _ => Input::MessageReceived {
             from: stranger,
-            message: verified(forge(kind, rng, names)),
+            message: verified(stranger, forge(kind, rng, names)),
         },
     }
 }

@@ -1,9 +1,12 @@
 //! Reductions, in one run or with levels, and a requester that crashes at any moment of them.
 //! specs/jobs.md §9.
 
-use crate::world::{Crash, World, fuel, id_of, job, millis, seconds};
+use crate::{
+    steps::crashes,
+    world::{Crash, World, fuel, id_of, job, millis, seconds},
+};
 use pocketmesh_protocol::{
-    End, FanIn, Inputs, Peer, ReduceError,
+    End, FanIn, FinalTask, Inputs, Peer, ReduceError, ReduceSpec,
     compute::{Command, Event, Record, jobs::reduction::Reduction},
 };
 use pocketmesh_types::{Credits, JobId, JobSpec, Outcome, Output, PeerId, Price, TaskIndex};
@@ -36,6 +39,14 @@ fn has_last_words(merged: &Merged) -> bool {
     why.ends_with(": last words")
 }
 
+fn has_failed(merged: &Merged) -> bool {
+    matches!(merged, Err(ReduceError::Failed(_)))
+}
+
+fn is_over_budget(merged: &Merged) -> bool {
+    matches!(merged, Err(ReduceError::BudgetSpent(_)))
+}
+
 /// The job can pay for all of its tasks, but not for any task of a level.
 fn poor(job: JobSpec) -> JobSpec {
     let mut limits = job.limits;
@@ -49,42 +60,24 @@ fn poor(job: JobSpec) -> JobSpec {
 }
 
 fn cases() -> Vec<Case> {
+    let case = |job, fan_in, is_expected, levels| Case {
+        job,
+        fan_in,
+        is_expected,
+        levels,
+    };
+    let [short, failing] = ["short", "failing"].map(|name| job(name, TASKS, 2));
     vec![
-        Case {
-            job: job("short", TASKS, 2),
-            fan_in: FanIn::Sizes,
-            is_expected: is_whole,
-            levels: &[],
-        },
-        Case {
-            job: job("short", TASKS, 2),
-            fan_in: FanIn::Count(3),
-            is_expected: is_whole,
-            levels: &[4, 2, 1],
-        },
-        Case {
-            job: job("failing", TASKS, 2),
-            fan_in: FanIn::All,
-            is_expected: has_last_words,
-            levels: &[],
-        },
-        Case {
-            job: job("failing", TASKS, 2),
-            fan_in: FanIn::Count(4),
-            is_expected: |merged| matches!(merged, Err(ReduceError::Failed(_))),
-            levels: &[3],
-        },
-        Case {
-            job: poor(job("short", TASKS, 2)),
-            fan_in: FanIn::Count(4),
-            is_expected: |merged| matches!(merged, Err(ReduceError::BudgetSpent(_))),
-            levels: &[3],
-        },
+        case(short.clone(), FanIn::Sizes, is_whole, &[]),
+        case(short.clone(), FanIn::Count(3), is_whole, &[4, 2, 1]),
+        case(failing.clone(), FanIn::All, has_last_words, &[]),
+        case(failing, FanIn::Count(4), has_failed, &[3]),
+        case(poor(short), FanIn::Count(4), is_over_budget, &[3]),
     ]
 }
 
 /// Runs until the reduction has ended, and returns its result.
-fn merge(world: &mut World, requester: PeerId, id: JobId) -> Merged {
+pub fn merge(world: &mut World, requester: PeerId, id: JobId) -> Merged {
     let merged = |world: &World| {
         let jobs = world.host(requester).peer.as_ref()?.jobs();
         jobs.reduction(&id)?.outcome().cloned()
@@ -102,6 +95,33 @@ fn levels(peer: &Peer, id: JobId) -> Vec<TaskIndex> {
     levels
         .map(|level| jobs.get(level).unwrap().spec().tasks)
         .collect()
+}
+
+/// A final task without outputs and workers.
+pub fn final_task(task: TaskIndex, outcome: Option<Outcome>) -> FinalTask {
+    FinalTask {
+        task,
+        outcome,
+        stdout: None,
+        stderr: None,
+        workers: Vec::new(),
+        input_len: 0,
+    }
+}
+
+/// The record of a job without inputs and options.
+pub fn submitted(job: &JobSpec, reduce: Option<ReduceSpec>, level_of: Option<JobId>) -> Record {
+    Record::Submitted {
+        job: job.clone(),
+        inputs: Inputs::None,
+        own_slots: 0,
+        fleet_only: false,
+        deadline: None,
+        at: pocketmesh_types::UnixTime(0),
+        reduce,
+        level_of,
+        blobs: Vec::new(),
+    }
 }
 
 fn count(world: &World, requester: PeerId, is_meant: fn(&Record) -> bool) -> usize {
@@ -131,21 +151,16 @@ fn a_requester_that_crashes_at_any_record_reduces_its_job_once() {
         let merged = merge(&mut world, requester, id);
         assert!((case.is_expected)(&merged), "case {number}: {merged:?}");
         let records = world.stored(requester);
-        for crash in (1..=records).flat_map(|record| [Crash::Before(record), Crash::After(record)])
-        {
+        for crash in crashes(1..=records) {
             let (mut world, requester, _) = World::mesh(502, 3);
             let neighbours = world.neighbours(requester);
             world.node_mut(requester).crash = Some(crash);
             world.submit_reduced(requester, &case.job, case.fan_in);
-            let died = world.run_until(world.now() + seconds(120), |world| {
-                world.host(requester).peer.is_none()
-            });
+            let died = world.run_to_crash(requester, seconds(120));
             assert!(died, "case {number}, {crash:?}");
             world.run_for(millis(700));
             world.start(requester);
-            neighbours
-                .into_iter()
-                .for_each(|worker| world.connect(requester, worker));
+            world.connect_all(requester, &neighbours);
             if crash == Crash::Before(1) {
                 world.submit_reduced(requester, &case.job, case.fan_in);
             }
@@ -225,31 +240,12 @@ fn a_job_that_lost_results_is_not_reduced() {
             let (mut world, requester, _) = World::mesh(505, 0);
             let over = |job: &JobSpec, finals, end| {
                 let id = id_of(job);
-                let task = |task| pocketmesh_protocol::FinalTask {
-                    task,
-                    outcome: None,
-                    stdout: None,
-                    stderr: None,
-                    workers: vec![],
-                    input_len: 0,
-                };
-                let tasks = (0..finals).map(task).collect();
+                let tasks = (0..finals).map(|task| final_task(task, None)).collect();
                 let at = pocketmesh_types::UnixTime(0);
                 [
                     Record::Final { job: id, tasks },
                     Record::Closed { job: id, end, at },
                 ]
-            };
-            let submitted = |job: &JobSpec, reduce, level_of| Record::Submitted {
-                job: job.clone(),
-                inputs: Inputs::None,
-                own_slots: 0,
-                fleet_only: false,
-                deadline: None,
-                at: pocketmesh_types::UnixTime(0),
-                reduce,
-                level_of,
-                blobs: Vec::new(),
             };
             let (own, level) = (job("short", 2, 1), job("short-reduce-1", 2, 1));
             let id = id_of(&own);

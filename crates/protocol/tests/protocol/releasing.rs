@@ -1,10 +1,10 @@
 //! What becomes of a job when its owner has the result, or does not want it: specs/jobs.md §10. And
 //! a job that takes over results of an earlier one.
 
-use crate::world::{
-    World, audited, id_of, job, millis,
-    model::{right, run_of},
-    reduce, seconds,
+use crate::{
+    reduction::{final_task, merge, submitted},
+    steps::right_outcome,
+    world::{World, audited, id_of, job, millis, reduce, seconds},
 };
 use pocketmesh_protocol::{
     End, FanIn, FinalTask, Inputs, Item, JobOptions, ReduceError, ReduceSpec, Reply, Submission,
@@ -54,15 +54,8 @@ fn is_kept(world: &World, requester: PeerId, job: JobId) -> bool {
 #[test]
 fn a_job_is_released_once_it_has_ended_and_a_restart_remembers_it() {
     let (mut world, requester, _) = World::mesh(601, 3);
-    let id = world.submit(requester, &job("count", 400, 2), Inputs::None);
-    let fetched = Command::Release {
-        job: id,
-        remove: false,
-    };
-    let removed = Command::Release {
-        job: id,
-        remove: true,
-    };
+    let id = world.submit_plain(requester, &job("count", 400, 2));
+    let [fetched, removed] = [false, true].map(|remove| Command::Release { job: id, remove });
     world.run_for(millis(500));
     for command in [&fetched, &removed] {
         let reply = ask(&mut world, requester, command.clone());
@@ -97,8 +90,7 @@ fn a_job_is_released_once_it_has_ended_and_a_restart_remembers_it() {
 #[test]
 fn a_job_that_is_removed_while_its_result_is_fetched_stays_removed() {
     let (mut world, requester, _) = World::mesh(606, 3);
-    let id = world.submit(requester, &job("count", 10, 2), Inputs::None);
-    world.finish(requester, id, seconds(60));
+    let id = world.run_to_end(requester, &job("count", 10, 2), seconds(60));
     world.run_for(millis(100));
     for remove in [true, false] {
         world.command(requester, Command::Release { job: id, remove });
@@ -111,7 +103,7 @@ fn a_job_that_is_removed_while_its_result_is_fetched_stays_removed() {
 fn only_a_paid_job_is_compacted_and_a_restart_finds_it_unchanged() {
     let (mut world, requester, _) = World::mesh(604, 3);
     let spec = audited(job("count", 3_000, 1), Target::default());
-    let id = world.submit(requester, &spec, Inputs::None);
+    let id = world.submit_plain(requester, &spec);
     let state = |world: &World| {
         let peer = world.peer(requester);
         let job = peer.jobs().get(&id).unwrap();
@@ -150,12 +142,7 @@ fn only_a_paid_job_is_compacted_and_a_restart_finds_it_unchanged() {
 fn a_removed_job_takes_the_levels_of_its_reduction_along() {
     let (mut world, requester, _) = World::mesh(602, 3);
     let id = world.submit_reduced(requester, &job("short", 12, 2), FanIn::Count(4));
-    let is_reduced = |world: &World| {
-        let jobs = world.peer(requester).jobs();
-        jobs.reduction(&id)
-            .is_some_and(|reduction| reduction.outcome().is_some())
-    };
-    assert!(world.run_until(world.now() + seconds(120), is_reduced));
+    let _ = merge(&mut world, requester, id);
     let removed = Command::Release {
         job: id,
         remove: true,
@@ -196,10 +183,9 @@ fn exit_codes_can_be_answers() {
             ok_codes,
             ..job("failing", 20, 2)
         };
-        let id = world.submit(requester, &job, Inputs::None);
-        world.finish(requester, id, seconds(60));
+        let id = world.run_to_end(requester, &job, seconds(60));
         world.run_for(millis(100));
-        let counts = world.peer(requester).jobs().get(&id).unwrap().counts();
+        let counts = world.shown(requester, id).counts();
         assert_eq!(counts.unsuccessful, failed, "{:?}", job.ok_codes);
     }
 }
@@ -209,7 +195,7 @@ fn exit_codes_can_be_answers() {
 fn after_a_restart_only_the_corrected_result_counts() {
     let job = job("count", 1, 2);
     let id = id_of(&job);
-    let success = right(&run_of(&job, 0, &Inputs::None)).0.outcome;
+    let success = right_outcome(&job, 0);
     let failure = Outcome {
         exit: Exit::Code(1),
         ..success
@@ -219,36 +205,19 @@ fn after_a_restart_only_the_corrected_result_counts() {
         let at = UnixTime(0);
         let result = |outcome| Record::Final {
             job: id,
-            tasks: vec![FinalTask {
-                task: 0,
-                outcome: Some(outcome),
-                stdout: None,
-                stderr: None,
-                workers: Vec::new(),
-                input_len: 0,
-            }],
+            tasks: vec![final_task(0, Some(outcome))],
         };
         let end = End::Complete;
         world.kill(requester);
         let disk = vec![
-            Record::Submitted {
-                job: job.clone(),
-                inputs: Inputs::None,
-                own_slots: 0,
-                fleet_only: false,
-                deadline: None,
-                at,
-                reduce: None,
-                level_of: None,
-                blobs: Vec::new(),
-            },
+            submitted(&job, None, None),
             result(first),
             result(last),
             Record::Closed { job: id, end, at },
         ];
         world.set_records(requester, disk);
         world.start(requester);
-        let counts = world.peer(requester).jobs().get(&id).unwrap().counts();
+        let counts = world.shown(requester, id).counts();
         assert_eq!(counts.unsuccessful, failed);
     }
 }
@@ -257,14 +226,7 @@ fn after_a_restart_only_the_corrected_result_counts() {
 fn results_of_an_earlier_job_are_not_computed_again() {
     let (mut world, requester, _) = World::mesh(605, 3);
     let earlier = job("count", 3_000, 1);
-    let result = |task| FinalTask {
-        task,
-        outcome: Some(right(&run_of(&earlier, task, &Inputs::None)).0.outcome),
-        stdout: None,
-        stderr: None,
-        workers: Vec::new(),
-        input_len: 0,
-    };
+    let result = |task| final_task(task, Some(right_outcome(&earlier, task)));
     // More than one record can hold.
     let results: Vec<FinalTask> = (0..3_000)
         .filter(|task| task % 100 != 7)
@@ -275,7 +237,7 @@ fn results_of_an_earlier_job_are_not_computed_again() {
         ..earlier.clone()
     };
     let id = submit(&mut world, requester, &again, None, results);
-    assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
+    world.complete(requester, id, seconds(60));
     let ran: Vec<u32> = world.executions("count").into_keys().collect();
     let missing: Vec<u32> = (0..30).map(|hundred| hundred * 100 + 7).collect();
     assert_eq!(ran, missing);

@@ -43,12 +43,17 @@ fn row(task: u32) -> Row {
 }
 
 fn cost(tasks: impl IntoIterator<Item = u32>) -> Credits {
-    Credits(
-        tasks
-            .into_iter()
-            .map(|task| PRICE.cost(row(task).fuel).0)
-            .sum(),
-    )
+    let costs = tasks.into_iter().map(|task| PRICE.cost(row(task).fuel).0);
+    Credits(costs.sum())
+}
+
+/// A client without a public prefix and without history.
+fn newcomer(peer: PeerId) -> Applicant {
+    Applicant {
+        peer,
+        prefix: None,
+        has_history: false,
+    }
 }
 
 fn fresh(me: PeerId, unpaid: Unpaid) -> State {
@@ -201,12 +206,16 @@ impl World {
         (self.rng >> 33) as usize % bound
     }
 
+    fn node(&mut self, me: PeerId) -> &mut Node {
+        self.nodes.get_mut(&me).unwrap()
+    }
+
     fn client(&mut self) -> &mut State {
-        &mut self.nodes.get_mut(&CLIENT).unwrap().state
+        &mut self.node(CLIENT).state
     }
 
     fn worker(&mut self) -> &mut State {
-        &mut self.nodes.get_mut(&WORKER).unwrap().state
+        &mut self.node(WORKER).state
     }
 
     fn lease(&mut self, lease: LeaseId, job: JobId) {
@@ -217,11 +226,7 @@ impl World {
     fn lease_at(&mut self, lease: LeaseId, job: JobId, [paid, expected]: [Tariff; 2]) {
         self.client()
             .on_granted(lease, job, WORKER, paid, Credits(0), TERMS);
-        let applicant = Applicant {
-            peer: CLIENT,
-            prefix: None,
-            has_history: false,
-        };
+        let applicant = newcomer(CLIENT);
         assert!(
             self.worker()
                 .on_taken(lease, applicant, expected, TERMS, Fuel(1_000))
@@ -242,13 +247,9 @@ impl World {
                             .into_iter()
                             .map(|receipt| seal(&Statement::Receipt(receipt)))
                             .collect();
-                        node.waiting.push(Waiting::Paid(
-                            id,
-                            Payment {
-                                receipts,
-                                voucher: seal(&Statement::Voucher(voucher)),
-                            },
-                        ));
+                        let voucher = seal(&Statement::Voucher(voucher));
+                        let payment = Payment { receipts, voucher };
+                        node.waiting.push(Waiting::Paid(id, payment));
                     }
                     Effect::Store { id, content } => {
                         node.waiting.push(Waiting::Stored(id, content))
@@ -266,11 +267,9 @@ impl World {
                             lane.cumulative() >= ack.cumulative,
                             "acknowledged before it was on the disk"
                         );
-                        self.network.push((
-                            me,
-                            ack.client,
-                            vec![seal(&Statement::PaymentAck(ack))],
-                        ));
+                        let to = ack.client;
+                        let statements = vec![seal(&Statement::PaymentAck(ack))];
+                        self.network.push((me, to, statements));
                     }
                     Effect::Notify(event) => node.events.push(event),
                 }
@@ -281,11 +280,9 @@ impl World {
     fn deliver(&mut self, at: usize) {
         let (from, to, statements) = self.network.remove(at);
         self.now = self.now + Duration::from_secs(1);
-        self.nodes
-            .get_mut(&to)
-            .unwrap()
-            .state
-            .on_statements(from, statements, self.now, &open);
+        let now = self.now;
+        let state = &mut self.node(to).state;
+        state.on_statements(from, statements, now, &open);
         self.perform();
     }
 
@@ -323,8 +320,8 @@ impl World {
                 let again = self.network[at].clone();
                 self.network.push(again);
             }
-            6..=8 => self.nodes.get_mut(&CLIENT).unwrap().store_one(),
-            9..=10 => self.nodes.get_mut(&WORKER).unwrap().store_one(),
+            6..=8 => self.node(CLIENT).store_one(),
+            9..=10 => self.node(WORKER).store_one(),
             11 => {
                 self.client().on_connected(WORKER);
                 self.worker().on_connected(CLIENT);
@@ -332,7 +329,7 @@ impl World {
             12 => {
                 let who = if self.below(2) == 0 { CLIENT } else { WORKER };
                 let condenses = self.below(2) == 0;
-                let node = self.nodes.get_mut(&who).unwrap();
+                let node = self.node(who);
                 if condenses {
                     node.crash_after_checkpoint()
                 } else {
@@ -364,6 +361,14 @@ impl World {
 
 fn names(of: u8) -> (LeaseId, JobId) {
     (LeaseId(Hash::of(&[of, 0])), JobId(Hash::of(&[of, 1])))
+}
+
+/// A world with one lease, which has these [`names`].
+fn leased(of: u8) -> (World, LeaseId, JobId) {
+    let mut world = World::new(1);
+    let (lease, job) = names(of);
+    world.lease(lease, job);
+    (world, lease, job)
 }
 
 fn begin(world: &mut World, lease: &LeaseId, task: u32) -> bool {
@@ -425,13 +430,9 @@ fn all_is_paid_exactly_once_over_a_lossy_repeating_reordering_network() {
         assert_eq!(world.standings(), (owed, owed), "seed {seed}");
         for node in world.nodes.values() {
             node.audit();
-            assert!(
-                node.events
-                    .iter()
-                    .all(|event| !matches!(event, Event::Disputed { .. } | Event::Behind { .. })),
-                "{:?}",
-                node.events
-            );
+            let is_bad =
+                |event: &Event| matches!(event, Event::Disputed { .. } | Event::Behind { .. });
+            assert!(!node.events.iter().any(is_bad), "{:?}", node.events);
         }
         let (lane, acknowledged) = world.nodes[&CLIENT]
             .state
@@ -488,7 +489,7 @@ fn a_client_with_an_old_journal_learns_so_and_continues_on_another_lane() {
     let (second, job) = names(1);
     world.lease(second, job);
     work(&mut world, (second, job), 0..4);
-    let client = world.nodes.get_mut(&CLIENT).unwrap();
+    let client = world.node(CLIENT);
     client.disk = copy;
     client.crash();
     let (third, job) = names(2);
@@ -500,11 +501,8 @@ fn a_client_with_an_old_journal_learns_so_and_continues_on_another_lane() {
         ours: cost(0..4),
         theirs: Credits(2 * cost(0..4).0),
     };
-    assert!(
-        world.nodes[&CLIENT].events.contains(&behind),
-        "{:?}",
-        world.nodes[&CLIENT].events
-    );
+    let events = &world.nodes[&CLIENT].events;
+    assert!(events.contains(&behind), "{events:?}");
     work(&mut world, (third, job), 0..4);
     let one = cost(0..4);
     let two = Credits(2 * one.0);
@@ -513,7 +511,7 @@ fn a_client_with_an_old_journal_learns_so_and_continues_on_another_lane() {
         [0, 1].map(|lane| accounts.received(&CLIENT, Lane(lane)).cumulative())
     };
     assert_eq!(received(&world), [two, one]);
-    world.nodes.get_mut(&CLIENT).unwrap().crash();
+    world.node(CLIENT).crash();
     let (fourth, job) = names(3);
     world.lease(fourth, job);
     work(&mut world, (fourth, job), 0..4);
@@ -526,9 +524,7 @@ fn a_client_with_an_old_journal_learns_so_and_continues_on_another_lane() {
 
 #[test]
 fn a_void_forfeits_unpaid_results_and_their_seats_are_never_paid() {
-    let mut world = World::new(1);
-    let (lease, job) = names(0);
-    world.lease(lease, job);
+    let (mut world, lease, job) = leased(0);
     (0..7).for_each(|task| hand_in(&mut world, &lease, 0, task));
     world.perform();
     world.client().on_void(job, WORKER);
@@ -540,31 +536,21 @@ fn a_void_forfeits_unpaid_results_and_their_seats_are_never_paid() {
         (cost(0..4), cost(0..4)),
         "the slice that was paid stays paid"
     );
-    let contents: Vec<&Content> = world.nodes[&CLIENT]
-        .disk
-        .iter()
-        .map(|record| &record.content)
-        .collect();
+    let disk = &world.nodes[&CLIENT].disk;
+    let contents: Vec<&Content> = disk.iter().map(|record| &record.content).collect();
     assert!(
         contents.iter().any(
             |content| matches!(content, Content::Forfeited { tasks, .. } if *tasks == [(4, 7)])
         ),
         "{contents:?}"
     );
-    assert!(
-        contents
-            .iter()
-            .any(|content| matches!(content, Content::Closed(of) if *of == job)),
-        "{contents:?}"
-    );
+    assert!(contents.contains(&&Content::Closed(job)), "{contents:?}");
     world.nodes[&CLIENT].audit();
 }
 
 #[test]
 fn unpaid_work_is_reserved_on_both_sides() {
-    let mut world = World::new(1);
-    let (lease, job) = names(0);
-    world.lease(lease, job);
+    let (mut world, lease, job) = leased(0);
     (0..7).for_each(|task| hand_in(&mut world, &lease, 0, task));
     world.perform();
     assert_eq!(
@@ -586,35 +572,25 @@ fn unpaid_work_is_reserved_on_both_sides() {
 
 #[test]
 fn an_underpaying_client_is_disputed_and_gets_no_more_than_was_at_stake() {
-    let mut world = World::new(1);
-    let (lease, job) = names(0);
-    world.lease(lease, job);
+    let (mut world, lease, job) = leased(0);
     let mut begun = BTreeSet::new();
     for task in 0..100 {
         if begin(&mut world, &lease, task) {
             begun.insert(task);
             world.worker().on_claimed(&lease, row(task), Instant(0));
-            world.client().on_delivered(
-                &lease,
-                0,
-                Row {
-                    fuel: Fuel(1),
-                    ..row(task)
-                },
-            );
+            let mut understated = row(task);
+            understated.fuel = Fuel(1);
+            world.client().on_delivered(&lease, 0, understated);
             world.client().on_drawn(job, WORKER, 0, &[], false);
             world.perform();
             world.settle();
         }
     }
     assert_eq!(begun.len(), TERMS.exposure_tasks(None));
+    let events = &world.nodes[&WORKER].events;
     assert!(
-        matches!(
-            world.nodes[&WORKER].events.first(),
-            Some(Event::Disputed { .. })
-        ),
-        "{:?}",
-        world.nodes[&WORKER].events
+        matches!(events[..], [Event::Disputed { .. }, ..]),
+        "{events:?}"
     );
     assert_eq!(world.standings().1, Credits(0));
 }
@@ -622,13 +598,9 @@ fn an_underpaying_client_is_disputed_and_gets_no_more_than_was_at_stake() {
 #[test]
 fn a_failed_journal_stops_payments_both_ways_and_nothing_else() {
     for failed in [CLIENT, WORKER] {
-        let mut world = World::new(1);
-        let (lease, job) = names(0);
-        world.lease(lease, job);
+        let (mut world, lease, _) = leased(0);
         world
-            .nodes
-            .get_mut(&failed)
-            .unwrap()
+            .node(failed)
             .state
             .on_journal_failed("the journal could not be synced".into());
         for task in 0..7 {
@@ -671,21 +643,15 @@ fn invalid_statements_change_nothing() {
         cumulative: Credits(5),
     };
     let sealed = seal(&Statement::PaymentAck(ack));
-    world
-        .client()
-        .on_statements(WORKER, vec![sealed.clone()], Instant(0), &open);
-    world
-        .client()
-        .on_statements(PeerId([3; 32]), vec![sealed], Instant(0), &open);
+    for from in [WORKER, PeerId([3; 32])] {
+        let client = world.client();
+        client.on_statements(from, vec![sealed.clone()], Instant(0), &open);
+    }
     world.perform();
     for node in world.nodes.values() {
-        assert!(
-            node.waiting.is_empty()
-                && node
-                    .events
-                    .iter()
-                    .all(|event| matches!(event, Event::Refused { .. }))
-        );
+        assert!(node.waiting.is_empty());
+        let is_refusal = |event: &Event| matches!(event, Event::Refused { .. });
+        assert!(node.events.iter().all(is_refusal));
         assert_eq!(node.events.len(), 2);
     }
 }
@@ -732,11 +698,7 @@ fn work_counts_as_history_and_promises_do_not() {
         "of which this much has been drawn"
     );
     let left = 1_000_000 - cost(done).0;
-    let here = Applicant {
-        peer: CLIENT,
-        prefix: None,
-        has_history: false,
-    };
+    let here = newcomer(CLIENT);
     let mut ask_worker = |amount| world.worker().priority(here, Credits(amount), Instant(0));
     assert_eq!(
         ask_worker(left + 1),
@@ -775,9 +737,7 @@ fn a_client_that_never_pays_gets_its_allowance_and_then_loses_the_lease() {
 
 #[test]
 fn under_idle_debtors_are_served_after_all_others() {
-    let mut world = World::new(1);
-    let (lease, job) = names(0);
-    world.lease(lease, job);
+    let (mut world, lease, _) = leased(0);
     let stranger = PeerId([3; 32]);
     assert_eq!(world.worker().rank(&CLIENT), world.worker().rank(&stranger));
     assert!(begin(&mut world, &lease, 0));
@@ -798,16 +758,14 @@ fn under_idle_debtors_are_served_after_all_others() {
 
 #[test]
 fn a_lost_payment_is_resent_with_backoff_until_it_is_acknowledged() {
-    let mut world = World::new(1);
-    let (lease, job) = names(1);
-    world.lease(lease, job);
+    let (mut world, lease, _) = leased(1);
     world.perform();
     assert!(begin(&mut world, &lease, 0));
     world.worker().on_claimed(&lease, row(0), Instant(0));
     world.client().on_accepted(&lease, row(0));
     world.client().on_pause(&lease);
     world.perform();
-    world.nodes.get_mut(&CLIENT).unwrap().store_one();
+    world.node(CLIENT).store_one();
     world.perform();
     let said = std::mem::take(&mut world.network);
     assert_eq!(said.len(), 1, "and it is lost");
@@ -876,7 +834,7 @@ fn a_paid_window_holds_back_the_next_until_it_is_final_also_after_a_checkpoint()
         };
         assert_eq!(replay(&mut world), cost(0..3));
         // A checkpoint states the paid seats before the results that they belong to.
-        let client = world.nodes.get_mut(&CLIENT).unwrap();
+        let client = world.node(CLIENT);
         client.crash_after_checkpoint();
         assert_eq!(replay(&mut world), cost(0..3));
         world.client().on_final(job, WORKER, 0);
@@ -912,9 +870,7 @@ fn payments_for_unknown_leases_do_not_fill_the_journal() {
 #[test]
 fn a_million_small_payments_are_batched_and_none_is_lost() {
     const MESSAGES: u64 = 1_000_000;
-    let mut world = World::new(1);
-    let (lease, job) = names(0);
-    world.lease(lease, job);
+    let (mut world, lease, _) = leased(0);
     let (mut task, mut said) = (0, Vec::new());
     for message in 0..MESSAGES {
         if said.is_empty() {
@@ -923,7 +879,7 @@ fn a_million_small_payments_are_batched_and_none_is_lost() {
             world.client().on_accepted(&lease, row(task));
             world.client().on_pause(&lease);
             world.perform();
-            world.nodes.get_mut(&CLIENT).unwrap().store_one();
+            world.node(CLIENT).store_one();
             world.perform();
             said = world.network.pop().unwrap().2;
             task += 1;
@@ -934,10 +890,10 @@ fn a_million_small_payments_are_batched_and_none_is_lost() {
             .on_statements(CLIENT, said.clone(), now, &open);
         world.perform();
         if !world.nodes[&WORKER].waiting.is_empty() {
-            world.nodes.get_mut(&WORKER).unwrap().store_one();
+            world.node(WORKER).store_one();
             world.perform();
             world.deliver(0);
-            world.nodes.get_mut(&CLIENT).unwrap().store_one();
+            world.node(CLIENT).store_one();
             said.clear();
         }
     }
@@ -955,13 +911,8 @@ fn a_million_small_payments_are_batched_and_none_is_lost() {
 /// A payment for one result, by a client whose lane has reached the sum `before`.
 fn payment_of(client: PeerId, before: Credits, task: u32) -> Vec<Bytes> {
     let (lease, job) = names(0);
-    let Row {
-        fuel,
-        bytes,
-        digest,
-        ..
-    } = row(task);
-    let results = pocketmesh_types::merkle::results_root([(task, digest)]);
+    let row = row(task);
+    let results = pocketmesh_types::merkle::results_root([(task, row.digest)]);
     let (lane, fee, per_gib) = (Lane(0), Credits(0), PerGib(0));
     let (tasks, price) = (vec![(task, task + 1)], PRICE);
     let receipt = Statement::Receipt(pocketmesh_types::Receipt {
@@ -972,8 +923,8 @@ fn payment_of(client: PeerId, before: Credits, task: u32) -> Vec<Bytes> {
             job,
             lease,
             tasks,
-            fuel,
-            bytes,
+            fuel: row.fuel,
+            bytes: row.bytes,
             price,
             per_gib,
             fee,
@@ -1009,7 +960,7 @@ fn clients_that_paid_once_make_room_for_new_ones_and_large_debtors_stay() {
         total_max: Credits(0),
         total_per_second: Credits(0),
     };
-    let node = world.nodes.get_mut(&WORKER).unwrap();
+    let node = world.node(WORKER);
     node.state = State::new(
         WORKER,
         driver,
@@ -1023,11 +974,7 @@ fn clients_that_paid_once_make_room_for_new_ones_and_large_debtors_stay() {
         // Each client was served before it pays. A payment for unknown leases would be another
         // case.
         let lease = LeaseId(Hash::of(&[7]));
-        let applicant = Applicant {
-            peer: client,
-            prefix: None,
-            has_history: false,
-        };
+        let applicant = newcomer(client);
         assert!(
             node.state
                 .on_taken(lease, applicant, TARIFF, TERMS, Fuel(1_000))
@@ -1037,19 +984,15 @@ fn clients_that_paid_once_make_room_for_new_ones_and_large_debtors_stay() {
         node.state.on_lease_over(&lease);
         node.state
             .on_statements(client, payment_of(client, before, task), now, &open);
-        let stored: Vec<(StoreId, Content)> = node
-            .state
-            .take_effects(Instant(0))
-            .into_iter()
-            .filter_map(stored)
-            .collect();
-        for (id, content) in stored {
-            node.disk.push(Record::new(content));
-            node.state.on_stored(id);
+        for effect in node.state.take_effects(Instant(0)) {
+            if let Effect::Store { id, content } = effect {
+                node.disk.push(Record::new(content));
+                node.state.on_stored(id);
+            }
         }
         node.state.accounts().standing(&client).received
     };
-    let node = world.nodes.get_mut(&WORKER).unwrap();
+    let node = world.node(WORKER);
     let (friend, debtor) = (name(0), name(1));
     assert_eq!(pay(node, friend, Credits(0), 1), cost([1]));
     assert_eq!(pay(node, debtor, Credits(0), 500), cost([500]));
@@ -1082,13 +1025,6 @@ fn clients_that_paid_once_make_room_for_new_ones_and_large_debtors_stay() {
         (cost([500]), cost([2])),
         "a restart gives the same accounts"
     );
-}
-
-fn stored(effect: Effect) -> Option<(StoreId, Content)> {
-    match effect {
-        Effect::Store { id, content } => Some((id, content)),
-        _ => None,
-    }
 }
 
 /// Pays one slice under a lease, with the rows that the client reports. Returns how the worker

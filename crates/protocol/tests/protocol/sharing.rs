@@ -2,44 +2,30 @@
 //! specs/leases.md §4.
 
 use crate::world::{World, id_of, job, millis, model::Behaviour, seconds};
-use pocketmesh_protocol::{End, Input, Inputs};
-use pocketmesh_types::{JobId, JobSpec, PeerId, job::TaskLimits};
+use pocketmesh_protocol::Input;
+use pocketmesh_types::{JobSpec, PeerId};
 use std::time::Duration;
 
 /// A worker with one slot, and this number of requesters without any.
 fn shared(seed: u64, requesters: usize) -> (World, PeerId, Vec<PeerId>) {
     let mut world = World::new(seed);
     let worker = world.add(Behaviour::Honest, 1);
-    let requesters: Vec<PeerId> = (0..requesters)
-        .map(|_| world.add(Behaviour::Honest, 0))
-        .collect();
-    requesters
-        .iter()
-        .for_each(|&requester| world.connect(worker, requester));
+    let requesters = world.add_honest(requesters, 0);
+    world.connect_all(worker, &requesters);
     (world, worker, requesters)
 }
 
 /// A job whose tasks may take ten minutes.
 fn patient(name: &str, tasks: u32) -> JobSpec {
-    let job = job(name, tasks, 1);
-    JobSpec {
-        limits: TaskLimits {
-            wall_ms: 600_000,
-            ..job.limits
-        },
-        ..job
-    }
-}
-
-fn submit(world: &mut World, requester: PeerId, job: &JobSpec) -> JobId {
-    world.submit(requester, job, Inputs::None)
+    let mut job = job(name, tasks, 1);
+    job.limits.wall_ms = 600_000;
+    job
 }
 
 /// How long a new job takes.
 fn time_of(world: &mut World, requester: PeerId, job: &JobSpec) -> Duration {
     let begun = world.now();
-    let id = submit(world, requester, job);
-    assert_eq!(world.finish(requester, id, seconds(600)), End::Complete);
+    world.run_complete(requester, job, seconds(600));
     world.now().since(begun)
 }
 
@@ -52,7 +38,7 @@ fn endless_tasks_of_a_stranger_do_not_hold_the_slot_of_another() {
     // The requester has either had the slot for long, or has just got it and the place behind it.
     for had in [seconds(2), seconds(30), seconds(300)] {
         let (mut world, worker, requesters) = shared(1, 2);
-        submit(&mut world, requesters[1], &patient("endless", 50));
+        world.submit_plain(requesters[1], &patient("endless", 50));
         world.run_for(had);
         assert!(
             world.peer(worker).load().1 >= 2,
@@ -71,7 +57,7 @@ fn two_strangers_with_long_tasks_share_a_slot_and_nothing_is_run_twice() {
     let (mut world, worker, requesters) = shared(2, 2);
     let jobs = ["long one", "long other"].map(|name| patient(name, 6));
     for (&requester, job) in requesters.iter().zip(&jobs) {
-        submit(&mut world, requester, job);
+        world.submit_plain(requester, job);
         world.run_for(seconds(3));
     }
     // A task takes ten seconds. After a minute, each requester has had about half of the slot.
@@ -79,15 +65,8 @@ fn two_strangers_with_long_tasks_share_a_slot_and_nothing_is_run_twice() {
     let ended = |world: &World, at: usize| world.finals(requesters[at], id_of(&jobs[at])).len();
     assert!(ended(&world, 0).abs_diff(ended(&world, 1)) <= 1 && ended(&world, 0) >= 2);
     for (&requester, job) in requesters.iter().zip(&jobs) {
-        assert_eq!(
-            world.finish(requester, id_of(job), seconds(120)),
-            End::Complete
-        );
-        assert!(
-            world.node(worker).ran.values().all(|&runs| runs == 1),
-            "{:?}",
-            world.node(worker).ran
-        );
+        world.complete(requester, id_of(job), seconds(120));
+        assert!(world.ran_each_once(worker), "{:?}", world.node(worker).ran);
     }
 }
 
@@ -98,14 +77,11 @@ fn a_busy_device_returns_no_task_because_it_takes_long() {
     world.node_mut(worker).load = 20;
     let jobs = ["long one", "long other"].map(|name| job(name, 2, 1));
     for (&requester, job) in requesters.iter().zip(&jobs) {
-        submit(&mut world, requester, job);
+        world.submit_plain(requester, job);
         world.run_for(seconds(3));
     }
     for (&requester, job) in requesters.iter().zip(&jobs) {
-        assert_eq!(
-            world.finish(requester, id_of(job), seconds(1_800)),
-            End::Complete
-        );
+        world.complete(requester, id_of(job), seconds(1_800));
     }
     let ran = &world.node(worker).ran;
     assert!(ran.values().all(|&runs| runs == 1), "{ran:?}");
@@ -117,15 +93,11 @@ fn long_tasks_of_many_strangers_all_finish() {
     for &requester in &requesters {
         // These requesters can run tasks that were returned three times.
         world.node_mut(requester).slots = 0;
-        submit(
-            &mut world,
-            requester,
-            &patient(&format!("long {requester}"), 8),
-        );
+        world.submit_plain(requester, &patient(&format!("long {requester}"), 8));
     }
     for &requester in &requesters {
         let id = id_of(&patient(&format!("long {requester}"), 8));
-        assert_eq!(world.finish(requester, id, seconds(1_200)), End::Complete);
+        world.complete(requester, id, seconds(1_200));
     }
 }
 
@@ -147,7 +119,7 @@ fn a_covered_task_does_not_wait_behind_an_uncovered_one() {
     assert!(!is_stranger(friend) && is_stranger(stranger));
     // The friend goes first, however little the stranger was served before.
     time_of(&mut world, friend, &job("count for the friend", 200, 1));
-    submit(&mut world, stranger, &patient("endless", 50));
+    world.submit_plain(stranger, &patient("endless", 50));
     world.run_for(seconds(2));
     let beside = time_of(&mut world, friend, &job("count", 40, 1));
     assert!(beside < seconds(5), "{beside:?} for two seconds' work");
@@ -156,24 +128,19 @@ fn a_covered_task_does_not_wait_behind_an_uncovered_one() {
 #[test]
 fn a_peers_own_jobs_do_not_wait_behind_a_strangers() {
     let (mut world, worker, requesters) = shared(5, 1);
-    submit(&mut world, requesters[0], &patient("endless", 50));
+    world.submit_plain(requesters[0], &patient("endless", 50));
     world.run_for(seconds(10));
     // Nobody bids, so the worker runs its own job. It confirms each result itself.
     let other = world.add(Behaviour::NoOutcome, 1);
     world.connect(worker, other);
-    let id = submit(&mut world, worker, &job("count", 3, 1));
-    assert_eq!(world.finish(worker, id, seconds(60)), End::Complete);
+    world.run_complete(worker, &job("count", 3, 1), seconds(60));
 }
 
 #[test]
 fn a_device_that_stops_working_returns_suspended_tasks_too() {
     let (mut world, worker, requesters) = shared(6, 2);
     for &requester in &requesters {
-        submit(
-            &mut world,
-            requester,
-            &patient(&format!("endless {requester}"), 5),
-        );
+        world.submit_plain(requester, &patient(&format!("endless {requester}"), 5));
         world.run_for(seconds(5));
     }
     assert_eq!(world.peer(worker).load().0, 2);

@@ -2,7 +2,7 @@
 
 use crate::world::{World, audited, job, millis, model::Behaviour, seconds, with_files};
 use pocketmesh_protocol::compute::jobs::budget;
-use pocketmesh_protocol::{End, Input, Inputs, Terms, compute::Event};
+use pocketmesh_protocol::{End, Input, Terms, compute::Event};
 use pocketmesh_types::{JobSpec, PeerId, Price, Regime, Target};
 use pocketmesh_wire::Message;
 use pocketmesh_wire::message::{Ext, Lease};
@@ -25,8 +25,7 @@ fn small(number: u8) -> JobSpec {
 impl Scene {
     fn new() -> Self {
         let (mut world, requester, _) = World::mesh(700, 6);
-        let id = world.submit(requester, &small(0), Inputs::None);
-        world.finish(requester, id, seconds(5));
+        world.run_to_end(requester, &small(0), seconds(5));
         world.run_for(millis(500));
         let (winner, price) = leases(&world, requester)[0];
         Self {
@@ -38,9 +37,7 @@ impl Scene {
     }
 
     fn offers(&self) -> usize {
-        self.world.events(self.requester, |event| {
-            matches!(event, Event::Offered { .. })
-        })
+        self.world.offers(self.requester)
     }
 
     fn taken(&self) -> usize {
@@ -50,11 +47,8 @@ impl Scene {
     }
 
     fn run(&mut self, job: &JobSpec) {
-        let id = self.world.submit(self.requester, job, Inputs::None);
-        assert_eq!(
-            self.world.finish(self.requester, id, seconds(5)),
-            End::Complete
-        );
+        let id = self.world.submit_plain(self.requester, job);
+        self.world.complete(self.requester, id, seconds(5));
         self.world.run_for(millis(500));
         assert!(self.world.peer(self.requester).settlement().is_settled(&id));
     }
@@ -82,12 +76,8 @@ impl Scene {
 
     fn accepts(&mut self, job: JobSpec, price: Price) -> bool {
         let before = self.taken();
-        self.world.inject(
-            self.requester,
-            self.winner,
-            self.lease(job, price),
-            Vec::new(),
-        );
+        let lease = self.lease(job, price);
+        self.world.send(self.requester, self.winner, lease);
         self.taken() > before
     }
 }
@@ -135,7 +125,7 @@ fn a_job_that_the_award_does_not_suit_has_an_auction() {
     for other in others {
         let mut scene = Scene::new();
         scene.world.lose = |message| matches!(message, Message::Bid(_));
-        scene.world.submit(scene.requester, &other, Inputs::None);
+        scene.world.submit_plain(scene.requester, &other);
         scene.world.run_for(millis(300));
         assert_eq!(leases(&scene.world, scene.requester).len(), 1, "{other:?}");
         assert_eq!(scene.offers(), 2);
@@ -145,7 +135,7 @@ fn a_job_that_the_award_does_not_suit_has_an_auction() {
 #[test]
 fn jobs_that_run_together_do_not_share_an_award() {
     let mut scene = Scene::new();
-    scene.world.submit(scene.requester, &small(1), Inputs::None);
+    scene.world.submit_plain(scene.requester, &small(1));
     scene.run(&small(2));
     assert_eq!(scene.offers(), 2);
 }
@@ -180,7 +170,7 @@ fn an_auction_follows_if_the_winner_is_silent_but_not_if_it_is_slow() {
         if is_silent {
             scene.world.lose = |message| matches!(message, Message::Heartbeat(_));
         }
-        scene.world.submit(scene.requester, &small(1), Inputs::None);
+        scene.world.submit_plain(scene.requester, &small(1));
         scene.world.run_for(seconds(3));
         assert_eq!(scene.offers(), 1 + usize::from(is_silent));
     }
@@ -212,13 +202,12 @@ fn a_long_job_stays_small_only_under_standing_leases() {
             tasks: 16,
             ..small(number)
         };
-        let first = world.submit(requester, &sixteen(0), Inputs::None);
+        let first = world.submit_plain(requester, &sixteen(0));
         world.finish(requester, first, seconds(10));
         world.run_for(seconds(pause));
         world.node_mut(requester).speed = seconds(19);
-        let id = world.submit(requester, &sixteen(1), Inputs::None);
-        world.finish(requester, id, seconds(600));
-        let job = world.peer(requester).jobs().get(&id).unwrap();
+        let id = world.run_to_end(requester, &sixteen(1), seconds(600));
+        let job = world.shown(requester, id);
         assert_eq!(job.plan().regime(), regime);
     }
 }
@@ -246,8 +235,7 @@ fn the_winner_that_delivered_fastest_gets_the_next_job_with_these_files() {
         }
         for tasks in [40, 1] {
             let job = with_files(JobSpec { tasks, ..small(0) });
-            let id = world.submit(requester, &job, Inputs::None);
-            world.finish(requester, id, seconds(60));
+            world.run_to_end(requester, &job, seconds(60));
             world.run_for(seconds(100));
         }
         assert_eq!(leases(&world, requester)[3].0, workers[fast]);
@@ -279,7 +267,7 @@ fn a_requester_that_cannot_confirm_a_result_holds_an_auction_next_time() {
     scene.world.node_mut(scene.requester).behaviour = Behaviour::BrokenHost;
     for (number, end) in [(1, End::Partial), (2, End::Complete)] {
         let world = &mut scene.world;
-        let id = world.submit(scene.requester, &small(number), Inputs::None);
+        let id = world.submit_plain(scene.requester, &small(number));
         assert_eq!(world.finish(scene.requester, id, seconds(20)), end);
         world.run_for(millis(500));
     }

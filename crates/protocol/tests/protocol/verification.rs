@@ -1,9 +1,12 @@
 //! From claims to decisions: which workers are believed, which are refuted, and what that costs.
 //! specs/verification.md.
 
-use crate::world::{World, job, millis, model::Behaviour, seconds, with_files};
+use crate::{
+    steps::right_outcome,
+    world::{World, job, millis, model::Behaviour, seconds, with_files},
+};
 use pocketmesh_protocol::{
-    End, Inputs,
+    End,
     compute::{
         Event, LeaseEnded, Record,
         verification::{
@@ -21,51 +24,11 @@ use std::collections::BTreeSet;
 
 /// The workers that the requester has refuted, by its journal.
 pub fn refuted(world: &World, requester: PeerId) -> BTreeSet<PeerId> {
-    let records = world.records(requester);
-    records
-        .filter_map(|record| {
-            if let Record::Refuted { worker, .. } = record {
-                Some(*worker)
-            } else {
-                None
-            }
-        })
-        .collect()
-}
-
-fn out(world: &World, requester: PeerId) -> BTreeSet<PeerId> {
-    let events = world
-        .node(requester)
-        .events
-        .iter()
-        .filter_map(|(_, event)| match event {
-            Event::LeaseEnded {
-                worker,
-                reason: LeaseEnded::Ended(EndReason::Refuted),
-                ..
-            } => Some(*worker),
-            _ => None,
-        });
-    events.collect()
-}
-
-fn mesh_with(
-    seed: u64,
-    workers: usize,
-    liars: &[(usize, Behaviour)],
-) -> (World, PeerId, Vec<PeerId>) {
-    let (mut world, requester, workers) = World::mesh(seed, workers);
-    for &(at, behaviour) in liars {
-        world.node_mut(workers[at]).behaviour = behaviour;
-    }
-    (world, requester, workers)
-}
-
-fn assert_complete(world: &mut World, requester: PeerId, job: &pocketmesh_types::JobSpec) -> JobId {
-    let id = world.submit(requester, job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(300)), End::Complete);
-    world.assert_right(requester, job, &Inputs::None);
-    id
+    let workers = world.records(requester).filter_map(|record| match record {
+        Record::Refuted { worker, .. } => Some(*worker),
+        _ => None,
+    });
+    workers.collect()
 }
 
 #[test]
@@ -74,10 +37,9 @@ fn disagreement_voids_the_liar_and_only_the_liar() {
         for liar in 0..4 {
             for behaviour in [Behaviour::Wrong, Behaviour::Sometimes(0.05)] {
                 let (mut world, requester, workers) =
-                    mesh_with(50 + liar as u64, 5, &[(liar, behaviour)]);
-                let job = job("count", 400, replicas);
-                let id = assert_complete(&mut world, requester, &job);
-                let seen = world.peer(requester).jobs().get(&id).unwrap();
+                    World::mesh_with(50 + liar as u64, 5, &[(liar, behaviour)]);
+                let id = world.run_right(requester, &job("count", 400, replicas), seconds(300));
+                let seen = world.shown(requester, id);
                 let caught: BTreeSet<PeerId> = [workers[liar]].into();
                 // A worker that loses the first auction does little work, and may then never tell
                 // its rare lie.
@@ -86,8 +48,8 @@ fn disagreement_voids_the_liar_and_only_the_liar() {
                 } else {
                     100
                 };
-                let worked = seen
-                    .workers()
+                let views = seen.workers();
+                let worked = views
                     .iter()
                     .any(|view| view.worker == workers[liar] && view.done >= enough);
                 assert!(
@@ -98,25 +60,11 @@ fn disagreement_voids_the_liar_and_only_the_liar() {
                     refuted(&world, requester) == caught || !worked,
                     "{replicas} {liar} {behaviour:?}"
                 );
-                let voided = |at: PeerId| {
-                    seen.workers()
-                        .iter()
-                        .find(|view| view.worker == at)
-                        .map_or(0, |view| view.voided)
-                };
-                for &honest in workers.iter().filter(|&&worker| worker != workers[liar]) {
-                    assert_eq!(voided(honest), 0);
+                for honest in views.iter().filter(|view| view.worker != workers[liar]) {
+                    assert_eq!((honest.voided, honest.excluded), (0, false));
                 }
-                let excluded =
-                    |view: &&pocketmesh_protocol::compute::status::WorkerView| view.excluded;
-                assert!(
-                    seen.workers()
-                        .iter()
-                        .filter(excluded)
-                        .all(|view| view.worker == workers[liar])
-                );
                 assert_eq!(
-                    seen.workers().iter().any(|view| view.excluded),
+                    views.iter().any(|view| view.excluded),
                     refuted(&world, requester) == caught
                 );
             }
@@ -127,25 +75,13 @@ fn disagreement_voids_the_liar_and_only_the_liar() {
 #[test]
 fn one_liar_costs_at_most_one_own_run_for_each_revealed_claim() {
     let (mut world, requester, workers) =
-        mesh_with(70, 4, &[(0, Behaviour::Wrong), (1, Behaviour::Wrong)]);
-    for &worker in &workers {
-        (world.node_mut(worker).speed, world.node_mut(worker).slots) = (millis(1), 16);
-        world.restart(worker, millis(1));
-    }
-    let job = job("count", 2_000, 2);
-    let id = assert_complete(&mut world, requester, &job);
-    let seen = world.peer(requester).jobs().get(&id).unwrap();
-    assert!(
-        seen.counts().dropped > 10,
-        "it had claimed a lot: {:?}",
-        seen.counts()
-    );
-    let second = u64::from(seen.counts().convicted);
-    assert!(
-        seen.counts().own_runs <= seen.counts().dropped + 4 + second,
-        "{:?}",
-        seen.counts()
-    );
+        World::mesh_with(70, 4, &[(0, Behaviour::Wrong), (1, Behaviour::Wrong)]);
+    world.refit(&workers, millis(1), 16);
+    let id = world.run_right(requester, &job("count", 2_000, 2), seconds(300));
+    let counts = world.shown(requester, id).counts();
+    assert!(counts.dropped > 10, "it had claimed a lot: {counts:?}");
+    let second = u64::from(counts.convicted);
+    assert!(counts.own_runs <= counts.dropped + 4 + second, "{counts:?}");
 }
 
 #[test]
@@ -155,14 +91,9 @@ fn several_liars_that_do_not_agree_are_all_voided() {
         (2, Behaviour::Wrong),
         (3, Behaviour::Sometimes(0.3)),
     ];
-    let (mut world, requester, workers) = mesh_with(60, 8, &liars);
-    let job = job("count", 600, 3);
-    assert_complete(&mut world, requester, &job);
-    let honest: BTreeSet<PeerId> = workers
-        .iter()
-        .copied()
-        .filter(|&w| world.node(w).behaviour == Behaviour::Honest)
-        .collect();
+    let (mut world, requester, workers) = World::mesh_with(60, 8, &liars);
+    world.run_right(requester, &job("count", 600, 3), seconds(300));
+    let honest = [1, 4, 5, 6, 7].map(|at| workers[at]).into();
     assert!(refuted(&world, requester).is_disjoint(&honest));
     assert!(!refuted(&world, requester).is_empty());
 }
@@ -170,71 +101,56 @@ fn several_liars_that_do_not_agree_are_all_voided() {
 #[test]
 fn a_clique_is_exposed_once_it_shares_a_task_with_an_honest_worker() {
     let liars = [(0, Behaviour::Colluding), (1, Behaviour::Colluding)];
-    let (mut world, requester, workers) = mesh_with(61, 6, &liars);
+    let (mut world, requester, workers) = World::mesh_with(61, 6, &liars);
     let job = job("count", 500, 2);
-    let id = world.submit(requester, &job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(300)), End::Complete);
+    let id = world.run_complete(requester, &job, seconds(300));
     let caught: BTreeSet<PeerId> = workers[..2].iter().copied().collect();
     assert!(
         refuted(&world, requester).is_subset(&caught) && !refuted(&world, requester).is_empty()
     );
     // specs/verification.md §6: two agreeing liars are believed if they share a task. Two replicas
     // cannot promise more.
-    let wrong = world.finals(requester, id).into_values().filter(|task| {
-        let (right, _) = crate::world::model::right(&crate::world::model::run_of(
-            &job,
-            task.task,
-            &Inputs::None,
-        ));
-        task.outcome != Some(right.outcome)
-    });
+    let finals = world.finals(requester, id).into_values();
+    let wrong = finals.filter(|task| task.outcome != Some(right_outcome(&job, task.task)));
     assert!(wrong.count() < 500 / 10);
 }
 
 #[test]
 fn a_copied_commitment_gains_nothing() {
-    let (mut world, requester, workers) = mesh_with(62, 4, &[(1, Behaviour::Copies)]);
-    let job = job("count", 400, 2);
-    let id = assert_complete(&mut world, requester, &job);
+    let (mut world, requester, workers) = World::mesh_with(62, 4, &[(1, Behaviour::Copies)]);
+    let id = world.run_right(requester, &job("count", 400, 2), seconds(300));
     assert_eq!(
-        out(&world, requester),
+        world.dismissed(requester, EndReason::Refuted),
         [workers[1]].into(),
         "it cannot open a copied commitment"
     );
-    let view = world.peer(requester).jobs().get(&id).unwrap().workers();
-    let copier = view.iter().find(|view| view.worker == workers[1]).unwrap();
-    assert!(copier.excluded);
+    assert!(world.worker(requester, id, workers[1]).excluded);
 }
 
 #[test]
 fn a_worker_that_breaks_its_commitment_or_commits_twice_is_excluded() {
     for behaviour in [Behaviour::Reneges, Behaviour::Equivocates] {
-        let (mut world, requester, workers) = mesh_with(63, 4, &[(1, behaviour)]);
-        let job = job("count", 400, 2);
-        let id = assert_complete(&mut world, requester, &job);
-        assert_eq!(out(&world, requester), [workers[1]].into(), "{behaviour:?}");
+        let (mut world, requester, workers) = World::mesh_with(63, 4, &[(1, behaviour)]);
+        let id = world.run_right(requester, &job("count", 400, 2), seconds(300));
+        assert_eq!(
+            world.dismissed(requester, EndReason::Refuted),
+            [workers[1]].into(),
+            "{behaviour:?}"
+        );
         assert_eq!(
             world.node(requester).banned[0].0,
             workers[1],
             "and the peer is banned"
         );
-        let views = world.peer(requester).jobs().get(&id).unwrap().workers();
-        let owed = views
-            .iter()
-            .find(|view| view.worker == workers[1])
-            .unwrap()
-            .owed;
+        let owed = world.worker(requester, id, workers[1]).owed;
         assert_eq!(owed, Credits::default());
     }
 }
 
 #[test]
 fn a_withheld_reveal_is_waited_for_no_longer_than_five_seconds() {
-    let (mut world, requester, workers) = mesh_with(64, 4, &[(1, Behaviour::Withholds)]);
-    let job = job("count", 20, 2);
-    let id = world.submit(requester, &job, Inputs::None);
-    assert_eq!(world.finish(requester, id, seconds(7)), End::Complete);
-    world.assert_right(requester, &job, &Inputs::None);
+    let (mut world, requester, workers) = World::mesh_with(64, 4, &[(1, Behaviour::Withholds)]);
+    world.run_right(requester, &job("count", 20, 2), seconds(7));
     assert!(
         refuted(&world, requester).is_empty(),
         "nothing is proved against it"
@@ -255,18 +171,12 @@ fn a_task_with_a_withholder_goes_to_others_if_it_cannot_run_here() {
         (Behaviour::BrokenHost, millis(1), 2_000),
         (Behaviour::Honest, seconds(2), 40),
     ] {
-        let (mut world, requester, workers) = mesh_with(64, 4, &[(1, Behaviour::Withholds)]);
-        (
-            world.node_mut(requester).behaviour,
-            world.node_mut(requester).speed,
-        ) = (host, speed);
-        for &worker in &workers {
-            (world.node_mut(worker).speed, world.node_mut(worker).slots) = (millis(1), 16);
-            world.restart(worker, millis(1));
-        }
-        let job = job("count", 2_000, 2);
-        let id = assert_complete(&mut world, requester, &job);
-        let counts = world.peer(requester).jobs().get(&id).unwrap().counts();
+        let (mut world, requester, workers) = World::mesh_with(64, 4, &[(1, Behaviour::Withholds)]);
+        let node = world.node_mut(requester);
+        (node.behaviour, node.speed) = (host, speed);
+        world.refit(&workers, millis(1), 16);
+        let id = world.run_right(requester, &job("count", 2_000, 2), seconds(300));
+        let counts = world.shown(requester, id).counts();
         assert!(
             (1..=most).contains(&counts.own_runs) && counts.unresolved == 0,
             "{host:?}: {counts:?}"
@@ -276,10 +186,9 @@ fn a_task_with_a_withholder_goes_to_others_if_it_cannot_run_here() {
 
 #[test]
 fn a_task_that_our_own_run_cannot_decide_stays_unresolved() {
-    let (mut world, requester, _) = mesh_with(65, 3, &[(0, Behaviour::Sometimes(0.1))]);
+    let (mut world, requester, _) = World::mesh_with(65, 3, &[(0, Behaviour::Sometimes(0.1))]);
     world.node_mut(requester).behaviour = Behaviour::BrokenHost;
-    let job = job("count", 200, 2);
-    let id = world.submit(requester, &job, Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 200, 2));
     assert_eq!(world.finish(requester, id, seconds(300)), End::Partial);
     let finals = world.finals(requester, id);
     let unresolved = finals
@@ -292,29 +201,28 @@ fn a_task_that_our_own_run_cannot_decide_stays_unresolved() {
         refuted(&world, requester).is_empty(),
         "without evidence no claim is void"
     );
-    let counts = world.peer(requester).jobs().get(&id).unwrap().counts();
+    let counts = world.shown(requester, id).counts();
     assert_eq!(counts.unresolved as usize, unresolved);
 }
 
 #[test]
 fn results_without_their_outputs_do_not_count() {
-    let (mut world, requester, workers) = mesh_with(66, 4, &[(1, Behaviour::KeepsOutputs)]);
-    let job = job("large", 100, 1);
-    assert_complete(&mut world, requester, &job);
+    let (mut world, requester, workers) = World::mesh_with(66, 4, &[(1, Behaviour::KeepsOutputs)]);
+    world.run_right(requester, &job("large", 100, 1), seconds(300));
     assert_eq!(world.node(workers[1]).accepted, 0);
 }
 
 #[test]
 fn results_without_their_files_do_not_count() {
-    let (mut world, requester, workers) = mesh_with(69, 4, &[(1, Behaviour::KeepsOutputs)]);
-    assert_complete(&mut world, requester, &with_files(job("count", 100, 1)));
+    let (mut world, requester, workers) = World::mesh_with(69, 4, &[(1, Behaviour::KeepsOutputs)]);
+    world.run_right(requester, &with_files(job("count", 100, 1)), seconds(300));
     assert_eq!(world.node(workers[1]).accepted, 0);
 }
 
 #[test]
 fn a_refuted_worker_gets_no_more_work_even_after_a_restart() {
-    let (mut world, requester, workers) = mesh_with(67, 3, &[(0, Behaviour::Wrong)]);
-    assert_complete(&mut world, requester, &job("count", 300, 2));
+    let (mut world, requester, workers) = World::mesh_with(67, 3, &[(0, Behaviour::Wrong)]);
+    world.run_right(requester, &job("count", 300, 2), seconds(300));
     assert_eq!(refuted(&world, requester), [workers[0]].into());
     world.node_mut(workers[0]).behaviour = Behaviour::Honest;
     world.restart(requester, seconds(1));
@@ -324,24 +232,23 @@ fn a_refuted_worker_gets_no_more_work_even_after_a_restart() {
         world.events(requester, granted)
     };
     let before = leases(&world);
-    assert_complete(&mut world, requester, &job("again", 300, 2));
+    world.run_right(requester, &job("again", 300, 2), seconds(300));
     assert_eq!(leases(&world), before);
 }
 
 #[test]
 fn a_job_with_nobody_left_but_refuted_workers_waits_for_others() {
     let (mut world, requester, _) =
-        mesh_with(68, 2, &[(0, Behaviour::Wrong), (1, Behaviour::Wrong)]);
+        World::mesh_with(68, 2, &[(0, Behaviour::Wrong), (1, Behaviour::Wrong)]);
     let job = job("count", 50, 2);
-    let id = world.submit(requester, &job, Inputs::None);
+    let id = world.submit_plain(requester, &job);
     world.run_for(seconds(120));
     assert_eq!(world.end_of(requester, id), None);
     for _ in 0..2 {
         let honest = world.add(Behaviour::Honest, 2);
         world.connect(requester, honest);
     }
-    assert_eq!(world.finish(requester, id, seconds(60)), End::Complete);
-    world.assert_right(requester, &job, &Inputs::None);
+    world.complete_right(requester, &job, seconds(60));
 }
 
 #[test]
@@ -359,7 +266,7 @@ fn a_late_dissent_corrects_a_final_result_while_the_job_runs() {
     }
     world.connect(requester, slowest);
     let job = job("count", 100, 1);
-    let id = world.submit(requester, &job, Inputs::None);
+    let id = world.submit_plain(requester, &job);
     world.run_for(seconds(1));
     world.connect(requester, slow);
     world.connect(requester, liar);
@@ -368,12 +275,9 @@ fn a_late_dissent_corrects_a_final_result_while_the_job_runs() {
     assert_eq!(refuted(&world, requester), [liar].into());
     let finals = world.finals(requester, id);
     let ran = &world.node(slow).ran;
-    let right = |task: &u32| {
-        crate::world::model::right(&crate::world::model::run_of(&job, *task, &Inputs::None)).0
-    };
     assert!(
         ran.keys()
-            .all(|(_, task)| finals[task].outcome == Some(right(task).outcome))
+            .all(|(_, task)| finals[task].outcome == Some(right_outcome(&job, *task)))
     );
     let twice = world.records(requester).filter_map(|record| match record {
         Record::Final { tasks, .. } => Some(tasks.len()),
@@ -389,7 +293,7 @@ fn a_late_dissent_corrects_a_final_result_while_the_job_runs() {
 
 // One ballot.
 
-fn outcome(text: &str) -> Outcome {
+pub fn outcome(text: &str) -> Outcome {
     let (stdout, empty) = (Output::of(text.as_bytes()), Output::of(b""));
     Outcome {
         exit: Exit::Code(0),
@@ -401,8 +305,31 @@ fn outcome(text: &str) -> Outcome {
     }
 }
 
-fn lease(number: u8) -> LeaseId {
+pub fn lease(number: u8) -> LeaseId {
     LeaseId(Hash([number; 32]))
+}
+
+/// Worker `number` takes a seat under lease `number`.
+pub fn sit(ballot: &mut Ballot, number: u8, assigned: Instant, stage: Stage) {
+    let seat = Seat {
+        worker: PeerId([number; 32]),
+        is_member: false,
+        assigned,
+        stage,
+        paid: false,
+        digest_only: false,
+        late: false,
+    };
+    ballot.sit(lease(number), seat);
+}
+
+/// The terms for a task whose outputs are not here yet.
+pub fn ask_terms(wanted: usize, now: Instant) -> AskTerms {
+    AskTerms {
+        wanted,
+        is_here: false,
+        now,
+    }
 }
 
 /// A ballot whose seats are in these stages. Seat `n`, from 1 on, belongs to worker `n` under lease
@@ -410,16 +337,8 @@ fn lease(number: u8) -> LeaseId {
 fn ballot(stages: &[Stage]) -> Ballot {
     let mut ballot = Ballot::default();
     for (number, stage) in (1..).zip(stages) {
-        let seat = Seat {
-            worker: PeerId([number; 32]),
-            is_member: false,
-            assigned: Instant(u64::from(number) * 1_000_000),
-            stage: stage.clone(),
-            paid: false,
-            digest_only: false,
-            late: false,
-        };
-        ballot.sit(lease(number), seat);
+        let assigned = Instant(u64::from(number) * 1_000_000);
+        sit(&mut ballot, number, assigned, stage.clone());
     }
     ballot
 }
@@ -436,13 +355,13 @@ fn judged(stages: &[Stage], own: Option<Outcome>, decided: Option<Outcome>) -> B
     ballot
 }
 
-fn change_seat(ballot: &mut Ballot, number: u8, change: impl FnOnce(&mut Seat)) {
+pub fn change_seat(ballot: &mut Ballot, number: u8, change: impl FnOnce(&mut Seat)) {
     let mut seat = ballot.leave(&lease(number)).unwrap();
     change(&mut seat);
     ballot.sit(lease(number), seat);
 }
 
-fn claimed(outcome: Outcome) -> Stage {
+pub fn claimed(outcome: Outcome) -> Stage {
     Stage::Claimed(ClaimId::default(), outcome)
 }
 
@@ -596,11 +515,7 @@ fn a_late_commitment_is_revealed_even_after_the_decision() {
 #[test]
 fn a_commitment_after_a_reveal_does_not_count_towards_the_quorum() {
     let (two, right) = (Rule::replicas(2), outcome("right"));
-    let terms = AskTerms {
-        wanted: 2,
-        is_here: false,
-        now: Instant(0),
-    };
+    let terms = ask_terms(2, Instant(0));
     let mut ballot = ballot(&[BOUND, BOUND, RUNNING]);
     ballot.ask(&[lease(1), lease(2)], &terms);
     ballot.leave(&lease(2));
@@ -641,11 +556,7 @@ fn a_commitment_after_a_reveal_does_not_count_towards_the_quorum() {
 
 #[test]
 fn a_requested_claim_that_never_arrived_may_have_been_copied() {
-    let terms = AskTerms {
-        wanted: 2,
-        is_here: false,
-        now: Instant(0),
-    };
+    let terms = ask_terms(2, Instant(0));
     let mut ballot = ballot(&[BOUND, BOUND]);
     ballot.ask(&[lease(1), lease(2)], &terms);
     ballot.leave(&lease(1));
@@ -679,13 +590,8 @@ fn claim(ballot: &mut Ballot, outcome: Outcome, salt: Option<Hash>) -> Result<()
         input: None,
         commits_first: salt.is_some(),
     };
-    ballot.claim(
-        &JobId::default(),
-        lease(1),
-        ClaimId::default(),
-        &row,
-        &terms,
-    )
+    let (job, claim) = (JobId::default(), ClaimId::default());
+    ballot.claim(&job, lease(1), claim, &row, &terms)
 }
 
 #[test]
@@ -719,14 +625,7 @@ fn a_claim_must_match_its_commitment() {
         Err(ClaimError::NotDue),
         "nobody has asked"
     );
-    ballot.ask(
-        &[lease(1)],
-        &AskTerms {
-            wanted: 2,
-            is_here: false,
-            now: Instant(8),
-        },
-    );
+    ballot.ask(&[lease(1)], &ask_terms(2, Instant(8)));
     assert_eq!(ballot.commit(lease(1), bound), Committing::Known);
     assert_eq!(ballot.commit(lease(1), salt), Committing::Equivocates);
     assert_eq!(

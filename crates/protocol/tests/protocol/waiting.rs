@@ -65,7 +65,7 @@ fn requester_and_worker_learn_why_nobody_bids() {
         if is_setting {
             restart(&mut world, workers[0]);
         }
-        let id = world.submit(requester, &job, Inputs::None);
+        let id = world.submit_plain(requester, &job);
         world.run_for(seconds(1));
         let refused = Refused {
             reason: why,
@@ -85,13 +85,13 @@ fn requester_and_worker_learn_why_nobody_bids() {
 fn a_worker_that_can_bid_again_is_no_reason_any_more() {
     let (mut world, requester, workers) = World::mesh(501, 1);
     world.tell(workers[0], Input::DeviceChanged { slots: 0 });
-    let id = world.submit(requester, &job("long", 10, 1), Inputs::None);
+    let id = world.submit_plain(requester, &job("long", 10, 1));
     world.run_for(seconds(1));
     assert!(reason(&world, requester, id).is_some());
     world.tell(workers[0], Input::DeviceChanged { slots: 2 });
     world.run_for(seconds(35));
     assert_eq!(reason(&world, requester, id), None, "it works");
-    assert_eq!(world.finish(requester, id, seconds(120)), End::Complete);
+    world.complete(requester, id, seconds(120));
     assert_eq!(reason(&world, requester, id), None);
 }
 
@@ -113,7 +113,7 @@ fn a_flood_of_offers_gets_few_answers() {
 fn peers_that_do_not_answer_are_told_apart_from_those_that_refuse() {
     let (mut world, requester, _) = World::mesh(503, 2);
     world.lose = |_| true;
-    let id = world.submit(requester, &job("count", 10, 1), Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 10, 1));
     world.run_for(millis(100));
     assert_eq!(
         reason(&world, requester, id),
@@ -130,7 +130,7 @@ fn peers_that_do_not_answer_are_told_apart_from_those_that_refuse() {
 #[test]
 fn a_job_without_peers_says_so_at_once() {
     let (mut world, requester, _) = World::mesh(504, 0);
-    let id = world.submit(requester, &job("count", 10, 1), Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 10, 1));
     world.run_for(seconds(1));
     assert_eq!(reason(&world, requester, id), Some(WaitReason::NoPeers));
 }
@@ -139,7 +139,7 @@ fn a_job_without_peers_says_so_at_once() {
 fn a_task_that_lacks_a_second_worker_says_why_there_is_none() {
     let (mut world, requester, workers) = World::mesh(505, 2);
     world.tell(workers[1], Input::DeviceChanged { slots: 0 });
-    let id = world.submit(requester, &job("count", 10, 2), Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 10, 2));
     world.run_for(seconds(20));
     let refused = Refused {
         reason: NoBidReason::Paused,
@@ -164,7 +164,7 @@ fn a_job_whose_workers_all_lied_waits_for_others() {
         let worker = world.add(Behaviour::Wrong, 2);
         world.connect(requester, worker);
     }
-    let id = world.submit(requester, &job("count", 300, 2), Inputs::None);
+    let id = world.submit_plain(requester, &job("count", 300, 2));
     world.run_for(seconds(60));
     assert_eq!(
         reason(&world, requester, id),
@@ -177,11 +177,7 @@ fn a_job_that_is_one_of_many_says_when_its_turn_comes() {
     let (mut world, requester, _) = World::mesh(507, 1);
     let mut last = JobId::default();
     for number in 0..130 {
-        last = world.submit(
-            requester,
-            &job(&format!("count {number}"), 10, 1),
-            Inputs::None,
-        );
+        last = world.submit_plain(requester, &job(&format!("count {number}"), 10, 1));
     }
     world.run_for(seconds(1));
     let Some(WaitReason::Turn { left }) = reason(&world, requester, last) else {
@@ -220,7 +216,7 @@ fn a_job_that_nobody_takes_ends_at_its_deadline_and_says_why() {
     world.run_for(seconds(29));
     assert_eq!(world.end_of(requester, id), None);
     assert_eq!(world.finish(requester, id, seconds(2)), End::Expired);
-    let view = world.peer(requester).jobs().get(&id).unwrap();
+    let view = world.shown(requester, id);
     assert_eq!(view.waited_for(), Some(WaitReason::NoPeers));
 }
 
@@ -236,7 +232,7 @@ fn a_job_keeps_its_results_at_its_deadline_and_its_workers_stop() {
         assert_eq!(world.finish(requester, id, seconds(22)), End::Expired);
         let finals = world.finals(requester, id).len();
         assert!(finals > 100, "{finals}");
-        let view = world.peer(requester).jobs().get(&id).unwrap();
+        let view = world.shown(requester, id);
         assert_eq!(view.waited_for(), None, "its workers were busy");
         world.run_for(seconds(30));
         assert_eq!(world.peer(workers[0]).load().1, 0, "nothing runs any more");
@@ -248,7 +244,7 @@ fn a_job_keeps_its_results_at_its_deadline_and_its_workers_stop() {
 fn a_job_says_that_its_workers_are_silent_before_it_gives_them_up() {
     let (mut world, requester, workers) = World::mesh(1, 1);
     world.node_mut(workers[0]).speed = seconds(50);
-    let id = world.submit(requester, &job("long", 1, 1), Inputs::None);
+    let id = world.submit_plain(requester, &job("long", 1, 1));
     world.run_for(seconds(12));
     assert_eq!(
         world.peer(requester).wait_of(&id),

@@ -240,6 +240,10 @@ fn binomial_tail(count: u64, n: u64, p: f64, side: Ordering) -> f64 {
 mod tests {
     use super::*;
 
+    /// Results in a window.
+    const WINDOWS: [u32; 3] = [100, 1_000, 10_000];
+    /// In parts per billion.
+    const ERRORS: [u32; 3] = [10_000_000, 1_000_000, 100_000];
     const SABOTEURS: [u32; 5] = [10_000, 50_000, 100_000, 200_000, 300_000];
 
     fn target(error: u32, saboteurs: u32) -> Target {
@@ -249,107 +253,53 @@ mod tests {
         }
     }
 
-    /// Found by an exhaustive search: n, error in ppb, and the audits for each of [`SABOTEURS`].
-    type Table = [(u32, u32, [Option<u32>; 5]); 9];
+    /// Found by an exhaustive search: the audits by [`WINDOWS`], [`ERRORS`] and [`SABOTEURS`].
+    type Table = [[[Option<u32>; 5]; 3]; 3];
 
     const OWN: Table = [
-        (
-            100,
-            10_000_000,
+        [
             [Some(0), Some(2), Some(4), Some(8), Some(13)],
-        ),
-        (
-            100,
-            1_000_000,
             [Some(4), Some(17), Some(32), Some(56), Some(75)],
-        ),
-        (
-            100,
-            100_000,
             [Some(31), Some(81), Some(91), Some(96), Some(98)],
-        ),
-        (
-            1_000,
-            10_000_000,
+        ],
+        [
             [Some(0), Some(2), Some(4), Some(8), Some(14)],
-        ),
-        (
-            1_000,
-            1_000_000,
             [Some(4), Some(19), Some(39), Some(81), Some(128)],
-        ),
-        (
-            1_000,
-            100_000,
             [Some(36), Some(173), Some(323), Some(556), Some(741)],
-        ),
-        (
-            10_000,
-            10_000_000,
+        ],
+        [
             [Some(0), Some(2), Some(4), Some(8), Some(14)],
-        ),
-        (
-            10_000,
-            1_000_000,
             [Some(4), Some(19), Some(39), Some(84), Some(136)],
-        ),
-        (
-            10_000,
-            100_000,
             [Some(37), Some(188), Some(385), Some(810), Some(1_283)],
-        ),
+        ],
     ];
 
     const SEATS: Table = [
-        (
-            100,
-            10_000_000,
+        [
             [Some(0), Some(2), Some(4), Some(10), Some(18)],
-        ),
-        (
-            100,
-            1_000_000,
             [Some(4), Some(18), Some(36), Some(70), None],
-        ),
-        (100, 100_000, [Some(31), Some(86), None, None, None]),
-        (
-            1_000,
-            10_000_000,
+            [Some(31), Some(86), None, None, None],
+        ],
+        [
             [Some(0), Some(2), Some(4), Some(10), Some(19)],
-        ),
-        (
-            1_000,
-            1_000_000,
             [Some(4), Some(20), Some(43), Some(101), Some(183)],
-        ),
-        (
-            1_000,
-            100_000,
             [Some(37), Some(182), Some(359), Some(695), None],
-        ),
-        (
-            10_000,
-            10_000_000,
+        ],
+        [
             [Some(0), Some(2), Some(4), Some(11), Some(20)],
-        ),
-        (
-            10_000,
-            1_000_000,
             [Some(4), Some(20), Some(44), Some(105), Some(195)],
-        ),
-        (
-            10_000,
-            100_000,
             [Some(37), Some(198), Some(428), Some(1_013), Some(1_833)],
-        ),
+        ],
     ];
 
     #[test]
     fn audits_are_as_many_as_in_the_tables() {
         for (by, table) in [(AuditedBy::Requester, OWN), (AuditedBy::Workers, SEATS)] {
-            for (n, error, row) in table {
-                let found = SABOTEURS.map(|saboteurs| audits(n, target(error, saboteurs), by));
-                assert_eq!(found, row, "{by:?} n={n} error={error}");
+            for (n, rows) in WINDOWS.into_iter().zip(table) {
+                for (error, row) in ERRORS.into_iter().zip(rows) {
+                    let found = SABOTEURS.map(|saboteurs| audits(n, target(error, saboteurs), by));
+                    assert_eq!(found, row, "{by:?} n={n} error={error}");
+                }
             }
         }
     }
@@ -358,12 +308,8 @@ mod tests {
     fn faster_saboteurs_need_more_audits() {
         let default = target(1_000_000, 200_000);
         let of = |pace| {
-            audits_of_fast(
-                10_000,
-                default,
-                delivered_by(default.saboteurs, pace),
-                AuditedBy::Workers,
-            )
+            let share = delivered_by(default.saboteurs, pace);
+            audits_of_fast(10_000, default, share, AuditedBy::Workers)
         };
         assert_eq!(
             [of(0.1), of(1.0)],
@@ -435,8 +381,7 @@ mod tests {
             (AuditedBy::Workers, [11, 106, 1_056]),
         ] {
             for n in [limits::TASKS_PER_JOB_MAX, u32::MAX] {
-                let found = [10_000_000, 1_000_000, 100_000]
-                    .map(|error| audits(n, target(error, 200_000), by));
+                let found = ERRORS.map(|error| audits(n, target(error, 200_000), by));
                 assert_eq!(found, endless.map(Some));
             }
         }
@@ -508,17 +453,9 @@ mod tests {
     #[test]
     fn observations_raise_the_share_only_if_they_contradict_it() {
         let of = |voided, ended| observed(Ppm(200_000), voided, ended).0;
-        assert_eq!(
-            [
-                of(0, 0),
-                of(0, 10),
-                of(0, 1 << 40),
-                of(1, 1),
-                of(1, 5),
-                of(10, 100)
-            ],
-            [200_000; 6]
-        );
+        for (voided, ended) in [(0, 0), (0, 10), (0, 1 << 40), (1, 1), (1, 5), (10, 100)] {
+            assert_eq!(of(voided, ended), 200_000, "{voided} of {ended}");
+        }
         // The upper end of 95 % for 30 of 100 is 0.3842206, and this divided by 0.63 is 0.609874.
         assert!((609_873..609_876).contains(&of(30, 100)), "{}", of(30, 100));
         assert!(of(300, 1_000) < of(30, 100) && of(40, 100) > of(30, 100));

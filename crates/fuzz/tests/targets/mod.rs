@@ -28,62 +28,29 @@ pub struct Target {
     pub short: u32,
 }
 
+/// The target of a module, with its number of mutations in `cargo test`.
+macro_rules! target {
+    ($module:ident, $short:literal) => {
+        Target {
+            name: stringify!($module),
+            run: $module::run,
+            seeds: $module::seeds,
+            short: $short,
+        }
+    };
+}
+
 /// All targets.
 pub const TARGETS: [Target; 9] = [
-    Target {
-        name: "envelope",
-        run: envelope::run,
-        seeds: envelope::seeds,
-        short: 100_000,
-    },
-    Target {
-        name: "statements",
-        run: statements::run,
-        seeds: statements::seeds,
-        short: 100_000,
-    },
-    Target {
-        name: "cbor",
-        run: cbor::run,
-        seeds: cbor::seeds,
-        short: 200_000,
-    },
-    Target {
-        name: "frames",
-        run: frames::run,
-        seeds: frames::seeds,
-        short: 200_000,
-    },
-    Target {
-        name: "blobs",
-        run: blobs::run,
-        seeds: blobs::seeds,
-        short: 1_000,
-    },
-    Target {
-        name: "module",
-        run: module::run,
-        seeds: module::seeds,
-        short: 10_000,
-    },
-    Target {
-        name: "wasi",
-        run: wasi::run,
-        seeds: wasi::seeds,
-        short: 10_000,
-    },
-    Target {
-        name: "journal",
-        run: journal::run,
-        seeds: journal::seeds,
-        short: 20_000,
-    },
-    Target {
-        name: "peer",
-        run: peer::run,
-        seeds: peer::seeds,
-        short: 5_000,
-    },
+    target!(envelope, 100_000),
+    target!(statements, 100_000),
+    target!(cbor, 200_000),
+    target!(frames, 200_000),
+    target!(blobs, 1_000),
+    target!(module, 10_000),
+    target!(wasi, 10_000),
+    target!(journal, 20_000),
+    target!(peer, 5_000),
 ];
 
 impl Target {

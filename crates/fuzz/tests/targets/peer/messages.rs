@@ -463,12 +463,7 @@ fn requester_message(
 
 /// A message from the worker of a lease.
 fn worker_message(rng: &mut Unstructured<'_>, lease: &Granted, kind: u8) -> Result<Message> {
-    let Granted {
-        id: lease,
-        job,
-        with,
-        ..
-    } = *lease;
+    let (lease, job, with) = (lease.id, lease.job, lease.with);
     Ok(match kind {
         10 => {
             let outcome = outcome(rng)?;
@@ -620,30 +615,20 @@ fn payment(
 
 /// An acknowledgement of one of the peer's vouchers.
 fn ack(rng: &mut Unstructured<'_>, known: &Known) -> Result<Message> {
-    let &(
-        voucher,
-        Voucher {
-            client,
-            payee,
-            lane,
-            mut cumulative,
-            ..
-        },
-    ) = rng.choose(&known.vouchers)?;
+    let (id, voucher) = rng.choose(&known.vouchers)?;
+    let mut cumulative = voucher.cumulative;
     if rng.ratio(1, 8)? {
         cumulative = Credits(rng.arbitrary()?);
     }
     let ack = Statement::PaymentAck(PaymentAck {
-        voucher,
-        client,
-        payee,
-        lane,
+        voucher: *id,
+        client: voucher.client,
+        payee: voucher.payee,
+        lane: voucher.lane,
         cumulative,
     });
-    Ok(Payment {
-        statements: vec![statement::seal(&ack, &AnySigner(payee))],
-    }
-    .into())
+    let statements = vec![statement::seal(&ack, &AnySigner(voucher.payee))];
+    Ok(Payment { statements }.into())
 }
 
 fn task(rng: &mut Unstructured<'_>) -> Result<TaskIndex> {

@@ -1,7 +1,7 @@
 //! The peer under test, everything that it has sent and requested, and the checks after every
 //! input.
 
-use super::messages::{self, FLEET_KEY, Incoming, Known, ME, STRANGERS, WALL_AT_START};
+use super::messages::{self, FLEET_KEY, Known, ME, STRANGERS, WALL_AT_START};
 use crate::targets::any_signer::{AnySigner, open};
 use arbitrary::{Result, Unstructured};
 use pocketmesh_ledger::record::Payment;
@@ -78,11 +78,7 @@ impl Scene {
     /// A stranger offers a job, the peer bids, and the stranger grants a lease.
     pub fn take_lease(&mut self, job: usize) {
         let requester = STRANGERS[0];
-        self.feed(Input::PeerConnected {
-            peer: requester,
-            prefix: None,
-            services: ServiceSet::all(),
-        });
+        self.feed(connected(requester, None));
         let offer = messages::offer(job, 0, self.wall());
         let id = OfferId(envelope::id(&offer));
         self.known.offers.push(id);
@@ -92,11 +88,7 @@ impl Scene {
             message: verified(requester, offer, Vec::new()),
         });
         let lease = messages::lease(job, id, Price(100));
-        self.receive(Incoming {
-            from: requester,
-            message: lease,
-            attached: Vec::new(),
-        });
+        self.receive(requester, lease);
         for item in std::mem::take(&mut self.items) {
             self.feed(Input::Fetched { item, found: true });
         }
@@ -109,34 +101,15 @@ impl Scene {
             contacts: Vec::new(),
         });
         for peer in STRANGERS {
-            self.feed(Input::PeerConnected {
-                peer,
-                prefix: None,
-                services: ServiceSet::all(),
-            });
+            self.feed(connected(peer, None));
         }
-        let command = Command::Compute(compute::Command::Submit(Box::new(Submission {
-            job: messages::job(job).clone(),
-            inputs: Inputs::None,
-            reduce: None,
-            options: JobOptions::default(),
-            results: Vec::new(),
-            blobs: Vec::new(),
-        })));
-        self.feed(Input::Command {
-            id: CommandId(0),
-            command,
-        });
+        self.feed(command(0, submit(job, None, JobOptions::default())));
         self.store_all();
         let Some(&offer) = self.known.offers.last() else {
             return;
         };
         for (from, price) in STRANGERS.into_iter().zip(100..) {
-            self.receive(Incoming {
-                from,
-                message: messages::bid(offer, Price(price), self.wall()),
-                attached: Vec::new(),
-            });
+            self.receive(from, messages::bid(offer, Price(price), self.wall()));
         }
         self.go_on();
     }
@@ -155,11 +128,7 @@ impl Scene {
                 self.now = self.now + Duration::from_millis(pause);
                 Input::DeadlineReached
             }
-            3 => Input::PeerConnected {
-                peer,
-                prefix: rng.arbitrary::<Option<_>>()?.map(Prefix::V6),
-                services: ServiceSet::all(),
-            },
+            3 => connected(peer, rng.arbitrary::<Option<_>>()?.map(Prefix::V6)),
             4 => Input::PeerDisconnected { peer },
             5..=8 => {
                 let at = rng.choose_index(self.runs.len())?;
@@ -209,15 +178,8 @@ impl Scene {
             15 | 16 => self.any_gossip(rng, peer)?,
             _ => {
                 let accounts = self.peer.settlement().accounts();
-                let Incoming {
-                    from,
-                    message,
-                    attached,
-                } = messages::any_message(rng, &self.known, accounts, self.wall())?;
-                Input::MessageReceived {
-                    from,
-                    message: verified(from, message, attached),
-                }
+                let said = messages::any_message(rng, &self.known, accounts, self.wall())?;
+                received(said.from, said.message, said.attached)
             }
         })
     }
@@ -231,10 +193,7 @@ impl Scene {
                 let received = Duration::from_micros(rng.arbitrary()?);
                 Input::Compute(compute::Input::ProcessorTime(vec![(run, received)]))
             }
-            9 => Input::Command {
-                id: CommandId(3),
-                command: Command::Fleet(self.any_fleet_command(rng, peer)?),
-            },
+            9 => command(3, Command::Fleet(self.any_fleet_command(rng, peer)?)),
             what @ (0 | 1) => {
                 let reduce = ReduceSpec {
                     program: BlobId::default(),
@@ -243,22 +202,12 @@ impl Scene {
                     fan_in: FanIn::Sizes,
                     partial: false,
                 };
-                let command = Command::Compute(compute::Command::Submit(Box::new(Submission {
-                    job: messages::job(job).clone(),
-                    inputs: Inputs::None,
-                    reduce: (what == 1).then_some(reduce),
-                    options: JobOptions {
-                        own_slots: rng.int_in_range(0..=2)?,
-                        fleet_only: false,
-                        deadline: *rng.choose(&[None, Some(UnixTime(WALL_AT_START))])?,
-                    },
-                    results: Vec::new(),
-                    blobs: Vec::new(),
-                })));
-                Input::Command {
-                    id: CommandId(1),
-                    command,
-                }
+                let options = JobOptions {
+                    own_slots: rng.int_in_range(0..=2)?,
+                    fleet_only: false,
+                    deadline: *rng.choose(&[None, Some(UnixTime(WALL_AT_START))])?,
+                };
+                command(1, submit(job, (what == 1).then_some(reduce), options))
             }
             2 if rng.ratio(1, 4)? => Input::Compute(compute::Input::ResultsSynced {
                 job: messages::job_id(job),
@@ -266,15 +215,11 @@ impl Scene {
             }),
             2 => {
                 let job = messages::job_id(job);
-                let command = if rng.arbitrary()? {
-                    Command::Compute(compute::Command::Stop(job))
+                if rng.arbitrary()? {
+                    command(2, compute::Command::Stop(job))
                 } else {
                     let remove = rng.arbitrary()?;
-                    Command::Compute(compute::Command::Release { job, remove })
-                };
-                Input::Command {
-                    id: CommandId(2),
-                    command,
+                    command(2, compute::Command::Release { job, remove })
                 }
             }
             3 => Input::DeviceChanged {
@@ -286,17 +231,14 @@ impl Scene {
             },
             5 if rng.arbitrary()? => {
                 let [by_us, for_us, accepted] = rng.arbitrary::<[u32; 3]>()?.map(u64::from);
+                let relayed = Relayed {
+                    by_us,
+                    for_us,
+                    accepted,
+                    streams: 1,
+                };
                 Input::Relay(relay::Input::Counted {
-                    readings: [(
-                        peer,
-                        Relayed {
-                            by_us,
-                            for_us,
-                            accepted,
-                            streams: 1,
-                        },
-                    )]
-                    .into(),
+                    readings: [(peer, relayed)].into(),
                     per_gib: PerGib(1),
                 })
             }
@@ -376,20 +318,12 @@ impl Scene {
         );
     }
 
-    fn receive(&mut self, said: Incoming) {
-        let Incoming {
-            from,
-            message,
-            attached,
-        } = said;
+    fn receive(&mut self, from: PeerId, message: Message) {
         if let Message::Lease(lease) = &message {
             let id = LeaseId(envelope::id(&message));
             self.known.grant(id, from, lease);
         }
-        self.feed(Input::MessageReceived {
-            from,
-            message: verified(from, message, attached),
-        });
+        self.feed(received(from, message, Vec::new()));
     }
 
     fn record(&mut self, effect: Effect) {
@@ -486,6 +420,35 @@ fn gathered(rng: &mut Unstructured<'_>) -> Result<core::result::Result<Gathered,
 
 fn failure(rng: &mut Unstructured<'_>) -> Result<NoOutcome> {
     Ok(*rng.choose(&[NoOutcome::HostFailed, NoOutcome::ProgramRefused])?)
+}
+
+fn connected(peer: PeerId, prefix: Option<Prefix>) -> Input {
+    Input::PeerConnected {
+        peer,
+        prefix,
+        services: ServiceSet::all(),
+    }
+}
+
+fn received(from: PeerId, message: Message, attached: Vec<Bytes>) -> Input {
+    let message = verified(from, message, attached);
+    Input::MessageReceived { from, message }
+}
+
+fn command(id: u64, command: impl Into<Command>) -> Input {
+    let (id, command) = (CommandId(id), command.into());
+    Input::Command { id, command }
+}
+
+fn submit(job: usize, reduce: Option<ReduceSpec>, options: JobOptions) -> compute::Command {
+    compute::Command::Submit(Box::new(Submission {
+        job: messages::job(job).clone(),
+        inputs: Inputs::None,
+        reduce,
+        options,
+        results: Vec::new(),
+        blobs: Vec::new(),
+    }))
 }
 
 fn stored(storing: Storing) -> Input {

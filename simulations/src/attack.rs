@@ -10,9 +10,8 @@ use crate::{
     sealing, truth,
     world::{Scheduled, World},
 };
-use pocketmesh_types::{
-    Bytes, ClaimId, JobId, LeaseId, Outcome, Signed, Statement, TaskIndex, TaskInput,
-};
+use pocketmesh_protocol::Input;
+use pocketmesh_types::{Bytes, ClaimId, JobId, LeaseId, Outcome, Statement, TaskIndex, TaskInput};
 use pocketmesh_wire::{
     Message, Payment, Verified,
     message::{Bid, Committed, EndReason, Void},
@@ -156,14 +155,12 @@ impl World {
                 let task = *verdicts.accepted.first()?;
                 let number = self.truth.number_of(&verdicts.job)?;
                 let outcome = truth::result(&self.truth.jobs[number as usize], &[2; 32], 0).outcome;
-                let claim = ClaimId::default();
-                let input = TaskInput::None;
                 let void = Void {
                     job: verdicts.job,
                     lease: verdicts.lease,
                     task,
-                    claim,
-                    input,
+                    claim: ClaimId::default(),
+                    input: TaskInput::None,
                     outcome,
                 };
                 Some((void.into(), attached))
@@ -266,24 +263,13 @@ impl World {
             content: bid.into(),
             attached: Vec::new(),
         };
-        engine::handle_input(
-            self,
-            to,
-            pocketmesh_protocol::Input::MessageReceived {
-                from: name,
-                message,
-            },
-        );
+        let from = name;
+        engine::handle_input(self, to, Input::MessageReceived { from, message });
     }
 }
 
 fn is_ack(payment: &Payment) -> bool {
-    let opened = payment.statements.last().map(|last| sealing::open(last));
-    matches!(
-        opened,
-        Some(Ok(Signed {
-            statement: Statement::PaymentAck(_),
-            ..
-        }))
-    )
+    let last = payment.statements.last();
+    let opened = last.and_then(|last| sealing::open(last).ok());
+    opened.is_some_and(|signed| matches!(signed.statement, Statement::PaymentAck(_)))
 }

@@ -11,7 +11,6 @@ use pocketmesh_protocol::{
     FanIn, FinalTask, Gathered, Groups, Inputs, Item, ReduceSpec, compute::Record,
 };
 use pocketmesh_types::{BlobId, JobId, Output, PeerId};
-use pocketmesh_wire::envelope;
 
 /// How many programs a peer keeps.
 const PROGRAMS_MAX: usize = 16;
@@ -80,7 +79,7 @@ impl World {
             ..
         } = record
         {
-            let id = JobId(envelope::id(&job.clone().into()));
+            let id = truth::id_of(job);
             self.truth.add_level(id, job, parent, self.core.now);
         }
     }

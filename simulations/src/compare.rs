@@ -55,8 +55,7 @@ pub fn table(before: &Report, after: &Report) -> String {
         "before: {}, seed {}, {} peers\nafter:  {}, seed {}, {} peers\n\n",
         before.scenario, before.seed, before.peers, after.scenario, after.seed, after.peers
     );
-    let head = ("measure", "before", "after", "ratio", "95 %");
-    row(&mut text, &[head.0, head.1, head.2, head.3, head.4]);
+    row(&mut text, &["measure", "before", "after", "ratio", "95 %"]);
     for (name, values) in &before.samples {
         let Some(others) = after.samples.get(name) else {
             continue;
@@ -67,16 +66,8 @@ pub fn table(before: &Report, after: &Report) -> String {
         let interval = format!("{:.3} to {:.3}", found.low, found.high);
         let one = number(mean(values));
         let other = number(mean(others));
-        row(
-            &mut text,
-            &[
-                &format!("mean of {name}"),
-                &one,
-                &other,
-                &format!("{:.3}", found.ratio),
-                &interval,
-            ],
-        );
+        let (name, ratio) = (format!("mean of {name}"), format!("{:.3}", found.ratio));
+        row(&mut text, &[&name, &one, &other, &ratio, &interval]);
     }
     for (name, &value) in &before.figures {
         let Some(&other) = after.figures.get(name) else {

@@ -43,7 +43,6 @@ impl World {
         };
         let arrivals =
             overlay::draw_arrivals(&self.overlay.gossip, &audience, from, &mut self.rng.gossip);
-        self.meter.on_gossip_published(message.kind());
         let bytes = (message.encode_body().len() + FRAME_BYTES) as u32;
         let message = Verified {
             signer: self.core.host(from).id,

@@ -111,12 +111,8 @@ const RERUN_FACTOR: u32 = 10;
 /// Whitewashers reach the target exactly. Of forty such cells, one is expected to have its interval
 /// above the target by chance. That will not happen twice, and only the longer run counts.
 fn run_cell(cell: &Cell, size: Size, seed: u64, plant: Option<Plant>) -> Row {
-    let first = run_once(
-        cell,
-        size,
-        &mut SimRng::new(seed, &format!("{cell:?}")),
-        plant,
-    );
+    let run = |size, name: String| run_once(cell, size, &mut SimRng::new(seed, &name), plant);
+    let first = run(size, format!("{cell:?}"));
     if !first.is_just_above() {
         return first;
     }
@@ -124,12 +120,7 @@ fn run_cell(cell: &Cell, size: Size, seed: u64, plant: Option<Plant>) -> Row {
         windows: size.windows * RERUN_FACTOR,
         ..size
     };
-    let again = run_once(
-        cell,
-        longer,
-        &mut SimRng::new(seed, &format!("{cell:?} again")),
-        plant,
-    );
+    let again = run(longer, format!("{cell:?} again"));
     Row {
         first: first.found,
         ..again

@@ -28,8 +28,6 @@ pub struct Second {
     pub direct_bytes: u64,
     /// Bytes of gossip received, without duplicates.
     pub gossip_bytes: u64,
-    /// Messages sent, and gossip received.
-    pub messages: u64,
     /// Final tasks so far.
     pub tasks_final: u64,
     /// Jobs that are on disk and not closed.
@@ -57,8 +55,6 @@ pub struct Meter {
     /// Jobs that were never submitted because their requester was down.
     pub not_submitted: u64,
     pub refused: u64,
-    /// When the last phase ended.
-    pub phases_end: u64,
     /// Executions that finished.
     pub executions: u64,
     /// Executions that requesters ran themselves.
@@ -70,8 +66,8 @@ pub struct Meter {
     pub overhead_bytes: u64,
     /// Direct messages by kind: count and bytes.
     pub sent: [(u64, u64); KINDS],
-    /// Gossip by kind: published, received, and bytes received.
-    pub gossip: [(u64, u64, u64); KINDS],
+    /// Received gossip by kind: count and bytes.
+    pub gossip: [(u64, u64); KINDS],
     pub seconds: Vec<Second>,
     /// The time that all peers were up, in seconds.
     pub peer_seconds: u64,
@@ -120,7 +116,6 @@ impl Meter {
         let count = &mut self.sent[kind as usize];
         count.0 += 1;
         count.1 += bytes as u64;
-        self.now.messages += 1;
         self.now.direct_bytes += bytes as u64;
     }
 
@@ -130,17 +125,11 @@ impl Meter {
         self.now.direct_bytes += bytes;
     }
 
-    /// Counts a published gossip message.
-    pub fn on_gossip_published(&mut self, kind: Kind) {
-        self.gossip[kind as usize].0 += 1;
-    }
-
     /// Counts a received gossip message.
     pub fn on_gossip_received(&mut self, kind: Kind, bytes: u32) {
         let count = &mut self.gossip[kind as usize];
-        count.1 += 1;
-        count.2 += u64::from(bytes);
-        self.now.messages += 1;
+        count.0 += 1;
+        count.1 += u64::from(bytes);
         self.now.gossip_bytes += u64::from(bytes);
     }
 
@@ -159,14 +148,9 @@ impl Meter {
         self.now.up = up as u64;
         self.peer_seconds += up as u64;
         self.seconds.push(self.now);
-        let Second {
-            tasks_final,
-            jobs_open,
-            ..
-        } = self.now;
         self.now = Second {
-            tasks_final,
-            jobs_open,
+            tasks_final: self.now.tasks_final,
+            jobs_open: self.now.jobs_open,
             ..Second::default()
         };
     }
@@ -193,12 +177,11 @@ impl Meter {
             Observation::ExecutionFinished { at, job, .. } => {
                 self.executions += 1;
                 let facts = &truth.jobs[*job as usize];
-                self.own_runs += u64::from(facts.requester == *at);
-                self.fuel_for_others += if facts.requester == *at {
-                    0
+                if facts.requester == *at {
+                    self.own_runs += 1;
                 } else {
-                    facts.fuel.0
-                };
+                    self.fuel_for_others += facts.fuel.0;
+                }
             }
             Observation::Notified { at, event } => {
                 let is_fair = truth.peers[*at as usize].behaviour.is_fair_requester();
@@ -251,60 +234,47 @@ impl Meter {
     /// All counts, by name.
     pub fn figures(&self, overlay: &crate::overlay::Overlay) -> Vec<(&'static str, f64)> {
         let up = self.peer_seconds.max(1) as f64;
-        let direct: (u64, u64) = self
-            .sent
-            .iter()
-            .fold((0, 0), |sum, kind| (sum.0 + kind.0, sum.1 + kind.1));
-        let heard: (u64, u64) = self
-            .gossip
-            .iter()
-            .fold((0, 0), |sum, kind| (sum.0 + kind.1, sum.1 + kind.2));
+        let [direct, heard] = [self.sent, self.gossip].map(|kinds| {
+            let counts = kinds.iter();
+            counts.fold((0, 0), |sum, kind| (sum.0 + kind.0, sum.1 + kind.1))
+        });
         let copies = 1.0 + overlay.gossip.duplicates_per_peer_max;
         let finals = self
             .seconds
             .last()
             .map_or(0, |second| second.tasks_final)
             .max(self.now.tasks_final);
+        let per_peer_s = |count: u64| count as f64 / up;
+        let per = |count: u64, of: u64| count as f64 / of.max(1) as f64;
+        let all_bytes = direct.1 + self.overhead_bytes + heard.1;
         vec![
             ("events", self.events as f64),
             ("peer_hours", up / 3_600.0),
-            ("direct_messages_per_peer_s", direct.0 as f64 / up),
-            ("direct_bytes_per_peer_s", direct.1 as f64 / up),
+            ("direct_messages_per_peer_s", per_peer_s(direct.0)),
+            ("direct_bytes_per_peer_s", per_peer_s(direct.1)),
             (
                 "lookup_and_connect_bytes_per_peer_s",
-                self.overhead_bytes as f64 / up,
+                per_peer_s(self.overhead_bytes),
             ),
-            (
-                "bytes_per_peer_s",
-                (direct.1 + self.overhead_bytes + heard.1) as f64 / up,
-            ),
-            ("gossip_messages_per_peer_s", heard.0 as f64 / up),
-            ("gossip_bytes_per_peer_s", heard.1 as f64 / up),
+            ("bytes_per_peer_s", per_peer_s(all_bytes)),
+            ("gossip_messages_per_peer_s", per_peer_s(heard.0)),
+            ("gossip_bytes_per_peer_s", per_peer_s(heard.1)),
             (
                 "gossip_bytes_per_peer_s_with_copies",
                 heard.1 as f64 * copies / up,
             ),
-            (
-                "bids_per_offer",
-                self.bids as f64 / self.offers.max(1) as f64,
-            ),
+            ("bids_per_offer", per(self.bids, self.offers)),
             (
                 "bids_per_honest_offer",
-                self.bids_honest as f64 / self.offers_honest.max(1) as f64,
+                per(self.bids_honest, self.offers_honest),
             ),
             ("offers", self.offers as f64),
             ("executions", self.executions as f64),
             ("own_runs", self.own_runs as f64),
             ("gigafuel_for_others", self.fuel_for_others as f64 / 1e9),
             ("credit_journals_refused", self.journals_refused as f64),
-            (
-                "executions_per_result",
-                self.executions as f64 / finals.max(1) as f64,
-            ),
-            (
-                "own_runs_per_result",
-                self.own_runs as f64 / finals.max(1) as f64,
-            ),
+            ("executions_per_result", per(self.executions, finals)),
+            ("own_runs_per_result", per(self.own_runs, finals)),
             ("fetched_bytes", self.fetched_bytes as f64),
             ("connections_lost", self.lost as f64),
             ("messages_replayed", self.replayed as f64),

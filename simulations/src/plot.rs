@@ -14,18 +14,16 @@ pub fn of(world: &World, name: &str) -> String {
     let seconds = &world.meter.seconds;
     let headline = format!("{name}, seed {}, {} peers", world.seed, world.nodes.len());
     let mut panels = vec![progress(seconds), population(seconds), traffic(seconds)];
-    panels.extend(times(
-        world,
-        "offer_to_lease_ms",
-        "From offer to first lease",
-        "milliseconds",
-    ));
-    panels.extend(times(
-        world,
-        "job_s",
-        "From submission to the end of a job",
-        "seconds",
-    ));
+    for (name, title, unit) in [
+        (
+            "offer_to_lease_ms",
+            "From offer to first lease",
+            "milliseconds",
+        ),
+        ("job_s", "From submission to the end of a job", "seconds"),
+    ] {
+        panels.extend(times(world, name, title, unit));
+    }
     svg::draw(&headline, &world.plan.about, &panels)
 }
 

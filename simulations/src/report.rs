@@ -61,12 +61,7 @@ impl Report {
             .into_iter()
             .chain(world.checkers.figures());
         figures.extend(counted.map(|(name, value)| (name.to_owned(), value)));
-        let samples: BTreeMap<String, Vec<f64>> = world
-            .meter
-            .samples
-            .iter()
-            .map(|(name, values)| ((*name).to_owned(), values.clone()))
-            .collect();
+        let samples = owned(&world.meter.samples);
         for (name, values) in &samples {
             for (suffix, share) in [("p50", 0.5), ("p95", 0.95)] {
                 figures.insert(format!("{name}_{suffix}"), quantile(values, share));
@@ -78,6 +73,7 @@ impl Report {
             .iter()
             .filter_map(|expected| unmet(expected, &figures))
             .collect();
+        let violations = &world.checkers.violations;
         let kinds = pocketmesh_wire::Kind::ALL.iter().zip(world.meter.sent);
         Self {
             scenario: how.scenario,
@@ -94,21 +90,9 @@ impl Report {
                 .filter(|(_, sent)| sent.0 > 0)
                 .map(|(kind, sent)| (kind.name().to_owned(), sent))
                 .collect(),
-            violations: world
-                .checkers
-                .violations
-                .first
-                .iter()
-                .map(line_of)
-                .collect(),
-            violations_in_all: world.checkers.violations.count,
-            violations_by_checker: world
-                .checkers
-                .violations
-                .by_checker
-                .iter()
-                .map(|(name, count)| ((*name).to_owned(), *count))
-                .collect(),
+            violations: violations.first.iter().map(line_of).collect(),
+            violations_in_all: violations.count,
+            violations_by_checker: owned(&violations.by_checker),
             stuck: world
                 .checkers
                 .open()
@@ -196,6 +180,13 @@ impl Report {
         }
         line(text, &format!("\nto repeat this run:\n  {}", self.command));
     }
+}
+
+fn owned<T: Clone>(by_name: &BTreeMap<&str, T>) -> BTreeMap<String, T> {
+    let entries = by_name.iter();
+    entries
+        .map(|(&name, value)| (name.to_owned(), value.clone()))
+        .collect()
 }
 
 fn line(text: &mut String, line: &str) {

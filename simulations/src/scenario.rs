@@ -68,17 +68,14 @@ pub struct Fleet {
 
 /// What peers do for requesters without credit.
 #[derive(Debug, Clone, Copy, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, default)]
 pub struct Provide {
-    #[serde(default)]
     pub unpaid: Unpaid,
     /// The work that one owner gets for free, in gigafuel at 100 nano-credits each. The simulator
     /// never refills it. With `idle`, it is the debt up to which a stranger is served like
     /// everybody else.
-    #[serde(default)]
     pub allowance_gigafuel: u32,
     /// The longest time limit that a worker accepts from strangers, in seconds.
-    #[serde(default = "Provide::task_s_default")]
     pub task_s_max: u64,
 }
 
@@ -87,16 +84,12 @@ impl Default for Provide {
         Self {
             unpaid: Unpaid::default(),
             allowance_gigafuel: 0,
-            task_s_max: Self::task_s_default(),
+            task_s_max: 600,
         }
     }
 }
 
 impl Provide {
-    fn task_s_default() -> u64 {
-        600
-    }
-
     fn allowance(&self) -> Credits {
         Credits(u128::from(self.allowance_gigafuel) * 100 * 1_000_000_000)
     }
@@ -430,19 +423,17 @@ impl Scenario {
     /// Parses and checks a scenario.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
         let scenario: Self = toml::from_str(text)?;
+        let has_group = |name: &str| scenario.peers.iter().any(|group| group.name == name);
         for job_group in &scenario.jobs {
             anyhow::ensure!(
-                scenario
-                    .peers
-                    .iter()
-                    .any(|group| group.name == job_group.by),
+                has_group(&job_group.by),
                 "there is no group of peers `{}`, but its jobs are defined: check `by`",
                 job_group.by
             );
         }
         for group in scenario.fleet.iter().flat_map(|fleet| &fleet.groups) {
             anyhow::ensure!(
-                scenario.peers.iter().any(|peers| peers.name == *group),
+                has_group(group),
                 "there is no group of peers `{group}`, but it is in the fleet: check `groups`"
             );
         }
@@ -452,7 +443,7 @@ impl Scenario {
             .flat_map(|plan| [&plan.relays, &plan.clients])
         {
             anyhow::ensure!(
-                scenario.peers.iter().any(|peers| peers.name == *group),
+                has_group(group),
                 "there is no group of peers `{group}`: check [[relaying]]"
             );
         }

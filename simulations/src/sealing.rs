@@ -31,16 +31,11 @@ pub fn open(sealed: &[u8]) -> Result<Signed, String> {
 
 /// The receipts of a payment.
 pub fn receipts(payment: &Payment) -> impl Iterator<Item = Receipt> + '_ {
-    payment
-        .receipts
-        .iter()
-        .filter_map(|sealed| match open(sealed) {
-            Ok(Signed {
-                statement: Statement::Receipt(receipt),
-                ..
-            }) => Some(receipt),
-            _ => None,
-        })
+    let opened = payment.receipts.iter().flat_map(|sealed| open(sealed));
+    opened.filter_map(|signed| match signed.statement {
+        Statement::Receipt(receipt) => Some(receipt),
+        _ => None,
+    })
 }
 
 /// The receipts of a payment that pay for tasks, each with what it pays.

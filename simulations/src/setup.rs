@@ -15,15 +15,14 @@ use crate::{
     rng::SimRng,
     scenario::{Arch, Behaviour, Faults, JobGroup, Scenario},
     trace::Trace,
-    truth::{self, FUEL_PER_MS, JobFacts, PeerFacts, Truth},
+    truth::{self, FUEL_PER_MS, JobFacts, PeerFacts, Truth, id_of},
     world::{Scheduled, Streams, World},
 };
 use pocketmesh_protocol::{Inputs, JobOptions, Submission, compute::Command};
 use pocketmesh_types::{
-    BlobId, Credits, Fuel, JobId, Output, PerGib, Prefix, Price, ServiceSet, UnixTime,
+    BlobId, Credits, Fuel, Output, PerGib, Prefix, Price, ServiceSet, UnixTime,
     job::{JobSpec, TaskLimits},
 };
-use pocketmesh_wire::envelope;
 use std::collections::BTreeMap;
 
 /// All peers start within this time.
@@ -99,15 +98,12 @@ impl World {
                 let [_, a, b, c] = block.to_be_bytes();
                 Prefix::V6([4, group as u8, a, b, c, 0])
             });
-            let behaviour = plan.behaviour;
-            let arch = plan.arch;
-            let whitewash = plan.whitewash;
             self.truth.peers.push(PeerFacts {
                 group,
-                behaviour,
-                arch,
+                behaviour: plan.behaviour,
+                arch: plan.arch,
                 prefix,
-                whitewash,
+                whitewash: plan.whitewash,
                 services: if plan.is_old {
                     ServiceSet::default()
                 } else {
@@ -178,28 +174,19 @@ impl World {
             let by: Vec<u32> = (0..self.nodes.len() as u32)
                 .filter(|&at| self.group(at).name == plan.by)
                 .collect();
+            let job_group = job_group as u16;
+            let submit = |by| Scheduled::Submit { by, job_group };
             for nth in 0..plan.count {
                 let by = by[nth as usize % by.len()];
                 let at = (plan.at_s + u64::from(nth)) * SECOND;
-                self.core.schedule_at(
-                    at,
-                    Scheduled::Submit {
-                        by,
-                        job_group: job_group as u16,
-                    },
-                );
+                self.core.schedule_at(at, submit(by));
             }
             let per_second = plan.per_hour / 3_600.0;
             for by in by.into_iter().filter(|_| per_second > 0.0) {
                 let mut at = 5.0 + self.rng.jobs.exponential(1.0 / per_second);
                 while at < span as f64 {
-                    self.core.schedule_at(
-                        (at * SECOND as f64) as u64,
-                        Scheduled::Submit {
-                            by,
-                            job_group: job_group as u16,
-                        },
-                    );
+                    self.core
+                        .schedule_at((at * SECOND as f64) as u64, submit(by));
                     at += self.rng.jobs.exponential(1.0 / per_second);
                 }
             }
@@ -225,7 +212,7 @@ impl World {
         if self.plant == Some(Plant::BudgetDoubled) {
             job.budget = budget.map(|budget| Credits(2 * budget.0));
         }
-        let id = JobId(envelope::id(&job.clone().into()));
+        let id = id_of(&job);
         let facts = JobFacts {
             id,
             requester: by,
@@ -309,7 +296,6 @@ impl World {
             let wait = self.rng.churn.below(START_WITHIN);
             self.core.schedule(wait, Scheduled::Start { at });
         }
-        self.meter.phases_end = end;
         let settled = self.plan.settle_s * SECOND;
         self.run_until(end + 30 * SECOND, |_| false);
         self.run_until(end + settled, |world| world.checkers.all_settled());

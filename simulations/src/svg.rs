@@ -39,32 +39,58 @@ const ABOUT_MAX: usize = 104;
 /// The most points per line. More than one per pixel would not be visible.
 const POINTS_MAX: usize = 400;
 
+/// A picture that is being drawn.
+pub(crate) struct Svg(String);
+
+impl Svg {
+    /// A white picture with a headline and a subtitle, which begin at `left`.
+    pub fn new((width, height): (f64, f64), left: f64, headline: &str, about: &str) -> Self {
+        let mut svg = Self(format!(
+            "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" \
+             viewBox=\"0 0 {width} {height}\" font-family=\"system-ui, sans-serif\" \
+             font-size=\"12\" fill=\"#333\">\n\
+             <rect width=\"100%\" height=\"100%\" fill=\"#fff\"/>\n"
+        ));
+        let bold = "font-size=\"17\" font-weight=\"600\" fill=\"#111\"";
+        svg.text((left, 28.0), bold, headline);
+        svg.text((left, 48.0), "fill=\"#666\"", about);
+        svg
+    }
+
+    pub fn text(&mut self, (x, y): (f64, f64), style: &str, content: &str) {
+        let escaped = content
+            .replace('&', "&amp;")
+            .replace('<', "&lt;")
+            .replace('>', "&gt;");
+        self.put(&format!(
+            "<text x=\"{x:.1}\" y=\"{y:.1}\" {style}>{escaped}</text>"
+        ));
+    }
+
+    pub fn put(&mut self, element: &str) {
+        // Writing to a string cannot fail.
+        let _ = writeln!(self.0, "{element}");
+    }
+
+    pub fn finish(self) -> String {
+        self.0 + "</svg>\n"
+    }
+}
+
 /// Draws panels below one another, under a headline.
 pub fn draw(headline: &str, about: &str, panels: &[Panel]) -> String {
     let height = HEAD + HEIGHT * panels.len() as f64;
-    let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{WIDTH}\" height=\"{height}\" \
-         viewBox=\"0 0 {WIDTH} {height}\" font-family=\"system-ui, sans-serif\" font-size=\"12\" \
-         fill=\"#333\">\n<rect width=\"100%\" height=\"100%\" fill=\"#fff\"/>\n"
-    );
-    text(
-        &mut svg,
-        (LEFT, 28.0),
-        "font-size=\"17\" font-weight=\"600\" fill=\"#111\"",
-        headline,
-    );
     let cut = about.chars().count() > ABOUT_MAX;
     let about: String = about
         .chars()
         .take(ABOUT_MAX)
         .chain(cut.then_some('…'))
         .collect();
-    text(&mut svg, (LEFT, 48.0), "fill=\"#666\"", &about);
+    let mut svg = Svg::new((WIDTH, height), LEFT, headline, &about);
     for (at, panel) in panels.iter().enumerate() {
         draw_panel(&mut svg, HEAD + HEIGHT * at as f64, panel);
     }
-    svg.push_str("</svg>\n");
-    svg
+    svg.finish()
 }
 
 /// Maps the values of a panel to its place in the picture.
@@ -106,18 +132,16 @@ impl Frame {
     }
 }
 
-fn draw_panel(svg: &mut String, above: f64, panel: &Panel) {
+fn draw_panel(svg: &mut Svg, above: f64, panel: &Panel) {
     let frame = Frame::of(panel, above);
-    text(
-        svg,
+    svg.text(
         (LEFT, above + 18.0),
         "font-weight=\"600\" font-size=\"13\"",
         &panel.title,
     );
     grid(svg, &frame);
     let middle = (LEFT + WIDTH - RIGHT) / 2.0;
-    text(
-        svg,
+    svg.text(
         (middle, frame.bottom() + 36.0),
         "text-anchor=\"middle\" fill=\"#666\"",
         &panel.x,
@@ -125,66 +149,51 @@ fn draw_panel(svg: &mut String, above: f64, panel: &Panel) {
     let x = 18.0;
     let y = (frame.top + frame.bottom()) / 2.0;
     let turned = format!("text-anchor=\"middle\" fill=\"#666\" transform=\"rotate(-90 {x} {y})\"");
-    text(svg, (x, y), &turned, &panel.y);
+    svg.text((x, y), &turned, &panel.y);
     let mut legend = LEFT;
     for (line, colour) in panel.lines.iter().zip(COLOURS) {
         let path: String = thinned(&line.points)
             .map(|point| frame.at(point))
             .map(|(x, y)| format!("{x:.1},{y:.1} "))
             .collect();
-        put(
-            svg,
-            &format!(
-                "<polyline points=\"{path}\" fill=\"none\" stroke=\"{colour}\" \
-                 stroke-width=\"1.8\" stroke-linejoin=\"round\"/>"
-            ),
-        );
+        svg.put(&format!(
+            "<polyline points=\"{path}\" fill=\"none\" stroke=\"{colour}\" \
+             stroke-width=\"1.8\" stroke-linejoin=\"round\"/>"
+        ));
         let y = above + 34.0;
-        put(
-            svg,
-            &format!(
-                "<rect x=\"{legend:.1}\" y=\"{:.1}\" width=\"14\" height=\"3\" rx=\"1.5\" \
-                 fill=\"{colour}\"/>",
-                y - 5.0
-            ),
-        );
-        text(svg, (legend + 19.0, y), "fill=\"#444\"", &line.name);
+        svg.put(&format!(
+            "<rect x=\"{legend:.1}\" y=\"{:.1}\" width=\"14\" height=\"3\" rx=\"1.5\" \
+             fill=\"{colour}\"/>",
+            y - 5.0
+        ));
+        svg.text((legend + 19.0, y), "fill=\"#444\"", &line.name);
         legend += 19.0 + 16.0 + 6.6 * line.name.chars().count() as f64;
     }
 }
 
-fn grid(svg: &mut String, frame: &Frame) {
+fn grid(svg: &mut Svg, frame: &Frame) {
     for y in ticks(frame.y) {
         let (_, v) = frame.at((frame.x.0, y));
-        put(
-            svg,
-            &format!(
-                "<line x1=\"{LEFT}\" x2=\"{}\" y1=\"{v:.1}\" y2=\"{v:.1}\" stroke=\"#e4e4e4\"/>",
-                WIDTH - RIGHT
-            ),
-        );
-        text(svg, (LEFT - 8.0, v + 4.0), "text-anchor=\"end\"", &short(y));
+        svg.put(&format!(
+            "<line x1=\"{LEFT}\" x2=\"{}\" y1=\"{v:.1}\" y2=\"{v:.1}\" stroke=\"#e4e4e4\"/>",
+            WIDTH - RIGHT
+        ));
+        svg.text((LEFT - 8.0, v + 4.0), "text-anchor=\"end\"", &short(y));
     }
     for x in ticks(frame.x) {
         let (h, _) = frame.at((x, frame.y.0));
         let bottom = frame.bottom();
-        put(
-            svg,
-            &format!(
-                "<line x1=\"{h:.1}\" x2=\"{h:.1}\" y1=\"{bottom}\" y2=\"{}\" stroke=\"#999\"/>",
-                bottom + 4.0
-            ),
-        );
-        text(svg, (h, bottom + 18.0), "text-anchor=\"middle\"", &short(x));
+        svg.put(&format!(
+            "<line x1=\"{h:.1}\" x2=\"{h:.1}\" y1=\"{bottom}\" y2=\"{}\" stroke=\"#999\"/>",
+            bottom + 4.0
+        ));
+        svg.text((h, bottom + 18.0), "text-anchor=\"middle\"", &short(x));
     }
     let bottom = frame.bottom();
-    put(
-        svg,
-        &format!(
-            "<line x1=\"{LEFT}\" x2=\"{}\" y1=\"{bottom}\" y2=\"{bottom}\" stroke=\"#999\"/>",
-            WIDTH - RIGHT
-        ),
-    );
+    svg.put(&format!(
+        "<line x1=\"{LEFT}\" x2=\"{}\" y1=\"{bottom}\" y2=\"{bottom}\" stroke=\"#999\"/>",
+        WIDTH - RIGHT
+    ));
 }
 
 /// Picks every n-th point, so that `POINTS_MAX` suffice; always keeps the last.
@@ -227,22 +236,6 @@ fn short(value: f64) -> String {
         v if v >= 0.01 || v == 0.0 => plain(value, ""),
         _ => format!("{value:.0e}"),
     }
-}
-
-fn text(svg: &mut String, (x, y): (f64, f64), style: &str, content: &str) {
-    let escaped = content
-        .replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;");
-    put(
-        svg,
-        &format!("<text x=\"{x:.1}\" y=\"{y:.1}\" {style}>{escaped}</text>"),
-    );
-}
-
-fn put(svg: &mut String, line: &str) {
-    // Writing to a string cannot fail.
-    let _ = writeln!(svg, "{line}");
 }
 
 #[cfg(test)]

@@ -46,28 +46,23 @@ fn record_line(record: &Record, of: &JobId) -> Option<String> {
             worker,
             tasks,
             ..
-        } => (
-            job,
-            format!(
-                "delivered into {} by {worker:?}: {}",
-                window.0,
-                numbers(tasks)
-            ),
-        ),
+        } => {
+            let (window, tasks) = (window.0, numbers(tasks));
+            (
+                job,
+                format!("delivered into {window} by {worker:?}: {tasks}"),
+            )
+        }
         Record::Drawn {
             job,
             window,
             audits,
             own,
             ..
-        } => (
-            job,
-            format!(
-                "drawn from {}, own {own}: {}",
-                window.0,
-                join(audits.iter().copied())
-            ),
-        ),
+        } => {
+            let audits = join(audits.iter().copied());
+            (job, format!("drawn from {}, own {own}: {audits}", window.0))
+        }
         Record::Agreed { job, window, tasks } => (
             job,
             format!("agreed in {}: {}", window.0, join(tasks.iter().copied())),

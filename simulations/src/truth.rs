@@ -83,6 +83,11 @@ pub fn identity_of(seed: u64, index: u32, generation: u32) -> PeerId {
     PeerId(bytes)
 }
 
+/// The name of a job.
+pub fn id_of(job: &JobSpec) -> JobId {
+    JobId(pocketmesh_wire::envelope::id(&job.clone().into()))
+}
+
 /// The index of the peer that has, or had, this identity.
 pub fn index_of(peer: &PeerId) -> u32 {
     u32::from_le_bytes([peer.0[28], peer.0[29], peer.0[30], peer.0[31]])

@@ -26,6 +26,12 @@ pub struct Books {
 }
 
 impl Books {
+    /// The accounts of a peer, unless it has taken another identity.
+    fn of(&self, peer: &PeerId) -> Option<&Accounts> {
+        let accounts = self.accounts.get(&index_of(peer));
+        accounts.filter(|accounts| accounts.me() == *peer)
+    }
+
     fn on_disk(&mut self, at: u32, record: &Record, violations: &mut Violations) {
         self.records += 1;
         let entry = match record.open(&sealing::open) {
@@ -48,10 +54,7 @@ impl Books {
             let client = opened.voucher.client;
             self.pairs.insert((client, me));
             let received = accounts.standing(&client).received;
-            let payer = self
-                .accounts
-                .get(&index_of(&client))
-                .filter(|payer| payer.me() == client);
+            let payer = self.of(&client);
             if payer.is_some_and(|payer| payer.standing(&me).given < received) {
                 violations.add(|| {
                     format!(
@@ -85,12 +88,7 @@ impl Checker for Books {
 
     fn end(&mut self, _: &Truth, violations: &mut Violations) {
         for (client, worker) in &self.pairs {
-            let of = |peer: &PeerId| {
-                self.accounts
-                    .get(&index_of(peer))
-                    .filter(|accounts| accounts.me() == *peer)
-            };
-            let (Some(payer), Some(payee)) = (of(client), of(worker)) else {
+            let (Some(payer), Some(payee)) = (self.of(client), self.of(worker)) else {
                 continue;
             };
             let given = payer.standing(worker).given.0;

@@ -1,7 +1,10 @@
 //! No message leaves a peer before the records that it relies on are on disk. specs/jobs.md §2.
 
 use super::{Checker, Violations};
-use crate::{seen::Observation, truth::Truth};
+use crate::{
+    seen::Observation,
+    truth::{Truth, id_of},
+};
 use pocketmesh_protocol::compute::{Event, Record};
 use pocketmesh_types::{JobId, RangeSet};
 use pocketmesh_wire::Message;
@@ -28,7 +31,7 @@ impl Checker for Durable {
         match observation {
             Observation::Stored { record, .. } => match record {
                 Record::Submitted { job, .. } => {
-                    let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
+                    let id = id_of(job);
                     self.finals.entry(id).or_default();
                 }
                 Record::Closed { job, .. } => {

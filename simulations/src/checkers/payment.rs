@@ -4,7 +4,7 @@
 use super::{Checker, Violations};
 use crate::{
     seen::Observation,
-    truth::{Truth, index_of},
+    truth::{Truth, id_of, index_of},
 };
 use pocketmesh_types::{Credits, JobId, LeaseId, PeerId, RangeSet};
 use pocketmesh_wire::{
@@ -32,7 +32,7 @@ struct Account {
 impl Payment {
     fn on_granted(&mut self, truth: &Truth, lease: &Lease) {
         let id = LeaseId(envelope::id(&lease.clone().into()));
-        let job = JobId(envelope::id(&lease.job.clone().into()));
+        let job = id_of(&lease.job);
         let Some(facts) = truth.job(&job) else { return };
         let per_task = lease.tariff().cost(facts.work()).0;
         self.leases.insert(

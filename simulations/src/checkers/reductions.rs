@@ -2,11 +2,14 @@
 //! specs/jobs.md §9.
 
 use super::{Checker, Violations};
-use crate::{sealing::task_receipts, seen::Observation, truth::Truth};
+use crate::{
+    sealing::task_receipts,
+    seen::Observation,
+    truth::{Truth, id_of},
+};
 use pocketmesh_ledger::record::Content;
 use pocketmesh_protocol::{End, FanIn, compute::Record};
 use pocketmesh_types::{Credits, JobId, JobSpec, TaskCharge, TaskIndex};
-use pocketmesh_wire::envelope;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A reduction, as far as it is on disk.
@@ -35,7 +38,7 @@ pub struct Reductions {
 
 impl Reductions {
     fn on_level(&mut self, job: &JobSpec, parent: &JobId, violations: &mut Violations) {
-        let id = JobId(envelope::id(&job.clone().into()));
+        let id = id_of(job);
         let Some(reduction) = self.by_job.get_mut(parent) else {
             return violations.add(|| format!("{id:?} is a level of a job without a reduction"));
         };
@@ -120,7 +123,7 @@ impl Checker for Reductions {
                     reduce: Some(reduce),
                     ..
                 } => {
-                    let id = JobId(envelope::id(&job.clone().into()));
+                    let id = id_of(job);
                     let reduction = Reduction {
                         fan_in: reduce.fan_in,
                         from: id,

@@ -4,7 +4,7 @@
 use super::{Checker, Violations};
 use crate::{
     seen::Observation,
-    truth::{Truth, index_of},
+    truth::{Truth, id_of, index_of},
 };
 use pocketmesh_types::{JobId, LeaseId, PeerId, RangeSet, TaskIndex};
 use pocketmesh_wire::{Message, envelope};
@@ -67,7 +67,7 @@ impl Checker for Secrecy {
                 message: message @ Message::Lease(lease),
                 ..
             } if lease.commit_first => {
-                let job = JobId(envelope::id(&lease.job.clone().into()));
+                let job = id_of(&lease.job);
                 self.leases.insert(LeaseId(envelope::id(message)), job);
             }
             Observation::Received {

@@ -5,7 +5,10 @@
 //! scenarios whose jobs are so small that a worker never waits for a payment.
 
 use super::{Checker, Violations};
-use crate::{seen::Observation, truth::Truth};
+use crate::{
+    seen::Observation,
+    truth::{Truth, id_of},
+};
 use pocketmesh_types::{Credits, JobId, LeaseId, RangeSet, Tariff, TaskIndex};
 use pocketmesh_wire::{Message, envelope};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,7 +42,7 @@ impl Service {
                 let id = LeaseId(envelope::id(message));
                 let held = || HeldLease {
                     requester: from,
-                    job: JobId(envelope::id(&lease.job.clone().into())),
+                    job: id_of(&lease.job),
                     tariff: lease.tariff(),
                     assigned: BTreeSet::new(),
                     started: RangeSet::default(),
@@ -78,6 +81,11 @@ impl Service {
             }
             _ => {}
         }
+    }
+
+    fn held_by(&self, worker: u32) -> impl Iterator<Item = &HeldLease> {
+        let ids = self.by_worker.get(&worker).into_iter().flatten();
+        ids.filter_map(|id| self.leases.get(id))
     }
 
     fn end_lease(&mut self, lease: &LeaseId) {
@@ -120,14 +128,9 @@ impl Service {
             let is_ready = !held.is_over && !held.assigned.is_empty() && !held.started.is_empty();
             is_ready && held.requester != facts.requester
         };
-        let others = self
-            .by_worker
-            .get(&at)
-            .into_iter()
-            .flatten()
-            .filter_map(|id| self.leases.get(id));
         // Fees are unknown here. Half of the limit leaves room for them.
-        let passed = others
+        let passed = self
+            .held_by(at)
             .filter(waits)
             .find(|held| self.owed(truth, at, held.requester).0 <= debt_limit.0 / 2);
         if let Some(held) = passed {
@@ -145,12 +148,7 @@ impl Service {
     /// What a requester owes a worker for claimed results. Promised amounts count as owed, because
     /// in these scenarios requesters never work, and so nothing is settled.
     fn owed(&self, truth: &Truth, worker: u32, requester: u32) -> Credits {
-        let here = self
-            .by_worker
-            .get(&worker)
-            .into_iter()
-            .flatten()
-            .filter_map(|id| self.leases.get(id));
+        let here = self.held_by(worker);
         let owed = here.filter(|held| held.requester == requester).map(|held| {
             let each = truth
                 .job(&held.job)

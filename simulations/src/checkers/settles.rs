@@ -1,7 +1,10 @@
 //! After the faults have ended, every job of a fair requester that is on disk ends.
 
 use super::{Checker, Violations};
-use crate::{seen::Observation, truth::Truth};
+use crate::{
+    seen::Observation,
+    truth::{Truth, id_of},
+};
 use pocketmesh_protocol::compute::{Event, Record};
 use pocketmesh_types::{JobId, PeerId};
 use std::collections::BTreeMap;
@@ -35,10 +38,7 @@ impl Checker for Settles {
             } => {
                 self.stored += 1;
                 if truth.peers[*at as usize].behaviour.is_fair_requester() {
-                    self.open.insert(
-                        JobId(pocketmesh_wire::envelope::id(&job.clone().into())),
-                        *at,
-                    );
+                    self.open.insert(id_of(job), *at);
                 }
             }
             Observation::Stored {

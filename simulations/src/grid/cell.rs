@@ -104,14 +104,10 @@ impl Cell {
     /// The name in tables.
     pub fn mechanism_name(&self) -> String {
         match self.mechanism {
-            Mechanism::Audits(Audits {
-                by: AuditedBy::Requester,
-                ..
-            }) => "own audits".into(),
-            Mechanism::Audits(Audits {
-                by: AuditedBy::Workers,
-                ..
-            }) => "late seats".into(),
+            Mechanism::Audits(audits) => match audits.by {
+                AuditedBy::Requester => "own audits".into(),
+                AuditedBy::Workers => "late seats".into(),
+            },
             Mechanism::Boinc => "BOINC adaptive".into(),
             Mechanism::Vote => "2 of 3".into(),
             Mechanism::Poco(trust) => format!("PoCo, trust {trust}"),
@@ -134,6 +130,13 @@ pub const TARGETS: [Ppb; 2] = [Ppb(1_000_000), Ppb(100_000)];
 /// All cells, for these shares of saboteurs.
 pub fn all(shares: &[Ppm]) -> Vec<Cell> {
     let mut cells = Vec::new();
+    let mut add = |mechanism, attacker| {
+        cells.extend(shares.iter().map(|&saboteurs| Cell {
+            mechanism,
+            attacker,
+            saboteurs,
+        }))
+    };
     for by in [AuditedBy::Workers, AuditedBy::Requester] {
         for n in [100, 1_000, 10_000] {
             let attackers: &[Attacker] = if n == 100 {
@@ -141,16 +144,10 @@ pub fn all(shares: &[Ppm]) -> Vec<Cell> {
             } else {
                 &Attacker::SABOTEURS
             };
-            for (error, attacker) in TARGETS
-                .iter()
-                .flat_map(|&error| attackers.iter().map(move |&who| (error, who)))
-            {
-                let mechanism = Mechanism::Audits(Audits { n, error, by });
-                cells.extend(shares.iter().map(|&saboteurs| Cell {
-                    mechanism,
-                    attacker,
-                    saboteurs,
-                }));
+            for error in TARGETS {
+                for &attacker in attackers {
+                    add(Mechanism::Audits(Audits { n, error, by }), attacker);
+                }
             }
         }
     }
@@ -161,11 +158,7 @@ pub fn all(shares: &[Ppm]) -> Vec<Cell> {
         Mechanism::Poco(10_000),
     ] {
         for attacker in Attacker::SABOTEURS {
-            cells.extend(shares.iter().map(|&saboteurs| Cell {
-                mechanism,
-                attacker,
-                saboteurs,
-            }));
+            add(mechanism, attacker);
         }
     }
     cells

@@ -2,7 +2,8 @@
 //! it most.
 
 use super::row::Row;
-use std::{collections::BTreeMap, fmt::Write as _};
+use crate::svg::Svg;
+use std::collections::BTreeMap;
 
 /// Colours that people with colour blindness can tell apart. Source: Okabe and Ito.
 const COLOURS: [&str; 8] = [
@@ -24,54 +25,37 @@ type Curve = BTreeMap<u32, (f64, f64)>;
 
 /// Draws one curve for each mechanism.
 pub fn draw(rows: &[Row], seed: u64) -> String {
-    let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{WIDTH}\" height=\"{HEIGHT}\" \
-         viewBox=\"0 0 {WIDTH} {HEIGHT}\" font-family=\"system-ui, sans-serif\" font-size=\"12\" \
-         fill=\"#333\">\n<rect width=\"100%\" height=\"100%\" fill=\"#fff\"/>\n"
-    );
-    text(
-        &mut svg,
-        (LEFT, 28.0),
-        "font-size=\"17\" font-weight=\"600\" fill=\"#111\"",
-        "Wrong results accepted, against what checking costs",
-    );
+    let headline = "Wrong results accepted, against what checking costs";
     let about = format!(
         "each mechanism against its worst attacker; dots: saboteurs hold 1, 5, 10, 20 and 30 % of \
          the seats; seed {seed}"
     );
-    text(&mut svg, (LEFT, 48.0), "fill=\"#666\"", &about);
+    let mut svg = Svg::new((WIDTH, HEIGHT), LEFT, headline, &about);
     axes(&mut svg);
     for (at, ((name, curve), colour)) in curves(rows).iter().zip(COLOURS).enumerate() {
         draw_curve(&mut svg, curve, colour);
         let y = TOP + 14.0 + 26.0 * at as f64;
-        put(
-            &mut svg,
-            &format!(
-                "<rect x=\"{}\" y=\"{}\" width=\"18\" height=\"4\" rx=\"2\" fill=\"{colour}\"/>",
-                WIDTH - RIGHT + 22.0,
-                y - 6.0
-            ),
-        );
-        text(&mut svg, (WIDTH - RIGHT + 48.0, y), "fill=\"#222\"", name);
+        svg.put(&format!(
+            "<rect x=\"{}\" y=\"{}\" width=\"18\" height=\"4\" rx=\"2\" fill=\"{colour}\"/>",
+            WIDTH - RIGHT + 22.0,
+            y - 6.0
+        ));
+        svg.text((WIDTH - RIGHT + 48.0, y), "fill=\"#222\"", name);
     }
     let y = TOP + 14.0 + 26.0 * 8.5;
-    for (at, line) in [
+    let notes = [
         "The cost counts paid executions.",
         "Voided windows only cost time.",
         "Open dots: below the axis, or none.",
-    ]
-    .iter()
-    .enumerate()
-    {
-        text(
-            &mut svg,
+    ];
+    for (at, line) in notes.iter().enumerate() {
+        svg.text(
             (WIDTH - RIGHT + 22.0, y + 16.0 * at as f64),
             "fill=\"#666\"",
             line,
         );
     }
-    svg.push_str("</svg>\n");
-    svg
+    svg.finish()
 }
 
 /// The curves in the order of the rows, each with its label. Each point is the worst attacker.
@@ -116,47 +100,37 @@ fn at((x, y): (f64, f64)) -> (f64, f64) {
     )
 }
 
-fn draw_curve(svg: &mut String, curve: &Curve, colour: &str) {
+fn draw_curve(svg: &mut Svg, curve: &Curve, colour: &str) {
     let points: String = curve
         .values()
         .map(|&point| at(point))
         .map(|(x, y)| format!("{x:.1},{y:.1} "))
         .collect();
-    put(
-        svg,
-        &format!(
-            "<polyline points=\"{points}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"1.6\" \
-             stroke-opacity=\"0.7\"/>"
-        ),
-    );
+    svg.put(&format!(
+        "<polyline points=\"{points}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"1.6\" \
+         stroke-opacity=\"0.7\"/>"
+    ));
     for (share, &point) in curve {
         let (x, y) = at(point);
         let radius = 2.5 + f64::from(*share) / 1e5;
         let fill = if point.1 < Y.0 { "#fff" } else { colour };
-        put(
-            svg,
-            &format!(
-                "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"{radius:.1}\" fill=\"{fill}\" \
-                 stroke=\"{colour}\" stroke-width=\"1.5\"/>"
-            ),
-        );
+        svg.put(&format!(
+            "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"{radius:.1}\" fill=\"{fill}\" \
+             stroke=\"{colour}\" stroke-width=\"1.5\"/>"
+        ));
     }
 }
 
-fn axes(svg: &mut String) {
+fn axes(svg: &mut Svg) {
     let bottom = HEIGHT - BOTTOM;
     let right = WIDTH - RIGHT;
     for power in -5..=0 {
         let (_, y) = at((X.0, 10f64.powi(power)));
-        put(
-            svg,
-            &format!(
-                "<line x1=\"{LEFT}\" x2=\"{right}\" y1=\"{y:.1}\" y2=\"{y:.1}\" \
-                 stroke=\"#e4e4e4\"/>"
-            ),
-        );
-        text(
-            svg,
+        svg.put(&format!(
+            "<line x1=\"{LEFT}\" x2=\"{right}\" y1=\"{y:.1}\" y2=\"{y:.1}\" \
+             stroke=\"#e4e4e4\"/>"
+        ));
+        svg.text(
             (LEFT - 10.0, y + 4.0),
             "text-anchor=\"end\"",
             &power_of_ten(power),
@@ -164,28 +138,22 @@ fn axes(svg: &mut String) {
     }
     for power in -3..=1 {
         let (x, _) = at((10f64.powi(power), Y.0));
-        put(
-            svg,
-            &format!(
-                "<line x1=\"{x:.1}\" x2=\"{x:.1}\" y1=\"{TOP}\" y2=\"{bottom}\" \
-                 stroke=\"#e4e4e4\"/>"
-            ),
-        );
+        svg.put(&format!(
+            "<line x1=\"{x:.1}\" x2=\"{x:.1}\" y1=\"{TOP}\" y2=\"{bottom}\" \
+             stroke=\"#e4e4e4\"/>"
+        ));
         let label = 1.0 + 10f64.powi(power);
-        text(
-            svg,
+        svg.text(
             (x, bottom + 20.0),
             "text-anchor=\"middle\"",
             &format!("{label}"),
         );
     }
-    put(
-        svg,
-        &format!("<path d=\"M{LEFT} {TOP}V{bottom}H{right}\" fill=\"none\" stroke=\"#888\"/>"),
-    );
+    svg.put(&format!(
+        "<path d=\"M{LEFT} {TOP}V{bottom}H{right}\" fill=\"none\" stroke=\"#888\"/>"
+    ));
     let middle = (LEFT + right) / 2.0;
-    text(
-        svg,
+    svg.text(
         (middle, bottom + 44.0),
         "text-anchor=\"middle\" fill=\"#666\"",
         "executions per result (logarithmic beyond the first)",
@@ -193,12 +161,7 @@ fn axes(svg: &mut String) {
     let x = 22.0;
     let y = (TOP + bottom) / 2.0;
     let turned = format!("text-anchor=\"middle\" fill=\"#666\" transform=\"rotate(-90 {x} {y})\"");
-    text(
-        svg,
-        (x, y),
-        &turned,
-        "share of accepted results that are wrong",
-    );
+    svg.text((x, y), &turned, "share of accepted results that are wrong");
 }
 
 fn power_of_ten(power: i32) -> String {
@@ -210,20 +173,4 @@ fn power_of_ten(power: i32) -> String {
         -4 => "0.01 %".into(),
         _ => "0.001 %".into(),
     }
-}
-
-fn text(svg: &mut String, (x, y): (f64, f64), style: &str, content: &str) {
-    let escaped = content
-        .replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;");
-    put(
-        svg,
-        &format!("<text x=\"{x:.1}\" y=\"{y:.1}\" {style}>{escaped}</text>"),
-    );
-}
-
-fn put(svg: &mut String, line: &str) {
-    // Writing to a string cannot fail.
-    let _ = writeln!(svg, "{line}");
 }

@@ -8,7 +8,6 @@ mod discovery;
 mod floods;
 mod gossip;
 mod hostile;
-mod measurement;
 mod messages;
 mod node;
 mod overlay;

@@ -315,25 +315,13 @@ mod tests {
         let prefix = |text: &str| prefix_of(text.parse().expect("an ip"));
         assert_eq!(prefix("8.8.4.4"), Some(Prefix::V4([8, 8, 4])));
         assert_eq!(prefix("::ffff:8.8.4.4"), Some(Prefix::V4([8, 8, 4])));
-        assert_eq!(
-            prefix("2a00:1:2:3::1"),
-            Some(Prefix::V6([0x2a, 0, 0, 1, 0, 2]))
-        );
-        assert_eq!(
-            prefix("2002:808:404:5::1"),
-            Some(Prefix::V4([8, 8, 4])),
-            "6to4"
-        );
-        assert_eq!(
-            prefix("2001:0:4136:e378:8000:63bf:f7f7:fbfb"),
-            Some(Prefix::V4([8, 8, 4])),
-            "Teredo"
-        );
-        assert_eq!(
-            prefix("2002:a00:1:2::1"),
-            Some(Prefix::V6([0x20, 2, 10, 0, 0, 1])),
-            "6to4 of a private address"
-        );
+        let v4 = Some(Prefix::V4([8, 8, 4]));
+        assert_eq!(prefix("2002:808:404:5::1"), v4, "6to4");
+        assert_eq!(prefix("2001:0:4136:e378:8000:63bf:f7f7:fbfb"), v4, "Teredo");
+        let v6 = Some(Prefix::V6([0x2a, 0, 0, 1, 0, 2]));
+        assert_eq!(prefix("2a00:1:2:3::1"), v6);
+        let v6 = Some(Prefix::V6([0x20, 2, 10, 0, 0, 1]));
+        assert_eq!(prefix("2002:a00:1:2::1"), v6, "6to4 of a private address");
         for local in [
             "127.0.0.1",
             "10.1.2.3",

@@ -99,18 +99,10 @@ mod tests {
         let mut providers: Vec<_> = (0..20).map(|_| peer(8)).collect();
         trim_addresses(&mut [&mut closer, &mut providers]);
         let left = |peer: &KadPeer| peer.multiaddrs.len();
-        assert!(
-            closer
-                .iter()
-                .chain(&providers)
-                .all(|peer| left(peer) == left(&closer[0]) && left(peer) >= 4)
-        );
-        assert!(
-            closer[0]
-                .multiaddrs
-                .last()
-                .is_some_and(|last| last.to_string().ends_with("/10999")),
-            "the newest"
-        );
+        for peer in closer.iter().chain(&providers) {
+            assert!(left(peer) == left(&closer[0]) && left(peer) >= 4);
+        }
+        let last = closer[0].multiaddrs.last().expect("an address");
+        assert!(last.to_string().ends_with("/10999"), "the newest");
     }
 }

@@ -432,11 +432,8 @@ mod tests {
     }
 
     fn at(port: u16) -> Vec<Multiaddr> {
-        vec![
-            format!("/ip4/8.8.8.8/tcp/{port}")
-                .parse()
-                .expect("an address"),
-        ]
+        let address = format!("/ip4/8.8.8.8/tcp/{port}");
+        vec![address.parse().expect("an address")]
     }
 
     fn nobody() -> ConnectionsByDepth {
@@ -477,34 +474,18 @@ mod tests {
         let mut discovery = Discovery::new(ME);
         let now = Instant::now();
         discovery.suggest(peer(1), at(1), now);
-        assert_eq!(
-            discovery.due(now, 9, |_| false, nobody()),
-            vec![(peer(1), at(1))]
-        );
-        assert_eq!(discovery.due(now, 9, |_| false, nobody()), vec![]);
+        let due = |discovery: &mut Discovery, after: Duration| {
+            discovery.due(now + after, 9, |_| false, nobody())
+        };
+        assert_eq!(due(&mut discovery, Duration::ZERO), vec![(peer(1), at(1))]);
+        assert_eq!(due(&mut discovery, Duration::ZERO), vec![]);
         discovery.on_dial_failed(&peer(1), now);
-        assert_eq!(
-            discovery.due(now + RETRY_FIRST, 9, |_| false, nobody()),
-            vec![]
-        );
-        assert_eq!(
-            discovery
-                .due(now + 2 * RETRY_FIRST, 9, |_| false, nobody())
-                .len(),
-            1
-        );
+        assert_eq!(due(&mut discovery, RETRY_FIRST), vec![]);
+        assert_eq!(due(&mut discovery, 2 * RETRY_FIRST).len(), 1);
         discovery.on_connected(&peer(1), now);
-        assert_eq!(
-            discovery.due(now + RETRY_LAST, 9, |_| false, nobody()),
-            vec![]
-        );
+        assert_eq!(due(&mut discovery, RETRY_LAST), vec![]);
         discovery.on_disconnected(&peer(1), now, Duration::ZERO);
-        assert_eq!(
-            discovery
-                .due(now + RETRY_FIRST, 9, |_| false, nobody())
-                .len(),
-            1
-        );
+        assert_eq!(due(&mut discovery, RETRY_FIRST).len(), 1);
     }
 
     #[test]

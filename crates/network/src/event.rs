@@ -184,25 +184,13 @@ mod tests {
     #[tokio::test]
     async fn a_slow_caller_blocks_messages_once_the_byte_budget_is_used() {
         let (sender, mut events) = channel();
+        let largest = || sender.message(PEER, vec![0; MESSAGE_BYTES_MAX]);
         for _ in 0..INBOUND_BYTES_MAX / MESSAGE_BYTES_MAX {
-            sender
-                .message(PEER, vec![0; MESSAGE_BYTES_MAX])
-                .await
-                .expect("received");
+            largest().await.expect("received");
         }
-        assert!(
-            sender
-                .message(PEER, vec![0; MESSAGE_BYTES_MAX])
-                .now_or_never()
-                .is_none()
-        );
+        assert!(largest().now_or_never().is_none());
         events.recv().await.expect("an event");
-        assert!(
-            sender
-                .message(PEER, vec![0; MESSAGE_BYTES_MAX])
-                .now_or_never()
-                .is_some()
-        );
+        assert!(largest().now_or_never().is_some());
     }
 
     #[tokio::test]

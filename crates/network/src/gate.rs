@@ -346,20 +346,10 @@ mod tests {
                 .filter(|_| gate.check_rate(&at(remote), after).is_ok())
                 .count()
         };
-        assert_eq!(
-            [
-                rates("/ip4/8.8.8.1/tcp/1", 0),
-                rates("/ip4/8.8.8.2/tcp/1", 5)
-            ],
-            [32, 5]
-        );
-        assert_eq!(
-            [
-                rates("/ip4/8.8.9.1/tcp/1", 5),
-                rates("/ip4/10.0.0.1/tcp/1", 5)
-            ],
-            [32, 1_000]
-        );
+        assert_eq!(rates("/ip4/8.8.8.1/tcp/1", 0), 32);
+        assert_eq!(rates("/ip4/8.8.8.2/tcp/1", 5), 5);
+        assert_eq!(rates("/ip4/8.8.9.1/tcp/1", 5), 32);
+        assert_eq!(rates("/ip4/10.0.0.1/tcp/1", 5), 1_000);
     }
 
     #[test]

@@ -484,12 +484,9 @@ mod tests {
     use super::*;
 
     fn at(ports: std::ops::Range<u16>) -> Vec<Multiaddr> {
+        let address = |port| format!("/ip4/8.8.8.8/tcp/{port}").parse();
         ports
-            .map(|port| {
-                format!("/ip4/8.8.8.8/tcp/{port}")
-                    .parse()
-                    .expect("an address")
-            })
+            .map(|port| address(port).expect("an address"))
             .collect()
     }
 
@@ -522,11 +519,8 @@ mod tests {
     fn a_bucket_takes_two_peers_of_each_prefix() {
         let mut table = table();
         for n in 0..999 {
-            table.admit(
-                PeerId::random(),
-                Some(Prefix::V4([(n % 3) as u8; 3])),
-                &at(1..2),
-            );
+            let prefix = Prefix::V4([(n % 3) as u8; 3]);
+            table.admit(PeerId::random(), Some(prefix), &at(1..2));
         }
         let sizes = table.inner.kbuckets().map(|bucket| bucket.num_entries());
         assert_eq!(sizes.max(), Some(6));

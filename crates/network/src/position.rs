@@ -125,16 +125,11 @@ mod tests {
                 })
                 .collect();
             ratios.sort_by(f64::total_cmp);
+            let [least, median, most] = [ratios[0], ratios[20], ratios[39]];
+            assert!((0.85..1.25).contains(&median), "{peers} peers: {median}");
             assert!(
-                (0.85..1.25).contains(&ratios[20]),
-                "{peers} peers: {}",
-                ratios[20]
-            );
-            assert!(
-                ratios[0] > 0.5 && ratios[39] < 2.2,
-                "{peers} peers: {} to {}",
-                ratios[0],
-                ratios[39]
+                least > 0.5 && most < 2.2,
+                "{peers} peers: {least} to {most}"
             );
         }
     }

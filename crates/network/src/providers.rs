@@ -212,68 +212,60 @@ mod tests {
         RecordKey::new(&blake3::hash(&number.to_le_bytes()).as_bytes())
     }
 
-    fn record(key: RecordKey, provider: PeerId) -> ProviderRecord {
-        ProviderRecord::new(key, provider, Vec::new())
+    /// The records that peer 1 keeps for others.
+    struct Kept {
+        providers: Providers,
+        store: MemoryStore,
+    }
+
+    impl Kept {
+        fn new() -> Self {
+            Self {
+                providers: Providers::default(),
+                store: store(peer(1)),
+            }
+        }
+
+        fn admit(&mut self, key: RecordKey, provider: u8, now: Instant) -> bool {
+            let Self { providers, store } = self;
+            let record = ProviderRecord::new(key, peer(provider), Vec::new());
+            providers.admit(record, &DialFilter::default(), store, now)
+        }
     }
 
     #[test]
     fn keys_must_be_hashes() {
-        let mut providers = Providers::default();
-        let mut store = store(peer(1));
-        let dial_filter = DialFilter::default();
+        let mut kept = Kept::new();
         for len in [0, 1, 31, 33, 64] {
-            let odd = record(RecordKey::new(&vec![7; len]), peer(2));
-            assert!(
-                !providers.admit(odd, &dial_filter, &mut store, Instant::now()),
-                "{len} bytes"
-            );
+            let odd = RecordKey::new(&vec![7; len]);
+            assert!(!kept.admit(odd, 2, Instant::now()), "{len} bytes");
         }
-        assert!(providers.admit(
-            record(key(0), peer(2)),
-            &dial_filter,
-            &mut store,
-            Instant::now()
-        ));
-        assert_eq!(store.providers(&key(0)).len(), 1);
+        assert!(kept.admit(key(0), 2, Instant::now()));
+        assert_eq!(kept.store.providers(&key(0)).len(), 1);
     }
 
     #[test]
     fn records_are_bounded_per_peer_and_in_total() {
-        let mut providers = Providers::default();
-        let mut store = store(peer(1));
-        let dial_filter = DialFilter::default();
+        let mut kept = Kept::new();
         let now = Instant::now();
-        let mut admit = |number, peer| {
-            providers.admit(record(key(number), peer), &dial_filter, &mut store, now)
-        };
-        let taken = (0..1000).filter(|number| admit(*number, peer(2))).count();
+        let mut admit = |number, provider| kept.admit(key(number), provider, now);
+        let taken = (0..1000).filter(|number| admit(*number, 2)).count();
         assert_eq!(taken, RECORDS_PER_PEER_MAX);
-        assert!(admit(0, peer(2)), "a stored record can be renewed");
-        let others = (3..40).map(|number| {
-            (0..1000)
-                .filter(|at| admit(number as usize * 1000 + at, peer(number)))
-                .count()
-        });
-        assert_eq!(others.sum::<usize>(), RECORDS_MAX - RECORDS_PER_PEER_MAX);
+        assert!(admit(0, 2), "a stored record can be renewed");
+        let others = (3_000..40_000).filter(|&number| admit(number, (number / 1000) as u8));
+        assert_eq!(others.count(), RECORDS_MAX - RECORDS_PER_PEER_MAX);
     }
 
     #[test]
     fn expired_records_make_room() {
-        let mut providers = Providers::default();
-        let mut store = store(peer(1));
-        let dial_filter = DialFilter::default();
+        let mut kept = Kept::new();
         let now = Instant::now();
         for number in 0..RECORDS_PER_PEER_MAX {
-            assert!(providers.admit(record(key(number), peer(2)), &dial_filter, &mut store, now));
+            assert!(kept.admit(key(number), 2, now));
         }
-        assert!(store.providers(&key(0))[0].is_expired(now + RECORD_TTL));
-        assert!(!providers.admit(record(key(9999), peer(2)), &dial_filter, &mut store, now));
-        assert!(providers.admit(
-            record(key(9999), peer(2)),
-            &dial_filter,
-            &mut store,
-            now + RECORD_TTL
-        ));
-        assert!(store.providers(&key(0)).is_empty());
+        assert!(kept.store.providers(&key(0))[0].is_expired(now + RECORD_TTL));
+        assert!(!kept.admit(key(9999), 2, now));
+        assert!(kept.admit(key(9999), 2, now + RECORD_TTL));
+        assert!(kept.store.providers(&key(0)).is_empty());
     }
 }

@@ -66,16 +66,11 @@ pub fn behaviour(network: &str, key: &Keypair, circuits: Option<client::Behaviou
 
 /// Makes a swarm a client of the DHT that accepts message streams.
 pub fn accepting(network: &str, mut swarm: Swarm<Behaviour>) -> Swarm<Behaviour> {
-    swarm
-        .behaviour_mut()
-        .kademlia
-        .set_mode(Some(kad::Mode::Client));
-    let mut streams = swarm
-        .behaviour()
-        .streams
-        .new_control()
-        .accept(protocol(network, "direct"))
-        .expect("accepted once");
+    let kademlia = &mut swarm.behaviour_mut().kademlia;
+    kademlia.set_mode(Some(kad::Mode::Client));
+    let mut control = swarm.behaviour().streams.new_control();
+    let direct = protocol(network, "direct");
+    let mut streams = control.accept(direct).expect("accepted once");
     // Peers keep a message stream open to each of their neighbours, and disconnect those that do
     // not accept it.
     tokio::spawn(async move {
@@ -91,10 +86,8 @@ pub fn accepting(network: &str, mut swarm: Swarm<Behaviour>) -> Swarm<Behaviour>
 /// pushes are done or the peer disconnects. Returns the id of the pushing peer.
 pub async fn push_addresses(network: &str, victim: Multiaddr, times: u32) -> PeerId {
     let mut swarm = swarm(network);
-    swarm
-        .behaviour_mut()
-        .kademlia
-        .set_mode(Some(kad::Mode::Server));
+    let kademlia = &mut swarm.behaviour_mut().kademlia;
+    kademlia.set_mode(Some(kad::Mode::Server));
     swarm.dial(victim).expect("an address");
     let mut pushed = 0;
     let mut said = Vec::<Multiaddr>::new();
@@ -110,11 +103,8 @@ pub async fn push_addresses(network: &str, victim: Multiaddr, times: u32) -> Pee
                 said.drain(..)
                     .for_each(|old| swarm.remove_external_address(&old));
                 let ports = (0..8).map(|n| 1_024 + (8 * pushed + n) % 60_000);
-                said.extend(ports.map(|port| {
-                    format!("/ip4/127.0.0.1/tcp/{port}")
-                        .parse::<Multiaddr>()
-                        .expect("one")
-                }));
+                let address = |port| format!("/ip4/127.0.0.1/tcp/{port}").parse::<Multiaddr>();
+                said.extend(ports.map(|port| address(port).expect("one")));
                 said.iter()
                     .for_each(|new| swarm.add_external_address(new.clone()));
                 swarm.behaviour_mut().identify.push([peer_id]);

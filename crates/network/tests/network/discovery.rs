@@ -1,6 +1,6 @@
 //! Peers find each other, given a single address.
 
-use crate::node::{HANG_TIMEOUT, Node, config};
+use crate::node::{HANG_TIMEOUT, Node, config, mesh, parsed};
 use futures::future::join_all;
 use pocketmesh_network::{DialError, Event, Multiaddr};
 use pocketmesh_types::{PeerId, Via};
@@ -15,11 +15,8 @@ async fn learn(node: &mut Node, peers: usize) -> BTreeMap<PeerId, Via> {
     let mut learned = BTreeMap::new();
     while node.connected.len() < peers {
         if let Event::Learned { peer, via } = node.next().await {
-            assert_eq!(
-                learned.insert(peer, via),
-                None,
-                "each peer is reported once"
-            );
+            let before = learned.insert(peer, via);
+            assert_eq!(before, None, "each peer is reported once");
         }
     }
     learned
@@ -54,13 +51,6 @@ async fn three_peers_find_each_other_from_one_address_without_a_peer_id() {
     );
 }
 
-async fn mesh(peers: u8) -> Vec<Node> {
-    let first = Node::start(config(1)).await;
-    let address = first.bare_address();
-    let others = join_all((2..=peers).map(|seed| Node::join(config(seed), address.clone()))).await;
-    std::iter::once(first).chain(others).collect()
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn eight_peers_that_start_together_all_connect_to_each_other() {
     let begin = Instant::now();
@@ -80,35 +70,15 @@ async fn twenty_peers_that_start_together_each_connect_to_eight() {
 #[tokio::test]
 async fn an_address_works_with_and_without_a_peer_id_and_by_dns() {
     let a = Node::start(config(1)).await;
-    let by_name = a
-        .address()
-        .to_string()
-        .replace("/ip4/127.0.0.1/", "/dns4/localhost/");
-    for (seed, address) in [
-        (2, a.address()),
-        (3, a.bare_address()),
-        (4, by_name.parse().expect("an address")),
-    ] {
+    let listened = a.address().to_string();
+    let by_name = parsed(&listened.replace("/ip4/127.0.0.1/", "/dns4/localhost/"));
+    for (seed, address) in [(2, a.address()), (3, a.bare_address()), (4, by_name)] {
         let b = Node::start(config(seed)).await;
-        assert_eq!(
-            b.handle.dial(address.clone()).await,
-            Ok(a.id()),
-            "{address}"
-        );
-        assert_eq!(
-            b.handle.dial(address.clone()).await,
-            Ok(a.id()),
-            "{address} a second time"
-        );
-        let via = b
-            .handle
-            .peers()
-            .await
-            .expect("it runs")
-            .iter()
-            .find(|info| info.peer == a.id())
-            .map(|info| info.via);
-        assert_eq!(via, Some(Via::Manual));
+        for time in ["first", "second"] {
+            let reached = b.handle.dial(address.clone()).await;
+            assert_eq!(reached, Ok(a.id()), "{address} the {time} time");
+        }
+        assert_eq!(b.info(a.id()).await.via, Via::Manual);
     }
 }
 
@@ -120,32 +90,15 @@ async fn addresses_that_cannot_be_dialled_are_reported() {
         b.handle.shutdown().await;
         b.bare_address()
     };
-    let refused = a
-        .handle
-        .dial(gone.clone())
-        .await
-        .expect_err("no peer is there");
+    let error = async |address: Multiaddr| a.handle.dial(address).await.expect_err("no peer");
+    let refused = error(gone).await;
     assert!(refused.to_string().contains("refused"), "{refused}");
-    assert!(matches!(
-        a.handle.dial(a.bare_address()).await,
-        Err(DialError::Own(_))
-    ));
-    assert!(matches!(
-        a.handle.dial(a.address()).await,
-        Err(DialError::Own(_))
-    ));
-    let no_port: Multiaddr = "/ip4/127.0.0.1".parse().expect("a multiaddr");
-    assert!(matches!(
-        a.handle.dial(no_port).await,
-        Err(DialError::BadAddress(_))
-    ));
-    let nowhere: Multiaddr = "/dns4/no-such-host.invalid/tcp/1"
-        .parse()
-        .expect("a multiaddr");
-    assert!(matches!(
-        a.handle.dial(nowhere).await,
-        Err(DialError::Unresolved { .. })
-    ));
+    assert!(matches!(error(a.bare_address()).await, DialError::Own(_)));
+    assert!(matches!(error(a.address()).await, DialError::Own(_)));
+    let no_port = parsed("/ip4/127.0.0.1");
+    assert!(matches!(error(no_port).await, DialError::BadAddress(_)));
+    let nowhere = parsed("/dns4/no-such-host.invalid/tcp/1");
+    assert!(matches!(error(nowhere).await, DialError::Unresolved { .. }));
 }
 
 #[tokio::test]
@@ -153,13 +106,9 @@ async fn another_peer_at_the_address_is_reported() {
     let a = Node::start(config(1)).await;
     let b = Node::start(config(2)).await;
     let c = Node::start(config(3)).await;
-    let claimed: Multiaddr = format!("{}/p2p/{}", a.bare_address(), b.id())
-        .parse()
-        .expect("an address");
-    assert!(matches!(
-        c.handle.dial(claimed).await,
-        Err(DialError::WrongPeer { .. })
-    ));
+    let claimed = parsed(&format!("{}/p2p/{}", a.bare_address(), b.id()));
+    let dialled = c.handle.dial(claimed).await;
+    assert!(matches!(dialled, Err(DialError::WrongPeer { .. })));
 }
 
 #[tokio::test]
@@ -203,14 +152,10 @@ async fn connections_for_queries_close_again_and_cause_no_further_queries() {
         loop {
             sleep(Duration::from_secs(1)).await;
             let lists = join_all(nodes.iter().map(|node| node.handle.peers())).await;
-            let youngest = lists
-                .iter()
-                .flatten()
-                .flatten()
-                .map(|peer| peer.connected_for)
-                .min();
+            let peers = lists.iter().flatten().flatten();
+            let youngest = peers.clone().map(|peer| peer.connected_for).min();
             if youngest > Some(Duration::from_secs(5)) {
-                return lists.iter().flatten().flatten().count() / 2;
+                return peers.count() / 2;
             }
         }
     };

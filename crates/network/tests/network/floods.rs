@@ -3,28 +3,24 @@
 
 use crate::{
     bare,
-    node::{HANG_TIMEOUT, Node, config, pair},
+    node::{Node, config, in_time, libp2p_id, mesh, pair, quiet},
 };
 use futures::{StreamExt, future::join_all};
 use libp2p::{
     PeerId,
     swarm::{DialError, SwarmEvent},
 };
-use pocketmesh_network::{Config, DhtRole, Event};
+use pocketmesh_network::{Config, Event};
 use pocketmesh_types::fairness::Rate;
 use std::time::Duration;
-use tokio::time::timeout;
 
 /// The number of addresses that `teller` gives for the peer `about`: a newcomer asks `teller`, and
 /// we count the addresses that libp2p then tries in vain.
 async fn addresses_told(teller: &Node, about: PeerId) -> usize {
     let mut swarm = bare::swarm("test");
-    let id = PeerId::from_bytes(&teller.id().to_multihash()).expect("a peer id");
-    swarm
-        .behaviour_mut()
-        .kademlia
-        .add_address(&id, teller.bare_address());
-    swarm.behaviour_mut().kademlia.get_closest_peers(about);
+    let kademlia = &mut swarm.behaviour_mut().kademlia;
+    kademlia.add_address(&libp2p_id(teller.id()), teller.bare_address());
+    kademlia.get_closest_peers(about);
     let dialled = async {
         loop {
             if let SwarmEvent::OutgoingConnectionError {
@@ -38,28 +34,21 @@ async fn addresses_told(teller: &Node, about: PeerId) -> usize {
             }
         }
     };
-    timeout(HANG_TIMEOUT, dialled)
-        .await
-        .expect("an answer before the timeout")
+    in_time("an answer", dialled).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_peer_that_keeps_pushing_new_addresses_does_not_disturb_discovery() {
-    let mut first = Node::start(config(1)).await;
-    let address = first.bare_address();
-    let others = join_all((2..=4).map(|seed| Node::join(config(seed), address.clone()))).await;
-    first.until_connected_to(3).await;
-    let pusher = timeout(
-        HANG_TIMEOUT,
-        bare::push_addresses("test", first.bare_address(), 1_000),
-    )
-    .await
-    .expect("banned or done before the timeout");
+    let mut nodes = mesh(4).await;
+    let address = nodes[0].bare_address();
+    nodes[0].until_connected_to(3).await;
+    let pushing = bare::push_addresses("test", address.clone(), 1_000);
+    let pusher = in_time("banned or done", pushing).await;
     let mut newcomer = Node::join(config(5), address).await;
-    for honest in others.iter().chain([&first]) {
+    for honest in &nodes {
         newcomer.until_connected(honest.id()).await;
     }
-    let told = addresses_told(&first, pusher).await;
+    let told = addresses_told(&nodes[0], pusher).await;
     assert!((1..=8).contains(&told), "{told} addresses of one peer");
 }
 
@@ -79,11 +68,11 @@ async fn useless_messages_are_read_up_to_a_limit_and_do_not_delay_others() {
     let (mut a, b) = pair(with_budget(1, 10), config(2)).await;
     let c = Node::start(config(3)).await;
     c.handle.dial(a.address()).await.expect("connected");
-    (0..100).for_each(|n| b.handle.send(a.id(), vec![n]).expect("queued"));
+    (0..100).for_each(|n| b.send(a.id(), vec![n]));
     for n in 0..10 {
         assert_eq!(a.message().await, (b.id(), vec![n]));
     }
-    c.handle.send(a.id(), b"and I?".to_vec()).expect("queued");
+    c.send(a.id(), b"and I?".to_vec());
     assert_eq!(
         a.message().await,
         (c.id(), b"and I?".to_vec()),
@@ -105,44 +94,28 @@ async fn a_peer_that_sends_only_useless_messages_is_banned_in_the_end() {
     let mut impatient = with_budget(1, 10);
     impatient.limits.unproven_for = Duration::ZERO;
     let (mut a, b) = pair(impatient, config(2)).await;
-    (0..100).for_each(|n| b.handle.send(a.id(), vec![n]).expect("queued"));
+    (0..100).for_each(|n| b.send(a.id(), vec![n]));
     a.until_disconnected(b.id()).await;
     // Both peers may have dialled each other. Then the second connection closes a moment later.
     let refused = async { while b.handle.dial(a.address()).await.is_ok() {} };
-    timeout(HANG_TIMEOUT, refused)
-        .await
-        .expect("banned before the timeout");
-}
-
-/// A peer that is in no routing table and that nobody dials.
-fn caller(seed: u8) -> Config {
-    let mut config = config(seed);
-    config.dht = DhtRole::Client;
-    config.limits.outbound_target = 0;
-    config
+    in_time("banned", refused).await;
 }
 
 #[tokio::test]
 async fn useless_inbound_peers_are_evicted_for_others_and_useful_ones_stay() {
-    let mut small = caller(1);
+    let mut small = quiet(1);
     // Six of these slots are for inbound connections.
     small.limits.connections = 8;
     small.limits.evictable_after = Duration::ZERO;
     let mut a = Node::start(small).await;
     let mut callers = Vec::new();
     for seed in 2..16 {
-        let caller = Node::start(caller(seed)).await;
-        assert_eq!(
-            caller.handle.dial(a.address()).await,
-            Ok(a.id()),
-            "caller {seed}"
-        );
+        let caller = Node::start(quiet(seed)).await;
+        caller.dial(&a).await;
         a.until_connected(caller.id()).await;
         callers.push(caller);
-        a.handle
-            .note_use(vec![callers[0].id()])
-            .await
-            .expect("it runs");
+        let useful = vec![callers[0].id()];
+        a.handle.note_use(useful).await.expect("it runs");
     }
     let gone = &callers[1];
     a.until_disconnected(gone.id()).await;
@@ -154,23 +127,17 @@ async fn useless_inbound_peers_are_evicted_for_others_and_useful_ones_stay() {
 
 #[tokio::test]
 async fn recently_useful_inbound_peers_are_not_evicted() {
-    let mut small = caller(1);
+    let mut small = quiet(1);
     small.limits.connections = 8;
-    let a = Node::start(small).await;
-    let mut callers: Vec<Node> = join_all((2..8).map(|seed| Node::start(caller(seed)))).await;
-    for caller in &mut callers {
-        assert_eq!(caller.handle.dial(a.address()).await, Ok(a.id()));
+    let mut a = Node::start(small).await;
+    let callers = join_all((2..8).map(|seed| Node::start(quiet(seed)))).await;
+    for caller in &callers {
+        caller.dial(&a).await;
     }
-    let late = Node::start(caller(9)).await;
-    late.handle
-        .dial(a.address())
-        .await
-        .expect_err("there is no slot left");
-    callers[0]
-        .handle
-        .send(a.id(), b"here".to_vec())
-        .expect("still connected");
-    let mut a = a;
+    let late = Node::start(quiet(9)).await;
+    let dialled = late.handle.dial(a.address()).await;
+    dialled.expect_err("there is no slot left");
+    callers[0].send(a.id(), b"here".to_vec());
     let heard = a.until(|event| match event {
         Event::Disconnected { peer } => Some(Err(peer)),
         Event::Message { from, .. } => Some(Ok(from)),

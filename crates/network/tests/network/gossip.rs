@@ -1,8 +1,8 @@
 //! Gossip: who receives a message, and what is forwarded.
 
-use crate::node::{Node, config};
+use crate::node::{Node, config, mesh, quiet};
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
-use pocketmesh_network::{DhtRole, Event, PublishError, max_depth};
+use pocketmesh_network::{Event, PublishError, max_depth};
 use pocketmesh_types::{Acceptance, PeerId, limits::OFFER_BYTES_MAX};
 use std::time::Duration;
 
@@ -11,30 +11,35 @@ const KEY: [u8; 32] = [9; 32];
 
 /// Waits for a gossiped message, reports the verdict on it, and returns it.
 async fn judge(node: &mut Node, acceptance: Acceptance) -> (PeerId, u8, Vec<u8>) {
-    let (token, source, depth, bytes) = node
-        .until(|event| match event {
-            Event::Gossip {
-                token,
-                source,
-                depth,
-                bytes,
-            } => Some((token, source, depth, bytes)),
-            _ => None,
-        })
-        .await;
-    node.handle
-        .report(token, acceptance)
-        .await
-        .expect("it runs");
-    (source, depth, bytes)
+    loop {
+        if let Event::Gossip {
+            token,
+            source,
+            depth,
+            bytes,
+        } = node.next().await
+        {
+            let reported = node.handle.report(token, acceptance).await;
+            reported.expect("it runs");
+            return (source, depth, bytes);
+        }
+    }
 }
 
-/// A peer that nobody hears of, so it has only the connections that it makes itself.
-fn quiet(seed: u8) -> pocketmesh_network::Config {
-    let mut config = config(seed);
-    config.dht = DhtRole::Client;
-    config.limits.outbound_target = 0;
-    config
+async fn accept(node: &mut Node) -> (PeerId, u8, Vec<u8>) {
+    judge(node, Acceptance::Accept).await
+}
+
+async fn publish(node: &Node, key: [u8; 32], depth: u8, bytes: &[u8]) {
+    let published = node.handle.publish(key, depth, bytes.to_vec()).await;
+    published.expect("published");
+}
+
+/// Connects to a peer as a bidder does.
+async fn reach(node: &mut Node, other: &Node) {
+    let asked = node.handle.reach(other.id(), other.handle.contacts()).await;
+    asked.expect("it runs");
+    node.until_connected(other.id()).await;
 }
 
 /// `a — b — c`, without other connections.
@@ -43,7 +48,7 @@ async fn line() -> (Node, Node, Node) {
     let mut b = Node::start(quiet(2)).await;
     let mut c = Node::start(quiet(3)).await;
     for end in [&mut a, &mut c] {
-        assert_eq!(end.handle.dial(b.address()).await, Ok(b.id()));
+        end.dial(&b).await;
         end.until_connected(b.id()).await;
     }
     b.until_connected_to(2).await;
@@ -52,82 +57,40 @@ async fn line() -> (Node, Node, Node) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_offer_reaches_every_peer() {
-    let mut first = Node::start(config(1)).await;
-    let address = first.bare_address();
-    let mut others = join_all((2..=6).map(|seed| Node::join(config(seed), address.clone()))).await;
-    first.until_connected_to(5).await;
+    let mut nodes = mesh(6).await;
+    nodes[0].until_connected_to(5).await;
     let offer = vec![7; OFFER_BYTES_MAX];
-    first
-        .handle
-        .publish(KEY, 0, offer.clone())
-        .await
-        .expect("published");
-    let heard = join_all(
-        others
-            .iter_mut()
-            .map(|node| judge(node, Acceptance::Accept)),
-    )
-    .await;
-    assert!(
-        heard
-            .iter()
-            .all(|(_, depth, bytes)| *depth == 0 && *bytes == offer)
-    );
+    publish(&nodes[0], KEY, 0, &offer).await;
+    for (_, depth, bytes) in join_all(nodes[1..].iter_mut().map(accept)).await {
+        assert!(depth == 0 && bytes == offer);
+    }
 }
 
 #[tokio::test]
 async fn an_offer_made_without_neighbours_is_sent_to_the_first_one() {
     let a = Node::start(config(1)).await;
     let mut b = Node::start(config(2)).await;
-    a.handle
-        .publish(KEY, 0, b"early".to_vec())
-        .await
-        .expect("kept");
-    a.handle.dial(b.address()).await.expect("connected");
-    assert_eq!(
-        judge(&mut b, Acceptance::Accept).await,
-        (a.id(), 0, b"early".to_vec())
-    );
+    publish(&a, KEY, 0, b"early").await;
+    a.dial(&b).await;
+    assert_eq!(accept(&mut b).await, (a.id(), 0, b"early".to_vec()));
 }
 
 #[tokio::test]
 async fn only_accepted_messages_are_forwarded_and_rejected_ones_lower_the_score() {
     let (a, mut b, mut c) = line().await;
-    let score = async |node: &Node, peer: PeerId| {
-        let infos = node.handle.peers().await.expect("it runs");
-        infos
-            .iter()
-            .find(|info| info.peer == peer)
-            .expect("connected")
-            .score
-    };
     for (message, acceptance) in [("good", Acceptance::Accept), ("late", Acceptance::Ignore)] {
-        a.handle
-            .publish(KEY, 0, message.into())
-            .await
-            .expect("published");
+        publish(&a, KEY, 0, message.as_bytes()).await;
         assert_eq!(judge(&mut b, acceptance).await, (a.id(), 0, message.into()));
     }
-    assert!(
-        score(&b, a.id()).await >= 0.0,
-        "an ignored message does not lower the score"
-    );
-    a.handle
-        .publish(KEY, 0, b"bad".to_vec())
-        .await
-        .expect("published");
+    let score = b.info(a.id()).await.score;
+    assert!(score >= 0.0, "an ignored message does not lower the score");
+    publish(&a, KEY, 0, b"bad").await;
     judge(&mut b, Acceptance::Reject).await;
-    assert!(score(&b, a.id()).await < 0.0);
-    a.handle
-        .publish(KEY, 0, b"last".to_vec())
-        .await
-        .expect("published");
-    judge(&mut b, Acceptance::Accept).await;
+    assert!(b.info(a.id()).await.score < 0.0);
+    publish(&a, KEY, 0, b"last").await;
+    accept(&mut b).await;
 
-    let heard = [
-        judge(&mut c, Acceptance::Accept).await,
-        judge(&mut c, Acceptance::Accept).await,
-    ];
+    let heard = [accept(&mut c).await, accept(&mut c).await];
     assert_eq!(
         heard,
         [(b.id(), 0, b"good".to_vec()), (b.id(), 0, b"last".to_vec())]
@@ -150,10 +113,7 @@ async fn messages_that_are_too_large_or_too_deep_are_rejected() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_message_reaches_its_part_of_the_mesh_and_no_other_peer() {
-    let first = Node::start(config(1)).await;
-    let address = first.bare_address();
-    let mut nodes = join_all((2..=16).map(|seed| Node::join(config(seed), address.clone()))).await;
-    nodes.insert(0, first);
+    let mut nodes = mesh(16).await;
     for node in &mut nodes {
         node.until_connected_to(15).await;
     }
@@ -166,23 +126,15 @@ async fn a_message_reaches_its_part_of_the_mesh_and_no_other_peer() {
         .map(|n| [n; 32])
         .find(fits)
         .expect("four parts of sixteen peers");
-    nodes[0]
-        .handle
-        .publish(key, 2, b"for few".to_vec())
-        .await
-        .expect("published");
+    publish(&nodes[0], key, 2, b"for few").await;
     for node in nodes.iter_mut().filter(|node| is_for(&key, node)) {
-        assert_eq!(judge(node, Acceptance::Accept).await.1, 2);
+        assert_eq!(accept(node).await.1, 2);
     }
     // Messages arrive in order. So if one of the others had received the first message, it would
     // see that before this one.
-    nodes[0]
-        .handle
-        .publish(key, 0, b"for all".to_vec())
-        .await
-        .expect("published");
+    publish(&nodes[0], key, 0, b"for all").await;
     for node in nodes.iter_mut().skip(1) {
-        assert_eq!(judge(node, Acceptance::Accept).await.1, 0);
+        assert_eq!(accept(node).await.1, 0);
     }
 }
 
@@ -200,37 +152,19 @@ async fn a_publisher_looks_up_and_connects_to_unknown_subscribers() {
     first.until_connected_to(13).await;
     nodes[0].until_connected(first.id()).await;
     let (publisher, others) = nodes.split_first_mut().expect("thirteen");
+    let is_for = |key: &[u8; 32], node: &Node| max_depth(key, node.id()) >= 1;
     let key = (0..=255).map(|n| [n; 32]).find(|key| {
-        let apart = [publisher.id(), first.id()]
-            .iter()
-            .all(|peer| max_depth(key, *peer) == 0);
-        apart
-            && others
-                .iter()
-                .filter(|node| max_depth(key, node.id()) >= 1)
-                .count()
-                >= 3
+        let subscribers = others.iter().filter(|node| is_for(key, node)).count();
+        !is_for(key, publisher) && !is_for(key, &first) && subscribers >= 3
     });
     let key = key.expect("two parts");
-    publisher
-        .handle
-        .publish(key, 1, b"who is there?".to_vec())
-        .await
-        .expect("published");
+    publish(publisher, key, 1, b"who is there?").await;
     // The publisher connects to at least three subscribers. Nobody else is connected to them here,
     // so the others may miss the message.
-    let listeners = others
-        .iter_mut()
-        .filter(|node| max_depth(&key, node.id()) >= 1);
-    let heard: FuturesUnordered<_> = listeners
-        .map(|node| judge(node, Acceptance::Accept))
-        .collect();
-    assert!(
-        heard
-            .take(3)
-            .all(|(_, depth, _)| async move { depth == 1 })
-            .await
-    );
+    let listeners = others.iter_mut().filter(|node| is_for(&key, node));
+    let heard: FuturesUnordered<_> = listeners.map(accept).collect();
+    let depths = heard.take(3).map(|(_, depth, _)| depth);
+    assert_eq!(depths.collect::<Vec<_>>().await, [1, 1, 1]);
 }
 
 #[tokio::test]
@@ -241,11 +175,7 @@ async fn a_connection_made_for_a_bid_is_closed_when_idle() {
     b.limits.transient_idle = Duration::ZERO;
     let mut a = Node::start(a).await;
     let b = Node::start(b).await;
-    a.handle
-        .reach(b.id(), b.handle.contacts())
-        .await
-        .expect("it runs");
-    a.until_connected(b.id()).await;
+    reach(&mut a, &b).await;
     a.until_disconnected(b.id()).await;
 }
 
@@ -256,24 +186,16 @@ async fn a_chosen_neighbour_stays_connected_after_a_bid() {
     let mut a = Node::start(a).await;
     let b = Node::start(quiet(2)).await;
     let c = Node::start(quiet(3)).await;
-    a.handle.dial(b.address()).await.expect("connected");
-    for other in [&b, &c] {
-        a.handle
-            .reach(other.id(), other.handle.contacts())
-            .await
-            .expect("it runs");
-        a.until_connected(other.id()).await;
-    }
+    a.dial(&b).await;
+    reach(&mut a, &b).await;
+    reach(&mut a, &c).await;
     a.until_disconnected(c.id()).await;
     assert!(a.connected.contains(&b.id()));
 }
 
 #[tokio::test]
 async fn the_size_of_a_small_mesh_is_exact() {
-    let first = Node::start(config(1)).await;
-    let address = first.bare_address();
-    let mut others = join_all((2..=5).map(|seed| Node::join(config(seed), address.clone()))).await;
-    for node in &mut others {
+    for node in &mut mesh(5).await[1..] {
         node.until_connected_to(4).await;
         assert_eq!(node.handle.mesh_size().await, Ok(4));
     }

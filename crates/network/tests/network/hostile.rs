@@ -1,10 +1,11 @@
 //! Peers that break the rules. Each is a plain libp2p swarm that speaks just enough to be accepted.
 
-use crate::node::{HANG_TIMEOUT, Node, config, pair};
+use crate::node::{HANG_TIMEOUT, Node, config, in_time, libp2p_id, pair};
 use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
 use libp2p::{
-    Multiaddr, PeerId, StreamProtocol, Swarm, SwarmBuilder, identify,
+    Multiaddr, StreamProtocol, Swarm, SwarmBuilder, identify,
     identity::Keypair,
+    multiaddr::Protocol,
     ping,
     swarm::{NetworkBehaviour, SwarmEvent},
     tcp, tls, yamux,
@@ -13,7 +14,7 @@ use libp2p_stream::IncomingStreams;
 use pocketmesh_network::{Event, Misbehaviour, SendError};
 use pocketmesh_types::limits::MESSAGE_BYTES_MAX;
 use std::time::Duration;
-use tokio::{io::AsyncWriteExt as _, net::TcpStream, task::JoinHandle, time::timeout};
+use tokio::{io::AsyncWriteExt as _, net::TcpStream, task::JoinHandle};
 
 const DIRECT: StreamProtocol = StreamProtocol::new("/pocketmesh/test/direct/1");
 
@@ -34,7 +35,12 @@ struct Hostile {
 impl Hostile {
     /// Connects to `address` and claims to be a peer of network `test`.
     fn connect(address: Multiaddr, key: &Keypair) -> Self {
-        let mut swarm = swarm(key);
+        let about = identify::Config::new("/pocketmesh/test/1".into(), key.public());
+        let behaviour = Behaviour {
+            identify: identify::Behaviour::new(about),
+            streams: libp2p_stream::Behaviour::new(),
+        };
+        let mut swarm = swarm(key, behaviour, HANG_TIMEOUT);
         let mut streams = swarm.behaviour().streams.new_control();
         let incoming = streams.accept(DIRECT).expect("accepted once");
         swarm.dial(address).expect("an address");
@@ -50,11 +56,8 @@ impl Hostile {
     }
 
     async fn open(&mut self, node: &Node) -> libp2p::Stream {
-        let peer = PeerId::from_bytes(&node.id().to_multihash()).expect("a peer id");
-        self.streams
-            .open_stream(peer, DIRECT)
-            .await
-            .expect("it accepts messages")
+        let opened = self.streams.open_stream(libp2p_id(node.id()), DIRECT);
+        opened.await.expect("it accepts messages")
     }
 }
 
@@ -64,7 +67,7 @@ impl Drop for Hostile {
     }
 }
 
-fn swarm(key: &Keypair) -> Swarm<Behaviour> {
+fn swarm<B: NetworkBehaviour>(key: &Keypair, behaviour: B, idle_timeout: Duration) -> Swarm<B> {
     SwarmBuilder::with_existing_identity(key.clone())
         .with_tokio()
         .with_tcp(
@@ -73,23 +76,15 @@ fn swarm(key: &Keypair) -> Swarm<Behaviour> {
             yamux::Config::default,
         )
         .expect("a transport")
-        .with_behaviour(|key| Behaviour {
-            identify: identify::Behaviour::new(identify::Config::new(
-                "/pocketmesh/test/1".into(),
-                key.public(),
-            )),
-            streams: libp2p_stream::Behaviour::new(),
-        })
+        .with_behaviour(|_| behaviour)
         .expect("a behaviour")
-        .with_swarm_config(|config| config.with_idle_connection_timeout(HANG_TIMEOUT))
+        .with_swarm_config(|config| config.with_idle_connection_timeout(idle_timeout))
         .build()
 }
 
 /// Checks that the honest peers can still exchange messages.
 async fn still_talk(a: &mut Node, b: &mut Node) {
-    a.handle
-        .send(b.id(), b"still there?".to_vec())
-        .expect("queued");
+    a.send(b.id(), b"still there?".to_vec());
     assert_eq!(b.message().await, (a.id(), b"still there?".to_vec()));
 }
 
@@ -100,41 +95,26 @@ async fn an_oversized_frame_gets_its_sender_disconnected_and_banned() {
     let mut hostile = Hostile::connect(a.bare_address(), &key);
     a.until_connected(hostile.id).await;
     let mut stream = hostile.open(&a).await;
-    stream
-        .write_all(&(MESSAGE_BYTES_MAX as u32 + 1).to_be_bytes())
-        .await
-        .expect("written");
+    let bytes = MESSAGE_BYTES_MAX + 1;
+    let head = (bytes as u32).to_be_bytes();
+    stream.write_all(&head).await.expect("written");
     stream.flush().await.expect("sent");
-    let (peer, reason) = a
-        .until(|event| match event {
-            Event::Misbehaved { peer, reason } => Some((peer, reason)),
-            _ => None,
-        })
-        .await;
-    assert_eq!(
-        (peer, reason),
-        (
-            hostile.id,
-            Misbehaviour::OversizedFrame {
-                bytes: MESSAGE_BYTES_MAX + 1
-            }
-        )
-    );
+    let misbehaved = a.until(|event| match event {
+        Event::Misbehaved { peer, reason } => Some((peer, reason)),
+        _ => None,
+    });
+    let oversized = Misbehaviour::OversizedFrame { bytes };
+    assert_eq!(misbehaved.await, (hostile.id, oversized));
     a.until_disconnected(hostile.id).await;
 
     let mut again = Hostile::connect(a.bare_address(), &key);
     // The connection closes before a stream can be used.
-    let peer = PeerId::from_bytes(&a.id().to_multihash()).expect("a peer id");
+    let peer = libp2p_id(a.id());
     let served = async {
         let mut stream = again.streams.open_stream(peer, DIRECT).await.ok()?;
         stream.read(&mut [0]).await.ok().filter(|bytes| *bytes > 0)
     };
-    assert_eq!(
-        timeout(HANG_TIMEOUT, served)
-            .await
-            .expect("an end before the timeout"),
-        None
-    );
+    assert_eq!(in_time("an end", served).await, None);
     still_talk(&mut a, &mut b).await;
     assert!(!a.connected.contains(&hostile.id));
 }
@@ -145,10 +125,8 @@ async fn complete_frames_are_delivered_and_incomplete_ones_are_not() {
     let mut hostile = Hostile::connect(a.bare_address(), &Keypair::generate_ed25519());
     a.until_connected(hostile.id).await;
     let mut stream = hostile.open(&a).await;
-    stream
-        .write_all(b"\0\0\0\x02ok\0\0\0\x09half")
-        .await
-        .expect("written");
+    let frames = b"\0\0\0\x02ok\0\0\0\x09half";
+    stream.write_all(frames).await.expect("written");
     stream.close().await.expect("closed");
     assert_eq!(a.message().await, (hostile.id, b"ok".to_vec()));
     a.until_disconnected(hostile.id).await;
@@ -165,9 +143,7 @@ async fn a_broken_stream_is_reopened_while_the_connection_lives() {
     drop((mine, first));
     a.until_disconnected(hostile.id).await;
     a.until_connected(hostile.id).await;
-    a.handle
-        .send(hostile.id, b"again".to_vec())
-        .expect("queued");
+    a.send(hostile.id, b"again".to_vec());
     let (_, mut second) = hostile.incoming.next().await.expect("another stream");
     let mut frame = [0; 9];
     second.read_exact(&mut frame).await.expect("a frame");
@@ -209,11 +185,7 @@ async fn a_peer_that_stops_reading_is_disconnected_after_a_while() {
     let mut hostile = Hostile::connect(a.bare_address(), &Keypair::generate_ed25519());
     let (_, _unread) = hostile.incoming.next().await.expect("a stream");
     a.until_connected(hostile.id).await;
-    (0..8).for_each(|_| {
-        a.handle
-            .send(hostile.id, vec![0; MESSAGE_BYTES_MAX])
-            .expect("queued")
-    });
+    (0..8).for_each(|_| a.send(hostile.id, vec![0; MESSAGE_BYTES_MAX]));
     a.until_disconnected(hostile.id).await;
 }
 
@@ -222,18 +194,8 @@ async fn a_peer_that_does_not_identify_itself_is_disconnected() {
     let mut impatient = config(1);
     impatient.limits.identify_within = Duration::from_millis(200);
     let a = Node::start(impatient).await;
-    let mut mute = SwarmBuilder::with_new_identity()
-        .with_tokio()
-        .with_tcp(
-            tcp::Config::default(),
-            tls::Config::new,
-            yamux::Config::default,
-        )
-        .expect("a transport")
-        .with_behaviour(|_| ping::Behaviour::default())
-        .expect("a behaviour")
-        .with_swarm_config(|config| config.with_idle_connection_timeout(2 * HANG_TIMEOUT))
-        .build();
+    let key = Keypair::generate_ed25519();
+    let mut mute = swarm(&key, ping::Behaviour::default(), 2 * HANG_TIMEOUT);
     mute.dial(a.bare_address()).expect("an address");
     let closed = async {
         while !matches!(
@@ -241,21 +203,16 @@ async fn a_peer_that_does_not_identify_itself_is_disconnected() {
             SwarmEvent::ConnectionClosed { .. }
         ) {}
     };
-    timeout(HANG_TIMEOUT, closed)
-        .await
-        .expect("closed before the timeout");
+    in_time("closed", closed).await;
 }
 
 #[tokio::test]
 async fn garbage_and_half_open_connections_do_not_disturb_others() {
     let (mut a, mut b) = pair(config(1), config(2)).await;
-    let socket: std::net::SocketAddr = {
-        let text = a.bare_address().to_string();
-        let port = text.rsplit('/').next().expect("a port");
-        format!("127.0.0.1:{port}")
-            .parse()
-            .expect("a socket address")
+    let Some(Protocol::Tcp(port)) = a.bare_address().pop() else {
+        panic!("it listens on TCP");
     };
+    let socket = ("127.0.0.1", port);
     let mut half_open = Vec::new();
     for n in 0..20u8 {
         let mut connection = TcpStream::connect(socket).await.expect("it listens");

@@ -27,12 +27,8 @@ async fn converse(node: &mut Node, other: PeerId, count: u32) {
     let mut heard = 0;
     while answered < count || heard < count {
         while sent < count && sent < answered + 64 {
-            node.handle
-                .send(
-                    other,
-                    [&[0], &numbered(sent)[..]].concat()[..size(sent)].to_vec(),
-                )
-                .expect("queued");
+            let message = [&[0], &numbered(sent)[..]].concat();
+            node.send(other, message[..size(sent)].to_vec());
             sent += 1;
         }
         let (from, bytes) = node.message().await;
@@ -50,9 +46,7 @@ async fn converse(node: &mut Node, other: PeerId, count: u32) {
                 size(heard),
                 "the messages are in order and complete"
             );
-            node.handle
-                .send(other, [&[1], &heard.to_be_bytes()[..]].concat())
-                .expect("queued");
+            node.send(other, [&[1], &heard.to_be_bytes()[..]].concat());
             heard += 1;
         }
     }

@@ -1,9 +1,8 @@
 //! Provider records: announced by a provider, found by others.
 
-use crate::node::{HANG_TIMEOUT, Node, config};
+use crate::node::{Node, config, in_time, mesh};
 use futures::future::join_all;
 use pocketmesh_network::Provider;
-use tokio::time::timeout;
 
 const KEY: [u8; 32] = [42; 32];
 
@@ -11,10 +10,7 @@ const KEY: [u8; 32] = [42; 32];
 async fn search(node: &Node, key: [u8; 32]) -> Vec<Provider> {
     let mut found = node.handle.providers(key).await.expect("it runs");
     let mut all = Vec::new();
-    while let Some(provider) = timeout(HANG_TIMEOUT, found.recv())
-        .await
-        .expect("the search ends")
-    {
+    while let Some(provider) = in_time("the end of the search", found.recv()).await {
         all.push(provider);
     }
     all
@@ -22,24 +18,20 @@ async fn search(node: &Node, key: [u8; 32]) -> Vec<Provider> {
 
 /// Searches until a provider is found: announcing a record takes a moment.
 async fn search_until_found(node: &Node, key: [u8; 32]) -> Vec<Provider> {
-    timeout(HANG_TIMEOUT, async {
+    let searching = async {
         loop {
             let found = search(node, key).await;
             if !found.is_empty() {
                 return found;
             }
         }
-    })
-    .await
-    .expect("a provider is found before the timeout")
+    };
+    in_time("a provider", searching).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_provider_is_found_and_with_its_address() {
-    let first = Node::start(config(1)).await;
-    let address = first.bare_address();
-    let others = join_all((2..=6).map(|seed| Node::join(config(seed), address.clone()))).await;
-    let mut nodes: Vec<Node> = std::iter::once(first).chain(others).collect();
+    let mut nodes = mesh(6).await;
     join_all(nodes.iter_mut().map(|node| node.until_connected_to(5))).await;
 
     assert_eq!(search(&nodes[1], KEY).await, []);
@@ -59,12 +51,7 @@ async fn only_the_provider_is_found_and_with_its_address() {
     newcomer.until_connected(nodes[0].id()).await;
     let found = search_until_found(&newcomer, KEY).await;
     assert_eq!(found[0].peer, provider);
-    let at = nodes[3].bare_address();
-    assert!(
-        found[0]
-            .addresses
-            .iter()
-            .any(|address| address.to_string().starts_with(&at.to_string())),
-        "{found:?}"
-    );
+    let at = nodes[3].bare_address().to_string();
+    let mut addresses = found[0].addresses.iter().map(ToString::to_string);
+    assert!(addresses.any(|told| told.starts_with(&at)), "{found:?}");
 }

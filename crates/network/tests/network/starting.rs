@@ -1,17 +1,18 @@
 //! Starting, stopping and restarting.
 
-use crate::node::{Node, config, pair};
-use pocketmesh_network::{DialError, StartError, start};
+use crate::node::{Node, config, pair, parsed};
+use pocketmesh_network::{Config, DialError, StartError, start};
+
+async fn refusal(config: Config) -> StartError {
+    start(config).await.map(drop).expect_err("it cannot start")
+}
 
 #[tokio::test]
 async fn a_port_in_use_is_reported() {
     let first = Node::start(config(1)).await;
     let mut second = config(2);
     second.listen = vec![first.bare_address()];
-    let error = start(second)
-        .await
-        .map(|_| ())
-        .expect_err("the port is in use");
+    let error = refusal(second).await;
     assert!(matches!(error, StartError::AddressInUse(_)), "{error}");
     assert!(error.to_string().contains("in use"), "{error}");
 }
@@ -26,10 +27,8 @@ async fn one_port_serves_both_address_families() {
     drop(free);
     for families in [["/ip4/0.0.0.0", "/ip6/::"], ["/ip6/::", "/ip4/127.0.0.1"]] {
         let mut both = config(1);
-        both.listen = families
-            .iter()
-            .map(|family| format!("{family}/tcp/{port}").parse().expect("an address"))
-            .collect();
+        let with_port = |family: &str| parsed(&format!("{family}/tcp/{port}"));
+        both.listen = families.map(with_port).into();
         let mut node = Node::start(both).await;
         node.handle.shutdown().await;
         node.until_stopped().await;
@@ -44,8 +43,8 @@ async fn addresses_that_cannot_be_listened_on_are_reported() {
         ("/ip4/8.8.8.8/tcp/4001", "does not have that address"),
     ] {
         let mut config = config(1);
-        config.listen = vec![address.parse().expect("a multiaddr")];
-        let error = start(config).await.map(|_| ()).expect_err(address);
+        config.listen = vec![parsed(address)];
+        let error = refusal(config).await;
         assert!(error.to_string().contains(wanted), "{error}");
     }
 }
@@ -54,16 +53,12 @@ async fn addresses_that_cannot_be_listened_on_are_reported() {
 async fn a_bad_network_name_and_a_bad_bootstrap_address_are_reported() {
     let mut named = config(1);
     named.network = "no spaces".into();
-    assert!(matches!(
-        start(named).await.map(|_| ()),
-        Err(StartError::BadNetworkName(_))
-    ));
+    let error = refusal(named).await;
+    assert!(matches!(error, StartError::BadNetworkName(_)));
     let mut led = config(1);
-    led.bootstrap = vec!["/ip4/127.0.0.1/udp/1".parse().expect("a multiaddr")];
-    assert!(matches!(
-        start(led).await.map(|_| ()),
-        Err(StartError::BadBootstrapAddress(_))
-    ));
+    led.bootstrap = vec![parsed("/ip4/127.0.0.1/udp/1")];
+    let error = refusal(led).await;
+    assert!(matches!(error, StartError::BadBootstrapAddress(_)));
 }
 
 #[tokio::test]
@@ -90,23 +85,14 @@ async fn a_peer_that_disappears_is_reported() {
 async fn a_shutdown_sends_what_is_queued() {
     let (mut a, b) = pair(config(1), config(2)).await;
     for n in 0..1000u32 {
-        b.handle
-            .send(a.id(), n.to_be_bytes().to_vec())
-            .expect("queued");
+        b.send(a.id(), n.to_be_bytes().to_vec());
     }
-    let ((), received) = tokio::join!(b.handle.shutdown(), async {
-        let mut received = Vec::new();
-        while received.len() < 1000 {
-            received.push(a.message().await.1);
+    let receiving = async {
+        for n in 0..1000u32 {
+            assert_eq!(a.message().await.1, n.to_be_bytes());
         }
-        received
-    });
-    assert!(
-        received
-            .iter()
-            .enumerate()
-            .all(|(n, bytes)| **bytes == (n as u32).to_be_bytes())
-    );
+    };
+    tokio::join!(b.handle.shutdown(), receiving);
     a.until_disconnected(b.id()).await;
     assert_eq!(b.handle.dial(a.address()).await, Err(DialError::Stopped));
 }

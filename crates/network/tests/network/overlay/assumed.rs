@@ -1,6 +1,5 @@
 //! Compares `simulations/overlay.toml`, the simulator's assumptions, with measurements.
 
-use std::fmt::Write;
 use toml::Table;
 
 const PATH: &str = concat!(
@@ -54,11 +53,7 @@ impl Comparison {
     /// Compares a measurement in `swarm` with the assumption `key`.
     pub fn add(&mut self, swarm: &str, key: &str, bound: Bound, measured: f64) {
         let assumed = self.assumed(key);
-        writeln!(
-            self.text,
-            "{swarm:<22} {key:<31} {assumed:>8} {measured:>9.3}"
-        )
-        .expect("memory takes it");
+        self.text += &format!("{swarm:<22} {key:<31} {assumed:>8} {measured:>9.3}\n");
         let holds = match bound {
             Bound::AtLeast => measured >= assumed,
             Bound::AtMost => measured <= assumed,
@@ -74,12 +69,7 @@ impl Comparison {
 
     /// Shows a measurement for which there is no assumption.
     pub fn show(&mut self, swarm: &str, what: &str, measured: f64) {
-        writeln!(
-            self.text,
-            "{swarm:<22} {what:<31} {:>8} {measured:>9.3}",
-            "-"
-        )
-        .expect("memory takes it");
+        self.text += &format!("{swarm:<22} {what:<31} {:>8} {measured:>9.3}\n", "-");
     }
 
     /// Prints the table, and fails if the simulator is more optimistic than reality.

@@ -6,15 +6,14 @@
 use super::swarm::Member;
 use crate::{
     bare::{self, Behaviour, BehaviourEvent},
-    node::HANG_TIMEOUT,
+    node::{in_time, libp2p_id, parsed},
 };
 use futures::StreamExt;
 use libp2p::{
-    Multiaddr, PeerId, Swarm,
+    Multiaddr, Swarm,
     kad::{self, QueryId, QueryResult},
     swarm::SwarmEvent,
 };
-use tokio::time::timeout;
 
 /// Kademlia's α.
 const REQUESTS_AT_ONCE: u32 = kad::ALPHA_VALUE.get() as u32;
@@ -34,16 +33,14 @@ impl Newcomer {
     /// A newcomer that knows only `entry`.
     pub fn at(entry: &Member) -> Self {
         let mut swarm = bare::swarm("test");
-        swarm
-            .behaviour_mut()
-            .kademlia
-            .add_address(&libp2p_id(entry), entry.address.clone());
+        let kademlia = &mut swarm.behaviour_mut().kademlia;
+        kademlia.add_address(&libp2p_id(entry.id), entry.address.clone());
         Self(swarm)
     }
 
     /// Looks up a peer. Succeeds if the peer is found with an address at which it answers.
     pub async fn look_up(&mut self, peer: &Member) -> Lookup {
-        let wanted = libp2p_id(peer);
+        let wanted = libp2p_id(peer.id);
         let query = self.0.behaviour_mut().kademlia.get_closest_peers(wanted);
         self.until_found(query, |result| match result {
             QueryResult::GetClosestPeers(Ok(found)) => {
@@ -61,23 +58,17 @@ impl Newcomer {
     pub async fn provide(&mut self, key: &[u8]) {
         let address = self.listen().await;
         self.0.add_external_address(address);
-        let query = self
-            .0
-            .behaviour_mut()
-            .kademlia
-            .start_providing(key.to_vec().into())
-            .expect("there is room");
+        let kademlia = &mut self.0.behaviour_mut().kademlia;
+        let query = kademlia.start_providing(key.to_vec().into());
+        let query = query.expect("there is room");
         self.until_found(query, |_| false).await;
     }
 
     async fn listen(&mut self) -> Multiaddr {
-        self.0
-            .listen_on("/ip4/127.0.0.1/tcp/0".parse().expect("an address"))
-            .expect("it listens");
+        let any_port = parsed("/ip4/127.0.0.1/tcp/0");
+        self.0.listen_on(any_port).expect("it listens");
         loop {
-            let event = timeout(HANG_TIMEOUT, self.0.select_next_some())
-                .await
-                .expect("an event before the timeout");
+            let event = in_time("an event", self.0.select_next_some()).await;
             if let SwarmEvent::NewListenAddr { address, .. } = event {
                 return address;
             }
@@ -86,11 +77,8 @@ impl Newcomer {
 
     /// Searches for a provider of `key`.
     pub async fn find_provider(&mut self, key: &[u8]) -> Lookup {
-        let query = self
-            .0
-            .behaviour_mut()
-            .kademlia
-            .get_providers(key.to_vec().into());
+        let kademlia = &mut self.0.behaviour_mut().kademlia;
+        let query = kademlia.get_providers(key.to_vec().into());
         self.until_found(query, |result| match result {
             QueryResult::GetProviders(Ok(kad::GetProvidersOk::FoundProviders {
                 providers,
@@ -109,9 +97,7 @@ impl Newcomer {
     ) -> Lookup {
         let mut found = false;
         loop {
-            let event = timeout(HANG_TIMEOUT, self.0.select_next_some())
-                .await
-                .expect("an event before the timeout");
+            let event = in_time("an event", self.0.select_next_some()).await;
             let SwarmEvent::Behaviour(BehaviourEvent::Kademlia(event)) = event else {
                 continue;
             };
@@ -136,8 +122,4 @@ impl Newcomer {
             }
         }
     }
-}
-
-fn libp2p_id(member: &Member) -> PeerId {
-    PeerId::from_bytes(&member.id.to_multihash()).expect("a peer id")
 }

@@ -14,7 +14,7 @@ use copies::Copies;
 use futures::future::join_all;
 use libp2p::gossipsub;
 use lookup::{Lookup, Newcomer};
-use spreading::{Spread, Spreading};
+use spreading::Spreading;
 use std::time::Instant;
 use swarm::{Member, Shape, Swarm, Wiring};
 
@@ -45,33 +45,17 @@ async fn a_mesh_as_shipped_is_no_worse_than_the_simulator_assumes() {
     let _listening = copies.listen();
     let (mut swarm, doomed) = Swarm::start(DENSE, copies).await;
     let mut table = Comparison::new();
-    table.add(
-        "gossipsub",
-        "gossip.degree",
-        Bound::Exactly,
-        gossipsub::Config::default().mesh_n() as f64,
-    );
+    let degree = gossipsub::Config::default().mesh_n() as f64;
+    table.add("gossipsub", "gossip.degree", Bound::Exactly, degree);
     let all = swarm.everybody();
     let living = swarm.living.clone();
 
-    compare_spread(
-        &mut table,
-        "20 of 20",
-        &publish(&mut swarm, &all, MESSAGES[0]).await,
-    );
+    compare_spread(&mut table, "20 of 20", &mut swarm, &all, 0).await;
     compare_lookups(&mut table, "20 of 20", &all).await;
     let silent = doomed.fall_silent().await;
-    compare_spread(
-        &mut table,
-        "14, 6 silent",
-        &publish(&mut swarm, &living, MESSAGES[1]).await,
-    );
+    compare_spread(&mut table, "14, 6 silent", &mut swarm, &living, 1).await;
     silent.die();
-    compare_spread(
-        &mut table,
-        "14, 6 dead",
-        &publish(&mut swarm, &living, MESSAGES[2]).await,
-    );
+    compare_spread(&mut table, "14, 6 dead", &mut swarm, &living, 2).await;
     compare_lookups(&mut table, "14, 6 dead", &living).await;
     table.conclude();
 }
@@ -85,23 +69,11 @@ async fn a_mesh_of_few_connections_is_no_worse_than_the_simulator_assumes() {
     let all = swarm.everybody();
     let living = swarm.living.clone();
 
-    compare_spread(
-        &mut table,
-        "36 of 36, sparse",
-        &publish(&mut swarm, &all, MESSAGES[0]).await,
-    );
+    compare_spread(&mut table, "36 of 36, sparse", &mut swarm, &all, 0).await;
     let silent = doomed.fall_silent().await;
-    compare_spread(
-        &mut table,
-        "24, 12 silent, sparse",
-        &publish(&mut swarm, &living, MESSAGES[1]).await,
-    );
+    compare_spread(&mut table, "24, 12 silent, sparse", &mut swarm, &living, 1).await;
     silent.die();
-    compare_spread(
-        &mut table,
-        "24, 12 dead, sparse",
-        &publish(&mut swarm, &living, MESSAGES[2]).await,
-    );
+    compare_spread(&mut table, "24, 12 dead, sparse", &mut swarm, &living, 2).await;
     table.conclude();
 }
 
@@ -133,84 +105,51 @@ async fn lookups_while_a_third_is_silent() {
     );
 }
 
-async fn publish(swarm: &mut Swarm, members: &[Member], messages: usize) -> Spread {
-    Spreading::among(swarm, members).publish_all(messages).await
-}
-
-fn compare_spread(table: &mut Comparison, swarm: &str, spread: &Spread) {
-    table.add(
-        swarm,
-        "gossip.delivery_min",
-        Bound::AtLeast,
-        spread.delivery,
-    );
-    table.add(
-        swarm,
-        "gossip.duplicates_per_peer_max",
-        Bound::AtMost,
-        spread.duplicates,
-    );
-    table.add(
-        swarm,
-        "gossip.hops_max",
-        Bound::AtMost,
-        spread.hops(990) as f64,
-    );
-    table.add(
-        swarm,
-        "gossip.hop_delay_ms_p50",
-        Bound::Shown,
-        spread.hop_delay_ms(500),
-    );
-    table.add(
-        swarm,
-        "gossip.hop_delay_ms_p99",
-        Bound::Shown,
-        spread.hop_delay_ms(990),
-    );
-    table.show(swarm, "hops, mean", spread.hops_mean());
-    table.show(swarm, "hops, longest", spread.hops(1000) as f64);
+/// Publishes the [`MESSAGES`] of a phase among `members`, and compares how they spread.
+async fn compare_spread(
+    table: &mut Comparison,
+    name: &str,
+    swarm: &mut Swarm,
+    members: &[Member],
+    phase: usize,
+) {
+    let spreading = Spreading::among(swarm, members);
+    let spread = spreading.publish_all(MESSAGES[phase]).await;
+    let mut add = |key, bound, measured| table.add(name, &format!("gossip.{key}"), bound, measured);
+    add("delivery_min", Bound::AtLeast, spread.delivery);
+    add("duplicates_per_peer_max", Bound::AtMost, spread.duplicates);
+    add("hops_max", Bound::AtMost, spread.hops(990) as f64);
+    add("hop_delay_ms_p50", Bound::Shown, spread.hop_delay_ms(500));
+    add("hop_delay_ms_p99", Bound::Shown, spread.hop_delay_ms(990));
+    table.show(name, "hops, mean", spread.hops_mean());
+    table.show(name, "hops, longest", spread.hops(1000) as f64);
 }
 
 /// All newcomers start at the same time. Each new peer makes the others query the hash table, and a
 /// peer that is already querying does not start again.
 async fn compare_lookups(table: &mut Comparison, swarm: &str, members: &[Member]) {
     let mut newcomers: Vec<_> = members.iter().take(NEWCOMERS).map(Newcomer::at).collect();
-    let peers = join_all(
-        newcomers
-            .iter_mut()
-            .enumerate()
-            .map(async |(number, newcomer)| {
-                let mut lookups = Vec::new();
-                for step in 1..=LOOKUPS {
-                    lookups.push(
-                        newcomer
-                            .look_up(&members[(number + 2 * step) % members.len()])
-                            .await,
-                    );
-                }
-                newcomer.provide(&blob(number)).await;
-                lookups
-            }),
-    );
+    let look_up_and_provide = async |(number, newcomer): (usize, &mut Newcomer)| {
+        let mut lookups = Vec::new();
+        for step in 1..=LOOKUPS {
+            let member = &members[(number + 2 * step) % members.len()];
+            lookups.push(newcomer.look_up(member).await);
+        }
+        newcomer.provide(&blob(number)).await;
+        lookups
+    };
+    let peers = join_all(newcomers.iter_mut().enumerate().map(look_up_and_provide));
     let peers = peers.await.concat();
     let others = newcomers.iter_mut().enumerate();
     let providers = join_all(
         others.map(async |(number, newcomer)| newcomer.find_provider(&blob(number + 1)).await),
     );
     table.add(swarm, "lookup.success_min", Bound::AtLeast, success(&peers));
-    let rounds = peers
-        .iter()
-        .map(|lookup| lookup.rounds)
-        .max()
-        .expect("some");
-    table.add(swarm, "lookup.rounds_max", Bound::AtMost, f64::from(rounds));
-    table.add(
-        swarm,
-        "lookup.provider_success_min",
-        Bound::AtLeast,
-        success(&providers.await),
-    );
+    let rounds = peers.iter().map(|lookup| lookup.rounds).max();
+    let rounds = f64::from(rounds.expect("some"));
+    table.add(swarm, "lookup.rounds_max", Bound::AtMost, rounds);
+    let found = success(&providers.await);
+    table.add(swarm, "lookup.provider_success_min", Bound::AtLeast, found);
 }
 
 /// The key that newcomer `number` provides. The numbers wrap around.

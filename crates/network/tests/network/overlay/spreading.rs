@@ -170,13 +170,8 @@ impl<'a> Spreading<'a> {
         if !self.listeners.contains(&heard.by) {
             return;
         }
-        assert!(
-            trace
-                .heard
-                .insert(heard.by, (heard.from, heard.at))
-                .is_none(),
-            "a message is received once"
-        );
+        let before = trace.heard.insert(heard.by, (heard.from, heard.at));
+        assert!(before.is_none(), "a message is received once");
         if trace.heard.len() + 1 == self.listeners.len() {
             self.under_way.remove(&heard.bytes);
         }

@@ -6,9 +6,9 @@
 //! kernel closes their sockets, as with a killed process.
 
 use super::copies::Copies;
-use crate::node::{HANG_TIMEOUT, Node, config};
+use crate::node::{Node, config, in_time, quiet};
 use futures::future::join_all;
-use pocketmesh_network::{Config, DhtRole, Event, Events, Handle, Multiaddr};
+use pocketmesh_network::{Config, Event, Events, Handle, Multiaddr};
 use pocketmesh_types::{Acceptance, PeerId};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,7 +18,7 @@ use std::{
 use tokio::{
     runtime,
     sync::{mpsc, oneshot},
-    time::{sleep, timeout},
+    time::sleep,
 };
 
 /// Received messages that wait to be evaluated.
@@ -47,13 +47,11 @@ pub struct Shape {
 
 impl Shape {
     fn config(self, seed: u8, bootstrap: Option<&Multiaddr>) -> Config {
-        let mut config = config(seed);
-        if self.wiring == Wiring::OneAddress {
-            config.bootstrap = bootstrap.into_iter().cloned().collect();
-        } else {
-            config.dht = DhtRole::Client;
-            config.limits.outbound_target = 0;
+        if self.wiring != Wiring::OneAddress {
+            return quiet(seed);
         }
+        let mut config = config(seed);
+        config.bootstrap = bootstrap.into_iter().cloned().collect();
         config
     }
 }
@@ -151,10 +149,8 @@ impl Doomed {
             let address = bootstrap.address.clone();
             let others = (2..=shape.doomed)
                 .map(|seed| Member::start(shape.config(seed, Some(&address)), heard.clone()));
-            let members: Vec<_> = [bootstrap]
-                .into_iter()
-                .chain(join_all(others).await)
-                .collect();
+            let mut members = vec![bootstrap];
+            members.extend(join_all(others).await);
             started.send(members).expect("somebody waits");
             // An error means that the test has ended.
             let _ = silenced.await;
@@ -170,15 +166,12 @@ impl Doomed {
             let _ = fell_silent.send(());
             let _ = died.blocking_recv();
         });
-        let members = members.await.expect("they start");
-        (
-            Self {
-                silence,
-                silent,
-                dead: Silent { death, thread },
-            },
-            members,
-        )
+        let doomed = Self {
+            silence,
+            silent,
+            dead: Silent { death, thread },
+        };
+        (doomed, members.await.expect("they start"))
     }
 
     /// Stops running the peers.
@@ -222,9 +215,7 @@ impl Swarm {
         if let Wiring::Random { dialled } = shape.wiring {
             swarm.wire(usize::from(dialled)).await;
         }
-        timeout(HANG_TIMEOUT, swarm.until_formed())
-            .await
-            .expect("formed before the timeout");
+        in_time("a formed mesh", swarm.until_formed()).await;
         (swarm, reaper)
     }
 
@@ -279,11 +270,7 @@ fn reached(graph: &BTreeMap<PeerId, BTreeSet<PeerId>>, start: PeerId) -> BTreeSe
     let mut todo = vec![start];
     while let Some(peer) = todo.pop() {
         let next = graph[&peer].iter().filter(|next| graph.contains_key(*next));
-        todo.extend(
-            next.copied()
-                .filter(|next| reached.insert(*next))
-                .collect::<Vec<_>>(),
-        );
+        todo.extend(next.copied().filter(|next| reached.insert(*next)));
     }
     reached
 }

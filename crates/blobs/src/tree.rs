@@ -338,23 +338,9 @@ mod tests {
 
     /// Lengths around each point where the tree changes its shape.
     fn lengths() -> impl Iterator<Item = usize> {
-        let group = GROUP_BYTES as usize;
-        [
-            0,
-            1,
-            1024,
-            group,
-            2 * group,
-            3 * group,
-            5 * group,
-            8 * group,
-            16 * group,
-            17 * group,
-            33 * group,
-            50 * group,
-        ]
-        .into_iter()
-        .flat_map(|len| [len.saturating_sub(1), len, len + 1])
+        let groups = [1, 2, 3, 5, 8, 16, 17, 33, 50].map(|count| count * GROUP_BYTES as usize);
+        let points = [0, 1, 1024].into_iter().chain(groups);
+        points.flat_map(|len| [len.saturating_sub(1), len, len + 1])
     }
 
     #[test]
@@ -423,14 +409,8 @@ mod tests {
                     &bytes[start as usize..copy.bytes.len().max(start as usize)]
                 );
             }
-            check(
-                id,
-                len,
-                &groups,
-                &good[..good.len() - 1],
-                &mut Copy::default(),
-            )
-            .unwrap_err();
+            let short = &good[..good.len() - 1];
+            check(id, len, &groups, short, &mut Copy::default()).unwrap_err();
         }
     }
 

@@ -400,19 +400,11 @@ mod tests {
             });
             steps.count() as u64 * STEP_BYTES as u64 / MIB
         };
-        assert_eq!(
-            [
-                take_all(greedy, now),
-                take_all(other, now),
-                take_all(third, now)
-            ],
-            [20, 20, 0]
-        );
+        let today = [greedy, other, third].map(|peer| take_all(peer, now));
+        assert_eq!(today, [20, 20, 0]);
         let next_day = now + Duration::from_secs(DAY_SECONDS);
-        assert_eq!(
-            [take_all(greedy, next_day), take_all(third, next_day)],
-            [20, 20]
-        );
+        let tomorrow = [greedy, third].map(|peer| take_all(peer, next_day));
+        assert_eq!(tomorrow, [20, 20]);
     }
 
     #[tokio::test]

@@ -356,18 +356,19 @@ mod tests {
         BlobId::of(&[number])
     }
 
+    fn entry(len: u64, durable: bool) -> Entry {
+        Entry {
+            len,
+            checked: true,
+            durable,
+            use_noted: 0,
+        }
+    }
+
     fn catalogue(blocks: u64, blobs: u8) -> Catalogue {
         let mut catalogue = Catalogue::new(blocks * BLOCK_BYTES);
         for number in 0..blobs {
-            catalogue.insert(
-                id(number),
-                Entry {
-                    len: 1,
-                    checked: true,
-                    durable: false,
-                    use_noted: 0,
-                },
-            );
+            catalogue.insert(id(number), entry(1, false));
         }
         catalogue
     }
@@ -409,15 +410,7 @@ mod tests {
     fn a_blob_can_be_pinned_before_it_is_stored() {
         let mut catalogue = catalogue(2, 0);
         catalogue.pin(id(0), Hash::of(b"job"));
-        catalogue.insert(
-            id(0),
-            Entry {
-                len: 1,
-                checked: true,
-                durable: false,
-                use_noted: 0,
-            },
-        );
+        catalogue.insert(id(0), entry(1, false));
         assert!(catalogue.reserve(2 * BLOCK_BYTES).is_err());
         catalogue.unpin(id(0), Hash::of(b"job"));
         assert_eq!(catalogue.reserve(2 * BLOCK_BYTES).unwrap(), [id(0)]);
@@ -428,34 +421,20 @@ mod tests {
         let mut catalogue = catalogue(100, 10);
         for number in 0..10 {
             catalogue.pin(id(number), Hash::of(&[number % 3]));
-            catalogue.insert(
-                id(number),
-                Entry {
-                    len: 5000,
-                    checked: true,
-                    durable: true,
-                    use_noted: 0,
-                },
-            );
+            catalogue.insert(id(number), entry(5000, true));
             catalogue.touch(id(number));
         }
         assert_eq!(catalogue.usage().pinned_bytes, 20 * BLOCK_BYTES);
         (0..3).for_each(|owner| catalogue.unpin_all(Hash::of(&[owner])));
         assert_eq!(catalogue.usage().pinned_bytes, 0);
         (0..10).for_each(|number| assert!(catalogue.remove(id(number))));
+        let usage = catalogue.usage();
+        assert_eq!((usage.blobs, usage.used_bytes), (0, 0));
         assert_eq!(
-            catalogue.usage(),
-            Usage {
-                blobs: 0,
-                used_bytes: 0,
-                pinned_bytes: 0,
-                quota_bytes: 100 * BLOCK_BYTES
-            }
+            (usage.pinned_bytes, usage.quota_bytes),
+            (0, 100 * BLOCK_BYTES)
         );
-        assert!(
-            catalogue.by_use.is_empty()
-                && catalogue.owners.is_empty()
-                && catalogue.pinned.is_empty()
-        );
+        assert!(catalogue.by_use.is_empty() && catalogue.owners.is_empty());
+        assert!(catalogue.pinned.is_empty());
     }
 }

@@ -6,9 +6,7 @@ use crate::{
     swarm::{PATIENT, PLENTY, Swarm, options, peer_id, wanted},
 };
 use futures::io::{AsyncReadExt, AsyncWriteExt};
-use pocketmesh_blobs::{
-    Fault, FetchError, Options, Rates, ServeError, Served, Uplink, Wanted, serve,
-};
+use pocketmesh_blobs::{Fault, FetchError, Options, ServeError, Served, Uplink, Wanted, serve};
 use pocketmesh_types::BlobId;
 use std::{
     sync::{
@@ -20,10 +18,6 @@ use std::{
 
 /// For tests in which the other end never does what we wait for.
 const IMPATIENT: Duration = Duration::from_millis(50);
-const FREE: Rates = Rates {
-    total: None,
-    per_peer: None,
-};
 const REQUEST_BYTES: usize = 53;
 
 fn answer(status: u8, len: u64, body: &[u8]) -> Vec<u8> {
@@ -49,17 +43,14 @@ async fn fetch_from_liar(wanted: Wanted, answer: Vec<u8>, closes: bool) -> Fault
             }
         }
     });
-    let fetcher = swarm.join(9, FREE);
+    let fetcher = swarm.join(9);
     let patience = if closes { PATIENT } else { IMPATIENT };
     let hasty = Options {
         patience,
         give_up: Duration::from_millis(1500),
         ..options()
     };
-    let error = fetcher
-        .fetch_with(wanted, &[1], hasty, Arc::default())
-        .await
-        .unwrap_err();
+    let error = fetcher.fetch_with(wanted, &[1], hasty).await.unwrap_err();
     let usage = fetcher.store.usage();
     assert_eq!(
         (usage.blobs, usage.used_bytes),
@@ -144,7 +135,7 @@ async fn a_provider_that_never_answers_is_asked_once() {
             }
         }
     });
-    let fetcher = swarm.join(9, FREE);
+    let fetcher = swarm.join(9);
     // The fetch must end long before the timeouts for a stalled provider and for the whole fetch.
     let options = Options {
         silence: Duration::from_millis(100),
@@ -153,10 +144,7 @@ async fn a_provider_that_never_answers_is_asked_once() {
         ..options()
     };
     let wanted = wanted(BlobId::of(b"right"), 5);
-    let error = fetcher
-        .fetch_with(wanted, &[1], options, Arc::default())
-        .await
-        .unwrap_err();
+    let error = fetcher.fetch_with(wanted, &[1], options).await.unwrap_err();
     let FetchError::NotHere { faults, .. } = error else {
         panic!("{error}")
     };
@@ -224,15 +212,9 @@ async fn missing_and_forbidden_blobs_look_alike_and_the_stream_stays_usable() {
     let public = store.put(b"public").unwrap();
     let (mut near, mut far) = pipe(1000);
     let serving = tokio::spawn(async move {
-        serve(
-            &mut far,
-            peer_id(1),
-            &store,
-            &Uplink::default(),
-            |id| id != secret,
-            PATIENT,
-        )
-        .await
+        let uplink = Uplink::default();
+        let is_public = |id| id != secret;
+        serve(&mut far, peer_id(1), &store, &uplink, is_public, PATIENT).await
     });
     for id in [secret, BlobId::of(b"absent")] {
         near.write_all(&request(id, 1, 0, 16)).await.unwrap();
@@ -245,13 +227,8 @@ async fn missing_and_forbidden_blobs_look_alike_and_the_stream_stays_usable() {
     near.read_exact(&mut head).await.unwrap();
     assert_eq!(head, *b"\x00\x06\0\0\0\0\0\0\0public");
     near.close().await.unwrap();
-    assert_eq!(
-        serving.await.unwrap().unwrap(),
-        Served {
-            requests: 3,
-            bytes: 6
-        }
-    );
+    let served = serving.await.unwrap().unwrap();
+    assert_eq!((served.requests, served.bytes), (3, 6));
 }
 
 #[tokio::test]
@@ -270,13 +247,8 @@ async fn a_server_lists_its_parts_on_request_and_for_missing_groups() {
             assert_eq!(answer[9], 0b0000_1111);
         }
     };
-    assert_eq!(
-        serve_to(client, PATIENT).await.unwrap(),
-        Served {
-            requests: 3,
-            bytes: 3
-        }
-    );
+    let served = serve_to(client, PATIENT).await.unwrap();
+    assert_eq!((served.requests, served.bytes), (3, 3));
 }
 
 #[tokio::test]
@@ -289,10 +261,8 @@ async fn a_client_that_sends_garbage_is_dropped() {
         request(whole(), 1, 0, 1)[..52].to_vec(),
     ] {
         let client = async |mut near: End| near.write_all(&garbage).await.unwrap();
-        assert!(matches!(
-            serve_to(client, PATIENT).await,
-            Err(ServeError::Malformed)
-        ));
+        let error = serve_to(client, PATIENT).await.unwrap_err();
+        assert!(matches!(error, ServeError::Malformed), "{error}");
     }
 }
 
@@ -326,8 +296,6 @@ async fn a_client_that_disconnects_during_an_answer_is_reported() {
         near.write_all(&request(whole(), 1, 0, 16)).await.unwrap();
         near.read_exact(&mut [0; 500]).await.unwrap();
     };
-    assert!(matches!(
-        serve_to(client, PATIENT).await,
-        Err(ServeError::Stream(_))
-    ));
+    let error = serve_to(client, PATIENT).await.unwrap_err();
+    assert!(matches!(error, ServeError::Stream(_)), "{error}");
 }

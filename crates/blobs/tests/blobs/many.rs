@@ -1,27 +1,62 @@
 //! One blob and many peers: interruptions, dishonest providers, swarms, full disks.
 
 use crate::{
-    store::files,
+    store::{files, open, path_of, reopen},
     swarm::{Peer, Swarm, noise, options, peer_id, wanted},
 };
 use pocketmesh_blobs::{
-    Durability, Fault, FetchError, Options, Progress, Rates, Store, Wanted, store::PutError,
+    Durability, Fault, FetchError, Fetched, Options, Progress, Rates, Store, Wanted,
+    store::PutError,
 };
 use pocketmesh_types::BlobId;
 use std::{fs, sync::Arc, time::Duration};
 
 const MIB: u64 = 1 << 20;
 const PART: u64 = 256 << 10;
-const FREE: Rates = Rates {
-    total: None,
-    per_peer: None,
-};
+
+/// A swarm, and its peer that fetches.
+fn with_fetcher() -> (Swarm, Peer) {
+    let swarm = Swarm::default();
+    let fetcher = swarm.join(9);
+    (swarm, fetcher)
+}
 
 /// A peer that has this blob.
 fn holder(swarm: &Swarm, number: u8, bytes: &[u8]) -> (Peer, BlobId) {
-    let peer = swarm.join(number, FREE);
+    let peer = swarm.join(number);
     let id = peer.store.put(bytes).unwrap();
     (peer, id)
+}
+
+/// Peer 1, which has this blob and sends `rate` bytes a second.
+fn slow_holder(swarm: &Swarm, rate: u64, bytes: &[u8]) -> (Peer, BlobId) {
+    let (home, store) = open(crate::swarm::PLENTY);
+    let id = store.put(bytes).unwrap();
+    let rates = Rates {
+        total: Some(rate),
+        per_peer: None,
+    };
+    (swarm.join_with(1, rates, home, store), id)
+}
+
+/// Fetches a blob that peer 2 has, asking peer 1 first.
+async fn fetch_past_a_silent_peer(bytes: &[u8]) -> Fetched {
+    let (swarm, fetcher) = with_fetcher();
+    // This provider never answers.
+    swarm.behave(1, |_, stream| async move {
+        std::future::pending::<()>().await;
+        drop(stream);
+    });
+    let (_quick, id) = holder(&swarm, 2, bytes);
+    let hasty = Options {
+        overdue: Duration::from_millis(20),
+        ..options()
+    };
+    let len = bytes.len() as u64;
+    let fetched = fetcher.fetch_with(wanted(id, len), &[1, 2], hasty).await;
+    let fetched = fetched.unwrap();
+    assert!(fetcher.store.get(id, len).unwrap() == bytes);
+    fetched
 }
 
 /// Waits until a fetch has verified this many bytes.
@@ -33,64 +68,40 @@ async fn until_held(progress: &Progress, bytes: u64) {
 
 #[tokio::test]
 async fn blobs_of_all_lengths_arrive_from_several_peers_and_leave_no_other_files() {
-    let swarm = Swarm::default();
-    let fetcher = swarm.join(9, FREE);
-    for len in [
-        0,
-        1,
-        16_383,
-        16_384,
-        16_385,
-        PART as usize - 1,
-        PART as usize,
-        PART as usize + 1,
-        3_000_000,
-    ] {
-        let bytes = noise(len, len as u64);
+    let (swarm, fetcher) = with_fetcher();
+    let lengths = [0, 1, 16_383, 16_384, 16_385, PART - 1, PART, PART + 1];
+    for len in lengths.into_iter().chain([3_000_000]) {
+        let bytes = noise(len, len);
         let (_one, id) = holder(&swarm, 1, &bytes);
         let (_two, _) = holder(&swarm, 2, &bytes);
-        let fetched = fetcher
-            .fetch(wanted(id, len as u64), &[1, 2])
-            .await
-            .unwrap();
-        assert_eq!(fetched.len, len as u64);
+        let fetched = fetcher.fetch(wanted(id, len), &[1, 2]).await.unwrap();
+        assert_eq!(fetched.len, len);
         assert!(fetched.faults.is_empty(), "{:?}", fetched.faults);
-        assert_eq!(fetcher.store.get(id, len as u64).unwrap(), bytes);
+        assert_eq!(fetcher.store.get(id, len).unwrap(), bytes);
         fetcher.store.verify(id).unwrap();
     }
-    assert!(
-        fs::read_dir(fetcher.home.path().join("blobs/partial"))
-            .unwrap()
-            .next()
-            .is_none()
-    );
+    let partial = fetcher.home.path().join("blobs/partial");
+    assert_eq!(fs::read_dir(partial).unwrap().count(), 0);
     assert_eq!(fetcher.store.usage().blobs, 9);
 }
 
 #[tokio::test]
 async fn the_bound_on_an_unknown_length_is_checked_against_a_proven_length() {
-    let swarm = Swarm::default();
-    let bytes = noise(3 * MIB as usize + 5, 1);
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(3 * MIB + 5, 1);
     let (_holder, id) = holder(&swarm, 1, &bytes);
-    let fetcher = swarm.join(9, FREE);
-    let error = fetcher
-        .fetch(Wanted::new(id, None, 3 * MIB), &[1])
-        .await
-        .unwrap_err();
+    let at_most = |bytes| Wanted::new(id, None, bytes);
+    let error = fetcher.fetch(at_most(3 * MIB), &[1]).await.unwrap_err();
     assert!(matches!(error, FetchError::TooLong { .. }), "{error}");
-    fetcher
-        .fetch(Wanted::new(id, None, 4 * MIB), &[7, 1])
-        .await
-        .unwrap();
+    fetcher.fetch(at_most(4 * MIB), &[7, 1]).await.unwrap();
     assert_eq!(fetcher.store.get(id, 4 * MIB).unwrap(), bytes);
 }
 
 #[tokio::test]
 async fn a_range_can_be_fetched_alone_and_the_rest_is_not_readable() {
-    let swarm = Swarm::default();
-    let bytes = noise(8 * MIB as usize, 2);
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(8 * MIB, 2);
     let (_holder, id) = holder(&swarm, 1, &bytes);
-    let fetcher = swarm.join(9, FREE);
     let range = MIB + 5..2 * MIB + 7;
     let partly = Wanted {
         bytes: Some(range.clone()),
@@ -110,24 +121,18 @@ async fn a_range_can_be_fetched_alone_and_the_rest_is_not_readable() {
 
 #[tokio::test]
 async fn a_provider_that_dies_halfway_is_replaced_without_starting_over() {
-    let swarm = Swarm::default();
-    let bytes = noise(16 * MIB as usize, 3);
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(16 * MIB, 3);
     let (first, id) = holder(&swarm, 1, &bytes);
-    let fetcher = swarm.join(9, FREE);
-    let progress = Arc::new(Progress::default());
-    let seen = progress.clone();
+    let seen = Arc::clone(&fetcher.progress);
     let other = swarm.clone();
     let killer = tokio::spawn(async move {
         until_held(&seen, 8 * MIB).await;
         other.kill(peer_id(1));
     });
     // The first provider dies while the second one is available.
-    let second = swarm.join(2, FREE);
-    second.store.put(&bytes).unwrap();
-    let fetched = fetcher
-        .fetch_with(wanted(id, 16 * MIB), &[1, 2], options(), progress)
-        .await
-        .unwrap();
+    let (_second, _) = holder(&swarm, 2, &bytes);
+    let fetched = fetcher.fetch(wanted(id, 16 * MIB), &[1, 2]).await.unwrap();
     killer.await.unwrap();
     assert!(fetcher.store.get(id, 16 * MIB).unwrap() == bytes);
     let received: u64 = fetched.from.values().sum();
@@ -137,35 +142,20 @@ async fn a_provider_that_dies_halfway_is_replaced_without_starting_over() {
 
 #[tokio::test]
 async fn a_killed_fetch_continues_where_it_stopped() {
-    let swarm = Swarm::default();
-    let bytes = noise(16 * MIB as usize, 4);
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(16 * MIB, 4);
     let (provider, id) = holder(&swarm, 1, &bytes);
-    let fetcher = swarm.join(9, FREE);
-    let progress = Arc::new(Progress::default());
-    let line = fetcher.line();
-    let store = fetcher.store.clone();
-    let seen = progress.clone();
-    let fetching = tokio::spawn(async move {
-        pocketmesh_blobs::fetch(
-            &store,
-            &line,
-            wanted(id, 16 * MIB),
-            vec![peer_id(1)],
-            options(),
-            seen,
-        )
-        .await
-    });
-    until_held(&progress, 8 * MIB).await;
+    let fetching = tokio::spawn(fetcher.fetch(wanted(id, 16 * MIB), &[1]));
+    until_held(&fetcher.progress, 8 * MIB).await;
     fetching.abort();
     let _ = fetching.await;
     let Peer { store, home, .. } = fetcher;
     drop(store);
     // This is the state after a kill: a new store on the same folder, whose data was never synced.
-    let store = Store::open(home.path().join("blobs"), 1 << 30).unwrap();
+    let store = reopen(&home, 1 << 30);
     let (held, _) = store.held(id).unwrap();
     assert!(held >= 8 * MIB && !store.contains(id));
-    let fetcher = swarm.join_with(9, FREE, home, store);
+    let fetcher = swarm.join_with(9, Rates::default(), home, store);
     fetcher.fetch(wanted(id, 16 * MIB), &[1]).await.unwrap();
     assert!(fetcher.store.get(id, 16 * MIB).unwrap() == bytes);
     let hashes = 16 * MIB / 100;
@@ -178,10 +168,9 @@ async fn a_killed_fetch_continues_where_it_stopped() {
 
 #[tokio::test]
 async fn damaged_groups_of_a_partial_blob_are_fetched_again() {
-    let swarm = Swarm::default();
-    let bytes = noise(8 * MIB as usize, 5);
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(8 * MIB, 5);
     let (_provider, id) = holder(&swarm, 1, &bytes);
-    let fetcher = swarm.join(9, FREE);
     let most = Wanted {
         bytes: Some(0..7 * MIB),
         ..wanted(id, 8 * MIB)
@@ -193,8 +182,8 @@ async fn damaged_groups_of_a_partial_blob_are_fetched_again() {
     let mut changed = fs::read(&data).unwrap();
     changed[3 * MIB as usize] ^= 1;
     fs::write(&data, changed).unwrap();
-    let store = Store::open(home.path().join("blobs"), 1 << 30).unwrap();
-    let fetcher = swarm.join_with(9, FREE, home, store);
+    let store = reopen(&home, 1 << 30);
+    let fetcher = swarm.join_with(9, Rates::default(), home, store);
     assert!(fetcher.store.read_range(id, 3 * MIB..3 * MIB + 1).is_err());
     assert_eq!(
         fetcher.store.read_range(id, MIB..MIB + 1).unwrap(),
@@ -207,10 +196,10 @@ async fn damaged_groups_of_a_partial_blob_are_fetched_again() {
 
 #[tokio::test]
 async fn a_dishonest_provider_is_named_and_does_no_harm() {
-    let swarm = Swarm::default();
-    let bytes = noise(32 * MIB as usize, 6);
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(32 * MIB, 6);
     let (_honest, id) = holder(&swarm, 1, &bytes);
-    let (_folder, liar_store) = crate::store::open(1 << 30);
+    let (_folder, liar_store) = open(1 << 30);
     liar_store.put(&bytes).unwrap();
     // Change one byte in every thousand groups of 16 KiB. The first such group is in this
     // provider's first answer, and nobody else is asked for that.
@@ -221,7 +210,6 @@ async fn a_dishonest_provider_is_named_and_does_no_harm() {
             }
         }
     });
-    let fetcher = swarm.join(9, FREE);
     let fetched = fetcher.fetch(wanted(id, 32 * MIB), &[2, 1]).await.unwrap();
     assert!(fetched.faults[&peer_id(2)].is_lie(), "{:?}", fetched.faults);
     assert!(!fetched.faults.contains_key(&peer_id(1)));
@@ -231,11 +219,11 @@ async fn a_dishonest_provider_is_named_and_does_no_harm() {
 
 #[tokio::test]
 async fn with_dishonest_providers_alone_no_wrong_byte_becomes_readable() {
-    let swarm = Swarm::default();
-    let bytes = noise(4 * MIB as usize, 7);
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(4 * MIB, 7);
     let id = BlobId::of(&bytes);
     for number in [1, 2, 3] {
-        let (folder, store) = crate::store::open(1 << 30);
+        let (folder, store) = open(1 << 30);
         store.put(&bytes).unwrap();
         // Leak the folders until the process ends. They are small.
         std::mem::forget(folder);
@@ -245,11 +233,8 @@ async fn with_dishonest_providers_alone_no_wrong_byte_becomes_readable() {
             }
         });
     }
-    let fetcher = swarm.join(9, FREE);
-    let error = fetcher
-        .fetch(wanted(id, 4 * MIB), &[1, 2, 3])
-        .await
-        .unwrap_err();
+    let all = wanted(id, 4 * MIB);
+    let error = fetcher.fetch(all, &[1, 2, 3]).await.unwrap_err();
     assert_eq!(error.liars(), [peer_id(1), peer_id(2), peer_id(3)]);
     assert!(error.to_string().contains("wrong bytes"), "{error}");
     assert!(!fetcher.store.contains(id));
@@ -266,29 +251,15 @@ async fn with_dishonest_providers_alone_no_wrong_byte_becomes_readable() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn eight_fetchers_take_little_more_than_one_copy_from_the_first_provider() {
     let swarm = Swarm::default();
-    let bytes = noise(48 * MIB as usize, 8);
+    let bytes = noise(48 * MIB, 8);
     // This provider is slow compared with the fetchers on any machine. The test asserts bytes, not
     // times.
-    let first = swarm.join(
-        1,
-        Rates {
-            total: Some(8 * MIB),
-            per_peer: None,
-        },
-    );
-    let id = first.store.put(&bytes).unwrap();
-    let fetchers: Vec<Arc<Peer>> = (11..19)
-        .map(|number| Arc::new(swarm.join(number, FREE)))
-        .collect();
+    let (first, id) = slow_holder(&swarm, 8 * MIB, &bytes);
+    let fetchers: Vec<Peer> = (11..19).map(|number| swarm.join(number)).collect();
     let fetching = fetchers.iter().map(|fetcher| {
-        let fetcher = Arc::clone(fetcher);
-        tokio::spawn(async move {
-            let others: Vec<u8> = [1]
-                .into_iter()
-                .chain((11..19).filter(|other| peer_id(*other) != fetcher.id))
-                .collect();
-            fetcher.fetch(wanted(id, 48 * MIB), &others).await
-        })
+        let mut others = vec![1];
+        others.extend((11..19).filter(|other| peer_id(*other) != fetcher.id));
+        tokio::spawn(fetcher.fetch(wanted(id, 48 * MIB), &others))
     });
     for fetched in futures::future::join_all(fetching).await {
         fetched.unwrap().unwrap();
@@ -311,77 +282,39 @@ async fn eight_fetchers_take_little_more_than_one_copy_from_the_first_provider()
 
 #[tokio::test]
 async fn an_overdue_part_is_fetched_from_another_peer() {
-    let swarm = Swarm::default();
-    let bytes = noise(2 * MIB as usize, 9);
-    // This provider never answers.
-    swarm.behave(1, |_, stream| async move {
-        std::future::pending::<()>().await;
-        drop(stream);
-    });
-    let (_quick, id) = holder(&swarm, 2, &bytes);
-    let fetcher = swarm.join(9, FREE);
-    let hasty = Options {
-        overdue: Duration::from_millis(20),
-        ..options()
-    };
-    let fetched = fetcher
-        .fetch_with(wanted(id, 2 * MIB), &[1, 2], hasty, Arc::default())
-        .await
-        .unwrap();
+    let fetched = fetch_past_a_silent_peer(&noise(2 * MIB, 9)).await;
     assert!(!fetched.from.contains_key(&peer_id(1)));
-    assert!(fetcher.store.get(id, 2 * MIB).unwrap() == bytes);
 }
 
 #[tokio::test]
 async fn a_small_blob_is_fetched_from_the_next_peer_if_the_first_does_not_answer() {
-    let swarm = Swarm::default();
-    swarm.behave(1, |_, stream| async move {
-        std::future::pending::<()>().await;
-        drop(stream);
-    });
-    let (_quick, id) = holder(&swarm, 2, b"small");
-    let fetcher = swarm.join(9, FREE);
-    let hasty = Options {
-        overdue: Duration::from_millis(20),
-        ..options()
-    };
-    fetcher
-        .fetch_with(wanted(id, 5), &[1, 2], hasty, Arc::default())
-        .await
-        .unwrap();
-    assert_eq!(fetcher.store.get(id, 5).unwrap(), b"small");
+    assert_eq!(fetch_past_a_silent_peer(b"small").await.len, 5);
 }
 
 #[tokio::test]
 async fn a_blob_that_no_peer_has_gives_a_clear_error() {
-    let swarm = Swarm::default();
+    let (swarm, fetcher) = with_fetcher();
     let (_one, _) = holder(&swarm, 1, b"something else");
-    let fetcher = swarm.join(9, FREE);
     for id in [BlobId::of(b"nothing"), BlobId::of(b"nothing either")] {
         for wanted in [wanted(id, 5_000_000), Wanted::new(id, None, 5_000_000)] {
             let error = fetcher.fetch(wanted, &[1]).await.unwrap_err();
             assert!(error.to_string().contains("does not have it"), "{error}");
         }
     }
-    let error = fetcher
-        .fetch(wanted(BlobId::of(b"nothing"), 5), &[])
-        .await
-        .unwrap_err();
-    assert!(
-        error.to_string().contains("no peer is known to have it"),
-        "{error}"
-    );
+    let nothing = wanted(BlobId::of(b"nothing"), 5);
+    let error = fetcher.fetch(nothing, &[]).await.unwrap_err().to_string();
+    assert!(error.contains("no peer is known to have it"), "{error}");
     assert_eq!(fetcher.store.usage().blobs, 0);
 }
 
 #[tokio::test]
 async fn a_full_quota_fails_the_fetch_and_keeps_other_blobs() {
     let swarm = Swarm::default();
-    let bytes = noise(4 * MIB as usize, 10);
+    let bytes = noise(4 * MIB, 10);
     let (_holder, id) = holder(&swarm, 1, &bytes);
-    let (home, store) = crate::store::open(3 * MIB);
+    let (home, store) = open(3 * MIB);
     let kept = store.put(&[7; 100_000]).unwrap();
-    let fetcher = swarm.join_with(9, FREE, home, store);
+    let fetcher = swarm.join_with(9, Rates::default(), home, store);
     let error = fetcher.fetch(wanted(id, 4 * MIB), &[1]).await.unwrap_err();
     assert!(
         matches!(error, FetchError::Store(PutError::QuotaExceeded { .. })),
@@ -393,29 +326,17 @@ async fn a_full_quota_fails_the_fetch_and_keeps_other_blobs() {
 
 #[tokio::test]
 async fn removing_a_blob_fails_its_fetch_and_it_can_be_fetched_again() {
-    let swarm = Swarm::default();
-    let bytes = noise(8 * MIB as usize, 11);
-    let first = swarm.join(
-        1,
-        Rates {
-            total: Some(4 * MIB),
-            per_peer: None,
-        },
-    );
-    let id = first.store.put(&bytes).unwrap();
-    let fetcher = swarm.join(9, FREE);
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(8 * MIB, 11);
+    let (_first, id) = slow_holder(&swarm, 4 * MIB, &bytes);
     let other = fetcher.store.put(b"another").unwrap();
-    let progress = Arc::new(Progress::default());
-    let seen = progress.clone();
+    let seen = Arc::clone(&fetcher.progress);
     let store = fetcher.store.clone();
     let remover = tokio::spawn(async move {
         until_held(&seen, MIB).await;
         assert!(store.remove(id).unwrap());
     });
-    let error = fetcher
-        .fetch_with(wanted(id, 8 * MIB), &[1], options(), progress)
-        .await
-        .unwrap_err();
+    let error = fetcher.fetch(wanted(id, 8 * MIB), &[1]).await.unwrap_err();
     assert!(
         matches!(error, FetchError::Store(PutError::Removed(_))),
         "{error}"
@@ -423,81 +344,50 @@ async fn removing_a_blob_fails_its_fetch_and_it_can_be_fetched_again() {
     remover.await.unwrap();
     assert!(fetcher.store.held(id).is_none());
     assert_eq!(fetcher.store.get(other, 10).unwrap(), b"another");
-    let quick = swarm.join(2, FREE);
-    quick.store.put(&bytes).unwrap();
+    let (_quick, _) = holder(&swarm, 2, &bytes);
     fetcher.fetch(wanted(id, 8 * MIB), &[2]).await.unwrap();
     assert!(fetcher.store.get(id, 8 * MIB).unwrap() == bytes);
 }
 
 #[tokio::test]
 async fn a_blob_removed_by_its_server_is_fetched_from_another() {
-    let swarm = Swarm::default();
-    let bytes = noise(8 * MIB as usize, 12);
-    let first = swarm.join(
-        1,
-        Rates {
-            total: Some(4 * MIB),
-            per_peer: None,
-        },
-    );
-    let id = first.store.put(&bytes).unwrap();
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(8 * MIB, 12);
+    let (first, id) = slow_holder(&swarm, 4 * MIB, &bytes);
     let (_second, _) = holder(&swarm, 2, &bytes);
-    let fetcher = swarm.join(9, FREE);
-    let progress = Arc::new(Progress::default());
-    let seen = progress.clone();
+    let seen = Arc::clone(&fetcher.progress);
     let store = first.store.clone();
     tokio::spawn(async move {
         until_held(&seen, MIB).await;
         store.remove(id).unwrap();
     });
-    fetcher
-        .fetch_with(wanted(id, 8 * MIB), &[1, 2], options(), progress)
-        .await
-        .unwrap();
+    fetcher.fetch(wanted(id, 8 * MIB), &[1, 2]).await.unwrap();
     assert!(fetcher.store.get(id, 8 * MIB).unwrap() == bytes);
 }
 
 #[tokio::test]
 async fn a_server_with_a_damaged_disk_does_not_appear_dishonest() {
-    let swarm = Swarm::default();
-    let bytes = noise(2 * MIB as usize, 13);
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(2 * MIB, 13);
     let (first, id) = holder(&swarm, 1, &bytes);
-    let file = first
-        .home
-        .path()
-        .join("blobs")
-        .join(&id.to_string()[..2])
-        .join(id.to_string());
     let mut changed = bytes.clone();
     changed[MIB as usize] ^= 1;
-    fs::write(&file, changed).unwrap();
+    fs::write(path_of(&first.home, id), changed).unwrap();
     let (_second, _) = holder(&swarm, 2, &bytes);
-    let fetcher = swarm.join(9, FREE);
     let fetched = fetcher.fetch(wanted(id, 2 * MIB), &[1, 2]).await.unwrap();
-    assert!(
-        fetched
-            .faults
-            .values()
-            .all(|fault| matches!(fault, Fault::NotHere)),
-        "{:?}",
-        fetched.faults
-    );
+    for fault in fetched.faults.values() {
+        assert!(matches!(fault, Fault::NotHere), "{fault:?}");
+    }
     assert!(fetcher.store.get(id, 2 * MIB).unwrap() == bytes);
 }
 
 #[tokio::test]
 async fn a_damaged_tree_is_rebuilt_and_a_durable_fetch_succeeds() {
-    let swarm = Swarm::default();
-    let bytes = noise(2 * MIB as usize, 14);
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(2 * MIB, 14);
     let (first, id) = holder(&swarm, 1, &bytes);
-    let tree = first
-        .home
-        .path()
-        .join("blobs")
-        .join(&id.to_string()[..2])
-        .join(format!("{id}.tree"));
+    let tree = path_of(&first.home, id).with_extension("tree");
     fs::write(&tree, b"not a tree").unwrap();
-    let fetcher = swarm.join(9, FREE);
     let durable = Wanted {
         durability: Durability::Durable,
         ..wanted(id, 2 * MIB)
@@ -544,13 +434,13 @@ async fn a_full_disk_fails_the_fetch_clearly_and_keeps_other_blobs() {
         return;
     };
     let swarm = Swarm::default();
-    let large = noise(8 * MIB as usize, 15);
-    let small = noise(3 * MIB as usize, 16);
+    let large = noise(8 * MIB, 15);
+    let small = noise(3 * MIB, 16);
     let (holder, id) = holder(&swarm, 1, &large);
     let small_id = holder.store.put(&small).unwrap();
     let store = Store::open(disk.0.join("blobs"), 1 << 30).unwrap();
-    let kept = store.put(&noise(MIB as usize, 17)).unwrap();
-    let fetcher = swarm.join_with(9, FREE, tempfile::tempdir().unwrap(), store);
+    let kept = store.put(&noise(MIB, 17)).unwrap();
+    let fetcher = swarm.join_with(9, Rates::default(), tempfile::tempdir().unwrap(), store);
 
     let error = fetcher.fetch(wanted(id, 8 * MIB), &[1]).await.unwrap_err();
     let full = |error: &std::io::Error| error.kind() == std::io::ErrorKind::StorageFull;
@@ -560,7 +450,7 @@ async fn a_full_disk_fails_the_fetch_clearly_and_keeps_other_blobs() {
     );
     assert!(error.to_string().contains("No space left"), "{error}");
     assert!(matches!(
-        fetcher.store.put(&noise(3 * MIB as usize, 18)),
+        fetcher.store.put(&noise(3 * MIB, 18)),
         Err(PutError::Io(error)) if full(&error)
     ));
 
@@ -576,10 +466,9 @@ async fn a_full_disk_fails_the_fetch_clearly_and_keeps_other_blobs() {
 
 #[tokio::test]
 async fn an_excerpt_is_served_like_a_blob_until_its_source_is_damaged() {
-    let swarm = Swarm::default();
-    let bytes = noise(MIB as usize, 19);
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(MIB, 19);
     let (holder, source) = holder(&swarm, 1, &bytes);
-    let fetcher = swarm.join(9, FREE);
     for len in [1, 16_385, 2 * PART + 5] {
         let id = holder.store.excerpt(source, 7, len).unwrap();
         assert!(!holder.store.contains(id));

@@ -22,11 +22,11 @@ pub fn open(quota_bytes: u64) -> (TempDir, Store) {
     (home, store)
 }
 
-fn reopen(home: &TempDir, quota_bytes: u64) -> Store {
+pub fn reopen(home: &TempDir, quota_bytes: u64) -> Store {
     Store::open(home.path().join("blobs"), quota_bytes).unwrap()
 }
 
-fn path_of(home: &TempDir, id: BlobId) -> PathBuf {
+pub fn path_of(home: &TempDir, id: BlobId) -> PathBuf {
     let name = id.to_string();
     home.path().join("blobs").join(&name[..2]).join(name)
 }
@@ -67,14 +67,10 @@ fn stored_blobs_are_found_by_their_hash_and_survive_reopening() {
 fn a_blob_longer_than_the_callers_limit_is_not_read() {
     let (_home, store) = open(PLENTY);
     let id = store.put(&[1; 1000]).unwrap();
-    assert!(matches!(
-        store.get(id, 999),
-        Err(GetError::TooLong {
-            len: 1000,
-            max_bytes: 999,
-            ..
-        })
-    ));
+    let Err(GetError::TooLong { len, max_bytes, .. }) = store.get(id, 999) else {
+        panic!("it is too long")
+    };
+    assert_eq!((len, max_bytes), (1000, 999));
 }
 
 #[test]
@@ -134,18 +130,11 @@ fn incomplete_blobs_are_removed_after_a_crash_and_foreign_files_are_kept() {
     let foreign = home.path().join("blobs/ab/notes.txt");
     fs::create_dir(home.path().join("blobs/ab")).unwrap();
     fs::write(&foreign, "mine").unwrap();
-    fs::write(
-        home.path().join("blobs/ab").join(id.to_string()),
-        "a blob's name in the wrong folder",
-    )
-    .unwrap();
+    let misplaced = foreign.with_file_name(id.to_string());
+    fs::write(misplaced, "a blob's name in the wrong folder").unwrap();
     let store = reopen(&home, PLENTY);
-    assert_eq!(
-        fs::read_dir(home.path().join("blobs/incoming"))
-            .unwrap()
-            .count(),
-        0
-    );
+    let incoming = home.path().join("blobs/incoming");
+    assert_eq!(fs::read_dir(incoming).unwrap().count(), 0);
     assert_eq!((store.usage().blobs, store.usage().used_bytes), (1, BLOCK));
     assert_eq!(store.get(id, 100).unwrap(), b"whole");
     assert!(foreign.exists());
@@ -221,12 +210,7 @@ fn a_blob_damaged_before_opening_is_moved_aside_at_its_first_use() {
     for id in ids {
         assert!(missing(store.get(id, 100)));
         assert!(!store.contains(id));
-        assert!(
-            home.path()
-                .join("blobs/damaged")
-                .join(id.to_string())
-                .exists()
-        );
+        assert!(home.path().join(format!("blobs/damaged/{id}")).exists());
     }
     assert_eq!(store.usage().used_bytes, 0);
     store.put(b"flipped").unwrap();
@@ -344,53 +328,40 @@ impl Notes for Shared {
     }
 }
 
-fn open_noted(home: &TempDir, quota_bytes: u64, notes: &Shared) -> Store {
-    Store::open_with_notes(
-        home.path().join("blobs"),
-        quota_bytes,
-        Box::new(notes.clone()),
-    )
-    .unwrap()
+fn open_noted(home: &TempDir, notes: &Shared) -> Store {
+    Store::open_with_notes(home.path().join("blobs"), PLENTY, Box::new(notes.clone())).unwrap()
 }
 
 #[test]
 fn a_synced_blob_is_trusted_while_its_file_is_unchanged() {
     let home = tempfile::tempdir().unwrap();
     let notes = Shared::default();
-    let store = open_noted(&home, PLENTY, &notes);
+    let store = open_noted(&home, &notes);
     let good = store.put_durable(b"good").unwrap();
     let bad = store.put_durable(b"evil").unwrap();
     drop(store);
     fs::write(path_of(&home, bad), b"live").unwrap();
-    let store = open_noted(&home, PLENTY, &notes);
+    let store = open_noted(&home, &notes);
     assert_eq!(store.get(good, 10).unwrap(), b"good");
     assert!(missing(store.get(bad, 10)));
     // Without notes the store works too, but hashes each blob at its first use.
     notes.0.lock().unwrap().clear();
-    assert_eq!(
-        open_noted(&home, PLENTY, &notes).get(good, 10).unwrap(),
-        b"good"
-    );
+    assert_eq!(open_noted(&home, &notes).get(good, 10).unwrap(), b"good");
 }
 
 #[test]
 fn invalid_notes_do_no_harm_and_notes_without_a_blob_are_removed() {
     let home = tempfile::tempdir().unwrap();
     let notes = Shared::default();
-    let store = open_noted(&home, PLENTY, &notes);
+    let store = open_noted(&home, &notes);
     let id = store.put_durable(b"here").unwrap();
     assert_eq!(notes.all().len(), 1);
     notes.set(id.as_bytes(), b"garbage");
     notes.set(b"nobody", &[7; 25]);
     drop(store);
-    let store = open_noted(&home, PLENTY, &notes);
+    let store = open_noted(&home, &notes);
     assert_eq!(store.get(id, 10).unwrap(), b"here");
-    assert!(
-        notes
-            .all()
-            .iter()
-            .all(|(key, _)| key[..] == id.as_bytes()[..])
-    );
+    assert!(notes.all().iter().all(|(key, _)| key == id.as_bytes()));
     store.remove(id).unwrap();
     assert!(notes.all().is_empty());
 }
@@ -405,11 +376,8 @@ fn blobs_kept_by_the_user_stay_across_restarts_until_released() {
     for bytes in [b"1", b"2", b"3"] {
         store.put(bytes).unwrap();
     }
-    assert!(
-        store
-            .blob(kept)
-            .is_some_and(|blob| blob.kept && blob.pinned && blob.held == blob.len)
-    );
+    let blob = store.blob(kept).unwrap();
+    assert!(blob.kept && blob.pinned && blob.held == blob.len);
     assert_eq!(store.collect().unwrap().blobs, 1);
     assert_eq!(store.list().len(), 1);
     store.release(kept).unwrap();

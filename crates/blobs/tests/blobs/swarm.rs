@@ -5,17 +5,15 @@ use crate::{
     pipe::{End, pipe},
     store::open,
 };
-use futures::io::{AsyncReadExt, AsyncWriteExt};
+use futures::{AsyncReadExt, AsyncWriteExt, future::BoxFuture};
 use pocketmesh_blobs::{
-    Connect, FetchError, Fetched, Options, Progress, Providers, Rates, Store, Uplink, Wanted,
-    fetch, serve,
+    Connect, FetchError, Fetched, Options, Progress, Rates, Store, Uplink, Wanted, fetch, serve,
 };
 use pocketmesh_types::{BlobId, PeerId};
 use std::{
     collections::BTreeMap,
     future::Future,
     io,
-    pin::Pin,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -27,7 +25,7 @@ pub const PLENTY: u64 = 1 << 32;
 pub const PATIENT: Duration = Duration::from_secs(60);
 
 /// How a peer handles a stream that another peer opens.
-type Behaviour = Arc<dyn Fn(PeerId, End) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send + Sync>;
+type Behaviour = Arc<dyn Fn(PeerId, End) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// All peers of a test, by id.
 #[derive(Clone, Default)]
@@ -42,12 +40,14 @@ pub struct Peer {
     pub store: Store,
     pub uplink: Uplink,
     pub home: TempDir,
+    /// Of its fetches.
+    pub progress: Arc<Progress>,
     swarm: Swarm,
 }
 
 /// Opens streams from one peer to the others.
 #[derive(Clone)]
-pub struct Line {
+struct Line {
     me: PeerId,
     swarm: Swarm,
 }
@@ -60,13 +60,8 @@ impl Connect for Line {
         let behaviour = behaviour.ok_or(io::ErrorKind::ConnectionRefused)?;
         let (near, far) = pipe(1 << 16);
         let serving = tokio::spawn(behaviour(self.me, far));
-        self.swarm
-            .serving
-            .lock()
-            .unwrap()
-            .entry(peer)
-            .or_default()
-            .push(serving);
+        let mut streams = self.swarm.serving.lock().unwrap();
+        streams.entry(peer).or_default().push(serving);
         Ok(near)
     }
 
@@ -92,7 +87,7 @@ pub fn options() -> Options {
 }
 
 /// Pseudorandom bytes, determined by `seed`.
-pub fn noise(len: usize, seed: u64) -> Vec<u8> {
+pub fn noise(len: u64, seed: u64) -> Vec<u8> {
     let mut state = seed | 1;
     let mut word = || {
         state ^= state << 13;
@@ -100,17 +95,15 @@ pub fn noise(len: usize, seed: u64) -> Vec<u8> {
         state ^= state << 17;
         state.to_le_bytes()
     };
-    (0..len.div_ceil(8))
-        .flat_map(|_| word())
-        .take(len)
-        .collect()
+    let bytes = (0..len.div_ceil(8)).flat_map(|_| word());
+    bytes.take(len as usize).collect()
 }
 
 impl Swarm {
     /// Adds an honest peer with an empty store.
-    pub fn join(&self, number: u8, rates: Rates) -> Peer {
+    pub fn join(&self, number: u8) -> Peer {
         let (home, store) = open(PLENTY);
-        self.join_with(number, rates, home, store)
+        self.join_with(number, Rates::default(), home, store)
     }
 
     /// Adds an honest peer with an existing store.
@@ -131,6 +124,7 @@ impl Swarm {
             store,
             uplink,
             home,
+            progress: Arc::default(),
             swarm: self.clone(),
         }
     }
@@ -193,45 +187,27 @@ impl Swarm {
     /// Kills a peer. Its streams break, and no new ones can be opened.
     pub fn kill(&self, peer: PeerId) {
         self.peers.lock().unwrap().remove(&peer);
-        let serving = self
-            .serving
-            .lock()
-            .unwrap()
-            .remove(&peer)
-            .unwrap_or_default();
-        serving.iter().for_each(JoinHandle::abort);
+        let serving = self.serving.lock().unwrap().remove(&peer);
+        serving.iter().flatten().for_each(JoinHandle::abort);
     }
 }
 
+/// A fetch that can be awaited or spawned.
+type Fetching = BoxFuture<'static, Result<Fetched, FetchError>>;
+
 impl Peer {
-    pub fn line(&self) -> Line {
-        Line {
+    pub fn fetch(&self, wanted: Wanted, from: &[u8]) -> Fetching {
+        self.fetch_with(wanted, from, options())
+    }
+
+    pub fn fetch_with(&self, wanted: Wanted, from: &[u8], options: Options) -> Fetching {
+        let known: Vec<PeerId> = from.iter().copied().map(peer_id).collect();
+        let store = self.store.clone();
+        let progress = Arc::clone(&self.progress);
+        let line = Line {
             me: self.id,
             swarm: self.swarm.clone(),
-        }
-    }
-
-    pub async fn fetch(&self, wanted: Wanted, from: &[u8]) -> Result<Fetched, FetchError> {
-        self.fetch_with(wanted, from, options(), Arc::default())
-            .await
-    }
-
-    pub async fn fetch_with(
-        &self,
-        wanted: Wanted,
-        from: &[u8],
-        options: Options,
-        progress: Arc<Progress>,
-    ) -> Result<Fetched, FetchError> {
-        let known: Vec<PeerId> = from.iter().map(|number| peer_id(*number)).collect();
-        fetch(
-            &self.store,
-            &self.line(),
-            wanted,
-            Providers::from(known),
-            options,
-            progress,
-        )
-        .await
+        };
+        Box::pin(async move { fetch(&store, &line, wanted, known, options, progress).await })
     }
 }

@@ -110,35 +110,25 @@ mod tests {
     }
 
     fn share(me: u8, parts: u32, now: Instant) -> Share {
-        let co_fetchers = (1..=4).filter(|&number| number != me).map(peer).collect();
-        Share::of(
-            &Sharing {
-                me: peer(me),
-                source: SOURCE,
-                co_fetchers,
-            },
-            0..parts,
-            now,
-        )
+        let sharing = Sharing {
+            me: peer(me),
+            source: SOURCE,
+            co_fetchers: (1..=4).filter(|&number| number != me).map(peer).collect(),
+        };
+        Share::of(&sharing, 0..parts, now)
     }
 
     #[test]
     fn every_part_has_the_same_home_for_all_fetchers() {
         let now = Instant::now();
         let shares: Vec<Share> = (1..=4).map(|me| share(me, 400, now)).collect();
-        assert!((0..400).all(|part| {
-            shares
-                .iter()
-                .filter(|share| share.allows(SOURCE, part, false))
-                .count()
-                == 1
-        }));
-        assert!(
-            shares
-                .iter()
-                .all(|share| (60..140).contains(&share.mine.len())),
-            "{shares:?}"
-        );
+        for part in 0..400 {
+            let is_home = |share: &&Share| share.allows(SOURCE, part, false);
+            assert_eq!(shares.iter().filter(is_home).count(), 1, "part {part}");
+        }
+        for share in &shares {
+            assert!((60..140).contains(&share.mine.len()), "{share:?}");
+        }
         assert!(
             (0..400).all(|part| shares[0].allows(peer(2), part, false)),
             "co-fetchers may be asked for any part"

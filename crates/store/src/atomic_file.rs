@@ -208,11 +208,8 @@ mod tests {
             let threads: Vec<_> = (0..8)
                 .map(|index| scope.spawn(move || created(index)))
                 .collect();
-            threads
-                .into_iter()
-                .map(|thread| thread.join().unwrap())
-                .filter(|won| *won)
-                .count()
+            let ended = threads.into_iter().map(|thread| thread.join().unwrap());
+            ended.filter(|won| *won).count()
         });
         assert_eq!(winners, 1);
         assert_eq!(fs::read(&path).unwrap().len(), 32);

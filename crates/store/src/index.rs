@@ -329,11 +329,8 @@ mod tests {
     #[test]
     fn sled_is_not_called_again_after_a_panic() {
         let home = tempfile::tempdir().unwrap();
-        let (index, _) = Index::open(
-            &FolderLock::acquire(home.path()).unwrap(),
-            CACHE_BYTES_DEFAULT,
-        )
-        .unwrap();
+        let lock = FolderLock::acquire(home.path()).unwrap();
+        let (index, _) = Index::open(&lock, CACHE_BYTES_DEFAULT).unwrap();
         let tree = index.tree("peers").unwrap();
         tree.put(b"key", b"value").unwrap();
         let broken = index

@@ -27,14 +27,11 @@ fn payload(number: u64) -> Vec<u8> {
 
 fn open(folder: &Path) -> (Opened, Vec<Vec<u8>>) {
     let mut payloads = Vec::new();
-    let opened = Journal::open(
-        &FolderLock::acquire(folder).unwrap(),
-        Hash::of(b"test"),
-        |_, payload| {
-            payloads.push(payload.to_vec());
-            Ok(())
-        },
-    );
+    let lock = FolderLock::acquire(folder).unwrap();
+    let opened = Journal::open(&lock, Hash::of(b"test"), |_, payload| {
+        payloads.push(payload.to_vec());
+        Ok(())
+    });
     (opened.unwrap(), payloads)
 }
 

@@ -33,15 +33,12 @@ struct State {
 
 impl Default for State {
     fn default() -> Self {
-        let unlimited = usize::MAX;
-        let write_bytes_max = unlimited;
-        let space = unlimited;
         Self {
             bytes: vec![],
             synced: 0,
             syncs: 0,
-            write_bytes_max,
-            space,
+            write_bytes_max: usize::MAX,
+            space: usize::MAX,
             failing_sync: None,
             hold: false,
         }
@@ -118,13 +115,8 @@ fn header() -> Header {
 fn start(change: impl FnOnce(&mut State)) -> (Journal, Events, Arc<Script>) {
     let script = Arc::new(Script::default());
     script.set(change);
-    let (journal, events) = Journal::start(
-        FaultyDisk(script.clone()),
-        Chain::new(&header()),
-        None,
-        None,
-    )
-    .unwrap();
+    let disk = FaultyDisk(script.clone());
+    let (journal, events) = Journal::start(disk, Chain::new(&header()), None, None).unwrap();
     (journal, events, script)
 }
 

@@ -1,17 +1,14 @@
 //! Payments in a real journal: read back, audited, and tampered with.
 
+use crate::{index, journal::close};
 use pocketmesh_ledger::{
     Accounts, Audit, Entry, Record,
     audit::Report,
     record::{Content, Opened, Payment},
 };
-use pocketmesh_store::{
-    FolderLock, Index, Journal,
-    index::CACHE_BYTES_DEFAULT,
-    journal::{Event, OpenError},
-};
+use pocketmesh_store::{FolderLock, Index, Journal, journal::OpenError};
 use pocketmesh_types::{
-    Bytes, Charge, Credits, Fuel, Hash, JobId, Lane, LeaseId, PaymentAck, PerGib, Price, Receipt,
+    Bytes, Charge, Credits, Fuel, Hash, JobId, Lane, LeaseId, PaymentAck, Price, Receipt,
     ReceiptId, Signed, Statement, TaskCharge, Voucher, VoucherId,
 };
 use pocketmesh_wire::{Key, Signer, Strict, cbor, statement};
@@ -42,19 +39,14 @@ fn payment(payer: &Accounts, start: u32) -> Payment {
             lease: LeaseId(Hash::of(b"lease")),
             tasks: vec![(start, start + 10)],
             fuel: Fuel(1_000),
-            bytes: 0,
             price: Price(5),
-            per_gib: PerGib(0),
-            fee: Credits(0),
             results: Hash::of(b"results"),
+            ..TaskCharge::default()
         }),
     };
     let id = ReceiptId(statement::id(&Statement::Receipt(receipt.clone())));
-    let next = payer
-        .given(&payee, Lane(0))
-        .0
-        .with([(id, receipt.total().unwrap())])
-        .unwrap();
+    let (given, _) = payer.given(&payee, Lane(0));
+    let next = given.with([(id, receipt.total().unwrap())]).unwrap();
     let voucher = Voucher {
         client,
         payee,
@@ -62,31 +54,24 @@ fn payment(payer: &Accounts, start: u32) -> Payment {
         cumulative: next.cumulative(),
         receipts_root: next.root(),
     };
-    sealed(receipt, voucher, &self::client())
-}
-
-fn sealed(receipt: Receipt, voucher: Voucher, by: &Key) -> Payment {
-    let receipts = vec![statement::seal(&Statement::Receipt(receipt), by)];
     Payment {
-        receipts,
-        voucher: statement::seal(&Statement::Voucher(voucher), by),
+        receipts: vec![statement::seal(
+            &Statement::Receipt(receipt),
+            &self::client(),
+        )],
+        voucher: statement::seal(&Statement::Voucher(voucher), &self::client()),
     }
 }
 
 fn ack(cumulative: u128, by: &Key) -> Bytes {
-    let voucher = VoucherId(Hash::of(b"voucher"));
-    let client = client().peer();
-    let payee = worker().peer();
-    statement::seal(
-        &Statement::PaymentAck(PaymentAck {
-            voucher,
-            client,
-            payee,
-            lane: Lane(0),
-            cumulative: Credits(cumulative),
-        }),
-        by,
-    )
+    let ack = PaymentAck {
+        voucher: VoucherId(Hash::of(b"voucher")),
+        client: client().peer(),
+        payee: worker().peer(),
+        lane: Lane(0),
+        cumulative: Credits(cumulative),
+    };
+    statement::seal(&Statement::PaymentAck(ack), by)
 }
 
 /// Five records of the client: three payments, an acknowledgement, and forfeited seats.
@@ -99,13 +84,10 @@ fn records() -> Vec<Record> {
         records.push(record);
     }
     records.push(Record::new(Content::Acknowledged(ack(15_000, &worker()))));
-    let job = JobId(Hash::of(b"job"));
-    let client = client().peer();
-    let payee = worker().peer();
     records.push(Record::new(Content::Forfeited {
-        job,
-        client,
-        payee,
+        job: JobId(Hash::of(b"job")),
+        client: client().peer(),
+        payee: worker().peer(),
         tasks: vec![(30, 40)],
     }));
     records
@@ -113,14 +95,11 @@ fn records() -> Vec<Record> {
 
 fn write(folder: &Path, payloads: impl IntoIterator<Item = Vec<u8>>) {
     let lock = FolderLock::acquire(folder).unwrap();
-    let opened = Journal::open(&lock, Hash::of(b"network"), |_, _| Ok(())).unwrap();
-    let mut events = opened.events;
+    let mut opened = Journal::open(&lock, Hash::of(b"network"), |_, _| Ok(())).unwrap();
     for payload in payloads {
-        opened.journal.append(payload, 1).unwrap();
-        assert_eq!(events.blocking_recv(), Some(Event::Stored(vec![1])));
+        crate::journal::append(&mut opened, &payload);
     }
-    opened.journal.close();
-    while events.blocking_recv().is_some() {}
+    close(opened);
 }
 
 /// Audits the journal of a folder.
@@ -131,9 +110,7 @@ fn audit(folder: &Path) -> Result<Report, OpenError> {
         let record: Record = cbor::decode(payload, 1 << 20)?;
         Ok(audit.take(sequence, &record, &open_sealed)?)
     })?;
-    opened.journal.close();
-    let mut events = opened.events;
-    while events.blocking_recv().is_some() {}
+    close(opened);
     Ok(audit.finish())
 }
 
@@ -155,13 +132,9 @@ fn the_audit_of_an_honest_journal_yields_the_balances_of_its_accounts() {
     for record in records() {
         accounts.apply(&record.open(&open_sealed).unwrap()).unwrap();
     }
-    assert_eq!(
-        report,
-        Report {
-            records: 5,
-            standings: vec![(worker().peer(), accounts.standing(&worker().peer()))]
-        }
-    );
+    let standings = [(worker().peer(), accounts.standing(&worker().peer()))];
+    assert_eq!(report.records, 5);
+    assert_eq!(report.standings, standings);
     assert_eq!(report.standings[0].1.owed_by_us, Credits(15_000));
 }
 
@@ -175,65 +148,45 @@ fn paid(record: &mut Record) -> &mut Payment {
 /// The owner of a journal can compute a valid chain for any records, but not a valid history.
 #[test]
 fn the_audit_names_the_first_bad_record_and_its_fault() {
-    let complaint = |change: &dyn Fn(&mut Vec<Record>)| {
+    let is_bad = |number: u64, fault: &str, change: &dyn Fn(&mut Vec<Record>)| {
         let mut records = records();
         change(&mut records);
-        complaint_about(records)
+        let complaint = complaint_about(records);
+        let expected = format!("record {number} of the journal is bad: {fault}");
+        assert!(
+            complaint.contains(&expected),
+            "{complaint}\nnot: {expected}"
+        );
     };
-    let expect = |complaint: String, expected: &str| {
-        assert!(complaint.contains(expected), "{complaint}\nnot: {expected}")
-    };
-    let flipped = complaint(&|records| {
-        let voucher = &mut paid(&mut records[1]).voucher;
-        let last = voucher.len() - 1;
-        voucher.0[last] ^= 1;
+    let fault = "its voucher 0 cannot be relied upon: its signature is wrong";
+    is_bad(1, fault, &|records| {
+        *paid(&mut records[1]).voucher.0.last_mut().unwrap() ^= 1
     });
-    expect(
-        flipped,
-        "record 1 of the journal is bad: its voucher 0 cannot be relied upon: its signature is \
-         wrong",
-    );
-    expect(
-        complaint(&|records| drop(records.remove(1))),
-        "record 1 of the journal is bad: the voucher does not follow: its sum is 15000 \
-         atto-credits, but with its receipts it should be 10000",
-    );
-    expect(
-        complaint(&|records| records[1] = records[0].clone()),
-        "record 1 of the journal is bad: it repeats an earlier one",
-    );
-    expect(
-        complaint(&|records| records.swap(0, 1)),
-        "record 0 of the journal is bad: the voucher does not follow",
-    );
-    expect(
-        complaint(&|records| records[2].v = 2),
-        "record 2 of the journal is bad: it has version 2, and this release reads version 1",
-    );
-    let by_worker =
-        complaint(&|records| records[3].content = Content::Acknowledged(ack(15_000, &client())));
-    expect(
-        by_worker,
-        "record 3 of the journal is bad: its acknowledgement 0 cannot be relied upon: it is signed \
-         by a peer that cannot make it",
-    );
-    let too_much =
-        complaint(&|records| records[3].content = Content::Acknowledged(ack(15_001, &worker())));
-    expect(too_much, "record 3 of the journal is bad: it acknowledges");
-    let receipt = complaint(&|records| {
+    let fault = "the voucher does not follow: its sum is 15000 atto-credits, but with its receipts \
+                 it should be 10000";
+    is_bad(1, fault, &|records| drop(records.remove(1)));
+    let fault = "it repeats an earlier one";
+    is_bad(1, fault, &|records| records[1] = records[0].clone());
+    let fault = "the voucher does not follow";
+    is_bad(0, fault, &|records| records.swap(0, 1));
+    let fault = "it has version 2, and this release reads version 1";
+    is_bad(2, fault, &|records| records[2].v = 2);
+    let fault = "its acknowledgement 0 cannot be relied upon: it is signed by a peer that cannot \
+                 make it";
+    is_bad(3, fault, &|records| {
+        records[3].content = Content::Acknowledged(ack(15_000, &client()))
+    });
+    is_bad(3, "it acknowledges", &|records| {
+        records[3].content = Content::Acknowledged(ack(15_001, &worker()))
+    });
+    let fault = "the voucher does not follow: its root does not cover the receipts of its lane";
+    is_bad(0, fault, &|records| {
         paid(&mut records[0]).receipts[0] = paid(&mut records[1].clone()).receipts[0].clone()
     });
-    expect(
-        receipt,
-        "record 0 of the journal is bad: the voucher does not follow: its root does not cover the \
-         receipts of its lane",
-    );
-    let kind = complaint(&|records| paid(&mut records[0]).voucher = ack(1, &worker()));
-    expect(
-        kind,
-        "record 0 of the journal is bad: its voucher 0 cannot be relied upon: it is a statement of \
-         another kind",
-    );
+    let fault = "its voucher 0 cannot be relied upon: it is a statement of another kind";
+    is_bad(0, fault, &|records| {
+        paid(&mut records[0]).voucher = ack(1, &worker())
+    });
 }
 
 #[test]
@@ -243,12 +196,8 @@ fn a_seat_that_is_paid_twice_is_detected_despite_valid_signatures() {
     accounts.apply(&first.open(&open_sealed).unwrap()).unwrap();
     let second = Record::new(Content::Paid(payment(&accounts, 5)));
     let complaint = complaint_about(vec![first, second]);
-    assert!(
-        complaint.contains(
-            "record 1 of the journal is bad: receipt 0 cannot be paid: tasks 5 to 15 of job"
-        ),
-        "{complaint}"
-    );
+    let fault = "record 1 of the journal is bad: receipt 0 cannot be paid: tasks 5 to 15 of job";
+    assert!(complaint.contains(fault), "{complaint}");
 }
 
 #[test]
@@ -258,12 +207,8 @@ fn both_sides_of_a_payment_arrive_at_the_same_balance() {
     let sent: Opened = payment(&payer, 0).open(&open_sealed).unwrap();
     payer.apply(&Entry::Paid(sent.clone())).unwrap();
     payee.apply(&Entry::Received(sent)).unwrap();
-    let gives = payer.standing(&worker().peer());
-    let gets = payee.standing(&client().peer());
-    assert_eq!(
-        (gives.owed_by_us, gets.owes_us),
-        (Credits(5_000), Credits(5_000))
-    );
+    assert_eq!(payer.standing(&worker().peer()).owed_by_us, Credits(5_000));
+    assert_eq!(payee.standing(&client().peer()).owes_us, Credits(5_000));
 }
 
 fn tree_of(report: &Report, index: &Index) -> Vec<(Vec<u8>, Vec<u8>)> {
@@ -281,14 +226,7 @@ fn tree_of(report: &Report, index: &Index) -> Vec<(Vec<u8>, Vec<u8>)> {
 fn a_lost_index_of_balances_can_be_rebuilt_from_the_journal() {
     let home = tempfile::tempdir().unwrap();
     write(home.path(), records().iter().map(cbor::encode));
-    let index = || {
-        Index::open(
-            &FolderLock::acquire(home.path()).unwrap(),
-            CACHE_BYTES_DEFAULT,
-        )
-        .unwrap()
-        .0
-    };
+    let index = || index::open(home.path()).0;
     let report = audit(home.path()).unwrap();
     let before = tree_of(&report, &index());
     std::fs::write(home.path().join("index/db"), b"junk").unwrap();

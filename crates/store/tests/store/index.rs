@@ -6,7 +6,7 @@ use pocketmesh_store::{
 };
 use std::{fs, path::Path, thread, time::Duration};
 
-fn open(folder: &Path) -> (Index, Condition) {
+pub fn open(folder: &Path) -> (Index, Condition) {
     Index::open(&FolderLock::acquire(folder).unwrap(), CACHE_BYTES_DEFAULT).unwrap()
 }
 
@@ -55,12 +55,9 @@ fn copy_folder(from: &Path, to: &Path) {
 }
 
 fn pairs(index: &Index, prefix: &[u8]) -> usize {
-    index
-        .tree("peers")
-        .unwrap()
-        .scan_prefix(prefix)
-        .inspect(|pair| assert!(pair.is_ok()))
-        .count()
+    let tree = index.tree("peers").unwrap();
+    let pairs = tree.scan_prefix(prefix);
+    pairs.inspect(|pair| assert!(pair.is_ok())).count()
 }
 
 #[test]
@@ -134,18 +131,8 @@ fn a_truncated_or_overwritten_file_is_read_or_rebuilt_without_a_panic() {
     fill_as_a_crash_leaves_it(original.path(), crashed.path());
     let bytes = fs::read(crashed.path().join("index/db")).unwrap();
     let mut damaged = Vec::new();
-    for cut in [
-        1,
-        16,
-        100,
-        512,
-        1000,
-        3000,
-        4096,
-        1 << 19,
-        1 << 20,
-        2_000_000,
-    ] {
+    let short_cuts = [1, 16, 100, 512, 1000, 3000, 4096];
+    for cut in short_cuts.into_iter().chain([1 << 19, 1 << 20, 2_000_000]) {
         damaged.push(bytes[..bytes.len().saturating_sub(cut)].to_vec());
     }
     for part in 0..12 {

@@ -2,7 +2,7 @@
 
 use pocketmesh_store::{
     FolderLock, Journal,
-    journal::{Event, Events, FILE_NAME, OpenError, Opened, scan},
+    journal::{Event, FILE_NAME, OpenError, Opened, scan},
 };
 use pocketmesh_types::Hash;
 use std::{fs, path::Path};
@@ -24,18 +24,14 @@ fn open(folder: &Path) -> Result<(Opened, Vec<Vec<u8>>), OpenError> {
     Ok((opened, payloads))
 }
 
-fn append(opened: &mut Opened, payload: &[u8]) {
+pub fn append(opened: &mut Opened, payload: &[u8]) {
     opened.journal.append(payload.to_vec(), 1).unwrap();
     assert_eq!(opened.events.blocking_recv(), Some(Event::Stored(vec![1])));
 }
 
-fn close(opened: Opened) {
+pub fn close(mut opened: Opened) {
     opened.journal.close();
-    drain(opened.events);
-}
-
-fn drain(mut events: Events) {
-    while events.blocking_recv().is_some() {}
+    while opened.events.blocking_recv().is_some() {}
 }
 
 /// A journal of three batches, closed in order (`sealed`) or left as after a crash.
@@ -140,12 +136,8 @@ fn opening_fails_if_the_caller_rejects_a_record() {
     let Err(error @ OpenError::Rejected { sequence: 1, .. }) = error else {
         panic!("the record was accepted")
     };
-    assert!(
-        error
-            .to_string()
-            .contains("another version of the program may have written it"),
-        "{error}"
-    );
+    let hint = "another version of the program may have written it";
+    assert!(error.to_string().contains(hint), "{error}");
 }
 
 #[test]

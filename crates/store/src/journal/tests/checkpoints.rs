@@ -31,19 +31,14 @@ fn open(folder: &Path) -> (Opened, Accounts) {
             Ok(fold(&mut accounts, payload)?)
         }
     };
-    (
-        Journal::open_with_checkpoints(&lock, context(), visit, TestCondenser).unwrap(),
-        accounts,
-    )
+    let opened = Journal::open_with_checkpoints(&lock, context(), visit, TestCondenser);
+    (opened.unwrap(), accounts)
 }
 
 /// Appends `count` records, and returns how many checkpoints were taken in the meantime.
 fn append(opened: Opened, generator: &mut RecordGenerator, count: u64) -> u64 {
-    let Opened {
-        journal,
-        mut events,
-        ..
-    } = opened;
+    let journal = opened.journal;
+    let mut events = opened.events;
     let mut checkpoints = 0;
     let mut stored = 0;
     for token in 0..count {
@@ -87,11 +82,8 @@ fn a_start_reads_only_the_last_checkpoint_and_the_records_after_it() {
     // A checkpoint is taken between batches, so the records of one batch may exceed the limit. The
     // checkpoint itself has about ten records.
     let most = REPLACED_MAX + 4_096 + 20;
-    assert!(
-        opened.recovered.records <= most,
-        "{} records were read",
-        opened.recovered.records
-    );
+    let read = opened.recovered.records;
+    assert!(read <= most, "{read} records were read");
     assert!(
         opened.recovered.next_sequence > 9 * REPLACED_MAX,
         "the numbers continue"
@@ -109,22 +101,13 @@ fn archived_segments_are_complete_and_the_oldest_are_removed_first() {
     let mut next = 0;
     for segment in &mut kept {
         assert_eq!(segment.first_sequence, next, "no segment is missing");
-        next = segment
-            .scan(context(), |_, _| Ok(()))
-            .unwrap()
-            .next_sequence;
+        let scanned = segment.scan(context(), |_, _| Ok(())).unwrap();
+        next = scanned.next_sequence;
     }
-    let first_of = |kept: &[Segment]| {
-        kept.iter()
-            .map(|segment| segment.first_sequence)
-            .collect::<Vec<_>>()
-    };
-    let before = first_of(&kept);
+    let first = |segment: &Segment| segment.first_sequence;
     trim_archive(home.path(), 0).unwrap();
     let left = segments(home.path(), context()).unwrap();
-    assert_eq!(
-        first_of(&left),
-        before[before.len() - 1..],
-        "the journal itself stays"
-    );
+    let left: Vec<u64> = left.iter().map(first).collect();
+    let newest = first(kept.last().unwrap());
+    assert_eq!(left, [newest], "the journal itself stays");
 }

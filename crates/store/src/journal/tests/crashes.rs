@@ -28,6 +28,7 @@ use pocketmesh_ledger::{Accounts, journal::Chain};
 use pocketmesh_types::Hash;
 use std::{
     collections::BTreeMap,
+    ops::Range,
     path::{Path, PathBuf},
 };
 
@@ -94,11 +95,8 @@ struct WorkloadRun {
 }
 
 fn up_to(marks: &[(usize, usize)], call: usize) -> usize {
-    marks
-        .iter()
-        .take_while(|(from, _)| *from <= call)
-        .last()
-        .map_or(0, |(_, count)| *count)
+    let reached = marks.iter().take_while(|(from, _)| *from <= call);
+    reached.last().map_or(0, |(_, count)| *count)
 }
 
 fn workload() -> WorkloadRun {
@@ -120,13 +118,9 @@ fn workload() -> WorkloadRun {
         if operation % REPLACED_EVERY == 0 {
             version += 1;
             replacing.push((files.calls_count() + 1, version));
-            atomic_file::replace_in(
-                &files,
-                Path::new(SMALL_FILE),
-                &version_bytes(version),
-                Access::Everyone,
-            )
-            .unwrap();
+            let bytes = version_bytes(version);
+            let path = Path::new(SMALL_FILE);
+            atomic_file::replace_in(&files, path, &bytes, Access::Everyone).unwrap();
             replaced.push((files.calls_count(), version));
             continue;
         }
@@ -188,7 +182,24 @@ struct Checker<'a> {
     folded: BTreeMap<(usize, usize), Vec<Balance>>,
 }
 
-impl Checker<'_> {
+impl<'a> Checker<'a> {
+    /// Crashes in every way at each of these calls.
+    fn crashing_at(calls: Range<usize>, run: &'a WorkloadRun) -> Self {
+        let mut checker = Self {
+            run,
+            points: 0,
+            inner_points: 0,
+            violations: Vec::new(),
+            folded: BTreeMap::new(),
+        };
+        for call in calls {
+            for mode in ways(call) {
+                checker.crash_at(call, mode);
+            }
+        }
+        checker
+    }
+
     /// Opens what a crash at `call` leaves behind, crashes during that recovery, too, and opens
     /// again.
     fn crash_at(&mut self, call: usize, mode: CrashMode) {
@@ -255,22 +266,15 @@ impl Checker<'_> {
             || found > most
             || opened.payloads[..] != run.payloads[summary..found.min(most)]
         {
-            self.violation(
-                place,
-                &format!(
-                    "found {found} records, expected {least} to {most}, or their contents differ"
-                ),
-            );
+            let what = format!("found {found} records, expected {least} to {most}");
+            self.violation(place, &format!("{what}, or their contents differ"));
             return None;
         }
         let balances = self.folded.entry((summary, found)).or_insert_with(|| {
             let mut accounts = Accounts::new(ME);
-            opened
-                .summary
-                .contents
-                .iter()
-                .chain(&opened.payloads)
-                .for_each(|payload| fold(&mut accounts, payload).unwrap());
+            for payload in opened.summary.contents.iter().chain(&opened.payloads) {
+                fold(&mut accounts, payload).unwrap();
+            }
             assert!(accounts.books().are_balanced());
             balances(&accounts)
         });
@@ -332,25 +336,13 @@ fn ways(call: usize) -> [CrashMode; 6] {
 #[test]
 fn a_crash_before_any_call_loses_nothing_that_was_acknowledged() {
     let run = workload();
-    let mut checker = Checker {
-        run: &run,
-        points: 0,
-        inner_points: 0,
-        violations: Vec::new(),
-        folded: BTreeMap::new(),
-    };
-    for call in 0..=run.calls.len() {
-        ways(call)
-            .into_iter()
-            .for_each(|mode| checker.crash_at(call, mode));
-    }
     let Checker {
         points,
         inner_points,
         violations,
         folded,
         ..
-    } = checker;
+    } = Checker::crashing_at(0..run.calls.len() + 1, &run);
     println!(
         "{OPERATIONS} operations, {} calls: {points} crashes, {inner_points} more during recovery, \
          {} different outcomes, {} violations",
@@ -374,30 +366,11 @@ fn a_crash_before_any_call_loses_nothing_that_was_acknowledged() {
 #[test]
 fn the_checker_detects_a_missing_sync() {
     let mut run = workload();
-    let journal_syncs = |call: &Call| matches!(call, Call::Sync(_));
-    let at = run
-        .calls
-        .iter()
-        .enumerate()
-        .filter(|(_, call)| journal_syncs(call))
-        .nth(40)
-        .map(|(at, _)| at)
-        .unwrap();
+    let is_sync = |at: &usize| matches!(run.calls[*at], Call::Sync(_));
+    let at = (0..run.calls.len()).filter(is_sync).nth(40).unwrap();
     // Replace the sync by a call without effect.
     run.calls[at] = Call::SyncFolder;
-    let mut checker = Checker {
-        run: &run,
-        points: 0,
-        inner_points: 0,
-        violations: Vec::new(),
-        folded: BTreeMap::new(),
-    };
-    for call in at..at + 3 {
-        ways(call)
-            .into_iter()
-            .for_each(|mode| checker.crash_at(call, mode));
-    }
-    assert!(!checker.violations.is_empty());
+    assert!(!Checker::crashing_at(at..at + 3, &run).violations.is_empty());
 }
 
 /// A small journal of payments that was closed in order, and its mark from before the seal.
@@ -413,14 +386,11 @@ fn small_journal() -> (Image, Vec<Vec<u8>>, Mark) {
     }
     let marked = open(&Memory::of(&files.image())).unwrap().recovered;
     log.seal().unwrap();
-    (
-        files.image(),
-        payloads,
-        Mark {
-            next_sequence: marked.next_sequence,
-            chain: Some(marked.chain),
-        },
-    )
+    let mark = Mark {
+        next_sequence: marked.next_sequence,
+        chain: Some(marked.chain),
+    };
+    (files.image(), payloads, mark)
 }
 
 fn altered(image: &Image, change: impl FnOnce(&mut Vec<u8>)) -> Memory {
@@ -515,20 +485,11 @@ fn an_older_or_different_journal_is_detected() {
         next_sequence: mark.next_sequence,
         ..recovered
     };
-    assert!(
-        mark.check(&same_length)
-            .unwrap_err()
-            .to_string()
-            .contains("but different ones")
-    );
-    assert_eq!(
-        Mark {
-            chain: None,
-            ..mark
-        }
-        .check(&same_length),
-        Ok(())
-    );
+    let message = mark.check(&same_length).unwrap_err().to_string();
+    assert!(message.contains("but different ones"), "{message}");
+    let mut without_chain = mark;
+    without_chain.chain = None;
+    assert_eq!(without_chain.check(&same_length), Ok(()));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use pocketmesh_ledger::{
     record::{Content, Opened, Payment},
 };
 use pocketmesh_types::{
-    Bytes, Charge, Credits, Fuel, Hash, JobId, LeaseId, PaymentAck, PeerId, PerGib, Price, Receipt,
+    Bytes, Charge, Credits, Fuel, Hash, JobId, LeaseId, PaymentAck, PeerId, Price, Receipt,
     ReceiptId, Signed, Statement, TaskCharge, Voucher, VoucherId,
 };
 use pocketmesh_wire::{Signer, Verifier, cbor, statement};
@@ -73,17 +73,12 @@ pub struct Balance {
 
 /// The visible state of all accounts.
 pub fn balances(accounts: &Accounts) -> Vec<Balance> {
-    let with = |number| {
-        let peer = peer(number);
-        let given = accounts.given(&peer, LANE);
-        let received = accounts.received(&peer, LANE);
-        Balance {
-            standing: accounts.standing(&peer),
-            given,
-            received,
-        }
+    let with = |peer| Balance {
+        standing: accounts.standing(&peer),
+        given: accounts.given(&peer, LANE),
+        received: accounts.received(&peer, LANE),
     };
-    (1..=PEERS).map(with).collect()
+    (1..=PEERS).map(peer).map(with).collect()
 }
 
 /// Generates one valid record after another.
@@ -135,32 +130,22 @@ impl RecordGenerator {
         for _ in 0..count {
             let start = self.next_task;
             self.next_task += 10;
-            let job = JobId(Hash::of(b"job"));
-            let lease = LeaseId(Hash::of(&client.0));
-            let fuel = Fuel(self.rng.below(1 << 20));
-            let results = Hash::of(&start.to_le_bytes());
-            let tasks = vec![(start, start + 3), (start + 4, start + 5)];
-            let price = Price(900);
             let receipt = Receipt {
                 client,
                 payee,
                 lane: LANE,
                 charge: Charge::Tasks(TaskCharge {
-                    job,
-                    lease,
-                    tasks,
-                    fuel,
-                    bytes: 0,
-                    price,
-                    per_gib: PerGib(0),
-                    fee: Credits(0),
-                    results,
+                    job: JobId(Hash::of(b"job")),
+                    lease: LeaseId(Hash::of(&client.0)),
+                    tasks: vec![(start, start + 3), (start + 4, start + 5)],
+                    fuel: Fuel(self.rng.below(1 << 20)),
+                    price: Price(900),
+                    results: Hash::of(&start.to_le_bytes()),
+                    ..TaskCharge::default()
                 }),
             };
-            receipts.push((
-                ReceiptId(statement::id(&Statement::Receipt(receipt.clone()))),
-                receipt,
-            ));
+            let id = ReceiptId(statement::id(&Statement::Receipt(receipt.clone())));
+            receipts.push((id, receipt));
         }
         let totals = receipts
             .iter()
@@ -234,11 +219,9 @@ impl Summary {
     /// Returns true if the payload belongs to a checkpoint, and takes it.
     pub fn take(&mut self, payload: &[u8]) -> bool {
         if let Some(count) = payload.strip_prefix(BEGINS) {
-            *self = Self {
-                count: str::from_utf8(count).unwrap().parse().unwrap(),
-                contents: Vec::new(),
-                is_open: true,
-            };
+            self.count = str::from_utf8(count).unwrap().parse().unwrap();
+            self.contents.clear();
+            self.is_open = true;
         } else if payload == ENDS {
             self.is_open = false;
         } else if self.is_open {
@@ -247,6 +230,12 @@ impl Summary {
             return false;
         }
         true
+    }
+
+    /// Moves the contents into the accounts.
+    fn fold_into(&mut self, accounts: &mut Accounts) -> Result<(), String> {
+        let mut contents = self.contents.drain(..);
+        contents.try_for_each(|said| fold(accounts, &said))
     }
 }
 
@@ -271,22 +260,15 @@ impl Condense for TestCondenser {
             if summary.take(payload) {
                 return Ok(());
             }
-            summary
-                .contents
-                .drain(..)
-                .try_for_each(|said| fold(&mut accounts, &said))?;
+            summary.fold_into(&mut accounts)?;
             since += 1;
             Ok(fold(&mut accounts, payload)?)
         })?;
-        summary
-            .contents
-            .drain(..)
-            .try_for_each(|said| fold(&mut accounts, &said))?;
+        summary.fold_into(&mut accounts)?;
         put(&[BEGINS, (summary.count + since).to_string().as_bytes()].concat())?;
-        accounts
-            .openings()
-            .into_iter()
-            .try_for_each(|content| put(&cbor::encode(&Record::new(content))))?;
+        for content in accounts.openings() {
+            put(&cbor::encode(&Record::new(content)))?;
+        }
         put(ENDS)
     }
 }

@@ -9,7 +9,7 @@ use std::{
     ffi::OsString,
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 /// The unit that a disk writes completely or not at all.
@@ -56,7 +56,7 @@ pub struct Memory(Arc<Mutex<State>>);
 
 #[derive(Debug)]
 pub struct MemoryFile {
-    state: Arc<Mutex<State>>,
+    files: Memory,
     inode: usize,
     at: usize,
 }
@@ -76,30 +76,8 @@ impl Memory {
     /// A file system after these calls. The process is gone but the system still runs, so unsynced
     /// changes are visible, but not yet on the disk.
     pub fn after(calls: &[Call]) -> Self {
-        let mut state = State {
-            calls: calls.to_vec(),
-            ..State::default()
-        };
-        for call in calls {
-            match call {
-                Call::Create(path, inode) => {
-                    state.bytes.push(Vec::new());
-                    state.names.insert(path.clone(), *inode);
-                }
-                Call::Write(inode, at, bytes) => put(&mut state.bytes[*inode], *at, bytes),
-                Call::Truncate(inode, len) => state.bytes[*inode].truncate(*len),
-                Call::Rename(from, to) => {
-                    let inode = state.names.remove(from).unwrap();
-                    state.names.insert(to.clone(), inode);
-                }
-                Call::Link(path, second) => {
-                    let inode = state.names[path];
-                    state.names.insert(second.clone(), inode);
-                }
-                Call::Remove(path) => drop(state.names.remove(path)),
-                Call::Sync(_) | Call::SyncFolder => {}
-            }
-        }
+        let mut state = State::default();
+        calls.iter().cloned().for_each(|call| state.make(call));
         Self(Arc::new(Mutex::new(state)))
     }
 
@@ -114,81 +92,101 @@ impl Memory {
 
     /// All files, synced or not.
     pub fn image(&self) -> Image {
-        let state = self.0.lock().unwrap();
-        state
-            .names
-            .iter()
-            .map(|(name, &inode)| (name.clone(), state.bytes[inode].clone()))
-            .collect()
+        let state = self.state();
+        image_of(&state.names, &state.bytes)
     }
 
-    fn with<T>(&self, change: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
-        change(&mut self.0.lock().unwrap())
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap()
     }
 
-    fn file(&self, inode: usize) -> MemoryFile {
-        MemoryFile {
-            state: self.0.clone(),
-            inode,
-            at: 0,
+    fn inode(&self, path: &Path) -> io::Result<usize> {
+        let inode = self.state().names.get(path).copied();
+        Ok(inode.ok_or(io::ErrorKind::NotFound)?)
+    }
+
+    fn check_free(&self, path: &Path) -> io::Result<()> {
+        match self.exists(path)? {
+            true => Err(io::ErrorKind::AlreadyExists.into()),
+            false => Ok(()),
         }
+    }
+
+    fn make(&self, call: Call) -> io::Result<()> {
+        self.state().make(call);
+        Ok(())
     }
 }
 
+fn image_of(names: &BTreeMap<PathBuf, usize>, bytes: &[Vec<u8>]) -> Image {
+    let file = |(name, &inode): (&PathBuf, &usize)| (name.clone(), bytes[inode].clone());
+    names.iter().map(file).collect()
+}
+
 impl State {
-    fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
-        let inode = self.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
-        self.names.insert(to.into(), inode);
-        self.calls.push(Call::Rename(from.into(), to.into()));
-        Ok(())
+    /// Carries out a call, and records it.
+    fn make(&mut self, call: Call) {
+        match &call {
+            Call::Create(..) => self.bytes.push(Vec::new()),
+            Call::Write(inode, at, bytes) => put(&mut self.bytes[*inode], *at, bytes),
+            Call::Truncate(inode, len) => self.bytes[*inode].truncate(*len),
+            _ => {}
+        }
+        change_names(&mut self.names, &call);
+        self.calls.push(call);
     }
+}
+
+/// What a call does to the names in the folder.
+fn change_names(names: &mut BTreeMap<PathBuf, usize>, call: &Call) {
+    match call {
+        Call::Create(path, inode) => names.insert(path.clone(), *inode),
+        Call::Rename(from, to) => {
+            let inode = names.remove(from).unwrap();
+            names.insert(to.clone(), inode)
+        }
+        Call::Link(path, second) => names.insert(second.clone(), names[path]),
+        Call::Remove(path) => names.remove(path),
+        Call::Write(..) | Call::Truncate(..) | Call::Sync(_) | Call::SyncFolder => None,
+    };
 }
 
 impl Files for Memory {
     type File = MemoryFile;
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
-        self.with(|state| Ok(state.names.contains_key(path)))
+        Ok(self.state().names.contains_key(path))
     }
 
     fn create(&self, path: &Path, _: Access) -> io::Result<MemoryFile> {
-        self.with(|state| {
-            if state.names.contains_key(path) {
-                return Err(io::ErrorKind::AlreadyExists.into());
-            }
-            let inode = state.bytes.len();
-            state.bytes.push(Vec::new());
-            state.names.insert(path.into(), inode);
-            state.calls.push(Call::Create(path.into(), inode));
-            Ok(self.file(inode))
-        })
+        self.check_free(path)?;
+        let inode = self.state().bytes.len();
+        self.make(Call::Create(path.into(), inode))?;
+        self.open(path)
     }
 
     fn open(&self, path: &Path) -> io::Result<MemoryFile> {
-        self.with(|state| Ok(self.file(*state.names.get(path).ok_or(io::ErrorKind::NotFound)?)))
+        Ok(MemoryFile {
+            files: self.clone(),
+            inode: self.inode(path)?,
+            at: 0,
+        })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.with(|state| state.rename(from, to))
+        self.inode(from)?;
+        self.make(Call::Rename(from.into(), to.into()))
     }
 
     fn rename_new(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.with(|state| match state.names.contains_key(to) {
-            true => Err(io::ErrorKind::AlreadyExists.into()),
-            false => state.rename(from, to),
-        })
+        self.check_free(to)?;
+        self.rename(from, to)
     }
 
     fn link(&self, path: &Path, second: &Path) -> io::Result<()> {
-        self.with(|state| {
-            if state.names.contains_key(second) {
-                return Err(io::ErrorKind::AlreadyExists.into());
-            }
-            let inode = *state.names.get(path).ok_or(io::ErrorKind::NotFound)?;
-            state.names.insert(second.into(), inode);
-            state.calls.push(Call::Link(path.into(), second.into()));
-            Ok(())
-        })
+        self.check_free(second)?;
+        self.inode(path)?;
+        self.make(Call::Link(path.into(), second.into()))
     }
 
     fn list(&self, _: &Path) -> io::Result<Vec<(OsString, u64)>> {
@@ -199,45 +197,31 @@ impl Files for Memory {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.with(|state| {
-            state.names.remove(path).ok_or(io::ErrorKind::NotFound)?;
-            state.calls.push(Call::Remove(path.into()));
-            Ok(())
-        })
+        self.inode(path)?;
+        self.make(Call::Remove(path.into()))
     }
 
     fn sync_folder(&self, _: &Path) -> io::Result<()> {
-        self.with(|state| {
-            state.calls.push(Call::SyncFolder);
-            Ok(())
-        })
+        self.make(Call::SyncFolder)
     }
 }
 
 impl Disk for MemoryFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut state = self.state.lock().unwrap();
-        put(&mut state.bytes[self.inode], self.at, bytes);
-        state
-            .calls
-            .push(Call::Write(self.inode, self.at, bytes.to_vec()));
+        let write = Call::Write(self.inode, self.at, bytes.to_vec());
+        self.files.make(write)?;
         self.at += bytes.len();
         Ok(bytes.len())
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        self.state
-            .lock()
-            .unwrap()
-            .calls
-            .push(Call::Sync(self.inode));
-        Ok(())
+        self.files.make(Call::Sync(self.inode))
     }
 }
 
 impl OpenFile for MemoryFile {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        let state = self.state.lock().unwrap();
+        let state = self.files.state();
         let rest = state.bytes[self.inode].get(self.at..).unwrap_or_default();
         let count = rest.len().min(bytes.len());
         bytes[..count].copy_from_slice(&rest[..count]);
@@ -251,10 +235,7 @@ impl OpenFile for MemoryFile {
     }
 
     fn truncate(&mut self, len: u64) -> io::Result<()> {
-        let mut state = self.state.lock().unwrap();
-        state.bytes[self.inode].truncate(len as usize);
-        state.calls.push(Call::Truncate(self.inode, len as usize));
-        Ok(())
+        self.files.make(Call::Truncate(self.inode, len as usize))
     }
 
     fn sync_all(&mut self) -> io::Result<()> {
@@ -285,11 +266,11 @@ pub fn after_crash(before: &Image, calls: &[Call], mode: CrashMode) -> Image {
     let mut names: BTreeMap<PathBuf, usize> = before.keys().cloned().zip(0..).collect();
     let mut stored_names = names.clone();
     for call in calls {
+        change_names(&mut names, call);
         match call {
-            Call::Create(path, inode) => {
+            Call::Create(..) => {
                 stored.push(Vec::new());
                 pending.push(Vec::new());
-                names.insert(path.clone(), *inode);
             }
             Call::Write(inode, at, bytes) => {
                 pending[*inode].push(Pending::Write(*at, bytes.clone()))
@@ -299,29 +280,17 @@ pub fn after_crash(before: &Image, calls: &[Call], mode: CrashMode) -> Image {
                 let all = std::mem::take(&mut pending[*inode]);
                 apply(&mut stored[*inode], all, CrashMode::Kept);
             }
-            Call::Rename(from, to) => {
-                let inode = names.remove(from).unwrap();
-                names.insert(to.clone(), inode);
-            }
-            Call::Link(path, second) => {
-                let inode = names[path];
-                names.insert(second.clone(), inode);
-            }
-            Call::Remove(path) => drop(names.remove(path)),
+            Call::Rename(..) | Call::Link(..) | Call::Remove(_) => {}
             Call::SyncFolder => stored_names = names.clone(),
         }
     }
     for (inode, pending) in pending.into_iter().enumerate() {
         apply(&mut stored[inode], pending, mode);
     }
-    let left = if matches!(mode, CrashMode::Lost) {
-        stored_names
-    } else {
-        names
-    };
-    left.into_iter()
-        .map(|(name, inode)| (name, stored[inode].clone()))
-        .collect()
+    match mode {
+        CrashMode::Lost => image_of(&stored_names, &stored),
+        _ => image_of(&names, &stored),
+    }
 }
 
 fn apply(file: &mut Vec<u8>, pending: Vec<Pending>, mode: CrashMode) {
@@ -329,16 +298,11 @@ fn apply(file: &mut Vec<u8>, pending: Vec<Pending>, mode: CrashMode) {
         CrashMode::Torn(seed) | CrashMode::CutShort(seed) => TestRng(seed),
         CrashMode::Kept | CrashMode::Lost | CrashMode::NamesOnly => TestRng(0),
     };
-    let all: usize = pending
-        .iter()
-        .map(|pending| {
-            if let Pending::Write(_, bytes) = pending {
-                bytes.len()
-            } else {
-                0
-            }
-        })
-        .sum();
+    let written = pending.iter().map(|pending| match pending {
+        Pending::Write(_, bytes) => bytes.len(),
+        Pending::Truncate(_) => 0,
+    });
+    let all: usize = written.sum();
     let mut left = rng.below(all as u64 + 1) as usize;
     for pending in pending {
         match (mode, pending) {

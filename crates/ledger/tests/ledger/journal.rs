@@ -64,10 +64,8 @@ fn read(bytes: &[u8]) -> Result<(Vec<Record>, End), ReadError> {
 }
 
 fn payloads(records: &[Record]) -> Vec<Vec<u8>> {
-    records
-        .iter()
-        .map(|record| record.payload.clone())
-        .collect()
+    let payload = |record: &Record| record.payload.clone();
+    records.iter().map(payload).collect()
 }
 
 fn singles(count: u8) -> Vec<Vec<Vec<u8>>> {
@@ -171,16 +169,9 @@ fn a_flipped_bit_is_damage_before_the_last_batch_and_a_torn_tail_within_it() {
     for bit in HEADER_BYTES * 8..written.bytes.len() * 8 {
         let mut bytes = written.bytes.clone();
         bytes[bit / 8] ^= 1 << (bit % 8);
-        let index = written
-            .frame_ends
-            .iter()
-            .filter(|end| **end <= bit / 8)
-            .count();
-        let start = if index == 0 {
-            HEADER_BYTES
-        } else {
-            written.frame_ends[index - 1]
-        };
+        let index = written.frame_ends.partition_point(|end| *end <= bit / 8);
+        let frames_before = &written.frame_ends[..index];
+        let start = frames_before.last().copied().unwrap_or(HEADER_BYTES);
         match read(&bytes) {
             Err(ReadError::Damage(damage)) => {
                 assert!(start < written.last_batch_start);
@@ -247,29 +238,16 @@ fn the_journal_can_be_appended_to_after_a_torn_tail_is_cut() {
     let batches = singles(3);
     let written = write(&batches);
     let torn = &written.bytes[..written.bytes.len() - 5];
-    let (
-        _,
-        End {
-            mut chain,
-            good_bytes,
-            torn_bytes,
-            ..
-        },
-    ) = read(torn).unwrap();
-    assert!(torn_bytes > 0);
-    let mut bytes = torn[..good_bytes as usize].to_vec();
-    chain.append(b"after the crash", &mut bytes).unwrap();
+    let (_, mut cut) = read(torn).unwrap();
+    assert!(cut.torn_bytes > 0);
+    let mut bytes = torn[..cut.good_bytes as usize].to_vec();
+    let later = b"after the crash".to_vec();
+    cut.chain.append(&later, &mut bytes).unwrap();
     let (records, end) = read(&bytes).unwrap();
-    assert_eq!(
-        payloads(&records),
-        [
-            batches[0][0].clone(),
-            batches[1][0].clone(),
-            b"after the crash".to_vec()
-        ]
-    );
+    let expected = [batches[0][0].clone(), batches[1][0].clone(), later];
+    assert_eq!(payloads(&records), expected);
     assert_eq!(records[2].sequence, 9);
-    assert_eq!((end.torn_bytes, end.chain.value()), (0, chain.value()));
+    assert_eq!((end.torn_bytes, end.chain.value()), (0, cut.chain.value()));
 }
 
 #[test]

@@ -4,7 +4,7 @@
 use pocketmesh_ledger::{
     Accounts, Entry,
     accounts::{Applied, Wrong},
-    books::{Account, Book, Books, Posted, Refused, ReservationId, Series, Transfer, TransferId},
+    books::{Account, Book, Books, Posted, Refused, ReservationId, Series, Transfer},
     lanes::Broken,
     record::{Debtor, Opened},
     seats::Taken,
@@ -24,36 +24,33 @@ fn with(number: u8, book: Book) -> Account {
     Account::With(peer(number), book)
 }
 
-fn transfer(books: &Books, amount: u128) -> Transfer {
-    let id = books.next_id(peer(1), Series::Received);
+/// The next transfer by which a peer owes us `amount`.
+fn transfer(books: &Books, number: u8, amount: u128) -> Transfer {
     Transfer {
-        id,
-        debit: with(1, Book::Receivable),
+        id: books.next_id(peer(number), Series::Received),
+        debit: with(number, Book::Receivable),
         credit: Account::Revenue,
         amount: Credits(amount),
     }
 }
 
+/// Reserves what a peer will owe us.
+fn reserve(books: &mut Books, number: u8, amount: u128) -> Result<ReservationId, Refused> {
+    let debit = with(number, Book::Receivable);
+    books.reserve(peer(number), debit, Account::Revenue, Credits(amount))
+}
+
 #[test]
 fn a_transfer_posts_once_and_its_id_cannot_be_reused() {
     let mut books = Books::default();
-    let first = transfer(&books, 5);
+    let first = transfer(&books, 1, 5);
     assert_eq!(books.post(first), Ok(Posted::Now));
     assert_eq!(books.post(first), Ok(Posted::Before));
-    assert_eq!(
-        books.post(Transfer {
-            amount: Credits(6),
-            ..first
-        }),
-        Err(Refused::Conflict(0))
-    );
-    let ahead = Transfer {
-        id: TransferId {
-            number: 3,
-            ..first.id
-        },
-        ..first
-    };
+    let mut other = first;
+    other.amount = Credits(6);
+    assert_eq!(books.post(other), Err(Refused::Conflict(0)));
+    let mut ahead = first;
+    ahead.id.number = 3;
     assert_eq!(
         books.post(ahead),
         Err(Refused::Gap {
@@ -62,7 +59,7 @@ fn a_transfer_posts_once_and_its_id_cannot_be_reused() {
         })
     );
     for _ in 0..100 {
-        books.post(transfer(&books, 1)).unwrap();
+        books.post(transfer(&books, 1, 1)).unwrap();
     }
     assert_eq!(
         books.post(first),
@@ -76,12 +73,7 @@ fn a_transfer_posts_once_and_its_id_cannot_be_reused() {
 fn a_reservation_counts_at_once_until_it_is_void() {
     let mut books = Books::default();
     let debit = with(1, Book::Receivable);
-    let credit = Account::Revenue;
-    let [first, second] = [10, 20].map(|amount| {
-        books
-            .reserve(peer(1), debit, credit, Credits(amount))
-            .unwrap()
-    });
+    let [first, second] = [10, 20].map(|amount| reserve(&mut books, 1, amount).unwrap());
     assert_eq!(books.balance(debit).debits_reserved, Credits(30));
     assert!(books.void(second) && !books.void(second));
     assert_eq!(books.balance(debit).debits_reserved, Credits(10));
@@ -130,14 +122,7 @@ fn each_reserved_amount_replaces_the_one_before_and_zero_leaves_no_account() {
 #[test]
 fn a_void_reservation_leaves_no_account_behind() {
     let mut books = Books::default();
-    let id = books
-        .reserve(
-            peer(1),
-            with(1, Book::Receivable),
-            Account::Revenue,
-            Credits(1),
-        )
-        .unwrap();
+    let id = reserve(&mut books, 1, 1).unwrap();
     assert_eq!(books.peers().count(), 1);
     books.void(id);
     assert_eq!(books.peers().count(), 0);
@@ -146,47 +131,35 @@ fn a_void_reservation_leaves_no_account_behind() {
 #[test]
 fn reservations_with_one_peer_are_bounded() {
     let mut books = Books::default();
-    let mut reserve = |number| {
-        books.reserve(
-            peer(number),
-            with(number, Book::Receivable),
-            Account::Revenue,
-            Credits(1),
-        )
-    };
     for _ in 0..limits::RESERVATIONS_PER_PEER_MAX {
-        reserve(1).unwrap();
+        reserve(&mut books, 1, 1).unwrap();
     }
-    assert_eq!(reserve(1), Err(Refused::TooManyReservations));
-    assert!(reserve(2).is_ok());
+    assert_eq!(reserve(&mut books, 1, 1), Err(Refused::TooManyReservations));
+    assert!(reserve(&mut books, 2, 1).is_ok());
 }
 
 #[test]
 fn an_overflow_is_refused_and_changes_nothing() {
     let mut books = Books::default();
-    books.post(transfer(&books, limits::BALANCE_MAX)).unwrap();
+    books
+        .post(transfer(&books, 1, limits::BALANCE_MAX))
+        .unwrap();
     let before = books.clone();
     for amount in [1, u128::MAX] {
-        assert_eq!(books.post(transfer(&books, amount)), Err(Refused::Overflow));
+        assert_eq!(
+            books.post(transfer(&books, 1, amount)),
+            Err(Refused::Overflow)
+        );
         assert_eq!(books, before);
     }
-    let other = Transfer {
-        id: books.next_id(peer(2), Series::Received),
-        debit: with(2, Book::Receivable),
-        credit: Account::Revenue,
-        amount: Credits(1),
-    };
-    assert_eq!(
-        books.post(other),
-        Ok(Posted::Now),
-        "other peers are not affected"
-    );
+    let other = books.post(transfer(&books, 2, 1));
+    assert_eq!(other, Ok(Posted::Now), "other peers are not affected");
 }
 
 #[test]
 fn no_debt_is_negative_and_accounts_of_two_peers_do_not_mix() {
     let mut books = Books::default();
-    books.post(transfer(&books, 5)).unwrap();
+    books.post(transfer(&books, 1, 5)).unwrap();
     let id = books.next_id(peer(1), Series::Closing);
     let off = Transfer {
         id,
@@ -201,18 +174,10 @@ fn no_debt_is_negative_and_accounts_of_two_peers_do_not_mix() {
             asked: Credits(6)
         })
     );
-    let mixed = Transfer {
-        credit: with(2, Book::Receivable),
-        ..off
-    };
-    assert_eq!(books.post(mixed), Err(Refused::Accounts));
-    assert_eq!(
-        books.post(Transfer {
-            credit: off.debit,
-            ..off
-        }),
-        Err(Refused::Accounts)
-    );
+    for credit in [with(2, Book::Receivable), off.debit] {
+        let mixed = Transfer { credit, ..off };
+        assert_eq!(books.post(mixed), Err(Refused::Accounts), "{credit:?}");
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -260,33 +225,15 @@ fn steps() -> impl Strategy<Value = Step> {
 
 /// Every kind of entry that the accounts make: its series, its debit and its credit.
 fn entry_of(number: u8, kind: u8) -> (Series, Account, Account) {
+    let receivable = with(number, Book::Receivable);
+    let payable = with(number, Book::Payable);
     match kind {
-        0 => (
-            Series::Received,
-            with(number, Book::Receivable),
-            Account::Revenue,
-        ),
-        1 => (Series::Given, Account::Expense, with(number, Book::Payable)),
-        2 => (
-            Series::Netting,
-            with(number, Book::Payable),
-            with(number, Book::Receivable),
-        ),
-        3 => (
-            Series::Closing,
-            with(number, Book::WrittenOff),
-            with(number, Book::Receivable),
-        ),
-        4 => (
-            Series::Closing,
-            with(number, Book::Settled),
-            with(number, Book::Receivable),
-        ),
-        _ => (
-            Series::Closing,
-            with(number, Book::Payable),
-            with(number, Book::Settled),
-        ),
+        0 => (Series::Received, receivable, Account::Revenue),
+        1 => (Series::Given, Account::Expense, payable),
+        2 => (Series::Netting, payable, receivable),
+        3 => (Series::Closing, with(number, Book::WrittenOff), receivable),
+        4 => (Series::Closing, with(number, Book::Settled), receivable),
+        _ => (Series::Closing, payable, with(number, Book::Settled)),
     }
 }
 
@@ -412,20 +359,32 @@ fn payment(payer: &Accounts, receipts: Vec<Receipt>) -> Opened {
     Opened { receipts, voucher }
 }
 
+/// A receipt of peer 1 to peer 2 over 300 atto-credits, for a range of tasks of a job.
+fn for_tasks(of: u8, start: u32, end: u32) -> Receipt {
+    receipt(1, 2, of, vec![(start, end)], 100)
+}
+
+/// Enters the payment for these receipts at the payer.
+fn pay(payer: &mut Accounts, receipts: Vec<Receipt>) -> Result<Applied, Wrong> {
+    payer.apply(&Entry::Paid(payment(payer, receipts)))
+}
+
+/// The refusal of the receipt `at`, for a range of job 0 with a seat that is taken.
+fn taken_before(at: usize, start: u32, end: u32) -> Wrong {
+    let job = job(0);
+    let source = Taken::Before { job, start, end };
+    Wrong::Seat { at, source }
+}
+
 #[test]
 fn mutual_debts_are_set_off_on_both_sides_alike() {
     let mut a = Accounts::new(peer(1));
     let mut b = Accounts::new(peer(2));
-    let by_a = payment(&a, vec![receipt(1, 2, 0, vec![(0, 5)], 100)]);
+    let by_a = payment(&a, vec![for_tasks(0, 0, 5)]);
     a.apply(&Entry::Paid(by_a.clone())).unwrap();
     b.apply(&Entry::Received(by_a)).unwrap();
-    assert_eq!(
-        (
-            a.standing(&peer(2)).owed_by_us,
-            b.standing(&peer(1)).owes_us
-        ),
-        (Credits(300), Credits(300))
-    );
+    assert_eq!(a.standing(&peer(2)).owed_by_us, Credits(300));
+    assert_eq!(b.standing(&peer(1)).owes_us, Credits(300));
     let by_b = payment(&b, vec![receipt(2, 1, 1, vec![(0, 1)], 120)]);
     b.apply(&Entry::Paid(by_b.clone())).unwrap();
     a.apply(&Entry::Received(by_b)).unwrap();
@@ -433,121 +392,65 @@ fn mutual_debts_are_set_off_on_both_sides_alike() {
     let of_a = b.standing(&peer(1));
     assert_eq!((of_b.owes_us, of_b.owed_by_us), (Credits(60), Credits(0)));
     assert_eq!((of_a.owes_us, of_a.owed_by_us), (Credits(0), Credits(60)));
-    assert_eq!(
-        a.apply(&Entry::WrittenOff(peer(2), Credits(20))),
-        Ok(Applied::Now)
-    );
-    assert_eq!(
-        a.apply(&Entry::Settled(peer(2), Debtor::Them, Credits(40))),
-        Ok(Applied::Now)
-    );
+    let write_off = |amount| Entry::WrittenOff(peer(2), Credits(amount));
+    let settle = |number, debtor, amount| Entry::Settled(peer(number), debtor, Credits(amount));
+    assert_eq!(a.apply(&write_off(20)), Ok(Applied::Now));
+    assert_eq!(a.apply(&settle(2, Debtor::Them, 40)), Ok(Applied::Now));
     assert_eq!(a.standing(&peer(2)).owes_us, Credits(0));
-    assert!(matches!(
-        a.apply(&Entry::WrittenOff(peer(2), Credits(1))),
-        Err(Wrong::Books(Refused::Short { .. }))
-    ));
-    assert_eq!(
-        b.apply(&Entry::Settled(peer(1), Debtor::Us, Credits(60))),
-        Ok(Applied::Now)
-    );
+    let beyond = a.apply(&write_off(1));
+    assert!(matches!(beyond, Err(Wrong::Books(Refused::Short { .. }))));
+    assert_eq!(b.apply(&settle(1, Debtor::Us, 60)), Ok(Applied::Now));
     assert!(a.books().are_balanced() && b.books().are_balanced());
 }
 
-fn refusal(change: impl FnOnce(&mut Opened)) -> Wrong {
+/// Asserts that a second payment is refused after this change, and for which reason.
+#[track_caller]
+fn is_refused(reason: impl Into<Wrong>, change: impl FnOnce(&mut Opened)) {
     let mut payer = Accounts::new(peer(1));
-    let first = payment(&payer, vec![receipt(1, 2, 0, vec![(0, 5)], 100)]);
-    payer.apply(&Entry::Paid(first)).unwrap();
-    let mut second = payment(&payer, vec![receipt(1, 2, 0, vec![(5, 9)], 100)]);
+    pay(&mut payer, vec![for_tasks(0, 0, 5)]).unwrap();
+    let mut second = payment(&payer, vec![for_tasks(0, 5, 9)]);
     change(&mut second);
     let before = format!("{payer:?}");
-    let wrong = payer.apply(&Entry::Paid(second)).unwrap_err();
-    assert_eq!(
-        format!("{payer:?}"),
-        before,
-        "a refused payment changed something"
-    );
-    wrong
+    assert_eq!(payer.apply(&Entry::Paid(second)), Err(reason.into()));
+    let after = format!("{payer:?}");
+    assert_eq!(after, before, "a refused payment changed something");
 }
 
 #[test]
 fn a_payment_that_does_not_follow_is_refused_with_its_reason() {
     let before = Credits(300);
     let found = Credits(299);
-    assert_eq!(
-        refusal(|payment| payment.voucher.cumulative = found),
-        Broken::NotMonotone { before, found }.into()
-    );
+    is_refused(Broken::NotMonotone { before, found }, |payment| {
+        payment.voucher.cumulative = found
+    });
     let expected = Credits(600);
     let found = Credits(601);
-    assert_eq!(
-        refusal(|payment| payment.voucher.cumulative = found),
-        Broken::Sum { expected, found }.into()
-    );
-    assert_eq!(
-        refusal(|payment| payment.voucher.receipts_root = Hash::default()),
-        Broken::Root.into()
-    );
-    assert_eq!(
-        refusal(|payment| payment.receipts.clear()),
-        Broken::NoReceipts.into()
-    );
-    assert_eq!(
-        refusal(|payment| payment.voucher.payee = peer(1)),
-        Wrong::Parties
-    );
-    assert_eq!(
-        refusal(|payment| payment.receipts[0].1.payee = peer(3)),
-        Wrong::OtherLane(0)
-    );
-    assert_eq!(
-        refusal(|payment| payment.receipts[0].1.lane = Lane(1)),
-        Wrong::OtherLane(0)
-    );
-    let seat = |start, end| Wrong::Seat {
-        at: 0,
-        source: Taken::Before {
-            job: job(0),
-            start,
-            end,
-        },
-    };
-    assert_eq!(
-        refusal(|payment| {
-            if let Charge::Tasks(charge) = &mut payment.receipts[0].1.charge {
-                charge.tasks = vec![(4, 9)];
-            }
-        }),
-        seat(4, 9)
-    );
+    is_refused(Broken::Sum { expected, found }, |payment| {
+        payment.voucher.cumulative = found
+    });
+    is_refused(Broken::Root, |payment| {
+        payment.voucher.receipts_root = Hash::default()
+    });
+    is_refused(Broken::NoReceipts, |payment| payment.receipts.clear());
+    is_refused(Wrong::Parties, |payment| payment.voucher.payee = peer(1));
+    is_refused(Wrong::OtherLane(0), |payment| {
+        payment.receipts[0].1.payee = peer(3)
+    });
+    is_refused(Wrong::OtherLane(0), |payment| {
+        payment.receipts[0].1.lane = Lane(1)
+    });
+    is_refused(taken_before(0, 4, 9), |payment| {
+        payment.receipts[0].1 = for_tasks(0, 4, 9)
+    });
 }
 
 #[test]
 fn two_receipts_of_one_voucher_may_not_share_a_seat() {
     let mut payer = Accounts::new(peer(1));
-    let shared = payment(
-        &payer,
-        vec![
-            receipt(1, 2, 0, vec![(0, 5)], 100),
-            receipt(1, 2, 0, vec![(4, 6)], 100),
-        ],
-    );
-    let source = Taken::Before {
-        job: job(0),
-        start: 4,
-        end: 6,
-    };
-    assert_eq!(
-        payer.apply(&Entry::Paid(shared)),
-        Err(Wrong::Seat { at: 1, source })
-    );
-    let other_job = payment(
-        &payer,
-        vec![
-            receipt(1, 2, 0, vec![(0, 5)], 100),
-            receipt(1, 2, 1, vec![(4, 6)], 100),
-        ],
-    );
-    assert_eq!(payer.apply(&Entry::Paid(other_job)), Ok(Applied::Now));
+    let shared = vec![for_tasks(0, 0, 5), for_tasks(0, 4, 6)];
+    assert_eq!(pay(&mut payer, shared), Err(taken_before(1, 4, 6)));
+    let other_job = vec![for_tasks(0, 0, 5), for_tasks(1, 4, 6)];
+    assert_eq!(pay(&mut payer, other_job), Ok(Applied::Now));
 }
 
 #[test]
@@ -563,37 +466,27 @@ fn forfeited_seats_and_those_of_an_ended_job_are_never_paid() {
     for wrong in [(8, 9), (9, u32::MAX)] {
         assert_eq!(payer.apply(&forfeited(&[wrong])), Err(Wrong::Forfeit));
     }
-    let late = payment(&payer, vec![receipt(1, 2, 0, vec![(0, 4)], 100)]);
-    assert!(matches!(
-        payer.apply(&Entry::Paid(late)),
-        Err(Wrong::Seat {
-            source: Taken::Before { .. },
-            ..
-        })
-    ));
-    let good = payment(&payer, vec![receipt(1, 2, 0, vec![(0, 3)], 100)]);
-    payer.apply(&Entry::Paid(good)).unwrap();
+    let late = pay(&mut payer, vec![for_tasks(0, 0, 4)]).unwrap_err();
+    let Wrong::Seat { source, .. } = late else {
+        panic!("{late}")
+    };
+    assert!(matches!(source, Taken::Before { .. }));
+    pay(&mut payer, vec![for_tasks(0, 0, 3)]).unwrap();
     assert_eq!(
         payer.apply(&forfeited(&[(2, 3)])),
         Err(Wrong::Forfeit),
         "a paid seat cannot be forfeited"
     );
     payer.apply(&Entry::Closed(job(0))).unwrap();
-    let after = payment(&payer, vec![receipt(1, 2, 0, vec![(20, 21)], 100)]);
-    assert_eq!(
-        payer.apply(&Entry::Paid(after)),
-        Err(Wrong::Seat {
-            at: 0,
-            source: Taken::Over(job(0))
-        })
-    );
+    let after = pay(&mut payer, vec![for_tasks(0, 20, 21)]);
+    let source = Taken::Over(job(0));
+    assert_eq!(after, Err(Wrong::Seat { at: 0, source }));
 }
 
 #[test]
 fn an_ack_for_more_than_was_given_is_refused() {
     let mut payer = Accounts::new(peer(1));
-    let given = payment(&payer, vec![receipt(1, 2, 0, vec![(0, 5)], 100)]);
-    payer.apply(&Entry::Paid(given)).unwrap();
+    pay(&mut payer, vec![for_tasks(0, 0, 5)]).unwrap();
     let ack = |sum| {
         let voucher = VoucherId(Hash::of(b"voucher"));
         Entry::Acknowledged(PaymentAck {
@@ -623,23 +516,13 @@ fn an_ack_for_more_than_was_given_is_refused() {
 #[test]
 fn a_failed_journal_stops_every_change_and_the_balances_can_be_read() {
     let mut accounts = Accounts::new(peer(1));
-    let given = payment(&accounts, vec![receipt(1, 2, 0, vec![(0, 5)], 100)]);
+    let given = payment(&accounts, vec![for_tasks(0, 0, 5)]);
     accounts.apply(&Entry::Paid(given.clone())).unwrap();
     accounts.halt("journal record 7 at byte 900 is damaged".into());
-    let halted = |result: Result<(), Wrong>| {
-        assert!(
-            result
-                .unwrap_err()
-                .to_string()
-                .contains("journal record 7 at byte 900")
-        )
-    };
-    halted(accounts.apply(&Entry::Paid(given)).map(drop));
-    halted(
-        accounts
-            .apply(&Entry::WrittenOff(peer(2), Credits(1)))
-            .map(drop),
-    );
+    for entry in [Entry::Paid(given), Entry::WrittenOff(peer(2), Credits(1))] {
+        let error = accounts.apply(&entry).unwrap_err().to_string();
+        assert!(error.contains("journal record 7 at byte 900"), "{error}");
+    }
     assert_eq!(
         accounts.standing(&peer(2)).owed_by_us,
         Credits(300),
@@ -652,37 +535,24 @@ fn a_client_of_many_jobs_is_never_refused_and_ended_jobs_make_room_at_the_client
     let mut payer = Accounts::new(peer(1));
     let mut payee = Accounts::new(peer(2));
     let of = |number: usize| JobId(Hash::of(&number.to_le_bytes()));
+    let first_task = |number| vec![receipt_in(of(number), 1, 2, vec![(0, 1)], 1)];
     for number in 0..3 * limits::JOBS_PER_PEER_MAX {
-        let paid = payment(&payer, vec![receipt_in(of(number), 1, 2, vec![(0, 1)], 1)]);
-        assert_eq!(
-            payer.apply(&Entry::Paid(paid.clone())),
-            Ok(Applied::Now),
-            "job {number}"
-        );
-        assert!(
-            payer.is_seat_taken(&peer(2), of(number), 0)
-                && !payer.is_seat_taken(&peer(2), of(number), 1)
-        );
-        assert_eq!(
-            payee.apply(&Entry::Received(paid)),
-            Ok(Applied::Now),
-            "job {number}"
-        );
+        let paid = payment(&payer, first_task(number));
+        let given = payer.apply(&Entry::Paid(paid.clone()));
+        assert_eq!(given, Ok(Applied::Now), "job {number}");
+        assert!(payer.is_seat_taken(&peer(2), of(number), 0));
+        assert!(!payer.is_seat_taken(&peer(2), of(number), 1));
+        let received = payee.apply(&Entry::Received(paid));
+        assert_eq!(received, Ok(Applied::Now), "job {number}");
         payer.apply(&Entry::Closed(of(number))).unwrap();
         assert!(
             payer.is_seat_taken(&peer(2), of(number), 1),
             "no seat of an ended job is paid"
         );
     }
-    let open = |number| receipt_in(of(number), 1, 2, vec![(0, 1)], 1);
-    let last = (9_000..10_000).find(|&number| {
-        let paid = payment(&payer, vec![open(number)]);
-        payer.apply(&Entry::Paid(paid))
-            == Err(Wrong::Seat {
-                at: 0,
-                source: Taken::TooManyJobs,
-            })
-    });
+    let source = Taken::TooManyJobs;
+    let too_many = Err(Wrong::Seat { at: 0, source });
+    let last = (9_000..10_000).find(|&number| pay(&mut payer, first_task(number)) == too_many);
     assert_eq!(last, Some(9_000 + limits::JOBS_PER_PEER_MAX));
 }
 

@@ -32,41 +32,42 @@ fn row(task: u32, fuel: u64) -> Row {
 }
 
 /// The same, for a task that also moves this many bytes.
-fn moving(task: u32, fuel: u64) -> Row {
-    Row {
-        bytes: fuel,
-        ..row(task, fuel)
-    }
+fn moving(task: u32, fuel: u64, bytes: u64) -> Row {
+    let still = row(task, fuel);
+    Row { bytes, ..still }
 }
 
-fn terms(slice_tasks: u32, hold_back_tasks: u32) -> Terms {
+fn terms(slice_tasks: u32, slice_fuel: u64, hold_back_tasks: u32) -> Terms {
     Terms {
         slice_tasks,
-        slice_fuel: Fuel(0),
+        slice_fuel: Fuel(slice_fuel),
         hold_back_tasks,
     }
 }
 
 fn receipt_of(slice: &Slice) -> TaskCharge {
-    let Slice {
-        tasks,
-        fuel,
-        bytes,
-        results,
-        ..
-    } = slice.clone();
-    let Tariff { price, per_gib } = TARIFF;
     TaskCharge {
         job: JobId(Hash::of(b"job")),
         lease: LeaseId(Hash::of(b"lease")),
-        tasks,
-        fuel,
-        bytes,
-        price,
-        per_gib,
+        tasks: slice.tasks.clone(),
+        fuel: slice.fuel,
+        bytes: slice.bytes,
+        price: TARIFF.price,
+        per_gib: TARIFF.per_gib,
         fee: Credits(0),
-        results,
+        results: slice.results,
     }
+}
+
+/// Takes all slices that are due, and returns how many tasks each has.
+fn all_due(payer: &mut Payer) -> Vec<u32> {
+    std::iter::from_fn(|| payer.next_due().as_ref().map(count)).collect()
+}
+
+/// How many more tasks the earner would begin.
+fn room(earner: &Earner) -> usize {
+    let mut earner = earner.clone();
+    (2_000..).take_while(|&task| earner.begin(task)).count()
 }
 
 fn count(slice: &Slice) -> u32 {
@@ -80,7 +81,7 @@ fn pass(payer: &mut Payer, window: u32) {
 
 #[test]
 fn nothing_is_due_before_the_audits_drawn_from_it_agree() {
-    let mut payer = Payer::new(terms(8, 3), TARIFF);
+    let mut payer = Payer::new(terms(8, 0, 3), TARIFF);
     (0..7).for_each(|task| assert!(payer.deliver(0, row(task, 10))));
     assert_eq!(payer.next_due(), None, "no draw has covered them");
     payer.on_drawn(0, [0, 5], false);
@@ -105,36 +106,23 @@ fn nothing_is_due_before_the_audits_drawn_from_it_agree() {
 
 #[test]
 fn half_a_slice_of_short_tasks_is_due_at_once_in_several_receipts() {
-    let mut payer = Payer::new(
-        Terms {
-            slice_tasks: 4,
-            slice_fuel: Fuel(200),
-            hold_back_tasks: 3,
-        },
-        TARIFF,
-    );
+    let mut payer = Payer::new(terms(4, 200, 3), TARIFF);
     for task in 0..10 {
         assert_eq!(payer.next_due(), None, "half a slice is ten results");
         assert!(payer.deliver(0, row(task, 10)));
         pass(&mut payer, 0);
     }
     (10..13).for_each(|task| assert!(payer.deliver(0, row(task, 10))));
-    let due: Vec<u32> = std::iter::from_fn(|| payer.next_due())
-        .map(|slice| count(&slice))
-        .collect();
-    assert_eq!((due, payer.unpaid()), (vec![4, 4, 2], 3));
+    assert_eq!((all_due(&mut payer), payer.unpaid()), (vec![4, 4, 2], 3));
     (100..109).for_each(|task| assert!(payer.accept(row(task, 10))));
     assert_eq!(payer.next_due(), None);
     payer.accept(row(109, 10));
-    let due: Vec<u32> = std::iter::from_fn(|| payer.next_due())
-        .map(|slice| count(&slice))
-        .collect();
-    assert_eq!((due, payer.unpaid()), (vec![4, 4, 2], 3));
+    assert_eq!((all_due(&mut payer), payer.unpaid()), (vec![4, 4, 2], 3));
 }
 
 #[test]
 fn a_window_is_paid_only_when_those_before_it_are_final() {
-    let mut payer = Payer::new(terms(4, 1), TARIFF);
+    let mut payer = Payer::new(terms(4, 0, 1), TARIFF);
     for task in 0..6 {
         payer.deliver(task / 3, row(task, 1));
         pass(&mut payer, task / 3);
@@ -150,19 +138,13 @@ fn a_window_is_paid_only_when_those_before_it_are_final() {
 
 #[test]
 fn a_refuted_claim_forfeits_only_results_that_are_neither_paid_nor_final() {
-    let mut payer = Payer::new(terms(4, 1), TARIFF);
+    let mut payer = Payer::new(terms(4, 0, 1), TARIFF);
     for task in 0..9 {
         payer.deliver(task / 3, row(task, 1));
     }
     payer.on_final(0);
-    assert_eq!(
-        payer
-            .on_void()
-            .iter()
-            .map(|row| row.task)
-            .collect::<Vec<u32>>(),
-        [3, 4, 5, 6, 7, 8]
-    );
+    let forfeited: Vec<u32> = payer.on_void().iter().map(|row| row.task).collect();
+    assert_eq!(forfeited, [3, 4, 5, 6, 7, 8]);
     assert_eq!(
         payer.next_due().map(|slice| slice.tasks),
         Some(vec![(0, 3)]),
@@ -178,9 +160,7 @@ fn a_stopped_job_pays_for_what_was_delivered() {
         payer.deliver(task / 30, row(task, 1));
     }
     payer.on_stopped();
-    let paid: u32 = std::iter::from_fn(|| payer.next_due())
-        .map(|slice| count(&slice))
-        .sum();
+    let paid: u32 = all_due(&mut payer).iter().sum();
     assert_eq!((paid, payer.is_done()), (100, true));
 }
 
@@ -200,8 +180,8 @@ fn a_task_is_taken_once() {
 
 #[test]
 fn a_receipt_that_does_not_match_the_delivered_results_is_disputed() {
-    let mut earner = Earner::new(terms(4, 2), TARIFF);
-    let mut payer = Payer::new(terms(4, 2), TARIFF);
+    let mut earner = Earner::new(terms(4, 0, 2), TARIFF);
+    let mut payer = Payer::new(terms(4, 0, 2), TARIFF);
     for task in [3, 1, 2, 9, 4, 5] {
         assert!(earner.begin(task));
         earner.deliver(row(task, 10));
@@ -217,34 +197,20 @@ fn a_receipt_that_does_not_match_the_delivered_results_is_disputed() {
         change(&mut receipt);
         earner.check(&receipt).unwrap_err()
     };
-    assert!(matches!(
-        of(|receipt| receipt.price = Price(6)),
-        Dispute::Price { .. }
-    ));
-    assert!(matches!(
-        of(|receipt| receipt.fuel = Fuel(39)),
-        Dispute::Fuel { .. }
-    ));
-    assert_eq!(
-        of(|receipt| receipt.tasks = vec![(1, 4), (8, 9)]),
-        Dispute::Task(8)
-    );
-    assert_eq!(
-        of(|receipt| receipt.results = Hash::default()),
-        Dispute::Results
-    );
+    let cheaper = of(|receipt| receipt.price = Price(6));
+    assert!(matches!(cheaper, Dispute::Price { .. }));
+    let less_fuel = of(|receipt| receipt.fuel = Fuel(39));
+    assert!(matches!(less_fuel, Dispute::Fuel { .. }));
+    let other_task = of(|receipt| receipt.tasks = vec![(1, 4), (8, 9)]);
+    assert_eq!(other_task, Dispute::Task(8));
+    let other_results = of(|receipt| receipt.results = Hash::default());
+    assert_eq!(other_results, Dispute::Results);
+    let found = PerGib(2);
     let leased = TARIFF.per_gib;
-    assert_eq!(
-        of(|receipt| receipt.per_gib = PerGib(2)),
-        Dispute::PerGib {
-            found: PerGib(2),
-            leased
-        }
-    );
-    assert_eq!(
-        of(|receipt| receipt.bytes = 3),
-        Dispute::Bytes { found: 3, moved: 0 }
-    );
+    let other_rate = of(|receipt| receipt.per_gib = PerGib(2));
+    assert_eq!(other_rate, Dispute::PerGib { found, leased });
+    let more_bytes = of(|receipt| receipt.bytes = 3);
+    assert_eq!(more_bytes, Dispute::Bytes { found: 3, moved: 0 });
     earner.on_paid(&good);
     assert_eq!(earner.check(&good), Err(Dispute::Task(1)), "paid once");
     assert_eq!(
@@ -255,22 +221,13 @@ fn a_receipt_that_does_not_match_the_delivered_results_is_disputed() {
 
 #[test]
 fn a_slice_has_more_results_while_all_tasks_are_short() {
-    let terms = Terms {
-        slice_tasks: 4,
-        slice_fuel: Fuel(1_000),
-        hold_back_tasks: 2,
-    };
+    let terms = terms(4, 1_000, 2);
     let mut earner = Earner::new(terms, TARIFF);
-    let begun = |earner: &mut Earner| (0..).take_while(|&task| earner.begin(task + 1_000)).count();
-    assert_eq!(
-        begun(&mut earner.clone()),
-        6,
-        "no result has shown their length"
-    );
+    assert_eq!(room(&earner), 6, "no result has shown their length");
     earner.begin(0);
     earner.deliver(row(0, 10));
     assert_eq!(
-        begun(&mut earner.clone()),
+        room(&earner),
         100 + 2 - 1,
         "a hundred tasks burn the fuel of a slice"
     );
@@ -280,7 +237,7 @@ fn a_slice_has_more_results_while_all_tasks_are_short() {
     });
     earner.begin(90);
     earner.deliver(row(90, 500));
-    assert_eq!(begun(&mut earner), 0, "the next task may cost as much");
+    assert_eq!(room(&earner), 0, "the next task may cost as much");
     assert_eq!(
         terms.exposure_tasks(Some(Fuel(0))),
         1_002,
@@ -300,14 +257,11 @@ fn moved_bytes_are_at_stake_and_paid_like_fuel() {
         price: Price(7),
         per_gib: PerGib(1),
     };
-    let mut earner = Earner::new(terms(2, 1), tariff);
-    let mut payer = Payer::new(terms(2, 1), tariff);
+    let mut earner = Earner::new(terms(2, 0, 1), tariff);
+    let mut payer = Payer::new(terms(2, 0, 1), tariff);
     // The total is rounded once for the receipt, not once for each result.
     for (task, bytes) in [(0, 101), (1, 203), (2, 307)] {
-        let row = Row {
-            bytes,
-            ..row(task, 10)
-        };
+        let row = moving(task, 10, bytes);
         assert!(earner.begin(task));
         earner.deliver(row);
         assert!(payer.deliver(0, row));
@@ -334,22 +288,13 @@ fn moved_bytes_are_at_stake_and_paid_like_fuel() {
         (earner.at_stake(), earner.exposed_tasks()),
         (Credits(each(307)), 1)
     );
-    assert!(
-        !payer.accept(Row {
-            bytes: u64::MAX,
-            ..row(9, 10)
-        }),
-        "no task moves this many bytes"
-    );
+    let too_many = moving(9, 10, u64::MAX);
+    assert!(!payer.accept(too_many), "no task moves this many bytes");
 }
 
 #[test]
 fn tasks_that_move_many_bytes_do_not_count_as_short() {
-    let terms = Terms {
-        slice_tasks: 4,
-        slice_fuel: Fuel(1_000),
-        hold_back_tasks: 2,
-    };
+    let terms = terms(4, 1_000, 2);
     // A MiB costs as much as 250 units of fuel.
     let tariff = Tariff {
         price: Price(1_000_000_000),
@@ -358,16 +303,9 @@ fn tasks_that_move_many_bytes_do_not_count_as_short() {
     let mut earner = Earner::new(terms, tariff);
     earner.begin(1_000);
     earner.deliver(row(1_000, 10));
-    let room = |earner: &Earner| {
-        let mut earner = earner.clone();
-        (0..).take_while(|&task| earner.begin(task)).count()
-    };
     assert_eq!(room(&earner), 100 + 2 - 1);
     earner.begin(1_001);
-    earner.deliver(Row {
-        bytes: 1 << 20,
-        ..row(1_001, 10)
-    });
+    earner.deliver(moving(1_001, 10, 1 << 20));
     assert_eq!(room(&earner), 4 + 2 - 2);
 }
 
@@ -464,7 +402,7 @@ impl Game {
         let task = self
             .begun
             .swap_remove(rng.below(self.begun.len() as u64) as usize);
-        let row = moving(task, self.fuel[&task]);
+        let row = moving(task, self.fuel[&task], self.fuel[&task]);
         self.earner.deliver(row);
         assert!(self.payer.deliver(self.window, row));
         self.in_window += 1;
@@ -472,13 +410,9 @@ impl Game {
     }
 
     fn is_audited(&self, window: u32, slice: &Slice) -> bool {
-        let open = self.open.get(&window).into_iter().flatten();
-        open.into_iter().any(|task| {
-            slice
-                .tasks
-                .iter()
-                .any(|&(start, end)| (start..end).contains(task))
-        })
+        let mut tasks = slice.tasks.iter().flat_map(|&(start, end)| start..end);
+        let open = self.open.get(&window);
+        open.is_some_and(|open| tasks.any(|task| open.contains(&task)))
     }
 
     fn arrive(&mut self) {
@@ -515,16 +449,15 @@ impl Game {
         while !self.under_way.is_empty() {
             self.arrive();
         }
-        let begun: u128 = self
-            .begun
-            .iter()
-            .map(|task| TARIFF.cost(moving(*task, self.fuel[task]).work()).0)
-            .sum();
-        (
-            self.earner.exposed_tasks(),
-            self.earner.at_stake().0 + begun,
-        )
+        let begun = self.begun.iter().map(|task| cost(self.fuel[task]));
+        let lost = self.earner.at_stake().0 + begun.sum::<u128>();
+        (self.earner.exposed_tasks(), lost)
     }
+}
+
+/// What a task of a game costs. It moves as many bytes as it burns fuel.
+fn cost(fuel: u64) -> u128 {
+    TARIFF.cost(moving(0, fuel, fuel).work()).0
 }
 
 #[test]
@@ -534,10 +467,7 @@ fn in_a_hundred_thousand_aborted_leases_neither_side_loses_more_than_agreed() {
     let mut most_paid = 0;
     let mut voids = 0_u32;
     for _ in 0..100_000 {
-        let terms = terms(
-            1 + u32::try_from(rng.below(16)).unwrap(),
-            u32::try_from(rng.below(21)).unwrap(),
-        );
+        let terms = terms(1 + rng.below(16) as u32, 0, rng.below(21) as u32);
         let mut game = Game::new(terms);
         for _ in 0..rng.below(300) {
             game.step(&mut rng);
@@ -556,11 +486,7 @@ fn in_a_hundred_thousand_aborted_leases_neither_side_loses_more_than_agreed() {
             most_paid = most_paid.max(at_risk.first().copied().unwrap_or_default());
         }
         let exposure = terms.exposure_tasks(None);
-        let mut costliest: Vec<u128> = game
-            .fuel
-            .values()
-            .map(|&fuel| TARIFF.cost(moving(0, fuel).work()).0)
-            .collect();
+        let mut costliest: Vec<u128> = game.fuel.values().copied().map(cost).collect();
         costliest.sort_unstable_by(|a, b| b.cmp(a));
         let bound: u128 = costliest.iter().take(exposure).sum();
         let (tasks, lost) = game.lost_by_worker();
@@ -601,11 +527,9 @@ fn drawn(allowances: &mut Allowances, who: &[Applicant], amount: u128, seconds: 
     let mut sum = 0;
     for tick in 0..seconds * 10 {
         for &applicant in who {
-            sum += if allowances.draw(applicant, Credits(amount), Instant(tick * 100_000)) {
-                amount
-            } else {
-                0
-            };
+            if allowances.draw(applicant, Credits(amount), Instant(tick * 100_000)) {
+                sum += amount;
+            }
         }
     }
     sum
@@ -615,15 +539,11 @@ fn drawn(allowances: &mut Allowances, who: &[Applicant], amount: u128, seconds: 
 fn a_client_that_never_pays_gets_the_allowances_of_fifty_workers_and_no_more() {
     let seconds = 600;
     let each = 1_000 + 10 * u128::from(seconds);
+    let client = [stranger(1, Some(Prefix::V6([4; 6])))];
     let mut sum = 0;
     for worker in 0..50_u128 {
         let mut allowances = Allowances::new(rates(), Instant(0));
-        sum += drawn(
-            &mut allowances,
-            &[stranger(1, Some(Prefix::V6([4; 6])))],
-            7 + worker,
-            seconds,
-        );
+        sum += drawn(&mut allowances, &client, 7 + worker, seconds);
     }
     assert!(sum <= 50 * each, "{sum} of {}", 50 * each);
     assert!(
@@ -687,14 +607,10 @@ fn neighbours_on_a_private_network_have_separate_allowances() {
 
 #[test]
 fn buckets_are_bounded_and_full_ones_make_room() {
-    let mut allowances = Allowances::new(
-        Rates {
-            total_max: Credits(u128::MAX),
-            ..rates()
-        },
-        Instant(0),
-    );
-    let max = u32::try_from(pocketmesh_types::limits::ALLOWANCE_BUCKETS_MAX).unwrap();
+    let mut rates = rates();
+    rates.total_max = Credits(u128::MAX);
+    let mut allowances = Allowances::new(rates, Instant(0));
+    let max = u32::try_from(limits::ALLOWANCE_BUCKETS_MAX).unwrap();
     for number in 0..max {
         assert!(allowances.draw(stranger(number, None), Credits(10), Instant(0)));
     }
@@ -705,63 +621,43 @@ fn buckets_are_bounded_and_full_ones_make_room() {
     );
 }
 
+fn owing(amount: u128) -> Standing {
+    Standing {
+        owes_us: Credits(amount),
+        ..Standing::default()
+    }
+}
+
 #[test]
 fn credit_decides_the_order_and_only_none_refuses_service() {
-    let never = |_| false;
-    let always = |_| true;
     let owed = Standing {
         owed_by_us: Credits(100),
         ..Standing::default()
     };
-    let in_debt = Standing {
-        owes_us: Credits(100),
-        ..Standing::default()
-    };
-    let credit = Credit {
-        secured: Credits(0),
-        exposure_limit: Credits(60),
-    };
-    let of = |unpaid, standing: &Standing, credit, cost, draw: fn(Credits) -> bool| {
-        priority::priority(unpaid, standing, credit, Credits(cost), draw)
-    };
-    for unpaid in [Unpaid::Idle, Unpaid::Allowance, Unpaid::None] {
-        assert_eq!(
-            of(unpaid, &owed, credit, 100, never),
-            Some(Priority::Covered),
-            "{unpaid:?}"
-        );
-    }
-    assert_eq!(
-        of(Unpaid::Idle, &owed, credit, 160, never),
-        Some(Priority::Trusted)
-    );
-    assert_eq!(
-        of(Unpaid::Idle, &in_debt, credit, 1, never),
-        Some(Priority::Idle)
-    );
-    assert_eq!(
-        of(Unpaid::Allowance, &in_debt, credit, 1, always),
-        Some(Priority::Trusted)
-    );
-    assert_eq!(of(Unpaid::Allowance, &in_debt, credit, 1, never), None);
-    assert_eq!(of(Unpaid::None, &in_debt, credit, 1, always), None);
-    let secured = Credit {
-        secured: Credits(101),
-        ..credit
-    };
-    assert_eq!(
-        of(Unpaid::None, &in_debt, secured, 1, never),
-        Some(Priority::Covered)
-    );
     let under_way = Standing {
         reserved_by_us: Credits(50),
         ..owed
     };
-    assert_eq!(
-        of(Unpaid::None, &under_way, credit, 51, never),
-        None,
-        "unpaid work counts as debt at once"
-    );
+    let of = |unpaid, standing: &Standing, secured, cost, has_allowance: bool| {
+        let credit = Credit {
+            secured: Credits(secured),
+            exposure_limit: Credits(60),
+        };
+        priority::priority(unpaid, standing, credit, Credits(cost), |_| has_allowance)
+    };
+    let in_debt = owing(100);
+    let [covered, trusted, idle] = [Priority::Covered, Priority::Trusted, Priority::Idle].map(Some);
+    for unpaid in [Unpaid::Idle, Unpaid::Allowance, Unpaid::None] {
+        assert_eq!(of(unpaid, &owed, 0, 100, false), covered, "{unpaid:?}");
+    }
+    assert_eq!(of(Unpaid::Idle, &owed, 0, 160, false), trusted);
+    assert_eq!(of(Unpaid::Idle, &in_debt, 0, 1, false), idle);
+    assert_eq!(of(Unpaid::Allowance, &in_debt, 0, 1, true), trusted);
+    assert_eq!(of(Unpaid::Allowance, &in_debt, 0, 1, false), None);
+    assert_eq!(of(Unpaid::None, &in_debt, 0, 1, true), None);
+    assert_eq!(of(Unpaid::None, &in_debt, 101, 1, false), covered);
+    let beyond = of(Unpaid::None, &under_way, 0, 51, false);
+    assert_eq!(beyond, None, "unpaid work counts as debt at once");
     let read = |text: &'static str| Unpaid::deserialize(StrDeserializer::<Error>::new(text));
     assert_eq!(read("idle"), Ok(Unpaid::Idle));
     assert!(read("free").is_err());
@@ -769,10 +665,6 @@ fn credit_decides_the_order_and_only_none_refuses_service() {
 
 #[test]
 fn waiting_peers_are_served_by_priority_then_debt_then_arrival() {
-    let owing = |amount| Standing {
-        owes_us: Credits(amount),
-        ..Standing::default()
-    };
     let mut waiting = [
         (Priority::Idle, owing(9), "debtor"),
         (Priority::Idle, owing(1), "first small debtor"),
@@ -802,28 +694,14 @@ fn the_embedded_driver_counts_work_and_not_promises() {
         max: Credits(5_000),
     };
     let peer = PeerId([1; 32]);
-    let limit = |standing| driver.exposure_limit(&standing);
-    assert_eq!(
-        limit(Standing {
-            received: Credits(1 << 90),
-            ..Standing::default()
-        }),
-        Credits(1_000)
-    );
-    assert_eq!(
-        limit(Standing {
-            given: Credits(20_000),
-            ..Standing::default()
-        }),
-        Credits(3_000)
-    );
-    assert_eq!(
-        limit(Standing {
-            settled: Credits(1 << 90),
-            ..Standing::default()
-        }),
-        Credits(5_000)
-    );
+    let limit = |change: fn(&mut Standing)| {
+        let mut standing = Standing::default();
+        change(&mut standing);
+        driver.exposure_limit(&standing).0
+    };
+    assert_eq!(limit(|it| it.received = Credits(1 << 90)), 1_000);
+    assert_eq!(limit(|it| it.given = Credits(20_000)), 3_000);
+    assert_eq!(limit(|it| it.settled = Credits(1 << 90)), 5_000);
     let credit = WithVault::new(driver).credit(&peer, &Standing::default());
     assert_eq!(credit.secured, Credits(0));
 }

@@ -59,13 +59,8 @@ fn disagreeing(cases: &[Case]) -> Vec<&str> {
 #[test]
 fn all_of_wycheproof_passes() {
     let cases = cases("ed25519-wycheproof.txt");
-    assert_eq!(
-        (
-            cases.len(),
-            cases.iter().filter(|case| case.is_valid).count()
-        ),
-        (151, 88)
-    );
+    assert_eq!(cases.len(), 151);
+    assert_eq!(cases.iter().filter(|case| case.is_valid).count(), 88);
     assert_eq!(disagreeing(&cases), Vec::<&str>::new());
 }
 

@@ -83,16 +83,32 @@ fn offered() -> Offer {
     }
 }
 
-fn voided(job: JobId, lease: LeaseId) -> Void {
-    let input = TaskInput::Blob(BlobId::of(b"part"), 4);
-    Void {
-        job,
-        lease,
-        task: 3,
-        claim: ClaimId(hash("claim")),
-        input,
-        outcome: outcome(),
-    }
+fn assign(inputs: Vec<TaskInput>) -> Message {
+    let assigned = |(task, input)| Assigned { task, input };
+    Message::from(Assign {
+        lease: LeaseId(hash("lease")),
+        tasks: (0..).zip(inputs).map(assigned).collect(),
+    })
+}
+
+fn reveal(tasks: Vec<u32>, digest_only: bool) -> Message {
+    Message::from(Reveal {
+        lease: LeaseId(hash("lease")),
+        tasks,
+        digest_only,
+    })
+}
+
+/// A bid with a field of a later version.
+fn extended_bid(later: Vec<u8>) -> Message {
+    Message::from(Bid {
+        offer: OfferId(hash("o")),
+        price: Price(1),
+        slots: 1,
+        arch: Arch::Other,
+        expires: UnixTime(0),
+        ext: Ext::from([("later".into(), Bytes(later))]),
+    })
 }
 
 /// One message of each kind, the same in every run.
@@ -155,24 +171,11 @@ fn samples(worker: PeerId) -> Vec<Message> {
             reason: DeclineReason::Busy,
         }
         .into(),
-        Assign {
-            lease,
-            tasks: vec![
-                Assigned {
-                    task: 0,
-                    input: TaskInput::None,
-                },
-                Assigned {
-                    task: 1,
-                    input: TaskInput::Inline(Bytes(b"text".to_vec())),
-                },
-                Assigned {
-                    task: 2,
-                    input: TaskInput::Blob(BlobId::of(b"part"), 4),
-                },
-            ],
-        }
-        .into(),
+        assign(vec![
+            TaskInput::None,
+            TaskInput::Inline(Bytes(b"text".to_vec())),
+            TaskInput::Blob(BlobId::of(b"part"), 4),
+        ]),
         ReturnTasks {
             lease,
             tasks: vec![7, 8],
@@ -197,12 +200,7 @@ fn samples(worker: PeerId) -> Vec<Message> {
             }],
         }
         .into(),
-        Reveal {
-            lease,
-            tasks: vec![3],
-            digest_only: true,
-        }
-        .into(),
+        reveal(vec![3], true),
         Claim {
             job: job_id,
             lease,
@@ -227,7 +225,15 @@ fn samples(worker: PeerId) -> Vec<Message> {
             owed: Credits(950_000_000),
         }
         .into(),
-        voided(job_id, lease).into(),
+        Void {
+            job: job_id,
+            lease,
+            task: 3,
+            claim: ClaimId(hash("claim")),
+            input: TaskInput::Blob(BlobId::of(b"part"), 4),
+            outcome: outcome(),
+        }
+        .into(),
         LeaseEnd {
             lease,
             reason: EndReason::JobDone,
@@ -295,23 +301,27 @@ fn members(count: usize) -> MemberList {
     }
 }
 
+fn sealed(message: &Message) -> Envelope {
+    Envelope::seal(message, vec![], &key())
+}
+
 fn sealed_bid() -> Envelope {
-    let bid = samples(key().peer())
-        .into_iter()
-        .find(|message| message.kind() == Kind::Bid)
-        .expect("a bid");
-    Envelope::seal(&bid, vec![], &key())
+    let samples = samples(key().peer());
+    let is_bid = |message: &&Message| message.kind() == Kind::Bid;
+    sealed(samples.iter().find(is_bid).expect("a bid"))
+}
+
+/// Where a name begins in an encoded envelope.
+fn position(bytes: &[u8], name: &str) -> usize {
+    let is_name = |window: &[u8]| window == name.as_bytes();
+    bytes.windows(name.len()).position(is_name).expect(name)
 }
 
 #[test]
 fn a_kind_of_a_later_version_is_distinguished_from_garbage() {
     let renamed = |message: &Message| {
-        let name = message.kind().name().as_bytes();
-        let mut bytes = Envelope::seal(message, vec![], &Key::from_seed(&[7; 32])).encode();
-        let at = bytes
-            .windows(name.len())
-            .position(|window| window == name)
-            .expect("its kind");
+        let mut bytes = sealed(message).encode();
+        let at = position(&bytes, message.kind().name());
         bytes[at] = b'x';
         bytes
     };
@@ -326,10 +336,7 @@ fn a_kind_of_a_later_version_is_distinguished_from_garbage() {
         Envelope::decode(&longer),
         Err(OpenError::Decode(_))
     ));
-    let body = plain
-        .windows(4)
-        .position(|window| window == b"body")
-        .expect("a field");
+    let body = position(&plain, "body");
     let field = [&plain[..body], b"bodx", &plain[body + 4..]].concat();
     assert!(
         matches!(Envelope::decode(&field), Err(OpenError::Decode(_))),
@@ -339,18 +346,14 @@ fn a_kind_of_a_later_version_is_distinguished_from_garbage() {
 
 #[test]
 fn a_preview_equals_the_opened_message() {
-    let envelope = Envelope::seal(&offered().into(), vec![], &Key::from_seed(&[7; 32]));
+    let envelope = sealed(&offered().into());
     let preview = envelope.preview().expect("it is sealed");
     let opened = envelope.open_sealed(&Strict).expect("well signed");
     assert_eq!(
         (preview.signer, preview.id, preview.content),
         (opened.signer, opened.id, opened.content)
     );
-    let unsealed = Envelope::seal(
-        &Heartbeat { leases: vec![] }.into(),
-        vec![],
-        &Key::from_seed(&[7; 32]),
-    );
+    let unsealed = sealed(&Heartbeat { leases: vec![] }.into());
     assert_eq!(unsealed.preview(), Err(OpenError::Seal(true)));
 }
 
@@ -370,25 +373,10 @@ fn every_kind_round_trips_and_its_bytes_are_golden() {
             .expect("opens");
         assert_eq!(&opened.content, message);
         assert_eq!(opened.id, envelope::id(message));
-        text += &format!(
-            "{} {} {}\n",
-            message.kind().name(),
-            opened.id,
-            hex::encode(bytes)
-        );
+        let name = message.kind().name();
+        text += &format!("{name} {} {}\n", opened.id, hex::encode(bytes));
     }
-    let path = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../specs/vectors/messages.txt"
-    );
-    if std::env::var_os("UPDATE_VECTORS").is_some() {
-        std::fs::write(path, &text).expect("vectors written");
-    }
-    let golden = std::fs::read_to_string(path).expect("specs/vectors/messages.txt");
-    assert_eq!(
-        text, golden,
-        "the wire format changed: if that is meant, run with UPDATE_VECTORS=1"
-    );
+    crate::assert_golden("messages.txt", &text);
 }
 
 #[test]
@@ -418,64 +406,32 @@ fn a_seal_of_another_peer_is_refused() {
 fn a_kind_that_needs_a_seal_is_refused_without_one() {
     // Takes a message of an unsealed kind and renames the kind. Only the missing seal is wrong
     // then.
-    let reveal = Message::from(Reveal {
-        lease: LeaseId(hash("lease")),
-        tasks: vec![1],
-        digest_only: false,
-    });
-    let bytes = Envelope::seal(&reveal, vec![], &key()).encode();
-    let renamed: Vec<u8> = {
-        let at = bytes
-            .windows(6)
-            .position(|window| window == b"reveal")
-            .expect("the kind");
-        let mut bytes = bytes;
-        bytes.splice(at - 1..at + 6, [0x65, b'c', b'l', b'a', b'i', b'm']);
-        bytes
-    };
+    let reveal = reveal(vec![1], false);
+    let mut renamed = sealed(&reveal).encode();
+    let at = position(&renamed, "reveal");
+    renamed.splice(at - 1..at + 6, [0x65, b'c', b'l', b'a', b'i', b'm']);
     let opened =
         Envelope::decode(&renamed).and_then(|sent| sent.open_direct(key().peer(), &Strict));
     assert_eq!(opened, Err(OpenError::Seal(true)));
-    let gossiped = Envelope::seal(&reveal, vec![], &key()).open_sealed(&Strict);
+    let gossiped = sealed(&reveal).open_sealed(&Strict);
     assert_eq!(gossiped, Err(OpenError::Seal(true)));
 }
 
 #[test]
 fn a_list_longer_than_its_bound_is_refused() {
     let tasks = vec![1; limits::TASKS_PER_MESSAGE_MAX + 1];
-    let reveal = Message::from(Reveal {
-        lease: LeaseId(hash("lease")),
-        tasks,
-        digest_only: false,
-    });
-    let opened = Envelope::seal(&reveal, vec![], &key()).open_direct(key().peer(), &Strict);
+    let opened = sealed(&reveal(tasks, false)).open_direct(key().peer(), &Strict);
     assert!(matches!(opened, Err(OpenError::Bounds(_))), "{opened:?}");
 }
 
 #[test]
 fn an_inline_input_that_should_be_a_blob_is_refused() {
-    let assign = |len: usize| {
-        let input = TaskInput::Inline(Bytes(vec![0; len]));
-        let small = Assigned {
-            task: 0,
-            input: TaskInput::None,
-        };
-        let tasks = vec![small, Assigned { task: 1, input }];
-        Envelope::seal(
-            &Assign {
-                lease: LeaseId(hash("lease")),
-                tasks,
-            }
-            .into(),
-            vec![],
-            &key(),
-        )
-    };
     for (len, is_in_bounds) in [
         (limits::INLINE_BYTES_MAX, true),
         (limits::INLINE_BYTES_MAX + 1, false),
     ] {
-        let opened = assign(len).open_direct(key().peer(), &Strict);
+        let inputs = vec![TaskInput::None, TaskInput::Inline(Bytes(vec![0; len]))];
+        let opened = sealed(&assign(inputs)).open_direct(key().peer(), &Strict);
         assert_eq!(opened.is_ok(), is_in_bounds, "{opened:?}");
     }
 }
@@ -533,14 +489,12 @@ fn a_price_per_gib_above_the_limit_is_refused() {
         (limits::PER_GIB_MAX, true),
         (limits::PER_GIB_MAX + 1, false),
     ] {
+        let per_gib = PerGib(per_gib);
         let offer = Offer {
-            per_gib: PerGib(per_gib),
+            per_gib,
             ..offered()
         };
-        let job = JobSpec {
-            per_gib: PerGib(per_gib),
-            ..job()
-        };
+        let job = JobSpec { per_gib, ..job() };
         assert_eq!(Message::from(offer).check().is_ok(), is_in_bounds);
         assert_eq!(Message::from(job).check().is_ok(), is_in_bounds);
     }
@@ -548,17 +502,7 @@ fn a_price_per_gib_above_the_limit_is_refused() {
 
 #[test]
 fn a_body_too_long_for_its_kind_is_refused_before_it_is_decoded() {
-    let mut ext = Ext::new();
-    ext.insert("later".into(), Bytes(vec![0; limits::BID_BYTES_MAX]));
-    let bid = Bid {
-        offer: OfferId(hash("o")),
-        price: Price(1),
-        slots: 1,
-        arch: Arch::Other,
-        expires: UnixTime(0),
-        ext,
-    };
-    let bytes = Envelope::seal(&bid.into(), vec![], &key()).encode();
+    let bytes = sealed(&extended_bid(vec![0; limits::BID_BYTES_MAX])).encode();
     assert!(matches!(
         Envelope::decode(&bytes),
         Err(OpenError::Decode(cbor::DecodeError::TooLong { .. }))
@@ -567,20 +511,9 @@ fn a_body_too_long_for_its_kind_is_refused_before_it_is_decoded() {
 
 #[test]
 fn unknown_fields_are_accepted_in_ext_only() {
-    let mut ext = Ext::new();
-    ext.insert("later".into(), Bytes(vec![7]));
-    let bid = Message::from(Bid {
-        offer: OfferId(hash("o")),
-        price: Price(1),
-        slots: 1,
-        arch: Arch::Other,
-        expires: UnixTime(0),
-        ext,
-    });
-    let opened = Envelope::seal(&bid, vec![], &key())
-        .open_direct(key().peer(), &Strict)
-        .expect("ext is ignored");
-    assert_eq!(opened.content, bid);
+    let bid = extended_bid(vec![7]);
+    let opened = sealed(&bid).open_direct(key().peer(), &Strict);
+    assert_eq!(opened.expect("ext is ignored").content, bid);
     // The same body, with another pair in the outer map: {…, "x": 1}.
     let mut body = bid.encode_body();
     body[0] += 1;
@@ -592,15 +525,9 @@ fn unknown_fields_are_accepted_in_ext_only() {
 fn a_commitment_is_valid_for_one_worker_and_one_task() {
     let salt = hash("salt");
     let job = JobId(hash("job"));
-    let mine = commitment(&salt, &job, &PeerId([1; 32]), 3, &outcome());
-    assert_ne!(
-        mine,
-        commitment(&salt, &job, &PeerId([2; 32]), 3, &outcome())
-    );
-    assert_ne!(
-        mine,
-        commitment(&salt, &job, &PeerId([1; 32]), 4, &outcome())
-    );
+    let of = |worker, task| commitment(&salt, &job, &PeerId([worker; 32]), task, &outcome());
+    assert_ne!(of(1, 3), of(2, 3));
+    assert_ne!(of(1, 3), of(1, 4));
 }
 
 proptest! {

@@ -3,7 +3,7 @@
 use pocketmesh_types::{
     AgreementId, Bytes, Charge, Credits, Fuel, Hash, JobId, Lane, LeaseId, PaymentAck, PeerId,
     PerGib, Price, Receipt, Service, Statement, TaskCharge, Usage, Voucher, VoucherId, limits,
-    payment::Invalid,
+    merkle::Frontier, payment::Invalid,
 };
 use pocketmesh_wire::{
     Key, Kind, Message, Payment, Signer, Strict,
@@ -60,17 +60,12 @@ fn slice() -> TaskCharge {
 
 fn voucher() -> Voucher {
     let id = statement::id(&Statement::Receipt(receipt()));
-    let receipts_root = [id]
-        .into_iter()
-        .collect::<pocketmesh_types::merkle::Frontier>()
-        .root();
-    let cumulative = receipt().total().expect("small");
     Voucher {
         client: client().peer(),
         payee: payee().peer(),
         lane: Lane(0),
-        cumulative,
-        receipts_root,
+        cumulative: receipt().total().expect("small"),
+        receipts_root: Frontier::from_iter([id]).root(),
     }
 }
 
@@ -86,20 +81,12 @@ fn receipt_of_bytes() -> Receipt {
 
 /// Statements of each kind, with the key that must seal them.
 fn samples() -> Vec<(&'static str, Statement, Key)> {
-    let Voucher {
-        client: payer,
-        payee: paid,
-        lane,
-        cumulative,
-        ..
-    } = voucher();
-    let id = VoucherId(statement::id(&Statement::Voucher(voucher())));
     let ack = PaymentAck {
-        voucher: id,
-        client: payer,
-        payee: paid,
-        lane,
-        cumulative,
+        voucher: VoucherId(statement::id(&Statement::Voucher(voucher()))),
+        client: client().peer(),
+        payee: payee().peer(),
+        lane: Lane(0),
+        cumulative: voucher().cumulative,
     };
     vec![
         ("receipt", Statement::Receipt(receipt()), client()),
@@ -138,18 +125,7 @@ fn every_statement_round_trips_and_its_bytes_are_golden() {
     let bytes = message.encode_body();
     assert_eq!(Message::decode_body(Kind::Payment, &bytes), Ok(message));
     text += &format!("payment - {}\n", hex::encode(bytes));
-    let path = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../specs/vectors/statements.txt"
-    );
-    if std::env::var_os("UPDATE_VECTORS").is_some() {
-        std::fs::write(path, &text).expect("vectors written");
-    }
-    let golden = std::fs::read_to_string(path).expect("specs/vectors/statements.txt");
-    assert_eq!(
-        text, golden,
-        "the format changed: if that is meant, run with UPDATE_VECTORS=1"
-    );
+    crate::assert_golden("statements.txt", &text);
 }
 
 #[test]
@@ -200,38 +176,30 @@ fn refusal_of(said: &Statement) -> Option<OpenError> {
 fn receipts_out_of_bounds_are_refused() {
     let tasks = Some(OpenError::Invalid(Invalid::Tasks));
     assert_eq!(refused(|_| {}), None);
-    assert_eq!(refused(|receipt| receipt.tasks.clear()), tasks);
-    assert_eq!(refused(|receipt| receipt.tasks = vec![(3, 3)]), tasks);
-    assert_eq!(
-        refused(|receipt| receipt.tasks = vec![(5, 6), (1, 2)]),
-        tasks
-    );
-    assert_eq!(
-        refused(|receipt| receipt.tasks = vec![(1, 2), (2, 3)]),
-        tasks,
-        "a range can be written in one way only"
-    );
-    assert_eq!(
-        refused(|receipt| receipt.tasks = vec![(0, limits::SLICE_TASKS_MAX + 1)]),
-        tasks
-    );
-    assert_eq!(
-        refused(|receipt| receipt.tasks =
-            vec![(limits::TASKS_PER_JOB_MAX, limits::TASKS_PER_JOB_MAX + 1)]),
-        tasks
-    );
+    let last = limits::TASKS_PER_JOB_MAX;
+    for (ranges, why) in [
+        (vec![], "no range"),
+        (vec![(3, 3)], "an empty range"),
+        (vec![(5, 6), (1, 2)], "out of order"),
+        (
+            vec![(1, 2), (2, 3)],
+            "a range can be written in one way only",
+        ),
+        (vec![(0, limits::SLICE_TASKS_MAX + 1)], "too many tasks"),
+        (vec![(last, last + 1)], "beyond any job"),
+    ] {
+        assert_eq!(refused(|receipt| receipt.tasks = ranges), tasks, "{why}");
+    }
+    let too_much = Some(OpenError::Invalid(Invalid::TooMuch));
     assert_eq!(
         refused(|receipt| receipt.fee = Credits(u128::MAX)),
-        Some(OpenError::Invalid(Invalid::TooMuch))
+        too_much
     );
     let expensive = |receipt: &mut TaskCharge| {
         receipt.bytes = u64::MAX;
         receipt.per_gib = PerGib(u64::MAX);
     };
-    assert_eq!(
-        refused(expensive),
-        Some(OpenError::Invalid(Invalid::TooMuch))
-    );
+    assert_eq!(refused(expensive), too_much);
     assert_eq!(
         refusal_of(&Statement::Receipt(Receipt {
             payee: client().peer(),
@@ -257,15 +225,10 @@ fn the_longest_receipt_fits_and_a_longer_list_does_not() {
     let longest = |receipt: &mut TaskCharge| {
         receipt.bytes = 1 << 40;
         receipt.per_gib = PerGib(1 << 40);
+        receipt.tasks = ranges(max);
     };
     assert_eq!(refused(|receipt| receipt.tasks = ranges(max)), None);
-    assert_eq!(
-        refused(|receipt| {
-            longest(receipt);
-            receipt.tasks = ranges(max);
-        }),
-        None
-    );
+    assert_eq!(refused(longest), None);
     assert_eq!(
         refused(|receipt| receipt.tasks = ranges(max + 1)),
         Some(OpenError::Invalid(Invalid::Tasks))
@@ -279,18 +242,12 @@ fn a_payment_is_bounded_in_number_and_length() {
             statements: vec![Bytes(vec![7; len]); count],
         })
     };
-    let full = of(
-        limits::RECEIPTS_PER_VOUCHER_MAX + 1,
-        limits::STATEMENT_BYTES_MAX,
-    );
+    let most = limits::RECEIPTS_PER_VOUCHER_MAX + 1;
+    let full = of(most, limits::STATEMENT_BYTES_MAX);
     assert!(full.encode_body().len() <= PAYMENT_BYTES_MAX && full.check().is_ok());
-    assert!(of(limits::RECEIPTS_PER_VOUCHER_MAX + 2, 1).check().is_err());
+    assert!(of(most + 1, 1).check().is_err());
     assert!(of(1, limits::STATEMENT_BYTES_MAX + 1).check().is_err());
-    let longer = of(
-        limits::RECEIPTS_PER_VOUCHER_MAX + 2,
-        limits::STATEMENT_BYTES_MAX,
-    )
-    .encode_body();
+    let longer = of(most + 1, limits::STATEMENT_BYTES_MAX).encode_body();
     assert!(matches!(
         Message::decode_body(Kind::Payment, &longer),
         Err(DecodeError::TooLong { .. })

@@ -174,6 +174,18 @@ impl<'de> Deserialize<'de> for Credits {
 mod tests {
     use super::*;
 
+    fn priced(price: u64, per_gib: u64) -> Tariff {
+        Tariff {
+            price: Price(price),
+            per_gib: PerGib(per_gib),
+        }
+    }
+
+    fn work(fuel: u64, bytes: u64) -> Work {
+        let fuel = Fuel(fuel);
+        Work { fuel, bytes }
+    }
+
     #[test]
     fn the_cost_of_bytes_follows_the_rate_and_never_overflows() {
         let cost = |rate, bytes| PerGib(rate).cost(bytes).0;
@@ -195,27 +207,15 @@ mod tests {
 
     #[test]
     fn a_receipt_for_many_results_never_exceeds_the_sum_of_their_bounds() {
-        let tariff = Tariff {
-            price: Price(3),
-            per_gib: PerGib(7),
-        };
-        let each = Work {
-            fuel: Fuel(5),
-            bytes: 100_003,
-        };
-        let all = Work {
-            fuel: Fuel(5 * 256),
-            bytes: 100_003 * 256,
-        };
+        let tariff = priced(3, 7);
+        let each = work(5, 100_003);
+        let all = work(5 * 256, 100_003 * 256);
         assert!(
             tariff.cost(all).0 > 256 * tariff.cost(each).0,
             "the fractions of many results add up"
         );
         assert!(tariff.cost(all).0 <= 256 * tariff.bound(each).0);
-        let free = Tariff {
-            per_gib: PerGib(0),
-            ..tariff
-        };
+        let free = priced(3, 0);
         assert_eq!(
             (free.bound(each), free.cost(all)),
             (Credits(15), Credits(15 * 256))
@@ -224,27 +224,9 @@ mod tests {
 
     #[test]
     fn moved_bytes_count_as_the_fuel_that_costs_as_much() {
-        let tariff = Tariff {
-            price: Price(100),
-            per_gib: PerGib(25_000),
-        };
-        assert_eq!(
-            tariff.in_fuel(Work {
-                fuel: Fuel(9),
-                bytes: 1 << 30
-            }),
-            Fuel(250_000_000_009)
-        );
-        let unpriced = Tariff {
-            price: Price(0),
-            per_gib: PerGib(u64::MAX),
-        };
-        assert_eq!(
-            unpriced.in_fuel(Work {
-                fuel: Fuel(9),
-                bytes: u64::MAX
-            }),
-            Fuel(u64::MAX)
-        );
+        let tariff = priced(100, 25_000);
+        assert_eq!(tariff.in_fuel(work(9, 1 << 30)), Fuel(250_000_000_009));
+        let unpriced = priced(0, u64::MAX);
+        assert_eq!(unpriced.in_fuel(work(9, u64::MAX)), Fuel(u64::MAX));
     }
 }

@@ -161,6 +161,11 @@ impl Outcome {
 mod tests {
     use super::*;
 
+    fn changed(mut outcome: Outcome, change: impl FnOnce(&mut Outcome)) -> Outcome {
+        change(&mut outcome);
+        outcome
+    }
+
     #[test]
     fn impossible_outcomes_are_recognised() {
         let limits = TaskLimits {
@@ -178,18 +183,18 @@ mod tests {
             files: empty,
             files_bytes: 0,
         };
+        let with = |change: fn(&mut Outcome)| changed(outcome, change);
+        let out_of_fuel = with(|it| it.exit = Exit::OutOfFuel);
+        let in_files = Outcome {
+            stdout: empty,
+            files: some,
+            files_bytes: 5,
+            ..outcome
+        };
         let possible = [
             outcome,
-            Outcome {
-                exit: Exit::OutOfFuel,
-                ..outcome
-            },
-            Outcome {
-                stdout: empty,
-                files: some,
-                files_bytes: 5,
-                ..outcome
-            },
+            out_of_fuel,
+            in_files,
             Outcome {
                 fuel: Fuel(0),
                 stdout: empty,
@@ -198,45 +203,14 @@ mod tests {
             },
         ];
         let impossible = [
-            Outcome {
-                fuel: Fuel(101),
-                ..outcome
-            },
-            Outcome {
-                fuel: Fuel(1 << 50),
-                ..outcome
-            },
-            Outcome {
-                exit: Exit::OutOfFuel,
-                fuel: Fuel(99),
-                ..outcome
-            },
-            Outcome {
-                fuel: Fuel(0),
-                ..outcome
-            },
-            Outcome {
-                stdout: Output { len: 6, ..some },
-                ..outcome
-            },
-            Outcome {
-                stdout: empty,
-                files_bytes: 5,
-                ..outcome
-            },
-            Outcome {
-                stdout: empty,
-                files: some,
-                files_bytes: 6,
-                ..outcome
-            },
-            Outcome {
-                files: Output {
-                    len: limits::TREE_BYTES_MAX + 1,
-                    ..some
-                },
-                ..outcome
-            },
+            with(|it| it.fuel = Fuel(101)),
+            with(|it| it.fuel = Fuel(1 << 50)),
+            changed(out_of_fuel, |it| it.fuel = Fuel(99)),
+            with(|it| it.fuel = Fuel(0)),
+            with(|it| it.stdout.len = 6),
+            changed(in_files, |it| it.files = empty),
+            changed(in_files, |it| it.files_bytes = 6),
+            with(|it| it.files.len = limits::TREE_BYTES_MAX + 1),
         ];
         assert!(possible.iter().all(|outcome| outcome.is_possible(&limits)));
         for outcome in impossible {
@@ -257,34 +231,13 @@ mod tests {
             files_bytes: 0,
         };
         let others = [
-            Outcome {
-                exit: Exit::Code(1),
-                ..outcome
-            },
-            Outcome {
-                exit: Exit::Trap,
-                ..outcome
-            },
-            Outcome {
-                fuel: Fuel(8),
-                ..outcome
-            },
-            Outcome {
-                stdout: Output::of(b"b"),
-                ..outcome
-            },
-            Outcome {
-                stderr: Output::of(b"b"),
-                ..outcome
-            },
-            Outcome {
-                files: Output::of(b"b"),
-                ..outcome
-            },
-            Outcome {
-                files_bytes: 1,
-                ..outcome
-            },
+            changed(outcome, |it| it.exit = Exit::Code(1)),
+            changed(outcome, |it| it.exit = Exit::Trap),
+            changed(outcome, |it| it.fuel = Fuel(8)),
+            changed(outcome, |it| it.stdout = Output::of(b"b")),
+            changed(outcome, |it| it.stderr = Output::of(b"b")),
+            changed(outcome, |it| it.files = Output::of(b"b")),
+            changed(outcome, |it| it.files_bytes = 1),
         ];
         for other in others {
             assert_ne!(other.digest(), outcome.digest(), "{other:?}");

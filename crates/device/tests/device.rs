@@ -149,15 +149,9 @@ async fn read(text: &str, folder: &str, files: &[(&str, &str)], last: Readings) 
         fs::create_dir_all(path.parent().expect("a folder")).expect("created");
         fs::write(path, content).expect("written");
     }
-    let sysroot = root.path().into();
-    sensors::read(
-        Rules {
-            sysroot,
-            ..rules(text)
-        },
-        last,
-    )
-    .await
+    let mut rules = rules(text);
+    rules.sysroot = root.path().into();
+    sensors::read(rules, last).await
 }
 
 #[tokio::test]
@@ -192,13 +186,8 @@ async fn only_the_devices_own_battery_counts_and_only_if_a_rule_asks() {
 #[tokio::test]
 async fn our_own_tasks_do_not_make_the_processor_busy() {
     let rule = "suspend_cpu_usage = 25";
-    let first = read(
-        rule,
-        "proc",
-        &[("stat", "cpu 900 0 0 100 0")],
-        Readings::default(),
-    )
-    .await;
+    let files = [("stat", "cpu 900 0 0 100 0")];
+    let first = read(rule, "proc", &files, Readings::default()).await;
     assert_eq!(first.cpu_usage.percent(), None);
     let executor = format!(
         "7 (a) b) R {} 0 0 0 0 0 0 0 0 0 700 100 0 0",

@@ -5,8 +5,6 @@
 //! one of six exit codes.
 
 mod activity;
-#[cfg(any(target_env = "musl", all(test, target_os = "linux")))]
-mod allocator;
 mod cli;
 mod commands;
 mod context;
@@ -35,7 +33,17 @@ use pocketmesh_node::sandbox::{EXECUTOR_COMMAND, survive_forbidden_calls};
 use std::process::ExitCode;
 use tokio::runtime::Builder;
 
+/// The allocator of musl asks the system for every large block, and writes to blocks of zeros that
+/// may never be used.
+#[cfg(target_env = "musl")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
+    // By default mimalloc makes a gibibyte writable at a time, and all of that would count towards
+    // the memory limit of an executor. This must come before the first allocation.
+    #[cfg(target_env = "musl")]
+    mimalloc::option_set(mimalloc::sys::mi_option_arena_eager_commit, 0);
     // An executor seals itself off at once, so it must start without threads, open files or a
     // runtime.
     if std::env::args_os()

@@ -7,6 +7,7 @@ pub mod compare;
 pub mod idle;
 mod job;
 mod kernels;
+pub mod mandelbrot;
 mod measure;
 mod meter;
 mod timeline;

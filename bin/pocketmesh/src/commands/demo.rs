@@ -5,7 +5,6 @@
 //! the picture with one computed in this process, and animates who computed what.
 
 mod animation;
-mod mandelbrot;
 mod picture;
 mod story;
 mod timeline;
@@ -19,9 +18,9 @@ use crate::mesh::{Child, Mesh, Plan};
 use crate::sources::Program;
 use crate::wait;
 use futures::TryStreamExt;
-use mandelbrot::{HEIGHT, TILES, WIDTH};
 use pocketmesh_api::{Client, Input, JobDetail, Limits, ResultScope, SubmitJob, Submitted};
 use pocketmesh_api::{job::DESCRIBE_JOB, result::GET_STDOUT, submit::SUBMIT_JOB};
+use pocketmesh_bench::mandelbrot::{self, HEIGHT, TILES, WIDTH};
 use pocketmesh_node::Home;
 use pocketmesh_node::home::Sandbox;
 use pocketmesh_node::proofs::{self, ProofStore, Verdict};

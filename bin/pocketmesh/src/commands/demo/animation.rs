@@ -4,9 +4,9 @@
 //! tiles of a cheat are scrambled. When they are declared void, they are crossed out and vanish.
 //! The bar below shows how much of the picture each worker has made.
 
-use super::mandelbrot::{COLUMNS, HEIGHT, SIDE, TILES, WIDTH};
 use super::picture::{brightness, colour, mix};
 use super::timeline::{Moment, Tile};
+use pocketmesh_bench::mandelbrot::{COLUMNS, HEIGHT, SIDE, TILES, WIDTH};
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! Turns pixels into colours, and writes them as a PNG.
 
-use super::mandelbrot::{HEIGHT, WIDTH};
+use pocketmesh_bench::mandelbrot::{HEIGHT, WIDTH};
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Write};
 use std::path::Path;

@@ -1,6 +1,5 @@
 //! What the demo prints: few lines, of at most 80 columns.
 
-use super::mandelbrot::TILES;
 use super::{ANIMATION, PICTURE, REQUESTER, Replay, Round};
 use crate::context::Context;
 use crate::exit::Error;
@@ -9,6 +8,7 @@ use crate::output;
 use crate::quantity;
 use crate::table::Table;
 use pocketmesh_api::WorkerRow;
+use pocketmesh_bench::mandelbrot::TILES;
 use pocketmesh_node::sabotage::Sabotage;
 use pocketmesh_types::PeerId;
 use serde_json::json;

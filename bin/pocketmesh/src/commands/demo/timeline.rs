@@ -1,8 +1,8 @@
 //! Who delivered which tile, and when, as the requester's daemon tells it while the job runs.
 
 use super::REQUESTER;
-use super::mandelbrot::TILES;
 use pocketmesh_api::{JobDetail, WorkerState};
+use pocketmesh_bench::mandelbrot::TILES;
 use pocketmesh_types::PeerId;
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The picture that the mesh renders, computed in this process for comparison.
+//! The picture that the mesh renders in `pocketmesh demo`, computed natively for comparison.
 //!
 //! The arithmetic is that of the guest program `zoom`, but written independently from its
 //! description, so that a bug in one is not in the other.

@@ -199,10 +199,9 @@ fn is_comment(text: &str) -> bool {
 fn comment_in_gap(text: &str, gap: Range<usize>) -> Option<Comment> {
     let comment = text[gap.clone()].trim_start();
     let start = gap.end - comment.len();
-    let line = text[..start].matches('\n').count() + 1;
     (!comment.is_empty()).then(|| Comment {
         text: comment.trim_end().to_owned(),
-        line,
+        line: text[..start].matches('\n').count() + 1,
     })
 }
 

@@ -67,6 +67,10 @@ real *args:
     cargo build --release --locked --bin pocketmesh
     crates/guests/real/check "$@"
 
+# The long forms of the simulator's tests: 1,000 peer-hours, 10,000 peers, and cliques. Two minutes.
+simulations:
+    cargo test --release --locked -p pocketmesh-sim --test sim -- --ignored
+
 # Ten thousand generated modules, compiled and interpreted: a few minutes.
 generated:
     cargo test --release --locked --test sandbox -- --ignored generated

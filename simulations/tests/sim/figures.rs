@@ -1,5 +1,5 @@
-//! The scenarios that CI runs, and the figures they must reach. simulations/README.md lists longer
-//! runs.
+//! The scenarios that tests run, and the figures they must reach. `just simulations` runs the long
+//! forms, which are ignored here.
 
 use crate::passes;
 
@@ -9,6 +9,12 @@ fn the_smoke_scenario_passes() {
 }
 
 #[test]
+fn a_hundred_peer_hours_with_all_faults_and_attackers_are_safe() {
+    assert_eq!(passes("safety-short", 1).figure("honest_refuted"), 0.0);
+}
+
+#[test]
+#[ignore = "a long form: `just simulations`"]
 fn a_thousand_peer_hours_with_all_faults_and_attackers_are_safe() {
     let report = passes("safety", 1);
     assert!(report.figure("peer_hours") >= 1_000.0);
@@ -17,8 +23,18 @@ fn a_thousand_peer_hours_with_all_faults_and_attackers_are_safe() {
 
 #[test]
 fn traffic_per_peer_and_time_to_lease_do_not_grow_with_the_mesh() {
+    costs_as_much_as_a_thousand_peers("scale-2500");
+}
+
+#[test]
+#[ignore = "a long form: `just simulations`"]
+fn traffic_per_peer_and_time_to_lease_do_not_grow_up_to_ten_thousand_peers() {
+    costs_as_much_as_a_thousand_peers("scale-10000");
+}
+
+fn costs_as_much_as_a_thousand_peers(scenario: &str) {
     let small = passes("scale-1000", 1);
-    let large = passes("scale-10000", 1);
+    let large = passes(scenario, 1);
     for figure in [
         "bytes_per_peer_s",
         "direct_bytes_per_peer_s",
@@ -95,7 +111,13 @@ fn audits_of_a_big_job_keep_the_error_below_the_target() {
 
 #[test]
 fn a_clique_gains_nothing_by_speed_or_new_identities() {
-    for scenario in ["instant", "instant-names", "instant-nothing", "hit-and-run"] {
+    passes("instant-nothing", 1);
+}
+
+#[test]
+#[ignore = "a long form: `just simulations`"]
+fn a_clique_gains_nothing_by_rare_lies_or_by_running_away() {
+    for scenario in ["instant", "instant-names", "hit-and-run"] {
         passes(scenario, 1);
     }
 }

@@ -7,7 +7,7 @@ use crate::{Finding, Outline};
 
 /// The source folders with this rule, and how many files may have methods of one type there. The
 /// file that declares the type is one of them.
-const FILES_MAX: &[(&str, usize)] = &[("crates/protocol/src/", 2)];
+const FILES_MAX: &[(&str, usize)] = &[("crates/protocol/src/", 2), ("crates/node/src/", 3)];
 
 /// Finds types that have methods in too many files.
 pub fn check(outlines: &[Outline]) -> Vec<Finding> {

@@ -1,5 +1,6 @@
 //! `bench` at tiny sizes, and the arithmetic of `bench compare`. No test judges a time.
 
+use crate::interface::{assert_kept, shape};
 use crate::program::Place;
 use pocketmesh_bench::compare::{Series, Spread};
 use pocketmesh_bench::{Policy, Work};
@@ -12,6 +13,7 @@ fn works_give_the_digests_of_the_other_systems() {
     let line = Place::new()
         .run(&command.split(' ').collect::<Vec<_>>())
         .json();
+    assert_kept("bench", &shape(&line));
     // From `crates/bench/peers/bench_pool.py`, at the same sizes.
     for (work, digest) in [
         ("noop", "bc5b7614cc78dc95"),

@@ -1,8 +1,9 @@
 //! Audits on real processes: saboteurs of every kind are caught with proofs, and a requester that
 //! is killed within an audit window continues with the same draws.
 
+use crate::interface::{assert_kept, shape};
 use crate::rig::{Testnet, command, guest};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
@@ -101,6 +102,13 @@ fn three_saboteurs_of_ten_are_caught_with_proofs_and_the_picture_is_right() {
         );
         named.insert(verdict["worker"].as_str().expect("a name").to_owned());
     }
+    let mut list = command();
+    list.args(["--json", "receipts", "list-fraud", "--data-dir"]);
+    let list = list.arg(folder.path().join("net/peer-1")).output();
+    let list: Value = serde_json::from_slice(&list.expect("it runs").stdout).expect("JSON");
+    let verdict = verify(&proofs[0]).1;
+    let printed = json!({ "demo": told, "list-fraud": list, "verify-fraud": verdict });
+    assert_kept("demo", &shape(&printed));
     let saboteurs = peers.iter().filter(|peer| peer["saboteur"] == true);
     assert_eq!(
         named,

@@ -69,6 +69,8 @@ impl Cli {
 
 /// Flags that every command accepts.
 #[derive(Debug, Clone, Args)]
+// Otherwise the help would scatter these among the flags of each command.
+#[command(next_display_order = 900)]
 pub struct Global {
     /// The peer's data folder [default: `pocketmesh` in your data folder]
     #[arg(long, global = true, value_name = "DIR", env = "POCKETMESH_HOME")]

@@ -50,6 +50,11 @@ static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
         change: "the results of jobs get a shorter encoding",
         run: encode_batches,
     },
+    // Only the version changes. An older release then says why it cannot read the journal.
+    Step {
+        change: "the journal may get receipts for services, which older releases cannot read",
+        run: |_, _| Ok(()),
+    },
 ];
 
 /// The steps that the next start takes in this folder, in their order.

@@ -24,7 +24,7 @@ const TOP_LEVEL: [&str; 15] = [
 /// The simulator, with its scenarios and seeds.
 const SIMULATIONS: &str = "simulations";
 /// The pages that concern all modules.
-const COMMON_PAGES: [&str; 3] = ["economy", "performance", "security"];
+const COMMON_PAGES: [&str; 2] = ["performance", "security"];
 
 /// Finds entries that do not belong at the top level.
 pub fn check_top_level<'a>(entries: impl IntoIterator<Item = &'a str>) -> Vec<Finding> {

@@ -325,6 +325,7 @@ Regime: TypeAlias = Literal["unknown", "small", "middle", "big"]
 
 
 class Relayed(TypedDict):
+    accepted: int
     by_us: int
     for_us: int
     streams: int
@@ -382,6 +383,9 @@ SeatVerdict: TypeAlias = Literal["running", "left", "pending", "agreed", "refute
 
 
 Secret: TypeAlias = Hash
+
+
+Service: TypeAlias = Literal["relay"]
 
 
 class SetMode(TypedDict):
@@ -466,6 +470,9 @@ Texts: TypeAlias = str | list[str]
 class Trial(TypedDict):
     cost: Credits
     task_ms: int
+
+
+Unit: TypeAlias = Literal["bytes"]
 
 
 UnixTime: TypeAlias = int
@@ -783,6 +790,7 @@ class PaymentSum(TypedDict):
     earned: bool
     job: JobId | None
     peer: PeerId
+    service: Service | None
     tasks: int
     time: UnixTime
 
@@ -890,6 +898,15 @@ class SeatRow(TypedDict):
     worker: PeerId
 
 
+class ServiceTurnover(TypedDict):
+    bought: int
+    earned: Credits
+    service: Service
+    sold: int
+    spent: Credits
+    unit: Unit
+
+
 class Source(TypedDict):
     blob: BlobId
     len: int
@@ -966,6 +983,7 @@ class Wallet(TypedDict):
     peer: PeerId
     relayed: NotRequired[Relayed]
     remarks: list[JobEvent]
+    services: list[ServiceTurnover]
     stopped: str | None
 
 

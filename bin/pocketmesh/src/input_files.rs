@@ -258,10 +258,8 @@ mod tests {
         }]);
         files.check_memory(2 << 20).expect("some memory is left");
         let error = files.check_memory(1 << 20).expect_err("none is left");
-        assert!(
-            error.message().contains("1 MiB together") && error.message().contains("--memory"),
-            "{error:?}"
-        );
+        assert!(error.message().contains("1 MiB together"), "{error:?}");
+        assert!(error.message().contains("--memory"), "{error:?}");
     }
 
     #[test]

@@ -356,9 +356,8 @@ mod tests {
                 "{bad}"
             );
         }
-        assert!(
-            confidence("1").expect_err("one").contains("below 1") && confidence("100%").is_err()
-        );
+        assert!(confidence("1").expect_err("one").contains("below 1"));
+        assert!(confidence("100%").is_err());
         assert!(
             confidence("2").is_err()
                 && confidence("0.5")
@@ -379,9 +378,8 @@ mod tests {
         ] {
             assert_eq!(saboteurs(text), Ok(ppm), "{text}");
         }
-        assert!(
-            saboteurs("50%").expect_err("half").contains("at most 49%") && saboteurs("20").is_err()
-        );
+        assert!(saboteurs("50%").expect_err("half").contains("at most 49%"));
+        assert!(saboteurs("20").is_err());
         assert!(
             saboteurs("a fifth")
                 .expect_err("words")

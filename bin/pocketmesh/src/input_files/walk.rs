@@ -289,10 +289,8 @@ mod tests {
             let tree = Tree::new(&["data/a", "secret"]);
             symlink(target, tree.at("data/link")).expect("linked");
             let error = tree.places("data", "").expect_err(target);
-            assert!(
-                error.contains(expected) && error.contains("data/link"),
-                "{error}"
-            );
+            assert!(error.contains(expected), "{error}");
+            assert!(error.contains("data/link"), "{error}");
         }
     }
 

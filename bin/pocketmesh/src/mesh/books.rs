@@ -214,10 +214,8 @@ mod tests {
         };
         assert!(books.agree());
         let text = books.text();
-        assert!(
-            text.contains("owes 7.000 to peer-1") && text.contains("add up to zero"),
-            "{text}"
-        );
+        assert!(text.contains("owes 7.000 to peer-1"), "{text}");
+        assert!(text.contains("add up to zero"), "{text}");
         books.wallets[1].1 = wallet(2, 1, 6, 0);
         assert!(!books.agree() && books.text().contains("-1.000"));
         books.wallets.pop();

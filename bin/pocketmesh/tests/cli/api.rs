@@ -139,21 +139,10 @@ async fn a_job_needs_an_uploaded_program_and_a_task() {
         Code::NotFound
     );
     daemon.put(program).await;
-    assert!(
-        !client
-            .call(CHECK_PROGRAMS, programs)
-            .await
-            .unwrap()
-            .compiled
-    );
+    let check = async || client.call(CHECK_PROGRAMS, programs).await.unwrap();
+    assert!(!check().await.compiled);
     client.call(COMPILE_PROGRAMS, programs).await.unwrap();
-    assert!(
-        client
-            .call(CHECK_PROGRAMS, programs)
-            .await
-            .unwrap()
-            .compiled
-    );
+    assert!(check().await.compiled);
     assert_eq!(code(client.call(SUBMIT_JOB, &job).await), Code::EmptyRange);
 }
 

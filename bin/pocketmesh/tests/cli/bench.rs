@@ -1,7 +1,7 @@
 //! `bench` at tiny sizes, and the arithmetic of `bench compare`. No test judges a time.
 
 use crate::interface::{assert_kept, shape};
-use crate::program::Place;
+use crate::program::{Place, typed};
 use pocketmesh_bench::compare::{Series, Spread};
 use pocketmesh_bench::{Policy, Work};
 use serde_json::{Value, json};
@@ -10,9 +10,7 @@ use serde_json::{Value, json};
 fn works_give_the_digests_of_the_other_systems() {
     let command = "bench --works noop,primes,data --replicas 2 \
                    --tasks 20 --cpu-tasks 2 --data-tasks 1";
-    let line = Place::new()
-        .run(&command.split(' ').collect::<Vec<_>>())
-        .json();
+    let line = Place::new().run(&typed(command, &[])).json();
     assert_kept("bench", &shape(&line));
     // From `crates/bench/peers/bench_pool.py`, at the same sizes.
     for (work, digest) in [
@@ -34,9 +32,7 @@ fn works_give_the_digests_of_the_other_systems() {
 #[test]
 fn the_steps_of_auctions_and_the_counters_of_idle_daemons_are_found() {
     let command = "bench --works auction,idle --latency-tasks 3 --idle-seconds 1";
-    let line = Place::new()
-        .run(&command.split(' ').collect::<Vec<_>>())
-        .json();
+    let line = Place::new().run(&typed(command, &[])).json();
     for figure in [
         "/auction/bids",
         "/auction/heard_ms",

@@ -10,9 +10,7 @@ fn editing_the_list_preserves_comments() {
     let config = place.home().join("config.toml");
     let before = fs::read_to_string(&config).unwrap();
     assert_eq!(place.run(&["bootstrap", "list"]).succeeds(), "");
-    place
-        .run(&["bootstrap", "add", "/ip4/10.0.0.1/tcp/4001"])
-        .succeeds();
+    place.ok(&["bootstrap", "add", "/ip4/10.0.0.1/tcp/4001"]);
     let two = place
         .run(&["bootstrap", "add", "/dns4/example.org/tcp/4001", "--json"])
         .json();
@@ -21,14 +19,10 @@ fn editing_the_list_preserves_comments() {
         serde_json::json!(["/ip4/10.0.0.1/tcp/4001", "/dns4/example.org/tcp/4001"])
     );
     assert_eq!(
-        place
-            .run(&["bootstrap", "rm", "/ip4/10.0.0.1/tcp/4001"])
-            .succeeds(),
+        place.ok(&["bootstrap", "rm", "/ip4/10.0.0.1/tcp/4001"]),
         "/dns4/example.org/tcp/4001\n"
     );
-    place
-        .run(&["bootstrap", "rm", "/dns4/example.org/tcp/4001"])
-        .succeeds();
+    place.ok(&["bootstrap", "rm", "/dns4/example.org/tcp/4001"]);
     assert_eq!(fs::read_to_string(&config).unwrap(), before);
 }
 

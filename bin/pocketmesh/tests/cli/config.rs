@@ -31,26 +31,17 @@ fn an_invalid_change_leaves_the_file_as_it_was() {
 fn a_running_daemon_applies_a_change_before_it_answers() {
     let place = Place::new();
     let _daemon = LoneDaemon::start(&place);
-    place
-        .run(&["config", "set", "provide.price", "7"])
-        .succeeds();
+    place.ok(&["config", "set", "provide.price", "7"]);
     assert_eq!(
         place.run(&["status", "--json"]).json()["provide"]["price"],
         7
     );
     place.run(&["config", "unset", "provide.price"]).succeeds();
-    assert_eq!(
-        place.run(&["config", "get", "provide.price"]).succeeds(),
-        "100\n"
-    );
+    assert_eq!(place.ok(&["config", "get", "provide.price"]), "100\n");
     let unset = place.run(&["config", "get", "rules.cpu_max_temperature"]);
     assert_eq!(unset.succeeds(), "", "an example is no default");
-    assert!(
-        place
-            .run(&["config", "set", "frugal", "true"])
-            .stderr
-            .contains("restart")
-    );
+    let changed = place.run(&["config", "set", "frugal", "true"]);
+    assert!(changed.stderr.contains("restart"));
 }
 
 #[test]
@@ -74,28 +65,16 @@ fn an_exported_key_makes_the_same_peer_and_replaces_nothing() {
     let place = Place::new();
     place.run(&["init", "--network", "lab"]).succeeds();
     let id = place.run(&["key", "export", "key", "--json"]).json();
-    assert_eq!(
-        fs::metadata(place.path("key"))
-            .unwrap()
-            .permissions()
-            .mode()
-            & 0o777,
-        0o600
-    );
-    place
-        .run(&["key", "export", "key"])
-        .fails(2, &["exists already"]);
-    place
-        .run(&["key", "import", "key"])
-        .fails(2, &["holds a peer already"]);
+    let key = fs::metadata(place.path("key")).unwrap();
+    assert_eq!(key.permissions().mode() & 0o777, 0o600);
+    place.refuses("key export key", &["exists already"]);
+    place.refuses("key import key", &["holds a peer already"]);
 
     let line = fs::read_to_string(place.path("key")).unwrap();
     place.file("typo", format!("{}00000000", &line[..line.len() - 9]));
     place
         .run(&["key", "import", "typo", "--data-dir", "new"])
         .fails(1, &["not an intact key"]);
-    place
-        .run(&["key", "import", "key", "--data-dir", "new"])
-        .succeeds();
+    place.ok(&["key", "import", "key", "--data-dir", "new"]);
     assert_eq!(place.run(&["id", "--json", "--data-dir", "new"]).json(), id);
 }

@@ -1,7 +1,7 @@
 //! `wallet`, `receipts` and `ledger` without a daemon, on a data folder and a file of receipts that
 //! an earlier build has written.
 
-use crate::program::{Place, names};
+use crate::program::{Place, list, names};
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -43,20 +43,14 @@ fn a_folder_that_another_build_wrote_opens_with_its_balances() {
         expected()
     );
     let audit = place.run(&["ledger", "audit", "--json"]).json();
-    assert_eq!(
-        (&audit["good"], &audit["wallet"]),
-        (&true.into(), &expected())
-    );
-    assert_eq!(
-        (audit["records"].as_u64(), audit["credit_records"].as_u64()),
-        (Some(RECORDS), Some(CREDIT))
-    );
+    assert_eq!(audit["good"], true);
+    assert_eq!(audit["wallet"], expected());
+    assert_eq!(audit["records"].as_u64(), Some(RECORDS));
+    assert_eq!(audit["credit_records"].as_u64(), Some(CREDIT));
     let elsewhere = Place::new();
     let named = elsewhere.run(&["ledger", "audit", &place.home().display().to_string()]);
-    assert!(
-        named.succeeds().contains("good: ") && named.stdout.contains(REDEEMABLE),
-        "{named:?}"
-    );
+    assert!(named.succeeds().contains("good: "), "{named:?}");
+    assert!(named.stdout.contains(REDEEMABLE), "{named:?}");
     let before = fs::read(fixture("folder-2").join("journal")).expect("read");
     assert_eq!(
         fs::read(place.home().join("journal")).expect("read"),
@@ -82,21 +76,15 @@ fn history_and_export_agree_and_end_with_the_balance() {
         expected()["owed_by_us"]
     );
     let history = place.run(&["wallet", "history", "--last", "2"]);
-    assert!(
-        history.succeeds().contains("nano-credits") && history.stderr.contains("left out"),
-        "{history:?}"
-    );
+    assert!(history.succeeds().contains("nano-credits"), "{history:?}");
+    assert!(history.stderr.contains("left out"), "{history:?}");
     let listed = place.run(&["receipts", "list", "--json"]).json();
-    let kinds: Vec<_> = listed
-        .as_array()
-        .expect("a list")
+    let kinds: Vec<_> = list(&listed)
         .iter()
         .map(|row| row["what"].clone())
         .collect();
-    assert!(
-        kinds.contains(&"paid".into()) && kinds.contains(&"received".into()),
-        "{listed}"
-    );
+    assert!(kinds.contains(&"paid".into()), "{listed}");
+    assert!(kinds.contains(&"received".into()), "{listed}");
 }
 
 #[test]
@@ -136,17 +124,13 @@ fn receipts_can_be_verified_without_a_data_folder() {
 fn receipts_are_exported_but_never_overwrite_a_file() {
     let place = place();
     let job = place.run(&["receipts", "list", "--json"]).json();
-    let job = job
-        .as_array()
-        .expect("a list")
+    let job = list(&job)
         .iter()
         .find(|row| row["what"] == "paid")
         .expect("one")["job"]
         .clone();
     let job = job.as_str().expect("an id");
-    place
-        .run(&["receipts", "export", job, "-o", "out.cbor"])
-        .succeeds();
+    place.ok(&["receipts", "export", job, "-o", "out.cbor"]);
     assert_eq!(
         fs::read(place.path("out.cbor")).expect("read"),
         fs::read(fixture("receipts-1.cbor")).expect("read")
@@ -169,10 +153,8 @@ fn an_audit_exits_with_1_at_the_first_bad_record() {
         .fails(1, &["journal record ", "is damaged"]);
     let output = place.run(&["ledger", "audit", "--json"]);
     assert_eq!(output.code, 1);
-    assert!(
-        output.stdout.contains("\"good\": false") && output.stdout.contains("is damaged"),
-        "{output:?}"
-    );
+    assert!(output.stdout.contains("\"good\": false"), "{output:?}");
+    assert!(output.stdout.contains("is damaged"), "{output:?}");
     place.run(&["wallet", "balance"]).fails(1, &["is damaged"]);
 }
 

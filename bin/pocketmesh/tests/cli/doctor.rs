@@ -1,6 +1,6 @@
 //! `doctor` without a daemon.
 
-use crate::program::Place;
+use crate::program::{Place, assert_contains, list};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
@@ -28,10 +28,8 @@ fn without_a_peer_it_assumes_defaults_and_creates_nothing() {
         assert_eq!(verdict(&answer, what), expected, "{answer}");
     }
     let text = place.run(&["doctor"]);
-    assert!(
-        text.succeeds().contains("holds no peer yet") && text.stdout.contains(" init` creates one"),
-        "{text:?}"
-    );
+    assert!(text.succeeds().contains("holds no peer yet"), "{text:?}");
+    assert!(text.stdout.contains(" init` creates one"), "{text:?}");
     assert!(place.names().is_empty(), "{:?}", place.names());
 }
 
@@ -39,15 +37,11 @@ fn without_a_peer_it_assumes_defaults_and_creates_nothing() {
 fn it_reports_how_executors_are_sealed() {
     let place = Place::new();
     let answer = place.run(&["doctor", "--json"]).json();
-    let seals = answer["findings"]
-        .as_array()
-        .expect("a list")
-        .iter()
-        .filter(|finding| {
-            finding["what"]
-                .as_str()
-                .is_some_and(|what| what.starts_with("sandbox"))
-        });
+    let seals = list(&answer["findings"]).iter().filter(|finding| {
+        finding["what"]
+            .as_str()
+            .is_some_and(|what| what.starts_with("sandbox"))
+    });
     let seals: Vec<_> = seals.collect();
     assert_eq!(seals.len(), 10, "{answer}");
     for seal in seals {
@@ -81,11 +75,8 @@ fn it_fails_if_others_can_enter_the_data_folder() {
     fs::set_permissions(place.home(), fs::Permissions::from_mode(0o755)).unwrap();
     let ended = place.run(&["doctor"]);
     assert_eq!(ended.code, 1);
-    assert!(
-        ended.stdout.contains("FAILS  data folder") && ended.stdout.contains("chmod 700"),
-        "{}",
-        ended.stdout
-    );
+    assert_contains(&ended.stdout, "FAILS  data folder");
+    assert_contains(&ended.stdout, "chmod 700");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! `exec`: runs one task on this machine.
 
-use crate::program::{MODULE, Place, guest, names};
+use crate::program::{MODULE, Place, assert_contains, guest, names, typed};
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
@@ -23,10 +23,8 @@ fn a_task_has_the_same_digest_every_time() {
     assert_eq!(first["exit"], "exit code 0");
     assert_eq!(first["digest"].as_str().map(str::len), Some(64));
     assert!(first["fuel"].as_u64() > Some(1_000), "{first}");
-    assert!(
-        first["ns_per_fuel"].as_f64() > Some(0.0) && first["wall_ms"].as_f64() > Some(0.0),
-        "{first}"
-    );
+    assert!(first["ns_per_fuel"].as_f64() > Some(0.0), "{first}");
+    assert!(first["wall_ms"].as_f64() > Some(0.0), "{first}");
     assert_eq!(first["memory"], 256 << 20);
     assert_eq!(first["files"], serde_json::json!([]));
     for again in [exec(&[]), exec(&["--interpreted"]), exec(&["--in-process"])] {
@@ -49,9 +47,7 @@ fn a_task_has_the_same_digest_every_time() {
 fn a_program_is_compiled_for_the_first_exec_only() {
     let place = Place::new();
     let exec = || {
-        place
-            .run(&["exec", &guest("textgen"), "-q", "--", "0", "10"])
-            .succeeds();
+        place.ok(&["exec", &guest("textgen"), "-q", "--", "0", "10"]);
         let entries = fs::read_dir(place.path(CACHE)).unwrap();
         let inode = |entry: fs::DirEntry| entry.metadata().unwrap().ino();
         entries
@@ -125,41 +121,18 @@ fn a_failing_program_is_reported_in_text_and_exit_code() {
     let place = Place::new();
     let ended = place.run(&["exec", &guest("primes")]);
     assert_eq!((ended.code, &*ended.stdout), (1, ""));
-    assert!(
-        ended.stderr.contains("usage: primes") && ended.stderr.contains("exit code 2"),
-        "{}",
-        ended.stderr
-    );
-    let starved = place.run(&[
-        "exec",
-        &guest("primes"),
-        "--json",
-        "--fuel",
-        "1k",
-        "--",
-        "0",
-    ]);
+    assert_contains(&ended.stderr, "usage: primes");
+    assert_contains(&ended.stderr, "exit code 2");
+    let starved = place.run(&typed("exec {} --json --fuel 1k -- 0", &[&guest("primes")]));
     assert_eq!(starved.code, 1);
     let account: serde_json::Value = serde_json::from_str(&starved.stdout).unwrap();
-    assert_eq!(
-        (&account["exit"], &account["fuel"]),
-        (&"out of fuel".into(), &1_000.into())
-    );
-    let flood = [
-        "exec",
-        &guest("textgen"),
-        "--json",
-        "--output-limit",
-        "1KiB",
-        "--",
-        "0",
-        "5000",
-    ];
+    assert_eq!(account["exit"], "out of fuel");
+    assert_eq!(account["fuel"], 1_000);
+    let textgen = guest("textgen");
+    let flood = typed("exec {} --json --output-limit 1KiB -- 0 5000", &[&textgen]);
     let account: serde_json::Value = serde_json::from_str(&place.run(&flood).stdout).unwrap();
-    assert_eq!(
-        (&account["exit"], &account["stdout"]["len"]),
-        (&"wrote more than the output limit".into(), &1024.into())
-    );
+    assert_eq!(account["exit"], "wrote more than the output limit");
+    assert_eq!(account["stdout"]["len"], 1024);
 }
 
 #[test]
@@ -167,30 +140,19 @@ fn tasks_that_no_worker_would_run_are_refused() {
     let place = Place::new();
     let module = place.file("a.wasm", MODULE);
     let text = place.file("b.wasm", "text");
-    place
-        .run(&["exec", "none.wasm"])
-        .fails(2, &["cannot read the program none.wasm"]);
+    place.refuses("exec none.wasm", &["cannot read the program none.wasm"]);
     place
         .run(&["exec", &text])
         .fails(2, &["is not WebAssembly"]);
     place
         .run(&["exec", &module])
         .fails(2, &["no `_start` function"]);
-    place
-        .run(&["exec", &guest("noop"), "--memory", "64KiB"])
-        .fails(2, &["from the start", "raise the"]);
-    place
-        .run(&["exec", &guest("noop"), "--fuel", "0"])
-        .fails(2, &["the fuel limit is out of range"]);
-    place
-        .run(&["exec", &guest("noop"), "--env", "A"])
-        .fails(2, &["--env", "NAME=VALUE"]);
-    place
-        .run(&["exec", &guest("noop"), "-o", "a.wasm"])
-        .fails(2, &["cannot put the result into a.wasm"]);
-    place
-        .run(&["exec", &guest("noop"), "--", "{input}"])
-        .fails(2, &["`{input}`", "name one with -i SRC"]);
+    let noop = place.runner(&["exec", &guest("noop")]);
+    noop("--memory 64KiB").fails(2, &["from the start", "raise the"]);
+    noop("--fuel 0").fails(2, &["the fuel limit is out of range"]);
+    noop("--env A").fails(2, &["--env", "NAME=VALUE"]);
+    noop("-o a.wasm").fails(2, &["cannot put the result into a.wasm"]);
+    noop("-- {input}").fails(2, &["`{input}`", "name one with -i SRC"]);
 }
 
 #[test]
@@ -200,16 +162,8 @@ fn files_are_passed_in_and_collected() {
     place.file("data/a.txt", "one\ntwo\n");
     place.file("data/deep/b.txt", "three\n");
     let stdin = place.file("c.txt", "four");
-    let args = [
-        "exec",
-        &guest("filecopy"),
-        "-i",
-        "data:x",
-        "-i",
-        &stdin,
-        "-o",
-        "out",
-    ];
+    let filecopy = guest("filecopy");
+    let args = typed("exec {} -i data:x -i {} -o out", &[&filecopy, &stdin]);
     let ended = place.run(
         &[
             &args[..],
@@ -218,33 +172,18 @@ fn files_are_passed_in_and_collected() {
         .concat(),
     );
     assert_eq!(ended.succeeds(), "2\n1\n0\n");
-    assert!(
-        ended.stderr.contains("3 files, 18 bytes, in out"),
-        "{}",
-        ended.stderr
-    );
+    assert_contains(&ended.stderr, "3 files, 18 bytes, in out");
     assert_eq!(names(&place.path("out")), ["a.txt", "b.txt", "input.txt"]);
     assert_eq!(fs::read(place.path("out/b.txt")).unwrap(), b"THREE\n");
     assert_eq!(fs::read(place.path("out/input.txt")).unwrap(), b"FOUR");
-    let account = place
-        .run(&[
-            "exec",
-            &guest("filecopy"),
-            "--json",
-            "-i",
-            "data:",
-            "--",
-            "/in/a.txt",
-        ])
-        .json();
+    let line = "exec {} --json -i data: -- /in/a.txt";
+    let account = place.run(&typed(line, &[&guest("filecopy")])).json();
     assert_eq!(account["files"][0]["path"], "a.txt");
     assert_eq!(account["files"][0]["len"], 8);
     let told = place.run(&["exec", &guest("filecopy"), "-i", "data:", "--", "/in/a.txt"]);
-    assert!(
-        told.stderr
-            .contains("1 file, 8 bytes, under /out and not kept: -o DIR keeps them"),
-        "{}",
-        told.stderr
+    assert_contains(
+        &told.stderr,
+        "1 file, 8 bytes, under /out and not kept: -o DIR keeps them",
     );
 }
 
@@ -285,22 +224,10 @@ const HERE: &str = r#"(module
 fn braces_can_be_meant_and_the_last_of_two_equal_variables_counts() {
     let place = Place::new();
     let echo = place.file("echo.wasm", wat::parse_str(ECHO).unwrap());
-    let args = [
-        "exec",
-        &echo,
-        "-q",
-        "--env",
-        "A=1",
-        "--env",
-        "B=2",
-        "--env",
-        "A=3",
-        "--",
-        "{{index}}",
-        "{index}",
-        "{{input}}",
-        "{\"a\":{}}",
-    ];
+    let args = typed(
+        "exec {} -q --env A=1 --env B=2 --env A=3 -- {{index}} {index} {{input}} {}",
+        &[&echo, "{\"a\":{}}"],
+    );
     let ended = place.run(&args);
     let texts: Vec<_> = ended.succeeds().split_terminator('\0').collect();
     let expected = [
@@ -362,9 +289,7 @@ fn a_pipe_is_read_once() {
     assert_eq!(ended.succeeds().split_whitespace().count(), 4);
     let writer = feed();
     let copy = ["exec", &guest("filecopy"), "-i", "pipe:a.txt", "-o", "out"];
-    place
-        .run(&[&copy[..], &["--", "/in/a.txt"]].concat())
-        .succeeds();
+    place.ok(&[&copy[..], &["--", "/in/a.txt"]].concat());
     writer.join().unwrap();
     assert_eq!(fs::read(place.path("out/a.txt")).unwrap(), b"ONE\nTWO\n");
     place

@@ -1,6 +1,6 @@
 //! `-i SRC:DST`: files for `/in`, which are checked before the daemon is asked.
 
-use crate::program::{MODULE, Place};
+use crate::program::{MODULE, Place, typed};
 use std::fs;
 
 /// A folder `data` with two files, and a file that passes for a program.
@@ -42,16 +42,11 @@ fn files_can_be_combined_with_a_range_or_standard_input() {
     let (place, program) = place();
     let job = dry(&place, &["run", &program, "--range", "0..9", "-i", "data:"]);
     assert_eq!(job.len(), 2);
-    let args = [
-        "run", &program, "-i", "data:", "-i", "data/a", "--split", "lines=1",
-    ];
+    let args = typed("run {} -i data: -i data/a --split lines=1", &[&program]);
     assert_eq!(dry(&place, &args)[0], "standard input: data/a");
-    place
-        .run(&["run", &program, "--range", "0..9", "-i", "data/a"])
-        .fails(2, &["cannot be used with --range"]);
-    place
-        .run(&["run", &program, "-i", "data:", "--split", "file"])
-        .fails(2, &["--split", "name the input"]);
+    let run = place.runner(&["run", &program]);
+    run("--range 0..9 -i data/a").fails(2, &["cannot be used with --range"]);
+    run("-i data: --split file").fails(2, &["--split", "name the input"]);
 }
 
 #[test]
@@ -59,19 +54,8 @@ fn a_tasks_input_gets_a_name_only_if_the_arguments_use_it() {
     let (place, program) = place();
     let png = place.file("a.png", "x");
     let other = place.file("b.png", "y");
-    let job = dry(
-        &place,
-        &[
-            "run",
-            &program,
-            "-i",
-            &png,
-            "-i",
-            &other,
-            "--",
-            "--from={input}",
-        ],
-    );
+    let line = "run {} -i {} -i {} -- --from={input}";
+    let job = dry(&place, &typed(line, &[&program, &png, &other]));
     assert_eq!(job[2], "/in/input.png: standard input");
     let job = dry(
         &place,
@@ -85,16 +69,10 @@ fn a_tasks_input_gets_a_name_only_if_the_arguments_use_it() {
     place
         .run(&["run", &program, "--range", "0..2", "--", "{input}"])
         .fails(2, &["`{input}`", "name one with -i SRC"]);
-    let taken = [
-        "run",
-        &program,
-        "-i",
-        &png,
-        "-i",
-        "data/a:input.png",
-        "--",
-        "{input}",
-    ];
+    let taken = typed(
+        "run {} -i {} -i data/a:input.png -- {input}",
+        &[&program, &png],
+    );
     place
         .run(&taken)
         .fails(2, &["/in/input.png is where", "place data/a elsewhere"]);
@@ -140,16 +118,11 @@ fn files_larger_than_the_memory_limit_are_refused_unread() {
     let (place, program) = place();
     let large = fs::File::create(place.path("large")).unwrap();
     large.set_len(300 << 20).unwrap();
-    place
-        .run(&["run", &program, "-i", "large:x"])
-        .fails(2, &["300 MiB together", "may use 256 MiB", "--memory"]);
-    place
-        .run(&["run", &program, "-i", "large:x", "--memory", "512MiB"])
-        .fails(4, &["no daemon is running"]);
+    let run = place.runner(&["run", &program]);
+    run("-i large:x").fails(2, &["300 MiB together", "may use 256 MiB", "--memory"]);
+    run("-i large:x --memory 512MiB").fails(4, &["no daemon is running"]);
     large.set_len(1025 << 20).unwrap();
-    place
-        .run(&["run", &program, "-i", "large:x", "--memory", "2GiB"])
-        .fails(2, &["large is larger than 1024 MiB"]);
+    run("-i large:x --memory 2GiB").fails(2, &["large is larger than 1024 MiB"]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! `init` and `id`.
 
-use crate::program::{Place, names};
+use crate::program::{Place, assert_contains, names};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
@@ -23,10 +23,8 @@ fn init_creates_a_private_folder_and_says_what_is_shared() {
         ["config.toml", "identity.key", "lock", "network", "version"]
     );
     let mode = |path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
-    assert_eq!(
-        (mode(place.home()), mode(place.home().join("identity.key"))),
-        (0o700, 0o600)
-    );
+    assert_eq!(mode(place.home()), 0o700);
+    assert_eq!(mode(place.home().join("identity.key")), 0o600);
 }
 
 #[test]
@@ -34,10 +32,8 @@ fn a_second_init_keeps_the_identity() {
     let place = Place::new();
     let first = place.run(&["init", "--json"]).json();
     let second = place.run(&["init", "--json"]).json();
-    assert_eq!(
-        (&first["peer"], &first["created"]),
-        (&second["peer"], &true.into())
-    );
+    assert_eq!(first["peer"], second["peer"]);
+    assert_eq!(first["created"], true);
     assert_eq!(second["created"], false);
 }
 
@@ -98,12 +94,8 @@ fn a_folder_with_other_files_is_refused() {
     let place = Place::new();
     fs::create_dir(place.home()).unwrap();
     fs::write(place.home().join("thesis.tex"), "x").unwrap();
-    place
-        .run(&["init"])
-        .fails(2, &["is not empty and not a pocketmesh data folder"]);
-    place
-        .run(&["daemon"])
-        .fails(2, &["is not empty and not a pocketmesh data folder"]);
+    place.refuses("init", &["is not empty and not a pocketmesh data folder"]);
+    place.refuses("daemon", &["is not empty and not a pocketmesh data folder"]);
     assert_eq!(names(&place.home()), ["thesis.tex"]);
 }
 
@@ -130,12 +122,9 @@ fn a_key_that_others_can_read_is_refused() {
     fs::set_permissions(&key, fs::Permissions::from_mode(0o644)).unwrap();
     let ended = place.run(&["id"]);
     assert_eq!(ended.code, 1);
-    assert!(
-        ended
-            .stderr
-            .contains("can be read by others (mode 644): run `chmod 600"),
-        "{}",
-        ended.stderr
+    assert_contains(
+        &ended.stderr,
+        "can be read by others (mode 644): run `chmod 600",
     );
 }
 
@@ -148,9 +137,7 @@ fn an_error_in_the_configuration_is_reported_with_its_line() {
         "network = \"main\"\nlisten = []\nports = 7\n",
     )
     .unwrap();
-    place
-        .run(&["daemon"])
-        .fails(2, &["config.toml: line 3: unknown field `ports`"]);
+    place.refuses("daemon", &["config.toml: line 3: unknown field `ports`"]);
 }
 
 #[test]

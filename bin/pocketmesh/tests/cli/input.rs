@@ -27,9 +27,7 @@ fn files_that_are_no_program_are_identified() {
     place
         .run(&["run", "none.wasm"])
         .fails(2, &["cannot read the program none.wasm", "no such file"]);
-    place
-        .run(&["run", "."])
-        .fails(2, &["cannot read the program ."]);
+    place.refuses("run .", &["cannot read the program ."]);
     assert_eq!(place.names(), ["program.wasm"]);
 }
 
@@ -53,12 +51,9 @@ fn inputs_that_cannot_be_read_or_are_empty_are_refused() {
     let empty = place.file("empty", "");
     let full = place.file("full", "x");
     fs::create_dir(place.path("folder")).unwrap();
-    place
-        .run(&["run", &program, "-i", "none"])
-        .fails(2, &["cannot read the input none", "no such file"]);
-    place
-        .run(&["run", &program, "-i", "folder"])
-        .fails(2, &["there is no file in the folder folder"]);
+    let run = place.runner(&["run", &program]);
+    run("-i none").fails(2, &["cannot read the input none", "no such file"]);
+    run("-i folder").fails(2, &["there is no file in the folder folder"]);
     place
         .run(&["run", &program, "-i", &empty])
         .fails(2, &["the input is empty"]);
@@ -67,12 +62,8 @@ fn inputs_that_cannot_be_read_or_are_empty_are_refused() {
             "run", &program, "-i", &empty, "-i", &empty, "--split", "file",
         ])
         .fails(2, &["the input is empty"]);
-    place
-        .run(&["run", &program, "-i", "-", "-i", "-"])
-        .fails(2, &["read only once"]);
-    place
-        .run(&["run", &program, "-i", "*.txt"])
-        .fails(2, &["no file matches the pattern *.txt"]);
+    run("-i - -i -").fails(2, &["read only once"]);
+    run("-i *.txt").fails(2, &["no file matches the pattern *.txt"]);
     // One source with content is enough. Now only the daemon is missing.
     place
         .run(&["run", &program, "-i", &empty, "-i", &full])
@@ -83,18 +74,11 @@ fn inputs_that_cannot_be_read_or_are_empty_are_refused() {
 fn ranges_must_be_valid_and_not_empty() {
     let place = Place::new();
     let program = place.file("a.wasm", MODULE);
-    place
-        .run(&["run", &program, "--range", "5..5"])
-        .fails(2, &["the range 5..5 is empty"]);
-    place
-        .run(&["run", &program, "--range", "9..3"])
-        .fails(2, &["the range 9..3 is empty"]);
-    place
-        .run(&["run", &program, "--range", "1-3"])
-        .fails(2, &["write two whole numbers"]);
-    place
-        .run(&["run", &program, "--range", "0..10000001"])
-        .fails(2, &["10000001 tasks", "at most 10000000"]);
+    let run = place.runner(&["run", &program]);
+    run("--range 5..5").fails(2, &["the range 5..5 is empty"]);
+    run("--range 9..3").fails(2, &["the range 9..3 is empty"]);
+    run("--range 1-3").fails(2, &["write two whole numbers"]);
+    run("--range 0..10000001").fails(2, &["10000001 tasks", "at most 10000000"]);
 }
 
 #[test]
@@ -103,15 +87,10 @@ fn a_result_needs_a_new_or_empty_folder() {
     let program = place.file("a.wasm", MODULE);
     fs::create_dir(place.path("full")).unwrap();
     fs::write(place.path("full/thesis"), "x").unwrap();
-    place
-        .run(&["run", &program, "-o", "full"])
-        .fails(2, &["the folder full is not empty"]);
-    place
-        .run(&["run", &program, "-o", "no/where"])
-        .fails(2, &["no/where: create its parent folder first"]);
-    place
-        .run(&["run", &program, "-o", "a.wasm"])
-        .fails(2, &["cannot put the result into a.wasm"]);
+    let run = place.runner(&["run", &program]);
+    run("-o full").fails(2, &["the folder full is not empty"]);
+    run("-o no/where").fails(2, &["no/where: create its parent folder first"]);
+    run("-o a.wasm").fails(2, &["cannot put the result into a.wasm"]);
     assert_eq!(names(&place.path("full")), ["thesis"]);
     assert_eq!(place.names(), ["a.wasm", "full"]);
 }
@@ -147,10 +126,8 @@ fn a_header_needs_parts_of_lines_and_files() {
         .succeeds()
         .parse()
         .expect("TOML");
-    assert_eq!(
-        (job["header"].as_bool(), job["split"].as_str()),
-        (Some(true), Some("lines=1"))
-    );
+    assert_eq!(job["header"].as_bool(), Some(true));
+    assert_eq!(job["split"].as_str(), Some("lines=1"));
     place
         .run(&[&run[..], &[&*table, "--split", "bytes=1"]].concat())
         .fails(2, &["use it with --split lines=N"]);

@@ -1,7 +1,7 @@
 //! Job files, the question before a job, and the ways back to one.
 
 use crate::lone::{LoneDaemon, assert_snapshot};
-use crate::program::{Ended, MODULE, Place, guest};
+use crate::program::{Ended, MODULE, Place, guest, list, typed};
 use pocketmesh_api::{Client, quote::TRY_JOB};
 use pocketmesh_types::BlobId;
 use rustix::process::{Pid, Signal, kill_process};
@@ -19,24 +19,13 @@ fn the_committed_schema_is_up_to_date() {
 fn a_dry_run_prints_a_job_file_and_needs_no_daemon() {
     let place = Place::new();
     place.file("a.wasm", MODULE);
-    let file = place.run(&[
-        "run",
-        "a.wasm",
-        "--dry-run",
-        "--fuel",
-        "5G",
-        "--",
-        "{index}",
-        "7",
-    ]);
+    let file = place.run(&typed("run a.wasm --dry-run --fuel 5G -- {index} 7", &[]));
     assert_eq!(
         file.succeeds(),
         "program = \"a.wasm\"\nfuel = \"5G\"\nargs = [\"{index}\", 7]\n"
     );
     place.file("job.toml", file.stdout);
-    place
-        .run(&["job", "submit", "job.toml", "--dry-run"])
-        .succeeds();
+    place.ok(&["job", "submit", "job.toml", "--dry-run"]);
 }
 
 #[test]
@@ -54,9 +43,7 @@ fn the_example_runs_from_another_folder_and_can_be_resumed() {
     let read = |path| fs::read_to_string(place.path(path)).expect(path);
     let page = read("a:*/pages/tasks/0/input");
     assert!(!page.is_empty() && read("a:*/counts/stdout").to_uppercase().starts_with(&page));
-    place
-        .run(&["job", "submit", &file, "--from", "3", "-o", "again"])
-        .succeeds();
+    place.ok(&["job", "submit", &file, "--from", "3", "-o", "again"]);
     assert_eq!(read("again/tasks/0/input"), page);
     assert_eq!(jobs(&place), 4);
 }
@@ -72,10 +59,8 @@ fn no_step_follows_one_that_failed() {
         "program = 'a.wasm'\n[[step]]\noutput = 'out'\n[[step]]",
     );
     let ended = place.run(&["job", "submit", "job.toml"]);
-    assert!(
-        ended.code == 3 && ended.stderr.contains("--from 2"),
-        "{ended:?}"
-    );
+    assert_eq!(ended.code, 3, "{ended:?}");
+    assert!(ended.stderr.contains("--from 2"), "{ended:?}");
     assert_eq!(jobs(&place), 1);
 }
 
@@ -83,9 +68,7 @@ fn no_step_follows_one_that_failed() {
 fn a_job_above_the_limit_needs_consent_or_a_budget() {
     let place = Place::new();
     let _daemon = LoneDaemon::start(&place);
-    place
-        .run(&["config", "set", "jobs.ask_above", "5000"])
-        .succeeds();
+    place.ok(&["config", "set", "jobs.ask_above", "5000"]);
     place.file(
         "a.wasm",
         wat::parse_str(r#"(module (func (export "_start")))"#).unwrap(),
@@ -106,25 +89,14 @@ fn a_job_above_the_limit_needs_consent_or_a_budget() {
 fn logs_watch_and_history_lead_back_to_a_job() {
     let place = Place::new();
     let _daemon = LoneDaemon::start(&place);
-    let id = place.run(&[
-        "run",
-        &guest("textgen"),
-        "--range",
-        "7..9",
-        "--id-only",
-        "--",
-        "{index}",
-        "1",
-    ]);
+    let line = "run {} --range 7..9 --id-only -- {index} 1";
+    let id = place.run(&typed(line, &[&guest("textgen")]));
     let id = id.succeeds().trim();
     let logs = place.run(&["job", "logs", "-f", id]);
     let result = place.run(&["job", "watch", id]);
     let (first, second) = result.succeeds().split_once('\n').expect("two lines");
     assert_eq!(logs.succeeds(), format!("7| {first}\n8| {second}"));
-    assert_eq!(
-        place.run(&["job", "logs", id, "--task", "8"]).succeeds(),
-        second
-    );
+    assert_eq!(place.ok(&["job", "logs", id, "--task", "8"]), second);
     let history = place.run(&["job", "history", id]);
     assert!(history.succeeds().contains("submitted with 2 tasks"));
     assert!(history.stdout.contains("complete: "), "{history:?}");
@@ -180,10 +152,5 @@ async fn a_trial_costs_what_the_middle_task_uses_and_makes_no_job() {
 }
 
 fn jobs(place: &Place) -> usize {
-    place
-        .run(&["job", "list", "--json"])
-        .json()
-        .as_array()
-        .expect("a list")
-        .len()
+    list(&place.run(&["job", "list", "--json"]).json()).len()
 }

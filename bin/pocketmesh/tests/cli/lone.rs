@@ -1,42 +1,31 @@
 //! A daemon without other peers, and snapshots of what commands say.
 
-use crate::program::Place;
+use crate::program::{Place, typed};
+use crate::rig::Killed;
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 
 /// A daemon that is killed when this is dropped.
-pub struct LoneDaemon(Child);
+pub struct LoneDaemon {
+    _process: Killed,
+}
 
 impl LoneDaemon {
     /// Returns when the daemon listens.
     pub fn start(place: &Place) -> Self {
-        let args = [
-            "--json",
-            "daemon",
-            "--no-mdns",
-            "--listen",
-            "/ip4/127.0.0.1/tcp/0",
-        ];
+        let args = typed("--json daemon --no-mdns --listen /ip4/127.0.0.1/tcp/0", &[]);
         let child = place
             .command(&args)
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn();
-        let mut daemon = Self(child.expect("a daemon"));
+        let mut daemon = Killed(child.expect("a daemon"));
         let output = daemon.0.stdout.take().expect("its output");
         assert!(
             BufReader::new(output).lines().next().is_some(),
             "it has started"
         );
-        daemon
-    }
-}
-
-impl Drop for LoneDaemon {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        Self { _process: daemon }
     }
 }
 

@@ -47,9 +47,7 @@ fn commands_on_an_initialised_folder_exit_with_4_too() {
 #[test]
 fn invalid_job_ids_are_reported_without_a_daemon() {
     let place = Place::new();
-    place
-        .run(&["job", "describe", "../status"])
-        .fails(2, &["`../status` is not a job id"]);
+    place.refuses("job describe ../status", &["`../status` is not a job id"]);
     place
         .run(&["peers", "connect", "nowhere"])
         .fails(2, &["`nowhere` is not the address of a peer"]);

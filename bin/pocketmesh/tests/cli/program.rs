@@ -27,6 +27,33 @@ pub fn guest(name: &str) -> String {
     )
 }
 
+/// The arguments of a command line. Each `{}` stands for the next value, which may have spaces.
+pub fn typed<'a>(line: &'a str, values: &[&'a str]) -> Vec<&'a str> {
+    let mut values = values.iter().copied();
+    let fill = |word| match word {
+        "{}" => values.next().expect("a value"),
+        _ => word,
+    };
+    line.split(' ').map(fill).collect()
+}
+
+/// The items of a JSON list.
+#[track_caller]
+pub fn list(value: &serde_json::Value) -> &[serde_json::Value] {
+    value.as_array().expect("a list")
+}
+
+/// The text of a JSON string.
+#[track_caller]
+pub fn text_of(value: &serde_json::Value) -> String {
+    value.as_str().expect("a text").to_owned()
+}
+
+#[track_caller]
+pub fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} in {text}");
+}
+
 impl Place {
     pub fn new() -> Self {
         Self {
@@ -51,6 +78,27 @@ impl Place {
     pub fn run(&self, args: &[&str]) -> Ended {
         let output = self.command(args).output().expect("it runs");
         Ended::from(output)
+    }
+
+    /// A function that runs `beginning`, followed by the words of a line.
+    pub fn runner(&self, beginning: &[&str]) -> impl Fn(&str) -> Ended + use<'_> {
+        let beginning: Vec<String> = beginning.iter().map(|&word| word.into()).collect();
+        move |line: &str| {
+            let words = beginning.iter().map(String::as_str).chain(line.split(' '));
+            self.run(&Vec::from_iter(words))
+        }
+    }
+
+    /// Runs a command that must succeed; returns its output.
+    #[track_caller]
+    pub fn ok(&self, args: &[&str]) -> String {
+        self.run(args).succeeds().to_owned()
+    }
+
+    /// Runs a command line that is a wrong use, with an error that contains all `parts`.
+    #[track_caller]
+    pub fn refuses(&self, line: &str, parts: &[&str]) {
+        self.run(&typed(line, &[])).fails(2, parts);
     }
 
     pub fn command(&self, args: &[&str]) -> Command {

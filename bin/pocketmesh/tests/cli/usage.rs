@@ -32,13 +32,8 @@ fn every_command_has_help() {
     ];
     for command in commands {
         assert!(overview.succeeds().contains(command), "{command}");
-        assert!(
-            place
-                .run(&[command, "--help"])
-                .succeeds()
-                .contains("Usage: pocketmesh"),
-            "{command}"
-        );
+        let help = place.ok(&[command, "--help"]);
+        assert!(help.contains("Usage: pocketmesh"), "{command}");
     }
     for [command, inner] in [
         ["peers", "list"],
@@ -131,9 +126,7 @@ fn the_help_of_run_begins_with_examples_that_work() {
     assert_eq!(examples.len(), 4, "{beginning}");
     for example in examples {
         let words = shlex::split(example).unwrap();
-        place
-            .run(&Vec::from_iter(words.iter().map(String::as_str)))
-            .succeeds();
+        place.ok(&Vec::from_iter(words.iter().map(String::as_str)));
     }
     let counts = fs::read_to_string(place.path("counts/stdout")).unwrap();
     assert!(counts.contains("reader"), "{counts}");
@@ -143,12 +136,7 @@ fn the_help_of_run_begins_with_examples_that_work() {
 fn flags_for_tests_are_hidden() {
     let help = Place::new().run(&["daemon", "--help"]);
     assert!(!help.succeeds().contains("sabotage"));
-    assert!(
-        !Place::new()
-            .run(&["--help"])
-            .succeeds()
-            .contains("executor")
-    );
+    assert!(!Place::new().ok(&["--help"]).contains("executor"));
 }
 
 #[test]
@@ -168,88 +156,36 @@ fn without_a_command_the_help_is_shown_and_the_exit_code_is_2() {
 fn usage_errors_are_one_line_and_exit_with_2() {
     let place = Place::new();
     place.run(&["rum"]).fails(2, &["rum", "--help"]);
-    place
-        .run(&["run"])
-        .fails(2, &["PROG.wasm", "pocketmesh run --help"]);
-    place
-        .run(&["run", "a.wasm", "--replikas", "3"])
-        .fails(2, &["--replikas"]);
-    place
-        .run(&["run", "a.wasm", "--replicas", "0"])
-        .fails(2, &["--replicas", "1 to 16"]);
-    place
-        .run(&["run", "a.wasm", "--replicas", "17"])
-        .fails(2, &["--replicas"]);
-    place
-        .run(&["run", "a.wasm", "--confidence", "1"])
-        .fails(2, &["--confidence", "below 1"]);
-    place
-        .run(&["run", "a.wasm", "--confidence", "0.5"])
-        .fails(2, &["at least 0.9"]);
-    place
-        .run(&["run", "a.wasm", "--assume-saboteurs", "50%"])
-        .fails(2, &["at most 49%"]);
-    place
-        .run(&["run", "a.wasm", "--audit", "nobody"])
-        .fails(2, &["own, mesh or auto"]);
-    place
-        .run(&["run", "a.wasm", "--replicas", "3", "--audit", "own"])
-        .fails(2, &["cannot be used with"]);
-    place
-        .run(&["run", "a.wasm", "--provisional", "--detach"])
-        .fails(2, &["cannot be used with"]);
-    place
-        .run(&[
-            "testnet",
-            "--peers",
-            "5",
-            "--saboteurs",
-            "1",
-            "--sleepers",
-            "2",
-        ])
-        .fails(2, &["more than the 1 --saboteurs"]);
-    place
-        .run(&["run", "a.wasm", "--budget", "lots"])
-        .fails(2, &["--budget", "nano-credits"]);
-    place
-        .run(&["receipts", "verify", "nowhere"])
-        .fails(2, &["cannot read nowhere"]);
-    place
-        .run(&["receipts", "verify-fraud", "nowhere"])
-        .fails(2, &["cannot read nowhere"]);
-    place
-        .run(&["run", "a.wasm", "--split", "lines=0"])
-        .fails(2, &["--split", "cannot be empty"]);
-    place
-        .run(&["run", "a.wasm", "--split", "lines=5"])
-        .fails(2, &["--input"]);
-    place
-        .run(&["run", "a.wasm", "--memory", "much"])
-        .fails(2, &["`much` is not a size"]);
-    place
-        .run(&["run", "a.wasm", "--timeout", "5"])
-        .fails(2, &["--timeout", "unit"]);
-    place
-        .run(&["run", "a.wasm", "--deadline", "soon"])
-        .fails(2, &["--deadline", "2h"]);
-    place
-        .run(&["run", "a.wasm", "--fuel", "1e9"])
-        .fails(2, &["--fuel"]);
-    place
-        .run(&["run", "a.wasm", "-i", "x", "--range", "0..5"])
-        .fails(2, &["cannot be used with"]);
+    place.refuses("run", &["PROG.wasm", "pocketmesh run --help"]);
+    place.refuses("run a.wasm --replikas 3", &["--replikas"]);
+    place.refuses("run a.wasm --replicas 0", &["--replicas", "1 to 16"]);
+    place.refuses("run a.wasm --replicas 17", &["--replicas"]);
+    place.refuses("run a.wasm --confidence 1", &["--confidence", "below 1"]);
+    place.refuses("run a.wasm --confidence 0.5", &["at least 0.9"]);
+    place.refuses("run a.wasm --assume-saboteurs 50%", &["at most 49%"]);
+    place.refuses("run a.wasm --audit nobody", &["own, mesh or auto"]);
+    let run = place.runner(&["run", "a.wasm"]);
+    run("--replicas 3 --audit own").fails(2, &["cannot be used with"]);
+    run("--provisional --detach").fails(2, &["cannot be used with"]);
+    place.refuses(
+        "testnet --peers 5 --saboteurs 1 --sleepers 2",
+        &["more than the 1 --saboteurs"],
+    );
+    place.refuses("run a.wasm --budget lots", &["--budget", "nano-credits"]);
+    place.refuses("receipts verify nowhere", &["cannot read nowhere"]);
+    place.refuses("receipts verify-fraud nowhere", &["cannot read nowhere"]);
+    run("--split lines=0").fails(2, &["--split", "cannot be empty"]);
+    place.refuses("run a.wasm --split lines=5", &["--input"]);
+    place.refuses("run a.wasm --memory much", &["`much` is not a size"]);
+    place.refuses("run a.wasm --timeout 5", &["--timeout", "unit"]);
+    place.refuses("run a.wasm --deadline soon", &["--deadline", "2h"]);
+    place.refuses("run a.wasm --fuel 1e9", &["--fuel"]);
+    place.refuses("run a.wasm -i x --range 0..5", &["cannot be used with"]);
     place.run(&["job", "describe"]).fails(2, &["<JOB>"]);
-    place
-        .run(&["testnet", "--peers", "1"])
-        .fails(2, &["--peers"]);
-    place
-        .run(&["testnet", "--peers", "3", "--saboteurs", "3"])
-        .fails(2, &["honest"]);
+    place.refuses("testnet --peers 1", &["--peers"]);
+    place.refuses("testnet --peers 3 --saboteurs 3", &["honest"]);
     place.run(&["demo", "--peers", "4"]).fails(2, &["--peers"]);
-    place
-        .run(&["demo", "--out", "nowhere"])
-        .fails(2, &["nowhere does not exist"]);
+    place.refuses("demo --out nowhere", &["nowhere does not exist"]);
     place.run(&["completions", "tcsh2"]).fails(2, &["tcsh2"]);
     assert!(
         place.names().is_empty(),
@@ -261,14 +197,9 @@ fn usage_errors_are_one_line_and_exit_with_2() {
 #[test]
 fn the_version_is_shown() {
     let place = Place::new();
-    assert_eq!(
-        place.run(&["version"]).succeeds(),
-        concat!("pocketmesh ", env!("CARGO_PKG_VERSION"), "\n")
-    );
-    assert_eq!(
-        place.run(&["--version"]).succeeds(),
-        concat!("pocketmesh ", env!("CARGO_PKG_VERSION"), "\n")
-    );
+    let version = concat!("pocketmesh ", env!("CARGO_PKG_VERSION"), "\n");
+    assert_eq!(place.ok(&["version"]), version);
+    assert_eq!(place.ok(&["--version"]), version);
     assert_eq!(
         place.run(&["version", "--json"]).json()["version"],
         env!("CARGO_PKG_VERSION")
@@ -279,13 +210,8 @@ fn the_version_is_shown() {
 fn every_shell_has_completions() {
     let place = Place::new();
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
-        assert!(
-            place
-                .run(&["completions", shell])
-                .succeeds()
-                .contains("pocketmesh"),
-            "{shell}"
-        );
+        let script = place.ok(&["completions", shell]);
+        assert!(script.contains("pocketmesh"), "{shell}");
     }
 }
 

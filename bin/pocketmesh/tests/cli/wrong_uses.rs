@@ -64,9 +64,7 @@ fn place() -> Place {
     }
     std::os::unix::fs::symlink("home/identity.key", place.path("link")).expect("a link");
     place.file("typo/config.toml", "network = main");
-    place
-        .run(&["config", "set", "jobs.ask_above", "100000000"])
-        .succeeds();
+    place.ok(&["config", "set", "jobs.ask_above", "100000000"]);
     place
 }
 

@@ -2,7 +2,8 @@
 //! is killed within an audit window continues with the same draws.
 
 use crate::interface::{assert_kept, shape};
-use crate::rig::{Testnet, command, guest};
+use crate::program::{list, text_of, typed};
+use crate::rig::{Testnet, assert_succeeded, command, guest, report_in};
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,11 +19,7 @@ fn demo(folder: &Path, args: &[&str]) -> Value {
         .arg(folder.join("net"))
         .args(args);
     let output = demo.output().expect("the demo runs");
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert_succeeded(&output);
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
@@ -45,16 +42,7 @@ fn three_saboteurs_of_ten_are_caught_with_proofs_and_the_picture_is_right() {
     // The demo itself fails if a pixel is wrong or an honest peer is blamed.
     let told = demo(
         folder.path(),
-        &[
-            "--peers",
-            "10",
-            "--saboteurs",
-            "3",
-            "--sleepers",
-            "1",
-            "--colluders",
-            "2",
-        ],
+        &typed("--peers 10 --saboteurs 3 --sleepers 1 --colluders 2", &[]),
     );
     let peers = told["peers"].as_array().expect("peers");
     let kinds: Vec<&str> = peers
@@ -95,19 +83,16 @@ fn three_saboteurs_of_ten_are_caught_with_proofs_and_the_picture_is_right() {
     let mut named = BTreeSet::new();
     for proof in &proofs {
         let (code, verdict) = verify(proof);
-        assert_eq!(
-            (code, &verdict["verdict"]),
-            (Some(0), &"fraud".into()),
-            "{verdict}"
-        );
+        assert_eq!(code, Some(0), "{verdict}");
+        assert_eq!(verdict["verdict"], "fraud", "{verdict}");
         named.insert(verdict["worker"].as_str().expect("a name").to_owned());
     }
-    let mut list = command();
-    list.args(["--json", "receipts", "list-fraud", "--data-dir"]);
-    let list = list.arg(folder.path().join("net/peer-1")).output();
-    let list: Value = serde_json::from_slice(&list.expect("it runs").stdout).expect("JSON");
+    let mut listing = command();
+    listing.args(["--json", "receipts", "list-fraud", "--data-dir"]);
+    let listed = listing.arg(folder.path().join("net/peer-1")).output();
+    let listed: Value = serde_json::from_slice(&listed.expect("it runs").stdout).expect("JSON");
     let verdict = verify(&proofs[0]).1;
-    let printed = json!({ "demo": told, "list-fraud": list, "verify-fraud": verdict });
+    let printed = json!({ "demo": told, "list-fraud": listed, "verify-fraud": verdict });
     assert_kept("demo", &shape(&printed));
     let saboteurs = peers.iter().filter(|peer| peer["saboteur"] == true);
     assert_eq!(
@@ -132,21 +117,13 @@ const TASKS: u64 = 3_600;
 #[test]
 fn a_requester_killed_in_an_audit_window_keeps_its_draws() {
     let mesh = Testnet::start(4);
-    // After this time the peer has saved the addresses of the others.
-    mesh.wait_until("the peer is three seconds old", || {
-        mesh.json(1, &["status"])["uptime_ms"].as_u64() >= Some(3_000)
-    });
+    mesh.wait_for_saved_addresses(1);
     let range = format!("0..{TASKS}");
-    let args = [
-        "--json",
-        "run",
-        &guest("primes"),
-        "--range",
-        &range,
-        "--audit",
-        "own",
-        "--detach",
-    ];
+    let program = guest("primes");
+    let args = typed(
+        "--json run {} --range {} --audit own --detach",
+        &[&program, &range],
+    );
     let submitted = mesh.ok(1, &[&args[..], &["--", "{index}", "2000", "100"]].concat());
     let promise: Value = serde_json::from_slice(&submitted.stdout).expect("JSON");
     assert_eq!(promise["promise"]["auditors"], "own", "{promise}");
@@ -163,33 +140,18 @@ fn a_requester_killed_in_an_audit_window_keeps_its_draws() {
     );
     let daemon = mesh.restart(1);
     let job = mesh.wait_for_end(1);
-    assert_eq!(
-        (&job["state"], &job["regime"]),
-        (&"complete".into(), &"big".into()),
-        "{job}"
-    );
+    assert_eq!(job["state"], "complete", "{job}");
+    assert_eq!(job["regime"], "big", "{job}");
     let out = mesh.dir().join("out");
-    mesh.ok(
-        1,
-        &[
-            "job",
-            "get",
-            job["id"].as_str().expect("an id"),
-            "-o",
-            &out.to_string_lossy(),
-        ],
-    );
+    let id = text_of(&job["id"]);
+    mesh.ok(1, &["job", "get", &id, "-o", &out.to_string_lossy()]);
     assert_eq!(
         fs::read(out.join("stdout")).expect("a result"),
         primes(TASKS as usize)
     );
-    let report: Value =
-        serde_json::from_slice(&fs::read(out.join("report.json")).expect("a report"))
-            .expect("JSON");
-    assert_eq!(
-        (&report["cost"]["since_restart"], &report["provisional"]),
-        (&true.into(), &false.into())
-    );
+    let report = report_in(&out);
+    assert_eq!(report["cost"]["since_restart"], true);
+    assert_eq!(report["provisional"], false);
     mesh.ok(1, &["stop"]);
     drop(daemon);
     let after = records(&mesh, 1);
@@ -224,20 +186,14 @@ fn check_draws(records: &[Value]) {
         BTreeSet::new(),
     );
     let mut closed = BTreeSet::new();
-    let numbers = |tasks: &Value| -> Vec<u64> {
-        tasks
-            .as_array()
-            .expect("a list")
-            .iter()
-            .map(|task| task.as_u64().expect("a task"))
-            .collect()
+    let number = |task: &Value| task.as_u64().expect("a task");
+    let tasks_of = |record: &Value| -> BTreeSet<u64> {
+        let rows = list(&record["tasks"]).iter();
+        rows.map(|row| number(&row["task"])).collect()
     };
     for record in records {
         if let Some(delivered) = record.get("Delivered") {
-            let tasks = delivered["tasks"].as_array().expect("tasks").iter();
-            let tasks: BTreeSet<u64> = tasks
-                .map(|task| task["task"].as_u64().expect("a task"))
-                .collect();
+            let tasks = tasks_of(delivered);
             let window = delivered["window"].as_u64().expect("a window");
             assert!(
                 !closed.contains(&window),
@@ -249,8 +205,7 @@ fn check_draws(records: &[Value]) {
             held.entry(window).or_default().extend(tasks);
         } else if let Some(draw) = record.get("Drawn") {
             let window = draw["window"].as_u64().expect("a window");
-            let audits = numbers(&draw["audits"]);
-            let audits: BTreeSet<u64> = audits.into_iter().collect();
+            let audits: BTreeSet<u64> = list(&draw["audits"]).iter().map(number).collect();
             assert!(
                 audits.is_subset(&held[&window]),
                 "only what is in the window is drawn"
@@ -274,13 +229,7 @@ fn check_draws(records: &[Value]) {
             assert!(last.insert(window), "window {window} is final twice");
             finals.extend(held.remove(&window).unwrap_or_default());
         } else if let Some(decided) = record.get("Final") {
-            finals.extend(
-                decided["tasks"]
-                    .as_array()
-                    .expect("tasks")
-                    .iter()
-                    .map(|task| task["task"].as_u64().expect("a task")),
-            );
+            finals.extend(tasks_of(decided));
         }
     }
     println!("{} windows drawn, {} final", drawn.len(), last.len());
@@ -327,9 +276,7 @@ fn a_provisional_result_is_marked_and_the_job_continues_until_it_is_final() {
         .wait_with_output()
         .expect("run ends");
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    let report: Value =
-        serde_json::from_slice(&fs::read(out.join("report.json")).expect("a report"))
-            .expect("JSON");
+    let report = report_in(&out);
     // If the last audits were faster than the command, the result is final. The exit code says
     // which of the two was fetched.
     let is_final = report["provisional"] == false;
@@ -349,26 +296,16 @@ fn a_provisional_result_is_marked_and_the_job_continues_until_it_is_final() {
         primes(TASKS as usize)
     );
     let job = mesh.wait_for_end(1);
-    assert_eq!(
-        (&job["state"], &job["held"]),
-        (&"complete".into(), &0.into()),
-        "{job}"
-    );
+    assert_eq!(job["state"], "complete", "{job}");
+    assert_eq!(job["held"], 0, "{job}");
     // The reputation afterwards: no failures, and the windows of all workers.
     let seen = mesh.json(1, &["reputation", "list"]);
-    let windows: u64 = seen
-        .as_array()
-        .expect("a list")
+    let windows: u64 = list(&seen)
         .iter()
         .filter_map(|peer| peer["windows_final"].as_u64())
         .sum();
     assert!(
-        windows > 0
-            && seen
-                .as_array()
-                .expect("a list")
-                .iter()
-                .all(|peer| peer["refuted"] == 0),
+        windows > 0 && list(&seen).iter().all(|peer| peer["refuted"] == 0),
         "{seen}"
     );
 }

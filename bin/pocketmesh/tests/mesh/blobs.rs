@@ -1,5 +1,6 @@
 //! `blob`: files travel between peers by their hash alone.
 
+use crate::program::{list, text_of, typed};
 use crate::rig::{Testnet, guest};
 use std::fs;
 
@@ -18,6 +19,12 @@ fn noise(len: usize) -> Vec<u8> {
         .collect()
 }
 
+/// The sum of the bytes in a list of transfers.
+fn bytes_of(transfers: &serde_json::Value) -> u64 {
+    let transfers = list(transfers).iter();
+    transfers.filter_map(|one| one["bytes"].as_u64()).sum()
+}
+
 #[test]
 fn a_blob_is_found_by_its_hash_and_outlives_its_first_peer() {
     let mesh = Testnet::start(3);
@@ -26,23 +33,13 @@ fn a_blob_is_found_by_its_hash_and_outlives_its_first_peer() {
     fs::write(&source, &bytes).expect("a file");
     let added = mesh.json(0, &["blob", "add", source.to_str().expect("UTF-8")]);
     let id = added[0]["id"].as_str().expect("a hash").to_owned();
-    assert_eq!(
-        (added[0]["len"].as_u64(), added[0]["kept"].as_bool()),
-        (Some(3_000_000), Some(true))
-    );
+    assert_eq!(added[0]["len"].as_u64(), Some(3_000_000));
+    assert_eq!(added[0]["kept"].as_bool(), Some(true));
 
     let get = |peer: usize| {
         let target = mesh.dir().join(format!("got-{peer}"));
-        let got = mesh.json(
-            peer,
-            &[
-                "blob",
-                "get",
-                &id,
-                "--output",
-                target.to_str().expect("UTF-8"),
-            ],
-        );
+        let line = "blob get {} --output {}";
+        let got = mesh.json(peer, &typed(line, &[&id, target.to_str().expect("UTF-8")]));
         assert!(
             fs::read(target).expect("written") == bytes,
             "peer {peer} got other bytes"
@@ -50,24 +47,14 @@ fn a_blob_is_found_by_its_hash_and_outlives_its_first_peer() {
         got
     };
     let got = get(1);
-    let sent: u64 = got["from"]
-        .as_array()
-        .expect("a list")
-        .iter()
-        .filter_map(|one| one["bytes"].as_u64())
-        .sum();
-    assert!(
-        sent >= 3_000_000 && got["liars"].as_array().is_some_and(Vec::is_empty),
-        "{got}"
-    );
+    let sent = bytes_of(&got["from"]);
+    assert!(sent >= 3_000_000, "{got}");
+    assert!(got["liars"].as_array().is_some_and(Vec::is_empty), "{got}");
     let given = mesh.json(0, &["blob", "ls"])["sent"].clone();
     assert!(given[0]["bytes"].as_u64() >= Some(3_000_000), "{given}");
 
     // Every peer that fetched the blob now provides it, so the first one is no longer needed.
-    let from = mesh.json(1, &["status"])["peer"]
-        .as_str()
-        .expect("an id")
-        .to_owned();
+    let from = text_of(&mesh.json(1, &["status"])["peer"]);
     mesh.kill(0);
     let got = get(2);
     assert_eq!(
@@ -128,12 +115,7 @@ fn a_requester_sends_its_program_about_once_for_any_number_of_workers() {
         &[&args[..], &[out.to_str().expect("UTF-8"), "--", "{index}"]].concat(),
     );
     let given = mesh.json(0, &["blob", "ls"])["sent"].clone();
-    let sent: u64 = given
-        .as_array()
-        .expect("a list")
-        .iter()
-        .filter_map(|one| one["bytes"].as_u64())
-        .sum();
+    let sent = bytes_of(&given);
     let copies = sent as f64 / PROGRAM_BYTES as f64;
     let has_it = |peer: usize| {
         let held = mesh.json(peer, &["blob", "ls"])["blobs"].clone();
@@ -146,10 +128,8 @@ fn a_requester_sends_its_program_about_once_for_any_number_of_workers() {
     let workers = (1..9).filter(|&peer| has_it(peer)).count();
     println!("{copies:.2} copies of the program sent for {workers} workers: {given}");
     // Two thirds of eight bids win.
-    assert!(
-        workers >= 6 && copies <= 1.5,
-        "{copies:.2} copies for {workers} workers"
-    );
+    assert!(workers >= 6, "{copies:.2} copies for {workers} workers");
+    assert!(copies <= 1.5, "{copies:.2} copies for {workers} workers");
 }
 
 #[test]

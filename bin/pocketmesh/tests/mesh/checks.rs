@@ -1,6 +1,7 @@
 //! Checking programs on real processes: liars are convicted, and strangers replay both their frauds
 //! and the right answers. specs/verification.md §11, specs/proofs.md.
 
+use crate::program::typed;
 use crate::rig::{Killed, Testnet, command, guest};
 use pocketmesh_models::made;
 use pocketmesh_node::proofs::{READ_BYTES_MAX, TaskReceipt};
@@ -126,16 +127,12 @@ fn workers_check_one_another_on_short_and_long_outputs() {
         })
         .collect();
     let input = write(&mesh, "lines", lines.concat());
-    let run = [
-        "run",
-        &guest("sort"),
-        "--check",
-        &guest("sort-check"),
-        "-i",
-        &input,
-        "--split=lines=1",
-        "--audit=mesh",
-    ];
+    let sort = guest("sort");
+    let checker = guest("sort-check");
+    let run = typed(
+        "run {} --check {} -i {} --split=lines=1 --audit=mesh",
+        &[&sort, &checker, &input],
+    );
     let output = mesh.ok(1, &run);
     assert!(output.stdout == format!("0\t{}", lines.join("0\t")).as_bytes());
     let said = String::from_utf8_lossy(&output.stderr);

@@ -1,7 +1,8 @@
 //! Jobs are paid, and the accounts of both sides agree, even if peers are killed and journals are
 //! damaged or replaced.
 
-use crate::rig::{Killed, Testnet, command, guest};
+use crate::program::{assert_contains, list, typed};
+use crate::rig::{Killed, Testnet, command, guest, report_in};
 use serde_json::Value;
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -70,24 +71,17 @@ pub fn verify(path: &Path) -> (Option<i32>, Value) {
     )
 }
 
+/// The number of tasks that verified receipts pay for.
+fn tasks_paid(account: &Value) -> u64 {
+    let tasks = |row: &Value| row["tasks"].as_u64().expect("a count");
+    list(&account["paid"]).iter().map(tasks).sum()
+}
+
 /// Runs a job of peer 1 to its end.
 fn run(mesh: &Testnet, out: &Path, tasks: &str) {
     let folder = out.display().to_string();
-    mesh.ok(
-        1,
-        &[
-            "run",
-            &guest("primes"),
-            "--range",
-            tasks,
-            "-o",
-            &folder,
-            "--",
-            "{index}",
-            "2000",
-            "10",
-        ],
-    );
+    let line = "run {} --range {} -o {} -- {index} 2000 10";
+    mesh.ok(1, &typed(line, &[&guest("primes"), tasks, &folder]));
 }
 
 #[test]
@@ -103,18 +97,11 @@ fn a_job_is_paid_and_restarts_change_no_balance() {
     // The result's receipts are valid on their own, and add up to what the report says.
     let (code, account) = verify(&out.join("receipts.cbor"));
     assert_eq!(code, Some(0), "{account}");
-    let report: Value =
-        serde_json::from_slice(&fs::read(out.join("report.json")).expect("a report"))
-            .expect("JSON");
+    let report = report_in(&out);
     assert_eq!(account["total"], report["spending"]["paid"], "{account}");
     let owed = standing(&mesh, 1, 0)[1] + standing(&mesh, 1, 2)[1];
     assert_eq!(amount(&account["total"]), owed);
-    let paid: u64 = account["paid"]
-        .as_array()
-        .expect("a list")
-        .iter()
-        .map(|row| row["tasks"].as_u64().expect("a count"))
-        .sum();
+    let paid = tasks_paid(&account);
     assert!(
         paid >= 300,
         "each of the 300 results is paid once at least: {account}"
@@ -155,29 +142,17 @@ fn moved_bytes_are_paid_at_the_jobs_rate() {
     let text = text.display().to_string();
     let folder = out.display().to_string();
     let rate = PER_GIB.to_string();
-    let args = [
-        "run",
-        &program,
-        "-i",
-        &text,
-        "--split",
-        "lines=1",
-        "--per-gib",
-        &rate,
-        "-o",
-        &folder,
-        "--",
-        "{input}",
-    ];
+    let args = typed(
+        "run {} -i {} --split lines=1 --per-gib {} -o {} -- {input}",
+        &[&program, &text, &rate, &folder],
+    );
     mesh.ok(1, &args);
     mesh.wait_until("the books agree, and something was paid", || {
         agree(&mesh, &[0, 1, 2]) && standing(&mesh, 1, 0)[1] + standing(&mesh, 1, 2)[1] > 0
     });
     let fee = 1_000 * u128::from(fs::metadata(&program).expect("it is there").len());
     let rows = mesh.json(1, &["wallet", "export"]);
-    let paid: Vec<&Value> = rows
-        .as_array()
-        .expect("a list")
+    let paid: Vec<&Value> = list(&rows)
         .iter()
         .filter(|row| row["what"] == "paid")
         .collect();
@@ -227,20 +202,8 @@ fn repeated_kills_neither_lose_nor_duplicate_payments() {
             .as_array()
             .is_some_and(|jobs| jobs.iter().all(|job| job["finished"].is_u64()));
         if is_idle {
-            mesh.ok(
-                1,
-                &[
-                    "run",
-                    &guest("primes"),
-                    "--range",
-                    "0..2000",
-                    "--detach",
-                    "--",
-                    "{index}",
-                    "5000",
-                    "10",
-                ],
-            );
+            let line = "run {} --range 0..2000 --detach -- {index} 5000 10";
+            mesh.ok(1, &typed(line, &[&guest("primes")]));
             jobs += 1;
         }
         // Something must be paid between two kills, however long that takes on a busy machine.
@@ -271,13 +234,7 @@ fn repeated_kills_neither_lose_nor_duplicate_payments() {
         mesh.ok(1, &["receipts", "export", id, "-o", &path]);
         let (code, account) = verify(&file);
         assert_eq!(code, Some(0), "{account}");
-        let tasks = |row: &Value| row["tasks"].as_u64().expect("a count");
-        let paid: u64 = account["paid"]
-            .as_array()
-            .expect("a list")
-            .iter()
-            .map(tasks)
-            .sum();
+        let paid = tasks_paid(&account);
         assert!(
             paid >= job["tasks"].as_u64().expect("a count"),
             "each result is paid: {account}"
@@ -298,10 +255,8 @@ fn a_damaged_journal_stops_payments_but_not_the_daemon() {
     bytes[400] ^= 1;
     fs::write(&path, bytes).expect("written");
     let said = mesh.fails(1, 1, &["ledger", "audit"]);
-    assert!(
-        said.contains("journal record ") && said.contains("is damaged"),
-        "{said}"
-    );
+    assert_contains(&said, "journal record ");
+    assert_contains(&said, "is damaged");
     let running = mesh.restart_beside(1, 0);
     mesh.wait_until("it has met the others again", || {
         mesh.json(1, &["peers", "list"])
@@ -309,33 +264,17 @@ fn a_damaged_journal_stops_payments_but_not_the_daemon() {
             .is_some_and(|peers| peers.len() == 2)
     });
     let stopped = mesh.json(1, &["wallet", "balance"])["stopped"].to_string();
-    assert!(
-        stopped.contains("is damaged") && stopped.contains("restore the journal from a backup"),
-        "{stopped}"
-    );
+    assert_contains(&stopped, "is damaged");
+    assert_contains(&stopped, "restore the journal from a backup");
     assert_eq!(
         mesh.json(1, &["status"])["payments_stopped"].to_string(),
         stopped
     );
     let said = mesh.fails(1, 1, &["run", &guest("noop")]);
-    assert!(
-        said.contains("no job can be accepted: ") && said.contains("is damaged"),
-        "{said}"
-    );
+    assert_contains(&said, "no job can be accepted: ");
+    assert_contains(&said, "is damaged");
     // The other peers continue without it.
-    mesh.ok(
-        2,
-        &[
-            "run",
-            &guest("primes"),
-            "--range",
-            "0..20",
-            "--",
-            "{index}",
-            "1000",
-            "10",
-        ],
-    );
+    mesh.run_small_job(2);
     drop(running);
 }
 
@@ -375,10 +314,8 @@ fn a_journal_that_cannot_grow_stops_payments_and_work_without_losses() {
     // The other peers continue without it, and it works for nobody unpaid.
     run(&mesh, &mesh.dir().join("without"), "0..50");
     let status = mesh.json(0, &["status"]);
-    assert_eq!(
-        (&status["offers"]["bid"], &status["work"]["executed"]),
-        (&offers["bid"], &executed["executed"])
-    );
+    assert_eq!(status["offers"]["bid"], offers["bid"]);
+    assert_eq!(status["work"]["executed"], executed["executed"]);
     // Free space alone does not help: it is uncertain which of the last records were written.
     mesh.limit_files(0, None);
     assert!(
@@ -458,10 +395,7 @@ fn a_job_and_its_reduction_stay_within_the_budget() {
     };
     let (code, said) = run(1, &[]);
     assert_eq!(code, Some(3), "{said}");
-    assert!(
-        said.contains("the budget does not cover 36 tasks"),
-        "{said}"
-    );
+    assert_contains(&said, "the budget does not cover 36 tasks");
     let nothing = spending(&mesh);
     assert_eq!(nothing.values().map(|(owed, _)| owed).sum::<u128>(), 0);
 

@@ -6,6 +6,7 @@ use super::{
     primes_expected,
     rig::{Killed, Testnet, guest},
 };
+use crate::program::{assert_contains, typed};
 use serde_json::Value;
 use std::{
     fs::{self, File},
@@ -85,16 +86,11 @@ fn at_work() -> Option<(Testnet, Mounted, Killed)> {
     let disk = Mounted::over(&mesh.home(1))?;
     let requester = mesh.restart_beside(1, 0);
     let range = format!("0..{TASKS}");
-    let args = [
-        "run",
-        &guest("primes"),
-        "--range",
-        &range,
-        "--replicas",
-        "2",
-        "--detach",
-        "--",
-    ];
+    let program = guest("primes");
+    let args = typed(
+        "run {} --range {} --replicas 2 --detach --",
+        &[&program, &range],
+    );
     mesh.ok(1, &[&args[..], &["{index}", "2000000", "40000"]].concat());
     mesh.wait_for_done(1, 40);
     Some((mesh, disk, requester))
@@ -115,16 +111,8 @@ fn assert_done(mesh: &Testnet) {
     mesh.wait_until("all books agree", || agree(mesh, &[0, 1, 2]));
     (0..3).for_each(|peer| drop(audit(mesh, peer)));
     let receipts = mesh.dir().join("receipts.cbor");
-    mesh.ok(
-        1,
-        &[
-            "receipts",
-            "export",
-            id,
-            "-o",
-            &receipts.display().to_string(),
-        ],
-    );
+    let line = "receipts export {} -o {}";
+    mesh.ok(1, &typed(line, &[id, &receipts.display().to_string()]));
     let (code, account) = verify(&receipts);
     assert_eq!(code, Some(0), "{account}");
 }
@@ -152,24 +140,10 @@ fn a_job_continues_by_itself_when_a_full_disk_has_space_again() {
     assert!(said.contains("of the disk are free"), "{said}");
     let findings = mesh.command(1, &["doctor"]).output().expect("it runs");
     let findings = String::from_utf8_lossy(&findings.stdout).into_owned();
-    assert!(
-        findings.contains("FAILS  disk") && findings.contains("continues by itself"),
-        "{findings}"
-    );
+    assert_contains(&findings, "FAILS  disk");
+    assert_contains(&findings, "continues by itself");
     // The other peers continue without it.
-    mesh.ok(
-        2,
-        &[
-            "run",
-            &guest("primes"),
-            "--range",
-            "0..20",
-            "--",
-            "{index}",
-            "1000",
-            "10",
-        ],
-    );
+    mesh.run_small_job(2);
     assert!(mesh.only_job(1)["finished"].is_null(), "the job waits");
     disk.free();
     assert_done(&mesh);

@@ -2,7 +2,8 @@
 //! no secrets.
 
 use super::{PRIMES, primes_expected};
-use crate::rig::{Testnet, guest};
+use crate::program::typed;
+use crate::rig::{Testnet, assert_succeeded, guest};
 use std::{
     fs::{self, File},
     io::{Read, Seek, SeekFrom},
@@ -17,36 +18,23 @@ const PIECE_BYTES: usize = 1 << 20;
 fn a_killed_executor_costs_no_task_and_blames_nobody() {
     let mesh = Testnet::start(3);
     let out = mesh.dir().join("out");
+    let line = "{} --range 0..240 -o {}";
     let run = mesh.run(
         1,
-        &[
-            &guest("primes"),
-            "--range",
-            "0..240",
-            "-o",
-            &out.to_string_lossy(),
-        ],
+        &typed(line, &[&guest("primes"), &out.to_string_lossy()]),
         &PRIMES,
     );
     let mut killed = 0;
     for done in [20, 60, 100, 140] {
         mesh.wait_for_done(1, done);
-        killed += executors_of(&mesh, 0)
-            .into_iter()
-            .filter(|&pid| kill(pid))
-            .count();
-        killed += executors_of(&mesh, 2)
-            .into_iter()
-            .filter(|&pid| kill(pid))
-            .count();
+        for worker in [0, 2] {
+            let executors = executors_of(&mesh, worker);
+            killed += executors.into_iter().filter(|&pid| kill(pid)).count();
+        }
     }
     assert!(killed > 0, "there were executors to be killed");
     let output = run.wait_with_output().expect("run ends");
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert_succeeded(&output);
     assert_eq!(
         fs::read(out.join("stdout")).expect("a result"),
         primes_expected(240)
@@ -54,11 +42,8 @@ fn a_killed_executor_costs_no_task_and_blames_nobody() {
     let id = mesh.only_job(1)["id"].as_str().expect("an id").to_owned();
     let job = mesh.json(1, &["job", "describe", &id]);
     for worker in job["workers"].as_array().expect("workers") {
-        assert_eq!(
-            (&worker["voided"], &worker["late"]),
-            (&0.into(), &0.into()),
-            "{worker}"
-        );
+        assert_eq!(worker["voided"], 0, "{worker}");
+        assert_eq!(worker["late"], 0, "{worker}");
         assert!(
             ["active", "finished"].contains(&worker["state"].as_str().expect("a state")),
             "{worker}"

@@ -1,6 +1,7 @@
 //! The devices of one owner: `fleet` from the first invitation to the removal, and a job that they
 //! share.
 
+use crate::program::{assert_contains, text_of};
 use crate::rig::{Testnet, guest};
 
 fn names(net: &Testnet, peer: usize) -> Vec<String> {
@@ -14,34 +15,21 @@ fn names(net: &Testnet, peer: usize) -> Vec<String> {
 fn devices_join_a_fleet_by_a_code_and_are_removed_by_name() {
     let net = Testnet::start(3);
     let invite = ["fleet", "invite", "--name", "desktop"];
-    let code = net.json(0, &invite)["code"]
-        .as_str()
-        .expect("a code")
-        .to_owned();
+    let code = text_of(&net.json(0, &invite)["code"]);
     let joined = net.ok(1, &["fleet", "join", &code, "--name", "phone"]);
     let joined = String::from_utf8(joined.stdout).expect("text");
-    assert!(
-        joined.contains("desktop") && joined.contains("phone"),
-        "{joined}"
-    );
+    assert_contains(&joined, "desktop");
+    assert_contains(&joined, "phone");
     assert_eq!(names(&net, 0), ["desktop", "phone"]);
 
     let again = net.fails(2, 2, &["fleet", "join", &code]);
-    assert!(
-        again.contains("`pocketmesh fleet invite` there again"),
-        "{again}"
-    );
+    assert_contains(&again, "`pocketmesh fleet invite` there again");
     let not_owner = net.fails(1, 2, &["fleet", "remove", "desktop"]);
-    assert!(
-        not_owner.contains("run the command on `desktop`"),
-        "{not_owner}"
-    );
+    assert_contains(&not_owner, "run the command on `desktop`");
     let shown = net.ok(0, &["fleet", "invite"]);
     let shown = String::from_utf8(shown.stdout).expect("text");
-    assert!(
-        shown.contains("pocketmesh fleet join ") && shown.contains('█'),
-        "{shown}"
-    );
+    assert_contains(&shown, "pocketmesh fleet join ");
+    assert!(shown.contains('█'), "{shown}");
 
     // The list and the owner's key survive a restart.
     net.kill(0);
@@ -55,20 +43,14 @@ fn devices_join_a_fleet_by_a_code_and_are_removed_by_name() {
 #[test]
 fn a_member_works_for_nothing() {
     let net = Testnet::start(3);
-    let code = net.json(0, &["fleet", "invite"])["code"]
-        .as_str()
-        .expect("a code")
-        .to_owned();
+    let code = text_of(&net.json(0, &["fleet", "invite"])["code"]);
     net.ok(1, &["fleet", "join", &code]);
     let program = guest("primes");
     let job = [
         "run", &program, "--range", "0..40", "--detach", "--", "{index}", "2000", "10",
     ];
     net.ok(0, &job);
-    let id = net.wait_for_end(0)["id"]
-        .as_str()
-        .expect("an id")
-        .to_owned();
+    let id = text_of(&net.wait_for_end(0)["id"]);
     let member = net.json(1, &["id"])["peer"].clone();
     let row_of_member = || {
         let detail = net.json(0, &["job", "describe", &id]);

@@ -5,7 +5,8 @@
 //! --test processes -- --ignored --nocapture a_gibibyte`.
 
 use super::memory::{peak, restart_peak};
-use crate::rig::{Testnet, guest};
+use crate::program::{list, typed};
+use crate::rig::{Testnet, assert_succeeded, guest};
 use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -100,17 +101,11 @@ fn count_words(mib: u64, lines: u64) {
     let mut run = mesh.run(1, &args, &[]);
     let client = watch(&mesh, &mut run);
     let output = run.wait_with_output().expect("run ends");
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert_succeeded(&output);
     let found = fs::read_to_string(out.join("stdout")).expect("a result");
     assert!(found == listing(&counts), "the words are counted right");
     let jobs = mesh.json(1, &["job", "list"]);
-    let tasks: Vec<u64> = jobs
-        .as_array()
-        .expect("a list")
+    let tasks: Vec<u64> = list(&jobs)
         .iter()
         .filter_map(|job| job["tasks"].as_u64())
         .collect();
@@ -156,23 +151,11 @@ fn a_reduction_continues_after_its_requester_was_killed() {
     let program = guest("wordcount");
     let reduce = guest("wordmerge");
     let input = text.to_string_lossy();
-    let args = [
-        "run",
-        &program,
-        "-i",
-        &input,
-        "--split",
-        "lines=8000",
-        "--reduce",
-        &reduce,
-        "--fan-in",
-        "4",
-        "--detach",
-    ];
-    // After this time the peer has saved the addresses of the others.
-    mesh.wait_until("the peer is three seconds old", || {
-        mesh.json(1, &["status"])["uptime_ms"].as_u64() >= Some(3_000)
-    });
+    let args = typed(
+        "run {} -i {} --split lines=8000 --reduce {} --fan-in 4 --detach",
+        &[&program, &input, &reduce],
+    );
+    mesh.wait_for_saved_addresses(1);
     mesh.ok(1, &args);
     let id = mesh.only_job(1)["id"].as_str().expect("an id").to_owned();
     mesh.wait_until("a level of the tree is under way", || {

@@ -1,6 +1,7 @@
 //! Blobs that vanish while a job runs, and full disks: nothing else is lost, and nothing hangs.
 
-use crate::rig::{Killed, Testnet, guest};
+use crate::program::{assert_contains, text_of, typed};
+use crate::rig::{Killed, Testnet, assert_succeeded, guest};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -27,12 +28,17 @@ fn blobs(mesh: &Testnet, peer: usize, larger_than: u64) -> Vec<PathBuf> {
         .collect()
 }
 
+/// Asserts that the counts in a result add up to the words of the text.
+fn assert_counted(out: &Path, text: &str) {
+    let stdout = fs::read_to_string(out.join("stdout")).expect("a result");
+    let count = |line: &str| line.split_whitespace().next()?.parse::<u64>().ok();
+    let words: u64 = stdout.lines().filter_map(count).sum();
+    assert_eq!(words, text.split_whitespace().count() as u64);
+}
+
 fn events(mesh: &Testnet, peer: usize, job: &Value) -> String {
-    mesh.json(
-        peer,
-        &["job", "describe", job["id"].as_str().expect("an id")],
-    )["events"]
-        .to_string()
+    let id = text_of(&job["id"]);
+    mesh.json(peer, &["job", "describe", &id])["events"].to_string()
 }
 
 #[test]
@@ -42,20 +48,8 @@ fn a_job_whose_input_vanishes_ends_and_says_why() {
     fs::write(&input, text(400_000)).expect("written");
     let program = guest("wordcount");
     let path = input.to_string_lossy().into_owned();
-    mesh.ok(
-        1,
-        &[
-            "run",
-            &program,
-            "-i",
-            &path,
-            "--split",
-            "lines=100",
-            "--replicas",
-            "1",
-            "--detach",
-        ],
-    );
+    let line = "run {} -i {} --split lines=100 --replicas 1 --detach";
+    mesh.ok(1, &typed(line, &[&program, &path]));
     mesh.wait_for_done(1, 20);
     let large = blobs(&mesh, 1, 4 << 20);
     assert_eq!(
@@ -69,11 +63,8 @@ fn a_job_whose_input_vanishes_ends_and_says_why() {
     let job = mesh.wait_for_end(1);
     let done = job["done"].as_u64();
     let failed = job["failed_tasks"].as_u64();
-    assert_eq!(
-        (job["state"].as_str(), done),
-        (Some("partial"), Some(4_000)),
-        "{job}"
-    );
+    assert_eq!(job["state"].as_str(), Some("partial"), "{job}");
+    assert_eq!(done, Some(4_000), "{job}");
     assert!(
         failed.is_some_and(|failed| (1..=3_980).contains(&failed)),
         "{job}"
@@ -81,19 +72,7 @@ fn a_job_whose_input_vanishes_ends_and_says_why() {
     let events = events(&mesh, 1, &job);
     assert!(events.contains("their input is not available"), "{events}");
     // The daemons continue with the next job.
-    mesh.ok(
-        1,
-        &[
-            "run",
-            &guest("primes"),
-            "--range",
-            "0..20",
-            "--",
-            "{index}",
-            "1000",
-            "10",
-        ],
-    );
+    mesh.run_small_job(1);
 }
 
 #[test]
@@ -117,30 +96,17 @@ fn a_worker_whose_disk_is_full_costs_no_task() {
     let path = input.to_string_lossy();
     let folder = out.to_string_lossy();
     // Parts of 2.5 MB: one of the two workers has no space for them.
-    let args = [
-        &guest("wordcount"),
-        "-i",
-        &path,
-        "--split",
-        "lines=50000",
-        "-o",
-        &folder,
-    ];
+    let wordcount = guest("wordcount");
+    let args = typed(
+        "{} -i {} --split lines=50000 -o {}",
+        &[&wordcount, &path, &folder],
+    );
     let output = mesh
         .run(1, &args, &[])
         .wait_with_output()
         .expect("run ends");
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    let stdout = fs::read_to_string(out.join("stdout")).expect("a result");
-    let words: u64 = stdout
-        .lines()
-        .filter_map(|line| line.split_whitespace().next()?.parse::<u64>().ok())
-        .sum();
-    assert_eq!(words, text.split_whitespace().count() as u64);
+    assert_succeeded(&output);
+    assert_counted(&out, &text);
     drop(worker);
 }
 
@@ -153,54 +119,16 @@ fn an_input_is_fetched_from_another_peer_or_refused_if_nobody_has_it() {
     fs::write(&input, &text).expect("written");
     let path = input.to_string_lossy();
     let folder = out.to_string_lossy();
-    mesh.ok(
-        2,
-        &[
-            "run",
-            &guest("wordcount"),
-            "-i",
-            &path,
-            "--split",
-            "lines=5000",
-        ],
-    );
+    let line = "run {} -i {} --split lines=5000";
+    mesh.ok(2, &typed(line, &[&guest("wordcount"), &path]));
     let blob = blake3::hash(text.as_bytes()).to_string();
-    mesh.ok(
-        1,
-        &[
-            "run",
-            &guest("wordcount"),
-            "-i",
-            &blob,
-            "--split",
-            "lines=5000",
-            "-o",
-            &folder,
-        ],
-    );
-    let stdout = fs::read_to_string(out.join("stdout")).expect("a result");
-    let words: u64 = stdout
-        .lines()
-        .filter_map(|line| line.split_whitespace().next()?.parse::<u64>().ok())
-        .sum();
-    assert_eq!(words, text.split_whitespace().count() as u64);
+    let line = "run {} -i {} --split lines=5000 -o {}";
+    mesh.ok(1, &typed(line, &[&guest("wordcount"), &blob, &folder]));
+    assert_counted(&out, &text);
     let nobody = "ab".repeat(32);
-    let said = mesh.fails(
-        1,
-        2,
-        &[
-            "run",
-            &guest("wordcount"),
-            "-i",
-            &nobody,
-            "--split",
-            "lines=5000",
-        ],
-    );
-    assert!(
-        said.contains("neither on this peer nor on one that is connected"),
-        "{said}"
-    );
+    let line = "run {} -i {} --split lines=5000";
+    let said = mesh.fails(1, 2, &typed(line, &[&guest("wordcount"), &nobody]));
+    assert_contains(&said, "neither on this peer nor on one that is connected");
 }
 
 #[test]
@@ -224,18 +152,6 @@ fn a_log_that_cannot_be_written_does_not_stop_the_daemon() {
             .output()
             .is_ok_and(|said| said.status.success())
     });
-    mesh.ok(
-        1,
-        &[
-            "run",
-            &guest("primes"),
-            "--range",
-            "0..20",
-            "--",
-            "{index}",
-            "1000",
-            "10",
-        ],
-    );
+    mesh.run_small_job(1);
     drop(daemon);
 }

@@ -1,6 +1,7 @@
 //! The memory of daemons, as the operating system reports it, at rest and under hostile programs.
 
 use super::hostile::programs;
+use crate::program::typed;
 use crate::rig::{Testnet, guest};
 use std::fs;
 
@@ -21,19 +22,8 @@ impl Measured {
     /// `None` if the system does not report memory.
     fn start() -> Option<Self> {
         let mesh = Testnet::start(PEERS);
-        mesh.ok(
-            1,
-            &[
-                "run",
-                &guest("primes"),
-                "--range",
-                "0..40",
-                "--",
-                "{index}",
-                "1000",
-                "10",
-            ],
-        );
+        let line = "run {} --range 0..40 -- {index} 1000 10";
+        mesh.ok(1, &typed(line, &[&guest("primes")]));
         let start: Option<Vec<_>> = (0..PEERS)
             .map(|peer| mesh.pid(peer))
             .map(|pid| Some((pid, restart_peak(pid)?)))
@@ -117,16 +107,10 @@ fn a_large_standard_input_makes_no_daemon_grow() {
             .as_bytes(),
     )
     .expect("written");
+    let line = "run {} -i {} --replicas 2";
     mesh.ok(
         1,
-        &[
-            "run",
-            &guest("wordcount"),
-            "-i",
-            &input.to_string_lossy(),
-            "--replicas",
-            "2",
-        ],
+        &typed(line, &[&guest("wordcount"), &input.to_string_lossy()]),
     );
     let growths = measured.growths();
     println!(

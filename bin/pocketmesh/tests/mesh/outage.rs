@@ -1,5 +1,6 @@
 //! Half of a mesh fails at once. specs/discovery.md §4.
 
+use crate::program::typed;
 use crate::rig::{Testnet, guest};
 use pocketmesh_api::{Client, why::GET_MARKET};
 use pocketmesh_node::Home;
@@ -21,18 +22,8 @@ fn a_job_gossip_and_lookups_survive_the_death_of_half_the_mesh() {
         net.ok(peer, &["provide", "auto"]);
     }
     let submit = |peer, range| {
-        net.ok(
-            peer,
-            &[
-                "run",
-                &guest("primes"),
-                "--detach",
-                "--range",
-                range,
-                "--",
-                "{index}",
-            ],
-        )
+        let line = "run {} --detach --range {} -- {index}";
+        net.ok(peer, &typed(line, &[&guest("primes"), range]))
     };
     let count = |peer, pointer| {
         net.json(peer, &["status"])

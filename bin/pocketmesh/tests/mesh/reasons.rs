@@ -1,5 +1,7 @@
 //! Why nobody works on a job, as the owners on both sides read it. specs/reasons.md.
 
+use super::checks::plant;
+use crate::program::assert_contains;
 use crate::rig::{Killed, Testnet, command, guest};
 use std::{cell::Cell, fs, process::Command};
 
@@ -122,10 +124,8 @@ fn peers_that_hang_are_told_apart_from_peers_that_refuse() {
     signal("-CONT");
     let listed = texts("no_answer");
     let advice = listed[0].split_once(':').expect("advice").1;
-    assert!(
-        said.starts_with("no peer has answered") && said.ends_with(advice),
-        "{said}"
-    );
+    assert!(said.starts_with("no peer has answered"), "{said}");
+    assert!(said.ends_with(advice), "{said}");
     assert_eq!(mesh.wait_for_end(REQUESTER)["state"], "complete");
 }
 
@@ -157,10 +157,8 @@ fn a_job_says_that_the_quota_is_full_and_continues_when_there_is_room() {
         let said = standing(&mesh, "quota_full");
         let listed = texts("quota_full");
         let advice = listed[0].rsplit_once(':').expect("advice").1;
-        assert!(
-            said.contains("of 3 MiB") && said.ends_with(advice),
-            "{said}"
-        );
+        assert_contains(&said, "of 3 MiB");
+        assert!(said.ends_with(advice), "{said}");
         mesh.ok(REQUESTER, &["job", "rm", &unfetched]);
         assert_eq!(mesh.wait_for_end(REQUESTER)["state"], "complete");
         unfetched = waiting;
@@ -178,10 +176,7 @@ fn workers_without_room_do_not_blame_the_requester() {
         &[&guest("noop"), "-i", &format!("{}:large", file.display())],
     );
     let said = standing(&mesh, "workers_left");
-    assert!(
-        said.contains("has no room for the program or its files"),
-        "{said}"
-    );
+    assert_contains(&said, "has no room for the program or its files");
 }
 
 #[test]
@@ -216,12 +211,7 @@ fn a_requester_reads_what_its_job_lacks() {
     );
     mesh.ok(REQUESTER, &["job", "stop", &job]);
 
-    let liars = WORKERS.map(|worker| {
-        mesh.kill(worker);
-        let mut daemon = mesh.daemon_beside(worker, REQUESTER);
-        daemon.args(["--sabotage", "wrong"]);
-        Testnet::started(daemon)
-    });
+    let liars = WORKERS.map(|worker| plant(&mesh, worker, "wrong"));
     wait_for_peers(&mesh, 2);
     let primes = guest("primes");
     let args = [

@@ -1,5 +1,6 @@
 //! Runs a testnet of real processes, and commands on its peers.
 
+use crate::program::{list, typed};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -13,6 +14,8 @@ use std::{
     time::{Duration, Instant},
 };
 use tempfile::TempDir;
+
+pub use crate::program::guest;
 
 pub const BINARY: &str = env!("CARGO_BIN_EXE_pocketmesh");
 /// Only for failures: no test normally waits this long.
@@ -35,14 +38,6 @@ pub fn command() -> Command {
     command
 }
 
-/// The path of a guest program of this repository.
-pub fn guest(name: &str) -> String {
-    format!(
-        "{}/../../crates/guests/wasm/{name}.wasm",
-        env!("CARGO_MANIFEST_DIR")
-    )
-}
-
 /// SHA-256 in hex.
 pub fn hex_sha256(bytes: &[u8]) -> String {
     Sha256::digest(bytes)
@@ -56,6 +51,19 @@ pub fn count_executions(job: &Value) -> u64 {
     job["executions"].as_u64().expect("a number")
 }
 
+/// Asserts that a command succeeded; shows its error otherwise.
+#[track_caller]
+pub fn assert_succeeded(output: &Output) {
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{said}");
+}
+
+/// The report in the folder of a result.
+pub fn report_in(folder: &Path) -> Value {
+    let report = fs::read(folder.join("report.json")).expect("a report");
+    serde_json::from_slice(&report).expect("JSON")
+}
+
 /// Polls until the condition holds, for at most `limit`.
 #[expect(
     clippy::disallowed_methods,
@@ -67,6 +75,14 @@ pub fn poll(limit: Duration, what: &str, holds: impl Fn() -> bool) {
         assert!(began.elapsed() < limit, "waited in vain until {what}");
         thread::sleep(Duration::from_millis(20));
     }
+}
+
+/// Reads what a process prints until a line says that it is ready, and discards the rest.
+fn read_until(child: &mut Child, is_ready: impl Fn(String) -> bool) {
+    let mut lines = BufReader::new(child.stdout.take().expect("its output")).lines();
+    let ready = lines.by_ref().map_while(Result::ok).any(is_ready);
+    assert!(ready, "the process ended before it was ready");
+    thread::spawn(move || lines.for_each(drop));
 }
 
 /// A process that is killed when this is dropped.
@@ -107,13 +123,9 @@ impl Testnet {
             .stderr(Stdio::inherit())
             .spawn()
             .expect("a testnet");
-        let mut lines = BufReader::new(parent.stdout.take().expect("its output")).lines();
-        let ready = lines
-            .by_ref()
-            .map_while(Result::ok)
-            .any(|line| line.contains("to aim any command at a peer"));
-        assert!(ready, "the testnet ended before it was ready");
-        thread::spawn(move || lines.for_each(drop));
+        read_until(&mut parent, |line| {
+            line.contains("to aim any command at a peer")
+        });
         Self {
             folder,
             parent,
@@ -149,12 +161,7 @@ impl Testnet {
 
     /// Starts `run` at a peer.
     pub fn run(&self, peer: usize, args: &[&str], program_args: &[&str]) -> Child {
-        let args: Vec<&str> = ["run"]
-            .iter()
-            .chain(args)
-            .chain(program_args)
-            .copied()
-            .collect();
+        let args = [&["run"], args, program_args].concat();
         self.command(peer, &args)
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -165,11 +172,8 @@ impl Testnet {
     /// Runs a command that must succeed.
     pub fn ok(&self, peer: usize, args: &[&str]) -> Output {
         let output = self.command(peer, args).output().expect("the command runs");
-        assert!(
-            output.status.success(),
-            "{args:?}: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{args:?}: {said}");
         output
     }
 
@@ -189,15 +193,25 @@ impl Testnet {
 
     /// The jobs of a peer.
     pub fn jobs(&self, peer: usize) -> Vec<Value> {
-        self.json(peer, &["job", "list"])
-            .as_array()
-            .expect("a list")
-            .clone()
+        list(&self.json(peer, &["job", "list"])).to_vec()
     }
 
     /// The only job of a peer.
     pub fn only_job(&self, peer: usize) -> Value {
         self.jobs(peer).first().expect("a job").clone()
+    }
+
+    /// Runs a job of twenty short tasks, which must succeed.
+    pub fn run_small_job(&self, peer: usize) {
+        let job = "run {} --range 0..20 -- {index} 1000 10";
+        self.ok(peer, &typed(job, &[&guest("primes")]));
+    }
+
+    /// Waits until the peer is so old that it has saved the addresses of the others.
+    pub fn wait_for_saved_addresses(&self, peer: usize) {
+        self.wait_until("the peer is three seconds old", || {
+            self.json(peer, &["status"])["uptime_ms"].as_u64() >= Some(3_000)
+        });
     }
 
     /// Waits until the peer's job has at least `tasks` final tasks.
@@ -296,15 +310,7 @@ impl Testnet {
     /// Starts a daemon; returns when it listens.
     pub fn started(mut command: Command) -> Killed {
         let mut child = Killed(command.stdout(Stdio::piped()).spawn().expect("a daemon"));
-        let mut lines = BufReader::new(child.0.stdout.take().expect("its output")).lines();
-        assert!(
-            lines
-                .by_ref()
-                .map_while(Result::ok)
-                .any(|line| line.starts_with("peer ")),
-            "it is up"
-        );
-        thread::spawn(move || lines.for_each(drop));
+        read_until(&mut child.0, |line| line.starts_with("peer "));
         child
     }
 }

@@ -3,6 +3,7 @@
 mod figures;
 
 use super::sharing::endless;
+use crate::program::typed;
 use crate::rig::{Killed, Testnet, guest};
 use serde_json::{Value, json};
 use std::{fs, os::unix::fs::PermissionsExt, path::PathBuf};
@@ -221,15 +222,7 @@ fn at_the_daily_limit_only_the_owners_work_uses_the_network() {
     assert_eq!(pair.status("/peers"), 0);
     pair.net.ok(
         WORKER,
-        &[
-            "run",
-            "--replicas=1",
-            &guest("primes"),
-            "--",
-            "0",
-            "100",
-            "10",
-        ],
+        &typed("run --replicas=1 {} -- 0 100 10", &[&guest("primes")]),
     );
     pair.wait_for("/peers", 0);
 }

@@ -1,5 +1,6 @@
 //! No requester can occupy a whole mesh: its endless tasks are suspended while others wait.
 
+use crate::program::typed;
 use crate::rig::{Testnet, guest};
 use crate::text::module;
 
@@ -16,17 +17,10 @@ fn endless_tasks_of_a_stranger_do_not_block_a_mesh() {
     let program = net.dir().join("endless.wasm");
     std::fs::write(&program, endless()).expect("written");
     let program = program.display().to_string();
-    let hostile = [
-        "--replicas",
-        "1",
-        "--fuel",
-        "1000T",
-        "--timeout",
-        "10m",
-        "--range",
-        "0..1000",
-        &program,
-    ];
+    let hostile = typed(
+        "--replicas 1 --fuel 1000T --timeout 10m --range 0..1000 {}",
+        &[&program],
+    );
     let mut stranger = crate::rig::Killed(net.run(3, &hostile, &[]));
     // One task runs, and one waits behind it.
     let is_held =

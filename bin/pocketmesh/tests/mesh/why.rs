@@ -1,5 +1,6 @@
 //! `job explain`, `status --why`, `allow` and `deny` on real daemons. specs/reasons.md.
 
+use crate::program::{assert_contains, text_of};
 use crate::rig::{Testnet, guest};
 use serde_json::{Value, json};
 use std::fs;
@@ -15,10 +16,7 @@ const PLANTED: [(usize, &str); 5] = [
 ];
 
 fn id(mesh: &Testnet, peer: usize) -> String {
-    mesh.json(peer, &["status"])["peer"]
-        .as_str()
-        .expect("an id")
-        .into()
+    text_of(&mesh.json(peer, &["status"])["peer"])
 }
 
 fn set(mesh: &Testnet, peer: usize, key: &str, value: &str) {
@@ -68,10 +66,8 @@ fn both_sides_learn_the_true_reason_of_each_of_five_neighbours() {
     run.extend(["--replicas=1", "--", "0", "100", "10"]);
     let job = printed(&mesh, REQUESTER, &run);
     let page = printed(&mesh, REQUESTER, &["job", "explain", &job]);
-    assert!(
-        page.contains("they ask at least 1200") && page.contains("raise `--max-price`"),
-        "{page}"
-    );
+    assert_contains(&page, "they ask at least 1200");
+    assert_contains(&page, "raise `--max-price`");
     for (worker, code) in PLANTED {
         assert_eq!(explained(&mesh, &job, worker), code);
         mesh.wait_until(code, || why(&mesh, worker)["code"] == code);

@@ -1,6 +1,7 @@
 //! What tasks have said reaches the person who asked, whatever became of them. Also what happens to
 //! a job after its end: its results are kept, released or removed, and its tasks repeated.
 
+use crate::program::{assert_contains, typed};
 use crate::rig::{Testnet, guest};
 use crate::text::module;
 use serde_json::Value;
@@ -92,10 +93,8 @@ fn a_failed_task_has_one_number_everywhere_and_is_quoted() {
     let id = id_of(&mesh.only_job(1));
     let described = mesh.ok(1, &["job", "describe", &id]).stdout;
     let described = String::from_utf8_lossy(&described).into_owned();
-    assert!(
-        described.contains("task 107: exit code 7") && described.contains(SAID.trim_end()),
-        "{described}"
-    );
+    assert_contains(&described, "task 107: exit code 7");
+    assert!(described.contains(SAID.trim_end()), "{described}");
     let repeat = |number| {
         let mut exec = mesh.command(1, &["exec", "--job", &id, "--task", number]);
         let output = exec.env("XDG_CACHE_HOME", mesh.dir()).output();
@@ -118,10 +117,8 @@ fn a_failed_task_names_its_file_and_can_be_run_again_alone() {
     let out = place("out");
     let args = ["run", &judge, "-i", &people, "-o", &out, "--", "{index}"];
     let said = mesh.fails(1, 3, &args);
-    assert!(
-        said.contains("task 1: exit code 1") && said.contains("bert.txt"),
-        "{said}"
-    );
+    assert_contains(&said, "task 1: exit code 1");
+    assert_contains(&said, "bert.txt");
     let first = report(&mesh, "out");
     let file = first["failed"][0]["input"]["file"].as_str();
     assert!(
@@ -220,10 +217,8 @@ fn a_task_without_an_outcome_says_why() {
         let text = format!(r#"(module (func (export "_start") {body}))"#);
         fs::write(&path, wat::parse_str(text).expect("well-formed")).expect("written");
         let said = mesh.fails(1, 3, &["run", &path, "--timeout", "300ms"]);
-        assert!(
-            said.contains("1 task failed") && said.contains(why),
-            "{said}"
-        );
+        assert_contains(&said, "1 task failed");
+        assert!(said.contains(why), "{said}");
     }
 }
 
@@ -233,21 +228,13 @@ fn the_outputs_of_tasks_outlive_a_failed_reduction() {
     let twice = program(&mesh, "twice", false);
     let judge = program(&mesh, "judge", true);
     let people = inputs(&mesh);
-    let run = [
-        "run",
-        &twice,
-        "-i",
-        &people,
-        "--reduce",
-        &judge,
-        "--reduce-args",
-        "7",
-    ];
-    let said = mesh.fails(1, 1, &run);
-    assert!(
-        said.contains(SAID.trim_end()) && said.contains("job get"),
-        "{said}"
+    let run = typed(
+        "run {} -i {} --reduce {} --reduce-args 7",
+        &[&twice, &people, &judge],
     );
+    let said = mesh.fails(1, 1, &run);
+    assert!(said.contains(SAID.trim_end()), "{said}");
+    assert_contains(&said, "job get");
     let out = mesh.dir().join("out").display().to_string();
     mesh.fails(1, 3, &["job", "get", &id_of(&mesh.only_job(1)), "-o", &out]);
     assert_eq!(read(&mesh, "out/stdout"), "anna\nanna\nbert\nbert\n");

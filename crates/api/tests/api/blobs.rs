@@ -12,11 +12,7 @@ use std::os::fd::OwnedFd;
 async fn blobs_go_in_and_out_unchanged() {
     let running = Running::start();
     let bytes: Vec<u8> = (0..900_000u32).map(|n| n as u8).collect();
-    let blob = running
-        .client
-        .call(PUT_BLOB, chunks(&bytes))
-        .await
-        .expect("stored");
+    let blob = running.ask(PUT_BLOB, chunks(&bytes)).await;
     assert_eq!(
         blob,
         Blob {
@@ -24,12 +20,8 @@ async fn blobs_go_in_and_out_unchanged() {
             len: 900_000
         }
     );
-    assert_eq!(
-        read(running.client.call(GET_BLOB, blob.id).await.expect("there"))
-            .await
-            .expect("read"),
-        bytes
-    );
+    let got = running.ask(GET_BLOB, blob.id).await;
+    assert_eq!(read(got).await.expect("read"), bytes);
     assert_eq!(
         code(running.client.call(GET_BLOB, BlobId::of(b"no")).await),
         Code::NotFound
@@ -74,15 +66,8 @@ async fn a_passed_pipe_is_refused() {
 #[tokio::test]
 async fn an_upload_over_the_quota_is_refused_with_the_reason() {
     let running = Running::start();
-    assert_eq!(
-        code(
-            running
-                .client
-                .call(PUT_BLOB, chunks(vec![7; QUOTA * 40]))
-                .await
-        ),
-        Code::Quota
-    );
+    let upload = running.client.call(PUT_BLOB, chunks(vec![7; QUOTA * 40]));
+    assert_eq!(code(upload.await), Code::Quota);
     assert!(!running.daemon.has_blobs());
 }
 

@@ -52,7 +52,7 @@ async fn garbage_is_answered_and_the_next_caller_served() {
             "{answer}"
         );
     }
-    running.client.call(GET_STATUS, ()).await.expect("unharmed");
+    running.ask(GET_STATUS, ()).await;
 }
 
 #[tokio::test]
@@ -68,7 +68,7 @@ async fn a_head_without_end_is_cut_off() {
         answer.is_empty() || answer.starts_with("HTTP/1.1 431"),
         "{answer}"
     );
-    running.client.call(GET_STATUS, ()).await.expect("unharmed");
+    running.ask(GET_STATUS, ()).await;
 }
 
 #[tokio::test]
@@ -146,6 +146,6 @@ async fn a_caller_who_leaves_in_the_middle_harms_nobody() {
             .await
             .expect("sent");
     }
-    running.client.call(GET_STATUS, ()).await.expect("unharmed");
+    running.ask(GET_STATUS, ()).await;
     assert!(!running.daemon.has_blobs());
 }

@@ -37,7 +37,7 @@ async fn every_listed_request_is_refused() {
 #[tokio::test]
 async fn a_guessed_code_does_not_log_in() {
     let running = Running::start();
-    running.client.call(CREATE_LOGIN_LINK, ()).await.unwrap();
+    running.ask(CREATE_LOGIN_LINK, ()).await;
     for code in ["0".repeat(64), running.tokens.metrics.reveal()] {
         let login = format!(r#"POST /v1/login | $HOST | $JSON || {{"code":"{code}"}}"#);
         assert_eq!(running.send(&login).await.status, 401);
@@ -90,7 +90,7 @@ async fn slow_callers_cannot_crowd_the_owner_out() {
         running.send("GET /v1/status | $HOST | $AUTH").await.status,
         200
     );
-    running.client.call(GET_STATUS, ()).await.unwrap();
+    running.ask(GET_STATUS, ()).await;
     upload.write_all(b"b").await.unwrap();
     assert_eq!(Response::read(upload).await.status, 200);
     // The oldest was evicted. After its time limit, it would have got a 408.

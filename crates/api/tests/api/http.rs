@@ -19,8 +19,7 @@ async fn the_port_gives_the_same_answers_as_the_socket() {
     let running = Running::with(|api| {
         api.route(COLLECT_BLOBS, async |_| Ok(CollectedBlobs::default()));
     });
-    let expected =
-        serde_json::to_value(running.client.call(GET_STATUS, ()).await.unwrap()).unwrap();
+    let expected = serde_json::to_value(running.ask(GET_STATUS, ()).await).unwrap();
     for request in [
         "GET /v1/status | $HOST | $AUTH",
         "GET /v1/status | $HOST | $AUTH | Origin: http://127.0.0.1:$PORT",
@@ -66,7 +65,7 @@ async fn progress_comes_as_server_sent_events_on_request() {
 #[tokio::test]
 async fn a_link_logs_in_once_and_its_second_use_logs_the_first_out() {
     let running = Running::start();
-    let link = running.client.call(CREATE_LOGIN_LINK, ()).await.unwrap();
+    let link = running.ask(CREATE_LOGIN_LINK, ()).await;
     let (_, code) = link.url.split_once("/#login=").unwrap();
     assert_eq!(running.send_with(code, "GET /v1/status").await, 401);
 

@@ -58,15 +58,9 @@ where
 
 #[tokio::test]
 async fn status_wallet_and_reputations_arrive_unchanged() {
-    let Running { client, .. } = &Running::start();
-    assert_eq!(
-        client.call(GET_STATUS, ()).await.expect("a status"),
-        status()
-    );
-    assert_eq!(
-        client.call(GET_WALLET, ()).await.expect("a wallet"),
-        wallet()
-    );
+    let running = Running::start();
+    assert_eq!(running.ask(GET_STATUS, ()).await, status());
+    assert_eq!(running.ask(GET_WALLET, ()).await, wallet());
     crosses(LIST_REPUTATIONS, (), (), Ok(vec![reputation()])).await;
 }
 
@@ -169,11 +163,7 @@ async fn a_fetch_reports_its_progress_and_its_end() {
                 future::ok(stream::iter(served.clone()).map(Ok).boxed())
             });
         });
-        let updates = running
-            .client
-            .call(FETCH_BLOB, (id, &request))
-            .await
-            .expect("begun");
+        let updates = running.ask(FETCH_BLOB, (id, &request)).await;
         assert_eq!(updates.try_collect::<Vec<_>>().await.expect("whole"), sent);
     }
 }
@@ -260,11 +250,8 @@ async fn jobs_arrive_as_they_were_described() {
 
 #[tokio::test]
 async fn jobs_are_listed_described_and_stopped() {
-    let Running { client, .. } = &Running::start();
-    assert_eq!(
-        client.call(LIST_JOBS, ()).await.expect("a list"),
-        [0, 1, 2].map(summary)
-    );
+    let running = Running::start();
+    assert_eq!(running.ask(LIST_JOBS, ()).await, [0, 1, 2].map(summary));
     let id = job_id(2);
     crosses(DESCRIBE_JOB, &id.to_string(), id, Ok(detail())).await;
     let stopped = JobSummary {
@@ -423,13 +410,8 @@ async fn an_interrupted_stream_is_an_error() {
     let bytes = client.call(GET_STDOUT, (JOB, ResultScope::Final)).await;
     assert!(read(bytes.expect("a stream")).await.is_err());
     let lists = client.call(LIST_FILES, (JOB, ResultScope::Final)).await;
-    assert!(
-        lists
-            .expect("a stream")
-            .try_collect::<Vec<_>>()
-            .await
-            .is_err()
-    );
+    let lists = lists.expect("a stream").try_collect::<Vec<_>>();
+    assert!(lists.await.is_err());
 }
 
 #[tokio::test]
@@ -519,11 +501,7 @@ fn regimes_and_sources_have_their_names_in_json() {
 #[tokio::test]
 async fn the_daemon_answers_stop_and_then_is_gone() {
     let mut running = Running::start();
-    running
-        .client
-        .call(STOP_DAEMON, ())
-        .await
-        .expect("answered");
+    running.ask(STOP_DAEMON, ()).await;
     assert!(running.daemon.is_stopped());
     running.stop().await;
     assert!(
@@ -536,14 +514,7 @@ async fn the_daemon_answers_stop_and_then_is_gone() {
         .await
         .expect_err("nobody");
     assert!(matches!(absent, ClientError::NoDaemon(_)), "{absent:?}");
-    assert!(
-        absent.to_string().starts_with("no daemon is running for "),
-        "{absent}"
-    );
-    assert!(
-        absent
-            .to_string()
-            .contains("start it with `pocketmesh daemon"),
-        "{absent}"
-    );
+    let said = absent.to_string();
+    assert!(said.starts_with("no daemon is running for "), "{said}");
+    assert!(said.contains("start it with `pocketmesh daemon"), "{said}");
 }

@@ -3,6 +3,7 @@
 use crate::samples::{status, summary, wallet};
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
+use pocketmesh_api::endpoint::{ClientInput, ClientOutput, Endpoint};
 use pocketmesh_api::status::{GET_STATUS, STOP_DAEMON};
 use pocketmesh_api::{job::LIST_JOBS, wallet::GET_WALLET, *};
 use pocketmesh_types::BlobId;
@@ -118,6 +119,15 @@ impl Running {
             server,
             _folder: folder,
         }
+    }
+
+    /// Sends a request that must succeed.
+    pub async fn ask<I: ClientInput, O: ClientOutput>(
+        &self,
+        endpoint: Endpoint<I, O>,
+        input: I::Given<'_>,
+    ) -> O::Received {
+        self.client.call(endpoint, input).await.expect("an answer")
     }
 
     pub async fn stop(&mut self) {

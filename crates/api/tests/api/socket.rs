@@ -19,11 +19,7 @@ async fn a_second_daemon_is_refused_and_the_first_one_keeps_serving() {
     let running = Running::start();
     let refused = Listener::bind(&running.socket).expect_err("in use");
     assert!(matches!(refused, BindError::InUse(_)), "{refused}");
-    running
-        .client
-        .call(GET_STATUS, ())
-        .await
-        .expect("still there");
+    running.ask(GET_STATUS, ()).await;
 }
 
 #[tokio::test]

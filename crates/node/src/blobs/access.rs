@@ -230,10 +230,8 @@ mod tests {
         access.share(program, 100_000, &[CO_FETCHER].into());
         assert!(!access.admits(STRANGER, program, || true, &uplink));
         assert!(!access.admits(CO_FETCHER, other, || true, &uplink));
-        assert!(
-            access.admits(CO_FETCHER, program, || true, &uplink)
-                && uplink.promised_to(&CO_FETCHER) == 200_000
-        );
+        assert!(access.admits(CO_FETCHER, program, || true, &uplink));
+        assert!(uplink.promised_to(&CO_FETCHER) == 200_000);
         // The whole share of the co-fetchers is promised to the first one, and nothing is left.
         assert_eq!(access.shared.values[&program].left, 0);
         access.share(program, 100_000, &[CO_FETCHER, STRANGER].into());
@@ -248,10 +246,8 @@ mod tests {
         let mut recent = Recent::new(2);
         let blobs = [b"1", b"2", b"3"].map(|bytes| BlobId::of(bytes));
         blobs.iter().for_each(|&blob| recent.insert(blob, ()));
-        assert!(
-            !recent.values.contains_key(&blobs[0])
-                && recent.values.len() == 2
-                && recent.order.len() == 2
-        );
+        assert!(!recent.values.contains_key(&blobs[0]));
+        assert_eq!(recent.values.len(), 2);
+        assert_eq!(recent.order.len(), 2);
     }
 }

@@ -178,10 +178,8 @@ async fn a_refused_list_stays_if_its_bytes_are_needed_for_something_else() {
             .fetch_tree(list, FILES_MAX, &from)
             .await
             .expect_err("no list");
-        assert!(
-            matches!(fault, ItemFault::List(_)) && victim.store.contains(list.id),
-            "{fault}"
-        );
+        assert!(matches!(fault, ItemFault::List(_)), "{fault}");
+        assert!(victim.store.contains(list.id), "{fault}");
     }
 }
 
@@ -203,9 +201,8 @@ async fn a_list_among_the_files_of_a_list_is_an_ordinary_file() {
         .fetch_tree(Output::of(outer.as_bytes()), FILES_MAX, &from)
         .await
         .expect("brought");
-    assert!(
-        victim.store.contains(BlobId::of(inner.as_bytes())) && !victim.store.contains(secret.id)
-    );
+    assert!(victim.store.contains(BlobId::of(inner.as_bytes())));
+    assert!(!victim.store.contains(secret.id));
 }
 
 #[tokio::test(flavor = "multi_thread")]

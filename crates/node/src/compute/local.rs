@@ -549,10 +549,8 @@ mod tests {
         ];
         for (task, reason) in cases {
             let error = run(task, in_process(SandboxBackend::Compiled)).expect_err(reason);
-            assert!(
-                matches!(error, LocalError::Refused(_)) && error.to_string().contains(reason),
-                "{error}"
-            );
+            assert!(matches!(error, LocalError::Refused(_)), "{error}");
+            assert!(error.to_string().contains(reason), "{error}");
         }
     }
 }

@@ -263,10 +263,8 @@ mod tests {
         let with_input = files
             .memory_left(1 << 20, "input", 1000)
             .expect("there is room");
-        assert!(
-            with_input + 1000 < alone && alone < 1 << 20,
-            "{with_input} {alone}"
-        );
+        assert!(with_input + 1000 < alone, "{with_input} {alone}");
+        assert!(alone < 1 << 20, "{with_input} {alone}");
         assert!(matches!(
             files.memory_left(100, "", 0),
             Err(Refusal::FilesMemory { memory: 100, .. })

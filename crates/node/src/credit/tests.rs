@@ -24,10 +24,9 @@ const GIGAFUEL: u128 = 100_000_000_000;
 fn a_folder_without_a_journal_has_no_faults() {
     let books = Books::new();
     let report = audit(&books.home).expect("good");
-    assert_eq!(
-        (report.records, report.signatures, report.standings.len()),
-        (0, 0, 0)
-    );
+    assert_eq!(report.records, 0);
+    assert_eq!(report.signatures, 0);
+    assert_eq!(report.standings.len(), 0);
 }
 
 #[test]
@@ -38,10 +37,9 @@ fn an_audit_reports_its_checks_and_all_balances() {
     books.earn(&other(2), &[(job("d"), (0, 1))]);
     books.write();
     let report = audit(&books.home).expect("good");
-    assert_eq!(
-        (report.records, report.credit, report.signatures),
-        (8, 4, 8)
-    );
+    assert_eq!(report.records, 8);
+    assert_eq!(report.credit, 4);
+    assert_eq!(report.signatures, 8);
     let of = |peer: &pocketmesh_wire::Key| {
         let found = report.standings.iter().find(|(of, _)| *of == peer.peer());
         found.map(|(_, standing)| (standing.owes_us, standing.owed_by_us))
@@ -89,11 +87,8 @@ fn a_changed_byte_anywhere_in_the_journal_is_found() {
             Ok(report) => {
                 torn += 1;
                 assert!(report.torn_bytes > 0, "byte {at}");
-                assert_eq!(
-                    (report.records, report.credit),
-                    (before.records, before.credit),
-                    "byte {at}"
-                );
+                assert_eq!(report.records, before.records, "byte {at}");
+                assert_eq!(report.credit, before.credit, "byte {at}");
             }
             Err(other) => panic!("byte {at}: {other}"),
         }
@@ -120,14 +115,10 @@ fn history_has_a_row_for_each_receipt_and_the_balance_after_it() {
         (5, RowKind::Received, Some(job("c")), 20),
     ];
     assert_eq!(shown, expected);
-    assert_eq!(
-        (rows[1].owes_us, rows[1].owed_by_us),
-        (Credits(0), Credits(15 * GIGAFUEL))
-    );
-    assert_eq!(
-        (rows[3].owes_us, rows[3].owed_by_us),
-        (Credits(5 * GIGAFUEL), Credits(0))
-    );
+    assert_eq!(rows[1].owes_us, Credits(0));
+    assert_eq!(rows[1].owed_by_us, Credits(15 * GIGAFUEL));
+    assert_eq!(rows[3].owes_us, Credits(5 * GIGAFUEL));
+    assert_eq!(rows[3].owed_by_us, Credits(0));
     assert_eq!((rows[3].at.0, rows[3].tasks), (3000, Some(20)));
 }
 
@@ -200,10 +191,8 @@ fn a_checkpoint_follows_from_the_records_before_it_and_says_the_same() {
     let mut rows = Vec::new();
     let begins = visit(&books.home, |row| rows.push(row)).expect("read");
     let listed = |what| rows.iter().filter(|row: &&Row| row.what == what).count() as u64;
-    assert_eq!(
-        (listed(RowKind::Paid), listed(RowKind::Received)),
-        (PAYMENTS, PAYMENTS)
-    );
+    assert_eq!(listed(RowKind::Paid), PAYMENTS);
+    assert_eq!(listed(RowKind::Received), PAYMENTS);
     assert_eq!((begins, retention_notice(begins)), (0, None));
 
     // A checkpoint of a checkpoint says the same.

@@ -458,10 +458,8 @@ mod tests {
         let config = Config::parse(&text).expect("valid");
         assert!(config.mdns && config.provide.enabled);
         assert_eq!(config.provide.cores, Some(2));
-        assert_eq!(
-            (config.provide.price, config.provide.floor_per_gib),
-            (Price(DEFAULT_PRICE), PerGib(0))
-        );
+        assert_eq!(config.provide.price, Price(DEFAULT_PRICE));
+        assert_eq!(config.provide.floor_per_gib, PerGib(0));
         assert_eq!(config.storage.quota, DEFAULT_QUOTA);
         let kept = (config.storage.keep_results, config.storage.keep_fetched);
         assert_eq!(kept, (Span(30 * DAY), Span(DAY)));
@@ -526,10 +524,8 @@ mod tests {
         ];
         for (text, expected) in cases {
             let error = Config::parse(&text).expect_err(expected).to_string();
-            assert!(
-                error.contains(expected) && !error.contains('\n'),
-                "{expected}: {error}"
-            );
+            assert!(error.contains(expected), "{expected}: {error}");
+            assert!(!error.contains('\n'), "{expected}: {error}");
         }
     }
 

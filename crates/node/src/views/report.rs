@@ -439,9 +439,8 @@ mod tests {
         let [failed] = &failed[..] else {
             panic!("one task failed: {failed:?}")
         };
-        assert_eq!(
-            (failed.index, &*failed.exit, &*failed.stderr),
-            (8, "trapped", "wasm trap\n")
-        );
+        assert_eq!(failed.index, 8);
+        assert_eq!(&*failed.exit, "trapped");
+        assert_eq!(&*failed.stderr, "wasm trap\n");
     }
 }

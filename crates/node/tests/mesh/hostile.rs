@@ -8,7 +8,7 @@ mod mute;
 mod silent;
 
 use crate::rig::{self, Mesh, guest};
-use pocketmesh_api::{Input, JobState, status::GET_STATUS};
+use pocketmesh_api::{JobState, status::GET_STATUS};
 use pocketmesh_network::{Config, Event, Events, Handle};
 use pocketmesh_types::{
     BlobId, Hash, JobId, LeaseId, OfferId, PeerId, Price, ProfileId, TaskInput, UnixTime,
@@ -87,37 +87,46 @@ async fn visit(
     let (handle, events) = pocketmesh_network::start(config).await.expect("started");
     let mut peers = Vec::new();
     for address in addresses {
-        peers.push(
-            handle
-                .dial(address.parse().expect("an address"))
-                .await
-                .expect("connected"),
-        );
+        let address = address.parse().expect("an address");
+        peers.push(handle.dial(address).await.expect("connected"));
     }
     (handle, events, peers)
 }
 
 async fn wait_for(events: &mut Events, wanted: impl Fn(&Event) -> bool) {
     let found = async { while !wanted(&events.recv().await.expect("the network runs")) {} };
-    tokio::time::timeout(rig::LIMIT, found)
-        .await
-        .expect("the event comes");
+    rig::within("the event comes", found).await;
+}
+
+/// Waits until a daemon has closed the connection.
+async fn wait_for_cut(events: &mut Events, daemon: PeerId) {
+    let is_cut = |event: &Event| matches!(event, Event::Disconnected { peer } if *peer == daemon);
+    wait_for(events, is_cut).await;
+}
+
+/// A message as the peer with this seed sends it.
+fn sealed(message: &Message, seed: [u8; 32]) -> Vec<u8> {
+    Envelope::seal(message, vec![], &Key::from_seed(&seed)).encode()
 }
 
 fn hash(text: &str) -> Hash {
     Hash::of(text.as_bytes())
 }
 
-fn bid() -> Message {
+fn cheapest_bid(offer: OfferId, slots: u16, expires: UnixTime) -> Message {
     Bid {
-        offer: OfferId(hash("no such offer")),
+        offer,
         price: Price(1),
-        slots: 1,
+        slots,
         arch: Default::default(),
-        expires: UnixTime(u64::MAX),
+        expires,
         ext: Ext::new(),
     }
     .into()
+}
+
+fn bid() -> Message {
+    cheapest_bid(OfferId(hash("no such offer")), 1, UnixTime(u64::MAX))
 }
 
 fn offer(expires: UnixTime) -> Message {
@@ -156,16 +165,8 @@ fn in_a_minute() -> UnixTime {
 /// Checks that the honest members of the mesh still complete a job.
 async fn still_works(mesh: &Mesh) {
     let noop = mesh.upload(0, &guest("primes")).await;
-    let (summary, _) = mesh
-        .run(
-            0,
-            rig::job(
-                noop,
-                Input::Range { start: 0, end: 4 },
-                &["{index}", "10", "10"],
-            ),
-        )
-        .await;
+    let job = rig::range_job(noop, 0..4, &["{index}", "10", "10"]);
+    let (summary, _) = mesh.run(0, job).await;
     assert_eq!(summary.state, JobState::Complete, "{}", summary.message);
 }
 
@@ -198,26 +199,16 @@ async fn garbage_costs_its_sender_the_connection_and_one_line_in_the_log() {
             // The connection may be closed before the last message.
             let _ = handle.send(mesh.peer(0), bytes.clone());
         }
-        wait_for(
-            &mut events,
-            |event| matches!(event, Event::Disconnected { peer } if *peer == mesh.peer(0)),
-        )
-        .await;
+        wait_for_cut(&mut events, mesh.peer(0)).await;
         // A second connection between the same two peers may stay open a moment longer than the
         // first.
         let refused = async {
-            let address = || {
-                mesh.daemons[0].ready.addresses[0]
-                    .parse()
-                    .expect("an address")
-            };
+            let address = || mesh.addresses()[0].parse().expect("an address");
             while handle.dial(address()).await.is_ok() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        tokio::time::timeout(rig::LIMIT, refused)
-            .await
-            .expect("refused for a while");
+        rig::within("refused for a while", refused).await;
         let lines = lines_about(&handle.peer_id().to_string());
         assert_eq!(lines.len(), 1, "logged once: {lines:#?}");
         handle.shutdown().await;
@@ -229,10 +220,9 @@ async fn garbage_costs_its_sender_the_connection_and_one_line_in_the_log() {
 async fn an_expired_offer_is_dropped_and_a_current_one_crosses_the_mesh() {
     let mesh = Mesh::start(3).await;
     let (handle, _events) = stranger(&mesh, SEED).await;
-    let key = Key::from_seed(&SEED);
     for gossip in [offer(UnixTime(1)), bid(), offer(in_a_minute())] {
         handle
-            .publish([0; 32], 0, Envelope::seal(&gossip, vec![], &key).encode())
+            .publish([0; 32], 0, sealed(&gossip, SEED))
             .await
             .expect("published");
     }
@@ -245,9 +235,7 @@ async fn an_expired_offer_is_dropped_and_a_current_one_crosses_the_mesh() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(rig::LIMIT, heard)
-        .await
-        .expect("the current offer crosses the mesh");
+    rig::within("the current offer crosses the mesh", heard).await;
     for number in 0..3 {
         let offers = mesh.ask(number, GET_STATUS, ()).await.offers;
         assert!(offers.heard <= 1, "the expired one was counted");
@@ -294,7 +282,7 @@ async fn messages_about_nothing_are_harmless() {
         .into(),
     ];
     for message in messages.iter().cycle().take(400) {
-        let bytes = Envelope::seal(message, vec![], &Key::from_seed(&SEED)).encode();
+        let bytes = sealed(message, SEED);
         handle.send(mesh.peer(0), bytes).expect("sent");
     }
     still_works(&mesh).await;
@@ -304,12 +292,7 @@ async fn messages_about_nothing_are_harmless() {
 async fn a_peer_of_a_later_version_is_not_banned_for_unknown_messages() {
     let mesh = Mesh::start(3).await;
     let (handle, mut events) = stranger(&mesh, SEED).await;
-    let mut later = Envelope::seal(
-        &Heartbeat { leases: vec![] }.into(),
-        vec![],
-        &Key::from_seed(&SEED),
-    )
-    .encode();
+    let mut later = sealed(&Heartbeat { leases: vec![] }.into(), SEED);
     let at = later
         .windows(9)
         .position(|window| window == b"heartbeat")
@@ -320,23 +303,12 @@ async fn a_peer_of_a_later_version_is_not_banned_for_unknown_messages() {
     // The message after it is answered: there is no such lease.
     let known = heartbeat_about(LeaseId(hash("no such lease")));
     handle
-        .send(
-            mesh.peer(0),
-            Envelope::seal(&known, vec![], &Key::from_seed(&SEED)).encode(),
-        )
+        .send(mesh.peer(0), sealed(&known, SEED))
         .expect("sent");
-    wait_for(
-        &mut events,
-        |event| matches!(event, Event::Message { from, .. } if *from == mesh.peer(0)),
-    )
-    .await;
+    let daemon = mesh.peer(0);
+    let is_answer = |event: &Event| matches!(event, Event::Message { from, .. } if *from == daemon);
+    wait_for(&mut events, is_answer).await;
     still_works(&mesh).await;
-    assert!(
-        handle
-            .peers()
-            .await
-            .expect("it runs")
-            .iter()
-            .any(|info| info.peer == mesh.peer(0))
-    );
+    let peers = handle.peers().await.expect("it runs");
+    assert!(peers.iter().any(|info| info.peer == mesh.peer(0)));
 }

@@ -2,10 +2,9 @@
 //! continues, and losing these outputs changes nothing.
 
 use crate::rig::{self, Mesh};
-use futures::StreamExt;
 use pocketmesh_api::held::{COLLECT_BLOBS, DESCRIBE_BLOB};
-use pocketmesh_api::{Client, CollectBlobs, Input, JobState, Reduce, ResultScope, Split};
-use pocketmesh_api::{job::DESCRIBE_JOB, result::GET_STDOUT, submit::SUBMIT_JOB};
+use pocketmesh_api::{Client, CollectBlobs, Input, JobState, Reduce, Split};
+use pocketmesh_api::{job::DESCRIBE_JOB, submit::SUBMIT_JOB};
 use pocketmesh_types::BlobId;
 use std::{fmt::Write as _, ops::Range, time::Duration};
 
@@ -62,6 +61,11 @@ async fn third_level(client: &Client, id: &str) -> usize {
     }
 }
 
+async fn is_pinned(client: &Client, blob: BlobId) -> bool {
+    let held = client.call(DESCRIBE_BLOB, blob).await;
+    held.is_ok_and(|blob| blob.pinned)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_level_is_unpinned_after_the_next_one_and_restarts_do_not_change_the_result() {
     let mut mesh = Mesh::start(3).await;
@@ -75,9 +79,7 @@ async fn a_level_is_unpinned_after_the_next_one_and_restarts_do_not_change_the_r
         ..reduce
     });
     let id = mesh.ask(2, SUBMIT_JOB, &job).await.id.to_string();
-    tokio::time::timeout(rig::LIMIT, third_level(&mesh.client(2), &id))
-        .await
-        .expect("the third level begins");
+    rig::within("the third level begins", third_level(&mesh.client(2), &id)).await;
     // Without workers, the reduction stops where it is.
     let mut workers = Vec::new();
     for _ in 0..2 {
@@ -95,10 +97,7 @@ async fn a_level_is_unpinned_after_the_next_one_and_restarts_do_not_change_the_r
         );
         for (level, blobs) in (1..under_way).zip(results()) {
             for blob in blobs {
-                let is_kept = client
-                    .call(DESCRIBE_BLOB, blob)
-                    .await
-                    .is_ok_and(|blob| blob.pinned);
+                let is_kept = is_pinned(&client, blob).await;
                 assert_eq!(
                     is_kept,
                     level + 1 == under_way,
@@ -107,10 +106,7 @@ async fn a_level_is_unpinned_after_the_next_one_and_restarts_do_not_change_the_r
             }
         }
         // So the outputs of the first levels are gone at the second restart.
-        client
-            .call(COLLECT_BLOBS, &CollectBlobs::default())
-            .await
-            .expect("collected");
+        mesh.ask(0, COLLECT_BLOBS, &CollectBlobs::default()).await;
         client
             .call(DESCRIBE_BLOB, results()[0][0])
             .await
@@ -126,15 +122,7 @@ async fn a_level_is_unpinned_after_the_next_one_and_restarts_do_not_change_the_r
     let client = mesh.client(0);
     let summary = rig::finish(&client, &id).await;
     assert_eq!(summary.state, JobState::Complete, "{}", summary.message);
-    let chunks = client
-        .call(GET_STDOUT, (&id, ResultScope::Final))
-        .await
-        .expect("a result");
-    let stdout = chunks
-        .map(|chunk| chunk.expect("bytes").to_vec())
-        .collect::<Vec<_>>()
-        .await
-        .concat();
+    let stdout = mesh.stdout(0, &id).await;
     assert!(
         stdout == counted(0..TASKS).as_bytes(),
         "{} bytes",
@@ -143,12 +131,6 @@ async fn a_level_is_unpinned_after_the_next_one_and_restarts_do_not_change_the_r
     let result = client.call(DESCRIBE_BLOB, BlobId::of(&stdout)).await;
     assert!(result.expect("here").pinned);
     for blob in results().concat() {
-        assert!(
-            !client
-                .call(DESCRIBE_BLOB, blob)
-                .await
-                .is_ok_and(|blob| blob.pinned),
-            "all levels are unpinned"
-        );
+        assert!(!is_pinned(&client, blob).await, "all levels are unpinned");
     }
 }

@@ -19,11 +19,7 @@ use rig::{Mesh, guest};
 async fn a_job_crosses_the_mesh_and_its_results_come_in_task_order() {
     let mesh = Mesh::start(3).await;
     let primes = mesh.upload(2, &guest("primes")).await;
-    let job = rig::job(
-        primes,
-        Input::Range { start: 0, end: 40 },
-        &["{index}", "1000", "100", "--text"],
-    );
+    let job = rig::range_job(primes, 0..40, &["{index}", "1000", "100", "--text"]);
     let (summary, stdout) = mesh.run(2, job).await;
     assert_eq!(summary.state, JobState::Complete, "{}", summary.message);
     let counts: Vec<u32> = String::from_utf8(stdout)
@@ -47,12 +43,8 @@ async fn a_job_crosses_the_mesh_and_its_results_come_in_task_order() {
 async fn a_saboteur_is_caught_and_changes_nothing() {
     let mesh = Mesh::start_with(4, |peer| peer == 3).await;
     let primes = mesh.upload(0, &guest("primes")).await;
-    let job = rig::job(
-        primes,
-        Input::Range { start: 0, end: 60 },
-        &["{index}", "1000", "100"],
-    );
-    let (summary, stdout) = mesh.run(0, job).await;
+    let job = rig::range_job(primes, 0..60, &["{index}", "1000", "100"]);
+    let (summary, stdout) = mesh.run(0, job.clone()).await;
     assert_eq!(summary.state, JobState::Complete, "{}", summary.message);
     assert_eq!(stdout.len(), 240);
     let detail = mesh.ask(0, DESCRIBE_JOB, &summary.id.to_string()).await;
@@ -67,16 +59,7 @@ async fn a_saboteur_is_caught_and_changes_nothing() {
     assert_eq!(results.len(), 60);
     let is_sound = |row: &ResultRow| row.is_final && !row.workers.contains(&mesh.peer(3));
     assert!(results.iter().all(is_sound), "{results:?}");
-    let first = mesh
-        .run(
-            0,
-            rig::job(
-                primes,
-                Input::Range { start: 0, end: 60 },
-                &["{index}", "1000", "100"],
-            ),
-        )
-        .await;
+    let first = mesh.run(0, job).await;
     assert_eq!(
         first.1, stdout,
         "with and without the saboteur's bids the result is the same"
@@ -119,12 +102,8 @@ async fn words_are_counted_on_the_mesh_and_merged_at_home() {
         .collect();
     let (job, _) = word_count(&mesh, 1, &text).await;
     let (summary, stdout) = mesh.run(1, job).await;
-    assert_eq!(
-        (summary.state, summary.tasks),
-        (JobState::Complete, 23),
-        "{}",
-        summary.message
-    );
+    assert_eq!(summary.state, JobState::Complete, "{}", summary.message);
+    assert_eq!(summary.tasks, 23, "{}", summary.message);
     let mut counts = std::collections::BTreeMap::new();
     text.split_ascii_whitespace()
         .for_each(|word| *counts.entry(word).or_insert(0u32) += 1);

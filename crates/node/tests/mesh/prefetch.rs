@@ -28,18 +28,10 @@ async fn cores_hardly_wait_for_inputs_after_the_first() {
         split: Split::Bytes(INPUT_BYTES as u64),
     };
     // The tasks do not read their input, but they start only when it is complete.
-    let (summary, _) = mesh
-        .run(
-            0,
-            rig::job(primes, input, &["{index}", "20000000", "400000"]),
-        )
-        .await;
-    assert_eq!(
-        (summary.state, summary.done as usize),
-        (JobState::Complete, TASKS),
-        "{}",
-        summary.message
-    );
+    let job = rig::job(primes, input, &["{index}", "20000000", "400000"]);
+    let (summary, _) = mesh.run(0, job).await;
+    assert_eq!(summary.state, JobState::Complete, "{}", summary.message);
+    assert_eq!(summary.done as usize, TASKS, "{}", summary.message);
     for worker in 1..3 {
         let work = mesh.ask(worker, GET_STATUS, ()).await.work;
         assert!(

@@ -32,17 +32,8 @@ async fn job(mesh: &Mesh, len: usize, rest: &str) -> SubmitJob {
 }
 
 async fn follow(mesh: &Mesh, job: &SubmitJob) -> (String, Chunks) {
-    let client = mesh.client(0);
-    let id = client
-        .call(SUBMIT_JOB, job)
-        .await
-        .expect("taken on")
-        .id
-        .to_string();
-    let output = client
-        .call(FOLLOW_PROVISIONAL, &id)
-        .await
-        .expect("a stream");
+    let id = mesh.ask(0, SUBMIT_JOB, job).await.id.to_string();
+    let output = mesh.ask(0, FOLLOW_PROVISIONAL, &id).await;
     (id, output)
 }
 
@@ -82,12 +73,8 @@ async fn wrong_output_is_retracted() {
     job.verification = Policy::Replicas(2);
     let (id, mut output) = follow(&mesh, &job).await;
     assert_ne!(next(&mut output).await.expect("bytes"), b"hello");
-    let _honest = rig::start(
-        tempfile::tempdir().expect("a folder"),
-        mesh.addresses(),
-        false,
-    )
-    .await;
+    let folder = tempfile::tempdir().expect("a folder");
+    let _honest = rig::start(folder, mesh.addresses(), false).await;
     assert_eq!(next(&mut output).await, None);
     let again = mesh.ask(0, FOLLOW_PROVISIONAL, &id).await;
     assert_eq!(rig::joined(again).await, b"hello");

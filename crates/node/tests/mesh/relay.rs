@@ -1,12 +1,12 @@
 //! A relay that bills twice what it carries. specs/nat.md §4.
 
-use crate::rig::{self, LIMIT, Mesh};
-use pocketmesh_api::{Connect, Input, peer::CONNECT, wallet::GET_WALLET};
+use crate::rig::{self, Mesh};
+use pocketmesh_api::{Connect, peer::CONNECT, wallet::GET_WALLET};
 use pocketmesh_network::{Config, Event, RelayLimits};
 use pocketmesh_types::PerGib;
 use pocketmesh_wire::{Envelope, Key, message::RelayBill};
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 const PRICE: PerGib = PerGib(1_000);
 
@@ -39,7 +39,7 @@ async fn a_relay_that_inflates_its_meter_loses_both_ends() {
             sleep(Duration::from_millis(200)).await;
         }
     };
-    timeout(LIMIT, connect).await.expect("a circuit");
+    rig::within("a circuit", connect).await;
 
     // A custom section of 8 MiB, which the worker has to fetch.
     let padded = [
@@ -48,7 +48,7 @@ async fn a_relay_that_inflates_its_meter_loses_both_ends() {
         vec![0; 8 << 20],
     ];
     let program = mesh.upload(0, &padded.concat()).await;
-    let mut job = rig::job(program, Input::Range { start: 0, end: 2 }, &["{index}"]);
+    let mut job = rig::range_job(program, 0..2, &["{index}"]);
     job.verification = Default::default();
     mesh.run(0, job).await;
     let carried = relay.relayed().take();
@@ -63,9 +63,7 @@ async fn a_relay_that_inflates_its_meter_loses_both_ends() {
     }
     let mut left = 0;
     while left < 2 {
-        let event = timeout(LIMIT, events.recv())
-            .await
-            .expect("both ends leave");
+        let event = rig::within("both ends leave", events.recv()).await;
         left += u32::from(matches!(event, Some(Event::Disconnected { .. })));
     }
     for end in 0..2 {

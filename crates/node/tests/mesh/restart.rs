@@ -1,10 +1,9 @@
 //! Daemons that stop, and start again on their data folders.
 
 use crate::rig::{self, Mesh, guest};
-use futures::StreamExt;
 use pocketmesh_api::held::{COLLECT_BLOBS, DESCRIBE_BLOB};
-use pocketmesh_api::{CollectBlobs, Input, JobState, ResultScope};
-use pocketmesh_api::{job::DESCRIBE_JOB, result::GET_STDOUT, submit::SUBMIT_JOB};
+use pocketmesh_api::{CollectBlobs, Input, JobState};
+use pocketmesh_api::{job::DESCRIBE_JOB, submit::SUBMIT_JOB};
 use pocketmesh_types::BlobId;
 use std::time::Duration;
 
@@ -15,9 +14,7 @@ async fn a_restarted_requester_continues_and_repeats_no_final_task() {
     let input = Input::Range { start: 0, end: 120 };
     let job = rig::job(primes, input, &["{index}", "20000000", "40000"]);
     let id = mesh.ask(2, SUBMIT_JOB, &job).await.id.to_string();
-    let before = tokio::time::timeout(rig::LIMIT, ten_done(&mesh, &id))
-        .await
-        .expect("ten tasks are final");
+    let before = rig::within("ten tasks are final", ten_done(&mesh, &id)).await;
     assert!(before < 120, "the job was too fast to be interrupted");
     let folder = mesh.daemons.pop().expect("the requester").stop().await;
     mesh.daemons.push(rig::start(folder, vec![], false).await);
@@ -28,12 +25,8 @@ async fn a_restarted_requester_continues_and_repeats_no_final_task() {
         "{restored} of {before} final tasks were kept"
     );
     let summary = rig::finish(&mesh.client(2), &id).await;
-    assert_eq!(
-        (summary.state, summary.done),
-        (JobState::Complete, 120),
-        "{}",
-        summary.message
-    );
+    assert_eq!(summary.state, JobState::Complete, "{}", summary.message);
+    assert_eq!(summary.done, 120, "{}", summary.message);
     // After a restart, executions are counted from zero: two for each task that was not final, and
     // a few hedges.
     let needed = u64::from(2 * (120 - restored));
@@ -75,28 +68,14 @@ async fn the_inputs_of_a_finished_job_are_unpinned_and_its_outputs_are_not() {
                 "restarted: {restarted}"
             );
         }
-        let result = client
-            .call(DESCRIBE_BLOB, BlobId::of(&stdout))
-            .await
-            .expect("here");
+        let result = mesh.ask(2, DESCRIBE_BLOB, BlobId::of(&stdout)).await;
         assert!(result.pinned, "restarted: {restarted}");
-        client
-            .call(COLLECT_BLOBS, &CollectBlobs::default())
-            .await
-            .expect("collected");
+        mesh.ask(2, COLLECT_BLOBS, &CollectBlobs::default()).await;
         client
             .call(DESCRIBE_BLOB, inputs[0])
             .await
             .expect_err("nobody keeps it");
-        let chunks = client
-            .call(GET_STDOUT, (&summary.id.to_string(), ResultScope::Final))
-            .await
-            .expect("a result");
-        let again = chunks
-            .map(|chunk| chunk.expect("bytes").to_vec())
-            .collect::<Vec<_>>()
-            .await
-            .concat();
+        let again = mesh.stdout(2, &summary.id.to_string()).await;
         assert_eq!(again, stdout);
         for program in ["wordcount", "wordmerge"] {
             mesh.upload(2, &guest(program)).await;

@@ -15,7 +15,7 @@ use pocketmesh_node::{
     sabotage::{Sabotage, Saboteur},
 };
 use pocketmesh_types::{BlobId, PeerId, Policy};
-use std::{path::PathBuf, time::Duration};
+use std::{ops::Range, path::PathBuf, time::Duration};
 use tempfile::TempDir;
 use tokio::{sync::oneshot, task::JoinHandle};
 
@@ -54,6 +54,16 @@ pub fn job(program: BlobId, input: Input, args: &[&str]) -> SubmitJob {
     }
 }
 
+/// The same with a task for each number of a range.
+pub fn range_job(program: BlobId, Range { start, end }: Range<u64>, args: &[&str]) -> SubmitJob {
+    job(program, Input::Range { start, end }, args)
+}
+
+/// Waits for something, for at most `LIMIT`.
+pub async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(LIMIT, future).await.expect(what)
+}
+
 /// A running daemon.
 pub struct Daemon {
     pub ready: Ready,
@@ -84,17 +94,9 @@ pub async fn start_hidden(relay: String) -> Daemon {
 /// Starts a daemon in a folder.
 pub async fn start(folder: TempDir, bootstrap: Vec<String>, sabotage: bool) -> Daemon {
     let dir = folder.path().join("peer");
-    let home = match Home::open(&dir) {
-        Ok(home) => home,
-        Err(_) => Home::init(
-            &dir,
-            InitOptions {
-                network: Some("test".into()),
-            },
-        )
-        .expect("a data folder"),
-    };
-    let home = in_process(&home);
+    let network = Some("test".into());
+    let home = Home::open(&dir).or_else(|_| Home::init(&dir, InitOptions { network }));
+    let home = in_process(&home.expect("a data folder"));
     let me = home.seed().expect("a key").peer();
     let patience = tokio::time::Instant::now() + LIMIT;
     loop {
@@ -184,9 +186,7 @@ impl Mesh {
                 }
             }
         };
-        tokio::time::timeout(LIMIT, all)
-            .await
-            .expect("all peers find each other");
+        within("all peers find each other", all).await;
     }
 
     pub fn client(&self, number: usize) -> Client {
@@ -226,17 +226,18 @@ impl Mesh {
         self.ask(number, PUT_BLOB, chunks).await.id
     }
 
+    /// The final output of a job.
+    pub async fn stdout(&self, number: usize, id: &str) -> Vec<u8> {
+        joined(self.ask(number, GET_STDOUT, (id, ResultScope::Final)).await).await
+    }
+
     /// Runs a job to its end. Returns its last summary and its standard output.
     pub async fn run(&self, number: usize, job: SubmitJob) -> (JobSummary, Vec<u8>) {
         let client = self.client(number);
         let id = self.ask(number, SUBMIT_JOB, &job).await.id.to_string();
         let live = client.call(FOLLOW_STDOUT, &id).await.expect("a stream");
         let (summary, live) = tokio::join!(finish(&client, &id), joined(live));
-        let chunks = client
-            .call(GET_STDOUT, (&id, ResultScope::Final))
-            .await
-            .expect("a result");
-        let stdout = joined(chunks).await;
+        let stdout = self.stdout(number, &id).await;
         let expected: &[u8] = if job.reduce.is_some() { &[] } else { &stdout };
         assert!(live == expected, "the live output differs");
         (summary, stdout)

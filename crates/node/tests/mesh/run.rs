@@ -75,10 +75,7 @@ async fn one_request_brings_the_result_once_the_program_is_compiled() {
     assert!(client.call(LIST_JOBS, ()).await.expect("a list").is_empty());
 
     mesh.upload(0, &guest("wordcount")).await;
-    client
-        .call(COMPILE_PROGRAMS, &request.job.programs())
-        .await
-        .expect("compiled");
+    mesh.ask(0, COMPILE_PROGRAMS, &request.job.programs()).await;
     let (_, mut running) = client.run(&request).await.expect("an answer");
     assert!(running.updates().any(is_last).await);
     let result = running.result().await.expect("a result");

@@ -2,7 +2,7 @@
 
 use crate::rig::{self, Mesh, guest};
 use pocketmesh_api::why::{GET_GRID, GET_MARKET, GET_SEATS, PING};
-use pocketmesh_api::{GridRange, Input, Ping, SeatVerdict, TaskStage};
+use pocketmesh_api::{GridRange, Ping, SeatVerdict, TaskStage};
 
 const ARGS: &[&str] = &["{index}", "1000", "100"];
 
@@ -10,14 +10,7 @@ const ARGS: &[&str] = &["{index}", "1000", "100"];
 async fn the_seats_of_a_task_show_who_lied_and_a_restart_keeps_who_was_right() {
     let mut mesh = Mesh::start_with(4, |peer| peer == 3).await;
     let primes = mesh.upload(0, &guest("primes")).await;
-    let job = rig::job(
-        primes,
-        Input::Range {
-            start: 100,
-            end: 130,
-        },
-        ARGS,
-    );
+    let job = rig::range_job(primes, 100..130, ARGS);
     let id = mesh.run(0, job).await.0.id.to_string();
     let client = mesh.client(0);
     let mut refuted = 0;
@@ -47,10 +40,9 @@ async fn the_seats_of_a_task_show_who_lied_and_a_restart_keeps_who_was_right() {
         cells: Some(4),
     };
     let grid = mesh.ask(0, GET_GRID, (&id, range)).await;
-    assert_eq!(
-        (grid.first_index, grid.count, grid.cells.as_str()),
-        (100, 20, "ffff")
-    );
+    assert_eq!(grid.first_index, 100);
+    assert_eq!(grid.count, 20);
+    assert_eq!(grid.cells.as_str(), "ffff");
     let mut kept = 0;
     for index in 100..130 {
         for seat in mesh.ask(0, GET_SEATS, (&id, index)).await.seats {
@@ -66,20 +58,13 @@ async fn the_seats_of_a_task_show_who_lied_and_a_restart_keeps_who_was_right() {
 async fn requester_and_bidders_see_the_same_auction() {
     let mesh = Mesh::start(4).await;
     let primes = mesh.upload(0, &guest("primes")).await;
-    mesh.run(0, rig::job(primes, Input::Range { start: 0, end: 1 }, ARGS))
-        .await;
+    mesh.run(0, rig::range_job(primes, 0..1, ARGS)).await;
     let held = mesh.ask(0, GET_MARKET, ()).await.held;
     let mut codes = Vec::new();
     for worker in 1..4 {
         // The reply comes after everything that the requester has sent before.
-        mesh.ask(
-            0,
-            PING,
-            &Ping {
-                peer: mesh.peer(worker),
-            },
-        )
-        .await;
+        let peer = mesh.peer(worker);
+        mesh.ask(0, PING, &Ping { peer }).await;
         let heard = mesh.ask(worker, GET_MARKET, ()).await.heard;
         for held in &held {
             let mut bids = held
@@ -94,10 +79,8 @@ async fn requester_and_bidders_see_the_same_auction() {
                 .find(|heard| heard.offer == held.offer)
                 .expect("it was heard");
             assert_eq!(heard.outcome.code, bid.outcome.code);
-            assert_eq!(
-                (heard.price, heard.lease_price),
-                (bid.price, bid.lease_price)
-            );
+            assert_eq!(heard.price, bid.price);
+            assert_eq!(heard.lease_price, bid.lease_price);
             assert_eq!(bid.lease_price.is_some(), bid.outcome.code == "won");
             codes.push(&bid.outcome.code);
         }

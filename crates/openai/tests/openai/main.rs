@@ -171,13 +171,8 @@ async fn only_a_whole_form_reaches_the_disk() {
          --b\r\nContent-Disposition: form-data; name=purpose\r\n\r\nbatch\r\n--b--"
     );
     for len in 0..form.len() {
-        assert_eq!(
-            running
-                .send(&format!("{head} || {form:.len$}"))
-                .await
-                .status,
-            400
-        );
+        let response = running.send(&format!("{head} || {form:.len$}")).await;
+        assert_eq!(response.status, 400);
     }
     let response = running.send(&format!("{head} || {form}")).await;
     assert_eq!(response.json()["error"]["message"], file);

@@ -1,6 +1,7 @@
 //! How exactly the limits hold in real time: `just rules`. specs/device.md §8.
 
 use super::{Pair, REQUESTER, WORKER};
+use crate::program::typed;
 use crate::rig::guest;
 use std::{
     fs,
@@ -41,14 +42,10 @@ fn submit(pair: &Pair, peer: usize, mib: usize) {
     let input = format!("--input={}", path.display());
     pair.net.ok(
         peer,
-        &[
-            "run",
-            "--detach",
-            "--replicas=1",
-            "--split=bytes=4MiB",
-            &input,
-            &guest("noop"),
-        ],
+        &typed(
+            "run --detach --replicas=1 --split=bytes=4MiB {} {}",
+            &[&input, &guest("noop")],
+        ),
     );
 }
 

@@ -433,16 +433,12 @@ mod tests {
         let (claim, bytes) = receive(&mut claims, 400);
         assert_eq!(claims.get(job, claim), Some(bytes));
         claims.end();
-        assert_eq!(
-            (claims.get(job, claim), claims.bytes, folder.files()),
-            (None, 0, 0)
-        );
+        assert_eq!(claims.get(job, claim), None);
+        assert_eq!(claims.bytes, 0);
+        assert_eq!(folder.files(), 0);
         claims.keep(job, claim);
-        assert_eq!(
-            (claims.bytes, folder.files()),
-            (0, 0),
-            "only the current claim can be kept"
-        );
+        assert_eq!(claims.bytes, 0, "only the current claim can be kept");
+        assert_eq!(folder.files(), 0, "only the current claim can be kept");
     }
 
     #[test]

@@ -158,10 +158,9 @@ fn a_wrong_claim_is_proved_and_a_right_one_is_not() {
     let right = truth(&store, &made.0, &made.1);
     let verdict = |claimed, stated| {
         let evidence = read(&proof(&store, made.clone(), claimed, stated)).expect("a proof");
-        assert_eq!(
-            (evidence.task, evidence.claimed, evidence.left_out.len()),
-            (0, claimed, 0)
-        );
+        assert_eq!(evidence.task, 0);
+        assert_eq!(evidence.claimed, claimed);
+        assert_eq!(evidence.left_out.len(), 0);
         verify(&evidence, vec![], SETTINGS)
     };
     assert_eq!(

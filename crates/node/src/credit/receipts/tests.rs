@@ -44,15 +44,12 @@ fn a_file_states_the_payment_of_each_worker() {
     };
     let first = of(&other(1));
     let second = of(&other(2));
-    assert_eq!(
-        (first.receipts, first.tasks, first.amount),
-        (2, 17, Credits(17 * GIGAFUEL))
-    );
+    assert_eq!(first.receipts, 2);
+    assert_eq!(first.tasks, 17);
+    assert_eq!(first.amount, Credits(17 * GIGAFUEL));
     assert_eq!(first.acknowledged, first.amount);
-    assert_eq!(
-        (second.amount, second.acknowledged),
-        (Credits(3 * GIGAFUEL), Credits(0))
-    );
+    assert_eq!(second.amount, Credits(3 * GIGAFUEL));
+    assert_eq!(second.acknowledged, Credits(0));
 }
 
 #[test]

@@ -137,14 +137,8 @@ async fn endless_tasks(mesh: Vec<String>) {
     };
     let tasks: Vec<Assigned> = (0..TASKS).map(assigned).collect();
     for (worker, lease) in requester.grant(&job).await {
-        requester.send(
-            worker,
-            &Assign {
-                lease,
-                tasks: tasks.clone(),
-            }
-            .into(),
-        );
+        let tasks = tasks.clone();
+        requester.send(worker, &Assign { lease, tasks }.into());
     }
     loop {
         requester.hear().await;

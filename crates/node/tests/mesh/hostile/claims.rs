@@ -1,16 +1,14 @@
 //! A worker that wins a lease, and then claims results of tasks that were never assigned to it.
 
-use super::{hash, still_works, stranger, wait_for};
+use super::{cheapest_bid, hash, still_works, stranger, wait_for_cut};
 use crate::rig::{self, Mesh, guest};
 use pocketmesh_api::job::{DESCRIBE_JOB, STOP_JOB};
-use pocketmesh_api::{Input, submit::SUBMIT_JOB};
+use pocketmesh_api::submit::SUBMIT_JOB;
 use pocketmesh_network::{Event, Events, Handle};
-use pocketmesh_types::{
-    Exit, Fuel, JobId, LeaseId, OfferId, Outcome, Output, PeerId, Price, ProfileId,
-};
+use pocketmesh_types::{Exit, Fuel, JobId, LeaseId, OfferId, Outcome, Output, PeerId, ProfileId};
 use pocketmesh_wire::{
     Envelope, Key, Message, Strict, envelope,
-    message::{Bid, Claim, Claimed, Ext, Lease, Offer},
+    message::{Claim, Claimed, Lease, Offer},
 };
 use std::path::Path;
 
@@ -58,21 +56,7 @@ async fn win(
                 let Message::Offer(Offer { expires, .. }) = heard.content else {
                     continue;
                 };
-                let offer = OfferId(heard.id);
-                let price = Price(1);
-                let arch = Default::default();
-                let ext = Ext::new();
-                send(
-                    Bid {
-                        offer,
-                        price,
-                        slots: 1,
-                        arch,
-                        expires,
-                        ext,
-                    }
-                    .into(),
-                );
+                send(cheapest_bid(OfferId(heard.id), 1, expires));
             }
             Event::Message { from, bytes } => {
                 let heard = Envelope::decode(&bytes)
@@ -124,20 +108,11 @@ async fn claims_for_tasks_that_were_not_assigned_leave_nothing_on_the_disk() {
     let requester = mesh.peer(0);
     let (handle, mut events) = stranger(&mesh, SEED).await;
     let primes = mesh.upload(0, &guest("primes")).await;
-    let job = rig::job(
-        primes,
-        Input::Range {
-            start: 0,
-            end: 5_000_000,
-        },
-        &["{index}", "20000000", "400000"],
-    );
+    let job = rig::range_job(primes, 0..5_000_000, &["{index}", "20000000", "400000"]);
     let id = mesh.ask(0, SUBMIT_JOB, &job).await.id;
     let key = Key::from_seed(&SEED);
     let won = win(&handle, &mut events, &key, requester);
-    let (lease, granted) = tokio::time::timeout(rig::LIMIT, won)
-        .await
-        .expect("a lease");
+    let (lease, granted) = rig::within("a lease", won).await;
     let folder = mesh.daemons[0].folder.path();
     let before = bytes_in(folder);
     let mut sent = 0;
@@ -151,11 +126,7 @@ async fn claims_for_tasks_that_were_not_assigned_leave_nothing_on_the_disk() {
             0
         };
     }
-    wait_for(
-        &mut events,
-        |event| matches!(event, Event::Disconnected { peer } if *peer == requester),
-    )
-    .await;
+    wait_for_cut(&mut events, requester).await;
     let after = bytes_in(folder);
     println!(
         "{sent} bytes of claims were sent, and the folder went from {before} to {after} bytes"

@@ -3,7 +3,7 @@
 
 use super::{hash, in_a_minute, lines_about, listen_to_the_log, offer, visit, wait_for};
 use crate::rig::{self, Mesh, guest};
-use pocketmesh_api::{Input, JobState, job::DESCRIBE_JOB};
+use pocketmesh_api::{JobState, job::DESCRIBE_JOB};
 use pocketmesh_blobs::{Store, Uplink, serve};
 use pocketmesh_network::{Event, Events, Handle, Stream};
 use pocketmesh_sandbox::{Config, Engine};
@@ -167,9 +167,7 @@ impl Requester {
             }
             heard
         };
-        tokio::time::timeout(rig::LIMIT, all)
-            .await
-            .expect("all workers answer")
+        rig::within("all workers answer", all).await
     }
 
     /// Offers a job, and grants a lease to every worker.
@@ -274,11 +272,7 @@ fn nothing_is_left(mesh: &Mesh, blobs: &[BlobId], stray: &str, case: &str) {
 async fn all_serve(mesh: &Mesh, requesters: &[usize]) {
     for &requester in requesters {
         let primes = mesh.upload(requester, &guest("primes")).await;
-        let job = rig::job(
-            primes,
-            Input::Range { start: 0, end: 40 },
-            &["{index}", "1000", "100"],
-        );
+        let job = rig::range_job(primes, 0..40, &["{index}", "1000", "100"]);
         let (summary, _) = mesh.run(requester, job).await;
         assert_eq!(summary.state, JobState::Complete, "{}", summary.message);
         let detail = mesh
@@ -484,9 +478,7 @@ async fn tasks_with_a_wrong_input_are_returned_and_the_other_tasks_of_the_lease_
             }
         }
     };
-    tokio::time::timeout(rig::LIMIT, all)
-        .await
-        .expect("all workers answer");
+    rig::within("all workers answer", all).await;
     let of_all = |tasks: &[u32]| {
         leases
             .keys()
@@ -559,10 +551,8 @@ async fn a_lease_or_assignment_out_of_bounds_costs_its_sender_the_connection() {
             |event: &Event| matches!(event, Event::Disconnected { peer } if *peer == mesh.peer(0));
         wait_for(&mut requester.events, gone).await;
         let lines = lines_about(&requester.handle.peer_id().to_string());
-        assert!(
-            lines.len() == 1 && lines[0].contains("out of bounds"),
-            "{case}: {lines:#?}"
-        );
+        assert!(lines.len() == 1, "{case}: {lines:#?}");
+        assert!(lines[0].contains("out of bounds"), "{case}: {lines:#?}");
         nothing_is_left(&mesh, &[long_list.id, odd_table.id], "escaped", case);
         requester.handle.shutdown().await;
     }

@@ -1,18 +1,18 @@
 //! Peers that name blobs and never serve them: a requester its inputs, and a worker its outputs.
 //! Nobody else waits for them. Also, a peer that asks for the results of another one's job.
 
-use super::{hash, in_a_minute, lists::Requester, stranger};
+use super::{cheapest_bid, hash, in_a_minute, lists::Requester, stranger};
 use crate::rig::{self, Mesh, guest};
-use pocketmesh_api::{Input, JobState, SubmitJob, job::DESCRIBE_JOB, status::GET_STATUS};
+use pocketmesh_api::{JobState, SubmitJob, job::DESCRIBE_JOB, status::GET_STATUS};
 use pocketmesh_blobs::{Connect, Fault, FetchError, Options, Progress, Store, Wanted, fetch};
 use pocketmesh_network::{Event, Events, Handle, Stream};
 use pocketmesh_types::{
     Acceptance, BlobId, Exit, Fuel, JobId, JobSpec, LeaseId, OfferId, Outcome, Output, PeerId,
-    Policy, Price, TaskInput,
+    Policy, TaskInput,
 };
 use pocketmesh_wire::{
     Envelope, Key, Message, Strict, envelope,
-    message::{Assign, Assigned, Bid, Claim, Claimed, Ext, ReturnTasks},
+    message::{Assign, Assigned, Claim, Claimed, ReturnTasks},
 };
 use std::{
     collections::BTreeMap,
@@ -30,14 +30,7 @@ pub(super) const TASKS: u32 = 4_096;
 
 /// A job whose outputs have to be fetched.
 fn texts(program: BlobId, tasks: u64) -> SubmitJob {
-    rig::job(
-        program,
-        Input::Range {
-            start: 0,
-            end: tasks,
-        },
-        &["{index}", &OUTPUT_BYTES.to_string()],
-    )
+    rig::range_job(program, 0..tasks, &["{index}", &OUTPUT_BYTES.to_string()])
 }
 
 /// Assigns to each worker as many tasks as a lease may have. Their inputs have to be fetched, and
@@ -52,14 +45,8 @@ pub(super) fn assign_what_nobody_has(hostile: &Requester, leases: &BTreeMap<Peer
         .collect();
     for (&worker, &lease) in leases {
         for chunk in tasks.chunks(1_024) {
-            hostile.send(
-                worker,
-                &Assign {
-                    lease,
-                    tasks: chunk.to_vec(),
-                }
-                .into(),
-            );
+            let tasks = chunk.to_vec();
+            hostile.send(worker, &Assign { lease, tasks }.into());
         }
     }
 }
@@ -69,9 +56,8 @@ async fn a_job_does_not_wait_for_inputs_that_another_requester_never_gives() {
     let mesh = Mesh::start(3).await;
     // After this job the workers have the hostile job's program, and ask only for its inputs.
     let noop = mesh.upload(0, &guest("noop")).await;
-    let (summary, _) = mesh
-        .run(0, rig::job(noop, Input::Range { start: 0, end: 8 }, &[]))
-        .await;
+    let job = rig::range_job(noop, 0..8, &[]);
+    let (summary, _) = mesh.run(0, job).await;
     assert_eq!(
         summary.done, 8,
         "it wants an input, and says so: {}",
@@ -173,21 +159,7 @@ impl Claimer {
     }
 
     fn bid(&self, to: PeerId, offer: OfferId) {
-        let price = Price(1);
-        let arch = Default::default();
-        let expires = in_a_minute();
-        self.send(
-            to,
-            &Bid {
-                offer,
-                price,
-                slots: 64,
-                arch,
-                expires,
-                ext: Ext::new(),
-            }
-            .into(),
-        );
+        self.send(to, &cheapest_bid(offer, 64, in_a_minute()));
     }
 
     fn claim(&self, to: PeerId, assign: &Assign) {
@@ -249,12 +221,8 @@ async fn a_job_does_not_wait_for_outputs_that_one_worker_never_gives() {
         // Each task has one seat, so the requester accepts a claim as soon as it has the output.
         job.verification = Policy::Replicas(1);
         let (summary, stdout) = mesh.run(0, job).await;
-        assert_eq!(
-            (summary.state, summary.done),
-            (JobState::Complete, 1_000),
-            "{}",
-            summary.message
-        );
+        assert_eq!(summary.state, JobState::Complete, "{}", summary.message);
+        assert_eq!(summary.done, 1_000, "{}", summary.message);
         assert!(
             stdout.len() as u64 >= 900 * OUTPUT_BYTES,
             "{} bytes",

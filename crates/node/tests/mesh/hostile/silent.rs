@@ -49,9 +49,7 @@ async fn offers_that_are_never_answered_take_at_most_one_bid_per_slot() {
             }
         }
     };
-    tokio::time::timeout(rig::LIMIT, all_heard)
-        .await
-        .expect("every offer is heard");
+    rig::within("every offer is heard", all_heard).await;
     still_works(&mesh).await;
     let slots = mesh.ask(0, GET_STATUS, ()).await.provide.cores as usize;
     for (handle, mut events) in mutes {

@@ -132,9 +132,10 @@ flame svg="specs/flame.svg":
 large:
     cargo test --release --locked --test processes -- --ignored --nocapture a_gibibyte
 
-# A million tasks, and the start of the daemon after them: some minutes.
+# A million tasks, and the start of the daemon after them; a million payments. Some minutes.
 million:
     cargo test --release --locked --test processes -- --ignored --nocapture after_a_million
+    cargo test --locked --test protocol -- --ignored a_million_small
 
 # An honest job beside each of nine attacks, and without it: times, processor time and memory. Five minutes.
 attacks:

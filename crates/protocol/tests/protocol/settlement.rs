@@ -866,13 +866,22 @@ fn payments_for_unknown_leases_do_not_fill_the_journal() {
     )));
 }
 
-/// A client that pays each result separately, 500 times a second.
 #[test]
+fn small_payments_are_batched_and_none_is_lost() {
+    pay_each_result(200);
+}
+
+#[test]
+#[ignore = "half a minute: just million"]
 fn a_million_small_payments_are_batched_and_none_is_lost() {
-    const MESSAGES: u64 = 1_000_000;
+    pay_each_result(2_000);
+}
+
+/// A client pays each result separately, 500 times a second.
+fn pay_each_result(seconds: u64) {
     let (mut world, lease, _) = leased(0);
     let (mut task, mut said) = (0, Vec::new());
-    for message in 0..MESSAGES {
+    for message in 0..500 * seconds {
         if said.is_empty() {
             assert!(begin(&mut world, &lease, task));
             world.worker().on_claimed(&lease, row(task), Instant(0));
@@ -897,9 +906,9 @@ fn a_million_small_payments_are_batched_and_none_is_lost() {
             said.clear();
         }
     }
-    let records = world.nodes[&WORKER].disk.len();
+    let records = world.nodes[&WORKER].disk.len() as u64;
     // 64 at once, and then one a second.
-    assert!((2_000..=64 + 2_000).contains(&records), "{records}");
+    assert!((seconds..=64 + seconds).contains(&records), "{records}");
     world.settle();
     assert_eq!(
         world.standings(),

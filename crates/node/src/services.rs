@@ -143,10 +143,10 @@ mod tests {
     }
 
     #[test]
-    fn only_protocols_with_a_handler_are_announced() {
+    fn only_services_and_protocols_with_a_handler_are_announced() {
         let mut protocols = Protocols::new(None);
-        assert_eq!(protocols.names(), ["blobs/2"]);
+        assert_eq!(protocols.names(), ["blobs/2", "relay"]);
         protocols.register(|_| Refuser);
-        assert_eq!(protocols.names(), ["blobs/2", "refuse/1"]);
+        assert_eq!(protocols.names(), ["blobs/2", "refuse/1", "relay"]);
     }
 }

@@ -32,7 +32,11 @@ fn place() -> Place {
 }
 
 fn expected() -> Value {
-    serde_json::from_slice(&fs::read(fixture("folder-2.json")).expect("read")).expect("JSON")
+    let said = fs::read(fixture("folder-2.json")).expect("read");
+    let mut wallet: Value = serde_json::from_slice(&said).expect("JSON");
+    // The build that wrote the folder had no such field.
+    wallet["services"] = Value::Array(Vec::new());
+    wallet
 }
 
 #[test]
@@ -169,7 +173,7 @@ fn a_folder_of_a_later_version_is_refused() {
     ] {
         place.run(command).fails(
             2,
-            &["has version 7, and this release opens 1 to 4: use the release that made it"],
+            &["has version 7, and this release opens 1 to 5: use the release that made it"],
         );
     }
 }

@@ -186,9 +186,9 @@ invariants:
 # The tests of the chain, daemons that settle a job on our devnet and on anvil, and the dashboard's pages about it.
 settlement:
     crates/chain/contracts/check
-    cargo test --locked -p pocketmesh -p pocketmesh-chain --features chain --lib --test chain
-    cargo test --locked -p pocketmesh -p pocketmesh-chain --features chain --test processes vault::
-    crates/dashboard/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" chain
+    cargo test --locked --profile chain -p pocketmesh -p pocketmesh-chain --features chain --lib --test chain
+    cargo test --locked --profile chain -p pocketmesh -p pocketmesh-chain --features chain --test processes vault::
+    crates/dashboard/check "${CARGO_TARGET_DIR:-target}/chain/pocketmesh" chain
 
 # Static binaries, tar files and Debian packages: bin/pocketmesh/dist/README.md says what it needs.
 dist *args:

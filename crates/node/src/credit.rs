@@ -22,7 +22,7 @@ use crate::{
 };
 use pocketmesh_ledger::Record;
 use pocketmesh_store::journal::{self, BoxError, OpenError};
-use pocketmesh_types::{PeerId, Signed, UnixTime};
+use pocketmesh_types::{PeerId, Signed, Unit, UnixTime, Usage};
 use pocketmesh_wire::{Strict, Verifier, statement};
 use std::fs;
 
@@ -52,6 +52,11 @@ impl Verifier for Unchecked {
     fn verify(&self, _: &PeerId, _: &[u8], _: &[u8; 64]) -> bool {
         true
     }
+}
+
+/// The units of a receipt, if its service counts bytes.
+fn bytes_of(usage: &Usage) -> Option<u64> {
+    (usage.service.unit() == Unit::Bytes).then_some(usage.count())
 }
 
 /// The peer that owns the journal.

@@ -128,6 +128,11 @@ fn behind_symmetric_nats_a_job_passes_through_the_relay_which_is_paid() {
     for device in [&relay, &a, &b] {
         device.ok(&["ledger", "audit"]);
     }
+    let file = lab.folder("receipts.cbor");
+    let file = file.to_str().expect("text");
+    a.ok(&["receipts", "export", &"0".repeat(64), "-o", file]);
+    let paid = &b.json(&["receipts", "verify", file])["paid"][0];
+    assert!(paid["bytes"].as_u64() > Some(24 << 20), "{paid}");
 
     // It has carried more than this today, and a restart must not make it forget that.
     for (per_day, is_relay) in [("40MiB", false), ("1GiB", true)] {

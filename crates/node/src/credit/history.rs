@@ -9,7 +9,7 @@ use pocketmesh_ledger::{
     record::{Debtor, Opened},
 };
 use pocketmesh_types::{
-    Charge, Credits, Fuel, JobId, Lane, PeerId, PerGib, Price, Receipt, ReceiptId, Service, Unit,
+    Charge, Credits, Fuel, JobId, Lane, PeerId, PerGib, Price, Receipt, ReceiptId, Service,
     UnixTime,
 };
 use serde::Serialize;
@@ -143,7 +143,7 @@ fn with_charge(row: Row, charge: &Charge) -> Row {
             service: Some(usage.service),
             units: Some(usage.count()),
             fuel: Some(Fuel(0)),
-            bytes: (usage.service.unit() == Unit::Bytes).then_some(usage.count()),
+            bytes: super::bytes_of(usage),
             price: Some(Price(0)),
             per_gib: usage.price.per_gib(),
             ..row

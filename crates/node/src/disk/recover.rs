@@ -65,6 +65,10 @@ struct Replay<'a> {
     damage: Option<String>,
 }
 
+/// What to do about a journal that is an old copy.
+const OLD_COPY_ADVICE: &str =
+    "if there is no newer one, remove the folder `index`: payments then continue from this one";
+
 /// Reads the journal.
 ///
 /// The daemon also starts with a damaged journal. It then knows no jobs, accepts none, works for
@@ -103,9 +107,7 @@ pub fn recover(
         Ok(opened) => {
             warn_of_truncation(opened.recovered.truncated_bytes);
             let (high_water_mark, behind) = HighWaterMark::check(marks, &opened.recovered)?;
-            let advice = "if there is no newer one, remove the folder `index`: payments then \
-                          continue from this one";
-            damage = damage.or_else(|| Some(format!("{}; {advice}", behind?)));
+            damage = damage.or_else(|| Some(format!("{}; {OLD_COPY_ADVICE}", behind?)));
             claims.sweep(peer.jobs());
             restorer.finish(peer.jobs(), damage.is_none());
             (

@@ -1,13 +1,13 @@
 //! Checks a file of receipts in the order of specs/ledger.md §8. It needs nothing but the file.
 
 use super::file::{FILE_BYTES_MAX, File, Payment, VERSION};
-use crate::credit::open_sealed;
+use crate::credit::{bytes_of, open_sealed};
 use pocketmesh_ledger::{
     record::{self, Opened, Unreadable},
     seats::{Seats, Taken},
 };
 use pocketmesh_types::{
-    Bytes, Credits, JobId, Lane, PaymentAck, PeerId, Statement, VoucherId, limits,
+    Bytes, Charge, Credits, JobId, Lane, PaymentAck, PeerId, Statement, VoucherId, limits,
     merkle::Frontier, payment::Invalid,
 };
 use pocketmesh_wire::cbor;
@@ -151,9 +151,8 @@ impl Check {
             Some(ack) => self.check_ack(ack, &payment.voucher)?,
         };
         let payee = opened.voucher.payee;
-        for charge in opened.tasks().filter(|charge| charge.job == file.job) {
-            self.seats.check(payee, charge.job, payee, &charge.tasks)?;
-            self.seats.take(payee, charge.job, payee, &charge.tasks);
+        let receipts = opened.receipts.iter().map(|(_, receipt)| receipt);
+        for receipt in receipts.filter(|receipt| super::job_of(receipt) == file.job) {
             let zero = Credits::default();
             let none = Paid {
                 payee,
@@ -165,11 +164,20 @@ impl Check {
                 acknowledged: zero,
             };
             let paid = self.paid.entry(payee).or_insert(none);
-            let total = charge.total().ok_or(Fault::Sum)?;
+            let total = receipt.total().ok_or(Fault::Sum)?;
             paid.receipts += 1;
-            paid.tasks += charge.count();
-            paid.fuel += u128::from(charge.fuel.0);
-            paid.bytes += u128::from(charge.bytes);
+            match &receipt.charge {
+                Charge::Tasks(charge) => {
+                    self.seats.check(payee, charge.job, payee, &charge.tasks)?;
+                    self.seats.take(payee, charge.job, payee, &charge.tasks);
+                    paid.tasks += charge.count();
+                    paid.fuel += u128::from(charge.fuel.0);
+                    paid.bytes += u128::from(charge.bytes);
+                }
+                Charge::Usage { usage, .. } => {
+                    paid.bytes += u128::from(bytes_of(usage).unwrap_or(0))
+                }
+            }
             paid.amount = paid.amount.checked_add(total).ok_or(Fault::Sum)?;
             if acknowledged {
                 paid.acknowledged = paid.acknowledged.checked_add(total).ok_or(Fault::Sum)?;
@@ -191,7 +199,8 @@ impl Check {
         {
             return Err(Fault::Parties);
         }
-        if !opened.tasks().any(|charge| charge.job == file.job) {
+        let mut receipts = opened.receipts.iter();
+        if !receipts.any(|(_, receipt)| super::job_of(receipt) == file.job) {
             return Err(Fault::OtherJob);
         }
         let mut added = Credits::default();

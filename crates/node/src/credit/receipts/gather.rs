@@ -115,7 +115,8 @@ impl Gathered {
             .iter()
             .for_each(|(id, _)| frontier.push(id.0));
         self.open.remove(&lane);
-        if opened.tasks().any(|charge| charge.job == job) {
+        let mut receipts = opened.receipts.iter();
+        if receipts.any(|(_, receipt)| super::job_of(receipt) == job) {
             self.open.insert(lane, self.payments.len());
             let record::Payment { receipts, voucher } = payment.clone();
             self.payments.push(Payment {

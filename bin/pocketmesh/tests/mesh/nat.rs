@@ -132,7 +132,8 @@ fn behind_symmetric_nats_a_job_passes_through_the_relay_which_is_paid() {
     let file = file.to_str().expect("text");
     a.ok(&["receipts", "export", &"0".repeat(64), "-o", file]);
     let paid = &b.json(&["receipts", "verify", file])["paid"][0];
-    assert!(paid["bytes"].as_u64() > Some(24 << 20), "{paid}");
+    let bytes = paid["bytes"].as_str().and_then(|bytes| bytes.parse().ok());
+    assert!(bytes > Some(24_u64 << 20), "{paid}");
 
     // It has carried more than this today, and a restart must not make it forget that.
     for (per_day, is_relay) in [("40MiB", false), ("1GiB", true)] {

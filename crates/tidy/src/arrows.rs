@@ -43,6 +43,7 @@ struct Rule {
 }
 
 const TYPES: &str = "pocketmesh-types";
+const TEXT: &str = "pocketmesh-text";
 const WIRE: &str = "pocketmesh-wire";
 const LEDGER: &str = "pocketmesh-ledger";
 const PROTOCOL: &str = "pocketmesh-protocol";
@@ -62,7 +63,7 @@ const NODE: &str = "pocketmesh-node";
 
 const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
 const DAEMON: &[&str] = &[
-    TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, API, OPENAI, NN,
+    TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, API, OPENAI, NN, TEXT,
 ];
 const WHY_IO: &str =
     "crates that do IO know only plain values, and `node` carries these between them";
@@ -73,6 +74,11 @@ const RULES: &[Rule] = &[
         package: TYPES,
         may_import: &[],
         why: "all other crates import the vocabulary",
+    },
+    Rule {
+        package: TEXT,
+        may_import: &[],
+        why: "it knows only bytes and lines",
     },
     Rule {
         package: WIRE,
@@ -106,7 +112,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: MODELS,
-        may_import: &[NN],
+        may_import: &[NN, TEXT],
         why: "the guests compile it to WebAssembly",
     },
     Rule {
@@ -136,7 +142,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: OPENAI,
-        may_import: &[TYPES, API],
+        may_import: &[TYPES, TEXT, API],
         why: "it reaches the daemon through the requests of the API only",
     },
     Rule {
@@ -161,7 +167,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "pocketmesh",
-        may_import: &[TYPES, NODE, API, OPENAI, BENCH, MODELS, CHAIN],
+        may_import: &[TYPES, TEXT, NODE, API, OPENAI, BENCH, MODELS, CHAIN],
         why: "the command line reaches the daemon through `node` and `api` only",
     },
     Rule {

@@ -1,0 +1,21 @@
+//! The one reader for text that users wrote, however their editor saved it.
+//!
+//! A byte order mark, UTF-16, CRLF and bare CR give the same text as the clean file. The reader
+//! never guesses an encoding and never cuts a text: it refuses, and says where and what to do.
+//!
+//! - [`Kind::of`] tells from the first bytes what a file is, so that a caller can leave it alone.
+//! - [`Reader`] cleans a stream in constant memory.
+//! - [`read_file`] and [`read`] return a whole text, up to a stated [`Limit`].
+//! - [`expand_home`] reads the `~` of a path that no shell has seen.
+
+mod fault;
+mod kind;
+mod path;
+mod reader;
+mod whole;
+
+pub use fault::Fault;
+pub use kind::{ByteOrder, Format, Kind};
+pub use path::expand_home;
+pub use reader::{Reader, clean};
+pub use whole::{Error, Limit, Problem, read, read_file};

@@ -139,10 +139,10 @@ fn behind_symmetric_nats_a_job_passes_through_the_relay_which_is_paid() {
     for (per_day, is_relay) in [("40MiB", false), ("1GiB", true)] {
         relay.ok(&["config", "set", "provide.relay_per_day", per_day]);
         relay = lab.restart(relay);
-        poll(LIMIT, "the relay knows that it can be reached", || {
-            relay.json(&["status"])["reach"]["nat"] == "open"
+        poll(LIMIT, "it relays only within its limit", || {
+            let reach = &relay.json(&["status"])["reach"];
+            reach["nat"] == "open" && reach["is_relay"] == is_relay
         });
-        assert_eq!(relay.json(&["status"])["reach"]["is_relay"], is_relay);
     }
 }
 

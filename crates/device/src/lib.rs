@@ -10,7 +10,7 @@ mod rules;
 pub mod sensors;
 mod state;
 
-pub use readings::{Battery, Readings};
+pub use readings::{Battery, Idle, Readings};
 pub use reason::Reason;
 pub use rules::{Hours, Rules, Weekday};
 pub use state::{Saved, State, Verdict};

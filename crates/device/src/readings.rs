@@ -11,8 +11,7 @@ pub struct Readings {
     /// The hottest thermal zone, in °C.
     pub cpu_temperature: Option<u8>,
     pub is_metered: Option<bool>,
-    /// How long the desktop has been idle. Zero while somebody uses it.
-    pub idle_for: Option<Duration>,
+    pub idle: Option<Idle>,
     pub cpu_usage: CpuUsage,
     /// The share of the last ten seconds in which a program waited for memory, in percent.
     pub memory_pressure: Option<u8>,
@@ -20,6 +19,16 @@ pub struct Readings {
     pub apps: Option<Vec<String>>,
     /// The seconds by which local time is ahead of UTC.
     pub utc_offset: Option<i32>,
+}
+
+/// What the desktop says about its users.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Idle {
+    /// They have been away for this long. Zero while somebody uses it.
+    For(Duration),
+    /// It has never called itself idle. Either they have not left since the login, or this desktop
+    /// does not report that.
+    Never,
 }
 
 /// The power supply of a device. An unknown value is `None`, never zero.

@@ -20,6 +20,7 @@ pub enum Reason {
     Hours,
     ExclusiveApp,
     UserActive,
+    NeverIdle,
     CpuBusy,
     MemoryPressure,
     /// The owner has said `provide finish`. It comes last, because only it lets tasks go on.
@@ -28,7 +29,7 @@ pub enum Reason {
 
 impl Reason {
     /// All reasons.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Never,
         Self::DailyLimit,
         Self::Metered,
@@ -41,6 +42,7 @@ impl Reason {
         Self::Hours,
         Self::ExclusiveApp,
         Self::UserActive,
+        Self::NeverIdle,
         Self::CpuBusy,
         Self::MemoryPressure,
         Self::Finish,
@@ -71,6 +73,7 @@ impl Reason {
             Self::Hours => "hours",
             Self::ExclusiveApp => "exclusive_app",
             Self::UserActive => "user_active",
+            Self::NeverIdle => "never_idle",
             Self::CpuBusy => "cpu_busy",
             Self::MemoryPressure => "memory_pressure",
             Self::Finish => "finish",

@@ -21,17 +21,17 @@ pub async fn read(rules: Rules, last: Readings) -> Readings {
         || rules.battery_charge_min_pct.is_some()
         || rules.battery_max_temperature.is_some();
     let needs_clock = rules.has_hours() || rules.daily_xfer_limit.is_some();
-    let (battery, is_metered, idle_for, utc_offset) = tokio::join!(
+    let (battery, is_metered, idle, utc_offset) = tokio::join!(
         only_if(needs_battery, battery(rules.sysroot.clone())),
         only_if(rules.network_wifi_only, commands::is_metered()),
-        only_if(!rules.run_if_user_active, commands::idle_for()),
+        only_if(!rules.run_if_user_active, commands::idle()),
         only_if(needs_clock, utc_offset()),
     );
     let from_files = tokio::task::spawn_blocking(move || read_files(&rules, last.cpu_usage));
     Readings {
         battery: battery.unwrap_or_default(),
         is_metered,
-        idle_for,
+        idle,
         // One failed reading must not begin another day, with a new daily limit.
         utc_offset: utc_offset.or(last.utc_offset),
         ..from_files.await.unwrap_or_default()

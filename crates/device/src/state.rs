@@ -1,6 +1,6 @@
 //! Decides whether a device works for others. specs/device.md §3.
 
-use crate::{Readings, Reason, Rules};
+use crate::{Idle, Readings, Reason, Rules};
 use pocketmesh_types::{Instant, UnixTime, mode::Mode};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, time::Duration};
@@ -84,7 +84,7 @@ impl State {
     }
 
     /// Each reason that comes from a sensor, and whether the readings show it.
-    fn conditions(&self) -> [(Reason, bool); 11] {
+    fn conditions(&self) -> [(Reason, bool); 12] {
         let Self {
             rules, readings, ..
         } = self;
@@ -108,9 +108,9 @@ impl State {
                 .saturating_add(margin(Reason::BatteryLow, CHARGE_MARGIN_PERCENT))
                 .min(100)
         });
-        let is_active = readings
-            .idle_for
-            .is_some_and(|idle| idle <= rules.idle_time_to_run.0);
+        let is_active =
+            matches!(readings.idle, Some(Idle::For(idle)) if idle <= rules.idle_time_to_run.0);
+        let needs_idle = !rules.run_if_user_active;
         let runs_app = readings.apps.as_ref().is_some_and(|apps| !apps.is_empty());
         let is_busy = exceeds(readings.cpu_usage.percent(), rules.suspend_cpu_usage);
         let lacks_memory = exceeds(readings.memory_pressure, rules.suspend_memory_pressure);
@@ -145,7 +145,11 @@ impl State {
             ),
             (Reason::BatteryLow, exceeds(charge_min, battery.charge)),
             (Reason::ExclusiveApp, runs_app),
-            (Reason::UserActive, !rules.run_if_user_active && is_active),
+            (Reason::UserActive, needs_idle && is_active),
+            (
+                Reason::NeverIdle,
+                needs_idle && readings.idle == Some(Idle::Never),
+            ),
             (Reason::CpuBusy, is_busy),
             (Reason::MemoryPressure, lacks_memory),
         ]

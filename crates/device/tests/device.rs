@@ -183,6 +183,58 @@ async fn only_the_devices_own_battery_counts_and_only_if_a_rule_asks() {
     assert_eq!(supplies("", &files[..]).await, Battery::default());
 }
 
+async fn supplies(files: &[(&str, &str)]) -> Battery {
+    let rule = "run_on_batteries = false";
+    read(rule, "sys/class/power_supply", files, Readings::default())
+        .await
+        .battery
+}
+
+#[tokio::test]
+async fn a_battery_that_charges_is_plugged_in_whatever_the_chargers_say() {
+    for (status, is_plugged) in [
+        ("Charging", true),
+        ("Full", true),
+        ("Discharging", false),
+        ("Unknown", false),
+    ] {
+        let files = [
+            ("AC/type", "Mains"),
+            ("AC/online", "0"),
+            ("BAT0/type", "Battery"),
+            ("BAT0/status", status),
+        ];
+        assert_eq!(
+            supplies(&files).await.is_plugged,
+            Some(is_plugged),
+            "{status}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn two_batteries_count_by_their_sizes() {
+    let files = [
+        ("BAT0/type", "Battery"),
+        ("BAT1/type", "Battery"),
+        ("BAT0/capacity", "100"),
+        ("BAT1/capacity", "4"),
+        ("BAT0/energy_full", "72000000"),
+        ("BAT1/energy_full", "24000000"),
+    ];
+    assert_eq!(supplies(&files).await.charge, Some(76));
+    assert_eq!(
+        supplies(&files[..5]).await.charge,
+        Some(52),
+        "one size is unknown"
+    );
+    assert_eq!(
+        supplies(&files[..3]).await.charge,
+        Some(100),
+        "one charge is unknown"
+    );
+}
+
 #[tokio::test]
 async fn our_own_tasks_do_not_make_the_processor_busy() {
     let rule = "suspend_cpu_usage = 25";

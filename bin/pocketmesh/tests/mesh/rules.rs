@@ -23,6 +23,8 @@ battery_low | battery_charge_min_pct = 90 | bin/termux-battery-status \
     | {"percentage": -1} | {"percentage": 15}
 battery_hot | battery_max_temperature = 40 | bin/termux-battery-status \
     | {"temperature": 29.5} | {"temperature": "44.1"}
+battery_hot | battery_max_temperature = 40 | bin/termux-battery-status \
+    | {"temperature": "29,5"} | {"temperature": "47,5"}
 power_unknown | run_on_batteries = false | bin/termux-battery-status \
     | {"plugged": "PLUGGED_USB"} | no permission
 cpu_hot | cpu_max_temperature = 90 | sys/class/thermal/thermal_zone0/temp | 60000 | 95000
@@ -189,6 +191,22 @@ fn each_rule_hands_work_back_and_says_why() {
     let job = pair.occupy();
     pair.set_rules("start_hour = 24");
     pair.assert_stopped(&job, "hours");
+}
+
+#[test]
+fn a_desktop_that_never_reports_idleness_is_named() {
+    let pair = Pair::start();
+    let answers = "IdleSinceHint) echo t 0;; *) echo b false;;";
+    pair.write(
+        "bin/busctl",
+        &format!("#!/bin/sh\ncase $5 in {answers} esac"),
+    );
+    let paused = &pair.set_rules("run_if_user_active = false")["rules"]["paused"];
+    assert_eq!(paused["code"], "never_idle");
+    assert!(
+        paused["remedy"].to_string().contains("idle hint"),
+        "{paused}"
+    );
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Sensors behind other programs: Termux:API on Android, and D-Bus through systemd's `busctl`.
 
 use super::{celsius, percent};
-use crate::Battery;
+use crate::{Battery, Idle};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 use std::{
@@ -29,10 +29,13 @@ const LOGIND: [&str; 3] = [
 /// Asks Termux for the battery. Fails with `NotFound` if its commands are not installed.
 pub async fn battery() -> io::Result<Battery> {
     let status = termux("termux-battery-status").await?;
-    // Some versions of the app write numbers as strings.
+    // Some versions of the app write numbers as strings, with the decimal comma of the phone's
+    // language.
     let number = |key: &str| {
         let value = &status[key];
-        value.as_f64().or_else(|| value.as_str()?.parse().ok())
+        value
+            .as_f64()
+            .or_else(|| value.as_str()?.replace(',', ".").parse().ok())
     };
     Ok(Battery {
         is_plugged: status["plugged"]
@@ -57,14 +60,21 @@ pub async fn is_metered() -> Option<bool> {
 }
 
 /// How long all users have been idle.
-pub async fn idle_for() -> Option<Duration> {
+pub async fn idle() -> Option<Idle> {
     let is_idle: bool = property(LOGIND, "IdleHint").await?.parse().ok()?;
+    // The time of the hint's last change, in either direction.
+    let changed = property(LOGIND, "IdleSinceHint").await;
+    let micros: Option<u64> = changed.and_then(|micros| micros.parse().ok());
     if !is_idle {
-        return Some(Duration::ZERO);
+        let has_changed = micros != Some(0);
+        return Some(if has_changed {
+            Idle::For(Duration::ZERO)
+        } else {
+            Idle::Never
+        });
     }
-    let micros = property(LOGIND, "IdleSinceHint").await?.parse().ok()?;
-    let since = UNIX_EPOCH + Duration::from_micros(micros);
-    Some(since.elapsed().unwrap_or_default())
+    let since = UNIX_EPOCH + Duration::from_micros(micros?);
+    Some(Idle::For(since.elapsed().unwrap_or_default()))
 }
 
 /// The name of Android's time zone.

@@ -2,7 +2,7 @@
 
 use super::{celsius, entries, percent, text};
 use crate::Battery;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The batteries of the device, taken together. `None` if the system hides them.
 pub fn battery(root: &Path) -> Option<Battery> {
@@ -19,28 +19,46 @@ pub fn battery(root: &Path) -> Option<Battery> {
             batteries.push(supply);
         }
     }
-    let values = |name| {
-        batteries
-            .iter()
-            .filter_map(move |battery| number(battery, name))
-    };
-    let is_plugged = if batteries.is_empty() {
+    // Some laptops charge over USB-C while no supply is online. So a battery's own word counts
+    // before a charger that is offline.
+    let is_plugged = if batteries.is_empty() || has_charger == Some(true) {
         Some(true)
     } else {
-        has_charger.or_else(|| {
-            batteries
-                .iter()
-                .filter_map(|battery| is_plugged(battery))
-                .min()
-        })
+        let by_status = batteries.iter().filter_map(|battery| is_plugged(battery));
+        by_status.min().or(has_charger)
     };
+    let temperatures = batteries
+        .iter()
+        .filter_map(|battery| celsius(number(battery, "temp")? / 10.0));
     Some(Battery {
         is_plugged,
-        charge: values("capacity").filter_map(percent).min(),
-        temperature: values("temp")
-            .filter_map(|tenths| celsius(tenths / 10.0))
-            .max(),
+        charge: charge(&batteries),
+        temperature: temperatures.max(),
     })
+}
+
+/// The charge of all batteries together. A laptop with two of them empties one first.
+fn charge(batteries: &[PathBuf]) -> Option<u8> {
+    // Sizes can be compared only if all batteries state them in one unit.
+    let sizes = ["energy_full", "charge_full"].into_iter().find_map(|name| {
+        let sizes = batteries
+            .iter()
+            .map(|battery| number(battery, name).filter(|size| *size > 0.0));
+        sizes.collect::<Option<Vec<f64>>>()
+    });
+    let sizes = sizes.unwrap_or_else(|| vec![1.0; batteries.len()]);
+    let mut held = 0.0;
+    let mut full = 0.0;
+    for (battery, size) in batteries.iter().zip(sizes) {
+        if let Some(charge) = number(battery, "capacity").and_then(percent) {
+            held += f64::from(charge) * size;
+            full += size;
+        }
+    }
+    (full > 0.0)
+        .then(|| held / full)
+        .map(f64::round)
+        .and_then(percent)
 }
 
 fn is_plugged(battery: &Path) -> Option<bool> {

@@ -1,7 +1,7 @@
 //! The rules and their verdict, in words that the owner of a phone knows.
 
 use pocketmesh_api::{Finding, RuleCheck};
-use pocketmesh_device::{Readings, Reason, Rules, State, Verdict};
+use pocketmesh_device::{Idle, Readings, Reason, Rules, State, Verdict};
 use pocketmesh_types::{UnixTime, size::Size, text::span};
 
 /// Explains why the device accepts no work, if that is so. `mode_ends` is the end of a temporary
@@ -37,6 +37,7 @@ fn text(reason: Reason) -> &'static str {
         Reason::Hours => "it is outside the hours that you have set",
         Reason::ExclusiveApp => "a program that you have named is running",
         Reason::UserActive => "somebody is using this device",
+        Reason::NeverIdle => "the desktop has not reported once that this device is unused",
         Reason::CpuBusy => "other programs need the processor",
         Reason::MemoryPressure => "this device is short of memory",
         Reason::Finish => "you have told this device to finish its tasks and accept no more",
@@ -82,6 +83,11 @@ fn remedy(reason: Reason) -> &'static str {
             "leave it alone, or allow work while it is in use with \
              `pocketmesh config set rules.run_if_user_active true`"
         }
+        Reason::NeverIdle => {
+            "leave it alone; if that changes nothing, this desktop does not set logind's idle \
+             hint, as is reported of KDE and COSMIC, and sway needs `swayidle idlehint`; then \
+             set hours instead, and run `pocketmesh config set rules.run_if_user_active true`"
+        }
         Reason::CpuBusy => {
             "wait for them, or allow more with \
              `pocketmesh config set rules.suspend_cpu_usage PERCENT`"
@@ -117,7 +123,7 @@ fn setting_behind(reason: Reason) -> Option<&'static str> {
         Reason::BatteryLow => "battery_charge_min_pct",
         Reason::Hours => "start_hour",
         Reason::ExclusiveApp => "exclusive_apps",
-        Reason::UserActive => "run_if_user_active",
+        Reason::UserActive | Reason::NeverIdle => "run_if_user_active",
         Reason::CpuBusy => "suspend_cpu_usage",
         Reason::MemoryPressure => "suspend_memory_pressure",
         Reason::Never | Reason::Finish => return None,
@@ -182,14 +188,12 @@ impl Checks {
         }
         if !rules.run_if_user_active {
             let rule = format!("only when unused for {}", span(rules.idle_time_to_run.0));
-            let is_idle = readings
-                .idle_for
-                .map(|idle| idle > rules.idle_time_to_run.0);
-            self.add(
-                "run_if_user_active",
-                rule,
-                either(is_idle, "unused", "in use"),
-            );
+            let now = readings.idle.map(|idle| match idle {
+                Idle::For(time) if time > rules.idle_time_to_run.0 => "unused",
+                Idle::For(_) => "in use",
+                Idle::Never => "never reported as unused",
+            });
+            self.add("run_if_user_active", rule, now);
         }
         if !rules.exclusive_apps.is_empty() {
             let rule = format!("not beside {}", rules.exclusive_apps.join(", "));

@@ -43,6 +43,12 @@ pub enum Refusal {
     #[error("this device does not own its fleet: run the command on `{0}`")]
     NotOwner(String),
     #[error(
+        "`fleet.key` in the data folder is damaged or was lost, so nobody can change this fleet: \
+         restore that file from a backup and restart the daemon, or run `pocketmesh fleet leave` on \
+         the other devices and then here, and invite them again"
+    )]
+    KeyLost,
+    #[error(
         "this device already belongs to a fleet: `pocketmesh fleet leave` ends that, and then a \
          code can be used"
     )]
@@ -377,7 +383,7 @@ impl Fleet {
         if self.held.is_none() {
             self.publish(context, Vec::from([Member { peer: me, name }]));
         }
-        if self.owned()?.len() >= limits::FLEET_MEMBERS_MAX {
+        if self.owned_by(me)?.len() >= limits::FLEET_MEMBERS_MAX {
             return Err(Refusal::Full);
         }
         if self.invited.len() >= limits::FLEET_INVITATIONS_MAX {
@@ -443,7 +449,7 @@ impl Fleet {
         member: &str,
     ) -> Result<(), Refusal> {
         let is_meant = |one: &&Member| one.name == member || one.peer.to_string() == member;
-        let found = self.owned()?.iter().find(is_meant);
+        let found = self.owned_by(context.config.me)?.iter().find(is_meant);
         let peer = found.ok_or_else(|| Refusal::NoMember(member.into()))?.peer;
         if peer == context.config.me {
             return Err(Refusal::Owner);
@@ -458,7 +464,8 @@ impl Fleet {
         let device = held.owners_device().peer;
         if device != context.config.me {
             self.waiting.push(part(device));
-        } else if held.list.members.len() > 1 {
+        } else if held.list.members.len() > 1 && self.owned().is_ok() {
+            // Without its key it cannot remove the others, and would have to stay for ever.
             return Err(Refusal::Owner);
         }
         self.waiting.push(confirm(command));
@@ -475,6 +482,14 @@ impl Fleet {
             Ok(&held.list.members)
         } else {
             Err(Refusal::NotOwner(held.owners_device().name.clone()))
+        }
+    }
+
+    /// The members, for a command that only the owner's device may give.
+    fn owned_by(&self, me: PeerId) -> Result<&[Member], Refusal> {
+        match &self.held {
+            Some(held) if held.owners_device().peer == me => self.owned().or(Err(Refusal::KeyLost)),
+            _ => self.owned(),
         }
     }
 

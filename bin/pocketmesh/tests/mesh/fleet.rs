@@ -3,6 +3,7 @@
 
 use crate::program::{assert_contains, text_of};
 use crate::rig::{Testnet, guest};
+use std::fs;
 
 fn names(net: &Testnet, peer: usize) -> Vec<String> {
     let fleet = net.json(peer, &["fleet", "list"]);
@@ -38,6 +39,32 @@ fn devices_join_a_fleet_by_a_code_and_are_removed_by_name() {
     net.ok(0, &["fleet", "remove", "phone"]);
     assert_eq!(names(&net, 0), ["desktop"]);
     net.wait_until("the removed device knows it", || names(&net, 1).is_empty());
+}
+
+#[test]
+fn a_damaged_key_of_the_fleet_is_named_and_the_fleet_can_begin_again() {
+    let net = Testnet::start(2);
+    let join = || {
+        let code = text_of(&net.json(0, &["fleet", "invite", "--name", "desktop"])["code"]);
+        net.ok(1, &["fleet", "join", &code, "--name", "phone"]);
+    };
+    join();
+    net.kill(0);
+    let key = net.home(0).join("fleet.key");
+    let mut bytes = fs::read(&key).expect("read");
+    bytes[7] ^= 1;
+    fs::write(&key, bytes).expect("written");
+    let _daemon = net.restart_beside(0, 1);
+    assert_contains(&net.fails(0, 2, &["fleet", "invite"]), "`fleet.key`");
+    assert_contains(
+        &net.fails(0, 2, &["fleet", "remove", "phone"]),
+        "`fleet.key`",
+    );
+
+    net.ok(1, &["fleet", "leave"]);
+    net.ok(0, &["fleet", "leave"]);
+    join();
+    assert_eq!(names(&net, 1), ["desktop", "phone"]);
 }
 
 #[test]

@@ -72,7 +72,7 @@ impl Cli {
 // Otherwise the help would scatter these among the flags of each command.
 #[command(next_display_order = 900)]
 pub struct Global {
-    /// The peer's data folder [default: `pocketmesh` in your data folder]
+    /// The peer's data folder [default: ~/.local/share/pocketmesh]
     #[arg(long, global = true, value_name = "DIR", env = "POCKETMESH_HOME")]
     pub data_dir: Option<PathBuf>,
     /// Print the output as JSON

@@ -72,7 +72,8 @@ pub fn grouped(root: Command) -> Command {
     let list = fold::for_stream(io::stdout(), &list);
     root.help_template(format!(
         "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{list}{heading}Options:{heading:#}\n\
-         {{options}}\n\n`pocketmesh COMMAND --help` explains a command."
+         {{options}}\n\nNew here? `pocketmesh demo` shows a mesh at work on this machine.\n\
+         `pocketmesh COMMAND --help` explains a command."
     ))
 }
 

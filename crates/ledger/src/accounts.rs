@@ -4,6 +4,7 @@
 //! once more. All three run this code. So a restart restores exactly the earlier state, and an
 //! audit finds every record that does not follow from those before it.
 
+mod catching_up;
 mod opening;
 mod standing;
 
@@ -20,8 +21,8 @@ use crate::{
 };
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use pocketmesh_types::{
-    AgreementId, Credits, JobId, PaymentAck, PeerId, RangeSet, Service, TaskIndex, Voucher, limits,
-    payment::Invalid,
+    AgreementId, Credits, JobId, PaymentAck, PeerId, RangeSet, ReceiptId, Service, TaskIndex,
+    Voucher, limits, payment::Invalid,
 };
 
 /// The accounts of one peer.
@@ -261,6 +262,7 @@ impl Accounts {
             } => self.on_forfeited(*job, *client, *payee, tasks),
             Entry::Spent(..) => Ok(Applied::Now),
             Entry::Forgotten(peer) => self.on_forgotten(peer),
+            Entry::CaughtUp(payment) => self.on_caught_up(payment),
         }
     }
 
@@ -268,105 +270,85 @@ impl Accounts {
     /// stored, because every stored entry must follow from those before it.
     pub fn check_payment(&self, payment: &Opened) -> Result<Applied, Wrong> {
         self.check_running()?;
-        let Voucher {
-            client,
-            payee,
-            lane,
-            ..
-        } = payment.voucher;
-        // Nobody pays itself, and a payment between two others does not belong here.
-        let (other, before, lanes) = match (client == self.me, payee == self.me) {
-            (true, false) => {
-                let lanes = self.given.get(&payee);
-                (
-                    payee,
-                    lanes
-                        .and_then(|lanes| lanes.get(&lane.0))
-                        .map(|(lane, _)| lane),
-                    lanes.map_or(0, BTreeMap::len),
-                )
-            }
-            (false, true) => {
-                let lanes = self.received.get(&client);
-                (
-                    client,
-                    lanes.and_then(|lanes| lanes.get(&lane.0)),
-                    lanes.map_or(0, BTreeMap::len),
-                )
-            }
-            _ => return Err(Wrong::Parties),
-        };
-        check_lanes(before.is_none(), lanes)?;
-        let is_unknown_client = payee == self.me && lanes == 0;
-        let step = self.next_step(
-            before.unwrap_or(&Lane::default()),
-            is_unknown_client,
-            other,
-            payment,
-        )?;
-        Ok(if step.is_some() {
-            Applied::Now
-        } else {
-            Applied::Before
+        Ok(match self.next_step(payment)? {
+            Step::Next(..) => Applied::Now,
+            Step::Same => Applied::Before,
         })
     }
 
-    fn on_paid(&mut self, payment: &Opened) -> Result<Applied, Wrong> {
+    /// The lane of a voucher, by us or to us, as far as we know it.
+    fn lane_of(&self, voucher: &Voucher) -> Result<Lane, Wrong> {
         let Voucher {
             client,
             payee,
             lane,
             ..
-        } = payment.voucher;
-        if client != self.me || payee == self.me {
+        } = voucher;
+        // Nobody pays itself, and a payment between two others does not belong here.
+        match (*client == self.me, *payee == self.me) {
+            (true, false) => {
+                check_lanes(self.given.get(payee), lane.0)?;
+                Ok(self.given(payee, *lane).0)
+            }
+            (false, true) => {
+                check_lanes(self.received.get(client), lane.0)?;
+                Ok(self.received(client, *lane))
+            }
+            _ => Err(Wrong::Parties),
+        }
+    }
+
+    fn on_paid(&mut self, payment: &Opened) -> Result<Applied, Wrong> {
+        if payment.voucher.client != self.me {
             return Err(Wrong::Parties);
         }
-        let lanes = self.given.get(&payee);
-        let known = lanes.and_then(|lanes| lanes.get(&lane.0));
-        check_lanes(known.is_none(), lanes.map_or(0, BTreeMap::len))?;
-        let (before, acknowledged) = known.cloned().unwrap_or_default();
-        let Some((next, added)) = self.next_step(&before, false, payee, payment)? else {
+        let Step::Next(next, added) = self.next_step(payment)? else {
             return Ok(Applied::Before);
         };
-        self.post(
-            payee,
-            Series::Given,
-            Account::Expense,
-            Account::With(payee, Book::Payable),
-            added,
-        )?;
-        self.given
-            .entry(payee)
-            .or_default()
-            .insert(lane.0, (next, acknowledged));
+        let (_, acknowledged) = self.given(&payment.voucher.payee, payment.voucher.lane);
+        self.enter_given(payment, (next, acknowledged), added)
+    }
+
+    fn on_received(&mut self, payment: &Opened) -> Result<Applied, Wrong> {
+        if payment.voucher.payee != self.me {
+            return Err(Wrong::Parties);
+        }
+        match self.next_step(payment)? {
+            Step::Next(next, added) => self.enter_received(payment, next, added),
+            Step::Same => Ok(Applied::Before),
+        }
+    }
+
+    /// Books what a checked payment of ours adds. `next` is its lane after it, and the amount that
+    /// is acknowledged.
+    fn enter_given(
+        &mut self,
+        payment: &Opened,
+        next: (Lane, Credits),
+        added: Credits,
+    ) -> Result<Applied, Wrong> {
+        let Voucher { payee, lane, .. } = payment.voucher;
+        let payable = Account::With(payee, Book::Payable);
+        self.post(payee, Series::Given, Account::Expense, payable, added)?;
+        self.given.entry(payee).or_default().insert(lane.0, next);
         self.take_charges(payee, payment);
         self.net(payee);
         Ok(Applied::Now)
     }
 
-    fn on_received(&mut self, payment: &Opened) -> Result<Applied, Wrong> {
-        let Voucher {
-            client,
-            payee,
-            lane,
-            ..
-        } = payment.voucher;
-        if payee != self.me || client == self.me {
-            return Err(Wrong::Parties);
-        }
-        let lanes = self.received.get(&client);
-        let known = lanes.and_then(|lanes| lanes.get(&lane.0));
-        check_lanes(known.is_none(), lanes.map_or(0, BTreeMap::len))?;
-        let before = known.cloned().unwrap_or_default();
-        let is_unknown_client = lanes.is_none();
-        let step = self.next_step(&before, is_unknown_client, client, payment)?;
-        let Some((next, added)) = step else {
-            return Ok(Applied::Before);
-        };
+    /// The same for a payment to us.
+    fn enter_received(
+        &mut self,
+        payment: &Opened,
+        next: Lane,
+        added: Credits,
+    ) -> Result<Applied, Wrong> {
+        let Voucher { client, lane, .. } = payment.voucher;
+        let receivable = Account::With(client, Book::Receivable);
         self.post(
             client,
             Series::Received,
-            Account::With(client, Book::Receivable),
+            receivable,
             Account::Revenue,
             added,
         )?;
@@ -379,53 +361,44 @@ impl Accounts {
         Ok(Applied::Now)
     }
 
-    /// The lane after this payment and the amount that it adds, or `None` if the payment repeats
-    /// the newest one.
-    ///
-    /// The accounts with an idle client may have been closed. If it pays again, its lane resumes at
-    /// the sum that its voucher states.
-    fn next_step(
-        &self,
-        lane: &Lane,
-        is_unknown_client: bool,
-        other: PeerId,
-        payment: &Opened,
-    ) -> Result<Option<(Lane, Credits)>, Wrong> {
-        let mut totals = Vec::with_capacity(payment.receipts.len());
-        for (at, (id, receipt)) in payment.receipts.iter().enumerate() {
-            let Voucher {
-                client,
-                payee,
-                lane,
-                ..
-            } = payment.voucher;
-            if (receipt.client, receipt.payee, receipt.lane) != (client, payee, lane) {
-                return Err(Wrong::OtherLane(at));
-            }
-            receipt
-                .check()
-                .map_err(|source| Wrong::Receipt { at, source })?;
-            totals.push((
-                *id,
-                receipt.total().ok_or(Wrong::Receipt {
-                    at,
-                    source: Invalid::TooMuch,
-                })?,
-            ));
+    /// How a payment relates to its lane, if everything in it can be paid.
+    fn next_step(&self, payment: &Opened) -> Result<Step, Wrong> {
+        let voucher = &payment.voucher;
+        let mut lane = self.lane_of(voucher)?;
+        let totals = totals_of(payment)?;
+        let is_ours = voucher.client == self.me;
+        if !is_ours && !self.received.contains_key(&voucher.client) {
+            lane = Lane::resumed(voucher, &totals);
         }
-        let resumed = is_unknown_client.then(|| Lane::resumed(&payment.voucher, &totals));
-        match resumed
-            .as_ref()
-            .unwrap_or(lane)
-            .step(&payment.voucher, &totals)?
-        {
-            Step::Same => Ok(None),
-            Step::Next(next, added) => {
+        let step = lane.step(voucher, &totals)?;
+        if let Step::Next(next, added) = &step {
+            // A client that was restored from a backup has tasks run again, and pays for that. So
+            // a payee refuses a seat or a unit only while their common history is unbroken.
+            if is_ours || (voucher.lane.0 == 0 && next.resumed_at().is_none()) {
+                let other = if is_ours {
+                    voucher.payee
+                } else {
+                    voucher.client
+                };
                 self.check_seats(other, payment)?;
                 self.check_units(other, payment)?;
-                Ok(Some((next, added)))
             }
+            self.check_room(payment, *added)?;
         }
+        Ok(step)
+    }
+
+    /// Checks that the books can take what a payment adds. Otherwise an absurd promise would be
+    /// stored, and the next start would refuse the journal.
+    fn check_room(&self, payment: &Opened, added: Credits) -> Result<(), Wrong> {
+        let promised = match self.debtor_of(payment) {
+            Debtor::Us => self.standing(&payment.voucher.payee).given,
+            Debtor::Them => self.standing(&payment.voucher.client).received,
+        };
+        if promised.0.saturating_add(added.0) > limits::BALANCE_MAX {
+            return Err(Refused::Overflow.into());
+        }
+        Ok(())
     }
 
     fn check_seats(&self, other: PeerId, payment: &Opened) -> Result<(), Wrong> {
@@ -599,10 +572,34 @@ impl Accounts {
     }
 }
 
-fn check_lanes(is_new: bool, lanes: usize) -> Result<(), Wrong> {
-    if is_new && lanes >= limits::LANES_PER_PEER_MAX {
-        Err(Wrong::TooManyLanes)
-    } else {
-        Ok(())
+/// Checks that the lane `number` is among those with a peer, or that there is room for it.
+fn check_lanes<T>(lanes: Option<&BTreeMap<u32, T>>, number: u32) -> Result<(), Wrong> {
+    match lanes {
+        Some(lanes)
+            if !lanes.contains_key(&number) && lanes.len() >= limits::LANES_PER_PEER_MAX =>
+        {
+            Err(Wrong::TooManyLanes)
+        }
+        _ => Ok(()),
     }
+}
+
+/// The id and the amount of each receipt of a payment, if all of them are valid.
+fn totals_of(payment: &Opened) -> Result<Vec<(ReceiptId, Credits)>, Wrong> {
+    let Voucher {
+        client,
+        payee,
+        lane,
+        ..
+    } = payment.voucher;
+    let mut totals = Vec::with_capacity(payment.receipts.len());
+    for (at, (id, receipt)) in payment.receipts.iter().enumerate() {
+        if (receipt.client, receipt.payee, receipt.lane) != (client, payee, lane) {
+            return Err(Wrong::OtherLane(at));
+        }
+        let wrong = |source| Wrong::Receipt { at, source };
+        receipt.check().map_err(wrong)?;
+        totals.push((*id, receipt.total().ok_or(wrong(Invalid::TooMuch))?));
+    }
+    Ok(totals)
 }

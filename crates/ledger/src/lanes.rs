@@ -141,9 +141,26 @@ impl Lane {
         Ok(Step::Next(next, added))
     }
 
-    /// The lane before this voucher, for a client whose accounts were closed. Its earlier sum is
-    /// the voucher's sum less these receipts. The client's word is enough, because it can only
-    /// promise more by it.
+    /// A payee's lane after a voucher whose earlier receipts it does not know.
+    pub fn at(voucher: &Voucher) -> Self {
+        Self {
+            cumulative: voucher.cumulative,
+            receipts: Frontier::default(),
+            resumed_at: Some(voucher.receipts_root),
+        }
+    }
+
+    /// A client's lane after a voucher of its own whose receipts it has lost. The voucher's root
+    /// stands for them as one leaf, so files of later receipts still verify.
+    pub fn caught_up(mut self, voucher: &Voucher) -> Self {
+        self.cumulative = voucher.cumulative;
+        self.receipts.push(voucher.receipts_root);
+        self
+    }
+
+    /// The lane before this voucher, for a client without accounts. Its earlier sum is the
+    /// voucher's sum less these receipts, and is not booked. Journals of earlier releases have such
+    /// payments.
     pub fn resumed(voucher: &Voucher, receipts: &[(ReceiptId, Credits)]) -> Self {
         let sum = receipts
             .iter()

@@ -69,6 +69,9 @@ pub enum Content {
     Spent { job: JobId, amount: Credits },
     /// The accounts with a peer were closed to make room for another's. Neither side owed anything.
     Forgotten(PeerId),
+    /// A voucher, by us or to us, that does not follow from the records before it: one side was
+    /// restored from a backup. Its lane continues at its sum. It may come without receipts.
+    CaughtUp(Payment),
 }
 
 /// Sealed receipts and the sealed voucher that pays them.
@@ -112,6 +115,7 @@ pub enum Entry {
     },
     Spent(JobId, Credits),
     Forgotten(PeerId),
+    CaughtUp(Opened),
 }
 
 /// A payment whose signatures were checked.
@@ -122,6 +126,15 @@ pub struct Opened {
 }
 
 impl Opened {
+    /// The sum of its receipts.
+    pub fn total(&self) -> Credits {
+        let totals = self
+            .receipts
+            .iter()
+            .filter_map(|(_, receipt)| receipt.total());
+        Credits(totals.fold(0, |sum, total| sum.saturating_add(total.0)))
+    }
+
     /// What its receipts for tasks pay.
     pub fn tasks(&self) -> impl Iterator<Item = &TaskCharge> {
         self.receipts
@@ -224,6 +237,7 @@ impl Record {
             },
             &Content::Spent { job, amount } => Entry::Spent(job, amount),
             &Content::Forgotten(peer) => Entry::Forgotten(peer),
+            Content::CaughtUp(payment) => Entry::CaughtUp(payment.open(open)?),
         })
     }
 }

@@ -23,7 +23,7 @@ use crate::{
 use alloc::{collections::BTreeSet, string::String, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::record::Content;
-use pocketmesh_types::{Acceptance, Hash, Instant, JobId, PeerId, Prefix, ServiceSet};
+use pocketmesh_types::{Acceptance, Hash, Instant, JobId, PeerId, Prefix, Service, ServiceSet};
 use pocketmesh_wire::{Key, Message, Verified, message::Bill};
 
 /// The interval after which an unacknowledged payment is sent again for the first time.
@@ -152,6 +152,9 @@ impl Peer {
     #[must_use]
     pub fn resume(&mut self, now: Instant) -> Vec<Effect> {
         self.context.now = now;
+        let running = self.jobs().iter().filter(|job| job.is_running());
+        let running = running.map(|job| job.id()).collect();
+        self.context.settlement.on_resumed(running);
         self.compute.resume(&mut self.context);
         self.context.take_effects()
     }
@@ -305,6 +308,9 @@ impl Peer {
 
     fn on_connected(&mut self, peer: PeerId, prefix: Option<Prefix>, services: ServiceSet) {
         self.context.mesh.on_connected(peer, prefix, services);
+        // Releases that announce no service are also older than catching up.
+        let is_strict = !self.context.mesh.knows(&peer, Service::Relay);
+        self.context.settlement.set_strict(peer, is_strict);
         if self.context.settlement.on_connected(peer) {
             self.retransmit_soon();
         }
@@ -314,6 +320,7 @@ impl Peer {
 
     fn on_disconnected(&mut self, peer: PeerId) {
         self.context.mesh.on_disconnected(&peer);
+        self.context.settlement.set_strict(peer, false);
         self.services.on_disconnected(&mut self.context, peer);
         self.clocks.forget(&peer);
         self.compute.on_disconnected(&mut self.context, peer);

@@ -10,6 +10,7 @@
 //! | `bookkeeper.rs` | the accounts, and payments that are being written to the journal |
 //! | `granted.rs` | as a client: what is due under the leases that it has granted |
 //! | `outgoing.rs` | as a client: payments that are not acknowledged yet |
+//! | `shown.rs` | as a client: whether payees hold what its journal says, or one side was restored |
 //! | `spent.rs` | as a client: what its jobs have cost |
 //! | `worker.rs` | as a worker: what is unpaid, and which payments match its results |
 //! | `priority.rs` | as a worker: whom it serves without payment, and who comes first |
@@ -22,6 +23,7 @@ mod granted;
 mod meters;
 mod outgoing;
 mod priority;
+mod shown;
 mod spent;
 mod worker;
 
@@ -49,6 +51,7 @@ use pocketmesh_types::{
     Bytes, Credits, Fuel, Instant, JobId, LeaseId, PeerId, Statement, Tariff, TaskIndex, limits,
 };
 use priority::Priorities;
+use shown::Shown;
 use spent::Spent;
 use worker::Worker;
 
@@ -91,6 +94,7 @@ pub struct State {
     bookkeeper: Bookkeeper,
     granted: Granted,
     outgoing: Outgoing,
+    shown: Shown,
     spent: Spent,
     worker: Worker,
     priorities: Priorities,
@@ -104,6 +108,7 @@ impl State {
             bookkeeper: Bookkeeper::new(me, driver),
             granted: Granted::default(),
             outgoing: Outgoing::default(),
+            shown: Shown::default(),
             spent: Spent::default(),
             worker: Worker::default(),
             priorities: Priorities::new(unpaid, allowances),
@@ -136,8 +141,22 @@ impl State {
         let mut unsettled = self.granted.take_unsettled();
         unsettled.append(&mut self.meters.take_unsettled());
         for worker in unsettled {
+            let mismatch = self
+                .shown
+                .take_mismatch(&self.bookkeeper, &self.outgoing, &worker);
+            if let Some(mismatch) = &mismatch {
+                // A voucher that we have lost may pay these debts. They go first, or else a crash
+                // could leave them in a journal that agrees with the payee.
+                self.granted.void_inherited(worker);
+                if mismatch.is_lost && mismatch.needs_lane {
+                    self.granted.bar_from_resumed_jobs(worker);
+                }
+            }
             for (job, void) in self.granted.take_void(worker) {
                 self.bookkeeper.forfeit(worker, job, &void);
+            }
+            if let Some(mismatch) = mismatch {
+                mismatch.resolve(&mut self.bookkeeper, &mut self.outgoing);
             }
             // One payment to each payee is on its way at a time.
             if !self.bookkeeper.is_paying(&worker) && !self.outgoing.is_paying(&worker) {
@@ -170,6 +189,11 @@ impl State {
         Ok(())
     }
 
+    /// The journal is replayed, and these jobs continue.
+    pub fn on_resumed(&mut self, jobs: BTreeSet<JobId>) {
+        self.granted.on_resumed(jobs);
+    }
+
     /// The records that replace all earlier ones. They describe the accounts, and payments for
     /// `jobs` but for no other jobs.
     ///
@@ -188,8 +212,16 @@ impl State {
     }
 
     /// Resends the payment that a reconnected peer may have missed. Returns whether there is one.
+    ///
+    /// A client also gets to see its newest voucher, in case it was restored from a backup.
     pub fn on_connected(&mut self, peer: PeerId) -> bool {
+        self.bookkeeper.send_newest_voucher(peer);
         self.outgoing.on_connected(&mut self.bookkeeper, peer)
+    }
+
+    /// Says whether a peer is connected and has a release that cannot catch up with a voucher.
+    pub fn set_strict(&mut self, peer: PeerId, is_strict: bool) {
+        self.shown.set_strict(peer, is_strict);
     }
 
     /// Handles the statements in a message from another peer. Their number and length were already
@@ -215,8 +247,8 @@ impl State {
             Ok(Statement::Voucher(voucher))
                 if statements.is_empty() && voucher.client == self.accounts().me() =>
             {
-                let bookkeeper = &mut self.bookkeeper;
-                if self.outgoing.on_own_voucher(bookkeeper, from, &voucher) {
+                if voucher.payee == from {
+                    self.shown.insert(voucher, last);
                     self.granted.mark_unsettled(from);
                 }
             }
@@ -334,6 +366,13 @@ impl State {
     pub fn on_accepted(&mut self, lease: &LeaseId, row: Row) {
         let accept = |payer: &mut Payer| payer.accept(row);
         self.granted.take_row(&self.bookkeeper, lease, row, accept);
+    }
+
+    /// Registers a result that was claimed beside another worker's before the restart. The journal
+    /// does not say which audits it waited for, so it waits for all of them: for the end of its job.
+    pub fn on_beside(&mut self, lease: &LeaseId, row: Row) {
+        let defer = |payer: &mut Payer| payer.defer(row);
+        self.granted.take_row(&self.bookkeeper, lease, row, defer);
     }
 
     /// Results of a window were drawn for audits. If `is_closed`, the window accepts no more

@@ -215,6 +215,7 @@ fn name(what: history::RowKind) -> &'static str {
         history::RowKind::WrittenOff => "written off",
         history::RowKind::Settled => "settled",
         history::RowKind::Forfeited => "forfeited",
+        history::RowKind::CaughtUp => "caught up",
     }
 }
 

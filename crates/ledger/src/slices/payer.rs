@@ -15,12 +15,13 @@ const WINDOWS_MAX: usize = 64;
 
 /// What one lease is owed, and when it is due.
 ///
-/// A result enters the payer in one of two ways:
+/// A result enters the payer in one of three ways:
 ///
 /// - [`accept`](Self::accept): the result was final at once. It is due with the next slice.
 /// - [`deliver`](Self::deliver): the result waits in a window. It is due when the audits drawn from
 ///   its part of the window have agreed ([`on_drawn`](Self::on_drawn),
 ///   [`on_agreed`](Self::on_agreed)) or the window is final ([`on_final`](Self::on_final)).
+/// - [`defer`](Self::defer): its window is unknown. It is due when the job has ended.
 ///
 /// [`next_due`](Self::next_due) returns one slice after another until nothing more is due. A
 /// returned slice counts as paid. If a claim of the worker is refuted, [`on_void`](Self::on_void)
@@ -31,6 +32,8 @@ pub struct Payer {
     tariff: Tariff,
     /// Final results that are not paid.
     accepted: BTreeMap<TaskIndex, Row>,
+    /// Results that wait for the end of the job.
+    deferred: BTreeMap<TaskIndex, Row>,
     due: Due,
     /// Windows with unpaid results or without a final verdict, oldest first.
     windows: VecDeque<Window>,
@@ -97,6 +100,7 @@ impl Payer {
             terms,
             tariff,
             accepted: BTreeMap::new(),
+            deferred: BTreeMap::new(),
             due: Due::default(),
             windows: VecDeque::new(),
             owed: Credits::default(),
@@ -111,6 +115,17 @@ impl Payer {
         if is_new {
             self.take(&row);
             self.accepted.insert(row.task, row);
+        }
+        is_new
+    }
+
+    /// Takes a result that may still turn out to be wrong, and has no window. Returns whether it was
+    /// taken.
+    pub fn defer(&mut self, row: Row) -> bool {
+        let is_new = row.is_possible() && !self.has(row.task);
+        if is_new {
+            self.take(&row);
+            self.deferred.insert(row.task, row);
         }
         is_new
     }
@@ -199,6 +214,7 @@ impl Payer {
 
     /// Records that the job was stopped. All results that are not void are due.
     pub fn on_stopped(&mut self) {
+        self.accepted.append(&mut self.deferred);
         self.windows
             .iter_mut()
             .for_each(|window| window.is_final = true);
@@ -222,6 +238,7 @@ impl Payer {
             .into_iter()
             .flat_map(|window| window.unpaid)
             .map(|(_, row)| row)
+            .chain(core::mem::take(&mut self.deferred).into_values())
             .collect();
         self.release(&void);
         void
@@ -239,6 +256,7 @@ impl Payer {
             !is_taken
         };
         self.accepted.retain(|_, row| is_left(row));
+        self.deferred.retain(|_, row| is_left(row));
         self.windows
             .iter_mut()
             .for_each(|window| window.unpaid.retain(|(_, row)| is_left(row)));
@@ -308,6 +326,7 @@ impl Payer {
     /// The number of unpaid results.
     pub fn unpaid(&self) -> usize {
         self.accepted.len()
+            + self.deferred.len()
             + self
                 .windows
                 .iter()
@@ -331,11 +350,12 @@ impl Payer {
             .iter()
             .any(|window| window.tasks.contains(task))
             || self.accepted.contains_key(&task)
+            || self.deferred.contains_key(&task)
     }
 
     /// Whether everything final is paid and no window is open.
     pub fn is_done(&self) -> bool {
-        self.windows.is_empty() && self.accepted.is_empty()
+        self.windows.is_empty() && self.accepted.is_empty() && self.deferred.is_empty()
     }
 
     fn find(&mut self, id: WindowId) -> Option<&mut Window> {

@@ -179,9 +179,9 @@ fn bad_record_of(error: OpenError) -> AuditError {
 
 fn count_statements(record: &Record) -> u64 {
     match &record.content {
-        record::Content::Paid(payment) | record::Content::Received(payment) => {
-            payment.receipts.len() as u64 + 1
-        }
+        record::Content::Paid(payment)
+        | record::Content::Received(payment)
+        | record::Content::CaughtUp(payment) => payment.receipts.len() as u64 + 1,
         record::Content::Acknowledged(_) => 1,
         // One signature covers a whole checkpoint. It is counted there.
         _ => 0,

@@ -30,6 +30,8 @@ pub enum RowKind {
     Settled,
     /// Results were voided, and will never be paid.
     Forfeited,
+    /// Payments whose receipts are lost, because one side was restored from a backup.
+    CaughtUp,
 }
 
 /// One row of the history.
@@ -117,8 +119,12 @@ pub fn visit(home: &Home, mut show: impl FnMut(Row)) -> Result<u64, ReadError> {
                 newest = segment;
             }
             let entry = record.open(&open_sealed)?;
+            let added = match &entry {
+                Entry::CaughtUp(payment) => accounts.check_catch_up(payment)?,
+                _ => Credits::default(),
+            };
             accounts.apply(&entry)?;
-            rows(sequence, at, &entry, &accounts)
+            rows(sequence, at, &entry, added, &accounts)
                 .into_iter()
                 .for_each(&mut show);
             Ok(())
@@ -151,7 +157,8 @@ fn with_charge(row: Row, charge: &Charge) -> Row {
     }
 }
 
-fn rows(record: u64, at: UnixTime, entry: &Entry, accounts: &Accounts) -> Vec<Row> {
+/// The rows of an entry that was applied. If a lane has caught up, `added` says by how much.
+fn rows(record: u64, at: UnixTime, entry: &Entry, added: Credits, accounts: &Accounts) -> Vec<Row> {
     let row = |what, peer, amount| {
         let Standing {
             owes_us,
@@ -160,7 +167,7 @@ fn rows(record: u64, at: UnixTime, entry: &Entry, accounts: &Accounts) -> Vec<Ro
         } = accounts.standing(&peer);
         Row::new(record, at, what, peer, amount, owes_us, owed_by_us)
     };
-    let of_payment = |what, peer, payment: &Opened| {
+    let of_payment = |what, peer, payment: &Opened| -> Vec<Row> {
         let slice = |(id, receipt): &(ReceiptId, Receipt)| {
             let row = Row {
                 receipt: Some(*id),
@@ -174,6 +181,21 @@ fn rows(record: u64, at: UnixTime, entry: &Entry, accounts: &Accounts) -> Vec<Ro
     match entry {
         Entry::Paid(payment) => of_payment(RowKind::Paid, payment.voucher.payee, payment),
         Entry::Received(payment) => of_payment(RowKind::Received, payment.voucher.client, payment),
+        Entry::CaughtUp(payment) => {
+            let voucher = payment.voucher;
+            let is_ours = voucher.client == accounts.me();
+            let peer = if is_ours {
+                voucher.payee
+            } else {
+                voucher.client
+            };
+            let missing = added.checked_sub(payment.total()).unwrap_or_default();
+            let lost = Row {
+                lane: Some(voucher.lane),
+                ..row(RowKind::CaughtUp, peer, missing)
+            };
+            [vec![lost], of_payment(RowKind::Received, peer, payment)].concat()
+        }
         Entry::Acknowledged(ack) => {
             let lane = Some(ack.lane);
             vec![Row {

@@ -58,7 +58,7 @@ impl Reader {
         // The daemon checked the signatures before it wrote the record.
         let entry = record.record.open(&open_unchecked)?;
         match &entry {
-            Entry::Paid(payment) | Entry::Received(payment) => {
+            Entry::Paid(payment) | Entry::Received(payment) | Entry::CaughtUp(payment) => {
                 self.before_change(record.at);
                 self.on_payment(record.at, payment);
             }

@@ -55,11 +55,36 @@ impl Warnings {
             } => {
                 let text = format!(
                     "{payee} has a voucher of ours for {theirs} credits on lane {}, but our \
-                     journal knows only of {ours}: the journal is an old copy. The difference is \
-                     still owed; restore the newest copy if there is one",
+                     journal knew only of {ours}: the journal is an old copy. The difference is \
+                     booked now, and payments continue",
                     lane.0
                 );
                 (None, text)
+            }
+            Event::CaughtUp { client, missing } if missing.0 == 0 => {
+                let text = format!(
+                    "{client} seems to have been restored from a backup; its payments continue"
+                );
+                (Some(client), text)
+            }
+            Event::CaughtUp { client, missing } => {
+                let text = format!(
+                    "{client} has promised {missing} credits for which our journal has no \
+                     receipts: its journal or ours is an old copy. The difference is booked now, \
+                     and payments continue"
+                );
+                (Some(client), text)
+            }
+            Event::LaneLeft { payee, next } => {
+                let then = match next {
+                    Some(lane) => format!("payments continue on lane {}", lane.0),
+                    None => "it accepts no further payment until its owner upgrades it".into(),
+                };
+                let text = format!(
+                    "{payee} or this peer was restored from a backup, and its release cannot \
+                     catch up with our vouchers: {then}"
+                );
+                (Some(payee), text)
             }
         };
         self.warn(wall(), about, text);

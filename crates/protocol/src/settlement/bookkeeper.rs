@@ -51,6 +51,8 @@ struct Receiving {
     opened: Opened,
     /// As its client has signed it.
     voucher: Bytes,
+    /// If the lane catches up with it: what it adds beyond its receipts.
+    missing: Option<Credits>,
 }
 
 impl Bookkeeper {
@@ -76,7 +78,10 @@ impl Bookkeeper {
     pub(super) fn restore(&mut self, content: &Content, entry: &Entry) -> Result<(), Wrong> {
         self.accounts.apply(entry)?;
         match (content, entry) {
-            (Content::Received(payment), Entry::Received(Opened { voucher, .. })) => {
+            (Content::Received(payment), Entry::Received(Opened { voucher, .. }))
+            | (Content::CaughtUp(payment), Entry::CaughtUp(Opened { voucher, .. }))
+                if voucher.payee == self.accounts.me() =>
+            {
                 self.newest.insert(voucher.client, payment.voucher.clone());
             }
             (Content::Opening(opening), _) => {
@@ -169,12 +174,8 @@ impl Bookkeeper {
     /// Sets what we owe a payee beyond what the journal says: `unpaid`, and the payment that is
     /// being written.
     pub(super) fn set_owed_to(&mut self, payee: PeerId, unpaid: Credits) {
-        let receipts = self
-            .being_paid(&payee)
-            .into_iter()
-            .flat_map(|opened| &opened.receipts);
-        let storing = receipts.filter_map(|(_, receipt)| receipt.total());
-        let owed = storing.fold(unpaid.0, |sum, total| sum.saturating_add(total.0));
+        let storing = self.being_paid(&payee).map(Opened::total);
+        let owed = unpaid.0.saturating_add(storing.unwrap_or_default().0);
         self.accounts
             .set_under_way(payee, Debtor::Us, Credits(owed));
     }
@@ -342,16 +343,21 @@ impl Bookkeeper {
         true
     }
 
-    /// Has a client's payment written to the journal.
-    pub(super) fn receive(&mut self, payment: Payment, opened: Opened) {
+    /// Has a client's payment written to the journal. If its lane has to catch up with it,
+    /// `missing` is what it adds beyond its receipts.
+    pub(super) fn receive(&mut self, payment: Payment, opened: Opened, missing: Option<Credits>) {
         let voucher = payment.voucher.clone();
-        let id = self.store(Content::Received(payment));
+        let id = self.store(match missing {
+            Some(_) => Content::CaughtUp(payment),
+            None => Content::Received(payment),
+        });
         self.receiving.insert(
             opened.voucher.client,
             Receiving {
                 id,
                 opened,
                 voucher,
+                missing,
             },
         );
     }
@@ -369,11 +375,21 @@ impl Bookkeeper {
             .extract_if(.., |_, receiving| receiving.id == id)
             .next()?;
         let Receiving {
-            opened, voucher, ..
+            opened,
+            voucher,
+            missing,
+            ..
         } = receiving;
-        if let Err(wrong) = self.accounts.apply(&Entry::Received(opened.clone())) {
+        let entry = match missing {
+            Some(_) => Entry::CaughtUp(opened.clone()),
+            None => Entry::Received(opened.clone()),
+        };
+        if let Err(wrong) = self.accounts.apply(&entry) {
             self.refuse(client, wrong.into());
             return None;
+        }
+        if let Some(missing) = missing {
+            self.emit(Effect::Notify(Event::CaughtUp { client, missing }));
         }
         self.newest.insert(client, voucher);
         Some(opened)

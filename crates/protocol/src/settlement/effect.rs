@@ -49,15 +49,28 @@ pub enum Event {
     /// We have left the payee of a service.
     Overbilled(Overbilled),
     /// A payee holds a voucher of ours that is missing from our journal, because somebody restored
-    /// an older copy of it. We continue on another lane.
+    /// an older copy of it. We have booked the difference.
     Behind {
         payee: PeerId,
-        /// The lane that we abandon.
         lane: Lane,
         /// The sum that our journal says we have promised.
         ours: Credits,
         /// The sum that we have really promised.
         theirs: Credits,
+    },
+    /// A client's voucher did not follow from our journal, because one of us was restored from a
+    /// backup. We have accepted its sum.
+    CaughtUp {
+        client: PeerId,
+        /// The part of that sum for which we have no receipts.
+        missing: Credits,
+    },
+    /// A payee of an earlier release cannot follow our lane, because one of us was restored from a
+    /// backup.
+    LaneLeft {
+        payee: PeerId,
+        /// The lane on which we continue. `None` if the payee accepts no further one.
+        next: Option<Lane>,
     },
 }
 

@@ -26,6 +26,9 @@ pub(super) struct Granted {
     unsettled: BTreeSet<PeerId>,
     /// Our own jobs that have ended and still have payments due.
     closing: BTreeSet<JobId>,
+    /// The jobs that were running before this start, each with the workers that cannot be paid for
+    /// it.
+    resumed: BTreeMap<JobId, BTreeSet<PeerId>>,
 }
 
 /// A lease that we have granted.
@@ -39,6 +42,8 @@ struct Paying {
     payer: Payer,
     /// Void seats that the journal does not yet record as forfeited.
     void: BTreeSet<TaskIndex>,
+    /// Whether it was granted before this start.
+    is_inherited: bool,
 }
 
 /// The leases of a job, either of one worker or of all.
@@ -69,6 +74,7 @@ impl Granted {
             fee,
             payer: Payer::new(terms, tariff),
             void: BTreeSet::new(),
+            is_inherited: false,
         };
         self.leases.entry(lease).or_insert_with(paying);
     }
@@ -105,6 +111,10 @@ impl Granted {
                 && (paying.void.contains(&row.task) || paying.payer.has(row.task))
         };
         if bookkeeper.is_seat_taken(&worker, job, row.task)
+            || self
+                .resumed
+                .get(&job)
+                .is_some_and(|barred| barred.contains(&worker))
             || self.leases.values().any(is_due_or_void)
         {
             return;
@@ -148,6 +158,35 @@ impl Granted {
         }
         self.subtract_cost(job, void);
         self.unsettled.insert(worker);
+    }
+
+    pub(super) fn on_resumed(&mut self, jobs: BTreeSet<JobId>) {
+        self.resumed = jobs.into_iter().map(|job| (job, BTreeSet::new())).collect();
+        for paying in self.leases.values_mut() {
+            paying.is_inherited = true;
+        }
+    }
+
+    /// Voids all that the journal said we owe a worker when this peer started.
+    pub(super) fn void_inherited(&mut self, worker: PeerId) {
+        let leases = self.leases.values_mut();
+        for paying in leases.filter(|paying| paying.worker == worker && paying.is_inherited) {
+            for row in paying.payer.on_taken(&[(0, TaskIndex::MAX)]) {
+                paying.void.insert(row.task);
+                if let Some(cost) = self.costs.get_mut(&paying.job) {
+                    cost.0 = cost.0.saturating_sub(paying.tariff.bound(row.work()).0);
+                }
+            }
+        }
+    }
+
+    /// Pays a worker nothing more for the jobs that were running before this start. It remembers
+    /// paid seats that we have lost. Its release would refuse a payment that names one of them, and
+    /// with it all later payments.
+    pub(super) fn bar_from_resumed_jobs(&mut self, worker: PeerId) {
+        for barred in self.resumed.values_mut() {
+            barred.insert(worker);
+        }
     }
 
     /// Nothing more will be delivered for a job. `is_closed` says whether the journal has closed it
@@ -345,6 +384,7 @@ impl Granted {
 
     fn close(&mut self, job: JobId) {
         self.costs.remove(&job);
+        self.resumed.remove(&job);
         self.leases.retain(|_, paying| paying.job != job);
     }
 }

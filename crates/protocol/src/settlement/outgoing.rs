@@ -3,7 +3,7 @@
 //! Functions without a comment here are documented in [`State`](super::State), under the same
 //! names.
 
-use super::{Effect, Event, bookkeeper::Bookkeeper};
+use super::{Effect, bookkeeper::Bookkeeper};
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_ledger::record::{Content, Entry, Open, Opened, Payment, Unreadable};
 use pocketmesh_types::{Bytes, Lane, LeaseId, PaymentAck, PeerId, Voucher};
@@ -108,6 +108,8 @@ impl Outgoing {
         match (content, entry) {
             (Content::Paid(payment), Entry::Paid(opened)) => self.await_ack(payment, opened),
             (_, Entry::Acknowledged(ack)) => self.on_ack(ack),
+            // A voucher to us names ourselves as its payee, and so changes no lane in use.
+            (_, Entry::CaughtUp(opened)) => self.on_caught_up(&opened.voucher),
             (Content::Opening(opening), _) => {
                 if let Some(lane) = opening.given.iter().map(|state| state.lane).max() {
                     self.lanes.insert(opening.peer, Lane(lane));
@@ -173,34 +175,18 @@ impl Outgoing {
         }
     }
 
-    /// A payee shows us a voucher of our own. If its sum is higher than the journal knows, the
-    /// journal is an old copy. We then continue on a new lane, because no voucher on the old one
-    /// would be valid. Returns whether we do.
-    pub(super) fn on_own_voucher(
-        &mut self,
-        bookkeeper: &mut Bookkeeper,
-        from: PeerId,
-        voucher: &Voucher,
-    ) -> bool {
-        let Voucher {
-            payee,
-            lane,
-            cumulative: theirs,
-            ..
-        } = *voucher;
-        let ours = bookkeeper.accounts().given(&payee, lane).0.cumulative();
-        let is_in_use = self.lane(&payee) == lane;
-        if payee != from || theirs <= ours || !is_in_use {
-            return false;
+    /// Our lane has caught up with a voucher. That covers the payment under way, unless this is on
+    /// a later lane.
+    pub(super) fn on_caught_up(&mut self, voucher: &Voucher) {
+        if voucher.lane >= self.lane(&voucher.payee) {
+            self.move_to(voucher.payee, voucher.lane);
         }
-        self.lanes.insert(payee, Lane(lane.0.saturating_add(1)));
+    }
+
+    /// Continues on this lane. The payment under way is neither resent nor repeated there: its
+    /// voucher stays valid.
+    pub(super) fn move_to(&mut self, payee: PeerId, lane: Lane) {
+        self.lanes.insert(payee, lane);
         self.sent.remove(&payee);
-        bookkeeper.emit(Effect::Notify(Event::Behind {
-            payee,
-            lane,
-            ours,
-            theirs,
-        }));
-        true
     }
 }

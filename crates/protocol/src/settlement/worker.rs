@@ -6,6 +6,7 @@
 use super::{Effect, Event, Refusal, bookkeeper::Bookkeeper, meters::Meters, priority::Priorities};
 use alloc::collections::BTreeMap;
 use pocketmesh_ledger::{
+    Accounts,
     accounts::{Applied, Wrong},
     books::Refused,
     lanes::Broken,
@@ -102,6 +103,23 @@ fn first_work(fuel_max: Fuel) -> Work {
         fuel: FUEL_AT_FIRST.min(fuel_max),
         bytes: BYTES_AT_FIRST,
     }
+}
+
+/// Checks a payment that does not follow from its lane. Returns what it adds beyond its receipts.
+///
+/// A voucher may be the highest of its lane, and still add less than its receipts say. Then its sum
+/// counts, and its receipts are removed: they pay for nothing.
+fn check_skipping(
+    accounts: &Accounts,
+    payment: &mut Payment,
+    opened: &mut Opened,
+) -> Result<Credits, Wrong> {
+    if let Err(Wrong::Voucher(Broken::Sum { .. })) = accounts.check_catch_up(opened) {
+        payment.receipts.clear();
+        opened.receipts.clear();
+    }
+    let added = accounts.check_catch_up(opened)?;
+    Ok(added.checked_sub(opened.total()).unwrap_or_default())
 }
 
 impl Earning {
@@ -342,36 +360,44 @@ impl Worker {
             || self.small_payments.take(client, 1, now)
     }
 
-    /// Handles a payment from a client. If it follows from those before it and matches the
-    /// delivered results, it is written to the journal.
+    /// Handles a payment from a client. If it follows from those before it, or promises more than
+    /// they do, and matches the delivered results, it is written to the journal.
     pub(super) fn on_payment(
         &mut self,
         bookkeeper: &mut Bookkeeper,
         meters: &Meters,
         from: PeerId,
-        payment: Payment,
+        mut payment: Payment,
         now: Instant,
         open: &impl Open,
     ) {
-        let opened = match payment.open(open) {
+        let mut opened = match payment.open(open) {
             Ok(opened) => opened,
             Err(unreadable) => return bookkeeper.refuse(from, unreadable.into()),
         };
         if opened.voucher.client != from {
             return bookkeeper.refuse(from, Refusal::Sender);
         }
-        match bookkeeper.accounts().check_payment(&opened) {
-            // The client has missed our acknowledgement.
-            Ok(Applied::Before) => return bookkeeper.acknowledge(&opened),
-            Ok(Applied::Now) => {}
+        let accounts = bookkeeper.accounts();
+        let checked = if accounts.skips(&opened) {
+            check_skipping(accounts, &mut payment, &mut opened).map(Some)
+        } else {
+            match accounts.check_payment(&opened) {
+                // The client has missed our acknowledgement.
+                Ok(Applied::Before) => return bookkeeper.acknowledge(&opened),
+                checked => checked.map(|_| None),
+            }
+        };
+        let missing = match checked {
+            Ok(missing) => missing,
             Err(wrong) => {
                 // The client's journal may be an older copy: our newest voucher of it proves that.
-                if let Wrong::Voucher(Broken::NotMonotone { .. }) = wrong {
+                if let Wrong::Voucher(Broken::NotMonotone { .. } | Broken::Sum { .. }) = wrong {
                     bookkeeper.send_newest_voucher(from);
                 }
                 return bookkeeper.refuse(from, wrong.into());
             }
-        }
+        };
         // The client has resent this payment while it is still being written.
         if bookkeeper.is_receiving(&from) || !self.is_for_our_work(bookkeeper, from, &opened) {
             return;
@@ -396,7 +422,7 @@ impl Worker {
         if !bookkeeper.make_room_for(from) {
             return bookkeeper.refuse(from, Wrong::Books(Refused::TooManyPeers).into());
         }
-        bookkeeper.receive(payment, opened);
+        bookkeeper.receive(payment, opened, missing);
     }
 
     /// Whether every receipt matches the results that we have delivered. Receipts of leases that

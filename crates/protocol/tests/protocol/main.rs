@@ -24,6 +24,7 @@ mod peer;
 mod records;
 mod reduction;
 mod releasing;
+mod restoring;
 mod settlement;
 mod sharing;
 mod standing;

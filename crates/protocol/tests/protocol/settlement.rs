@@ -1,6 +1,8 @@
 //! Both halves of settlement together, over a network that loses, repeats and reorders messages,
 //! with slow disks and crashes. specs/settlement.md.
 
+mod pretending;
+
 use crate::world::sealing::{open, seal};
 use pocketmesh_ledger::{
     Audit, Record,
@@ -474,7 +476,7 @@ fn accounts_agree_and_pass_an_audit_after_crashes_on_either_side() {
 }
 
 #[test]
-fn a_client_with_an_old_journal_learns_so_and_continues_on_another_lane() {
+fn a_client_with_an_old_journal_continues_on_another_lane_with_a_strict_payee() {
     let mut world = World::new(1);
     let (first, job) = names(0);
     world.lease(first, job);
@@ -492,6 +494,7 @@ fn a_client_with_an_old_journal_learns_so_and_continues_on_another_lane() {
     let client = world.node(CLIENT);
     client.disk = copy;
     client.crash();
+    client.state.set_strict(WORKER, true);
     let (third, job) = names(2);
     world.lease(third, job);
     world.settle();
@@ -1025,13 +1028,13 @@ fn clients_that_paid_once_make_room_for_new_ones_and_large_debtors_stay() {
     );
     assert_eq!(
         pay(node, friend, cost([1]), 2),
-        cost([2]),
-        "it continues on its lane, and pays again"
+        cost([1, 2]),
+        "it continues on its lane, and owes all that it has promised"
     );
     node.crash();
     assert_eq!(
         (owed(node, debtor), owed(node, friend)),
-        (cost([500]), cost([2])),
+        (cost([500]), cost([1, 2])),
         "a restart gives the same accounts"
     );
 }

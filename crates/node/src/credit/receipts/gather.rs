@@ -53,6 +53,7 @@ pub fn gather(home: &Home, job: JobId) -> Result<Vec<u8>, GatherError> {
         match &found.record.content {
             Content::Opening(opening) => gathered.take_opening(opening)?,
             Content::Paid(payment) => gathered.take_payment(job, payment, None)?,
+            Content::CaughtUp(payment) => gathered.take_lost(payment)?,
             Content::Acknowledged(sealed) => gathered.take_ack(sealed)?,
             _ => {}
         }
@@ -94,6 +95,14 @@ impl Gathered {
             self.lanes
                 .insert((opening.peer, Lane(state.lane)), frontier);
         }
+        Ok(())
+    }
+
+    /// The root of a voucher that a payee has shown us stands for the receipts that we had lost.
+    fn take_lost(&mut self, payment: &record::Payment) -> Result<(), record::Unreadable> {
+        let voucher = payment.open(&open_unchecked)?.voucher;
+        let frontier = self.lanes.entry((voucher.payee, voucher.lane)).or_default();
+        frontier.push(voucher.receipts_root);
         Ok(())
     }
 

@@ -387,7 +387,8 @@ impl Finals<'_> {
                 Some((window, owner)) if owner == *worker => {
                     context.settlement.on_delivered(lease, window.0, row);
                 }
-                _ => context.settlement.on_accepted(lease, row),
+                Some(_) => context.settlement.on_beside(lease, row),
+                None => context.settlement.on_accepted(lease, row),
             }
         }
     }

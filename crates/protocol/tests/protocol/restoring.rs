@@ -1,0 +1,204 @@
+//! Whole peers that return to an earlier state of their disks. specs/settlement.md §8.
+
+use crate::{
+    auditing::{audited_by, fast_mesh},
+    world::{World, id_of, job, millis, sealing, seconds},
+};
+use pocketmesh_ledger::{self as ledger, Audit, Entry, record::Content};
+use pocketmesh_protocol::{End, Inputs, Record, compute};
+use pocketmesh_types::{Auditors, JobId, PeerId, ServiceSet, limits};
+
+/// The disk of a peer at one moment.
+struct Backup(PeerId, Vec<Record>, Vec<ledger::Record>);
+
+impl Backup {
+    fn of(world: &World, peer: PeerId) -> Self {
+        let host = world.host(peer);
+        Self(peer, host.disk.clone(), host.credit.clone())
+    }
+
+    fn restore(&self, world: &mut World) {
+        let neighbours = world.neighbours(self.0);
+        world.kill(self.0);
+        let host = world.host_mut(self.0);
+        host.disk.clone_from(&self.1);
+        host.credit.clone_from(&self.2);
+        world.start(self.0);
+        for other in neighbours {
+            world.connect(self.0, other);
+        }
+    }
+}
+
+/// A client and its only worker.
+struct Pair {
+    world: World,
+    client: PeerId,
+    worker: PeerId,
+    jobs: u32,
+}
+
+impl Pair {
+    fn new() -> Self {
+        let (world, client, workers) = fast_mesh(1, 1, &[]);
+        Self {
+            world,
+            client,
+            worker: workers[0],
+            jobs: 0,
+        }
+    }
+
+    fn submit(&mut self, tasks: u32) -> JobId {
+        self.jobs += 1;
+        let job = job(&format!("job {}", self.jobs), tasks, 1);
+        self.world.submit(self.client, &job, Inputs::None)
+    }
+
+    /// Waits for less time than a worker would wait for a payment.
+    fn finish(&mut self, job: JobId) {
+        assert_eq!(
+            self.world.finish(self.client, job, seconds(50)),
+            End::Complete
+        );
+        self.world.run_for(seconds(5));
+    }
+
+    /// Runs a job, and checks that the worker has receipts for all of it.
+    fn work(&mut self) {
+        let job = self.submit(20);
+        self.finish(job);
+        assert_eq!(seats_paid(&self.world, self.worker, job), 20);
+    }
+
+    fn assert_agreed(&self) {
+        let (given, received) = self.world.paid(self.client, self.worker);
+        assert_eq!(given, received);
+        for peer in [self.client, self.worker] {
+            let mut audit = Audit::new(peer);
+            for (sequence, record) in (0..).zip(&self.world.host(peer).credit) {
+                audit.take(sequence, record, &sealing::open).unwrap();
+            }
+        }
+    }
+}
+
+/// The seats of a job for which a peer's journal has receipts.
+fn seats_paid(world: &World, peer: PeerId, job: JobId) -> u64 {
+    let seats = |record: &ledger::Record| match record.open(&sealing::open).unwrap() {
+        Entry::Paid(opened) | Entry::Received(opened) | Entry::CaughtUp(opened) => {
+            let charges = opened.tasks().filter(|charge| charge.job == job);
+            charges.map(|charge| charge.count()).sum()
+        }
+        _ => 0,
+    };
+    world.host(peer).credit.iter().map(seats).sum()
+}
+
+#[test]
+fn either_side_or_both_are_restored_more_often_than_there_are_lanes() {
+    for jobs_before in [0, 1] {
+        for sides in [&[0][..], &[1], &[0, 1]] {
+            let mut pair = Pair::new();
+            let backups = [pair.client, pair.worker].map(|peer| {
+                (0..jobs_before).for_each(|_| pair.work());
+                Backup::of(&pair.world, peer)
+            });
+            pair.work();
+            for _ in 0..=limits::LANES_PER_PEER_MAX {
+                sides
+                    .iter()
+                    .for_each(|&side| backups[side].restore(&mut pair.world));
+                pair.work();
+                pair.assert_agreed();
+            }
+        }
+    }
+}
+
+#[test]
+fn a_client_that_is_restored_into_a_running_job_pays_each_execution_once_at_most() {
+    for records in [4, 9, 14, 25] {
+        let mut pair = Pair::new();
+        let job = pair.submit(600);
+        let end = pair.world.now() + seconds(50);
+        let client = pair.client;
+        assert!(
+            pair.world
+                .run_until(end, |world| world.stored(client) >= records)
+        );
+        let backup = Backup::of(&pair.world, client);
+        pair.finish(job);
+        for _ in 0..2 {
+            backup.restore(&mut pair.world);
+            pair.finish(job);
+            pair.assert_agreed();
+            let executions: u32 = pair.world.executions("job 1").values().sum();
+            assert_eq!(
+                seats_paid(&pair.world, pair.worker, job),
+                u64::from(executions)
+            );
+        }
+    }
+}
+
+#[test]
+fn a_payee_of_an_earlier_release_never_has_to_catch_up() {
+    for restores_client in [true, false] {
+        let mut pair = Pair::new();
+        let Pair { client, worker, .. } = pair;
+        pair.world.node_mut(worker).services = ServiceSet::default();
+        pair.world.restart(worker, millis(1));
+        pair.work();
+        let backup = Backup::of(&pair.world, if restores_client { client } else { worker });
+        pair.work();
+        for _ in 1..limits::LANES_PER_PEER_MAX {
+            backup.restore(&mut pair.world);
+            pair.work();
+            let mut records = pair.world.host(worker).credit.iter();
+            assert!(records.all(|record| matches!(record.content, Content::Received(_))));
+        }
+    }
+}
+
+#[test]
+fn such_a_payee_gets_no_second_receipt_for_a_seat_and_is_paid_for_the_next_job() {
+    let mut pair = Pair::new();
+    pair.world.node_mut(pair.worker).services = ServiceSet::default();
+    pair.world.restart(pair.worker, millis(1));
+    let job = pair.submit(20);
+    let end = pair.world.now() + seconds(50);
+    let client = pair.client;
+    assert!(pair.world.run_until(end, |world| world.stored(client) > 0));
+    let backup = Backup::of(&pair.world, client);
+    pair.finish(job);
+    backup.restore(&mut pair.world);
+    pair.finish(job);
+    assert_eq!(seats_paid(&pair.world, pair.worker, job), 20);
+    pair.work();
+}
+
+#[test]
+fn after_a_restart_a_claim_beside_another_waits_for_the_audits() {
+    let (mut world, client, _) = fast_mesh(6, 4, &[]);
+    // Slow audits, so that the job gets second seats, and its results stay held.
+    world.node_mut(client).speed = seconds(2);
+    let job = audited_by(Auditors::Auto, "beside", 400);
+    let id = id_of(&job);
+    world.submit(client, &job, Inputs::None);
+    let is_beside = |record: &compute::Record| {
+        matches!(record, compute::Record::Delivered { tasks, .. }
+            if tasks.iter().any(|task| task.workers.len() > 1))
+    };
+    let end = world.now() + seconds(60);
+    assert!(world.run_until(end, |world| world.records(client).any(is_beside)));
+    let before = seats_paid(&world, client, id);
+    world.restart(client, millis(1));
+    world.run_for(millis(500));
+    assert_eq!(seats_paid(&world, client, id), before);
+    assert_eq!(world.finish(client, id, seconds(600)), End::Complete);
+    world.run_for(seconds(20));
+    let finals = world.finals(client, id);
+    let seats: usize = finals.values().map(|task| task.workers.len()).sum();
+    assert!(seats_paid(&world, client, id) >= seats as u64);
+}

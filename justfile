@@ -71,6 +71,10 @@ real *args:
 simulations:
     cargo test --release --locked -p pocketmesh-sim --test sim -- --ignored
 
+# A thousand restores from backups in the simulator, of clients and of payees. A minute.
+restores:
+    cargo test --locked --test sim -- --ignored --nocapture a_thousand_restores
+
 # Ten thousand generated modules, compiled and interpreted: a few minutes.
 generated:
     cargo test --release --locked --test sandbox -- --ignored generated

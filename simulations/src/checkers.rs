@@ -15,6 +15,7 @@ pub mod paid_once;
 pub mod payment;
 pub mod queues;
 pub mod reductions;
+pub mod restores;
 pub mod seats;
 pub mod secrecy;
 pub mod service;
@@ -121,6 +122,7 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(payment::Payment::default()),
         Box::new(queues::Queues::default()),
         Box::new(reductions::Reductions::default()),
+        Box::new(restores::Restores::default()),
         Box::new(seats::Seats),
         Box::new(secrecy::Secrecy::default()),
         Box::new(service::Service::default()),

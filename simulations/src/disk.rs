@@ -96,6 +96,7 @@ impl World {
         match record.content {
             Content::Paid(_) => self.plant == Some(Plant::PaymentsLost),
             Content::Received(_) => self.plant == Some(Plant::ReceiptsLost),
+            Content::Forfeited { .. } => self.plant == Some(Plant::ForfeitsLost),
             _ => false,
         }
     }

@@ -9,7 +9,7 @@ use pocketmesh_protocol::{
     compute::{Record, verification::windows::WindowId},
 };
 use pocketmesh_types::{JobId, PeerId, TaskIndex};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A window that is neither final nor void.
 #[derive(Debug, Clone, Default)]
@@ -70,6 +70,11 @@ impl Journal {
             }
             _ => None,
         }
+    }
+
+    /// Forgets the windows of these jobs.
+    pub fn forget(&mut self, jobs: &BTreeSet<JobId>) {
+        self.windows.retain(|job, _| !jobs.contains(job));
     }
 
     /// How many results a window holds.

@@ -9,6 +9,7 @@
 //! how long a run took.
 
 pub mod attack;
+pub mod backups;
 pub mod blobs;
 pub mod checkers;
 pub mod compare;

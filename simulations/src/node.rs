@@ -1,5 +1,6 @@
 //! What a scenario knows about one peer, beside the engine's [`Host`](crate::engine::host::Host).
 
+use crate::backups::Backup;
 use pocketmesh_types::BlobId;
 use std::collections::BTreeSet;
 
@@ -18,4 +19,6 @@ pub struct Node {
     pub delivered: u64,
     /// Whether churn keeps it away.
     pub away: bool,
+    /// Copies of its disk, the oldest first.
+    pub backups: Vec<Backup>,
 }

@@ -88,6 +88,10 @@ plants! {
         "a restarted peer forgets what it has paid, and on which lane";
     ReceiptsLost, "receipts-lost", found_by: "exposure",
         "a payee is told that a payment is stored, but it never reaches the disk";
+    VouchersUnshown, "vouchers-unshown", found_by: "restores",
+        "payees do not show clients their newest vouchers";
+    ForfeitsLost, "forfeits-lost", found_by: "restores",
+        "a restored client voids the debts of its backup, but that never reaches the disk";
     CreditIgnored, "credit-ignored", found_by: "service",
         "peers allow everybody any debt";
     RefusedConfirmed, "refused-confirmed", found_by: "meters",

@@ -406,6 +406,8 @@ pub struct Faults {
     pub crash_per_record: f64,
     /// How many times per hour each peer crashes at other moments.
     pub crashes_per_hour: f64,
+    /// How many times per hour each peer is backed up, and as often restored from some backup.
+    pub restores_per_hour: f64,
     /// The longest time that a crashed peer is down.
     pub down_s: u64,
     /// How many times per hour each peer's wall clock jumps, and by how much at most in either

@@ -4,6 +4,7 @@
 use pocketmesh_protocol::{FinalTask, Peer, Record, compute, fleet, settlement::Agreement};
 use pocketmesh_types::{JobId, PeerId, Service, TaskIndex};
 use pocketmesh_wire::Message;
+use std::collections::BTreeSet;
 
 /// Something that happened.
 #[derive(Debug)]
@@ -41,6 +42,14 @@ pub enum Observation<'a> {
         at: u32,
         job: JobId,
         tasks: &'a [FinalTask],
+    },
+    /// A peer's disk is replaced by a backup. Checkers forget what was on it, and then see each
+    /// record of the backup as if it were stored.
+    Restored {
+        at: u32,
+        name: PeerId,
+        /// All jobs that were ever submitted to it.
+        jobs: &'a BTreeSet<JobId>,
     },
     /// A peer starts with this on its disk.
     Started {

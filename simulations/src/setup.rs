@@ -117,6 +117,8 @@ impl World {
             .iter()
             .any(|who| who.behaviour == Behaviour::Copier);
         self.truth.debt_limit = self.plan.provide.debt_limit();
+        let mut phases = self.plan.phases.iter();
+        self.truth.has_restores = phases.any(|phase| phase.faults.restores_per_hour > 0.0);
         self.truth.arch_fault = self
             .plan
             .phases
@@ -275,6 +277,10 @@ impl World {
         self.schedule_random(
             faults.crashes_per_hour * peers,
             Scheduled::RandomCrash { phase },
+        );
+        self.schedule_random(
+            2.0 * faults.restores_per_hour * peers,
+            Scheduled::BackUpOrRestore { phase },
         );
     }
 

@@ -69,6 +69,8 @@ pub struct Truth {
     pub arch_fault: f64,
     /// The debt up to which a requester is served like everybody else, if the scenario sets it.
     pub debt_limit: Option<Credits>,
+    /// Whether peers are restored from backups.
+    pub has_restores: bool,
 }
 
 /// The identity of a peer. Its last four bytes are the peer's index.

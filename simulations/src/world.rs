@@ -5,6 +5,7 @@
 
 use crate::{
     attack::{Clique, Wiretap},
+    backups,
     checkers::Checkers,
     engine::{self, Core, Event, Model, SECOND, State, host::Boot, network},
     journal::Journal,
@@ -104,6 +105,10 @@ pub enum Scheduled {
     },
     /// Some peer crashes.
     RandomCrash {
+        phase: u32,
+    },
+    /// Some peer is backed up, or restored.
+    BackUpOrRestore {
         phase: u32,
     },
     /// Checkers inspect a few peers, and the meter starts a new second.
@@ -212,6 +217,11 @@ impl Model for World {
             Effect::Pay { voucher, .. } if self.plant == Some(Plant::Overpays) => {
                 voucher.cumulative = Credits(voucher.cumulative.0 * 2);
             }
+            Effect::Send { to, message, .. }
+                if self.plant == Some(Plant::VouchersUnshown) && backups::is_shown(to, message) =>
+            {
+                return None;
+            }
             Effect::Compute(compute::Effect::Cancel(run))
                 if self.plant == Some(Plant::RunsPileUp) =>
             {
@@ -266,6 +276,7 @@ impl Model for World {
             Scheduled::ClockJump { phase } => self.clock_jump(phase),
             Scheduled::ClockCorrection { at } => self.set_clock(at, 0),
             Scheduled::RandomCrash { phase } => self.crash_random_peer(phase),
+            Scheduled::BackUpOrRestore { phase } => self.back_up_or_restore(phase),
             Scheduled::Sample => self.sample(),
             Scheduled::Relay => relays::carry(self),
             _ => {}

@@ -8,17 +8,17 @@ use crate::{
     seen::Observation,
     truth::{Truth, index_of},
 };
-use pocketmesh_ledger::{Accounts, Record};
-use pocketmesh_types::PeerId;
-use std::collections::{BTreeMap, BTreeSet};
+use pocketmesh_ledger::{Accounts, Entry, Record};
+use pocketmesh_types::{Credits, PeerId};
+use std::collections::BTreeMap;
 
 /// The accounts of all peers, as their disks have them.
 #[derive(Debug, Default)]
 pub struct Books {
     accounts: BTreeMap<u32, Accounts>,
     names: BTreeMap<u32, PeerId>,
-    /// Client and worker of each payment.
-    pairs: BTreeSet<(PeerId, PeerId)>,
+    /// Client and worker of each payment, with the most that the client's accounts ever showed.
+    pairs: BTreeMap<(PeerId, PeerId), Credits>,
     records: u64,
     /// What was promised but had not arrived at the end.
     under_way: u128,
@@ -49,23 +49,22 @@ impl Books {
                 format!("peer {at} stored a credit record that contradicts earlier ones: {wrong}")
             });
         }
-        let me = accounts.me();
-        if let pocketmesh_ledger::Entry::Received(opened) = &entry {
-            let client = opened.voucher.client;
-            self.pairs.insert((client, me));
-            let received = accounts.standing(&client).received;
-            let payer = self.of(&client);
-            if payer.is_some_and(|payer| payer.standing(&me).given < received) {
-                violations.add(|| {
-                    format!(
-                        "peer {at} holds a larger promise of peer {} than was made",
-                        index_of(&client)
-                    )
-                });
-            }
-        }
-        if let pocketmesh_ledger::Entry::Paid(opened) = &entry {
-            self.pairs.insert((me, opened.voucher.payee));
+        let (Entry::Paid(opened) | Entry::Received(opened) | Entry::CaughtUp(opened)) = &entry
+        else {
+            return;
+        };
+        let client = opened.voucher.client;
+        let payee = opened.voucher.payee;
+        let promised = self.pairs.entry((client, payee)).or_default();
+        if client == accounts.me() {
+            *promised = accounts.standing(&payee).given.max(*promised);
+        } else if accounts.standing(&client).received > *promised {
+            violations.add(|| {
+                format!(
+                    "peer {at} holds a larger promise of peer {} than was made",
+                    index_of(&client)
+                )
+            });
         }
     }
 }
@@ -81,13 +80,16 @@ impl Checker for Books {
                 self.names.insert(*at, *name);
                 self.accounts.insert(*at, Accounts::for_audit(*name));
             }
+            Observation::Restored { at, name, .. } => {
+                self.accounts.insert(*at, Accounts::for_audit(*name));
+            }
             Observation::CreditStored { at, record } => self.on_disk(*at, record, violations),
             _ => {}
         }
     }
 
     fn end(&mut self, _: &Truth, violations: &mut Violations) {
-        for (client, worker) in &self.pairs {
+        for (client, worker) in self.pairs.keys() {
             let (Some(payer), Some(payee)) = (self.of(client), self.of(worker)) else {
                 continue;
             };

@@ -100,6 +100,9 @@ impl Checker for Budget {
         violations: &mut Violations,
     ) {
         match observation {
+            Observation::Restored { jobs, .. } => {
+                self.by_job.retain(|job, _| !jobs.contains(job));
+            }
             Observation::Sent {
                 to,
                 message: Message::Lease(_),

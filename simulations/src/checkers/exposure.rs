@@ -174,6 +174,10 @@ impl Checker for Exposure {
         violations: &mut Violations,
     ) {
         match observation {
+            Observation::Restored { jobs, .. } => {
+                self.held.retain(|job, _| !jobs.contains(job));
+                self.ahead.retain(|(job, _), _| !jobs.contains(job));
+            }
             Observation::Sent {
                 message: message @ Message::Lease(lease),
                 ..
@@ -187,7 +191,9 @@ impl Checker for Exposure {
                 ..
             } => self.on_claim(truth, *from, claim, violations),
             Observation::CreditStored { record, .. } => match &record.content {
-                Content::Received(payment) => self.on_received(payment),
+                Content::Received(payment) | Content::CaughtUp(payment) => {
+                    self.on_received(payment)
+                }
                 Content::Paid(payment) => self.on_paid(truth, payment, violations),
                 _ => {}
             },

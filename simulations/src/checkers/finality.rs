@@ -36,6 +36,9 @@ impl Checker for Finality {
         violations: &mut Violations,
     ) {
         match observation {
+            Observation::Restored { jobs, .. } => {
+                self.jobs.retain(|job, _| !jobs.contains(job));
+            }
             Observation::Final { at, job, tasks } => {
                 let (Some(facts), ends) = (truth.job(job), self.jobs.entry(*job).or_default())
                 else {

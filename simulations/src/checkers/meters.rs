@@ -68,6 +68,12 @@ impl Checker for Meters {
         violations: &mut Violations,
     ) {
         match *observation {
+            Observation::Restored { name, .. } => {
+                for (_, tab) in self.tabs.iter_mut().filter(|(of, _)| of.1 == name) {
+                    tab.paid = 0;
+                    tab.paid_until.clear();
+                }
+            }
             Observation::Served {
                 service,
                 payee,

@@ -73,6 +73,10 @@ impl Checker for PaidOnce {
         observation: &Observation<'_>,
         violations: &mut Violations,
     ) {
+        // `restores` judges what was paid before and after.
+        if let Observation::Restored { jobs, .. } = observation {
+            self.paid.retain(|(job, _), _| !jobs.contains(job));
+        }
         let Observation::CreditStored { record, .. } = observation else {
             return;
         };

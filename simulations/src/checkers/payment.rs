@@ -113,6 +113,9 @@ impl Checker for Payment {
         violations: &mut Violations,
     ) {
         match observation {
+            Observation::Restored { jobs, .. } => {
+                self.seats.retain(|(job, _), _| !jobs.contains(job));
+            }
             Observation::Sent {
                 message: Message::Lease(lease),
                 ..

@@ -32,6 +32,9 @@ impl Checker for Settles {
         _violations: &mut Violations,
     ) {
         match observation {
+            Observation::Restored { at, .. } => {
+                self.open.retain(|_, by| by != at);
+            }
             Observation::Stored {
                 at,
                 record: Record::Submitted { job, .. },

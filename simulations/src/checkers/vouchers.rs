@@ -70,6 +70,9 @@ impl Checker for Vouchers {
                     self.on_disk(voucher, violations);
                 }
             }
+            Observation::Restored { name, .. } => {
+                self.newest.retain(|(client, ..), _| client != name);
+            }
             Observation::Sent {
                 from,
                 name,

@@ -43,7 +43,7 @@ pub struct Windows {
     journal: Journal,
     drawn: BTreeMap<(JobId, WindowId), Drawn>,
     /// Who has claimed a result of an audited job, until it is final. A second claim can serve as
-    /// its audit.
+    /// its audit. With restores, a final result may be held again, so its claims are kept.
     claimed: BTreeMap<(JobId, TaskIndex), BTreeSet<PeerId>>,
     finals: u64,
     voided: u64,
@@ -209,10 +209,12 @@ impl Windows {
                     for (_, drawn) in self.of_job(job) {
                         drawn.open.remove(&task.task);
                     }
-                    self.claimed.remove(&(*job, task.task));
+                    if !truth.has_restores {
+                        self.claimed.remove(&(*job, task.task));
+                    }
                 }
             }
-            Record::Closed { job, .. } => {
+            Record::Closed { job, .. } if !truth.has_restores => {
                 self.claimed.retain(|(of, _), _| of != job);
             }
             _ => {}
@@ -233,6 +235,10 @@ impl Checker for Windows {
         violations: &mut Violations,
     ) {
         match observation {
+            Observation::Restored { jobs, .. } => {
+                self.journal.forget(jobs);
+                self.drawn.retain(|(job, _), _| !jobs.contains(job));
+            }
             Observation::Stored { record, .. } => self.on_record(truth, record, violations),
             Observation::Sent {
                 name,

@@ -4,6 +4,7 @@ mod figures;
 mod grid;
 mod planted;
 mod repeats;
+mod restores;
 
 use pocketmesh_sim::{Plant, Report, Scenario, World, report::RunInfo};
 

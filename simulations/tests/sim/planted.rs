@@ -12,6 +12,7 @@ fn scenario_for(plant: Plant) -> &'static str {
         "exposure" => "planted-credit",
         "reductions" => "reduction",
         "meters" => "relay-mixed",
+        "restores" => "restores",
         "fleets" => "fleet-thief",
         _ => "planted",
     }

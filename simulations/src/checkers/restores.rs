@@ -1,0 +1,217 @@
+//! Whoever is restored from a backup, and however often: no voucher pays for a seat more often than
+//! its payee has run the task, and new work is paid. specs/settlement.md §8.
+//!
+//! Work is new if neither side was restored since its lease was granted.
+
+use super::{Checker, Violations};
+use crate::{
+    engine::SECOND,
+    sealing,
+    seen::Observation,
+    truth::{Truth, index_of},
+};
+use pocketmesh_ledger::{Entry, Record, record::Opened};
+use pocketmesh_types::{Hash, JobId, LeaseId, PeerId, TaskCharge, TaskIndex};
+use pocketmesh_wire::{Message, envelope};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How long an accepted result may be unpaid. A client pays small amounts every 10 s.
+const PATIENCE: u64 = 30 * SECOND;
+
+/// All vouchers that were ever signed, and the new work that is unpaid.
+#[derive(Debug, Default)]
+pub struct Restores {
+    /// By their roots.
+    vouchers: BTreeMap<Hash, Promise>,
+    /// The voucher on which the next one builds, by client and payee.
+    newest: BTreeMap<(u32, u32), Hash>,
+    /// The leases under which a worker has claimed a task.
+    claimed: BTreeMap<(JobId, TaskIndex, PeerId), BTreeSet<LeaseId>>,
+    new_leases: BTreeMap<LeaseId, NewLease>,
+    restores: u64,
+    /// The vouchers with which a client has caught up, and a payee.
+    of_clients: BTreeSet<Hash>,
+    of_payees: BTreeSet<Hash>,
+    new_seats_paid: u64,
+}
+
+/// What a voucher pays: its own receipts, and all that the voucher before it pays.
+#[derive(Debug)]
+struct Promise {
+    before: Option<Hash>,
+    charges: Vec<TaskCharge>,
+}
+
+#[derive(Debug)]
+struct NewLease {
+    client: u32,
+    payee: u32,
+    /// Accepted results for which the payee has no receipt, and since when.
+    unpaid: BTreeMap<TaskIndex, u64>,
+    paid: BTreeSet<TaskIndex>,
+}
+
+impl Restores {
+    fn on_record(&mut self, at: u32, record: &Record, violations: &mut Violations) {
+        let Ok(entry) = record.open(&sealing::open) else {
+            return;
+        };
+        let (Entry::Paid(opened) | Entry::Received(opened) | Entry::CaughtUp(opened)) = &entry
+        else {
+            return;
+        };
+        let root = opened.voucher.receipts_root;
+        let has_caught_up = matches!(entry, Entry::CaughtUp(_));
+        if index_of(&opened.voucher.payee) == at {
+            self.of_payees.extend(has_caught_up.then_some(root));
+            return self.on_received(opened);
+        }
+        let before = self
+            .newest
+            .insert((at, index_of(&opened.voucher.payee)), root);
+        if has_caught_up {
+            self.of_clients.insert(root);
+        } else if !self.vouchers.contains_key(&root) {
+            let charges = opened.tasks().cloned().collect();
+            self.vouchers.insert(root, Promise { before, charges });
+            self.check_seats(opened, violations);
+        }
+    }
+
+    fn check_seats(&self, opened: &Opened, violations: &mut Violations) {
+        let payee = opened.voucher.payee;
+        let first = self.vouchers.get(&opened.voucher.receipts_root);
+        let all = std::iter::successors(first, |promise| self.vouchers.get(&promise.before?));
+        let mut paid: BTreeMap<(JobId, TaskIndex), usize> = BTreeMap::new();
+        for charge in all.flat_map(|promise| &promise.charges) {
+            if opened.tasks().any(|new| new.job == charge.job) {
+                tasks(charge).for_each(|task| *paid.entry((charge.job, task)).or_default() += 1);
+            }
+        }
+        for ((job, task), times) in paid {
+            let runs = self
+                .claimed
+                .get(&(job, task, payee))
+                .map_or(0, BTreeSet::len);
+            if times > runs {
+                violations.add(|| {
+                    format!(
+                        "peer {} is paid {times} times for {runs} runs of task {task} of job {}",
+                        index_of(&payee),
+                        job.short()
+                    )
+                });
+            }
+        }
+    }
+
+    fn on_received(&mut self, opened: &Opened) {
+        for charge in opened.tasks() {
+            if let Some(lease) = self.new_leases.get_mut(&charge.lease) {
+                self.new_seats_paid += charge.count();
+                lease.paid.extend(tasks(charge));
+                lease.unpaid.retain(|task, _| !lease.paid.contains(task));
+            }
+        }
+    }
+
+    fn on_sent(&mut self, name: PeerId, message: &Message, now: u64) {
+        match message {
+            Message::Claim(claim) => {
+                for row in &claim.results {
+                    let leases = self.claimed.entry((claim.job, row.task, name));
+                    leases.or_default().insert(claim.lease);
+                }
+            }
+            Message::Verdicts(verdicts) => {
+                if let Some(lease) = self.new_leases.get_mut(&verdicts.lease) {
+                    let accepted = verdicts.accepted.iter();
+                    let unpaid = accepted.filter(|task| !lease.paid.contains(task));
+                    lease.unpaid.extend(unpaid.map(|&task| (task, now)));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Reports the results that were accepted before `time`, and are still unpaid.
+    fn check_paid(&mut self, time: u64, violations: &mut Violations) {
+        for lease in self.new_leases.values_mut() {
+            if lease.unpaid.values().any(|&since| since < time) {
+                let count = std::mem::take(&mut lease.unpaid).len();
+                let NewLease { client, payee, .. } = lease;
+                violations.add(|| {
+                    format!("peer {client} does not pay peer {payee} for {count} new results")
+                });
+            }
+        }
+    }
+}
+
+fn tasks(charge: &TaskCharge) -> impl Iterator<Item = TaskIndex> + '_ {
+    charge.tasks.iter().flat_map(|&(start, end)| start..end)
+}
+
+impl Checker for Restores {
+    fn name(&self) -> &'static str {
+        "restores"
+    }
+
+    fn observe(
+        &mut self,
+        truth: &Truth,
+        observation: &Observation<'_>,
+        violations: &mut Violations,
+    ) {
+        if !truth.has_restores {
+            return;
+        }
+        let now = violations.now;
+        match *observation {
+            Observation::Restored { at, .. } => {
+                self.restores += 1;
+                self.check_paid(now.saturating_sub(PATIENCE), violations);
+                self.newest.retain(|&(client, _), _| client != at);
+                self.new_leases
+                    .retain(|_, lease| lease.client != at && lease.payee != at);
+            }
+            // A crash may lose an audit that has agreed.
+            Observation::Started { at, .. } => {
+                self.new_leases.retain(|_, lease| lease.client != at)
+            }
+            Observation::Received {
+                to,
+                from,
+                message: message @ Message::Lease(_),
+                ..
+            } => {
+                let id = LeaseId(envelope::id(message));
+                self.new_leases.entry(id).or_insert(NewLease {
+                    client: from,
+                    payee: to,
+                    unpaid: BTreeMap::new(),
+                    paid: BTreeSet::new(),
+                });
+            }
+            Observation::Sent { name, message, .. } => self.on_sent(*name, message, now),
+            Observation::CreditStored { at, record } => self.on_record(at, record, violations),
+            _ => {}
+        }
+    }
+
+    fn end(&mut self, _: &Truth, violations: &mut Violations) {
+        self.check_paid(violations.now.saturating_sub(PATIENCE), violations);
+    }
+
+    fn figures(&self) -> Vec<(&'static str, f64)> {
+        if self.restores == 0 {
+            return Vec::new();
+        }
+        vec![
+            ("restores", self.restores as f64),
+            ("clients_caught_up", self.of_clients.len() as f64),
+            ("payees_caught_up", self.of_payees.len() as f64),
+            ("new_seats_paid", self.new_seats_paid as f64),
+        ]
+    }
+}

@@ -205,6 +205,14 @@ pub enum Command {
     /// Show or audit the journal
     #[command(subcommand)]
     Ledger(Ledger),
+    /// Copy the data folder, even while the daemon runs
+    ///
+    /// The copy is a data folder with the peer's key, settings, credit, jobs and results. To
+    /// restore it, stop the daemon, move the data folder away, and copy the backup to its place.
+    Backup {
+        /// A new or empty folder outside the data folder
+        dir: PathBuf,
+    },
     /// Check whether this release can take over the data folder
     #[command(subcommand)]
     Upgrade(Upgrade),

@@ -2,6 +2,7 @@
 
 mod admission;
 mod api;
+mod backup;
 mod bench;
 mod blob;
 mod bootstrap;
@@ -81,6 +82,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Receipts(command) => receipts::dispatch(&context, command).await,
         Command::Reputation(command) => reputation::dispatch(&context, command).await,
         Command::Ledger(command) => ledger::dispatch(&context, command).await,
+        Command::Backup { dir } => backup::run(&context, &dir).await,
         Command::Upgrade(Upgrade::Check) => upgrade::check(&context),
         Command::Testnet(args) => testnet::run(&context, args).await,
         Command::Demo(args) => demo::run(&context, args).await,

@@ -108,6 +108,11 @@ impl FreshFolder {
         &self.dir
     }
 
+    /// Where the files are until then. The caller has to sync those that it puts there itself.
+    pub fn partial(&self) -> &Path {
+        self.partial.path()
+    }
+
     /// Creates a file at `path` in the folder `below`; an empty `below` is the root. Both use `/`
     /// as separator. `path` may come from a stranger.
     pub fn create(&self, below: &str, path: &str) -> Result<NewFile, Error> {

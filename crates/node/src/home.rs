@@ -5,6 +5,7 @@
 //! them.
 
 pub mod address;
+pub mod backup;
 mod config;
 mod create;
 mod edit;

@@ -29,7 +29,15 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     (
         "Set up and upgrade",
-        &["init", "key", "upgrade", "version", "completions", "man"],
+        &[
+            "init",
+            "key",
+            "backup",
+            "upgrade",
+            "version",
+            "completions",
+            "man",
+        ],
     ),
 ];
 

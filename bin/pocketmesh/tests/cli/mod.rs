@@ -2,6 +2,7 @@
 //! no other peer or start their own.
 
 mod api;
+mod backup;
 mod bench;
 mod bootstrap;
 mod config;

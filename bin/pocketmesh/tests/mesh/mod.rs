@@ -2,6 +2,7 @@
 //! one at a time.
 
 mod audits;
+mod backups;
 mod blobs;
 mod checks;
 mod credit;

@@ -122,6 +122,13 @@ impl Segment {
         })
     }
 
+    /// Its path, and the file at its beginning. Even while the journal is written, every prefix of
+    /// the file is what a crash could leave.
+    pub fn into_file(mut self) -> io::Result<(PathBuf, File)> {
+        self.file.rewind()?;
+        Ok((self.path, self.file))
+    }
+
     /// Passes every record to `visit`, in order, with its number. Can be called again.
     pub fn scan(
         &mut self,

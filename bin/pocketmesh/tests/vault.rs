@@ -2,7 +2,8 @@
 
 use crate::rig::{self, Killed, Testnet, guest};
 use pocketmesh_chain::Tokens;
-use serde_json::Value;
+use pocketmesh_chain::rpc::{Endpoint, Http};
+use serde_json::{Value, json};
 use std::{
     io::{BufRead, BufReader},
     path::Path,
@@ -209,4 +210,50 @@ fn the_same_on_anvil() {
     };
     let (_anvil, address) = start(Command::new(anvil).args(["--port", "0"]), "Listening on ");
     settle(&format!("http://{address}"));
+}
+
+#[test]
+fn a_worker_cashes_and_a_client_withdraws_after_the_endpoint_has_dropped_its_history() {
+    let devnet = "chain devnet --port 0 --history 20 --max-rate 30 --no-events";
+    let (devnet, rest) = start(rig::command().args(devnet.split(' ')), "chain join ");
+    let (vault, rpc) = rest.split_once(" --rpc ").expect("a vault and a URL");
+    let net = Testnet::start(2);
+    let worker = 1;
+    assert!(net.json(CLIENT, &["status"])["chain"].is_null());
+    for peer in [CLIENT, worker] {
+        let terms = ["--rpc", rpc, "--coin-price", "1000000"];
+        net.ok(peer, &[&["chain", "join", vault][..], &terms].concat());
+    }
+    net.ok(CLIENT, &["wallet", "faucet"]);
+    net.ok(CLIENT, &["wallet", "deposit", "5"]);
+    net.wait_until("the worker holds a voucher", || {
+        net.run_small_job(CLIENT);
+        net.json(worker, &["status"])["chain"]["vouchers"] == 1
+    });
+    net.ok(CLIENT, &["wallet", "withdraw", "2"]);
+
+    net.kill(worker);
+    let endpoint = Http::new(rpc);
+    let skipped = endpoint.request("evm_increaseTime", json!([86_400]));
+    skipped.expect("a day later");
+    for _ in 0..200 {
+        endpoint.request("evm_mine", json!([])).expect("mined");
+    }
+    net.ok(worker, &["wallet", "cash"]);
+    assert!(tokens(&net.json(worker, &["wallet", "funds"])["balance"]) > 0);
+    net.ok(CLIENT, &["wallet", "withdraw"]);
+    let funds = net.json(CLIENT, &["wallet", "funds"]);
+    assert_eq!(funds["balance"], "997");
+    let said = net.fails(CLIENT, 3, &["wallet", "history", "--chain"]);
+    assert!(said.contains("this history is incomplete"), "{said}");
+
+    net.wait_until("the status has caught up", || {
+        net.json(CLIENT, &["status"])["chain"]["deposited"] == funds["deposited"]
+    });
+    drop(devnet);
+    net.wait_until("the status names the problem", || {
+        let shown = net.ok(CLIENT, &["status"]).stdout;
+        let shown = String::from_utf8_lossy(&shown);
+        shown.contains(vault) && shown.contains("SETTLEMENT IS HELD UP")
+    });
 }

@@ -3,7 +3,7 @@
 
 use crate::endpoint::{Endpoint, Json, Parameter, Path};
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub const GET_CHAIN_VIEW: Endpoint<Path<ViewPath>, Option<Value>> = Endpoint::get(
@@ -15,6 +15,22 @@ pub const ACT_ON_CHAIN: Endpoint<Json<Value>, Value> = Endpoint::post(
     "/v1/chain",
     "Send transactions, and wait until they are final",
 );
+
+/// How a daemon settles on its chain.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ChainStatus {
+    /// Null if the daemon cannot use its folder `chain`, like `vault`.
+    pub chain_id: Option<u64>,
+    pub vault: Option<String>,
+    /// The last final block that the daemon has read. Null before the first, like `deposited`.
+    pub block: Option<u64>,
+    /// The owner's tokens in the vault that are not reserved, as an exact decimal.
+    pub deposited: Option<String>,
+    /// The vouchers that wait to be cashed, for this peer or as a tower.
+    pub vouchers: u64,
+    /// What holds up settlement, if anything does. The daemon keeps trying.
+    pub problem: Option<String>,
+}
 
 /// The view that a path names.
 #[derive(Deserialize, JsonSchema)]

@@ -1,5 +1,6 @@
 //! The state of the whole daemon at one moment.
 
+use crate::chain::ChainStatus;
 use crate::endpoint::Endpoint;
 use crate::{Cause, Rules};
 use pocketmesh_types::{JobId, Nat, NoBidReason, PeerId, PerGib, Price, Relayed};
@@ -36,6 +37,9 @@ pub struct Status {
     /// the most frequent reason first.
     #[serde(default)]
     pub why: Vec<Cause>,
+    /// Settlement in tokens, if this peer has joined a chain and this binary supports chains.
+    #[serde(default)]
+    pub chain: Option<ChainStatus>,
     /// Offers of other peers since the start.
     pub offers: Offers,
     /// Tasks executed for other peers since the start.

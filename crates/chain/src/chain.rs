@@ -3,15 +3,16 @@
 //! Whatever is read comes from one block, and all endpoints must give the same answer. So one that
 //! lies can stop us, but cannot make us believe anything.
 
-use crate::contracts::revert_reason;
+use crate::contracts::{Views, revert_reason};
 use crate::key::PaymentKey;
-use crate::rpc::{Endpoint, Header, Log, Receipt, RpcError};
+use crate::rpc::{Endpoint, Header, Log, Patient, Receipt, RpcError};
 use alloy_consensus::{SignableTransaction, TxLegacy};
 use alloy_primitives::{Address, B256, Bytes, TxKind, U64, U128, U256, keccak256};
-use alloy_sol_types::SolCall;
+use alloy_sol_types::{SolCall, SolConstructor, SolValue};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 /// BNB Smart Chain.
 pub const MAINNET: u64 = 56;
@@ -31,12 +32,18 @@ pub const USUAL_GAS_PRICE: u128 = 50_000_000;
 const GAS_PRICE_MAX: u128 = 100 * USUAL_GAS_PRICE;
 /// The most gas for one transaction. Creating the largest contract takes a third of it.
 const GAS_MAX: u64 = 8_000_000;
-/// The pause between two looks at a transaction, and how many looks there are.
+/// The pause between two looks at a transaction, and the time for all of them.
 const POLL: Duration = Duration::from_millis(500);
-const POLLS_MAX: u32 = 240;
+const FINAL_WITHIN: Duration = Duration::from_secs(120);
 /// How often a transaction's nonce must be found used without its receipt, before we give it up. A
 /// node updates its state before it stores the receipts.
 const POLLS_UNTIL_REPLACED: u32 = 20;
+/// The most views in one request. Their answers count as a contract's code, which has at most
+/// 24,576 bytes, and the longest of them takes 256.
+const VIEWS_MAX: usize = 90;
+/// The time for reading the views of one block. A node drops its state after about that long, and
+/// an endpoint may be slow on purpose.
+const VIEWS_WITHIN: Duration = Duration::from_secs(60);
 
 /// Why the chain could not be read or changed.
 #[derive(Debug, thiserror::Error)]
@@ -52,6 +59,13 @@ pub enum ChainError {
     TooFewEndpoints,
     #[error("{0} is not the contract that was expected: check the vault's address")]
     NoContract(Address),
+    #[error(
+        "the contract at {0} differs from pocketmesh's own, and could keep your tokens: check the \
+         vault's address"
+    )]
+    OtherCode(Address),
+    #[error("the endpoints of the chain are too slow: `chain join` with --rpc sets others")]
+    TooSlow,
     #[error("the contract refuses: {0}{advice}", advice = advice(.0))]
     Reverted(String),
     #[error("{0} lacks the chain's own coin, which pays for gas: send it some")]
@@ -101,9 +115,9 @@ pub struct Sent {
 }
 
 impl Chain {
-    /// Asks the endpoints which chain they serve.
+    /// Asks the endpoints which chain they serve. The result is [`patient`](Self::patient).
     pub fn connect(endpoints: Vec<Arc<dyn Endpoint>>) -> Result<Self, ChainError> {
-        let unknown = Self { id: 0, endpoints };
+        let unknown = Self { id: 0, endpoints }.patient();
         let id: U64 = unknown.agreed("its id", "eth_chainId", json!([]))?;
         Self::new(id.to(), unknown.endpoints)
     }
@@ -114,6 +128,16 @@ impl Chain {
             (DEVNET, 1..) | (MAINNET | TESTNET, 2..) => Ok(Self { id, endpoints }),
             (DEVNET | MAINNET | TESTNET, _) => Err(ChainError::TooFewEndpoints),
             _ => Err(ChainError::Unsupported(id)),
+        }
+    }
+
+    /// Lets each request wait out a limit on the rate. That suits a person's command. A driver
+    /// must not block, and pauses between its rounds instead.
+    pub fn patient(self) -> Self {
+        let endpoints = self.endpoints.into_iter();
+        Self {
+            id: self.id,
+            endpoints: endpoints.map(|one| Arc::new(Patient(one)) as _).collect(),
         }
     }
 
@@ -253,10 +277,11 @@ impl Chain {
         }
     }
 
-    /// Waits until a transaction is final, for at most two minutes.
+    /// Waits until a transaction is final, for about two minutes.
     pub fn wait(&self, sent: &Sent) -> Result<(), ChainError> {
         let mut polls_replaced = 0;
-        for _ in 0..POLLS_MAX {
+        let began = Instant::now();
+        while began.elapsed() < FINAL_WITHIN {
             match self.final_receipt(sent) {
                 Ok(Some(receipt)) if receipt.status == U64::ONE => return Ok(()),
                 Ok(Some(_)) => {
@@ -342,12 +367,59 @@ fn as_revert(error: ChainError) -> ChainError {
 impl Block<'_> {
     /// Calls a view of a contract.
     pub fn call<C: SolCall>(&self, to: Address, call: C) -> Result<C::Return, ChainError> {
-        let call = json!({ "to": to, "data": Bytes::from(call.abi_encode()) });
-        let params = json!([call, self.header.number]);
-        let answer: Bytes = self
-            .chain
-            .agreed("a contract's state", "eth_call", params)?;
+        let answer = self.simulate(
+            to,
+            json!({ "to": to, "data": Bytes::from(call.abi_encode()) }),
+        )?;
         C::abi_decode_returns(&answer).map_err(|_| ChainError::NoContract(to))
+    }
+
+    /// Calls many views of a contract with few requests. The results are in the same order.
+    pub fn call_all<C: SolCall>(
+        &self,
+        to: Address,
+        calls: impl IntoIterator<Item = C>,
+    ) -> Result<Vec<C::Return>, ChainError> {
+        let began = Instant::now();
+        let calls = calls.into_iter().map(|call| Bytes::from(call.abi_encode()));
+        let mut results = Vec::new();
+        for calls in calls.collect::<Vec<_>>().chunks(VIEWS_MAX) {
+            if began.elapsed() > VIEWS_WITHIN {
+                return Err(ChainError::TooSlow);
+            }
+            let views = Views::constructorCall {
+                target: to,
+                calls: calls.to_vec(),
+            };
+            let creation = [&Views::BYTECODE[..], &views.abi_encode()[..]].concat();
+            let answer = self.simulate(to, json!({ "data": Bytes::from(creation) }))?;
+            let answers = Vec::<Bytes>::abi_decode(&answer).ok();
+            let answers = answers.filter(|answers| answers.len() == calls.len());
+            for answer in answers.ok_or(ChainError::NoContract(to))? {
+                let result = C::abi_decode_returns(&answer);
+                results.push(result.map_err(|_| ChainError::NoContract(to))?);
+            }
+        }
+        Ok(results)
+    }
+
+    /// Runs `eth_call`. No view that we ask of our contracts reverts, so a `contract` that does is
+    /// not ours.
+    fn simulate(&self, contract: Address, call: Value) -> Result<Bytes, ChainError> {
+        let params = json!([call, self.header.number]);
+        match self.chain.agreed("a contract's state", "eth_call", params) {
+            Err(ChainError::Endpoint(_, error)) if error.message.contains("reverted") => {
+                Err(ChainError::NoContract(contract))
+            }
+            answer => answer,
+        }
+    }
+
+    /// The code at an address. It is empty unless that is a contract.
+    pub fn code(&self, of: Address) -> Result<Bytes, ChainError> {
+        let params = json!([of, self.header.number]);
+        self.chain
+            .agreed("a contract's code", "eth_getCode", params)
     }
 
     /// The number of transactions that an address has sent.

@@ -1,6 +1,7 @@
 //! The contracts in `contracts/`, as their committed artifacts declare them. specs/chain.md §1.
 
 use crate::chain::{Chain, ChainError, MAINNET, TESTNET};
+use crate::devnet::machine::{Machine, Message};
 use crate::key::PaymentKey;
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, keccak256};
 use alloy_sol_types::{SolConstructor, sol};
@@ -42,6 +43,7 @@ sol!(
     PositionAuction,
     "contracts/artifacts/PositionAuction.json"
 );
+sol!(Views, "contracts/artifacts/Views.json");
 
 /// What a person must have read before buying a package.
 pub const PACKAGES_DISCLOSURE: &str = include_str!("../disclosures/packages.txt");
@@ -66,11 +68,6 @@ impl Contracts {
     pub fn of_vault(chain: &Chain, vault: Address) -> Result<Self, ChainError> {
         let block = chain.last_final()?;
         let splitter = block.call(vault, PaymentVault::splitterCall)?;
-        // Many public endpoints serve no events, or no old ones. Better to learn that now.
-        let first = block
-            .call(vault, PaymentVault::firstBlockCall)?
-            .saturating_to();
-        chain.logs(&[vault], first, first)?;
         Ok(Self {
             token: block.call(vault, PaymentVault::tokenCall)?,
             vault,
@@ -79,6 +76,42 @@ impl Contracts {
             registry: block.call(splitter, FeeSplitter::registryCall)?,
             auction: block.call(splitter, FeeSplitter::auctionCall)?,
         })
+    }
+
+    /// Fails unless each contract has exactly the code that [`deploy`](Self::deploy) would have
+    /// put there. That covers the fee, the thaw and the links between them, but not their storage.
+    pub fn check_code(&self, chain: &Chain) -> Result<(), ChainError> {
+        let block = chain.last_final()?;
+        let treasury = block.call(self.splitter, FeeSplitter::treasuryCall)?;
+        // This also shows early whether the endpoints answer the kind of call that payments need.
+        let first = block.call_all(self.vault, [PaymentVault::firstBlockCall])?[0];
+        let mut machine = Machine::new(chain.id(), 0);
+        machine.block = first.saturating_to();
+        let creations = self.creation_codes(chain.id(), treasury);
+        for (address, creation) in self.all().into_iter().zip(creations) {
+            // A constructor writes its own address and block into the code that it returns. So it
+            // runs at that address, in the vault's first block.
+            machine.set_code(address, creation);
+            let created =
+                machine.commit(Message::free(Address::ZERO, address.into(), Bytes::new()));
+            let found = block.code(address)?;
+            if found.is_empty() || !created.is_ok_and(|ran| ran.is_success && ran.output == found) {
+                return Err(ChainError::OtherCode(address));
+            }
+        }
+        Ok(())
+    }
+
+    /// The addresses, in the order of their creation.
+    pub fn all(&self) -> [Address; 6] {
+        [
+            self.token,
+            self.vault,
+            self.splitter,
+            self.packages,
+            self.registry,
+            self.auction,
+        ]
     }
 
     /// Deploys a new set. `treasury` may spend the commons, and on the main chain gets the whole

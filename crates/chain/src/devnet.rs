@@ -1,14 +1,20 @@
 //! A chain in this process, on revm. It answers the requests that this crate makes, and some of
 //! anvil's for tests. Each transaction gets a block at once. Nothing is saved.
+//!
+//! With [`Limits`], it refuses what public endpoints refuse.
 
+mod limits;
 pub mod machine;
 
+pub use limits::Limits;
+
 use crate::chain::USUAL_GAS_PRICE;
-use crate::rpc::{Endpoint, Header, Log, Receipt, RpcError};
+use crate::rpc::{Endpoint, Header, Log, Receipt, RpcError, TOO_MANY_REQUESTS};
 use crate::unix_seconds;
 use alloy_consensus::{Signed, TxLegacy};
 use alloy_primitives::{Address, B256, Bytes, U64, U128, U256, keccak256};
-use axum::{Json, Router, extract::State, routing::post};
+use axum::{Json, Router, extract::State, http::StatusCode, routing::post};
+use limits::Requests;
 use machine::{Execution, Machine, Message};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -32,6 +38,8 @@ struct Blocks {
     ahead: u64,
     /// Counts blocks, including replaced ones, so that no two have the same hash.
     mined: u64,
+    limits: Limits,
+    requests: Requests,
 }
 
 #[derive(Debug)]
@@ -65,9 +73,16 @@ impl Devnet {
             states: VecDeque::new(),
             ahead: 0,
             mined: 0,
+            limits: Limits::default(),
+            requests: Requests::default(),
         };
         blocks.push(Machine::new(chain_id, unix_seconds()), None);
         Self(Mutex::new(blocks))
+    }
+
+    /// Replaces its limits.
+    pub fn limit(&self, limits: Limits) {
+        self.0.lock().limits = limits;
     }
 
     /// Answers JSON-RPC over HTTP, until the future is dropped.
@@ -80,7 +95,10 @@ impl Devnet {
     }
 }
 
-async fn answer(State(devnet): State<Arc<Devnet>>, Json(mut request): Json<Value>) -> Json<Value> {
+async fn answer(
+    State(devnet): State<Arc<Devnet>>,
+    Json(mut request): Json<Value>,
+) -> Result<Json<Value>, StatusCode> {
     let params = request
         .get_mut("params")
         .map(Value::take)
@@ -89,21 +107,27 @@ async fn answer(State(devnet): State<Arc<Devnet>>, Json(mut request): Json<Value
     let mut answer = json!({ "jsonrpc": "2.0", "id": request["id"] });
     match devnet.request(method, params) {
         Ok(result) => answer["result"] = result,
-        Err(RpcError { message, data }) => {
-            answer["error"] = json!({ "code": -32000, "message": message, "data": data });
-        }
+        Err(error) if error.code == TOO_MANY_REQUESTS => return Err(StatusCode::TOO_MANY_REQUESTS),
+        Err(error) => answer["error"] = json!(error),
     }
-    Json(answer)
+    Ok(Json(answer))
 }
 
 impl Endpoint for Devnet {
     fn request(&self, method: &str, params: Value) -> Result<Value, RpcError> {
         let chain = &mut *self.0.lock();
+        // The other methods steer a test.
+        if method.starts_with("eth_") {
+            chain
+                .requests
+                .admit(chain.limits, unix_seconds() + chain.ahead)?;
+        }
         match method {
             "eth_chainId" => reply(U64::from(chain.newest().chain_id)),
             "eth_gasPrice" => reply(U128::from(USUAL_GAS_PRICE)),
             "eth_getBlockByNumber" => {
                 let block = chain.blocks.get(chain.number(&params[0])? as usize);
+                let block = block.filter(|block| chain.keeps(block));
                 reply(block.map(|block| block.header))
             }
             "eth_getBalance" => reply(chain.state(&params[1])?.account(param(&params[0])?).balance),
@@ -111,6 +135,7 @@ impl Endpoint for Devnet {
                 let account = chain.state(&params[1])?.account(param(&params[0])?);
                 reply(U64::from(account.nonce))
             }
+            "eth_getCode" => reply(chain.state(&params[1])?.code(param(&params[0])?)),
             "eth_call" => {
                 let state = chain.state(&params[1])?;
                 reply(simulate(state, param(&params[0])?, state.time)?.output)
@@ -123,7 +148,7 @@ impl Endpoint for Devnet {
                 reply(chain.mine_transaction(&param::<Bytes>(&params[0])?)?)
             }
             "eth_getTransactionReceipt" => reply(chain.receipt(param(&params[0])?)),
-            "eth_getLogs" => reply(chain.logs(&param(&params[0])?)),
+            "eth_getLogs" => reply(chain.logs(&param(&params[0])?)?),
             "anvil_setBalance" => {
                 let mut state = chain.next_state();
                 state.set_balance(param(&params[0])?, param::<U256>(&params[1])?);
@@ -160,7 +185,14 @@ impl Blocks {
     fn state(&self, block: &Value) -> Result<&Machine, RpcError> {
         let number = self.number(block)?;
         let state = self.states.iter().find(|state| state.block == number);
-        state.ok_or_else(|| RpcError::new("the state of this block is not kept"))
+        // As in the node's trie/errors.go.
+        state.ok_or_else(|| RpcError::new("missing trie node"))
+    }
+
+    fn keeps(&self, block: &Block) -> bool {
+        !self
+            .limits
+            .drops(block.header.number.to(), self.newest().block)
     }
 
     fn next_time(&self) -> u64 {
@@ -228,17 +260,20 @@ impl Blocks {
             .blocks
             .iter()
             .rev()
+            .take_while(|block| self.keeps(block))
             .filter_map(|block| block.transaction);
         transactions.find_map(|(hash, receipt)| (hash == wanted).then_some(receipt))
     }
 
-    fn logs(&self, filter: &Filter) -> Vec<&Log> {
+    fn logs(&self, filter: &Filter) -> Result<Vec<&Log>, RpcError> {
+        let [first, last] = [filter.from_block, filter.to_block].map(|number| number.to::<u64>());
+        self.limits.check_logs(first, last, self.newest().block)?;
         let blocks = self.blocks.iter().skip(filter.from_block.saturating_to());
-        blocks
+        let logs = blocks
             .take_while(|block| block.header.number <= filter.to_block)
             .flat_map(|block| &block.logs)
-            .filter(|log| filter.address.contains(&log.address))
-            .collect()
+            .filter(|log| filter.address.contains(&log.address));
+        Ok(logs.collect())
     }
 }
 
@@ -278,8 +313,8 @@ fn simulate(state: &Machine, call: Call, time: u64) -> Result<Execution, RpcErro
         return Ok(execution);
     }
     Err(RpcError {
-        message: "execution reverted".into(),
         data: json!(execution.output),
+        ..RpcError::new("execution reverted")
     })
 }
 

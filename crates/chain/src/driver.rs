@@ -7,7 +7,6 @@ pub mod book;
 mod cashier;
 pub mod cashing;
 mod exchange;
-mod reader;
 
 use crate::Tokens;
 use crate::binding::Binding;
@@ -15,7 +14,6 @@ use crate::chain::Chain;
 use crate::folder::{Folder, FolderError, Settings};
 use crate::key::PaymentKey;
 use crate::voucher::{Lane, SignedVoucher, Voucher, lane_number};
-use crate::wallet::WalletError;
 use alloy_primitives::Address;
 use book::Book;
 use cashier::Cashier;
@@ -45,6 +43,8 @@ pub struct Driver {
     exchange: Exchange,
     /// As of the last round.
     connected: BTreeSet<PeerId>,
+    /// Why the last round could not write to the folder.
+    unsaved: Option<FolderError>,
 }
 
 /// What the daemon has to do after a round.
@@ -54,8 +54,19 @@ pub struct Round {
     pub messages: Vec<(PeerId, Vec<u8>)>,
     /// For the protocol. Peers with which nothing is secured or paid are left out.
     pub backings: BTreeMap<PeerId, Backing>,
+}
+
+/// How a driver stands, for its owner.
+#[derive(Debug, Clone)]
+pub struct Summary {
+    /// The last final block that was read, if any was.
+    pub block: Option<u64>,
+    /// The owner's free funds after that block.
+    pub deposited: Tokens,
+    /// The vouchers that wait to be cashed, for us or as a tower.
+    pub vouchers: usize,
     /// What the chain or the disk has refused. A later round tries again.
-    pub problem: Option<WalletError>,
+    pub problem: Option<String>,
 }
 
 impl Driver {
@@ -65,9 +76,10 @@ impl Driver {
         Ok(Self {
             binding: folder.binding()?,
             book: Book::load(&folder)?,
-            cashier: Cashier::open(&folder, chain, settings.clone(), key.clone()),
+            cashier: Cashier::new(chain, settings.clone(), key.clone()),
             exchange: Exchange::default(),
             connected: BTreeSet::new(),
+            unsaved: None,
             folder,
             settings,
             key,
@@ -77,6 +89,18 @@ impl Driver {
     /// Those with which it was opened.
     pub fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    /// As of the last round.
+    pub fn summary(&self) -> Summary {
+        let vault = self.cashier.vault();
+        let unsaved = self.unsaved.as_ref().map(ToString::to_string);
+        Summary {
+            block: vault.block().map(|header| header.number.to()),
+            deposited: vault.funds(self.key.address()).free,
+            vouchers: self.book.vouchers().len(),
+            problem: unsaved.or_else(|| self.cashier.problem().map(ToString::to_string)),
+        }
     }
 
     /// The peers whose [`Dealings`] the next round needs.
@@ -118,11 +142,8 @@ impl Driver {
     }
 
     fn hold(&mut self, signed: SignedVoucher, now: u64) {
-        let vault = self.cashier.vault();
-        // If we have only not seen the deposit yet, the client sends the voucher again.
-        let has_deposited = vault.funds(signed.voucher.client).is_some();
-        if has_deposited && signed.is_valid(self.settings.domain()) {
-            self.book.hold(signed, vault, now);
+        if signed.is_valid(self.settings.domain()) {
+            self.book.hold(signed, self.cashier.vault(), now);
         }
     }
 
@@ -137,15 +158,16 @@ impl Driver {
         self.connected = connected;
         // The chain may take long to answer, and new vouchers must not wait for that. If this
         // fails, so does the next save.
-        let _ = self.book.save(&self.folder);
-        let worked = self.cashier.work(&mut self.book, &self.folder, now);
+        let _ = self.save(dealings);
+        let lanes = self.lanes_in_use(dealings);
+        self.cashier.work(&mut self.book, lanes, now);
         let messages = self.messages(dealings, now);
         // Nothing may leave, or count as secured, that a crash would make us forget.
-        if let Err(error) = self.book.save(&self.folder) {
+        self.unsaved = self.save(dealings).err();
+        if self.unsaved.is_some() {
             return Round {
                 messages: Vec::new(),
                 backings: self.backings(false),
-                problem: Some(error.into()),
             };
         }
         let encode = |(to, message)| {
@@ -157,8 +179,32 @@ impl Driver {
         Round {
             messages: messages.into_iter().map(encode).collect(),
             backings: self.backings(self.cashier.is_watching()),
-            problem: worked.err().map(Into::into),
         }
+    }
+
+    /// An address is fixed with our first debt, and not only with our first voucher. So a backup
+    /// that knows the debt knows the address too, whatever we sign afterwards.
+    fn save(&mut self, dealings: &BTreeMap<PeerId, Dealings>) -> Result<(), FolderError> {
+        self.book.save(&self.folder)?;
+        let mut payees = dealings
+            .iter()
+            .filter(|(_, with)| with.standing.given.0 > 0);
+        payees.try_for_each(|(&peer, _)| self.book.fix(&self.folder, peer))
+    }
+
+    /// Both lanes of each peer that is connected or has an open debt. With other peers, there is
+    /// nothing to secure, sign or book.
+    fn lanes_in_use(&self, dealings: &BTreeMap<PeerId, Dealings>) -> BTreeSet<Lane> {
+        let is_open =
+            |with: &Dealings| with.standing.owes_us.0 > 0 || with.standing.owed_by_us.0 > 0;
+        let peers = self.book.peers().filter(|(peer, _)| {
+            self.connected.contains(peer) || dealings.get(peer).is_some_and(is_open)
+        });
+        peers
+            .flat_map(|(peer, address)| {
+                [self.lane_from(peer, address), self.lane_to(peer, address)]
+            })
+            .collect()
     }
 
     fn messages(
@@ -204,13 +250,17 @@ impl Driver {
             .address_of(&peer)
             .filter(|_| self.connected.contains(&peer))?;
         let vault = self.cashier.vault();
-        // Until the owner deposits, our debts remain credit.
-        vault.funds(self.key.address())?;
         let lane = self.lane_to(peer, address);
         let paid = vault.lane(lane).paid;
+        // Until the owner deposits, our debts remain credit. A lane in use goes on when the deposit
+        // is spent, so that its payee can cash the next one.
+        let is_in_use = paid.max(self.book.signed(&peer)) > Tokens(0);
+        if !vault.knows(lane) || (vault.cover(lane) == Tokens(0) && !is_in_use) {
+            return None;
+        }
         let standing = &dealings.standing;
         // The journal has booked more than this lane has paid. So the peer was paid at another
-        // address, which a lost book has forgotten.
+        // address, which this folder has forgotten.
         if standing.settled_by_us.0 > paid.0 {
             return None;
         }
@@ -259,13 +309,18 @@ impl Driver {
             .voucher(lane)
             .map_or(Tokens(0), |signed| vault.unpaid(signed));
         let secured = from_peer.reserved.min([signed, ADVANCE].into_iter().sum());
+        // The state names no transactions, so a payment is booked with the block that shows it.
+        let seen_in = |paid: Tokens| {
+            let block = vault.block().filter(|_| paid > Tokens(0));
+            block.map_or(Hash::default(), |header| Hash(header.hash.0))
+        };
         Backing {
             secured: Credits(if is_firm { secured.0 } else { 0 }),
             signed_by_us: Credits(self.book.signed(&peer).max(to_peer.paid).0),
             paid_to_us: Credits(from_peer.paid.0),
             paid_by_us: Credits(to_peer.paid.0),
-            last_to_us: Hash(from_peer.last_cashed.0),
-            last_by_us: Hash(to_peer.last_cashed.0),
+            last_to_us: seen_in(from_peer.paid),
+            last_by_us: seen_in(to_peer.paid),
         }
     }
 

@@ -9,10 +9,11 @@ use crate::contracts::Contracts;
 use crate::key::PaymentKey;
 use crate::rpc::{Endpoint, Http};
 use crate::voucher::Domain;
-use alloy_primitives::{B256, hex};
+use alloy_primitives::{Address, B256, hex};
 use pocketmesh_types::PeerId;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
+    collections::BTreeMap,
     fs::{self, DirBuilder, File},
     io::{self, Write},
     os::unix::fs::DirBuilderExt,
@@ -26,8 +27,9 @@ const KEY: &str = "payment.key";
 const SETTINGS: &str = "settings.toml";
 const BINDING: &str = "binding.json";
 pub(crate) const EVENTS: &str = "events.json";
-/// Written by the daemon alone, like the next one.
-pub(crate) const VAULT: &str = "vault.json";
+/// A folder with one file for each peer whose address is fixed.
+const PAYEES: &str = "payees";
+/// Written by the daemon alone.
 pub(crate) const VOUCHERS: &str = "vouchers.json";
 
 /// What the owner has chosen.
@@ -91,6 +93,8 @@ pub enum FolderError {
         .0.chain_id
     )]
     OtherVault(Domain),
+    #[error("{} is damaged: restore it from your backup, or move it away", .0.display())]
+    Damaged(PathBuf),
     #[error("failed to use {}: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
 }
@@ -171,6 +175,49 @@ impl Folder {
         self.load(BINDING)?.ok_or(FolderError::NotJoined)
     }
 
+    /// Fixes the address at which a peer is paid, unless it has one already. Returns the address
+    /// that stays.
+    ///
+    /// Each is a file that is written once. So losing the book, or copying an old backup over this
+    /// folder, makes us forget none.
+    pub(crate) fn fix_payee(&self, peer: PeerId, address: Address) -> Result<Address, FolderError> {
+        let payees = Self(self.0.join(PAYEES));
+        let name = peer.to_string();
+        let create = || -> io::Result<()> {
+            let file = payees.temporary(&serde_json::to_vec(&address)?)?;
+            match file.persist_noclobber(payees.0.join(&name)) {
+                Err(failed) if failed.error.kind() != io::ErrorKind::AlreadyExists => {
+                    Err(failed.error)
+                }
+                _ => File::open(&payees.0)?.sync_all(),
+            }
+        };
+        create().map_err(payees.failed(&name))?;
+        Ok(payees.load(&name)?.unwrap_or(address))
+    }
+
+    /// The addresses that [`fix_payee`](Self::fix_payee) has fixed.
+    pub(crate) fn payees(&self) -> Result<BTreeMap<PeerId, Address>, FolderError> {
+        let payees = Self(self.0.join(PAYEES));
+        let mut addresses = BTreeMap::new();
+        let files = match fs::read_dir(&payees.0) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(addresses),
+            files => files.map_err(self.failed(PAYEES))?,
+        };
+        for file in files {
+            let name = file.map_err(self.failed(PAYEES))?.file_name();
+            let name = name.to_string_lossy();
+            if let Ok(peer) = name.parse::<PeerId>() {
+                addresses.extend(
+                    payees
+                        .load::<Address>(&name)?
+                        .map(|address| (peer, address)),
+                );
+            }
+        }
+        Ok(addresses)
+    }
+
     /// A file that can be read from the chain again. If it is damaged or missing, that happens.
     pub(crate) fn cache<T: DeserializeOwned + Default>(&self, name: &str) -> T {
         self.load(name).ok().flatten().unwrap_or_default()
@@ -184,11 +231,13 @@ impl Folder {
     }
 
     pub(crate) fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, FolderError> {
-        let loaded = match fs::read(self.0.join(name)) {
+        let path = self.0.join(name);
+        let bytes = match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            bytes => bytes.and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)),
+            bytes => bytes.map_err(self.failed(name))?,
         };
-        loaded.map(Some).map_err(self.failed(name))
+        let loaded = serde_json::from_slice(&bytes);
+        loaded.map(Some).map_err(|_| FolderError::Damaged(path))
     }
 
     /// After a crash, the file has its old contents or the new ones.

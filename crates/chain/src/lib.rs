@@ -4,7 +4,8 @@
 //! | --- | --- |
 //! | [`contracts`] | declares and deploys the contracts |
 //! | [`chain`] | reads what all endpoints agree on, and sends transactions |
-//! | [`events`] | keeps the final events of the contracts |
+//! | [`vault`] | reads funds and lanes from the vault's state |
+//! | [`events`] | keeps the events that the endpoints serve, for history and reports |
 //! | [`driver`] | signs, holds and cashes vouchers for a daemon |
 //! | [`wallet`] | does what the owner asks for |
 //! | [`devnet`] | is a chain in this process, for trying and for tests |

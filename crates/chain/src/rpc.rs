@@ -13,6 +13,16 @@ const REQUEST_WITHIN: Duration = Duration::from_secs(20);
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
 /// How much of an endpoint's error is repeated to people.
 const MESSAGE_CHARS_MAX: usize = 200;
+/// The pauses of a [`Patient`] endpoint, in seconds. Together they are shorter than the minute for
+/// which a node keeps the state of a block.
+const PAUSES: [u64; 5] = [1, 2, 4, 8, 16];
+
+/// The code of an error that has no code of its own.
+const SERVER_ERROR: i64 = -32_000;
+/// The code for too many requests, and on some endpoints for every `eth_getLogs`.
+pub const LIMIT_EXCEEDED: i64 = -32_005;
+/// HTTP's status for too many requests, which serves as a code too.
+pub const TOO_MANY_REQUESTS: i64 = 429;
 
 /// Answers requests.
 pub trait Endpoint: Send + Sync {
@@ -24,6 +34,8 @@ pub trait Endpoint: Send + Sync {
 #[derive(Debug, Clone, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
 pub struct RpcError {
+    #[serde(default)]
+    pub code: i64,
     pub message: String,
     /// What a call has reverted with, if it has.
     #[serde(default)]
@@ -31,12 +43,44 @@ pub struct RpcError {
 }
 
 impl RpcError {
-    /// An error without data.
+    /// An error without data, and without a code of its own.
     pub fn new(message: impl ToString) -> Self {
+        Self::with_code(SERVER_ERROR, message)
+    }
+
+    /// An error without data.
+    pub fn with_code(code: i64, message: impl ToString) -> Self {
         Self {
+            code,
             message: message.to_string(),
             data: Value::Null,
         }
+    }
+
+    /// The endpoint limits the rate of requests.
+    pub fn too_many_requests() -> Self {
+        Self::with_code(TOO_MANY_REQUESTS, "too many requests, so try again later")
+    }
+
+    fn is_rate_limit(&self, method: &str) -> bool {
+        self.code == TOO_MANY_REQUESTS || (self.code == LIMIT_EXCEEDED && method != "eth_getLogs")
+    }
+}
+
+/// Waits out a limit on the rate of requests, for half a minute at most.
+pub(crate) struct Patient(pub Arc<dyn Endpoint>);
+
+impl Endpoint for Patient {
+    fn request(&self, method: &str, params: Value) -> Result<Value, RpcError> {
+        for pause in PAUSES {
+            match self.0.request(method, params.clone()) {
+                Err(error) if error.is_rate_limit(method) => {}
+                answer => return answer,
+            }
+            #[expect(clippy::disallowed_methods, reason = "only time lifts the limit")]
+            std::thread::sleep(Duration::from_secs(pause));
+        }
+        self.0.request(method, params)
     }
 }
 
@@ -113,15 +157,18 @@ impl Endpoint for Http {
             error: Option<RpcError>,
         }
         let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
-        let bytes = self.post(&request).map_err(RpcError::new)?;
+        let bytes = self.post(&request).map_err(|error| match error {
+            ureq::Error::StatusCode(429) => RpcError::too_many_requests(),
+            other => RpcError::new(other),
+        })?;
         let answer: Answer =
             serde_json::from_slice(&bytes).map_err(|_| RpcError::new("it is not JSON-RPC"))?;
         match answer.error {
             None => Ok(answer.result),
-            Some(RpcError { message, data }) => {
-                let printable = message.chars().filter(|letter| !letter.is_control());
+            Some(error) => {
+                let printable = error.message.chars().filter(|letter| !letter.is_control());
                 let message = printable.take(MESSAGE_CHARS_MAX).collect();
-                Err(RpcError { message, data })
+                Err(RpcError { message, ..error })
             }
         }
     }

@@ -1,34 +1,25 @@
-//! What the vault holds, computed from its events. So a daemon makes the same few requests whether
-//! it deals with one peer or with a thousand.
+//! What the vault holds, read from its state. That needs no history, so it works after a pause of
+//! any length, and on endpoints that serve no events. specs/chain.md §8.
 
 use crate::Tokens;
-use crate::contracts::PaymentVault::PaymentVaultEvents as Event;
-use crate::rpc::Log;
+use crate::chain::{Block, ChainError};
+use crate::contracts::PaymentVault::{accountsCall, lanesCall};
+use crate::rpc::Header;
 use crate::voucher::{Lane, SignedVoucher};
-use alloy_primitives::{Address, B256, U256};
-use alloy_sol_types::SolEventInterface;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use std::collections::BTreeMap;
+use alloy_primitives::Address;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// The funds of all clients after the last final block.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+/// Some lanes and their clients' funds, all after the same block. Whatever was not read looks
+/// unused.
+#[derive(Debug, Clone, Default)]
 pub struct Vault {
+    block: Option<Header>,
     accounts: BTreeMap<Address, Funds>,
-    #[serde(serialize_with = "as_list", deserialize_with = "from_list")]
     lanes: BTreeMap<Lane, LaneState>,
 }
 
-/// The keys of a JSON object can only be texts.
-fn as_list<S: Serializer>(lanes: &BTreeMap<Lane, LaneState>, to: S) -> Result<S::Ok, S::Error> {
-    to.collect_seq(lanes)
-}
-
-fn from_list<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<Lane, LaneState>, D::Error> {
-    Ok(Vec::deserialize(from)?.into_iter().collect())
-}
-
 /// The part of a deposit that is not reserved.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Funds {
     pub free: Tokens,
     /// The part that the client has asked for, and when it can have that.
@@ -36,84 +27,64 @@ pub struct Funds {
 }
 
 /// What the vault knows about a lane.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LaneState {
     /// Before fees.
     pub paid: Tokens,
     pub reserved: Tokens,
     /// When the client can take the reserve back, if it has asked.
     pub release_at: Option<u64>,
-    /// The transaction that last cashed a voucher.
-    pub last_cashed: B256,
 }
 
 impl Vault {
-    /// Takes the next events of the vault.
-    pub fn replay<'a>(&mut self, logs: impl IntoIterator<Item = &'a Log>) {
-        for log in logs {
-            if let Ok(event) = Event::decode_raw_log(&log.topics, &log.data) {
-                self.apply(event, log.transaction_hash);
+    /// Reads these lanes of the vault at `at`, with the funds of their clients and of `owner`.
+    pub fn read(
+        block: &Block<'_>,
+        at: Address,
+        owner: Address,
+        lanes: &BTreeSet<Lane>,
+    ) -> Result<Self, ChainError> {
+        let clients = lanes.iter().map(|lane| lane.client);
+        let clients: BTreeSet<Address> = clients.chain([owner]).collect();
+        let calls = clients.iter().map(|&client| accountsCall { client });
+        let accounts = block.call_all(at, calls)?.into_iter().map(|account| {
+            let due: u64 = account.withdrawAt.to();
+            Funds {
+                free: account.free.into(),
+                thawing: (due != 0).then_some((account.thawing.into(), due)),
             }
-        }
+        });
+        let calls = lanes.iter().map(|lane| lanesCall {
+            client: lane.client,
+            payee: lane.payee,
+            lane: lane.number,
+        });
+        let states = block.call_all(at, calls)?.into_iter();
+        let states = states.map(|state| LaneState {
+            paid: Tokens(state.paid),
+            reserved: state.reserved.into(),
+            release_at: (state.releaseAt != 0).then_some(state.releaseAt.into()),
+        });
+        Ok(Self {
+            block: Some(block.header),
+            accounts: clients.into_iter().zip(accounts).collect(),
+            lanes: lanes.iter().copied().zip(states).collect(),
+        })
     }
 
-    fn apply(&mut self, event: Event, transaction: B256) {
-        match event {
-            Event::Deposited(event) => add(&mut self.funds_mut(event.client).free, event.amount),
-            Event::Reserved(event) => {
-                take(&mut self.funds_mut(event.client).free, event.amount);
-                let lane = self.lane_mut(event.client, event.payee, event.lane);
-                add(&mut lane.reserved, event.amount);
-                lane.release_at = None;
-            }
-            Event::ReleaseRequested(event) => {
-                let lane = self.lane_mut(event.client, event.payee, event.lane);
-                lane.release_at = Some(event.due.saturating_to());
-            }
-            Event::Released(event) => {
-                add(&mut self.funds_mut(event.client).free, event.amount);
-                let lane = self.lane_mut(event.client, event.payee, event.lane);
-                lane.reserved = Tokens(0);
-                lane.release_at = None;
-            }
-            Event::WithdrawRequested(event) => {
-                let request = (event.amount.into(), event.due.saturating_to());
-                self.funds_mut(event.client).thawing = (!event.amount.is_zero()).then_some(request);
-            }
-            Event::Withdrawn(event) => {
-                let funds = self.funds_mut(event.client);
-                take(&mut funds.free, event.amount);
-                funds.thawing = None;
-            }
-            Event::Cashed(event) => {
-                let lane = self.lane_mut(event.client, event.payee, event.lane);
-                let beyond_reserve = event.gross.saturating_sub(U256::from(lane.reserved.0));
-                take(&mut lane.reserved, event.gross);
-                add(&mut lane.paid, event.gross);
-                lane.last_cashed = transaction;
-                take(&mut self.funds_mut(event.client).free, beyond_reserve);
-            }
-            _ => {}
-        }
+    /// The block after which it was read, if it was.
+    pub fn block(&self) -> Option<Header> {
+        self.block
     }
 
-    fn funds_mut(&mut self, client: Address) -> &mut Funds {
-        self.accounts.entry(client).or_default()
+    /// Whether this lane was read.
+    pub fn knows(&self, lane: Lane) -> bool {
+        self.lanes.contains_key(&lane)
     }
 
-    fn lane_mut(&mut self, client: Address, payee: Address, number: u64) -> &mut LaneState {
-        self.lanes
-            .entry(Lane {
-                client,
-                payee,
-                number,
-            })
-            .or_default()
-    }
-
-    /// `None` if this address has never used the vault.
-    pub fn funds(&self, client: Address) -> Option<Funds> {
-        self.accounts.get(&client).copied()
+    /// The deposit of a client, without its reserves.
+    pub fn funds(&self, client: Address) -> Funds {
+        self.accounts.get(&client).copied().unwrap_or_default()
     }
 
     /// A lane that was never used has paid nothing, and has no reserve.
@@ -121,40 +92,30 @@ impl Vault {
         self.lanes.get(&lane).copied().unwrap_or_default()
     }
 
-    /// All lanes that were ever used.
+    /// All lanes that were read.
     pub fn lanes(&self) -> impl Iterator<Item = (Lane, LaneState)> {
         self.lanes.iter().map(|(&lane, &state)| (lane, state))
     }
 
+    /// The most that this lane could pay now.
+    pub fn cover(&self, lane: Lane) -> Tokens {
+        let free = self.funds(lane.client).free;
+        [free, self.lane(lane).reserved].into_iter().sum()
+    }
+
     /// What a voucher promises beyond what was paid.
     pub fn unpaid(&self, voucher: &SignedVoucher) -> Tokens {
-        Tokens(
-            voucher
-                .voucher
-                .cumulative
-                .saturating_sub(self.lane(voucher.lane()).paid.0),
-        )
+        let paid = self.lane(voucher.lane()).paid;
+        Tokens(voucher.voucher.cumulative.saturating_sub(paid.0))
     }
 
     /// What a voucher would pay if it were the only one.
     pub fn cashable(&self, voucher: &SignedVoucher) -> Tokens {
-        let lane = voucher.lane();
-        let free = self.funds(lane.client).unwrap_or_default().free;
-        self.unpaid(voucher)
-            .min([free, self.lane(lane).reserved].into_iter().sum())
+        self.unpaid(voucher).min(self.cover(voucher.lane()))
     }
 
     /// Whether the client has asked for funds from which this lane could be paid.
     pub fn is_thawing(&self, lane: Lane) -> bool {
-        let funds = self.funds(lane.client).unwrap_or_default();
-        funds.thawing.is_some() || self.lane(lane).release_at.is_some()
+        self.funds(lane.client).thawing.is_some() || self.lane(lane).release_at.is_some()
     }
-}
-
-fn add(to: &mut Tokens, amount: U256) {
-    to.0 = to.0.saturating_add(amount.saturating_to());
-}
-
-fn take(from: &mut Tokens, amount: U256) {
-    from.0 = from.0.saturating_sub(amount.saturating_to());
 }

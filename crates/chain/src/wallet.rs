@@ -1,6 +1,9 @@
 //! What the owner sees and does on the chain. It needs no daemon. specs/guides/tokens.md.
 //!
 //! The command line and the dashboard show the same views, and send the same [`Action`]s.
+//!
+//! Actions and [`Wallet::funds`] need only the contracts' state. A view that tells of the past
+//! takes [`Events`], and says so if some are missing.
 
 pub mod funds;
 pub mod history;
@@ -13,27 +16,30 @@ use crate::chain::{Block, Chain, ChainError, MAINNET};
 use crate::contracts::{Contracts, Token, hash_of};
 use crate::driver::book::Book;
 use crate::events::Events;
-use crate::folder::{EVENTS, Folder, FolderError, Settings};
+use crate::folder::{Folder, FolderError, Settings};
 use crate::key::PaymentKey;
-use crate::vault::Vault;
 use crate::{Tokens, unix_seconds};
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolCall;
 use pocketmesh_types::PeerId;
 use serde::{Deserialize, Serialize};
+use std::ops::RangeInclusive;
+use std::time::Duration;
 
-/// While it catches up, a wallet saves the events after this many blocks.
-const SAVE_AFTER_BLOCKS: u64 = 100_000;
+/// The most packages, positions or auctions that are read after the same block. The endpoints
+/// would drop its state before a longer list is read.
+const LISTED_PER_BLOCK: usize = 1_800;
 
-/// The owner's account, as of the last final block when it was opened.
+/// The owner's account. Each view reads the last final block.
 pub struct Wallet {
+    folder: Folder,
     settings: Settings,
     chain: Chain,
     key: PaymentKey,
     me: PeerId,
     book: Book,
-    events: Events,
-    vault: Vault,
+    /// The time of the last final block when it was opened, in seconds since 1970.
+    opened_at: u64,
 }
 
 /// Something that the owner wants done. Each costs gas.
@@ -135,6 +141,9 @@ pub enum WalletError {
     TooFewTokens { needed: Tokens, balance: Tokens },
     #[error("the address of {0} is not known: let both daemons connect, and both join this vault")]
     UnknownPeer(PeerId),
+    /// The sentence is that of [`Events::missing`].
+    #[error("this needs all events of the contracts: {0}")]
+    MissingEvents(String),
     #[error("the main chain has no faucet")]
     NoFaucet,
     #[error(
@@ -145,45 +154,30 @@ pub enum WalletError {
 }
 
 impl Wallet {
-    /// Reads the events since the last time. `on_progress` gets the block that it has reached, if
-    /// that takes long.
-    pub fn open(
-        folder: &Folder,
-        settings: Settings,
-        chain: Chain,
-        mut on_progress: impl FnMut(u64),
-    ) -> Result<Self, WalletError> {
-        let mut events: Events = folder.cache(EVENTS);
-        let mut saved = events.cursor.block();
-        let known = events.logs().len();
-        while !events.advance(&chain, &settings.contracts)? {
-            on_progress(events.cursor.block());
-            if events.cursor.block().abs_diff(saved) >= SAVE_AFTER_BLOCKS {
-                folder.save_cache(EVENTS, &events);
-                saved = events.cursor.block();
-            }
-        }
-        if events.logs().len() != known
-            || events.cursor.block().abs_diff(saved) >= SAVE_AFTER_BLOCKS / 20
-        {
-            folder.save_cache(EVENTS, &events);
-        }
-        let mut vault = Vault::default();
-        vault.replay(
-            events
-                .logs()
-                .iter()
-                .filter(|log| log.address == settings.contracts.vault),
-        );
+    /// Opens the folder of a peer that has joined `chain`.
+    pub fn open(folder: &Folder, settings: Settings, chain: Chain) -> Result<Self, WalletError> {
+        let chain = chain.patient();
+        let opened_at = chain.last_final()?.header.timestamp.to();
         Ok(Self {
+            folder: folder.clone(),
             key: folder.key()?,
             me: folder.binding()?.peer,
             book: Book::load(folder)?,
-            vault,
             settings,
             chain,
-            events,
+            opened_at,
         })
+    }
+
+    /// See [`Events::read`].
+    pub fn events(&self, within: Duration, on_progress: impl FnMut(u64)) -> Events {
+        Events::read(
+            &self.folder,
+            &self.chain,
+            &self.contracts(),
+            within,
+            on_progress,
+        )
     }
 
     /// Those with which it was opened.
@@ -246,12 +240,23 @@ impl Wallet {
 
     /// The time of the next block, as far as it can be told. A devnet makes none while it is idle.
     fn now(&self) -> u64 {
-        let last = self
-            .events
-            .cursor
-            .last
-            .map_or(0, |header| header.timestamp.to());
-        unix_seconds().max(last)
+        unix_seconds().max(self.opened_at)
+    }
+
+    /// Calls a view for each of these ids.
+    fn list<C: SolCall>(
+        &self,
+        at: Address,
+        ids: RangeInclusive<u32>,
+        view: impl Fn(u32) -> C,
+    ) -> Result<Vec<(u32, C::Return)>, ChainError> {
+        let mut all = Vec::new();
+        for first in ids.clone().step_by(LISTED_PER_BLOCK) {
+            let ids = (first..=*ids.end()).take(LISTED_PER_BLOCK);
+            let results = self.block()?.call_all(at, ids.clone().map(&view))?;
+            all.extend(ids.zip(results));
+        }
+        Ok(all)
     }
 
     fn balance(&self) -> Result<Tokens, ChainError> {

@@ -36,13 +36,15 @@ pub enum Chain {
         /// The port on 127.0.0.1; 0 chooses a free one
         #[arg(long, default_value_t = 8545)]
         port: u16,
+        #[command(flatten)]
+        limits: DevnetLimits,
     },
     /// Let this peer settle in a vault; repeat it to change the endpoints or flags
     ///
     /// A data folder can join only one vault, ever. Nothing is paid until you deposit tokens. From
     /// then on, peers in this vault can cash all that you owe them, including older debts.
     Join {
-        /// The vault's address, from somebody whom you trust: its code is not checked
+        /// The vault's address, from somebody whom you trust: only its code can be checked
         vault: Address,
         #[command(flatten)]
         terms: Terms,
@@ -60,6 +62,23 @@ pub enum Chain {
     Towers(Peers),
     /// Be the tower of these peers: cash their vouchers for them, at your cost
     WatchFor(Peers),
+}
+
+/// What a devnet refuses, as public endpoints do.
+#[derive(Debug, Clone, Copy, Args)]
+pub struct DevnetLimits {
+    /// Serve only this many of the newest blocks and their events
+    #[arg(long, value_name = "BLOCKS", value_parser = clap::value_parser!(u64).range(1..))]
+    pub history: Option<u64>,
+    /// Refuse to search a longer range of blocks for events
+    #[arg(long, value_name = "BLOCKS")]
+    pub max_range: Option<u64>,
+    /// Refuse further requests after this many in a second
+    #[arg(long, value_name = "REQUESTS")]
+    pub max_rate: Option<u32>,
+    /// Serve no events at all
+    #[arg(long)]
+    pub no_events: bool,
 }
 
 /// A list of peers that replaces the one before.

@@ -12,15 +12,20 @@ use crate::cli::chain::{Chain, Command, Economy, Price};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::{output, quantity};
+use pocketmesh_chain::events::Events;
 use pocketmesh_chain::folder::Folder;
 use pocketmesh_chain::wallet::{Action, Wallet, WalletError};
 use pocketmesh_types::UnixTime;
 use serde::Serialize;
+use std::time::Duration;
+
+/// The time for reading events, where they only add a figure to a list or a page waits for them.
+const EVENTS_WITHIN: Duration = Duration::from_secs(10);
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Command) -> Outcome {
-    if let Command::Chain(Chain::Devnet { port }) = command {
-        return join::devnet(context, port).await;
+    if let Command::Chain(Chain::Devnet { port, limits }) = command {
+        return join::devnet(context, port, limits).await;
     }
     on_disk(context, move |context| match command {
         Command::Chain(command) => join::dispatch(context, command),
@@ -33,17 +38,24 @@ pub async fn dispatch(context: &Context, command: Command) -> Outcome {
     .await
 }
 
-fn open_in(folder: &Folder, on_progress: impl FnMut(u64)) -> Result<Wallet, WalletError> {
+fn open_in(folder: &Folder) -> Result<Wallet, WalletError> {
     let settings = folder.settings()?;
     let chain = settings.chain()?;
-    Wallet::open(folder, settings, chain, on_progress)
+    Wallet::open(folder, settings, chain)
 }
 
 fn open(context: &Context) -> Result<Wallet, Error> {
     let activity = Activity::new(context, &[]);
     activity.show("reading the chain");
-    let on_progress = |block| activity.show(format!("reading the chain, at block {block}"));
-    open_in(&Folder::of(&context.dir), on_progress).map_err(Error::failed)
+    open_in(&Folder::of(&context.dir)).map_err(Error::failed)
+}
+
+fn events(context: &Context, wallet: &Wallet, within: Duration) -> Events {
+    let activity = Activity::new(context, &[]);
+    activity.show("reading events");
+    wallet.events(within, |block| {
+        activity.show(format!("reading events, at block {block}"));
+    })
 }
 
 /// Carries out an action, and prints its transactions.

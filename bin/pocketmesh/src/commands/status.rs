@@ -1,5 +1,6 @@
 //! `status`: what the daemon is doing.
 
+mod chain;
 pub mod reach;
 
 use super::provide::ignored_settings;
@@ -37,7 +38,7 @@ fn text(context: &Context, status: &Status) -> String {
          network    {}\n\
          version    {}, up {}\n\
          addresses  {}\n\
-         peers      {} connected\n{}\
+         peers      {} connected\n{}{}\
          provides   {}: {} of {} cores busy, {} of memory, {} nano-credits per gigafuel, at least \
          {} per GiB\n           {}\n\
          offers     {} heard, {} bid on, {} won{}\n\
@@ -51,6 +52,7 @@ fn text(context: &Context, status: &Status) -> String {
         addresses.join("\n           "),
         status.peers,
         reach::lines(status),
+        status.chain.as_ref().map(chain::lines).unwrap_or_default(),
         if provide.active { "yes" } else { "no" },
         // Further tasks wait for a core.
         provide.running.min(provide.cores),

@@ -149,6 +149,7 @@ pub fn status() -> Status {
         },
         rules: Rules::default(),
         why: Vec::new(),
+        chain: None,
         offers: Offers {
             heard: 3,
             bid: 2,

@@ -83,6 +83,12 @@ impl Machine {
         account.unwrap_or_default()
     }
 
+    /// The code at an address. It is empty unless that is a contract.
+    pub fn code(&self, address: Address) -> Bytes {
+        let Ok(code) = self.state.code_by_hash_ref(self.account(address).code_hash);
+        code.original_bytes()
+    }
+
     /// Makes coins out of nothing.
     pub fn set_balance(&mut self, address: Address, balance: U256) {
         let account = AccountInfo {

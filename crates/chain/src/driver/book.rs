@@ -28,9 +28,26 @@ pub struct Book {
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Bound {
     address: Address,
-    /// The highest total that we have signed for it. Once there is one, the address stays: the
-    /// vault counts by address, so with a new one the peer could be paid for everything again.
+    /// The highest total that we have signed for it.
     signed: Tokens,
+    /// Whether the folder has fixed the address.
+    #[serde(skip)]
+    is_fixed: bool,
+}
+
+impl Bound {
+    fn new(address: Address) -> Self {
+        Self {
+            address,
+            signed: Tokens(0),
+            is_fixed: false,
+        }
+    }
+
+    /// The vault counts by address, so with a new one a peer could be paid for everything again.
+    fn must_stay(&self) -> bool {
+        self.is_fixed || self.signed > Tokens(0)
+    }
 }
 
 /// A voucher, and how long it has waited.
@@ -44,9 +61,24 @@ pub struct Held {
 }
 
 impl Book {
-    /// Empty if there is no file.
+    /// Has every address that the folder has fixed, even if the book's own file is lost or old.
     pub fn load(folder: &Folder) -> Result<Self, FolderError> {
-        Ok(folder.load(VOUCHERS)?.unwrap_or_default())
+        let mut book: Self = folder.load(VOUCHERS)?.unwrap_or_default();
+        for (peer, address) in folder.payees()? {
+            let bound = book.peers.entry(peer).or_insert(Bound::new(address));
+            bound.address = address;
+            bound.is_fixed = true;
+        }
+        Ok(book)
+    }
+
+    /// Fixes the address of a peer permanently, if it has shown one.
+    pub fn fix(&mut self, folder: &Folder, peer: PeerId) -> Result<(), FolderError> {
+        if let Some(bound) = self.peers.get_mut(&peer).filter(|bound| !bound.is_fixed) {
+            bound.address = folder.fix_payee(peer, bound.address)?;
+            bound.is_fixed = true;
+        }
+        Ok(())
     }
 
     /// Writes the book, if it has changed.
@@ -71,22 +103,21 @@ impl Book {
     }
 
     /// Notes the address of a peer, unless it must keep another. If the book is full, a peer that
-    /// is not connected, and for which we have signed nothing, makes room.
+    /// is not connected, and whose address need not stay, makes room.
     pub fn bind(&mut self, peer: PeerId, address: Address, connected: &BTreeSet<PeerId>) {
         // Two peers with one address could choose ids with the same lane, and share one payment.
         let is_taken = self.peers.values().any(|bound| bound.address == address);
-        if is_taken || self.signed(&peer) > Tokens(0) {
+        if is_taken || self.peers.get(&peer).is_some_and(Bound::must_stay) {
             return;
         }
         if self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&peer) {
             let may_go =
-                |peer: &PeerId, bound: &mut Bound| bound.signed.0 == 0 && !connected.contains(peer);
+                |peer: &PeerId, bound: &mut Bound| !bound.must_stay() && !connected.contains(peer);
             if self.peers.extract_if(.., may_go).next().is_none() {
                 return;
             }
         }
-        let signed = Tokens(0);
-        self.peers.insert(peer, Bound { address, signed });
+        self.peers.insert(peer, Bound::new(address));
         self.is_changed = true;
     }
 
@@ -113,6 +144,12 @@ impl Book {
     /// The vouchers that are not known to be paid.
     pub fn vouchers(&self) -> &[Held] {
         &self.vouchers
+    }
+
+    /// The lanes of those vouchers.
+    pub fn lanes(&self) -> BTreeSet<Lane> {
+        let vouchers = self.vouchers.iter();
+        vouchers.map(|held| held.signed.lane()).collect()
     }
 
     /// The highest voucher of a lane.
@@ -147,7 +184,7 @@ impl Book {
         self.is_changed = true;
     }
 
-    /// Forgets the vouchers that are paid in final blocks.
+    /// Forgets the vouchers that are paid in final blocks. `vault` must know their lanes.
     pub fn on_cashed(&mut self, vault: &Vault, now: u64) {
         for held in &mut self.vouchers {
             let paid = vault.lane(held.signed.lane()).paid;

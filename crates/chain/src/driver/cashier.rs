@@ -2,21 +2,23 @@
 
 use super::book::Book;
 use super::cashing::{self, Batch};
-use super::reader::Reader;
 use crate::chain::{Chain, ChainError, DEVNET, Sent};
 use crate::contracts::thaw_seconds;
-use crate::folder::{Folder, Settings, VAULT};
+use crate::folder::Settings;
 use crate::key::PaymentKey;
 use crate::vault::Vault;
+use crate::voucher::Lane;
+use std::collections::BTreeSet;
 
 /// The seconds between two readings of a public chain. A devnet is read in every round.
 const READ_EVERY: u64 = 15;
+/// Each refusal in a row doubles that pause, up to this. It is less than the five minutes over
+/// which BNB Chain's endpoints count requests.
+const READ_AT_LEAST_EVERY: u64 = 240;
 /// The seconds after a transaction, or a failure to send one, before the next.
 const CASH_EVERY: u64 = 30;
 /// The same for each endpoint alone, which may be wasting our gas.
 const CASH_ALONE_EVERY: u64 = 300;
-/// The vault is saved after this many blocks.
-const SAVE_AFTER_BLOCKS: u64 = 5_000;
 
 /// Everything that a driver asks the chain. Times are in seconds since 1970, and only their
 /// differences count, so a clock that is put back delays nothing.
@@ -24,67 +26,91 @@ pub struct Cashier {
     chain: Chain,
     settings: Settings,
     key: PaymentKey,
-    reader: Reader,
-    saved_block: u64,
-    /// Whether the last reading has reached the newest final block.
-    is_current: bool,
+    vault: Vault,
+    /// Why the last reading has failed.
+    unread: Option<ChainError>,
+    /// Why the last attempt to cash has failed.
+    uncashed: Option<ChainError>,
     /// Whether the last attempt to cash has failed, or has found the one before it still pending.
     is_stuck: bool,
     last_nonce: Option<u64>,
     read_at: Option<u64>,
+    /// The seconds from then until the next reading.
+    pause: u64,
     cashed_at: u64,
     cashed_alone_at: u64,
 }
 
 impl Cashier {
-    /// Continues from the saved vault.
-    pub fn open(folder: &Folder, chain: Chain, settings: Settings, key: PaymentKey) -> Self {
-        let reader: Reader = folder.cache(VAULT);
+    /// Asks nothing yet.
+    pub fn new(chain: Chain, settings: Settings, key: PaymentKey) -> Self {
         Self {
-            saved_block: reader.cursor.block(),
             chain,
             settings,
             key,
-            reader,
-            is_current: false,
+            vault: Vault::default(),
+            unread: None,
+            uncashed: None,
             is_stuck: false,
             last_nonce: None,
             read_at: None,
+            pause: 0,
             cashed_at: 0,
             cashed_alone_at: 0,
         }
     }
 
-    /// As all endpoints have agreed on it.
+    /// As all endpoints have last agreed on it. What was paid stays true when this falls behind.
+    /// What is reserved may not.
     pub fn vault(&self) -> &Vault {
-        &self.reader.vault
+        &self.vault
     }
 
     /// Whether we would notice a thaw, and could cash in time. Only then does a reserve secure us.
     pub fn is_watching(&self) -> bool {
-        self.is_current && !self.is_stuck
+        self.unread.is_none() && !self.is_stuck
     }
 
-    /// Does what is due.
-    pub fn work(&mut self, book: &mut Book, folder: &Folder, now: u64) -> Result<(), ChainError> {
+    /// What holds up reading or cashing, until a later attempt succeeds.
+    pub fn problem(&self) -> Option<&ChainError> {
+        self.unread.as_ref().or(self.uncashed.as_ref())
+    }
+
+    /// Does what is due. It reads these lanes, and those of the book's vouchers.
+    pub fn work(&mut self, book: &mut Book, mut lanes: BTreeSet<Lane>, now: u64) {
         // This can take minutes. So it waits until a round has reported that nothing is secured.
-        if self.read_at.is_some() && !self.is_watching() {
+        if !self.is_watching() {
             self.cash_alone(book, now);
         }
-        let is_recent = self.read_at.is_some_and(|at| now.abs_diff(at) < READ_EVERY);
-        if is_recent && self.chain.id() != DEVNET {
-            return Ok(());
+        if self.read_at.is_some_and(|at| now.abs_diff(at) < self.pause) {
+            return;
         }
+        lanes.extend(book.lanes());
         self.read_at = Some(now);
-        let read = self.reader.read(&self.chain, self.settings.contracts.vault);
-        self.is_current = matches!(read, Ok(true));
-        book.on_cashed(&self.reader.vault, now);
-        if self.reader.cursor.block().abs_diff(self.saved_block) >= SAVE_AFTER_BLOCKS {
-            folder.save_cache(VAULT, &self.reader);
-            self.saved_block = self.reader.cursor.block();
+        self.unread = self.read(&lanes).err();
+        self.pause = match self.unread {
+            Some(ChainError::Endpoint(..) | ChainError::TooSlow) => {
+                (2 * self.pause.max(READ_EVERY)).min(READ_AT_LEAST_EVERY)
+            }
+            _ if self.chain.id() == DEVNET => 0,
+            _ => READ_EVERY,
+        };
+        if self.unread.is_some() {
+            return;
         }
-        if read? && now.abs_diff(self.cashed_at) >= CASH_EVERY {
-            self.cash(book, now)?;
+        book.on_cashed(&self.vault, now);
+        if now.abs_diff(self.cashed_at) >= CASH_EVERY {
+            self.uncashed = self.cash(book, now).err();
+        }
+    }
+
+    fn read(&mut self, lanes: &BTreeSet<Lane>) -> Result<(), ChainError> {
+        let block = self.chain.last_final()?;
+        let is_known = self.vault.block() == Some(block.header)
+            && lanes.iter().all(|&lane| self.vault.knows(lane));
+        if !is_known {
+            let at = self.settings.contracts.vault;
+            self.vault = Vault::read(&block, at, self.key.address(), lanes)?;
         }
         Ok(())
     }
@@ -111,11 +137,13 @@ impl Cashier {
             return;
         }
         self.cashed_alone_at = now;
+        let at = self.settings.contracts.vault;
         for alone in self.chain.each_alone() {
-            let mut hearsay = self.reader.clone();
-            let read = hearsay.read(&alone, self.settings.contracts.vault);
-            if let Err(error) = read.and_then(|_| self.send_due(&alone, &hearsay.vault, book, now))
-            {
+            let sent = alone
+                .last_final()
+                .and_then(|block| Vault::read(&block, at, self.key.address(), &book.lanes()))
+                .and_then(|hearsay| self.send_due(&alone, &hearsay, book, now));
+            if let Err(error) = sent {
                 tracing::debug!(%error, "failed to cash through one endpoint");
             }
         }
@@ -137,7 +165,7 @@ impl Cashier {
             return Ok(None);
         }
         let address = self.settings.contracts.vault;
-        let batch = Batch::of(due, gas, &chain.head()?, address)?;
+        let batch = Batch::of(due, gas, chain, &self.key, address)?;
         let sent = batch.send(chain, &self.key, address)?;
         if let Some(sent) = &sent {
             let vouchers = batch.vouchers.len();

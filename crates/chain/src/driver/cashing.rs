@@ -5,8 +5,8 @@
 
 use super::book::Held;
 use crate::Tokens;
-use crate::chain::{Block, Chain, ChainError, Sent};
-use crate::contracts::PaymentVault::{accountsCall, cashManyCall, lanesCall};
+use crate::chain::{Chain, ChainError, Sent};
+use crate::contracts::PaymentVault::cashManyCall;
 use crate::folder::Settings;
 use crate::key::PaymentKey;
 use crate::vault::Vault;
@@ -14,7 +14,7 @@ use crate::voucher::SignedVoucher;
 use alloy_primitives::Address;
 use alloy_sol_types::SolCall;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, btree_map::Entry};
+use std::collections::BTreeMap;
 
 /// The gas for cashing one voucher alone, at most. Measured: tests/chain/gas.rs.
 const CASH_GAS: u128 = 110_000;
@@ -88,39 +88,27 @@ pub fn worth_more_than<'a>(
 }
 
 impl Batch {
-    /// Of the first vouchers, takes those that would pay more than `least` after this block. It is
-    /// the newest one, because a tower or an earlier run of ours may just have cashed them.
+    /// Of the first vouchers, takes those that would pay more than `least` after the newest block.
+    /// A tower or an earlier run of ours may just have cashed them.
     pub fn of<'a>(
         vouchers: impl IntoIterator<Item = &'a SignedVoucher>,
         least: Tokens,
-        head: &Block<'_>,
+        chain: &Chain,
+        key: &PaymentKey,
         vault: Address,
     ) -> Result<Self, ChainError> {
+        let vouchers: Vec<_> = vouchers.into_iter().take(BATCH_MAX).collect();
+        let lanes = vouchers.iter().map(|signed| signed.lane()).collect();
+        let newest = Vault::read(&chain.head()?, vault, key.address(), &lanes)?;
         let mut batch = Self::default();
         let mut free_funds = BTreeMap::new();
-        for signed in vouchers.into_iter().take(BATCH_MAX) {
+        for signed in vouchers {
             let lane = signed.lane();
-            let free = match free_funds.entry(lane.client) {
-                Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(new) => {
-                    let account = head.call(
-                        vault,
-                        accountsCall {
-                            client: lane.client,
-                        },
-                    )?;
-                    new.insert(account.free.to::<u128>())
-                }
-            };
-            let call = lanesCall {
-                client: lane.client,
-                payee: lane.payee,
-                lane: lane.number,
-            };
-            let state = head.call(vault, call)?;
-            let reserved: u128 = state.reserved.to();
-            let unpaid = signed.voucher.cumulative.saturating_sub(state.paid);
-            let amount = unpaid.min(reserved + *free);
+            let free = free_funds
+                .entry(lane.client)
+                .or_insert(newest.funds(lane.client).free.0);
+            let reserved = newest.lane(lane).reserved.0;
+            let amount = newest.unpaid(signed).0.min(reserved + *free);
             if amount > least.0 {
                 *free -= amount.saturating_sub(reserved);
                 batch.vouchers.push((signed.clone(), Tokens(amount)));

@@ -5,10 +5,14 @@ use crate::Tokens;
 use crate::chain::{ChainError, MAINNET};
 use crate::contracts::{PaymentVault, TestToken, Token, thaw_seconds};
 use crate::driver::cashing::{self, Batch};
+use crate::events::Events;
+use crate::folder::EVENTS;
+use crate::vault::Vault;
 use crate::voucher::{Lane, lane_number};
 use alloy_primitives::{Address, U256};
 use pocketmesh_types::{PeerId, text};
 use serde::{Serialize, Serializer};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Where the owner's tokens are. Times are in seconds since 1970.
@@ -56,6 +60,17 @@ pub struct Unpaid {
     pub reserved: Tokens,
 }
 
+impl Unpaid {
+    fn new(vault: &Vault, lane: Lane, amount: Tokens) -> Self {
+        Self {
+            client: lane.client,
+            payee: lane.payee,
+            amount,
+            reserved: amount.min(vault.lane(lane).reserved),
+        }
+    }
+}
+
 /// What cashing would do now.
 #[derive(Debug, Clone, Serialize)]
 pub struct Cashing {
@@ -68,9 +83,10 @@ pub struct Cashing {
 impl Wallet {
     /// Where the owner's tokens are.
     pub fn funds(&self) -> Result<Funds, ChainError> {
-        let funds = self.vault.funds(self.address()).unwrap_or_default();
-        let lanes = self.vault.lanes();
-        let reserves = lanes
+        let vault = self.vault(&self.own_lanes().chain(self.book.lanes()).collect())?;
+        let funds = vault.funds(self.address());
+        let reserves = vault
+            .lanes()
             .filter(|(lane, state)| lane.client == self.address() && state.reserved > Tokens(0))
             .map(|(lane, state)| Reserve {
                 payee: lane.payee,
@@ -79,7 +95,8 @@ impl Wallet {
                 release_at: state.release_at,
             });
         let vouchers = self.book.vouchers().iter().map(|held| &held.signed);
-        let vouchers = vouchers.map(|signed| self.unpaid(signed.lane(), self.vault.unpaid(signed)));
+        let vouchers =
+            vouchers.map(|signed| Unpaid::new(&vault, signed.lane(), vault.unpaid(signed)));
         Ok(Funds {
             address: self.address(),
             chain_id: self.settings.chain_id,
@@ -97,35 +114,59 @@ impl Wallet {
 
     /// What [`Action::Cash`](super::Action::Cash) would do.
     pub fn cashing(&self) -> Result<Cashing, ChainError> {
-        let batch = self.batch()?.vouchers;
+        let vault = self.vault(&self.book.lanes())?;
+        let batch = self.batch(&vault)?.vouchers;
         let each = cashing::gas_cost(&self.chain, &self.settings)?;
         let vouchers = batch
             .iter()
-            .map(|(signed, amount)| self.unpaid(signed.lane(), *amount));
+            .map(|(signed, amount)| Unpaid::new(&vault, signed.lane(), *amount));
         Ok(Cashing {
             vouchers: vouchers.collect(),
             gas: batch.iter().map(|_| each).sum(),
         })
     }
 
-    fn batch(&self) -> Result<Batch, ChainError> {
-        let held = cashing::worth_more_than(Tokens(0), self.book.vouchers(), &self.vault);
+    fn vault(&self, lanes: &BTreeSet<Lane>) -> Result<Vault, ChainError> {
+        Vault::read(
+            &self.block()?,
+            self.contracts().vault,
+            self.address(),
+            lanes,
+        )
+    }
+
+    fn batch(&self, vault: &Vault) -> Result<Batch, ChainError> {
+        let held = cashing::worth_more_than(Tokens(0), self.book.vouchers(), vault);
         let vouchers = held.map(|held| &held.signed);
         Batch::of(
             vouchers,
             Tokens(0),
-            &self.chain.head()?,
+            &self.chain,
+            &self.key,
             self.contracts().vault,
         )
     }
 
-    fn unpaid(&self, lane: Lane, amount: Tokens) -> Unpaid {
-        Unpaid {
-            client: lane.client,
-            payee: lane.payee,
-            amount,
-            reserved: amount.min(self.vault.lane(lane).reserved),
-        }
+    /// The lanes that may have a reserve of ours, which the vault cannot list. They lead to the
+    /// peers in the book, and to any that the book has forgotten but the saved events name.
+    fn own_lanes(&self) -> impl Iterator<Item = Lane> {
+        let client = self.address();
+        let events: Events = self.folder.cache(EVENTS);
+        let reserved: Vec<Lane> = events
+            .of::<PaymentVault::Reserved>(self.contracts().vault)
+            .filter(|event| event.client == client)
+            .map(|event| Lane {
+                client,
+                payee: event.payee,
+                number: event.lane,
+            })
+            .collect();
+        let known = self.book.peers().map(move |(peer, payee)| Lane {
+            client,
+            payee,
+            number: lane_number(&self.me, &peer),
+        });
+        known.chain(reserved)
     }
 
     /// The peer at the other end of one of our lanes.
@@ -139,15 +180,8 @@ impl Wallet {
 
     fn lane_to(&self, peer: PeerId) -> Result<Lane, WalletError> {
         let number = lane_number(&self.me, &peer);
-        // The book may have forgotten a peer for which something is reserved.
-        let mut used = self.vault.lanes().map(|(lane, _)| lane);
-        let used = used.find(|lane| lane.client == self.address() && lane.number == number);
-        let payee = self.book.address_of(&peer).or(used.map(|lane| lane.payee));
-        Ok(Lane {
-            client: self.address(),
-            payee: payee.ok_or(WalletError::UnknownPeer(peer))?,
-            number,
-        })
+        let lane = self.own_lanes().find(|lane| lane.number == number);
+        lane.ok_or(WalletError::UnknownPeer(peer))
     }
 
     fn thaw(&self) -> String {
@@ -192,19 +226,21 @@ pub(super) fn reserve(
     amount: Tokens,
 ) -> Result<String, WalletError> {
     let lane = it.wallet.lane_to(peer)?;
+    // Taking the reserve back needs this address, and the vault will not tell it.
+    let payee = it.wallet.folder.fix_payee(peer, lane.payee)?;
     let call = PaymentVault::reserveCall {
-        payee: lane.payee,
+        payee,
         lane: lane.number,
         amount: amount.into(),
     };
     it.call(it.wallet.contracts().vault, call)?;
-    Ok(format!("reserved {amount} tokens for {}", lane.payee))
+    Ok(format!("reserved {amount} tokens for {payee}"))
 }
 
 pub(super) fn release(it: &mut Acting<'_>, peer: PeerId) -> Result<String, WalletError> {
     let wallet = it.wallet;
     let reserved = wallet.lane_to(peer)?;
-    let state = wallet.vault.lane(reserved);
+    let state = wallet.vault(&BTreeSet::from([reserved]))?.lane(reserved);
     let Lane {
         payee,
         number: lane,
@@ -256,7 +292,8 @@ pub(super) fn withdraw(it: &mut Acting<'_>, amount: Option<Tokens>) -> Result<St
 
 pub(super) fn cash(it: &mut Acting<'_>) -> Result<String, WalletError> {
     let Wallet { chain, key, .. } = it.wallet;
-    let batch = it.wallet.batch()?;
+    let vault = it.wallet.vault(&it.wallet.book.lanes())?;
+    let batch = it.wallet.batch(&vault)?;
     let Some(sent) = batch.send(chain, key, it.wallet.contracts().vault)? else {
         return Ok("no voucher can be cashed".into());
     };

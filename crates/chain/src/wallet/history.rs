@@ -3,7 +3,7 @@
 use super::Wallet;
 use crate::Tokens;
 use crate::contracts::{PaymentVault::Cashed, Token::Transfer};
-use crate::events::decode;
+use crate::events::{Events, decode};
 use crate::rpc::Log;
 use crate::voucher::Lane;
 use alloy_primitives::{Address, B256};
@@ -35,10 +35,10 @@ pub struct CashedVoucher {
 }
 
 impl Wallet {
-    /// Oldest first.
-    pub fn history(&self) -> Vec<Movement> {
-        let logs = self.events.logs().iter();
-        logs.filter_map(|log| self.cashed(log).or_else(|| self.transferred(log)))
+    /// The movements that these events tell of, oldest first.
+    pub fn history(&self, events: &Events) -> Vec<Movement> {
+        let logs = events.logs().iter();
+        logs.filter_map(|log| self.cashed(log).or_else(|| self.transferred(events, log)))
             .collect()
     }
 
@@ -65,7 +65,7 @@ impl Wallet {
         })
     }
 
-    fn transferred(&self, log: &Log) -> Option<Movement> {
+    fn transferred(&self, events: &Events, log: &Log) -> Option<Movement> {
         let contracts = self.contracts();
         let event: Transfer = decode(log).filter(|_| log.address == contracts.token)?;
         let amount = Some(Tokens::from(event.value)).filter(|amount| amount.0 > 0)?;
@@ -81,7 +81,7 @@ impl Wallet {
         let what = match event.from {
             _ if event.to != self.address() => return None,
             // The voucher has a row of its own.
-            from if from == contracts.vault && self.has_cashed(log.transaction_hash) => {
+            from if from == contracts.vault && has_cashed(events, log.transaction_hash) => {
                 return None;
             }
             from if from == contracts.vault => "withdrawn",
@@ -93,12 +93,12 @@ impl Wallet {
         };
         Some(Movement::new(log, what, amount, event.from))
     }
+}
 
-    fn has_cashed(&self, transaction: B256) -> bool {
-        let logs = self.events.logs().iter();
-        logs.filter(|log| log.transaction_hash == transaction)
-            .any(|log| decode::<Cashed>(log).is_some())
-    }
+fn has_cashed(events: &Events, transaction: B256) -> bool {
+    let logs = events.logs().iter();
+    logs.filter(|log| log.transaction_hash == transaction)
+        .any(|log| decode::<Cashed>(log).is_some())
 }
 
 impl Movement {

@@ -4,6 +4,7 @@ use super::{Acting, Disclosure, Wallet, WalletError};
 use crate::Tokens;
 use crate::chain::ChainError;
 use crate::contracts::{InvestorPackages as contract, PACKAGES_DISCLOSURE};
+use crate::events::Events;
 use alloy_primitives::B256;
 use serde::Serialize;
 
@@ -16,6 +17,8 @@ pub struct Packages {
     /// What all owners together have locked.
     pub total_principal: Tokens,
     pub packages: Vec<Package>,
+    /// Says which events are missing, if any are. What was claimed may then be more.
+    pub missing_events: Option<String>,
 }
 
 /// A package that is not closed.
@@ -34,21 +37,18 @@ pub struct Package {
 
 impl Wallet {
     /// The owner's packages.
-    pub fn packages(&self) -> Result<Packages, ChainError> {
+    pub fn packages(&self, events: &Events) -> Result<Packages, ChainError> {
         let at = self.contracts().packages;
+        let count = self.block()?.call(at, contract::countCall)?;
+        let all = self.list(at, 1..=count, |id| contract::packagesCall { id })?;
         let block = self.block()?;
         let total_weight = block.call(at, contract::totalWeightCall)?;
         let mut packages = Vec::new();
-        for contract::Bought { id, owner, .. } in self.events.of(at) {
-            if owner != self.address() {
+        for (id, package) in all {
+            if package.owner != self.address() {
                 continue;
             }
-            let package = block.call(at, contract::packagesCall { id })?;
-            if package.owner.is_zero() {
-                continue;
-            }
-            let claims = self
-                .events
+            let claims = events
                 .of::<contract::Claimed>(at)
                 .filter(|claim| claim.id == id);
             packages.push(Package {
@@ -66,6 +66,7 @@ impl Wallet {
             disclosure: Disclosure::of(PACKAGES_DISCLOSURE),
             total_principal: Tokens::of_units(block.call(at, contract::totalPrincipalCall)?),
             packages,
+            missing_events: events.missing(),
         })
     }
 }

@@ -3,8 +3,9 @@
 use super::{Acting, Disclosure, Wallet, WalletError, referral::Position};
 use crate::Tokens;
 use crate::chain::ChainError;
-use crate::contracts::PositionAuction::{self as contract, Opened, Settled};
+use crate::contracts::PositionAuction as contract;
 use crate::contracts::{POSITIONS_DISCLOSURE, ReferralRegistry};
+use crate::events::Events;
 use alloy_primitives::{Address, B256, U256};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -21,6 +22,8 @@ pub struct Auctions {
     pub auctions: Vec<Auction>,
     /// Outbid amounts and proceeds that the owner can fetch.
     pub refund: Tokens,
+    /// Says which events are missing, if any are. The incomes may then be higher.
+    pub missing_events: Option<String>,
 }
 
 /// One auction.
@@ -40,33 +43,29 @@ pub struct Auction {
 
 impl Wallet {
     /// The auctions that are not settled: those in which the owner takes part, and the newest.
-    pub fn auctions(&self) -> Result<Auctions, ChainError> {
+    pub fn auctions(&self, events: &Events) -> Result<Auctions, ChainError> {
         let at = self.contracts().auction;
-        let block = self.block()?;
-        let settled: BTreeSet<u32> = self.events.of(at).map(|end: Settled| end.id).collect();
-        let bids = self.events.of::<contract::Bid>(at);
+        let bids = events.of::<contract::Bid>(at);
         let bid_for: BTreeSet<u32> = bids
             .filter(|bid| bid.bidder == self.address())
             .map(|bid| bid.id)
             .collect();
-        let opened: Vec<Opened> = self.events.of(at).collect();
+        let count = self.block()?.call(at, contract::countCall)?;
+        let all = self.list(at, 1..=count, |id| contract::auctionsCall { id })?;
+        let tree = self.tree()?;
+        let block = self.block()?;
         let mut auctions = Vec::new();
-        for &Opened {
-            id,
-            position,
-            seller,
-            ..
-        } in opened.iter().rev()
-        {
-            let is_ours = seller == self.address() || bid_for.contains(&id);
-            if settled.contains(&id) || !(is_ours || auctions.len() < LISTED_MAX) {
+        for (id, state) in all.into_iter().rev() {
+            let is_settled = state.seller.is_zero();
+            let is_ours =
+                [state.seller, state.bidder].contains(&self.address()) || bid_for.contains(&id);
+            if is_settled || !(is_ours || auctions.len() < LISTED_MAX) {
                 continue;
             }
-            let state = block.call(at, contract::auctionsCall { id })?;
             auctions.push(Auction {
                 id,
-                position: self.position(&block, position)?,
-                seller,
+                position: self.position(&block, &tree, events, state.position)?,
+                seller: state.seller,
                 bidder: (!state.bidder.is_zero()).then_some(state.bidder),
                 is_leading: state.bidder == self.address(),
                 lowest_bid: block.call(at, contract::lowestBidCall { id })?.into(),
@@ -79,6 +78,7 @@ impl Wallet {
             disclosure: Disclosure::of(POSITIONS_DISCLOSURE),
             auctions,
             refund: self.refund()?,
+            missing_events: events.missing(),
         })
     }
 

@@ -3,8 +3,10 @@
 use super::{Acting, Wallet, WalletError};
 use crate::Tokens;
 use crate::chain::{Block, ChainError};
-use crate::contracts::ReferralRegistry::{self as contract, Credited, Registered, Transfer};
+use crate::contracts::ReferralRegistry::{self as contract, Credited};
 use crate::driver::cashing;
+use crate::events::Events;
+use alloy_primitives::U256;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -23,6 +25,8 @@ pub struct Referral {
     pub positions: Vec<Position>,
     /// Unclaimed income of positions that the owner has sold.
     pub owed: Tokens,
+    /// Says which events are missing, if any are. The incomes may then be higher.
+    pub missing_events: Option<String>,
 }
 
 /// A place in the tree.
@@ -40,67 +44,17 @@ pub struct Position {
     pub below: Vec<usize>,
 }
 
-impl Wallet {
-    /// The owner's positions.
-    pub fn referral(&self) -> Result<Referral, ChainError> {
-        let at = self.contracts().registry;
-        let block = self.block()?;
-        let linked = block.call(
-            at,
-            contract::linkedCall {
-                payee: self.address(),
-            },
-        )?;
-        let owed = block.call(
-            at,
-            contract::owedCall {
-                seller: self.address(),
-            },
-        )?;
-        let positions = self.owned().into_iter().map(|id| self.position(&block, id));
-        Ok(Referral {
-            linked: (linked != 0).then_some(linked),
-            positions: positions.collect::<Result<_, _>>()?,
-            owed: Tokens::of_units(owed),
-        })
-    }
+/// The parent of each position.
+pub(super) struct Tree(BTreeMap<u32, u32>);
 
-    pub(super) fn position(&self, block: &Block<'_>, id: u32) -> Result<Position, ChainError> {
-        let at = self.contracts().registry;
-        let state = block.call(at, contract::positionsCall { id })?;
-        let today = self.now() / DAY;
-        let credits = self.events.of::<Credited>(at);
-        let recent =
-            credits.filter(|credit| credit.id == id && u64::from(credit.day) + ACTIVE_DAYS > today);
-        Ok(Position {
-            id,
-            parent: (state.parent != 0).then_some(state.parent),
-            is_active: today < state.activeUntil.into(),
-            headroom: Tokens::of_units(state.headroom),
-            income_90_days: recent.map(|credit| Tokens::of_units(credit.units)).sum(),
-            claimable: Tokens::of_units(state.unclaimed),
-            below: self.levels_below(id).iter().map(Vec::len).collect(),
-        })
-    }
-
-    fn owned(&self) -> Vec<u32> {
-        let transfers = self.events.of::<Transfer>(self.contracts().registry);
-        let owners: BTreeMap<u32, _> = transfers
-            .map(|transfer| (transfer.tokenId.saturating_to(), transfer.to))
-            .collect();
-        let ours = owners
-            .into_iter()
-            .filter(|&(_, owner)| owner == self.address());
-        ours.map(|(id, _)| id).collect()
-    }
-
+impl Tree {
     /// The positions whose fees can reach this one, nearest level first.
     fn levels_below(&self, id: u32) -> Vec<Vec<u32>> {
         let mut depths = BTreeMap::from([(id, 0)]);
         let mut levels: Vec<Vec<u32>> = Vec::new();
-        // A parent is always registered before its children.
-        for Registered { id, parent, .. } in self.events.of(self.contracts().registry) {
-            if let Some(&depth) = depths.get(&parent).filter(|&&depth| depth < LEVELS) {
+        // A parent always has a lower id than its children.
+        for (&id, parent) in &self.0 {
+            if let Some(&depth) = depths.get(parent).filter(|&&depth| depth < LEVELS) {
                 depths.insert(id, depth + 1);
                 levels.resize_with(levels.len().max(depth + 1), Vec::new);
                 levels[depth].push(id);
@@ -110,24 +64,99 @@ impl Wallet {
     }
 }
 
+impl Wallet {
+    /// The owner's positions.
+    pub fn referral(&self, events: &Events) -> Result<Referral, ChainError> {
+        let at = self.contracts().registry;
+        let owned = self.owned_from(1)?;
+        let tree = self.tree()?;
+        let block = self.block()?;
+        let linked = block.call(
+            at,
+            contract::linkedCall {
+                payee: self.address(),
+            },
+        )?;
+        let positions = owned
+            .into_iter()
+            .map(|id| self.position(&block, &tree, events, id));
+        Ok(Referral {
+            linked: (linked != 0).then_some(linked),
+            positions: positions.collect::<Result<_, _>>()?,
+            owed: self.owed()?,
+            missing_events: events.missing(),
+        })
+    }
+
+    pub(super) fn position(
+        &self,
+        block: &Block<'_>,
+        tree: &Tree,
+        events: &Events,
+        id: u32,
+    ) -> Result<Position, ChainError> {
+        let at = self.contracts().registry;
+        let state = block.call(at, contract::positionsCall { id })?;
+        let today = self.now() / DAY;
+        let credits = events.of::<Credited>(at);
+        let recent =
+            credits.filter(|credit| credit.id == id && u64::from(credit.day) + ACTIVE_DAYS > today);
+        Ok(Position {
+            id,
+            parent: (state.parent != 0).then_some(state.parent),
+            is_active: today < state.activeUntil.into(),
+            headroom: Tokens::of_units(state.headroom),
+            income_90_days: recent.map(|credit| Tokens::of_units(credit.units)).sum(),
+            claimable: Tokens::of_units(state.unclaimed),
+            below: tree.levels_below(id).iter().map(Vec::len).collect(),
+        })
+    }
+
+    fn owed(&self) -> Result<Tokens, ChainError> {
+        let seller = self.address();
+        let at = self.contracts().registry;
+        let units = self.block()?.call(at, contract::owedCall { seller })?;
+        Ok(Tokens::of_units(units))
+    }
+
+    fn count_positions(&self) -> Result<u32, ChainError> {
+        self.block()?
+            .call(self.contracts().registry, contract::countCall)
+    }
+
+    /// The owner's positions, from the one with the id `first`.
+    fn owned_from(&self, first: u32) -> Result<Vec<u32>, ChainError> {
+        let ids = first..=self.count_positions()?;
+        let owners = self.list(self.contracts().registry, ids, |id| contract::ownerOfCall {
+            tokenId: U256::from(id),
+        })?;
+        let ours = owners
+            .into_iter()
+            .filter(|&(_, owner)| owner == self.address());
+        Ok(ours.map(|(id, _)| id).collect())
+    }
+
+    pub(super) fn tree(&self) -> Result<Tree, ChainError> {
+        let at = self.contracts().registry;
+        let ids = 1..=self.count_positions()?;
+        let positions = self.list(at, ids, |id| contract::positionsCall { id })?;
+        let parents = positions.into_iter().map(|(id, state)| (id, state.parent));
+        Ok(Tree(parents.collect()))
+    }
+}
+
 pub(super) fn register(it: &mut Acting<'_>, parent: Option<u32>) -> Result<String, WalletError> {
     let wallet = it.wallet;
     let at = wallet.contracts().registry;
-    let before: u64 = wallet.block()?.header.number.to();
+    let before = wallet.count_positions()?;
     it.call(
         at,
         contract::registerCall {
             parent: parent.unwrap_or(0),
         },
     )?;
-    let logs = wallet
-        .chain
-        .logs(&[at], before, wallet.block()?.header.number.to())?;
-    let mut ours = logs
-        .iter()
-        .filter(|log| it.transactions.contains(&log.transaction_hash));
-    let registered = ours.find_map(crate::events::decode::<Registered>);
-    let id = registered.ok_or(ChainError::NoContract(at))?.id;
+    let new = wallet.owned_from(before.saturating_add(1))?;
+    let id = new.last().ok_or(ChainError::NoContract(at))?;
     Ok(format!(
         "registered position {id}; it receives nothing until you link it and work"
     ))
@@ -157,21 +186,23 @@ pub(super) fn claim(it: &mut Acting<'_>, all: bool) -> Result<String, WalletErro
     } else {
         Tokens(gas.0.saturating_mul(2))
     };
-    for position in wallet.referral()?.positions {
-        if position.is_active && position.headroom > least {
-            collect(it, position.id, least)?;
+    let owned = wallet.owned_from(1)?;
+    let tree = wallet.tree()?;
+    for &id in &owned {
+        let state = wallet.block()?.call(at, contract::positionsCall { id })?;
+        let is_active = wallet.now() / DAY < u64::from(state.activeUntil);
+        if is_active && Tokens::of_units(state.headroom) > least {
+            collect(it, tree.levels_below(id), least)?;
         }
     }
-    let Referral {
-        positions, owed, ..
-    } = wallet.referral()?;
+    let owed = wallet.owed()?;
     let mut claimed = owed;
-    for position in positions
-        .iter()
-        .filter(|position| position.claimable > Tokens(0))
-    {
-        it.call(at, contract::claimCall { id: position.id })?;
-        claimed.0 += position.claimable.0;
+    for id in owned {
+        let state = wallet.block()?.call(at, contract::positionsCall { id })?;
+        if state.unclaimed > 0 {
+            it.call(at, contract::claimCall { id })?;
+            claimed.0 += Tokens::of_units(state.unclaimed).0;
+        }
     }
     // Each claim has paid this too.
     if claimed == owed && owed > Tokens(0) {
@@ -180,11 +211,11 @@ pub(super) fn claim(it: &mut Acting<'_>, all: bool) -> Result<String, WalletErro
     Ok(format!("claimed {claimed} tokens"))
 }
 
-/// Distributes the pending fees below a position, wherever its share is more than `least`.
-fn collect(it: &mut Acting<'_>, position: u32, least: Tokens) -> Result<(), WalletError> {
+/// Distributes the pending fees on the levels below a position, wherever its share is more than `least`.
+fn collect(it: &mut Acting<'_>, below: Vec<Vec<u32>>, least: Tokens) -> Result<(), WalletError> {
     let wallet = it.wallet;
     let at = wallet.contracts().registry;
-    let levels = (0..).zip(wallet.levels_below(position));
+    let levels = (0..).zip(below);
     let sources = levels.flat_map(|(level, ids)| ids.into_iter().map(move |id| (level, id)));
     for (level, id) in sources.take(SOURCES_MAX) {
         let source = wallet.block()?.call(at, contract::positionsCall { id })?;

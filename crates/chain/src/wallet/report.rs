@@ -1,9 +1,9 @@
 //! The figures by which anybody can judge this economy: who pays the fees, and who receives them.
 
-use super::Wallet;
+use super::{Wallet, WalletError};
 use crate::Tokens;
-use crate::chain::ChainError;
 use crate::contracts::{FeeSplitter, InvestorPackages, PaymentVault::Cashed, ReferralRegistry};
+use crate::events::Events;
 use alloy_primitives::Address;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,11 +37,15 @@ pub struct Report {
 }
 
 impl Wallet {
-    /// The report on all users of these contracts.
-    pub fn report(&self) -> Result<Report, ChainError> {
+    /// The report on all users of these contracts. Fails if any events are missing, because its
+    /// totals and shares would mislead.
+    pub fn report(&self, events: &Events) -> Result<Report, WalletError> {
+        if let Some(missing) = events.missing() {
+            return Err(WalletError::MissingEvents(missing));
+        }
         let contracts = self.contracts();
         let block = self.block()?;
-        let cashed = || self.events.of::<Cashed>(contracts.vault);
+        let cashed = || events.of::<Cashed>(contracts.vault);
         let mut by_client: BTreeMap<Address, Tokens> = BTreeMap::new();
         for event in cashed() {
             by_client.entry(event.client).or_default().0 += Tokens::from(event.fee).0;
@@ -59,21 +63,16 @@ impl Wallet {
         };
         let treasury = block.call(contracts.splitter, FeeSplitter::treasuryCall)?;
 
-        let claims = self
-            .events
-            .of::<InvestorPackages::Claimed>(contracts.packages);
+        let claims = events.of::<InvestorPackages::Claimed>(contracts.packages);
         let principal = block.call(contracts.packages, InvestorPackages::totalPrincipalCall)?;
-        let credits = || {
-            self.events
-                .of::<ReferralRegistry::Credited>(contracts.registry)
-        };
+        let credits = || events.of::<ReferralRegistry::Credited>(contracts.registry);
         let with_income: BTreeSet<u32> = credits().map(|credit| credit.id).collect();
         let positions = block.call(contracts.registry, ReferralRegistry::countCall)?;
         let pools = block.call(contracts.splitter, FeeSplitter::poolsCall)?;
         let paid_to_packages = claims.map(|claim| Tokens::of_units(claim.units)).sum();
         let paid_to_positions = credits().map(|credit| Tokens::of_units(credit.units)).sum();
         let commons = Tokens::of_units(pools.commons);
-        let grants = self.events.of::<FeeSplitter::GrantPaid>(contracts.splitter);
+        let grants = events.of::<FeeSplitter::GrantPaid>(contracts.splitter);
         let handed_out: Tokens = (grants.map(|grant| Tokens::of_units(grant.units)))
             .chain([paid_to_packages, paid_to_positions, commons])
             .sum();

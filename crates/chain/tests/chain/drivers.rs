@@ -19,6 +19,7 @@ use pocketmesh_types::Credits;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::time::Duration;
 
 /// Worth four times its gas, so it waits for a reason to be cashed.
 const SMALL: Tokens = Tokens(22_000_000_000_000);
@@ -132,7 +133,12 @@ fn a_grant_leaves_the_commons_and_no_other_row_of_the_report() {
     let mut mesh = Mesh::new(DEVNET, 2, milli(100));
     mesh.work(0, 1, milli(10));
     mesh.run(3);
-    let before = mesh.wallet(0).report().expect("a report");
+    let report = || {
+        let wallet = mesh.wallet(0);
+        let report = wallet.report(&wallet.events(Duration::MAX, drop));
+        report.expect("a report")
+    };
+    let before = report();
 
     let chain = Chain::new(DEVNET, vec![mesh.devnet.clone()]).expect("a chain");
     let splitter = mesh.wallet(0).settings().contracts.splitter;
@@ -150,7 +156,7 @@ fn a_grant_leaves_the_commons_and_no_other_row_of_the_report() {
     .expect("a week later");
     as_treasury(payGrantCall { purpose }.abi_encode());
 
-    let after = mesh.wallet(0).report().expect("a report");
+    let after = report();
     assert!(units > 0);
     assert_eq!((after.commons, after.waiting), (Tokens(0), before.waiting));
 }
@@ -201,6 +207,7 @@ fn a_payee_with_a_new_address_is_not_paid_again() {
             .expect("joined");
         if loses_book {
             std::fs::remove_file(mesh.dir.path().join("0/chain/vouchers.json")).expect("removed");
+            std::fs::remove_dir_all(mesh.dir.path().join("0/chain/payees")).expect("removed");
         }
         mesh.peers.iter_mut().for_each(|peer| peer.restart());
         mesh.run(5);
@@ -283,8 +290,8 @@ fn lie_at(mesh: &mut Mesh, endpoint: usize, lie: Lie) {
 fn an_endpoint_that_lies_secures_nothing_and_cannot_hide_a_withdrawal() {
     let lies: [Lie; 5] = [
         |method, answer| {
-            Some(if method == "eth_getLogs" {
-                json!([])
+            Some(if method == "eth_call" {
+                json!("0x")
             } else {
                 answer
             })
@@ -344,20 +351,6 @@ fn an_endpoint_that_only_hinders_cashing_is_bypassed() {
         mine(&mesh.devnet, 15);
         assert_eq!(mesh.earned(1), milli(1));
     }
-}
-
-#[test]
-fn events_are_read_in_smaller_pieces_if_an_answer_would_be_too_long() {
-    let mut mesh = Mesh::new(DEVNET, 2, milli(100));
-    (0..5).for_each(|_| mesh.reserve(1, Tokens(1)));
-    lie_at(&mut mesh, 0, |_, answer| {
-        answer
-            .as_array()
-            .is_none_or(|logs| logs.len() < 2)
-            .then_some(answer)
-    });
-    mesh.run(1);
-    assert_eq!(mesh.secured(1), Tokens(5));
 }
 
 #[test]
@@ -461,7 +454,7 @@ fn a_folder_keeps_its_vault_and_the_main_chain_sells_nothing_by_default() {
         },
     ] {
         let chain = Chain::new(DEVNET, mesh.endpoints.clone()).expect("a chain");
-        let wallet = Wallet::open(folder, main.clone(), chain, drop).expect("a wallet");
+        let wallet = Wallet::open(folder, main.clone(), chain).expect("a wallet");
         assert!(matches!(wallet.act(action), Err(WalletError::Regulated)));
     }
 }

@@ -4,6 +4,8 @@ mod artifacts;
 mod attacks;
 mod crashes;
 mod drivers;
+mod endpoints;
+mod folders;
 mod gas;
 mod invariants;
 mod mesh;

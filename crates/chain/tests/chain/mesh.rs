@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 use tempfile::TempDir;
 
@@ -122,7 +123,7 @@ impl Mesh {
     pub fn wallet(&self, peer: usize) -> Wallet {
         let folder = &self.peers[peer].folder;
         let settings = folder.settings().expect("settings");
-        Wallet::open(folder, settings, self.owners.clone(), drop).expect("a wallet")
+        Wallet::open(folder, settings, self.owners.clone()).expect("a wallet")
     }
 
     pub fn act(&self, peer: usize, action: Action) {
@@ -146,8 +147,10 @@ impl Mesh {
 
     /// What the final blocks have paid a peer, before fees.
     pub fn earned(&self, peer: usize) -> Tokens {
-        let history = self.wallet(peer).history().into_iter();
+        let wallet = self.wallet(peer);
+        let history = wallet.history(&wallet.events(Duration::MAX, drop));
         history
+            .into_iter()
             .filter(|movement| movement.what == "earned")
             .map(|movement| movement.amount)
             .sum()
@@ -246,6 +249,7 @@ impl Mesh {
             .map(|id| (id, peer.accounts.dealings(&id)))
             .collect();
         let round = driver.round(connected, &dealings, self.now);
+        peer.problem = driver.summary().problem;
         for (&other, backing) in &round.backings {
             if let Some(paid) = backing.unbooked(&peer.accounts.standing(&other)) {
                 pass(&self.fuse);
@@ -253,7 +257,6 @@ impl Mesh {
             }
         }
         peer.backings = round.backings;
-        peer.problem = round.problem.map(|problem| problem.to_string());
         let from = peer.id;
         for (to, bytes) in round.messages {
             pass(&self.fuse);

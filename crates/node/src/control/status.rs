@@ -6,6 +6,7 @@ use crate::{
     driver::{Driver, Request},
     views::{detail, why::earning},
 };
+use pocketmesh_api::chain::ChainStatus;
 use pocketmesh_api::status::{GET_STATUS, STOP_DAEMON};
 use pocketmesh_api::{
     Answer, Api, JobCounts, JobSpace, JobState, Offers, Provide, Reach, Rules, Status, Storage,
@@ -25,8 +26,9 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 
 async fn status(server: &ControlServer, (): ()) -> Answer<Status> {
     let network = server.home().config().network.clone();
+    let chain = server.chain.as_ref().and_then(|chain| chain.status());
     let status = server
-        .with_driver(move |driver| status_of(driver, network))
+        .with_driver(move |driver| status_of(driver, network, chain))
         .await?;
     let storage = storage(server).await?;
     Ok(Status { storage, ..status })
@@ -64,7 +66,7 @@ async fn storage(server: &ControlServer) -> Answer<Storage> {
     })
 }
 
-fn status_of(driver: &Driver, network: String) -> Status {
+fn status_of(driver: &Driver, network: String, chain: Option<ChainStatus>) -> Status {
     let provide = &driver.config().provide;
     let offers = driver.peer().bidding();
     let work = driver.peer().execution();
@@ -103,6 +105,7 @@ fn status_of(driver: &Driver, network: String) -> Status {
             reason: provide_reason(driver, &rules),
         },
         rules,
+        chain,
         why: earning::causes(
             driver.peer(),
             &driver.observer().auctions,

@@ -7,7 +7,7 @@ use super::StreamHandler;
 use crate::control::ask;
 use crate::driver::{Driver, Request};
 use futures::{AsyncReadExt, AsyncWriteExt};
-use pocketmesh_api::Answer;
+use pocketmesh_api::{Answer, chain::ChainStatus};
 use pocketmesh_ledger::driver::{Backing, Dealings};
 use pocketmesh_network::{Handle, Stream};
 use pocketmesh_types::PeerId;
@@ -35,6 +35,8 @@ pub trait Plugin: Send + Sync {
     fn start(&self, daemon: Daemon);
     /// Takes the message of a peer, or drops it. This must not block.
     fn on_message(&self, from: PeerId, bytes: Vec<u8>);
+    /// `None` if this peer has joined no chain. This must not block.
+    fn status(&self) -> Option<ChainStatus>;
     /// Answers [`GET_CHAIN_VIEW`](pocketmesh_api::chain::GET_CHAIN_VIEW). It may block.
     fn view(&self, name: &str) -> Answer<Option<Value>>;
     /// Answers [`ACT_ON_CHAIN`](pocketmesh_api::chain::ACT_ON_CHAIN). It may block.

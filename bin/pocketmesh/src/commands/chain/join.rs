@@ -2,13 +2,13 @@
 
 use super::show;
 use crate::activity::Activity;
-use crate::cli::chain::{self as cli, Terms};
+use crate::cli::chain::{self as cli, DevnetLimits, Terms};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::wait;
 use pocketmesh_chain::chain::{Chain, ChainError, DEVNET, MAINNET};
 use pocketmesh_chain::contracts::Contracts;
-use pocketmesh_chain::devnet::Devnet;
+use pocketmesh_chain::devnet::{Devnet, Limits};
 use pocketmesh_chain::folder::{self, Folder, FolderError, Settings};
 use pocketmesh_chain::key::PaymentKey;
 use pocketmesh_chain::{Address, Tokens};
@@ -17,7 +17,7 @@ use std::{net::Ipv4Addr, sync::Arc};
 use tokio::net::TcpListener;
 
 /// Runs a devnet until it is stopped.
-pub async fn devnet(context: &Context, port: u16) -> Outcome {
+pub async fn devnet(context: &Context, port: u16, limits: DevnetLimits) -> Outcome {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
         .await
         .map_err(|error| {
@@ -34,6 +34,12 @@ pub async fn devnet(context: &Context, port: u16) -> Outcome {
         Contracts::deploy(&chain, &treasury, treasury.address())
     });
     let vault = deployed.map_err(Error::failed)?.vault;
+    devnet.limit(Limits {
+        history: limits.history,
+        range: limits.max_range,
+        rate: limits.max_rate,
+        no_logs: limits.no_events,
+    });
     if context.json {
         crate::output::json_line(&json!({ "rpc": url, "vault": vault }))?;
     } else {
@@ -116,13 +122,25 @@ fn join(context: &Context, source: Source, terms: Terms) -> Outcome {
         towers: old.iter().flat_map(|old| old.towers.clone()).collect(),
         watch_for: old.iter().flat_map(|old| old.watch_for.clone()).collect(),
     };
+    let checked = match source {
+        Source::Vault(_) => settings.contracts.check_code(&chain),
+        Source::New { .. } => Ok(()),
+    };
+    let doubt = match checked {
+        // An owner who has joined already needs working endpoints to take the tokens out.
+        Err(other @ ChainError::OtherCode(_)) if old.is_some() => Some(other),
+        checked => checked.map(|()| None).map_err(Error::failed)?,
+    };
     folder
         .join(seed.bytes(), &settings)
         .map_err(Error::failed)?;
     drop(activity);
+    if let Some(doubt) = doubt {
+        crate::output::note(doubt.to_string());
+    }
     context.note(format!(
         "back up {}: it holds the only key to your tokens\n\
-         the vault's code is not checked: a false one can keep what you deposit\n\
+         only a vault's code can be checked: its deployer could have forged balances in it\n\
          after `wallet deposit`, peers can cash what you owe them, even older debts",
         folder.key_file().with_file_name("").display()
     ));

@@ -1,11 +1,12 @@
 //! Runs the chain's driver beside the daemon, and answers the dashboard. specs/chain.md §7, §9.
 
-use super::open_in;
-use pocketmesh_api::{Answer, Code, Failure};
+use super::{EVENTS_WITHIN, open_in};
+use pocketmesh_api::{Answer, Code, Failure, chain::ChainStatus};
 use pocketmesh_chain::driver::Driver;
+use pocketmesh_chain::events::Events;
 use pocketmesh_chain::folder::{Folder, FolderError};
 use pocketmesh_chain::unix_seconds;
-use pocketmesh_chain::wallet::WalletError;
+use pocketmesh_chain::wallet::{Wallet, WalletError, history::Movement};
 use pocketmesh_node::chain::{Daemon, Plugin};
 use pocketmesh_types::PeerId;
 use serde::Serialize;
@@ -31,6 +32,7 @@ pub fn new(data_dir: &Path) -> Arc<dyn Plugin> {
     Arc::new(Settlement {
         folder: Folder::of(data_dir),
         waiting: Arc::default(),
+        status: Arc::default(),
     })
 }
 
@@ -41,6 +43,7 @@ type Message = (PeerId, Vec<u8>);
 struct Settlement {
     folder: Folder,
     waiting: Arc<Mutex<Vec<Message>>>,
+    status: Arc<Mutex<Option<ChainStatus>>>,
 }
 
 impl Plugin for Settlement {
@@ -59,12 +62,17 @@ impl Plugin for Settlement {
         }
     }
 
+    fn status(&self) -> Option<ChainStatus> {
+        let status = self.status.lock().unwrap_or_else(PoisonError::into_inner);
+        status.clone()
+    }
+
     fn view(&self, name: &str) -> Answer<Option<Value>> {
         let settings = match self.folder.settings() {
             Err(FolderError::NotJoined) => return Ok(None),
             settings => settings.map_err(failure)?,
         };
-        let wallet = || open_in(&self.folder, drop).map_err(failure);
+        let wallet = || open_in(&self.folder).map_err(failure);
         let view = match name {
             "about" => Ok(json!({
                 "chain_id": settings.chain_id,
@@ -72,18 +80,11 @@ impl Plugin for Settlement {
                 "explorer": settings.explorer(),
             })),
             "funds" => to_json(wallet()?.funds()),
-            "history" => Ok(json!(
-                wallet()?
-                    .history()
-                    .iter()
-                    .rev()
-                    .take(HISTORY_MAX)
-                    .collect::<Vec<_>>()
-            )),
-            "packages" => to_json(wallet()?.packages()),
-            "referral" => to_json(wallet()?.referral()),
-            "auctions" => to_json(wallet()?.auctions()),
-            "report" => to_json(wallet()?.report()),
+            "history" => with_events(&wallet()?, history),
+            "packages" => with_events(&wallet()?, Wallet::packages),
+            "referral" => with_events(&wallet()?, Wallet::referral),
+            "auctions" => with_events(&wallet()?, Wallet::auctions),
+            "report" => with_events(&wallet()?, Wallet::report),
             _ => Err(Failure::new(Code::NotFound, "the chain has no such view")),
         };
         view.map(Some)
@@ -92,7 +93,7 @@ impl Plugin for Settlement {
     fn act(&self, action: Value) -> Answer<Value> {
         let invalid = |error: serde_json::Error| Failure::new(Code::Invalid, error.to_string());
         let action = serde_json::from_value(action).map_err(invalid)?;
-        to_json(open_in(&self.folder, drop).map_err(failure)?.act(action))
+        to_json(open_in(&self.folder).map_err(failure)?.act(action))
     }
 }
 
@@ -103,19 +104,33 @@ impl Settlement {
         let mut warned = String::new();
         loop {
             tokio::time::sleep(ROUND).await;
-            let problem = match self.driver(&mut driver) {
-                Ok(driver) => self.round(driver, &daemon).await?,
+            let status = match self.driver(&mut driver) {
+                Ok(driver) => {
+                    // The first round may wait long for an endpoint.
+                    self.publish(Some(status_of(driver)));
+                    self.round(driver, &daemon).await?;
+                    Some(status_of(driver))
+                }
                 Err(WalletError::Folder(FolderError::NotJoined)) => None,
                 Err(error) => {
                     daemon.report(BTreeMap::new()).await?;
-                    Some(error.to_string())
+                    Some(ChainStatus {
+                        problem: Some(error.to_string()),
+                        ..ChainStatus::default()
+                    })
                 }
             };
+            let problem = status.as_ref().and_then(|status| status.problem.clone());
+            self.publish(status);
             if let Some(problem) = problem.filter(|problem| *problem != warned) {
                 tracing::warn!("settlement on the chain is held up: {problem}");
                 warned = problem;
             }
         }
+    }
+
+    fn publish(&self, status: Option<ChainStatus>) {
+        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = status;
     }
 
     /// The driver for the settings as they are now.
@@ -128,8 +143,8 @@ impl Settlement {
         Ok(open.insert(driver))
     }
 
-    /// Returns what has gone wrong, if anything. The outer `None` says that the daemon has stopped.
-    async fn round(&self, driver: &mut Driver, daemon: &Daemon) -> Option<Option<String>> {
+    /// Returns `None` once the daemon has stopped.
+    async fn round(&self, driver: &mut Driver, daemon: &Daemon) -> Option<()> {
         let now = unix_seconds();
         let waiting =
             std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
@@ -142,9 +157,36 @@ impl Settlement {
         for (to, bytes) in round.messages {
             daemon.send(to, bytes);
         }
-        daemon.report(round.backings).await?;
-        Some(round.problem.map(|problem| problem.to_string()))
+        daemon.report(round.backings).await
     }
+}
+
+fn status_of(driver: &Driver) -> ChainStatus {
+    let summary = driver.summary();
+    ChainStatus {
+        chain_id: Some(driver.settings().chain_id),
+        vault: Some(driver.settings().contracts.vault.to_string()),
+        block: summary.block,
+        deposited: summary.block.map(|_| summary.deposited.to_string()),
+        vouchers: summary.vouchers as u64,
+        problem: summary.problem,
+    }
+}
+
+fn with_events<T: Serialize, E: Into<WalletError>>(
+    wallet: &Wallet,
+    view: impl FnOnce(&Wallet, &Events) -> Result<T, E>,
+) -> Answer<Value> {
+    to_json(view(wallet, &wallet.events(EVENTS_WITHIN, drop)))
+}
+
+/// The newest movements first. A list could not say that it is incomplete, so then this fails.
+fn history(wallet: &Wallet, events: &Events) -> Result<Vec<Movement>, WalletError> {
+    if let Some(missing) = events.missing() {
+        return Err(WalletError::MissingEvents(missing));
+    }
+    let movements = wallet.history(events).into_iter();
+    Ok(movements.rev().take(HISTORY_MAX).collect())
 }
 
 fn to_json(view: Result<impl Serialize, impl Into<WalletError>>) -> Answer<Value> {
@@ -152,11 +194,12 @@ fn to_json(view: Result<impl Serialize, impl Into<WalletError>>) -> Answer<Value
 }
 
 fn failure(error: impl Into<WalletError>) -> Failure {
-    use pocketmesh_chain::chain::ChainError::{Disagree, Endpoint, NotFinal};
+    use pocketmesh_chain::chain::ChainError::{Disagree, Endpoint, NotFinal, TooSlow};
     let error = error.into();
     let code = match error {
-        WalletError::Chain(Endpoint(..) | Disagree(_) | NotFinal(_)) => Code::Unreachable,
-        WalletError::Folder(FolderError::Io { .. }) => Code::Internal,
+        WalletError::Chain(Endpoint(..) | Disagree(_) | NotFinal(_) | TooSlow)
+        | WalletError::MissingEvents(_) => Code::Unreachable,
+        WalletError::Folder(FolderError::Io { .. } | FolderError::Damaged(_)) => Code::Internal,
         _ => Code::Invalid,
     };
     Failure::new(code, error.to_string())

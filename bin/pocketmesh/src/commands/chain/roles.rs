@@ -2,7 +2,7 @@
 //!
 //! No text here may suggest a rate or an income without work: specs/guides/tokens.md §5.
 
-use super::{act, open, show, utc};
+use super::{EVENTS_WITHIN, act, events, open, show, utc};
 use crate::cli::chain::{Invest, Positions, Refer};
 use crate::commands::run::consent;
 use crate::context::Context;
@@ -15,12 +15,16 @@ use pocketmesh_chain::wallet::{
     report::Report,
 };
 use pocketmesh_chain::{B256, Tokens};
+use std::time::Duration;
 
 /// Runs a command of `invest`.
 pub fn invest(context: &Context, command: Invest) -> Outcome {
     let wallet = open(context)?;
     let action = match command {
-        Invest::List => return show(context, wallet.packages(), packages_text),
+        Invest::List => {
+            let events = events(context, &wallet, EVENTS_WITHIN);
+            return show(context, wallet.packages(&events), packages_text);
+        }
         Invest::Buy { amount, years, yes } => Action::BuyPackage {
             years,
             amount,
@@ -36,7 +40,10 @@ pub fn invest(context: &Context, command: Invest) -> Outcome {
 pub fn refer(context: &Context, command: Refer) -> Outcome {
     let wallet = open(context)?;
     let action = match command {
-        Refer::Tree => return show(context, wallet.referral(), referral_text),
+        Refer::Tree => {
+            let events = events(context, &wallet, EVENTS_WITHIN);
+            return show(context, wallet.referral(&events), referral_text);
+        }
         Refer::Register { parent } => Action::Register { parent },
         Refer::Link { position } => Action::Link { position },
         Refer::Claim { all } => Action::ClaimReferral { all },
@@ -48,7 +55,10 @@ pub fn refer(context: &Context, command: Refer) -> Outcome {
 pub fn positions(context: &Context, command: Positions) -> Outcome {
     let wallet = open(context)?;
     let action = match command {
-        Positions::List => return show(context, wallet.auctions(), auctions_text),
+        Positions::List => {
+            let events = events(context, &wallet, EVENTS_WITHIN);
+            return show(context, wallet.auctions(&events), auctions_text);
+        }
         Positions::Bid {
             auction,
             amount,
@@ -74,7 +84,9 @@ pub fn positions(context: &Context, command: Positions) -> Outcome {
 
 /// Runs `economy report`.
 pub fn report(context: &Context) -> Outcome {
-    show(context, open(context)?.report(), report_text)
+    let wallet = open(context)?;
+    let events = events(context, &wallet, Duration::MAX);
+    show(context, wallet.report(&events), report_text)
 }
 
 /// Shows a disclosure, even with `--quiet`. Returns its hash if the person confirms it.
@@ -120,7 +132,8 @@ fn packages_text(all: &Packages) -> String {
             package.claimable.to_string(),
         ]);
     }
-    format!("{table}{about}")
+    let caveat = caveat("what was claimed", all.missing_events.as_deref());
+    format!("{table}{caveat}{about}")
 }
 
 fn referral_text(referral: &Referral) -> String {
@@ -155,6 +168,8 @@ fn referral_text(referral: &Referral) -> String {
     }
     if referral.positions.is_empty() {
         text += "you have no position; `refer register` creates one for the price of gas\n";
+    } else {
+        text += &caveat("what was received", referral.missing_events.as_deref());
     }
     if referral.owed > Tokens(0) {
         text += &format!(
@@ -191,7 +206,10 @@ fn auctions_text(all: &Auctions) -> String {
     let mut text = if all.auctions.is_empty() {
         "no position is for sale\n".into()
     } else {
-        format!("{table}a bought position receives no more than your own work under it earns\n")
+        format!(
+            "{table}{}a bought position receives no more than your own work under it earns\n",
+            caveat("the income in 90 days", all.missing_events.as_deref())
+        )
     };
     for auction in all.auctions.iter().filter(|auction| auction.is_leading) {
         text += &format!("your bid is the highest in auction {}\n", auction.id);
@@ -239,6 +257,13 @@ fn report_text(report: &Report) -> String {
     rows.iter()
         .map(|(name, value)| format!("{name:<33}{value}\n"))
         .collect()
+}
+
+/// A line for a figure that is summed from events, if some are missing.
+fn caveat(figure: &str, missing: Option<&str>) -> String {
+    missing.map_or(String::new(), |missing| {
+        format!("{figure} may be more than is shown: {missing}\n")
+    })
 }
 
 fn percent(share: Option<f64>) -> String {

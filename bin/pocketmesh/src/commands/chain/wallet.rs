@@ -1,11 +1,11 @@
 //! The commands of `wallet` that concern tokens.
 
-use super::{act, open, show, utc};
+use super::{act, events, open, show, utc};
 use crate::cli::chain::Wallet;
 use crate::commands::peers;
 use crate::context::Context;
-use crate::exit::{Error, Outcome};
-use crate::table;
+use crate::exit::{Error, Exit, Outcome};
+use crate::{output, table};
 use pocketmesh_chain::driver::book::Book;
 use pocketmesh_chain::folder::{Folder, FolderError};
 use pocketmesh_chain::wallet::Action;
@@ -13,6 +13,7 @@ use pocketmesh_chain::wallet::funds::{Cashing, Funds, Unpaid};
 use pocketmesh_chain::wallet::history::Movement;
 use pocketmesh_types::PeerId;
 use serde_json::json;
+use std::time::Duration;
 
 /// Runs one of the commands.
 pub fn dispatch(context: &Context, command: Wallet) -> Outcome {
@@ -100,10 +101,11 @@ fn cashing_text(cashing: &Cashing) -> String {
     format!("{vouchers}gas        at most {} tokens", cashing.gas)
 }
 
-/// Lists the last movements of tokens.
+/// Lists the last movements of tokens. The list is partial if events are missing.
 pub fn history(context: &Context, last: usize) -> Outcome {
     let wallet = open(context)?;
-    let mut movements = wallet.history();
+    let events = events(context, &wallet, Duration::MAX);
+    let mut movements = wallet.history(&events);
     movements.drain(..movements.len().saturating_sub(last.max(1)));
     let site = wallet
         .settings()
@@ -112,13 +114,18 @@ pub fn history(context: &Context, last: usize) -> Outcome {
         .unwrap_or_default();
     show(context, Ok::<_, FolderError>(movements), |movements| {
         if movements.is_empty() {
-            return "no token has moved yet".into();
+            return "no movement of tokens is known".into();
         }
         movements
             .iter()
             .map(|movement| movement_text(movement, &site))
             .collect()
-    })
+    })?;
+    let Some(missing) = events.missing() else {
+        return Ok(Exit::Complete);
+    };
+    output::note(format!("this history is incomplete: {missing}"));
+    Ok(Exit::Partial)
 }
 
 /// Several lines, because two hashes do not fit into the row of a table.

@@ -21,6 +21,7 @@ pub mod secrecy;
 pub mod service;
 pub mod settles;
 pub mod stalls;
+pub mod stragglers;
 pub mod vouchers;
 pub mod windows;
 
@@ -128,6 +129,7 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(service::Service::default()),
         Box::new(settles::Settles::default()),
         Box::new(stalls::Stalls::default()),
+        Box::new(stragglers::Stragglers::default()),
         Box::new(vouchers::Vouchers::default()),
         Box::new(windows::Windows::default()),
     ]

@@ -186,6 +186,7 @@ impl World {
                 self.transmit(from, to, verdicts.into(), Vec::new());
                 Some((again.into(), to))
             }
+            (Some(Plant::EndsLost), Message::LeaseEnd(_)) => None,
             (Some(Plant::PriceSwapped), Message::Lease(mut lease)) => {
                 lease.price.0 += 1;
                 Some((lease.into(), to))

@@ -78,6 +78,8 @@ plants! {
         "the peers' monotonic clocks stop after a while";
     OffersLost, "offers-lost", found_by: "stalls",
         "after a while, nobody hears the offers of any requester";
+    EndsLost, "ends-lost", found_by: "stragglers",
+        "no worker hears that its lease has ended";
     Overpays, "overpays", found_by: "books",
         "vouchers promise twice the amount that is due";
     BudgetDoubled, "budget-doubled", found_by: "budget",

@@ -14,14 +14,26 @@ pub const REDEEMABLE: &str = if cfg!(feature = "chain") {
     "not redeemable"
 };
 
-/// The cost of everything that was accepted. `None` if nobody is owed anything.
+/// The cost of everything that was accepted. `None` if nobody is owed anything, or about to be.
 pub fn total(spending: &Spending) -> Option<String> {
     let Spending { owed, levels, .. } = spending;
     let total = owed.checked_add(*levels).unwrap_or(*owed);
-    (total > Credits::default()).then(|| {
+    (total.max(spending.may_follow.unwrap_or_default()) > Credits::default()).then(|| {
         let total = nano_roughly(total);
         format!("{total} nano-credits: credit between peers, {REDEEMABLE}")
     })
+}
+
+/// What may be added to the total. `None` if that is final.
+pub fn to_follow(spending: &Spending) -> Option<String> {
+    match spending.may_follow {
+        None => Some("not final: the job continues".into()),
+        Some(Credits(0)) => None,
+        Some(more) => Some(format!(
+            "up to {} more, if slower workers deliver in the next seconds",
+            nano(more)
+        )),
+    }
 }
 
 /// The cost so far, with everything that is known about it.
@@ -33,6 +45,9 @@ pub fn line(spending: &Spending) -> String {
     );
     if spending.levels > Credits::default() {
         text += &format!("; {} more for its reduction", nano(spending.levels));
+    }
+    if let Some(more) = spending.may_follow.and_then(|_| to_follow(spending)) {
+        text += &format!("; {more}");
     }
     if let Some(per_result) = spending.per_result {
         text += &format!("; {} per verified result", nano(per_result));
@@ -64,6 +79,7 @@ mod tests {
             owed: nano(20),
             paid: nano(15),
             levels: nano(0),
+            may_follow: None,
             per_result: Some(nano(2)),
             expected: Some(nano(40)),
         };

@@ -86,6 +86,10 @@ pub struct Spending {
     /// amount here includes it.
     #[serde(default)]
     pub levels: Credits,
+    /// The most that results which arrive in the seconds after the job's end can add to `owed` and
+    /// `levels`. Zero if the cost is final. Absent until the job and its reduction have ended.
+    #[serde(default)]
+    pub may_follow: Option<Credits>,
     /// The average cost of a final result. Absent until there is one.
     pub per_result: Option<Credits>,
     /// The expected total cost, without audits. It follows from the [`Estimate`](crate::Estimate)

@@ -254,6 +254,7 @@ pub fn spending() -> Spending {
         owed: Credits(1_234_500),
         paid: Credits(1_000_000),
         levels: Credits(3),
+        may_follow: Some(Credits(4)),
         per_result: Some(Credits(123_450)),
         expected: None,
     }

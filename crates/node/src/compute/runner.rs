@@ -35,7 +35,8 @@ pub struct TaskRunner {
     executor: Arc<dyn Executor>,
     store: Store,
     finished: mpsc::Sender<Finished>,
-    tickets: Arc<Mutex<BTreeMap<RunId, Ticket>>>,
+    /// The tasks that are still wanted. One whose input is being read has no ticket yet.
+    tickets: Arc<Mutex<BTreeMap<RunId, Option<Ticket>>>>,
     last_tree: Arc<Mutex<Option<NamedTree>>>,
 }
 
@@ -57,6 +58,7 @@ impl TaskRunner {
 
     /// Starts a task. Its end arrives through the channel.
     pub fn execute(&self, run: Run, priority: Priority, tap: Option<Tap>) {
+        self.tickets.lock().insert(run.run, None);
         // A task that needs nothing from the disk starts at once. All others wait for it on another
         // thread.
         match (&run.stdin, self.known_tree(run.files)) {
@@ -114,7 +116,7 @@ impl TaskRunner {
 
     /// Stops a task. Its end is still reported.
     pub fn cancel(&self, run: RunId) {
-        let ticket = self.tickets.lock().remove(&run);
+        let ticket = self.tickets.lock().remove(&run).flatten();
         if let Some(ticket) = ticket {
             ticket.stop();
         }
@@ -135,12 +137,12 @@ impl TaskRunner {
         let tickets = self.tickets.lock();
         let times = tickets.iter();
         times
-            .filter_map(|(&run, ticket)| Some((run, ticket.processor_time()?)))
+            .filter_map(|(&run, ticket)| Some((run, ticket.as_ref()?.processor_time()?)))
             .collect()
     }
 
     fn with_ticket(&self, run: RunId, act: impl FnOnce(&Ticket)) {
-        let ticket = self.tickets.lock().get(&run).cloned();
+        let ticket = self.tickets.lock().get(&run).cloned().flatten();
         if let Some(ticket) = &ticket {
             act(ticket);
         }
@@ -171,13 +173,17 @@ impl TaskRunner {
         // `on_done` takes the same lock. So the ticket of a task that ends at once cannot be
         // inserted after its removal.
         let mut tickets = self.tickets.lock();
+        if !tickets.contains_key(&id) {
+            drop(tickets);
+            return self.finish(id, Err(Failure::Stopped));
+        }
         let submission = Submission {
             task,
             priority,
             on_done,
         };
         match self.executor.submit(submission) {
-            Ok(ticket) => drop(tickets.insert(id, ticket)),
+            Ok(ticket) => drop(tickets.insert(id, Some(ticket))),
             Err(_) => {
                 drop(tickets);
                 self.finish(id, Err(Failure::Host("too many tasks wait".into())));
@@ -191,7 +197,6 @@ impl TaskRunner {
         result: Result<sandbox::Executed<OutputData>, Failure>,
         keep: impl FnOnce(sandbox::Executed<OutputData>) -> Result<Executed, PutError>,
     ) {
-        self.tickets.lock().remove(&run);
         let result = result.and_then(|executed| {
             keep(executed).map_err(|error| Failure::NotStored(not_stored(error)))
         });
@@ -242,6 +247,7 @@ impl TaskRunner {
     }
 
     fn finish(&self, run: RunId, result: Result<Executed, Failure>) {
+        self.tickets.lock().remove(&run);
         // The channel holds as many results as the executor accepts tasks, and its receiver lives
         // as long as the daemon.
         if self.finished.try_send((run, result)).is_err() {

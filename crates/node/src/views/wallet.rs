@@ -102,7 +102,8 @@ pub fn spending(peer: &Peer, view: JobView<'_>, estimate: Option<Estimate>) -> S
         budget: view.spec().budget,
         owed: owed(peer, view),
         paid: peer.settlement().paid_for(&view.id()),
-        levels: owed_for_levels(peer, view),
+        levels: sum(levels_of(peer, view).map(|level| owed(peer, level))),
+        may_follow: may_follow(peer, view),
         per_result: per_result(peer, view),
         expected: estimate.and_then(|estimate| expected(view, &estimate)),
     }
@@ -156,15 +157,20 @@ pub fn owed(peer: &Peer, view: JobView<'_>) -> Credits {
     so_far.max(in_all.unwrap_or_default())
 }
 
-/// The cost of the levels of a job's reduction so far, in atto-credits.
-fn owed_for_levels(peer: &Peer, view: JobView<'_>) -> Credits {
+/// The levels of a job's reduction so far.
+fn levels_of<'a>(peer: &'a Peer, view: JobView<'_>) -> impl Iterator<Item = JobView<'a>> + use<'a> {
     let jobs = peer.jobs();
     let levels = jobs
         .reduction(&view.id())
         .map(Reduction::levels)
         .unwrap_or_default();
-    let levels = levels.iter().filter_map(|level| jobs.get(level));
-    sum(levels.map(|level| owed(peer, level)))
+    levels.iter().filter_map(move |level| jobs.get(level))
+}
+
+fn may_follow(peer: &Peer, view: JobView<'_>) -> Option<Credits> {
+    let own = view.may_follow(peer.settlement())?;
+    let levels = levels_of(peer, view).filter_map(|level| level.may_follow(peer.settlement()));
+    (!peer.jobs().is_reducing(&view.id())).then(|| sum(levels.chain([own])))
 }
 
 fn per_result(peer: &Peer, view: JobView<'_>) -> Option<Credits> {

@@ -32,7 +32,7 @@ pub enum Phase {
     Closing(End),
     /// The record is on its way to the disk.
     Storing(End),
-    /// The record is on disk. Late claims are still accepted.
+    /// The record is on disk. Late claims are accepted for a few seconds.
     Over(End),
 }
 

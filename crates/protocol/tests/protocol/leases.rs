@@ -3,7 +3,7 @@
 
 use crate::{
     steps::verified,
-    world::{World, fuel, job, millis, model::Behaviour, seconds},
+    world::{World, job, millis, model::Behaviour, seconds},
 };
 use pocketmesh_protocol::{
     Effect, End, Input, Inputs, Peer,
@@ -156,43 +156,6 @@ fn a_restarted_worker_is_noticed_at_once_and_works_again() {
         "it has a new lease"
     );
     world.complete_right(requester, &job, seconds(120));
-}
-
-#[test]
-fn a_hedge_seat_wins_and_the_late_correct_claim_is_paid_too() {
-    for replicas in [1, 2] {
-        let (mut world, requester, workers) = World::mesh(35, 4);
-        world.node_mut(workers[0]).speed = seconds(15);
-        let job = job("count", 60, replicas);
-        let id = world.submit_plain(requester, &job);
-        assert_eq!(
-            world.finish(requester, id, seconds(10)),
-            End::Complete,
-            "long before the slow one is done"
-        );
-        world.assert_right(requester, &job, &Inputs::None);
-        let slow = world.worker(requester, id, workers[0]);
-        assert_eq!(
-            (slow.done, slow.leased),
-            (0, true),
-            "the requester waits for its seats"
-        );
-        world.run_for(seconds(40));
-        let slow = world.worker(requester, id, workers[0]);
-        let ran = world.node(workers[0]).ran.len() as u64;
-        assert!(
-            ran > 0 && slow.late == ran && slow.accepted == ran,
-            "{slow:?}"
-        );
-        let owed = Credits(u128::from(ran) * slow.price.cost(fuel()).0);
-        assert_eq!(slow.owed, owed);
-        assert_eq!(
-            world.node(workers[0]).owed[&(requester, id)],
-            owed,
-            "and it knows"
-        );
-        assert_eq!(over(&world, requester, workers[0]), [JOB_DONE]);
-    }
 }
 
 #[test]

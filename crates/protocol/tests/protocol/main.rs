@@ -8,6 +8,7 @@ mod bidding;
 mod checking;
 mod clocks;
 mod content;
+mod ending;
 mod execution;
 mod fleet;
 mod given;

@@ -188,7 +188,7 @@ fn a_level_waits_for_late_workers_if_their_pay_counts_against_the_budget() {
             budget,
             ..job("short", TASKS, 1)
         };
-        // It is so slow that others repeat its tasks, and is paid all the same.
+        // It is so slow that others repeat its tasks. Its results would be paid all the same.
         world.node_mut(workers[0]).speed = seconds(10);
         let id = world.submit_reduced(requester, &job, FanIn::Count(4));
         world.finish(requester, id, seconds(60));

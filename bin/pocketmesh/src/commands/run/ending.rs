@@ -68,8 +68,12 @@ pub fn quality(promise: &Promise, refuted: u32, spending: &Spending) -> Vec<Stri
         let claims = quantity::count(refuted.into(), "claim");
         errors = format!("{claims} refuted; {errors}");
     }
-    let cost = spending::total(spending).map(|total| row("cost", total));
-    [row("errors", errors)].into_iter().chain(cost).collect()
+    let mut lines = vec![row("errors", errors)];
+    if let Some(total) = spending::total(spending) {
+        lines.push(row("cost", total));
+        lines.extend(spending::to_follow(spending).map(|more| row("", more)));
+    }
+    lines
 }
 
 /// Says where the result is. `files` is the number of files that the tasks left.

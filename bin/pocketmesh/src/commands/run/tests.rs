@@ -75,6 +75,7 @@ fn spending(expected: Option<u128>, budget: Option<u128>, owed: u128) -> Spendin
         owed: nano(owed),
         paid: nano(0),
         levels: nano(0),
+        may_follow: Some(nano(0)),
         per_result: None,
         expected: expected.map(nano),
     }
@@ -320,4 +321,23 @@ fn how_results_are_checked_is_said_before_a_task_has_ended() {
         ),
         ["errors  too long to check: up to 1 % on average if 20 % of workers cheat"]
     );
+}
+
+#[test]
+fn a_cost_that_is_not_final_says_so() {
+    let said = |owed, may_follow| {
+        let spending = Spending {
+            may_follow,
+            ..spending(None, None, owed)
+        };
+        let lines = ending::quality(&promise(Regime::Small, 0.0), 0, &spending);
+        assert_fits(&lines);
+        lines[1..].to_vec()
+    };
+    let late = [
+        &format!("cost    0.000 nano-credits: credit between peers, {REDEEMABLE}"),
+        "        up to 7884.000 more, if slower workers deliver in the next seconds",
+    ];
+    assert_eq!(said(0, Some(nano(7_884))), late);
+    assert_eq!(said(20, None)[1], "        not final: the job continues");
 }

@@ -84,8 +84,8 @@ impl Budget {
         is_due
     }
 
-    /// The most that a task can cost at a price.
-    fn most_for(&self, price: Price) -> u128 {
+    /// The most that a task can cost at a price, in atto-credits.
+    pub fn most_for(&self, price: Price) -> u128 {
         let tariff = Tariff {
             price,
             per_gib: self.per_gib,

@@ -25,6 +25,7 @@ pub mod finals;
 pub mod hearing;
 pub mod hiring;
 pub mod judging;
+mod late;
 pub mod own_tasks;
 pub mod seating;
 pub mod view;
@@ -269,6 +270,7 @@ impl Job {
     pub fn on_end_stored(&mut self, context: &mut Context, end: End) {
         self.life.close(end, context.wall());
         self.market.forget_last();
+        self.roster.on_job_over(context.now);
         context.notify(Event::JobClosed { job: self.id, end });
         // A worker that has stalled keeps its lease for a while. Its receipts do not wait for that.
         self.pay_all(context);

@@ -283,6 +283,7 @@ impl GrantedLease {
     pub fn end(&mut self, why: LeaseEnded) {
         self.over = Some(why);
         self.given = RangeSet::default();
+        self.running.clear();
     }
 
     /// Whether the lease has ended.

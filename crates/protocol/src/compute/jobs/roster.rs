@@ -16,6 +16,9 @@ use pocketmesh_types::{Instant, LeaseId, PeerId, TaskIndex};
 const AVOIDED_AT_FIRST: Duration = Duration::from_secs(60);
 /// How often that time doubles: up to an hour.
 const AVOIDED_DOUBLED_MAX: u32 = 6;
+/// How long after the end of a job a slower worker may still deliver, and is paid. That covers a
+/// result that is on its way, and one that loses a close race. Guess.
+const LATE_MAX: Duration = Duration::from_secs(3);
 /// The number of leases that are kept for display. Beyond it, those that produced nothing are
 /// dropped.
 const LEASES_KEPT_MAX: usize = 1024;
@@ -39,6 +42,8 @@ pub struct Roster {
     last_end: Option<LeaseEnded>,
     /// The last lease of each worker before the restart, which debts are booked under.
     restored: BTreeMap<PeerId, LeaseId>,
+    /// When the time for late results is up. `None` until the job has ended.
+    late_until: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -215,6 +220,16 @@ impl Roster {
         self.members -= usize::from(granted.is_member());
         granted.end(why);
         Some(granted)
+    }
+
+    /// The job has ended. Its workers have a few seconds to finish their tasks.
+    pub fn on_job_over(&mut self, now: Instant) {
+        self.late_until = Some(now + LATE_MAX);
+    }
+
+    /// Whether these seconds have passed.
+    pub fn is_too_late(&self, now: Instant) -> bool {
+        self.late_until.is_some_and(|until| now >= until)
     }
 
     /// How the last lease ended. `None` if none has.

@@ -208,16 +208,23 @@ impl Hearing<'_> {
         }
     }
 
-    /// Whether a job that has ended still expects a claim from the worker of a lease: for one of
-    /// its seats, or as a witness.
+    /// Whether a job that has ended still needs the worker of a lease: for one of its seats, or as
+    /// a witness.
     pub fn needs(&self, now: Instant, lease: &LeaseId) -> bool {
         let Some(granted) = self.roster.get(lease) else {
             return false;
         };
-        let is_open = |&task: &TaskIndex| self.tally.get(task).is_some_and(Ballot::is_open);
+        let seats = granted.seats().iter();
+        let mut ballots = seats.filter_map(|&task| self.tally.get(task));
         let may_testify = !self.roster.is_excluded(&granted.worker())
             && stranger(granted).is_some_and(|party| self.trials.waits_for(now, &party));
-        granted.seats().iter().any(is_open) || may_testify
+        if !self.roster.is_too_late(now) {
+            return may_testify || ballots.any(Ballot::is_open);
+        }
+        // specs/jobs.md §5: only the end of its lease stops a worker. One that is idle may stay
+        // until we know who was right.
+        let is_judged = |ballot: &Ballot| ballot.is_checking() && ballot.is_disputed();
+        granted.running().is_empty() && (may_testify || ballots.any(is_judged))
     }
 
     /// Stores a conviction, if the proof is complete.

@@ -1,6 +1,6 @@
 //! What the daemon, the simulator and people can see of a job.
 
-use super::{Job, waiting};
+use super::{Job, late, waiting};
 use crate::{
     compute::{
         jobs::{
@@ -11,6 +11,7 @@ use crate::{
         verification::Ballot,
     },
     context::Context,
+    settlement,
 };
 use alloc::{
     boxed::Box,
@@ -84,6 +85,12 @@ impl<'a> JobView<'a> {
     /// What the job waited for when its deadline passed, if nobody worked on it.
     pub fn waited_for(self) -> Option<WaitReason> {
         self.0.life.waited_for()
+    }
+
+    /// The most that late results can add to the job's cost, unless one of them contradicts a final
+    /// result. `None` until the job has ended.
+    pub fn may_follow(self, settlement: &settlement::State) -> Option<Credits> {
+        late::may_follow(self.0, settlement)
     }
 
     /// What the job has counted.
@@ -258,13 +265,18 @@ impl<'a> JobView<'a> {
 
     /// A job's progress.
     pub fn progress(self) -> Progress {
+        // After the end, only late seats still run.
+        let is_running = |ballot: &Ballot| match self.phase() {
+            Phase::Over(_) => ballot.running_since().is_some(),
+            _ => ballot.decided().is_none(),
+        };
         let ballots = self.ballots().values();
         Progress {
             phase: self.phase(),
             tasks: self.spec().tasks,
             done: self.finals().len(),
             held: TaskIndex::try_from(self.held()).unwrap_or(TaskIndex::MAX),
-            running: ballots.filter(|ballot| ballot.decided().is_none()).count(),
+            running: ballots.filter(|ballot| is_running(ballot)).count(),
             workers: self.0.roster.employed().count(),
             counts: self.counts(),
         }

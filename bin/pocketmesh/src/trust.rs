@@ -17,14 +17,14 @@ pub fn errors(promise: &Promise) -> String {
         ""
     };
     match (promise.regime, bound) {
-        (CheckedBy::Replicas, _) if promise.executions < 2.0 => {
-            "not known, because nobody checks the results".into()
-        }
         (CheckedBy::Audits(Regime::Small), _) => {
             format!("no wrong results{condition}: this device checks every task")
         }
         _ if promise.error == Some(0.0) => {
             "no wrong results: only your own devices run tasks".into()
+        }
+        (CheckedBy::Replicas, _) if promise.executions < 2.0 => {
+            "not known, because nobody checks the results".into()
         }
         (_, Some(share)) => format!(
             "up to {} on average if {} of workers cheat{condition}",

@@ -163,6 +163,10 @@ async fn submit(
             Start::Submitted { quote, job } => {
                 if !has_asked {
                     context.note(consent::terms(&request.job, &quote));
+                    // A person who waits for the result learns what holds for this job.
+                    if !request.with_result && !request.job.fleet_only {
+                        context.note(consent::promise(&quote));
+                    }
                 }
                 return Ok((*job, running));
             }

@@ -43,6 +43,10 @@ pub fn promise(peer: &Peer, view: JobView<'_>) -> Promise {
         (live, _) => live,
     };
     let promise = match view.spec().policy {
+        policy if has_run_here(view) && view.plan().regime() != Regime::Small => Promise {
+            regime: regime_of(view),
+            ..of_own(policy.target().unwrap_or_default())
+        },
         Policy::Replicas(seats) => {
             of_replicas(seats, view.share_of_the_fastest(assumed(Target::default())))
         }
@@ -90,6 +94,12 @@ pub fn beforehand(peer: &Peer, tasks: u32, policy: Policy, has_check: bool) -> P
 fn is_own(view: JobView<'_>) -> bool {
     let are_at_work = view.takes_part() || view.members() > 0;
     view.hired() == 0 && (are_at_work || !view.is_running())
+}
+
+/// Whether a job has ended, and none of its results is from a stranger, however many were hired.
+fn has_run_here(view: JobView<'_>) -> bool {
+    let finals = u64::from(view.finals().len());
+    view.is_over() && finals > 0 && (view.hired() == 0 || view.counts().unclaimed >= finals)
 }
 
 /// `share` is the share of the seats that a clique of the fastest workers would get.

@@ -63,6 +63,9 @@ pub struct Counts {
     pub unsuccessful: u32,
     /// Final tasks without an outcome.
     pub unresolved: u32,
+    /// Final results that name no worker, because none had delivered them.
+    #[serde(skip_serializing_if = "bytes::is_zero")]
+    pub unclaimed: u64,
 }
 
 /// What one worker did for a job.

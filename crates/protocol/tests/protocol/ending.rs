@@ -100,3 +100,20 @@ fn a_stopped_job_has_no_running_tasks_and_a_final_cost() {
         assert_eq!(world.peer(worker).load(), (0, 0));
     }
 }
+
+#[test]
+fn a_job_remembers_that_no_worker_has_delivered_a_result() {
+    let (mut world, requester, workers) = World::mesh(37, 2);
+    world.set_speed([&requester], seconds(2));
+    world.set_speed(&workers, seconds(19));
+    workers
+        .iter()
+        .for_each(|&slow| world.node_mut(slow).load = 10);
+    let id = world.submit_here(requester, &job("count", 48, 2), Inputs::None, 1);
+    world.complete(requester, id, seconds(150));
+    for _ in 0..2 {
+        let view = world.shown(requester, id);
+        assert_eq!((view.hired(), view.counts().unclaimed), (2, 48));
+        world.restart(requester, seconds(1));
+    }
+}

@@ -31,6 +31,7 @@ pub async fn obtain(context: &Context, job: &SubmitJob, quote: &Quote) -> Result
         )));
     };
     output::note(terms(job, quote));
+    output::note(promise(quote));
     try_one_task(context, job).await?;
     output::note(row("note", COME_BACK));
     output::note(row("limit", excess));
@@ -60,7 +61,7 @@ async fn try_one_task(context: &Context, job: &SubmitJob) -> Result<(), Error> {
     Ok(())
 }
 
-/// The price and the promise, for people.
+/// The price, and who can read the data.
 pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
     if job.fleet_only {
         return row(
@@ -72,22 +73,6 @@ pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
         "free here; else "
     } else {
         ""
-    };
-    let errors = if quote.promise.window > 0
-        && quote.promise.audits == quote.promise.window
-        && quote.promise.auditors == Some(Auditors::Own)
-    {
-        let how = if quote.promise.by_check {
-            "mostly with the checking program"
-        } else {
-            "by running its task again"
-        };
-        format!("this device expects to check every result, {how}")
-    } else if quote.promise.regime == CheckedBy::Replicas {
-        format!("errors of strangers: {}", trust::errors(&quote.promise))
-    } else {
-        let errors = trust::errors(&quote.promise);
-        format!("a small job has no wrong results; a longer one has {errors}")
     };
     let ceiling = nano_roughly(quote.ceiling);
     let total = if job.budget == Some(quote.ceiling) {
@@ -106,9 +91,29 @@ pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
             "data",
             "workers can read program, input and results; see --fleet-only",
         ),
-        row("checks", errors),
     ]
     .join("\n")
+}
+
+/// How results will be checked, as far as that is known before the job begins.
+pub fn promise(quote: &Quote) -> String {
+    let errors = if quote.promise.window > 0
+        && quote.promise.audits == quote.promise.window
+        && quote.promise.auditors == Some(Auditors::Own)
+    {
+        let how = if quote.promise.by_check {
+            "mostly with the checking program"
+        } else {
+            "by running its task again"
+        };
+        format!("this device expects to check every result, {how}")
+    } else if quote.promise.regime == CheckedBy::Replicas {
+        format!("of strangers: {}", trust::errors(&quote.promise))
+    } else {
+        let errors = trust::errors(&quote.promise);
+        format!("a small job has no wrong results; a longer one has {errors}")
+    };
+    row("errors", errors)
 }
 
 /// Where a person can answer. Standard input may be a job's input.

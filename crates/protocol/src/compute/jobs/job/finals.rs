@@ -142,7 +142,7 @@ impl Finals<'_> {
     pub fn take_decided(&mut self) -> Vec<FinalTask> {
         let tasks = self.tasks.take_decided();
         for task in &tasks {
-            self.count(task.task, task.outcome.as_ref());
+            self.count_decided(task);
         }
         tasks
     }
@@ -191,6 +191,12 @@ impl Finals<'_> {
             results.push((task, held));
         }
         results
+    }
+
+    /// Counts a result that is final without a window.
+    fn count_decided(&mut self, task: &FinalTask) {
+        self.counts.unclaimed += u64::from(task.workers.is_empty());
+        self.count(task.task, task.outcome.as_ref());
     }
 
     /// Counts a final result. A task is counted again if its result is corrected, and a replayed
@@ -328,7 +334,7 @@ impl Finals<'_> {
         self.audits.release(task.task);
         self.forget(task.task);
         self.tasks.make_final(task.task);
-        self.count(task.task, task.outcome.as_ref());
+        self.count_decided(task);
     }
 
     /// The results were summed up.

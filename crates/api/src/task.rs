@@ -64,6 +64,9 @@ pub struct JobTask {
     pub task: TaskIndex,
     /// The final outcome. `None` if there is none, or if the task could not be decided.
     pub outcome: Option<Outcome>,
+    /// Whether no device could finish the task. The last line of its standard error may say why.
+    #[serde(default)]
+    pub is_unresolved: bool,
 }
 
 /// The bytes that a task read or wrote.

@@ -3,6 +3,7 @@
 pub mod checks;
 pub mod input_names;
 pub mod job_blobs;
+pub mod last_words;
 pub mod local;
 pub mod models;
 mod outputs;
@@ -196,7 +197,7 @@ impl Compute {
         {
             self.exchange.restrict(&executed.outcome, requester);
         }
-        self.runs.end(finished, peer.jobs(), &mut self.notes)
+        self.runs.end(finished, peer.jobs())
     }
 
     /// The protocol is about to handle a message, and may ask to keep it, until
@@ -266,7 +267,7 @@ impl Compute {
 
     /// Pins the blobs that a record names, before it goes to the journal. Results also go to the
     /// files from which they are read, and only that can fail.
-    pub fn on_record(&mut self, record: &Record, jobs: &Jobs) -> io::Result<()> {
+    pub fn on_record(&mut self, record: &Record) -> io::Result<()> {
         match record {
             Record::Final { job, tasks } | Record::Delivered { job, tasks, .. } => {
                 self.outputs.keep(job, tasks)?;
@@ -288,9 +289,6 @@ impl Compute {
                 job,
                 outcome: Ok(outcome),
             } => pins::pin_outcome(&self.store, outcome, job),
-            Record::Closed { job, .. } => {
-                self.notes.of_mut(*job).lacked_room = self.lacks_room(job, jobs);
-            }
             _ => {}
         }
         Ok(())

@@ -19,7 +19,7 @@ use crate::{
     disk::{Disk, Written, journal::Stored},
     home::Home,
     services::{self, Services},
-    views::{event_log, owner_log::OwnerLog, why::Observer},
+    views::{detail, event_log, owner_log::OwnerLog, why::Observer},
 };
 use futures::future::BoxFuture;
 use gossip::RawGossip;
@@ -74,6 +74,8 @@ pub struct Driver {
     observer: Observer,
     owner_log: OwnerLog,
     commands: Commands,
+    /// What the protocol is told next, about jobs whose deadlines have just passed.
+    expiries: Vec<compute::Input>,
     stopping: bool,
 }
 
@@ -111,6 +113,9 @@ impl Driver {
                 self.commands.refuse_all(&reason);
                 let failed = self.payments.on_journal_failure(reason);
                 self.tell(failed).await;
+            }
+            while let Some(expiry) = self.expiries.pop() {
+                self.tell(expiry).await;
             }
             let deadline = self.peer.next_deadline().map(|at| self.clock.at(at));
             let interval = self.rules.check_interval(&self.peer, self.home.config());
@@ -242,7 +247,13 @@ impl Driver {
 
     fn store(&mut self, id: RecordId, record: Record) {
         if let Some(record) = record.as_compute() {
-            if let Err(error) = self.compute.on_record(record, self.peer.jobs()) {
+            // Soon the job's runs are cancelled, and nothing shows that they lacked room.
+            if let &compute::Record::Closed { job, .. } = record
+                && let Some(why) = detail::why_expired(self.job_facts(), &job)
+            {
+                self.expiries.push(compute::Input::Expired { job, why });
+            }
+            if let Err(error) = self.compute.on_record(record) {
                 tracing::error!(%error, "failed to write results; a restart restores them");
                 self.disk.require_restart();
             }

@@ -116,6 +116,12 @@ impl State {
             Input::ProcessorTime(times) => self.execution.on_processor_time(&times),
             Input::PartsRead { job, parts } => self.jobs.on_parts_read(context, job, parts),
             Input::Gathered { job, result } => self.jobs.on_gathered(context, job, result),
+            Input::Expired { job, why } => {
+                // Nothing waits for this record: it only explains.
+                let record = Record::Expired { job, why };
+                context.store(record.clone());
+                self.jobs.restore(context, record);
+            }
             Input::ResultsSynced { job, bytes } => self.jobs.compact(context, job, bytes),
         }
     }

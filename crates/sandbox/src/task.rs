@@ -23,7 +23,7 @@ pub struct Task {
     /// If not empty, standard input is also available as a file of this name under `/in`. It hides
     /// a file of the tree with the same name.
     pub input_name: String,
-    /// Sees the standard output early. The outcome does not depend on it.
+    /// Sees the standard streams early. The outcome does not depend on it.
     pub tap: Option<Tap>,
     pub limits: TaskLimits,
     /// The time that the program's clock shows at the start.

@@ -51,6 +51,11 @@ pub async fn run(context: &Context, args: Exec) -> Outcome {
     let ran = tokio::task::spawn_blocking(move || execute(task, sandbox, &activity))
         .await
         .map_err(Error::failed)?;
+    if let Err(LocalError::Unfinished { stderr, .. }) = &ran
+        && !stderr.is_empty()
+    {
+        output::foreign_note(&[stderr.trim_ascii_end(), b"\n"].concat());
+    }
     let ran = ran.map_err(as_error)?;
     let prepared_in = context.started.elapsed().saturating_sub(ran.ran_in);
     if let Some(dir) = &args.output {

@@ -8,6 +8,7 @@ mod bootstrap;
 mod config;
 mod credit;
 mod doctor;
+mod endings;
 mod exec;
 mod files;
 mod identity;

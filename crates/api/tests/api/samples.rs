@@ -353,6 +353,7 @@ pub fn task(id: JobId, index: u64) -> JobTask {
     let empty = Output::of(b"");
     JobTask {
         job: id,
+        is_unresolved: false,
         spec: JobSpec {
             program: BlobId::of(b"p"),
             program_len: 1,

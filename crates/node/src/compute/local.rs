@@ -8,6 +8,7 @@
 use crate::{
     compute::{
         checks::{memory_left, program_refusal},
+        last_words::LastWords,
         runner::task_of,
         sandbox::{self, ExecutorOptions, StartError},
     },
@@ -139,6 +140,13 @@ pub enum LocalError {
     /// The task ended without an outcome, so no peer could claim one.
     #[error("no outcome: {0}")]
     NoOutcome(#[from] Failure),
+    /// The same after its program has begun.
+    #[error("no outcome: {failure}")]
+    Unfinished {
+        failure: Failure,
+        /// The end of what it had written there.
+        stderr: Vec<u8>,
+    },
     #[error("the task needs another execution profile than this version's, {0}")]
     OtherProfile(ProfileId),
     #[error("the sandbox stopped")]
@@ -228,8 +236,14 @@ pub(crate) fn execute(
     // The first run ends at once, but loads everything. So the second run is measured as it would
     // be on the mesh. If the first one fails, the second fails too, so its outcome does not matter.
     drop(submit(warm_up(&task))?);
+    let last_words = LastWords::default();
+    let tap = Some(last_words.listen(None));
     let began = Instant::now();
-    let executed = submit(task)??.into_inline().ok_or(LocalError::Gone)?;
+    let executed = submit(Task { tap, ..task })?.map_err(|failure| LocalError::Unfinished {
+        failure,
+        stderr: last_words.into_bytes(),
+    })?;
+    let executed = executed.into_inline().ok_or(LocalError::Gone)?;
     let ran_in = began.elapsed();
     let written = executed.written;
     let files = written.files.into_iter().map(|file| LocalFile {

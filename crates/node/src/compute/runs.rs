@@ -2,11 +2,12 @@
 //! not failed: it runs again when there is room. specs/jobs.md §10.
 
 use super::{
+    last_words::LastWords,
     pins,
     provisional::{PieceSender, Transcripts},
     runner::{Finished, TaskRunner},
 };
-use crate::{blobs::trees, home::Config, views::job_notes::NotesTable};
+use crate::{blobs::trees, home::Config};
 use pocketmesh_blobs::Store;
 use pocketmesh_ledger::priority::Unpaid;
 use pocketmesh_protocol::{
@@ -44,6 +45,8 @@ pub struct Runs {
     store: Store,
     piece_sender: Arc<PieceSender>,
     own: BTreeMap<RunId, OwnRun>,
+    /// Of our own runs that may be the last attempt.
+    last_words: BTreeMap<RunId, LastWords>,
     /// Whether the work of others need not wait for the owner's programs.
     dedicated: bool,
 }
@@ -62,6 +65,7 @@ impl Runs {
             store,
             piece_sender,
             own: BTreeMap::new(),
+            last_words: BTreeMap::new(),
             dedicated,
         }
     }
@@ -79,10 +83,15 @@ impl Runs {
         let priority = self.priority_of(run.run, peer, config);
         self.executor
             .set_cores(priority, self.cores_at(priority, peer, config));
-        let tap = run
+        let mut tap = run
             .stream
-            .then(|| self.tap_of(run.run, peer, config, transcripts));
-        self.runner.execute(run, priority, tap.flatten());
+            .then(|| self.tap_of(run.run, peer, config, transcripts))
+            .flatten();
+        // A task is given up only after a second failure, so first attempts spare the cost.
+        if run.is_reduction || has_failed_here(peer.jobs(), &run.run) {
+            tap = Some(self.last_words.entry(run.run).or_default().listen(tap));
+        }
+        self.runner.execute(run, priority, tap);
     }
 
     /// Where the provisional output of a run goes.
@@ -110,6 +119,7 @@ impl Runs {
 
     pub fn cancel(&mut self, run: RunId) {
         self.own.remove(&run);
+        self.last_words.remove(&run);
         self.runner.cancel(run);
     }
 
@@ -157,28 +167,27 @@ impl Runs {
     }
 
     /// Returns what the protocol needs to know about the end of an execution. `None` if it has to
-    /// run again. Why a task of our own has failed goes to `notes`.
+    /// run again.
     pub fn end(
         &mut self,
         (run, result): Finished,
         jobs: &Jobs,
-        notes: &mut NotesTable,
     ) -> Option<Result<Executed, NoOutcome>> {
-        if let Some((job, task)) = jobs.task_of(&run) {
-            let view = jobs.get(&job);
-            if view.is_some_and(|view| view.is_running()) && !self.keep_result(&job, &result) {
-                self.wait_for_room(run);
-                return None;
-            }
-            // After a check without an outcome, the task itself runs.
-            if let Err(failure) = &result
-                && view.is_none_or(|view| view.spec().checked_by(task).is_none())
-            {
-                notes.of_mut(job).fail(task, explain(failure));
-            }
+        if let Some((job, _)) = jobs.task_of(&run)
+            && jobs.get(&job).is_some_and(|view| view.is_running())
+            && !self.keep_result(&job, &result)
+        {
+            self.wait_for_room(run);
+            return None;
         }
         self.own.remove(&run);
-        Some(result.map_err(|failure| no_outcome(&failure)))
+        let last_words = self.last_words.remove(&run);
+        Some(result.map_err(|failure| {
+            let unexplained = no_outcome(&failure);
+            last_words.map_or(unexplained, |words| {
+                NoOutcome::Explained(words.explained(&explain(&failure)))
+            })
+        }))
     }
 
     /// Pins what a task of our own has written. Returns whether the store had room for all of it.
@@ -220,13 +229,20 @@ impl Runs {
         }
     }
 
-    /// Whether a run of this job has found no room for its output.
+    /// Whether a run of this job waits until its output has room.
     pub fn lacks_room(&self, job: &JobId, jobs: &Jobs) -> bool {
         let is_its = |run| jobs.task_of(run).is_some_and(|(of, _)| of == *job);
         self.own
             .iter()
-            .any(|(run, own)| own.has_waited && is_its(run))
+            .any(|(run, own)| own.needs_more_than.is_some() && is_its(run))
     }
+}
+
+/// Whether this run repeats one that had no outcome on this device.
+fn has_failed_here(jobs: &Jobs, run: &RunId) -> bool {
+    let task = jobs.task_of(run);
+    let ballot = task.and_then(|(job, task)| jobs.get(&job)?.ballots().get(&task));
+    ballot.is_some_and(|ballot| ballot.own_failures() > 0)
 }
 
 /// Tells the owner of a job why one of its tasks has no outcome.

@@ -43,6 +43,9 @@ async fn describe(server: &ControlServer, (id, index): (JobId, u64)) -> Answer<J
         job: id,
         spec,
         task,
+        is_unresolved: result
+            .as_ref()
+            .is_some_and(|result| result.outcome.is_none()),
         outcome: result.and_then(|result| result.outcome),
     })
 }

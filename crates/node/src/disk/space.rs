@@ -227,6 +227,14 @@ impl DiskMonitor {
             .map_or(wanted, |room| wanted.min(room.quota(used)))
     }
 
+    /// Whether the free space limits blobs that take `used` bytes, so that a larger quota than
+    /// `wanted` would not help.
+    pub fn is_the_limit(&self, used: u64, wanted: u64) -> bool {
+        let is_short = |room: DiskSpace| room.shortage(self.is_full).is_some();
+        self.room.is_some_and(is_short)
+            || self.quota(used, wanted) < wanted.saturating_sub(self.budget.charged())
+    }
+
     /// Writes the journal's reserve if it is missing. Returns whether it was.
     pub fn fill_reserve(&self) -> io::Result<bool> {
         self.room

@@ -101,6 +101,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         observer: Observer::default(),
         owner_log: OwnerLog::default(),
         commands: Commands::default(),
+        expiries: Vec::new(),
         stopping: false,
     };
     let sources = EventSources {

@@ -168,6 +168,8 @@ impl Driver {
             peer: &self.peer,
             compute: &self.compute,
             network: self.network(),
+            space: self.disk.space(),
+            quota: self.config().storage.quota.0,
             now: self.now(),
             cores: self.config().jobs.cores(),
         }

@@ -3,12 +3,14 @@
 use crate::{
     clock::wall,
     compute::Compute,
+    disk::space::DiskMonitor,
     views::{estimate::estimate, promise, reasons, wallet},
 };
 use pocketmesh_api::{
     Cost, Finding, JobDetail, JobState, JobSummary, OfferRow, Report, ResultRow, Spending,
     WorkerRow, WorkerState,
 };
+use pocketmesh_blobs::store::Usage;
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{
     End, Peer, ReduceError,
@@ -33,6 +35,9 @@ pub struct JobFacts<'a> {
     pub compute: &'a Compute,
     /// For why no peer is connected.
     pub network: &'a Handle,
+    pub space: &'a DiskMonitor,
+    /// The storage quota that the owner has set, in bytes.
+    pub quota: u64,
     pub now: Instant,
     /// The cores that the owner allows for own jobs.
     pub cores: u16,
@@ -114,11 +119,40 @@ pub fn current<'a>(jobs: &'a Jobs, view: JobView<'a>) -> JobView<'a> {
 /// What a job waits for. `None` if somebody works on it, or did a moment ago.
 pub fn wait_of(facts: JobFacts<'_>, view: JobView<'_>) -> Option<Finding> {
     if view.is_running() && facts.compute.lacks_room(&view.id(), facts.peer.jobs()) {
-        return Some(reasons::of_quota(&facts.compute.store_usage()));
+        return Some(lack_of_room(facts, view));
     }
     let wait = facts.peer.wait_of(&view.id())?;
     let has_nobody = view.progress().workers == 0 && !view.takes_part();
     (has_nobody || wait.lasts >= PAUSE).then(|| explain(facts, view, &wait.reason))
+}
+
+/// Why nobody works on a job whose deadline has just passed. `None` for any other job.
+pub fn why_expired(facts: JobFacts<'_>, id: &JobId) -> Option<String> {
+    let jobs = facts.peer.jobs();
+    let view = jobs.get(id)?;
+    let finding = match view.phase() {
+        Phase::Storing(End::Expired) if facts.compute.lacks_room(id, jobs) => {
+            lack_of_room(facts, view)
+        }
+        Phase::Storing(End::Expired) => explain(facts, view, &view.waited_for()?),
+        _ => return None,
+    };
+    Some(reasons::line(&finding))
+}
+
+/// Says whether the disk or the quota is full. Either one stops work, and lowers the quota of the
+/// blob store.
+fn lack_of_room(facts: JobFacts<'_>, view: JobView<'_>) -> Finding {
+    let usage = facts.compute.store_usage();
+    if facts.space.is_the_limit(usage.used_bytes, facts.quota) {
+        return reasons::of_job(&WaitReason::DiskFull, &view.needs(wall()));
+    }
+    let records = facts.quota.saturating_sub(usage.quota_bytes);
+    reasons::of_quota(&Usage {
+        quota_bytes: facts.quota,
+        pinned_bytes: usage.pinned_bytes + records,
+        ..usage
+    })
 }
 
 fn message_of(
@@ -135,7 +169,7 @@ fn message_of(
         },
         JobState::Reducing => reducing(facts.peer.jobs(), reduction, wait),
         JobState::Complete => "every task has a verified result".into(),
-        JobState::Partial => partial(facts, view, reduction),
+        JobState::Partial => partial(view, reduction),
         JobState::Failed => match reduction.and_then(Reduction::outcome) {
             Some(Err(error)) => format!("the reduce program failed: {error}"),
             _ => "failed".into(),
@@ -157,6 +191,9 @@ pub fn unreached(network: &Handle) -> Option<String> {
 
 /// Explains a reason to the job's owner.
 fn explain(facts: JobFacts<'_>, view: JobView<'_>, reason: &WaitReason) -> Finding {
+    if *reason == WaitReason::DiskFull {
+        return lack_of_room(facts, view);
+    }
     let mut finding = reasons::of_job(reason, &view.needs(wall()));
     if let Some(error) = unreached(facts.network).filter(|_| *reason == WaitReason::NoPeers) {
         finding.remedy += &format!("; the last attempt failed: {error}");
@@ -197,16 +234,10 @@ fn standing(view: JobView<'_>) -> String {
     }
 }
 
-fn partial(facts: JobFacts<'_>, view: JobView<'_>, reduction: Option<&Reduction>) -> String {
+fn partial(view: JobView<'_>, reduction: Option<&Reduction>) -> String {
     let left = view.spec().tasks.saturating_sub(view.finals().len());
     if view.phase() == Phase::Over(End::Expired) {
-        let notes = facts.compute.notes(&view.id());
-        let why = if notes.is_some_and(|notes| notes.lacked_room) {
-            Some("; the storage quota of this device was full".into())
-        } else {
-            let reason = view.waited_for();
-            reason.map(|reason| format!("; {}", reasons::line(&explain(facts, view, &reason))))
-        };
+        let why = view.why_expired().map(|why| format!("; {why}"));
         return format!(
             "{} without a final result when the deadline passed{}",
             text::count(left.into(), "task"),

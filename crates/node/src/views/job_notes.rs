@@ -16,8 +16,6 @@ use std::{
 const EVENTS_MAX: usize = 256;
 /// The most refuted claims kept for a job.
 const REFUTED_MAX: usize = 1024;
-/// The most tasks of a job whose failures are kept.
-const FAILURES_MAX: usize = 1000;
 
 /// The notes on all jobs.
 #[derive(Debug, Default)]
@@ -36,10 +34,6 @@ pub struct JobNotes {
     pub events: VecDeque<JobEvent>,
     /// The number of events that were dropped before them.
     pub dropped: usize,
-    /// Why tasks had no outcome on this device, up to a limit.
-    pub failures: BTreeMap<TaskIndex, String>,
-    /// Whether an output waited for room when the job ended.
-    pub lacked_room: bool,
 }
 
 /// A claim that our own execution refuted.
@@ -52,15 +46,6 @@ pub struct Refuted {
 }
 
 impl JobNotes {
-    /// Notes why a task had no outcome on this device.
-    pub fn fail(&mut self, task: TaskIndex, why: String) {
-        self.failures.insert(task, why);
-        // Reports describe the first failed tasks.
-        if self.failures.len() > FAILURES_MAX {
-            self.failures.pop_last();
-        }
-    }
-
     /// Notes a refuted claim. Only the first one of each worker gets a proof, because further
     /// proofs would add nothing. Returns the proof's path if there is one.
     pub fn refute(&mut self, worker: PeerId, task: TaskIndex, place: PathBuf) -> Option<&PathBuf> {

@@ -7,6 +7,7 @@ use crate::{
     blobs::trees,
     compute::{
         input_names::InputParts,
+        last_words::take_reason,
         pins,
         results::{FilteredResults, ResultFilter, stderr_end, stdout_of},
     },
@@ -23,7 +24,6 @@ use pocketmesh_types::{
     BlobId, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, TaskIndex, limits,
 };
 use std::{
-    collections::BTreeMap,
     fmt::Display,
     io::{self, BufRead},
 };
@@ -50,8 +50,6 @@ pub struct TaskLister {
     finals: ResultFilter,
     /// Whether a reduce program has merged the outputs.
     is_reduced: bool,
-    /// Why tasks had no outcome on this device.
-    failures: BTreeMap<TaskIndex, String>,
 }
 
 impl TaskLister {
@@ -65,9 +63,6 @@ impl TaskLister {
             names: notes.map(|notes| notes.inputs.names()).unwrap_or_default(),
             finals: ResultFilter::finals(view.finals()),
             is_reduced: matches!(merged, Some(Ok(_))),
-            failures: notes
-                .map(|notes| notes.failures.clone())
-                .unwrap_or_default(),
         })
     }
 
@@ -190,14 +185,15 @@ impl TaskLister {
     }
 
     fn describe(&self, result: &FinalTask, input: Option<InputPart>, store: &Store) -> FailedTask {
-        let exit = result.outcome.map(|outcome| outcome.exit.to_string());
-        let exit = exit.or_else(|| self.failures.get(&result.task).cloned());
         // It is gone if the owner has fetched the result and its space was needed.
         let stderr = stderr_end(result, store, FailedTask::STDERR_BYTES_MAX).unwrap_or_default();
+        let mut stderr = String::from_utf8_lossy(&stderr).into_owned();
+        let exit = result.outcome.map(|outcome| outcome.exit.to_string());
+        let exit = exit.or_else(|| take_reason(&mut stderr));
         FailedTask {
             index: self.spec.index_of(result.task),
             exit: exit.unwrap_or_else(|| "no device could finish it".into()),
-            stderr: String::from_utf8_lossy(&stderr).into_owned(),
+            stderr,
             input,
         }
     }
@@ -339,7 +335,6 @@ mod tests {
             names: Output::default(),
             finals: ResultFilter::finals(&finals),
             is_reduced: false,
-            failures: BTreeMap::new(),
         };
         let folder = tempfile::tempdir().expect("a folder");
         let store = Store::open(folder.path(), 1 << 20).expect("a store");
@@ -427,7 +422,6 @@ mod tests {
             names: Output::default(),
             finals: ResultFilter::all(),
             is_reduced: false,
-            failures: BTreeMap::new(),
         };
         let ended = [
             result(0, Exit::Code(0), b""),

@@ -380,7 +380,7 @@ impl Execution {
                 }
             }
             Err(NoOutcome::ProgramRefused) => self.on_program_refused(context, id),
-            Err(NoOutcome::HostFailed) => {
+            Err(NoOutcome::HostFailed | NoOutcome::Explained(_)) => {
                 self.return_tasks(context, id, alloc::vec![task], ReturnReason::NoOutcome);
             }
         }

@@ -37,6 +37,8 @@ pub enum Input {
         /// An error says, for the owner, why they could not be gathered.
         result: Result<Gathered, String>,
     },
+    /// Why nobody worked on our own job when its deadline passed, in words for its owner.
+    Expired { job: JobId, why: String },
     /// The driver has a durable copy of all final results of a job, outside the journal.
     ResultsSynced {
         job: JobId,
@@ -74,12 +76,15 @@ pub struct Executed {
 }
 
 /// Why an execution produced no outcome.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoOutcome {
     /// The profile does not allow this program, or this device could not compile it.
     ProgramRefused,
     /// The call stack was exhausted, the time limit was reached, or this host failed.
     HostFailed,
+    /// Either of these in a run for our own job: the end of its standard error, and a last line in
+    /// which the driver says why.
+    Explained(Bytes),
 }
 
 /// A job that is to be run. Its programs and inputs are already in the blob store.

@@ -128,6 +128,8 @@ pub enum Record {
         /// The wall-clock time of the end.
         at: UnixTime,
     },
+    /// Why nobody worked on a job when its deadline passed, in the driver's words.
+    Expired { job: JobId, why: String },
     /// The reduction of a job has ended. Its standard output is a blob in the store.
     Reduced {
         job: JobId,
@@ -172,7 +174,8 @@ pub struct FinalTask {
     pub outcome: Option<Outcome>,
     /// Standard output, if it is small. Otherwise it is a blob, or empty.
     pub stdout: Option<Bytes>,
-    /// Standard error, likewise.
+    /// Standard error, likewise. Without an outcome, it is that of our own last run, and its last
+    /// line says why that failed.
     pub stderr: Option<Bytes>,
     /// Workers whose claims agreed with the outcome.
     pub workers: Vec<PeerId>,

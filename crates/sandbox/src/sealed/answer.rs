@@ -26,6 +26,7 @@ pub(super) mod kind {
     pub(in crate::sealed) const FAILED: u8 = 135;
     pub(in crate::sealed) const FIT: u8 = 136;
     pub(in crate::sealed) const PIECE: u8 = 137;
+    pub(in crate::sealed) const STDERR: u8 = 138;
 }
 
 /// The length of a reason in words.

@@ -137,9 +137,11 @@ pub(super) fn encode_task(sequence: u64, program: u64, tree: u64, task: &Task) -
         .u64(memory)
         .u64(output)
         .u64(wall_ms);
+    let tap = task.tap.as_ref();
     head.u64(task.epoch.0)
         .array(&task.seed)
-        .u8(u8::from(task.tap.is_some()))
+        .u8(u8::from(tap.is_some_and(|tap| tap.stdout.is_some())))
+        .u8(u8::from(tap.is_some_and(|tap| tap.stderr.is_some())))
 }
 
 /// The head of the last task's standard input, if that comes as the descriptor of a file.
@@ -164,7 +166,9 @@ pub(super) struct Assigned {
     pub(super) tree: u64,
     pub(super) task: Task,
     /// Whether the parent wants the standard output as it is written.
-    pub(super) is_tapped: bool,
+    pub(super) taps_stdout: bool,
+    /// The same for standard error.
+    pub(super) taps_stderr: bool,
 }
 
 /// A message of the parent.
@@ -264,7 +268,8 @@ fn decode_task(mut fields: Fields<'_>, stdin: Vec<u8>) -> Result<Assigned, Malfo
     };
     let epoch = UnixTime(fields.u64()?);
     let seed = fields.array()?;
-    let is_tapped = fields.bool()?;
+    let taps_stdout = fields.bool()?;
+    let taps_stderr = fields.bool()?;
     fields.end()?;
     let task = Task {
         // The runner sets program and files when it looks their numbers up.
@@ -285,7 +290,8 @@ fn decode_task(mut fields: Fields<'_>, stdin: Vec<u8>) -> Result<Assigned, Malfo
         program,
         tree,
         task,
-        is_tapped,
+        taps_stdout,
+        taps_stderr,
     })
 }
 

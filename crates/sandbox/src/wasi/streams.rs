@@ -68,8 +68,10 @@ impl Written {
         let fits = usize::try_from(self.left)
             .unwrap_or(usize::MAX)
             .min(bytes.len());
-        if let (Some(tap), Stream::Output) = (&self.tap, stream) {
-            tap.write(self.stdout.len(), &bytes[..fits]);
+        match (&self.tap, stream) {
+            (Some(tap), Stream::Error) => tap.write_stderr(self.stderr.len(), &bytes[..fits]),
+            (Some(tap), _) => tap.write(self.stdout.len(), &bytes[..fits]),
+            (None, _) => {}
         }
         let written = if stream == Stream::Error {
             &mut self.stderr

@@ -46,6 +46,7 @@ pub async fn download(
         spec,
         task,
         outcome,
+        ..
     } = client.call(DESCRIBE_TASK, (job, number)).await?;
     let id = job.to_string();
     let input = client.call(GET_TASK_STREAM, ((&id, number), TaskStream::Input));

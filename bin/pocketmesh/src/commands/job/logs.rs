@@ -26,14 +26,14 @@ pub async fn logs(context: &Context, args: &Logs) -> Outcome {
     let wanted = if args.task.is_some() { 1 } else { job.tasks };
     let mut shown = 0;
     for index in (first..=u64::MAX).take(wanted as usize) {
-        let mut outcome = client.call(DESCRIBE_TASK, (&id, index)).await?.outcome;
-        while outcome.is_none() && args.follow && !job.state.is_final() {
+        let mut is_final = has_ended(&client, &id, index).await?;
+        while !is_final && args.follow && !job.state.is_final() {
             tokio::time::sleep(POLL).await;
             // The state comes first, so that no result arrives unseen just before the end.
             job = snapshot(&client, &id).await?;
-            outcome = client.call(DESCRIBE_TASK, (&id, index)).await?.outcome;
+            is_final = has_ended(&client, &id, index).await?;
         }
-        if outcome.is_some() {
+        if is_final {
             show(context, &id, index, args.task.is_none()).await?;
             shown += 1;
         } else if shown >= job.done {
@@ -51,6 +51,11 @@ pub async fn logs(context: &Context, args: &Logs) -> Outcome {
         context.note(format!("no final result of {missing}{advice}"));
     }
     Ok(Exit::Complete)
+}
+
+async fn has_ended(client: &Client, id: &str, index: u64) -> Result<bool, Error> {
+    let task = client.call(DESCRIBE_TASK, (id, index)).await?;
+    Ok(task.outcome.is_some() || task.is_unresolved)
 }
 
 async fn show(context: &Context, id: &str, index: u64, is_numbered: bool) -> Result<(), Error> {

@@ -419,7 +419,9 @@ fn gathered(rng: &mut Unstructured<'_>) -> Result<core::result::Result<Gathered,
 }
 
 fn failure(rng: &mut Unstructured<'_>) -> Result<NoOutcome> {
-    Ok(*rng.choose(&[NoOutcome::HostFailed, NoOutcome::ProgramRefused])?)
+    let explained = NoOutcome::Explained(Bytes(b"why\n".to_vec()));
+    let failures = [NoOutcome::HostFailed, NoOutcome::ProgramRefused, explained];
+    Ok(rng.choose(&failures)?.clone())
 }
 
 fn connected(peer: PeerId, prefix: Option<Prefix>) -> Input {

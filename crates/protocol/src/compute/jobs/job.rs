@@ -59,7 +59,7 @@ use crate::{
     context::Context,
     reputation::deliveries::Workload,
 };
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use auditing::Auditing;
 use core::time::Duration;
 use finals::Finals;
@@ -236,6 +236,11 @@ impl Job {
     pub fn expire(&mut self, context: &mut Context) {
         let wait = waiting::wait_of(self, context);
         self.life.expire(wait.map(|wait| wait.reason));
+    }
+
+    /// The driver says why nobody worked on the job when its deadline passed.
+    pub fn explain_expiry(&mut self, why: String) {
+        self.life.explain(why);
     }
 
     /// Notes whether anybody works on the job now.

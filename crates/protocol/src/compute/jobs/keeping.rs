@@ -268,6 +268,7 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
             .finals()
             .restore_compacted(RangeSet::from_ranges(&finals), counts, mean_fuel),
         Record::Closed { end, at, .. } => job.restore_end(end, at),
+        Record::Expired { why, .. } => job.explain_expiry(why),
         Record::Submitted { .. }
         | Record::Reduced { .. }
         | Record::Released { .. }
@@ -291,6 +292,7 @@ fn job_of(record: &Record) -> Option<JobId> {
         | Record::Convicted { job, .. }
         | Record::BrokeOff { job, .. }
         | Record::Closed { job, .. }
+        | Record::Expired { job, .. }
         | Record::Reduced { job, .. }
         | Record::Compacted { job, .. }
         | Record::Released { job, .. } => Some(*job),

@@ -4,6 +4,7 @@ use crate::compute::{
     End,
     status::{Phase, WaitReason},
 };
+use alloc::string::String;
 use core::time::Duration;
 use pocketmesh_types::{Instant, UnixTime};
 
@@ -16,6 +17,7 @@ pub struct Life {
     closed_at: Option<UnixTime>,
     idle_since: Option<Instant>,
     waited_for: Option<WaitReason>,
+    why_expired: Option<String>,
 }
 
 impl Life {
@@ -28,6 +30,7 @@ impl Life {
             closed_at: None,
             idle_since: None,
             waited_for: None,
+            why_expired: None,
         }
     }
 
@@ -70,6 +73,16 @@ impl Life {
     /// What the job waited for when its deadline passed, if nobody worked on it.
     pub fn waited_for(&self) -> Option<WaitReason> {
         self.waited_for
+    }
+
+    /// The same in the driver's words, which outlast a restart.
+    pub fn why_expired(&self) -> Option<&str> {
+        self.why_expired.as_deref()
+    }
+
+    /// Keeps these words.
+    pub fn explain(&mut self, why: String) {
+        self.why_expired = Some(why);
     }
 
     /// Notes whether anybody works on the job now.

@@ -17,7 +17,7 @@ use alloc::{
     string::{String, ToString},
     vec::Vec,
 };
-use pocketmesh_types::{Credits, JobId, Outcome};
+use pocketmesh_types::{Bytes, Credits, JobId, Outcome};
 
 /// The reductions of those jobs that have one. It reads jobs, and changes none: a new level is
 /// returned to the caller, who submits it.
@@ -207,10 +207,11 @@ impl Reductions {
             Ok(executed) => Err(format!(
                 "{}: {}",
                 executed.outcome.exit,
-                last_words(&executed)
+                last_line(executed.inline.last())
             )),
             Err(NoOutcome::ProgramRefused) => Err("this device cannot run the program".into()),
             Err(NoOutcome::HostFailed) => Err("this device could not complete its run".into()),
+            Err(NoOutcome::Explained(stderr)) => Err(last_line(Some(&stderr))),
         };
         self.store_result(context, job, outcome.map_err(ReduceError::Failed));
     }
@@ -254,8 +255,8 @@ fn cost_of(context: &Context, job: &JobId) -> Credits {
 }
 
 /// The last line that a failed reduce program has written to its standard error.
-fn last_words(executed: &Executed) -> String {
-    let end = executed.inline.last().map(|bytes| &bytes[..]);
+fn last_line(stderr: Option<&Bytes>) -> String {
+    let end = stderr.map(|bytes| &bytes[..]);
     let text = String::from_utf8_lossy(end.unwrap_or_default());
     text.lines()
         .next_back()

@@ -133,14 +133,15 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn tap(&self) -> Tap {
+    /// A callback that sends the pieces of a stream to the parent, in frames of this kind.
+    fn pass_on(&self, kind: u8) -> impl Fn(usize, &[u8]) + Send + Sync + use<> {
         let outbox = Arc::clone(self.outbox);
-        Tap::new(move |_, bytes| {
+        move |_, bytes| {
             // The parent reads a head completely or not at all, so it can stop waiting at any time.
             let head = Head::default().array(bytes);
             // If the pipe is broken, sending the task's result fails too.
-            let _ = outbox.send(|to| super::push(to, answer::kind::PIECE, &head, &[]), false);
-        })
+            let _ = outbox.send(|to| super::push(to, kind, &head, &[]), false);
+        }
     }
 
     fn run(&self, assigned: Assigned) -> Result<Ended, Failure> {
@@ -148,7 +149,8 @@ impl Runner<'_> {
             program,
             tree,
             mut task,
-            is_tapped,
+            taps_stdout,
+            taps_stderr,
             ..
         } = assigned;
         let program = self
@@ -160,7 +162,11 @@ impl Runner<'_> {
             .get(&tree)
             .ok_or_else(|| Failure::Host("the files are not here".into()))?;
         task.program = program.id();
-        task.tap = is_tapped.then(|| self.tap());
+        task.tap = taps_stdout.then(|| Tap::new(self.pass_on(answer::kind::PIECE)));
+        if taps_stderr {
+            let tap = task.tap.take().unwrap_or_default();
+            task.tap = Some(tap.with_stderr(self.pass_on(answer::kind::STDERR)));
+        }
         task.files = Arc::clone(&files.tree);
         let (contents, never) = (files.contents.clone(), StopFlag::default());
         catch_panic(|| self.engine.run_unhashed(program, task, contents, &never))

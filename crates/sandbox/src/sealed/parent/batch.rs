@@ -25,6 +25,8 @@ pub(super) struct Batch {
     done: usize,
     /// The bytes that the running task's tap has received.
     tapped: usize,
+    /// The same of its standard error.
+    tapped_stderr: usize,
     started: Instant,
     /// When the last answer arrived. The running task started then.
     running_since: Instant,
@@ -42,6 +44,7 @@ impl Batch {
             first,
             done: 0,
             tapped: 0,
+            tapped_stderr: 0,
             started: now,
             running_since: now,
             waited: Duration::ZERO,
@@ -172,6 +175,20 @@ impl Batch {
         Ok(())
     }
 
+    /// The same for standard error, which the task's output limit bounds.
+    pub(super) fn tap_stderr(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
+        let task = &self.running().ok_or(Malformed)?.task;
+        let tap = task.tap.as_ref().filter(|tap| tap.stderr.is_some());
+        let end = self.tapped_stderr + bytes.len();
+        if bytes.is_empty() || end as u64 > task.limits.output {
+            return Err(Malformed);
+        }
+        tap.ok_or(Malformed)?
+            .write_stderr(self.tapped_stderr, bytes);
+        self.tapped_stderr = end;
+        Ok(())
+    }
+
     /// Records the end of the running task.
     pub(super) fn finish_running(&mut self, result: Result<Executed<OutputData>, Failure>) {
         if let Some((entry, _)) = self.tasks.get_mut(self.done) {
@@ -179,6 +196,7 @@ impl Batch {
         }
         self.done += 1;
         self.tapped = 0;
+        self.tapped_stderr = 0;
         self.start_running();
     }
 

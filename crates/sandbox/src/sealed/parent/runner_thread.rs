@@ -395,6 +395,7 @@ impl<'a> RunnerThread<'a> {
             batch.exclude_pause(paused);
             match result {
                 Ok(Received::Piece(bytes)) => batch.tap_running(&bytes)?,
+                Ok(Received::Stderr(bytes)) => batch.tap_stderr(&bytes)?,
                 Ok(Received::End(result)) => batch.finish_running(result),
                 Err(LinkError::Interrupted) if shared.is_closed() => {
                     return Err(LinkError::Interrupted);

@@ -18,6 +18,8 @@ const LARGE_BYTES: usize = 64 << 10;
 pub(super) enum Received {
     /// More of its standard output.
     Piece(Vec<u8>),
+    /// More of its standard error.
+    Stderr(Vec<u8>),
     End(Result<Executed<OutputData>, Failure>),
 }
 
@@ -47,6 +49,9 @@ pub(super) fn receive(
             )?)));
         }
         answer::kind::PIECE if bytes == 0 => return Ok(Received::Piece(frame.fields().0.to_vec())),
+        answer::kind::STDERR if bytes == 0 => {
+            return Ok(Received::Stderr(frame.fields().0.to_vec()));
+        }
         _ => return Err(Malformed.into()),
     };
     let take = |len: u64, is_file: bool| {

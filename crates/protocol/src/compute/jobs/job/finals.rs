@@ -24,8 +24,8 @@ use crate::{
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_ledger::slices::Row;
 use pocketmesh_types::{
-    ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output, PeerId, Price, RangeSet,
-    TaskIndex, limits,
+    Bytes, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output, PeerId, Price,
+    RangeSet, TaskIndex, limits,
 };
 use pocketmesh_wire::message::Verdicts;
 
@@ -114,8 +114,8 @@ impl Finals<'_> {
     }
 
     /// Neither the workers nor we could decide this task. If it already has a final result, that
-    /// remains.
-    pub fn give_up(&mut self, task: TaskIndex) {
+    /// remains. `stderr` is what is known of our last run.
+    pub fn give_up(&mut self, task: TaskIndex, stderr: Option<Bytes>) {
         let ballot = self.tally.get(task);
         let is_settled = ballot.is_some_and(|ballot| ballot.is_settled());
         self.audits.release(task);
@@ -125,7 +125,7 @@ impl Finals<'_> {
                 task,
                 outcome: None,
                 stdout: None,
-                stderr: None,
+                stderr,
                 workers: Vec::new(),
                 input_len: 0,
             });

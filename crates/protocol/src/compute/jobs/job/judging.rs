@@ -287,7 +287,7 @@ impl Job {
                 if self.spec.checked_by(task).is_some() {
                     self.end_check(context, task, None);
                 } else {
-                    self.finals().give_up(task);
+                    self.finals().give_up(task, None);
                 }
             }
             self.seating().fill_all(context);
@@ -444,12 +444,16 @@ impl Job {
                 ballot.cancel_own_run();
                 self.end_check(context, task, None);
             }
-            Err(_) => {
+            Err(why) => {
                 ballot.on_own_failure();
                 if ballot.own_failures() < OWN_FAILURES_MAX {
                     self.run_here(task);
                 } else if !self.leave_to_others(context, task) {
-                    self.finals().give_up(task);
+                    let stderr = match why {
+                        NoOutcome::Explained(stderr) => Some(stderr),
+                        NoOutcome::ProgramRefused | NoOutcome::HostFailed => None,
+                    };
+                    self.finals().give_up(task, stderr);
                 }
             }
         }

@@ -87,6 +87,11 @@ impl<'a> JobView<'a> {
         self.0.life.waited_for()
     }
 
+    /// The same in the driver's words, which outlast a restart.
+    pub fn why_expired(self) -> Option<&'a str> {
+        self.0.life.why_expired()
+    }
+
     /// The most that late results can add to the job's cost, unless one of them contradicts a final
     /// result. `None` until the job has ended.
     pub fn may_follow(self, settlement: &settlement::State) -> Option<Credits> {

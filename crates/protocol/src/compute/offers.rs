@@ -6,6 +6,7 @@ use alloc::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
     vec::Vec,
 };
+use core::time::Duration;
 use pocketmesh_types::{Acceptance, Hash, Instant, JobId, OfferId, PeerId, Prefix, Price, limits};
 use pocketmesh_wire::{
     Message, Verified, envelope,
@@ -14,6 +15,10 @@ use pocketmesh_wire::{
 
 /// Ids remembered in each of two generations, to recognise statements that arrive again.
 const SEEN_MAX: usize = 2 * limits::OFFERS_HELD_MAX;
+/// A generation also ends at this age. No statement is current for longer, so the memory follows
+/// the rate of offers, and not their total.
+const SEEN_FOR: Duration =
+    limits::OFFER_LIFE_MAX.saturating_add(limits::CLOCK_SKEW.saturating_mul(2));
 
 /// What one author has said in the current window.
 #[derive(Debug, Clone, Copy, Default)]
@@ -44,6 +49,7 @@ pub struct Gate {
     /// and so suppress the original.
     seen: BTreeSet<(PeerId, Hash)>,
     seen_before: BTreeSet<(PeerId, Hash)>,
+    seen_since: Instant,
     since: Instant,
     counts: BTreeMap<PeerId, Said>,
 }
@@ -68,7 +74,8 @@ impl Gate {
         }
         let said = self.counts.entry(author).or_default();
         *said.count_of(&message.content) += 1;
-        if self.seen.len() >= SEEN_MAX {
+        if self.seen.len() >= SEEN_MAX || context.now.since(self.seen_since) > SEEN_FOR {
+            self.seen_since = context.now;
             self.seen_before = core::mem::take(&mut self.seen);
         }
         self.seen.insert(statement);

@@ -158,6 +158,10 @@ mixed *binary:
 idle:
     cargo test --release --locked --test processes -- --ignored --nocapture an_idle_phone
 
+# The memory of four daemons that run small jobs, minute by minute. Fails unless it levels off.
+soak minutes="60":
+    POCKETMESH_MINUTES="$1" cargo test --release --locked --test processes -- --ignored --nocapture soak::
+
 # Twenty Sybils next to a key among 200 peers, with and without the defence: some minutes.
 eclipse:
     ulimit -n 20000 && cargo test --release --locked --lib -- --ignored --nocapture crowd::

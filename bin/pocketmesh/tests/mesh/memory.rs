@@ -134,7 +134,8 @@ pub fn peak(pid: u32) -> Option<u64> {
     bytes_in_status(pid, "VmHWM:")
 }
 
-fn bytes_in_status(pid: u32, field: &str) -> Option<u64> {
+/// A field of the status of a process, in bytes.
+pub fn bytes_in_status(pid: u32, field: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix(field))?;
     line.trim()

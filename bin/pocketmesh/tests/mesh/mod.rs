@@ -28,6 +28,7 @@ mod receipts;
 pub mod rig;
 mod rules;
 mod sharing;
+mod soak;
 mod why;
 mod words;
 

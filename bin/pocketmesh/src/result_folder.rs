@@ -57,6 +57,16 @@ impl ResultFolder {
         Ok(())
     }
 
+    /// Writes the standard output and the files of a job that is set aside, which has no report.
+    pub async fn write_unreported(self, client: &Client, id: &str) -> Result<(), Error> {
+        let Self { fresh, .. } = self;
+        let output = client.call(GET_STDOUT, (id, ResultScope::Final)).await?;
+        save(output, fresh.create("", STDOUT)?, &fresh).await?;
+        write_files(client, id, ResultScope::Final, &fresh).await?;
+        fresh.finish()?;
+        Ok(())
+    }
+
     /// Fetches what is missing of a job's result, and puts the folder into its place. `sent` is
     /// what the daemon has sent with the job's end.
     pub async fn write(

@@ -3,7 +3,7 @@
 //! The command line and the OpenAI-compatible API both take their jobs from here.
 
 use crate::endpoint::{Endpoint, Json, SUBMIT};
-use crate::{Answer, Builtin, Code, Failure, Input, InputFile, Limits, Split, SubmitJob};
+use crate::{Answer, Builtin, Code, Failure, Finding, Input, InputFile, Limits, Split, SubmitJob};
 use pocketmesh_types::{BlobId, Policy, UnixTime, limits};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -45,6 +45,9 @@ pub struct Model {
     pub len: u64,
     pub added: UnixTime,
     pub description: ModelDescription,
+    /// Why the model cannot be used, if the disk has lost its weights.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost: Option<String>,
 }
 
 /// What the client found in a model's file. The daemon never parses that file.
@@ -144,7 +147,12 @@ impl Model {
         }
         found.retain(|model| kind.is_none_or(|kind| kind == model.description.kind));
         match found[..] {
-            [model] => Ok(model),
+            [model] => match model.loss() {
+                Some(Finding { text, remedy, .. }) => {
+                    Err(Failure::new(Code::NotFound, format!("{text}: {remedy}")))
+                }
+                None => Ok(model),
+            },
             [] => Err(Self::missing(&name, kind)),
             [first, second, ..] => {
                 let message = format!(
@@ -154,6 +162,15 @@ impl Model {
                 Err(Failure::new(Code::Ambiguous, message))
             }
         }
+    }
+
+    /// What to tell the owner if the disk has lost the weights.
+    pub fn loss(&self) -> Option<Finding> {
+        let name = &self.name;
+        let cause = self.lost.as_ref()?;
+        let text = format!("the disk has lost the model `{name}`, because {cause}");
+        let remedy = format!("add it again with `pocketmesh model add FILE --name {name}`");
+        Some(Finding::new("model_lost", text, &remedy))
     }
 
     /// The failure for a name that no model has, or none of this kind.

@@ -2,7 +2,7 @@
 
 use crate::chain::ChainStatus;
 use crate::endpoint::Endpoint;
-use crate::{Cause, Rules};
+use crate::{Cause, Finding, Rules};
 use pocketmesh_types::{JobId, Nat, NoBidReason, PeerId, PerGib, Price, Relayed};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -49,6 +49,13 @@ pub struct Status {
     /// The space that programs, inputs and outputs take.
     #[serde(default)]
     pub storage: Storage,
+    /// What is damaged, lost or set aside in the data folder, each with the next step.
+    #[serde(default)]
+    pub damage: Vec<Finding>,
+    /// Jobs that the journal does not know, and whose results are kept. Their standard output and
+    /// their files can be fetched, and they can be removed.
+    #[serde(default)]
+    pub set_aside: Vec<JobId>,
     /// Why the daemon makes and accepts no payments, if it has stopped doing so.
     pub payments_stopped: Option<String>,
     /// Why the daemon neither accepts nor hands out work, if its disk is full.

@@ -140,8 +140,8 @@ pub enum GetError {
 }
 
 impl Store {
-    /// Opens or creates the folder. Removes files that a crash left incomplete, and evicts the
-    /// oldest blobs if all together exceed the quota.
+    /// Opens or creates the folder, and removes files that a crash left incomplete. It evicts
+    /// nothing, even beyond the quota, because the owners have not pinned their blobs yet.
     pub fn open(folder: impl AsRef<Path>, quota_bytes: u64) -> Result<Self, OpenError> {
         let folder = folder.as_ref();
         Self::try_open(folder, quota_bytes, None).map_err(|source| OpenError {
@@ -173,9 +173,6 @@ impl Store {
         let mut catalogue = Catalogue::new(quota_bytes);
         for (id, entry) in notes::merge(files.list()?, notes.as_deref()) {
             catalogue.insert(id, entry);
-        }
-        for id in catalogue.evict_to_quota() {
-            files.remove(id)?;
         }
         for id in files.list_kept()? {
             catalogue.pin(id, keeping::user());
@@ -256,13 +253,14 @@ impl Store {
 
     /// Opens a blob's file, positioned at its start, and returns it with its length. It stays
     /// readable if the blob is evicted. A blob that this store has not written or verified since it
-    /// was opened is verified first.
+    /// was opened is verified first, and so is one whose file has changed since.
     pub fn open_file(&self, id: BlobId) -> Result<(File, u64), GetError> {
         let entry = self.record_use(id).ok_or(GetError::Missing(id))?;
-        if !entry.checked {
+        let (file, len) = self.open_named(id, entry.len)?;
+        if !entry.checked || file.metadata()?.modified().ok() != entry.modified {
             self.verify(id)?;
         }
-        self.open_named(id, entry.len)
+        Ok((file, len))
     }
 
     /// Reads a blob and compares its hash. A damaged blob is moved to the folder `damaged` and is
@@ -273,7 +271,7 @@ impl Store {
         if self.hash_file(id, file, len)? != id {
             return Err(self.quarantine(id));
         }
-        self.catalogue().mark_checked(id);
+        self.catalogue().mark_checked(id, self.0.files.modified(id));
         Ok(())
     }
 
@@ -380,11 +378,13 @@ impl Store {
 
     /// Moves a damaged blob aside, and returns the error to report.
     fn quarantine(&self, id: BlobId) -> GetError {
-        tracing::warn!(%id, "a stored blob was damaged and has been moved aside");
         let mut catalogue = self.catalogue();
         catalogue.remove(id);
-        match self.0.files.quarantine(id) {
-            Ok(()) => GetError::Missing(id),
+        match self.0.files.quarantine(id, catalogue.is_pinned(id)) {
+            Ok(()) => {
+                tracing::warn!("a blob does not match its hash: {}", self.fate_of(id));
+                GetError::Missing(id)
+            }
             Err(error) => GetError::Io(error),
         }
     }

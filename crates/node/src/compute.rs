@@ -6,14 +6,13 @@ pub mod job_blobs;
 pub mod last_words;
 pub mod local;
 pub mod models;
-mod outputs;
+pub mod outputs;
 pub mod parts;
 pub mod pins;
 pub mod proofs;
 pub mod provisional;
 pub mod reduce;
 pub mod results;
-pub mod retention;
 pub mod runner;
 pub mod runs;
 pub mod sandbox;
@@ -288,7 +287,13 @@ impl Compute {
             Record::Reduced {
                 job,
                 outcome: Ok(outcome),
-            } => pins::pin_outcome(&self.store, outcome, job),
+            } => {
+                pins::pin_outcome(&self.store, outcome, job);
+                self.results().note_merged(job, outcome);
+            }
+            Record::Closed { job, .. } => {
+                self.notes.of_mut(*job).lacked_room = self.lacks_room(job, jobs);
+            }
             _ => {}
         }
         Ok(())
@@ -326,12 +331,12 @@ impl Compute {
         }
     }
 
-    /// Forgets the jobs that a checkpoint of the journal has dropped.
+    /// Forgets removed jobs, once a checkpoint of the journal has dropped them.
     pub fn forget(&mut self, jobs: Vec<JobId>) {
         if jobs.is_empty() {
             return;
         }
-        tracing::info!(jobs = jobs.len(), "forgot old jobs and their results");
+        tracing::info!(jobs = jobs.len(), "forgot removed jobs");
         jobs.iter().for_each(|job| self.notes.forget(job));
         self.outputs.forget(jobs);
     }

@@ -3,6 +3,7 @@
 mod blobs;
 mod chain;
 mod config;
+mod damage;
 mod documents;
 mod files;
 mod fleet;

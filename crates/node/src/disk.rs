@@ -4,10 +4,16 @@ pub mod housekeeping;
 pub mod journal;
 pub mod peers;
 pub mod recover;
+pub mod retention;
+pub mod set_aside;
 pub mod space;
 pub mod upgrade;
 
-use crate::{clock::wall, compute::results::Results, home::Home};
+use crate::{
+    clock::wall,
+    compute::results::Results,
+    home::{Home, Storage},
+};
 use housekeeping::Housekeeper;
 use journal::{Appender, HighWaterMark, Stored, condense::Forgotten};
 use pocketmesh_blobs::Store;
@@ -18,7 +24,8 @@ use pocketmesh_store::{
     Index,
     journal::{Event, Failure},
 };
-use pocketmesh_types::{JobId, size::Size};
+use pocketmesh_types::{Instant, JobId, size::Size};
+use retention::{Ages, Item, Stock, Why};
 use space::{Budget, DiskMonitor};
 use std::sync::Arc;
 
@@ -29,6 +36,7 @@ pub struct Files {
     pub high_water_mark: HighWaterMark,
     /// Receives the jobs that later checkpoints drop.
     pub forgotten: Forgotten,
+    pub ages: Ages,
     pub index: Arc<Index>,
 }
 
@@ -46,8 +54,8 @@ pub enum Written {
 pub struct Chores {
     /// Jobs whose results the journal need not keep, and their size in bytes.
     pub synced: Vec<(JobId, u64)>,
-    /// Whether only the removal of a job can make room in the folder.
-    pub lacks_room: bool,
+    /// What is to be removed now, and by which rule.
+    pub due: Vec<(Item, Why)>,
 }
 
 /// The data folder of a running daemon: writes its journal, and watches its space.
@@ -58,6 +66,7 @@ pub struct Disk {
     journal: Appender,
     high_water_mark: HighWaterMark,
     forgotten: Forgotten,
+    ages: Ages,
     index: Arc<Index>,
     store: Store,
     space: DiskMonitor,
@@ -70,6 +79,7 @@ impl Disk {
             journal: files.journal,
             high_water_mark: files.high_water_mark,
             forgotten: files.forgotten,
+            ages: files.ages,
             index: files.index,
             store,
             space,
@@ -147,19 +157,35 @@ impl Disk {
         }
     }
 
-    /// Takes the round of chores that has finished, if there is one. `quota` is that of the folder.
-    pub fn take_chores(&mut self, peer: &Peer, quota: Size) -> Option<Chores> {
+    /// Saves the running time, by which results age.
+    pub fn save_ages(&mut self) {
+        self.ages.save();
+    }
+
+    /// Takes the round of chores that has finished, if there is one.
+    pub fn take_chores(&mut self, now: Instant, peer: &Peer, storage: &Storage) -> Option<Chores> {
         let round = self.housekeeper.take()?;
         // Old segments go first, and results that were just synced still exist twice.
         let lacked_room = self.space.is_crowded() && round.synced.is_empty();
         self.space.set_budget(Budget {
-            quota: quota.0,
+            quota: storage.quota.0,
             records: round.records_bytes,
             pinned: self.store.usage().pinned_bytes,
         });
+        let stock = Stock {
+            jobs: peer.jobs(),
+            documents: round.documents,
+            lacks_room: lacked_room && self.space.is_crowded(),
+        };
+        // Without a journal no removal would be stored, and each look would begin it again.
+        let due = if self.journal.is_broken() {
+            Vec::new()
+        } else {
+            retention::due(&mut self.ages, now, stock, storage)
+        };
         Some(Chores {
             synced: [round.synced, housekeeping::removed(peer)].concat(),
-            lacks_room: lacked_room && self.space.is_crowded(),
+            due,
         })
     }
 
@@ -179,7 +205,8 @@ impl Disk {
         self.space.refresh();
         let usage = self.store.usage();
         let quota = self.space.quota(usage.used_bytes, quota.0);
-        if quota != usage.quota_bytes {
+        // A store that was just opened has evicted nothing yet.
+        if quota != usage.quota_bytes || usage.used_bytes > quota.max(usage.pinned_bytes) {
             let store = self.store.clone();
             // Evicting blobs may take a while.
             tokio::task::spawn_blocking(move || {

@@ -98,6 +98,7 @@ impl Driver {
         mut stop: BoxFuture<'_, ()>,
     ) -> Result<(), LoopError> {
         self.tell(Input::WallClock(wall())).await;
+        self.report_losses().await;
         self.report_mesh().await;
         self.check_device().await?;
         if let Some(reason) = sources.damage.take() {
@@ -154,6 +155,7 @@ impl Driver {
     /// Saves what is only counted in memory, before the daemon stops.
     pub fn save_counts(&mut self) {
         self.disk.save_mark();
+        self.disk.save_ages();
         self.rules.save_count();
         self.services.save();
     }

@@ -204,6 +204,11 @@ impl Home {
         self.dir.join("results")
     }
 
+    /// The files and batches of the OpenAI-compatible API.
+    pub fn documents(&self) -> PathBuf {
+        self.dir.join("batches")
+    }
+
     /// The list of named models.
     pub(crate) fn models(&self) -> PathBuf {
         self.dir.join("models.json")

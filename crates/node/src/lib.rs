@@ -14,7 +14,7 @@
 //! | `services` | what else is offered to peers, and the handlers of streams |
 //! | `blobs` | fetching and serving blobs |
 //! | `credit` | payments, their history and their audit |
-//! | `disk` | the journal, recovery, free space and upgrades |
+//! | `disk` | the journal, recovery, free space, deletions and upgrades |
 //! | `device` | the owner's rules, and changes of the settings |
 //! | `home` | the data folder, its key and its configuration |
 //! | `control` | the server of the control API |
@@ -37,7 +37,7 @@ pub use compute::{local, proofs, sandbox};
 pub use control::{DEFAULT_CEILING, loopback};
 pub use device::inspect_rules;
 pub use disk::journal::{ReadError, read as read_journal};
-pub use disk::{space, upgrade};
+pub use disk::{set_aside::lost_journals, space, upgrade};
 pub use driver::LoopError;
 pub use home::Home;
 pub use pocketmesh_blobs::WriteBack;

@@ -123,6 +123,11 @@ impl State {
                 self.jobs.restore(context, record);
             }
             Input::ResultsSynced { job, bytes } => self.jobs.compact(context, job, bytes),
+            Input::ResultsLost {
+                job,
+                tasks,
+                is_merged_lost,
+            } => self.jobs.lose(job, &tasks, is_merged_lost),
         }
     }
 

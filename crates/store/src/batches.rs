@@ -86,12 +86,12 @@ impl Batches {
         for _ in 0..self.count()? {
             let mut entry = [0; ENTRY_BYTES];
             ranges.read_exact(&mut entry)?;
-            let entry = Entry::decode(&entry).ok_or_else(|| self.damaged())?;
+            let entry = Entry::decode(&entry).ok_or_else(|| self.damaged("ranges"))?;
             end = end.max(entry.numbers.end);
             if entry.numbers.start < numbers.end && numbers.start < entry.numbers.end {
                 let batch = self.read(entry.offset, entry.len as usize)?;
                 if crc32fast::hash(&batch) != entry.checksum {
-                    return Err(self.damaged());
+                    return Err(self.damaged("batches"));
                 }
                 visit(entry.offset, &batch)?;
             }
@@ -102,8 +102,10 @@ impl Batches {
     /// Reads a part of a batch again. Only [`scan`](Self::scan) looks for damage.
     pub fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; len];
-        self.batches.read_exact_at(&mut bytes, offset)?;
-        Ok(bytes)
+        match self.batches.read_exact_at(&mut bytes, offset) {
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => Err(self.damaged("batches")),
+            read => read.map(|()| bytes),
+        }
     }
 
     /// The length of both files together. Every [`append`](Self::append) increases it.
@@ -123,8 +125,8 @@ impl Batches {
         Ok(self.ranges.metadata()?.len() / ENTRY_BYTES as u64)
     }
 
-    fn damaged(&self) -> io::Error {
-        let message = format!("a file in {} is damaged", self.folder.display());
+    fn damaged(&self, name: &str) -> io::Error {
+        let message = format!("{} is damaged", self.folder.join(name).display());
         io::Error::new(ErrorKind::InvalidData, message)
     }
 }

@@ -21,7 +21,7 @@ mod writer;
 pub use checkpoint::{Condense, REPLACED_MAX, Records, Visitor};
 pub use mark::{BehindMark, Mark};
 pub use scan::{Scanned, scan};
-pub use segments::{Segment, segments, trim_archive};
+pub use segments::{Segment, archive, segments};
 
 use crate::{
     FolderLock, atomic_file,

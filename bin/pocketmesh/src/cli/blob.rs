@@ -1,7 +1,7 @@
 //! The arguments of `blob`.
 
 use clap::Subcommand;
-use pocketmesh_types::{BlobId, PeerId};
+use pocketmesh_types::PeerId;
 use std::path::PathBuf;
 
 /// `blob`
@@ -18,9 +18,9 @@ pub enum Blob {
     },
     /// Fetch a blob from the peers that have it, and write it out
     Get {
-        /// The blob's hash
-        #[arg(value_name = "HASH")]
-        id: BlobId,
+        /// The blob's hash; if it is here, its first six digits or more
+        #[arg(value_name = "HASH", value_parser = digits)]
+        id: String,
         /// Write to this file instead of standard output
         #[arg(short, long, value_name = "FILE")]
         output: Option<PathBuf>,
@@ -32,21 +32,21 @@ pub enum Blob {
     Ls,
     /// Show one blob
     Stat {
-        /// The blob's hash
-        #[arg(value_name = "HASH")]
-        id: BlobId,
+        /// The blob's hash; if it is here, its first six digits or more
+        #[arg(value_name = "HASH", value_parser = digits)]
+        id: String,
     },
     /// Keep a blob even when space is needed, and announce it to the mesh
     Pin {
-        /// The blob's hash
-        #[arg(value_name = "HASH")]
-        id: BlobId,
+        /// The blob's hash; if it is here, its first six digits or more
+        #[arg(value_name = "HASH", value_parser = digits)]
+        id: String,
     },
     /// Stop keeping a blob: it can be removed when space is needed
     Unpin {
-        /// The blob's hash
-        #[arg(value_name = "HASH")]
-        id: BlobId,
+        /// The blob's hash; if it is here, its first six digits or more
+        #[arg(value_name = "HASH", value_parser = digits)]
+        id: String,
     },
     /// Remove all blobs that are neither kept nor needed by a job
     Gc {
@@ -54,4 +54,10 @@ pub enum Blob {
         #[arg(long)]
         check: bool,
     },
+}
+
+fn digits(text: &str) -> Result<String, &'static str> {
+    let is_hash = (6..=64).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_hexdigit());
+    (is_hash.then(|| text.to_lowercase()))
+        .ok_or("a hash has 64 hexadecimal digits: give all of them, or at least the first six")
 }

@@ -71,8 +71,9 @@ pub enum Job {
     Rerun(Box<Rerun>),
     /// Remove jobs that have ended, with their results
     ///
-    /// Results that were fetched are removed after a day, and others after a month. The
-    /// configuration can change both.
+    /// The daemon removes a result when it has run for a month since the job's end, or for a day
+    /// since the result was fetched. The configuration can change both. Of the fetched results, it
+    /// keeps only the last 256.
     Rm {
         /// The jobs' ids, or at least the first six digits of each
         #[arg(required = true, value_name = "JOB")]

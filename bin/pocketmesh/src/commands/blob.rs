@@ -13,8 +13,9 @@ use crate::terminal::one_line;
 use crate::{output, quantity};
 use bar::Bar;
 use pocketmesh_api::held::{COLLECT_BLOBS, DESCRIBE_BLOB, KEEP_BLOB, LIST_BLOBS, RELEASE_BLOB};
-use pocketmesh_api::{CollectBlobs, CollectedBlobs, HeldBlob, HeldBlobs};
+use pocketmesh_api::{Client, CollectBlobs, CollectedBlobs, HeldBlob, HeldBlobs};
 use pocketmesh_node::home::Size;
+use pocketmesh_types::BlobId;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
@@ -28,22 +29,51 @@ struct Added {
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Blob) -> Outcome {
+    let client = context.client();
     match command {
         Blob::Add { files, no_keep } => add(context, files, !no_keep).await?,
-        Blob::Get { id, output, from } => get::run(context, id, output, from).await?,
-        Blob::Ls => list(context, &context.client().call(LIST_BLOBS, ()).await?)?,
-        Blob::Stat { id } => show(context, &context.client().call(DESCRIBE_BLOB, id).await?)?,
-        Blob::Pin { id } => show(context, &context.client().call(KEEP_BLOB, id).await?)?,
-        Blob::Unpin { id } => show(context, &context.client().call(RELEASE_BLOB, id).await?)?,
+        Blob::Get { id, output, from } => {
+            get::run(context, find(&client, &id).await?, output, from).await?
+        }
+        Blob::Ls => list(context, &client.call(LIST_BLOBS, ()).await?)?,
+        Blob::Stat { id } => show(
+            context,
+            &client
+                .call(DESCRIBE_BLOB, find(&client, &id).await?)
+                .await?,
+        )?,
+        Blob::Pin { id } => show(
+            context,
+            &client.call(KEEP_BLOB, find(&client, &id).await?).await?,
+        )?,
+        Blob::Unpin { id } => show(
+            context,
+            &client.call(RELEASE_BLOB, find(&client, &id).await?).await?,
+        )?,
         Blob::Gc { check } => collected(
             context,
-            &context
-                .client()
-                .call(COLLECT_BLOBS, &CollectBlobs { check })
-                .await?,
+            &client.call(COLLECT_BLOBS, &CollectBlobs { check }).await?,
         )?,
     }
     Ok(Exit::Complete)
+}
+
+/// The blob with this hash, or else the only one here whose hash begins with these digits.
+async fn find(client: &Client, digits: &str) -> Result<BlobId, Error> {
+    if let Ok(id) = digits.parse() {
+        return Ok(id);
+    }
+    let mut blobs = client.call(LIST_BLOBS, ()).await?.blobs;
+    blobs.retain(|blob| blob.id.to_string().starts_with(digits));
+    match &blobs[..] {
+        [blob] => Ok(blob.id),
+        [] => Err(Error::usage(format!(
+            "no blob here starts with {digits}: other peers can be asked only for a whole hash"
+        ))),
+        _ => Err(Error::usage(format!(
+            "more than one blob starts with {digits}: give more digits"
+        ))),
+    }
 }
 
 async fn add(context: &Context, files: Vec<PathBuf>, keep: bool) -> Result<(), Error> {

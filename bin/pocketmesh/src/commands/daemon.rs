@@ -202,7 +202,10 @@ fn announce(context: &Context, ready: &Ready) {
 fn log(context: &Context, home: &Home) -> Result<(), Error> {
     let level = match (context.quiet, context.verbose) {
         (true, _) => "error",
-        (_, 0) => "error,pocketmesh=warn,pocketmesh_node::views::owner_log=info",
+        (_, 0) => {
+            "error,pocketmesh=warn,pocketmesh_node::views::owner_log=info,\
+             pocketmesh_node::disk::retention=info"
+        }
         (_, 1) => "warn,pocketmesh=info,pocketmesh_node=info",
         (_, 2) => {
             "info,pocketmesh=debug,pocketmesh_node=debug,\

@@ -17,7 +17,7 @@ use crate::{output, quantity};
 use finding::{Finding, Verdict};
 use pocketmesh_api::{ClientError, Status, status::GET_STATUS};
 use pocketmesh_node::home::OpenError;
-use pocketmesh_node::{Home, reasons};
+use pocketmesh_node::{Home, lost_journals, reasons};
 use serde::Serialize;
 
 /// The findings, as JSON.
@@ -108,7 +108,9 @@ async fn daemon(context: &Context) -> Vec<Finding> {
         Ok(status) => status,
         Err(ClientError::NoDaemon(_)) => {
             let remedy = format!("`{} daemon` starts it", context.program);
-            return vec![Finding::lacks("daemon", "not running").remedy(remedy)];
+            let mut findings = vec![Finding::lacks("daemon", "not running").remedy(remedy)];
+            findings.extend(lost_journals(&context.dir).iter().map(damage));
+            return findings;
         }
         Err(error) => return vec![Finding::lacks("daemon", error.to_string())],
     };
@@ -129,7 +131,13 @@ async fn daemon(context: &Context) -> Vec<Finding> {
     let alone = alone.map(|why| Finding::lacks("peers", format!("none is connected: {why}")));
     let findings = [running].into_iter().chain(alone).chain(clock);
     let findings = findings.chain(double).chain(reach::check(&status));
+    let findings = findings.chain(status.damage.iter().map(damage));
     findings.chain(earning(&status)).collect()
+}
+
+/// Something in the data folder is damaged, lost or set aside.
+fn damage(found: &pocketmesh_api::Finding) -> Finding {
+    Finding::lacks("data", &found.text).remedy(&found.remedy)
 }
 
 /// Why this device earns what it does. The check of the rules has reported a pause already.

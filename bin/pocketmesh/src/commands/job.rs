@@ -1,6 +1,7 @@
 //! `job`: the commands for job files and for submitted jobs.
 
 mod logs;
+mod set_aside;
 mod submit;
 
 use super::run::{self, Then, forecast, state_text};
@@ -15,9 +16,10 @@ use crate::{failed, job_files, output, quantity, spending, trust, wait};
 use pocketmesh_api::job::{DESCRIBE_JOB, LIST_JOBS, REMOVE_JOB, STOP_JOB};
 use pocketmesh_api::{
     JobDetail, JobEvent, JobState, JobSummary, OfferRow, RerunJob, ResultScope, WorkerRow,
-    task::RERUN_JOB,
+    status::GET_STATUS, task::RERUN_JOB,
 };
-use pocketmesh_node::home::Size;
+use pocketmesh_node::{home::Size, reasons};
+use set_aside::Found;
 use std::path::Path;
 use std::time::Duration;
 
@@ -49,6 +51,9 @@ async fn list(context: &Context, wide: bool) -> Outcome {
     } else if jobs.is_empty() {
         let program = &context.program;
         context.note(format!("no jobs yet: `{program} run PROG.wasm` starts one"));
+        for finding in context.client().call(GET_STATUS, ()).await?.damage {
+            context.note(one_line(&reasons::line(&finding)));
+        }
     } else {
         output::page(jobs_table(&jobs, wide).to_string())?;
     }
@@ -56,7 +61,10 @@ async fn list(context: &Context, wide: bool) -> Outcome {
 }
 
 async fn describe(context: &Context, job: &str) -> Outcome {
-    let detail = context.client().call(DESCRIBE_JOB, job).await?;
+    let detail = match set_aside::find(&context.client(), job).await? {
+        Found::Known(detail) => detail,
+        Found::SetAside(id) => return Err(Error::usage(set_aside::explain(context, id))),
+    };
     if context.json {
         output::json(&detail)?;
     } else {
@@ -133,7 +141,10 @@ async fn get(context: &Context, job: &str, folder: Option<&Path>) -> Outcome {
 async fn fetch(context: &Context, job: &str, folder: Option<ResultFolder>) -> Outcome {
     let client = context.client();
     // Several requests follow. An abbreviated id could become ambiguous between them.
-    let summary = client.call(DESCRIBE_JOB, job).await?.summary;
+    let summary = match set_aside::find(&client, job).await? {
+        Found::Known(detail) => detail.summary,
+        Found::SetAside(id) => return set_aside::get(context, id, folder).await,
+    };
     let id = summary.id.to_string();
     let which = if summary.state.is_final() {
         ResultScope::Final
@@ -209,7 +220,10 @@ async fn remove(context: &Context, jobs: &[String]) -> Outcome {
     // An abbreviated id could become ambiguous, or miss its job, once others are gone.
     let mut ids = Vec::new();
     for job in jobs {
-        ids.push(client.call(DESCRIBE_JOB, job).await?.summary.id);
+        ids.push(match set_aside::find(&client, job).await? {
+            Found::Known(detail) => detail.summary.id,
+            Found::SetAside(id) => id,
+        });
     }
     for id in &ids {
         client.call(REMOVE_JOB, &id.to_string()).await?;

@@ -114,6 +114,9 @@ fn list(context: &Context, models: &[Model]) -> Result<(), Error> {
             model.blob.short(),
         ]);
     }
+    for loss in models.iter().filter_map(Model::loss) {
+        context.note(one_line(&pocketmesh_node::reasons::line(&loss)));
+    }
     output::text(table.to_string())
 }
 

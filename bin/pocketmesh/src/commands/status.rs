@@ -124,9 +124,13 @@ fn warnings(status: &Status) -> String {
         .map(|why| format!("NO PEER IS CONNECTED: {why}"));
     let settings =
         ignored_settings(&status.rules).map(|why| format!("SETTINGS ARE NOT IN FORCE: {why}"));
+    let damage = status.damage.iter();
+    let damage =
+        damage.map(|finding| format!("DATA NEEDS YOUR ATTENTION: {}", reasons::line(finding)));
     [stopped, full, clock, double, alone, settings]
         .into_iter()
         .flatten()
+        .chain(damage)
         .map(|line| format!("\n{}", one_line(&line)))
         .collect()
 }

@@ -176,6 +176,8 @@ pub fn status() -> Status {
                 bytes: 4,
             }],
         },
+        damage: Vec::new(),
+        set_aside: Vec::new(),
         payments_stopped: None,
         disk_full: None,
         clock_ahead_ms: None,
@@ -395,6 +397,7 @@ pub fn model(name: &str, kind: ModelKind) -> Model {
         blob: BlobId::of(name.as_bytes()),
         len: 1 << 20,
         added: UnixTime(0),
+        lost: None,
         description: ModelDescription {
             kind,
             architecture: "made".into(),

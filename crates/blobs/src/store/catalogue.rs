@@ -4,7 +4,10 @@
 use super::{Durability, PutError, Usage};
 use crate::tree;
 use pocketmesh_types::{BlobId, Hash};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    time::SystemTime,
+};
 
 /// The least space that a blob takes on disk. Counting it makes the quota bound the number of
 /// blobs, too.
@@ -20,6 +23,8 @@ pub struct Entry {
     pub len: u64,
     /// Whether the contents were verified since the store was opened.
     pub checked: bool,
+    /// The modification time of the file for which `checked` holds.
+    pub modified: Option<SystemTime>,
     /// Whether the contents and the name have been synced.
     pub durable: bool,
     /// When its last use was written to the notes, in seconds since the epoch; 0 for never.
@@ -183,9 +188,10 @@ impl Catalogue {
         true
     }
 
-    pub fn mark_checked(&mut self, id: BlobId) {
+    pub fn mark_checked(&mut self, id: BlobId, modified: Option<SystemTime>) {
         if let Some(indexed) = self.blobs.get_mut(&id) {
             indexed.entry.checked = true;
+            indexed.entry.modified = modified;
         }
     }
 
@@ -360,6 +366,7 @@ mod tests {
         Entry {
             len,
             checked: true,
+            modified: None,
             durable,
             use_noted: 0,
         }

@@ -11,8 +11,10 @@ use std::{
     time::SystemTime,
 };
 
-/// Damaged blobs kept for inspection. Further ones are removed.
+/// Damaged blobs kept for inspection. Further ones are removed, unless they are pinned.
 const DAMAGED_KEPT: usize = 16;
+/// How the files in `incoming/` begin. A number follows. Other files there are not ours.
+const INCOMING: &str = "pocketmesh-blob-";
 
 /// Suffix of a blob's tree: the hashes of its inner nodes.
 pub const TREE: &str = ".tree";
@@ -55,13 +57,17 @@ impl Files {
             count: AtomicU64::new(0),
             folder_synced: [const { AtomicBool::new(false) }; 256],
         };
-        for folder in [&files.damaged, &files.partial, &files.kept] {
+        for folder in [&files.damaged, &files.partial, &files.kept, &files.incoming] {
             fs::create_dir_all(folder)?;
         }
-        if files.incoming.try_exists()? {
-            fs::remove_dir_all(&files.incoming)?;
+        for file in fs::read_dir(&files.incoming)? {
+            let file = file?;
+            let name = file.file_name();
+            let number = name.to_str().and_then(|name| name.strip_prefix(INCOMING));
+            if number.is_some_and(|number| number.parse::<u64>().is_ok()) {
+                fs::remove_file(file.path())?;
+            }
         }
-        fs::create_dir(&files.incoming)?;
         Ok(files)
     }
 
@@ -120,9 +126,8 @@ impl Files {
 
     /// Creates a file for a new blob.
     pub fn create_incoming(&self) -> io::Result<(PathBuf, File)> {
-        let path = self
-            .incoming
-            .join(self.count.fetch_add(1, Ordering::Relaxed).to_string());
+        let number = self.count.fetch_add(1, Ordering::Relaxed);
+        let path = self.incoming.join(format!("{INCOMING}{number}"));
         let file = OpenOptions::new()
             .write(true)
             .create_new(true)
@@ -262,24 +267,24 @@ impl Files {
         ignore_missing(fs::remove_file(self.tree_path(id)))
     }
 
-    /// Moves a damaged blob to `damaged/`, or removes it if that is full.
-    pub fn quarantine(&self, id: BlobId) -> io::Result<()> {
-        if fs::read_dir(&self.damaged)?.count() < DAMAGED_KEPT {
-            ignore_missing(fs::rename(self.path(id), self.damaged.join(id.to_string())))?;
+    /// Moves a damaged blob to `damaged/`. If that is full, it removes a blob that nobody needs.
+    /// Any other may be the only copy, with most of its bytes intact.
+    pub fn quarantine(&self, id: BlobId, is_needed: bool) -> io::Result<()> {
+        if is_needed || fs::read_dir(&self.damaged)?.count() < DAMAGED_KEPT {
+            ignore_missing(fs::rename(self.path(id), self.damaged_path(id)))?;
         }
         self.remove(id)
     }
 
-    /// Whether `damaged/` has a blob with this hash.
-    pub fn is_quarantined(&self, id: BlobId) -> io::Result<bool> {
-        self.damaged.join(id.to_string()).try_exists()
+    pub fn damaged_path(&self, id: BlobId) -> PathBuf {
+        self.damaged.join(id.to_string())
     }
 
     fn tree_path(&self, id: BlobId) -> PathBuf {
         with_suffix(&self.path(id), TREE)
     }
 
-    fn path(&self, id: BlobId) -> PathBuf {
+    pub fn path(&self, id: BlobId) -> PathBuf {
         self.folder_of(id).join(id.to_string())
     }
 

@@ -151,11 +151,33 @@ impl Store {
                 Ok(()) => scrubbed.good += 1,
                 Err(super::GetError::Io(error)) => return Err(error),
                 // A blob that was evicted in the meantime is not damaged.
-                Err(_) if self.0.files.is_quarantined(id)? => scrubbed.damaged.push(id),
+                Err(_) if self.is_damaged(id) => scrubbed.damaged.push(id),
                 Err(_) => {}
             }
         }
         Ok(scrubbed)
+    }
+
+    /// Whether a blob is missing because it was damaged, and was moved aside.
+    pub fn is_damaged(&self, id: BlobId) -> bool {
+        !self.contains(id) && self.0.files.damaged_path(id).exists()
+    }
+
+    /// The blobs that the user keeps, and that are damaged.
+    pub fn damaged_kept(&self) -> Vec<BlobId> {
+        let mut kept = self.pinned_by(user());
+        kept.retain(|&id| self.is_damaged(id));
+        kept
+    }
+
+    /// Names the file of a blob that is not here, and says whether it is damaged or missing.
+    pub fn fate_of(&self, id: BlobId) -> String {
+        let damaged = self.0.files.damaged_path(id);
+        if damaged.exists() {
+            format!("{} is damaged", damaged.display())
+        } else {
+            format!("{} is missing", self.0.files.path(id).display())
+        }
     }
 
     fn describe(&self, id: BlobId, len: u64, held: u64) -> Blob {

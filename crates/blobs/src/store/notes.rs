@@ -83,6 +83,7 @@ pub(super) fn merge(found: Vec<Found>, notes: Option<&dyn Notes>) -> Vec<(BlobId
             Entry {
                 len: blob.len,
                 checked: durable,
+                modified: Some(blob.modified),
                 durable,
                 use_noted: used,
             },
@@ -111,16 +112,13 @@ impl Store {
     /// Writes the note of a blob.
     pub(super) fn note(&self, id: BlobId) {
         let Some(notes) = &self.0.notes else { return };
-        let Some(modified) = self.0.files.modified(id) else {
-            return;
-        };
         let used = now();
         let Some(entry) = self.catalogue().mark_use_noted(id, used) else {
             return;
         };
         let note = Note {
             len: entry.len,
-            modified: nanos(modified),
+            modified: entry.modified.map_or(0, nanos),
             used,
             durable: entry.durable,
         };
@@ -129,6 +127,7 @@ impl Store {
 
     /// Removes the file and the note of a blob.
     pub(super) fn remove_file(&self, id: BlobId) -> std::io::Result<()> {
+        tracing::debug!(%id, "removing a blob");
         if let Some(notes) = &self.0.notes {
             notes.unset(id.as_bytes());
         }

@@ -139,6 +139,7 @@ impl Store {
             Entry {
                 len,
                 checked: true,
+                modified: self.0.files.modified(id),
                 durable: false,
                 use_noted: 0,
             },

@@ -129,7 +129,7 @@ impl Store {
         if outboard.root.as_bytes() != id.as_bytes() {
             return Err(self.quarantine(id));
         }
-        self.catalogue().mark_checked(id);
+        self.catalogue().mark_checked(id, self.0.files.modified(id));
         let mut encoded = self.buffers().take(tree::encoded_bytes(len, groups));
         match tree::encode(
             id,

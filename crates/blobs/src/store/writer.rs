@@ -146,6 +146,7 @@ impl Writer {
             Entry {
                 len: self.len,
                 checked: true,
+                modified: store.0.files.modified(id),
                 durable: false,
                 use_noted: 0,
             },

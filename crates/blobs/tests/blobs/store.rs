@@ -132,9 +132,10 @@ fn incomplete_blobs_are_removed_after_a_crash_and_foreign_files_are_kept() {
     fs::write(&foreign, "mine").unwrap();
     let misplaced = foreign.with_file_name(id.to_string());
     fs::write(misplaced, "a blob's name in the wrong folder").unwrap();
-    let store = reopen(&home, PLENTY);
     let incoming = home.path().join("blobs/incoming");
-    assert_eq!(fs::read_dir(incoming).unwrap().count(), 0);
+    fs::write(incoming.join("2024"), "mine").unwrap();
+    let store = reopen(&home, PLENTY);
+    assert_eq!(files(&incoming), [incoming.join("2024")]);
     assert_eq!((store.usage().blobs, store.usage().used_bytes), (1, BLOCK));
     assert_eq!(store.get(id, 100).unwrap(), b"whole");
     assert!(foreign.exists());
@@ -191,13 +192,27 @@ fn bytes_being_written_count_towards_the_quota() {
 }
 
 #[test]
-fn a_smaller_quota_is_enforced_when_the_store_is_opened() {
+fn a_smaller_quota_evicts_nothing_before_the_owners_have_pinned_their_blobs() {
     let (home, store) = open(PLENTY);
-    for number in 0..10 {
-        store.put(&[number]).unwrap();
+    let ids = [0, 1, 2].map(|number| store.put(&[number]).unwrap());
+    let store = reopen(&home, BLOCK);
+    store.pin(ids[0], Hash::of(b"job"));
+    store.pin(ids[1], Hash::of(b"job"));
+    store.set_quota(BLOCK).unwrap();
+    assert_eq!(ids.map(|id| store.contains(id)), [true, true, false]);
+}
+
+#[test]
+fn a_file_that_changes_while_the_store_is_open_is_verified_again() {
+    let (home, store) = open(PLENTY);
+    let [changed, touched] = [b"one", b"two"].map(|bytes| store.put(bytes).unwrap());
+    fs::write(path_of(&home, changed), b"0ne").unwrap();
+    for id in [changed, touched] {
+        let file = fs::File::open(path_of(&home, id)).unwrap();
+        file.set_modified(std::time::UNIX_EPOCH).unwrap();
     }
-    let store = reopen(&home, 4 * BLOCK);
-    assert_eq!((store.usage().blobs, files(home.path()).len()), (4, 4));
+    assert!(missing(store.get(changed, 3)) && store.is_damaged(changed));
+    assert_eq!(store.get(touched, 3).unwrap(), b"two");
 }
 
 #[test]
@@ -233,14 +248,17 @@ fn verify_finds_blobs_damaged_while_the_store_is_open() {
 }
 
 #[test]
-fn at_most_sixteen_damaged_blobs_are_kept() {
+fn sixteen_damaged_blobs_are_kept_and_all_pinned_ones() {
     let (home, store) = open(PLENTY);
     for number in 0..20u8 {
         let id = store.put(&[number]).unwrap();
+        if number == 19 {
+            store.pin(id, Hash::of(b"job"));
+        }
         fs::write(path_of(&home, id), [255]).unwrap();
         assert!(store.verify(id).is_err());
     }
-    assert_eq!(files(home.path()).len(), 16);
+    assert_eq!(files(home.path()).len(), 17);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The owner's named models: a list in the data folder, whose blobs are pinned. specs/models.md §1.
 
-use crate::{clock::wall, home::Home};
+use crate::{clock::wall, disk::set_aside, home::Home};
 use parking_lot::Mutex;
 use pocketmesh_api::{AddModel, Answer, Code, Failure, Model, Refusal};
 use pocketmesh_blobs::Store;
@@ -24,19 +24,39 @@ impl Models {
             store,
             editing: Mutex::default(),
         };
-        match models.list() {
+        match models.read() {
             Ok(list) => {
                 for model in list {
                     models.store.pin(model.blob, owner(&model.name));
                 }
             }
-            Err(failure) => tracing::warn!("{failure}"),
+            Err(failure) => {
+                tracing::warn!("{failure}");
+                set_aside::hold_all_blobs(&models.store);
+            }
         }
         models
     }
 
     /// All models, sorted by name.
     pub fn list(&self) -> Answer<Vec<Model>> {
+        let mut list = self.read()?;
+        for model in &mut list {
+            model.lost = (!self.store.contains(model.blob)).then(|| self.store.fate_of(model.blob));
+        }
+        Ok(list)
+    }
+
+    /// The same, after a look at the file of each. That hashes a file only if it may have changed.
+    pub fn list_checked(&self) -> Answer<Vec<Model>> {
+        for model in self.read()? {
+            // The store moves a damaged blob aside, so the list shows it.
+            let _ = self.store.open_file(model.blob);
+        }
+        self.list()
+    }
+
+    fn read(&self) -> Answer<Vec<Model>> {
         match fs::read(&self.file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
             Ok(list) => Ok(list),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
@@ -56,7 +76,7 @@ impl Models {
         } = request;
         Model::check_name(&name)?;
         let _editing = self.editing.lock();
-        let mut list = self.list()?;
+        let mut list = self.read()?;
         if list.iter().any(|old| old.name == name && old.blob != blob) {
             let message = format!(
                 "another model is called `{name}`: choose another name, or remove it with \
@@ -70,21 +90,26 @@ impl Models {
             len: self.store.len(blob).ok_or(Refusal::NoBlob(blob))?,
             added: wall(),
             description,
+            lost: None,
         };
+        let is_new = list.iter().all(|old| old.name != model.name);
         // The list must never name a blob that a power cut or an eviction can take.
         self.store.pin(blob, owner(&model.name));
-        self.store.sync(blob).map_err(Failure::internal)?;
         list.retain(|old| old.name != model.name);
         list.push(model.clone());
         list.sort_by(|a, b| a.name.cmp(&b.name));
-        self.save(&list)?;
-        Ok(model)
+        let synced = self.store.sync(blob).map_err(Failure::internal);
+        let saved = synced.and_then(|()| self.save(&list));
+        if saved.is_err() && is_new {
+            self.store.unpin_all(owner(&model.name));
+        }
+        saved.map(|()| model)
     }
 
     /// Removes a model. Its blob stays until its space is needed.
     pub fn remove(&self, name: &str) -> Answer<()> {
         let _editing = self.editing.lock();
-        let mut list = self.list()?;
+        let mut list = self.read()?;
         let place = list.iter().position(|model| model.name == name);
         list.remove(place.ok_or_else(|| Model::missing(name, None))?);
         self.save(&list)?;
@@ -101,4 +126,41 @@ impl Models {
 /// Each name pins its blob by itself, because two names may have the same one.
 fn owner(name: &str) -> Hash {
     Hash::of_parts("pocketmesh named model 1", &[name.as_bytes()])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pocketmesh_api::{ModelDescription, ModelKind};
+
+    #[test]
+    fn a_model_that_cannot_be_saved_pins_nothing() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let store = Store::open(folder.path(), 1 << 20).expect("a store");
+        let blob = store.put(b"weights").expect("stored");
+        let models = Models {
+            file: folder.path().join("absent/models.json"),
+            store,
+            editing: Mutex::default(),
+        };
+        let description = ModelDescription {
+            kind: ModelKind::Embed,
+            architecture: "made".into(),
+            licence: None,
+            parameters: 1,
+            context: 1,
+            dimensions: 1,
+            working_memory: 1,
+        };
+        let request = AddModel {
+            name: "tiny".into(),
+            blob,
+            description,
+        };
+        assert_eq!(
+            models.add(request).expect_err("unsaved").code,
+            Code::Internal
+        );
+        assert!(!models.store.is_pinned(blob));
+    }
 }

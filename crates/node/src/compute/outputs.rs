@@ -50,8 +50,8 @@ impl Outputs {
         });
     }
 
-    /// Removes everything that is stored because of a job, and that nobody else needs.
-    fn remove(&self, job: &JobId) {
+    /// Removes everything that is stored because of a job, and that nobody else needs. Blocks.
+    pub fn remove(&self, job: &JobId) {
         // The outputs of a job that its owner has fetched are not pinned, but may still be here.
         let all = self.results.filtered(ResultFilter::all());
         for result in all.of_job(job).filter_map(Result::ok) {

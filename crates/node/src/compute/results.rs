@@ -4,9 +4,11 @@
 //! compacted, the journal has them too, and a start restores what a crash has lost here.
 
 pub mod batch;
+pub mod loss;
 mod reader;
 
 use crate::blobs::trees;
+use loss::Losses;
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Store, store::GetError};
 use pocketmesh_protocol::FinalTask;
@@ -14,7 +16,7 @@ use pocketmesh_store::{
     atomic_file::{self, Access},
     batches::Batches,
 };
-use pocketmesh_types::{BlobId, JobId, RangeSet, TaskIndex};
+use pocketmesh_types::{BlobId, JobId, Outcome, RangeSet, TaskIndex};
 use pocketmesh_wire::cbor;
 use reader::Reader;
 use serde::{Deserialize, Serialize};
@@ -38,6 +40,7 @@ pub struct Results {
     writers: Arc<Mutex<BTreeMap<JobId, Batches>>>,
     /// The jobs whose files lack a batch, because it could not be written.
     incomplete: Arc<Mutex<BTreeSet<JobId>>>,
+    losses: Losses,
 }
 
 /// Encoded results, and the range in which their tasks lie.
@@ -100,6 +103,14 @@ const RELEASED: &str = "released";
 const RECEIPTS: &str = "receipts";
 /// The file with the job's [`Manifest`].
 const MANIFEST: &str = "manifest";
+/// The file with the outcome of the job's reduction.
+const MERGED: &str = "merged";
+/// The file whose presence makes each start look for damage in the job's results.
+const SUSPECT: &str = "suspect";
+/// The files that hold results, with the two of version 3. No file of another name is removed.
+const CONTENTS: [&str; 8] = [
+    MANIFEST, "batches", "ranges", RECEIPTS, MERGED, SUSPECT, "slots", "rows",
+];
 
 /// Written when all results of a job are on disk. It spares a start from reading them.
 #[derive(Debug, Serialize, Deserialize)]
@@ -118,7 +129,13 @@ impl Results {
             unwritten: Arc::default(),
             writers: Arc::default(),
             incomplete: Arc::default(),
+            losses: Losses::default(),
         }
+    }
+
+    /// What the disk has lost of finished jobs.
+    pub fn losses(&self) -> &Losses {
+        &self.losses
     }
 
     /// Where the files of a job are.
@@ -280,31 +297,68 @@ impl Results {
         folders.filter_map(|folder| Some(JobId(folder.file_name().to_str()?.parse().ok()?)))
     }
 
-    /// Removes everything about a job.
+    /// Whether the folder of a job has any results.
+    pub fn has_files(&self, job: &JobId) -> bool {
+        let folder = self.folder_of(job);
+        CONTENTS.iter().any(|name| folder.join(name).exists())
+    }
+
+    /// Notes the outcome of a job's reduction, in case the journal is lost. It is not synced.
+    pub fn note_merged(&self, job: &JobId, outcome: &Outcome) {
+        if self.merged(job).is_none() {
+            self.hint(job, MERGED, &cbor::encode(outcome));
+        }
+    }
+
+    /// That outcome, if it was noted.
+    pub fn merged(&self, job: &JobId) -> Option<Outcome> {
+        let bytes = fs::read(self.folder_of(job).join(MERGED)).ok()?;
+        cbor::decode(&bytes, bytes.len()).ok()
+    }
+
+    /// Notes that the files of a job are damaged. A start does not read them otherwise.
+    fn suspect(&self, job: &JobId) {
+        self.hint(job, SUSPECT, &[]);
+    }
+
+    /// Whether the files of a job were found damaged, and still are.
+    pub fn is_still_damaged(&self, job: &JobId) -> bool {
+        self.folder_of(job).join(SUSPECT).exists() && !self.is_intact(job)
+    }
+
+    /// Writes a file on which nothing relies.
+    fn hint(&self, job: &JobId, name: &str, bytes: &[u8]) {
+        let folder = self.folder_of(job);
+        let written =
+            fs::create_dir_all(&folder).and_then(|()| fs::write(folder.join(name), bytes));
+        if let Err(error) = written {
+            tracing::warn!(%error, "failed to write `{name}` in {}", folder.display());
+        }
+    }
+
+    /// Removes everything about a job. Its folder stays if it has files of somebody else.
     pub fn forget(&self, job: &JobId) -> io::Result<()> {
-        self.close(job);
-        match fs::remove_dir_all(self.folder_of(job)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            removed => removed,
+        self.clear(job)?;
+        let folder = self.folder_of(job);
+        unless_absent(fs::remove_file(folder.join(RELEASED)))?;
+        match fs::remove_dir(folder) {
+            Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
+            removed => unless_absent(removed),
         }
     }
 
     /// Removes the results of a job. A note on its release remains.
     pub fn clear(&self, job: &JobId) -> io::Result<()> {
         self.close(job);
-        let files = fs::read_dir(self.folder_of(job))
-            .into_iter()
-            .flatten()
-            .flatten();
-        files
-            .filter(|file| file.file_name() != RELEASED)
-            .try_for_each(|file| fs::remove_file(file.path()))
+        let folder = self.folder_of(job);
+        (CONTENTS.iter()).try_for_each(|name| unless_absent(fs::remove_file(folder.join(name))))
     }
 
     /// Drops what is in memory of a job.
     fn close(&self, job: &JobId) {
         self.unwritten.lock().remove(job);
         self.writers.lock().remove(job);
+        self.losses.all().remove(job);
     }
 
     /// Hides the results that `filter` does not accept.
@@ -314,6 +368,13 @@ impl Results {
             filter,
         }
     }
+}
+
+fn unless_absent(removed: io::Result<()>) -> io::Result<()> {
+    removed.or_else(|error| match error.kind() {
+        io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => Ok(()),
+        _ => Err(error),
+    })
 }
 
 impl FilteredResults {
@@ -388,6 +449,17 @@ fn stream_blobs(task: &FinalTask) -> impl Iterator<Item = BlobId> {
         .flatten()
         .filter(|(output, inline)| output.len > 0 && inline.is_none())
         .map(|(output, _)| output.id)
+}
+
+/// All outputs of a task that are blobs. If the list of its files is lost, they are left out.
+pub fn output_blobs(task: &FinalTask, store: &Store) -> Vec<BlobId> {
+    let mut blobs: Vec<BlobId> = stream_blobs(task).collect();
+    if let Some(outcome) = task.outcome.filter(|outcome| outcome.files.len > 0) {
+        let tree = trees::read(store, outcome.files).unwrap_or_default();
+        blobs.push(outcome.files.id);
+        blobs.extend(tree.files().iter().map(|file| file.content.id));
+    }
+    blobs
 }
 
 /// Opens the standard output of a task. It is empty if the task has none.

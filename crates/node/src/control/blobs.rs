@@ -72,6 +72,11 @@ async fn put(server: &ControlServer, mut bytes: Chunks) -> Answer<pocketmesh_api
 
 pub(super) async fn get(server: &ControlServer, id: BlobId) -> Answer<Chunks> {
     let (file, _) = server.store.open_file(id).map_err(|error| match error {
+        GetError::Missing(_) if server.store.is_damaged(id) => {
+            let cause = server.store.fate_of(id);
+            let message = format!("{cause}: `pocketmesh status` says what to do");
+            Failure::new(Code::NotFound, message)
+        }
         GetError::Missing(_) => missing(id),
         error => Failure::internal(error),
     })?;

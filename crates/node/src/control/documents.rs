@@ -1,18 +1,16 @@
 //! Keeps the documents of batches in a folder of their own. specs/api.md §9.
 
 use super::ControlServer;
+use crate::{
+    disk::retention::{self, Why},
+    home::Home,
+};
 use futures::future::BoxFuture;
 use pocketmesh_api::{Answer, Code, Failure};
 use pocketmesh_openai::Documents;
 use pocketmesh_store::atomic_file::{self, Access};
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{fs, io, path::PathBuf, sync::Arc};
 
-const FOLDER: &str = "batches";
 /// Room for the outputs of ten full batches of vectors. *Guess*.
 const FOLDER_BYTES_MAX: u64 = 1 << 30;
 /// Each document counts at least this much, which bounds their number.
@@ -24,7 +22,7 @@ pub(super) struct Folder(pub(super) Arc<ControlServer>);
 
 impl Documents for Folder {
     fn names(&self) -> BoxFuture<'_, Answer<Vec<String>>> {
-        Box::pin(async { Ok(self.sweep().await?.names) })
+        Box::pin(async { Ok(self.contents().await?.names) })
     }
 
     fn read(&self, name: String) -> BoxFuture<'_, Answer<Vec<u8>>> {
@@ -34,7 +32,7 @@ impl Documents for Folder {
     fn write(&self, name: String, bytes: Vec<u8>) -> BoxFuture<'_, Answer<()>> {
         Box::pin(async move {
             self.0.require_room().await?;
-            if self.sweep().await?.bytes + bytes.len() as u64 > FOLDER_BYTES_MAX {
+            if self.contents().await?.bytes + bytes.len() as u64 > FOLDER_BYTES_MAX {
                 let message = "the files of batches may take 1 GiB together: delete some";
                 return Err(Failure::new(Code::Quota, message));
             }
@@ -44,7 +42,7 @@ impl Documents for Folder {
     }
 
     fn remove(&self, name: String) -> BoxFuture<'_, Answer<()>> {
-        Box::pin(self.with_file(name, fs::remove_file))
+        Box::pin(self.with_file(name, |path| retention::remove_file(&path, Why::Asked)))
     }
 }
 
@@ -62,13 +60,13 @@ impl Folder {
         if !is_plain {
             return Err(missing());
         }
-        let path = self.0.home().dir().join(FOLDER).join(name);
+        let path = self.0.home().documents().join(name);
         on_disk(|| work(path)).await
     }
 
-    async fn sweep(&self) -> Answer<Contents> {
+    async fn contents(&self) -> Answer<Contents> {
         let home = self.0.home().clone();
-        on_disk(move || sweep(home.dir(), home.config().storage.keep_results.0)).await
+        on_disk(move || contents(&home)).await
     }
 }
 
@@ -78,21 +76,17 @@ struct Contents {
     bytes: u64,
 }
 
-/// Creates the folder if necessary, removes old documents, and returns the others.
-fn sweep(home: &Path, age_max: Duration) -> io::Result<Contents> {
-    let folder = home.join(FOLDER);
+/// Creates the folder if necessary, and lists it.
+fn contents(home: &Home) -> io::Result<Contents> {
+    let folder = home.documents();
     if fs::create_dir(&folder).is_ok() {
-        atomic_file::sync_folder(home)?;
+        atomic_file::sync_folder(home.dir())?;
     }
     let mut contents = Contents::default();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         // Another request may have renamed or removed the file meanwhile.
         let Ok(file) = entry.metadata() else { continue };
-        let is_old = file.modified()?.elapsed().is_ok_and(|age| age > age_max);
-        if is_old && fs::remove_file(entry.path()).is_ok() {
-            continue;
-        }
         contents.names.extend(entry.file_name().into_string());
         contents.bytes += file.len().max(DOCUMENT_BYTES_MIN);
     }

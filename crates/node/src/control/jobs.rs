@@ -1,6 +1,6 @@
 //! The requests that submit, list, follow and stop jobs.
 
-use super::{ControlServer, files, live, programs, quote, rerun, submit};
+use super::{ControlServer, damage, files, live, programs, quote, rerun, submit};
 use crate::{
     compute::pins,
     driver::Driver,
@@ -54,6 +54,14 @@ pub(super) async fn list(server: &ControlServer, (): ()) -> Answer<Vec<JobSummar
 }
 
 async fn describe(server: &ControlServer, id: JobId) -> Answer<JobDetail> {
+    let detail = read_detail(server, id).await;
+    if detail.is_err() && damage::check(server, id).await? {
+        return read_detail(server, id).await;
+    }
+    detail
+}
+
+async fn read_detail(server: &ControlServer, id: JobId) -> Answer<JobDetail> {
     let look = move |driver: &Driver| {
         Some((
             detail::detail(driver.job_facts(), &id)?,

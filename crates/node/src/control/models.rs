@@ -13,7 +13,7 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 }
 
 pub(super) async fn list(server: &ControlServer, (): ()) -> Answer<Vec<Model>> {
-    with_models(server, Models::list).await
+    with_models(server, Models::list_checked).await
 }
 
 async fn add(server: &ControlServer, request: AddModel) -> Answer<Model> {

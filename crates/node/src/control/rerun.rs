@@ -1,6 +1,7 @@
 //! Submits a new job with the input of an old one: all of it, or only the tasks that failed.
 
 use super::{
+    damage,
     server::ControlServer,
     submit::{self, PreparedJob},
 };
@@ -37,6 +38,10 @@ struct Earlier {
 /// Runs a job again. When this returns, the new job survives a restart.
 pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> Answer<Submitted> {
     submit::require_disk(server).await?;
+    if request.failed {
+        // A damaged output must not be taken over.
+        damage::check(server, id).await?;
+    }
     let earlier = server
         .with_driver(move |driver| Earlier::of(driver, &id))
         .await?

@@ -1,8 +1,8 @@
 //! The requests for what a job has produced.
 
-use super::{ControlServer, blobs, files, live, pieces, provisional, receipts};
+use super::{ControlServer, blobs, damage, files, live, pieces, provisional, receipts};
 use crate::{
-    compute::results::FilteredResults,
+    compute::results::{FilteredResults, ResultFilter},
     driver::Driver,
     views::{detail, report::TaskLister},
 };
@@ -29,7 +29,13 @@ pub(super) async fn stdout(
     (id, scope): (JobId, ResultScope),
 ) -> Answer<Chunks> {
     let look = move |driver: &Driver| Some(reduced_output(driver, &id));
-    let (results, reduced) = server.with_result(id, scope, look).await?;
+    let found = server.with_result(id, scope, look).await;
+    let (results, reduced) = if found.is_err() && damage::is_set_aside(server, id).await? {
+        let merged = server.results.merged(&id).map(|outcome| outcome.stdout);
+        (server.results.filtered(ResultFilter::all()), merged)
+    } else {
+        found?
+    };
     match reduced {
         Some(output) => blobs::get(server, output.id).await,
         None => Ok(joined(results, server.store.clone(), id)),
@@ -41,7 +47,12 @@ async fn list_files(
     (id, scope): (JobId, ResultScope),
 ) -> Answer<Items<TaskFiles>> {
     let look = move |driver: &Driver| Some(driver.peer().jobs().get(&id)?.spec().first_index);
-    let (results, first_index) = server.with_result(id, scope, look).await?;
+    let found = server.with_result(id, scope, look).await;
+    let (results, first_index) = if found.is_err() && damage::is_set_aside(server, id).await? {
+        (server.results.filtered(ResultFilter::all()), 0)
+    } else {
+        found?
+    };
     Ok(files::lists(results, server.store.clone(), id, first_index))
 }
 
@@ -49,6 +60,18 @@ pub(super) async fn report(
     server: &ControlServer,
     (id, scope): (JobId, ResultScope),
 ) -> Answer<Report> {
+    let report = read_report(server, id, scope).await;
+    // That has opened the standard output of each task, but neither files nor a merged output.
+    let is_checked = report.as_ref().is_ok_and(|report| {
+        report.files == 0 && report.reduce.is_none() && damage::is_recent(report.finished)
+    });
+    if !is_checked && damage::check(server, id).await? {
+        return read_report(server, id, scope).await;
+    }
+    report
+}
+
+async fn read_report(server: &ControlServer, id: JobId, scope: ResultScope) -> Answer<Report> {
     let look = move |driver: &Driver| {
         let is_released = driver.peer().jobs().releases().get(&id).is_some();
         let lister = TaskLister::of(driver.peer().jobs(), &id, driver.compute().notes(&id))?;

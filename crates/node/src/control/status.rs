@@ -1,7 +1,7 @@
 //! The requests that describe the whole daemon, and stop it.
 
-use super::jobs;
 use super::server::{ControlServer, stopping};
+use super::{damage, jobs};
 use crate::{
     driver::{Driver, Request},
     views::{detail, why::earning},
@@ -31,7 +31,13 @@ async fn status(server: &ControlServer, (): ()) -> Answer<Status> {
         .with_driver(move |driver| status_of(driver, network, chain))
         .await?;
     let storage = storage(server).await?;
-    Ok(Status { storage, ..status })
+    let set_aside = damage::all_set_aside(server).await?;
+    Ok(Status {
+        storage,
+        damage: damage::findings(server, &set_aside).await?,
+        set_aside,
+        ..status
+    })
 }
 
 async fn stop(server: &ControlServer, (): ()) -> Answer<()> {
@@ -129,6 +135,8 @@ fn status_of(driver: &Driver, network: String, chain: Option<ChainStatus>) -> St
             finished: u32::try_from(over.len()).unwrap_or(u32::MAX),
         },
         storage: Storage::default(),
+        damage: Vec::new(),
+        set_aside: Vec::new(),
         payments_stopped: stopped,
         disk_full,
         clock_ahead_ms: driver.peer().clock_ahead_ms(),

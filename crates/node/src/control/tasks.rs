@@ -1,11 +1,12 @@
 //! Single tasks of a job: what they read and wrote. Also how a job is released or removed.
 
-use super::{ControlServer, pieces};
+use super::{ControlServer, damage, pieces};
 use crate::{
     compute::{
         parts::InputReader,
         results::{ResultFilter, stderr_end, stdout_of},
     },
+    disk::retention::{self, Why},
     driver::Driver,
 };
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
@@ -88,11 +89,21 @@ async fn read(
 }
 
 async fn mark_fetched(server: &ControlServer, id: JobId) -> Answer<()> {
+    // Nobody has got the whole result. The rest stays pinned, and the loss stays in view.
+    if server.results.losses().finding(&id).is_some() {
+        return Ok(());
+    }
     release(server, id, false).await
 }
 
 async fn remove(server: &ControlServer, id: JobId) -> Answer<()> {
-    release(server, id, true).await
+    if damage::is_set_aside(server, id).await? {
+        damage::remove_set_aside(server, id).await?;
+    } else {
+        release(server, id, true).await?;
+    }
+    retention::log_removal(&id, Why::Asked);
+    Ok(())
 }
 
 /// Returns a job, and the position of the task that its program knows by this number.

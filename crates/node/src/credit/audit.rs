@@ -3,7 +3,7 @@
 use super::{ReadError, open_sealed, owner};
 use crate::{
     disk::{
-        journal::{Entry, checkpoint::Content, condense::condense},
+        journal::{Entry, checkpoint::Content, condense::recompute},
         upgrade::version_1::translating,
     },
     home::Home,
@@ -74,16 +74,19 @@ pub fn audit(home: &Home) -> Result<Report, AuditError> {
     let mut segments = journal::segments(home.dir(), context).map_err(ReadError::from)?;
     report.begins = segments.first().map_or(0, |first| first.first_sequence);
     let mut before = None;
-    let count = segments.len();
-    for (number, segment) in (1..).zip(&mut segments) {
+    let mut segments = segments.iter_mut().peekable();
+    while let Some(segment) = segments.next() {
         audit_segment(&mut report, segment, context, before.take())?;
-        if number < count {
+        if let Some(next) = segments.peek_mut() {
             let mut records = |look: &mut Visitor<'_>| -> Result<(), BoxError> {
                 Ok(segment.scan(context, look).map(drop)?)
             };
+            let mut next = |look: &mut Visitor<'_>| -> Result<(), BoxError> {
+                Ok(next.scan(context, look).map(drop)?)
+            };
             // The audit above has found any record that cannot be condensed.
-            let condensed = condense(peer, &mut records, &mut |_| Ok(()));
-            let (content, _) =
+            let condensed = recompute(peer, &mut records, &mut next);
+            let content =
                 condensed.map_err(|error| malformed(segment.first_sequence, error.to_string()))?;
             before = Some((report.chain, content));
         }

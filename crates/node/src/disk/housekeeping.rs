@@ -1,9 +1,10 @@
 //! Chores on the data folder that are too slow for the event loop. specs/housekeeping.md.
 
+use super::retention;
 use crate::{compute::results::Results, credit::receipts, home::Home};
 use futures::FutureExt;
 use pocketmesh_protocol::Peer;
-use pocketmesh_store::journal::{self, BoxError};
+use pocketmesh_store::journal::BoxError;
 use pocketmesh_types::{JobId, RangeSet, limits};
 use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt, path::Path};
 use tokio::task::JoinHandle;
@@ -32,6 +33,8 @@ pub struct Round {
     pub synced: Vec<(JobId, u64)>,
     /// The space that everything but the blobs takes in the data folder.
     pub records_bytes: u64,
+    /// The names of the documents of batches.
+    pub documents: Vec<String>,
 }
 
 impl Housekeeper {
@@ -104,12 +107,13 @@ fn round(home: &Home, results: &Results, ended: Vec<(JobId, RangeSet)>, archive_
             tracing::warn!(job = %job.short(), %error, "failed to save the receipts of a job");
         }
     }
-    if let Err(error) = journal::trim_archive(home.dir(), archive_max) {
+    if let Err(error) = retention::trim_history(home, archive_max) {
         tracing::warn!(%error, "failed to remove old segments of the journal");
     }
     Round {
         synced,
         records_bytes: space_of(home.dir(), &home.blobs()),
+        documents: retention::documents(home),
     }
 }
 

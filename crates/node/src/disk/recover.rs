@@ -16,6 +16,8 @@ use crate::{
             checkpoint::Content,
             condense::{Condenser, Forgotten},
         },
+        retention::Ages,
+        set_aside,
         upgrade::version_1::translating,
     },
     home::Home,
@@ -29,7 +31,7 @@ use pocketmesh_store::{
     FolderLock, Index, Journal,
     journal::{self, BoxError},
 };
-use pocketmesh_types::{Bytes, JobId, RangeSet};
+use pocketmesh_types::{Bytes, Hash, JobId, RangeSet};
 use pocketmesh_wire::Key;
 use results::Restorer;
 use std::{io, sync::Arc};
@@ -82,6 +84,7 @@ pub fn recover(
 ) -> Result<Recovered, RunError> {
     let results = Results::new(home.results());
     let mut claims = Claims::open(index.tree(claims::TREE)?, home.claims());
+    let ages = Ages::open(index.tree(Ages::TREE)?);
     let marks = index.tree(HighWaterMark::TREE)?;
     let context = crate::disk::journal::context(&home.config().network, &config.me);
     let proof_store = ProofStore::new(Home::proofs_of(home.dir()));
@@ -93,7 +96,9 @@ pub fn recover(
         is_only_copy: replay.restorer.is_only_copy(),
     };
     let look = translating(|sequence, payload| replay.take(sequence, payload));
-    let opened = Journal::open_with_checkpoints(lock, context, look, condenser);
+    let opened = inspect(home, context, store, &results)
+        .and_then(|()| Journal::open_with_checkpoints(lock, context, look, condenser));
+    replay.restorer.hold_unknown(replay.peer.jobs());
     replay.restore_blobs();
     let Replay {
         mut peer,
@@ -124,6 +129,7 @@ pub fn recover(
         ) => {
             peer = Peer::new(config);
             job_notes = NotesTable::default();
+            set_aside::hold_all_blobs(store);
             damage = Some(error.to_string());
             (Appender::broken(), None, HighWaterMark::disabled(marks))
         }
@@ -147,12 +153,29 @@ pub fn recover(
             journal,
             high_water_mark,
             forgotten,
+            ages,
             index: Arc::new(index),
         },
         events,
         damage,
         unwritten,
     })
+}
+
+/// Looks for a lost or damaged journal before it is replayed. A replay writes results again, and
+/// one that stops halfway would leave less than it has found.
+fn inspect(
+    home: &Home,
+    context: Hash,
+    store: &Store,
+    results: &Results,
+) -> Result<(), journal::OpenError> {
+    let path = home.journal();
+    if path.exists() {
+        return journal::scan(home.dir(), context, |_, _| Ok(())).map(drop);
+    }
+    set_aside::notice_lost_journal(home, store, results)
+        .map_err(|source| journal::OpenError::Io { path, source })
 }
 
 fn warn_of_truncation(bytes: u64) {
@@ -289,7 +312,7 @@ fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::
         }
         Record::Reduced { job, outcome } => {
             if let Ok(outcome) = outcome {
-                pins::pin_outcome(store, outcome, job);
+                restorer.on_merged(job, outcome);
             }
         }
         Record::Final { job, tasks } | Record::Delivered { job, tasks, .. } => {

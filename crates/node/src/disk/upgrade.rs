@@ -38,8 +38,7 @@ pub struct Step {
 /// The length makes a new version without a migration an error of compilation.
 static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
     Step {
-        change: "`storage.keep_results` is set to 100 years, so that no result expires unfetched; \
-                 but only the newest 256 finished jobs are kept",
+        change: "`storage.keep_results` is set to 100 years, so that no result expires unfetched",
         run: keep_results,
     },
     Step {

@@ -1,7 +1,10 @@
 //! What the event loop checks at regular times: the device, the settings, the disk and the mesh.
 
 use super::{Driver, LoopError};
-use crate::{clock::wall, compute::retention};
+use crate::{
+    clock::wall,
+    disk::retention::{self, Item, Why},
+};
 use pocketmesh_protocol::{
     Effect, Input,
     compute::{self, Command},
@@ -51,13 +54,15 @@ impl Driver {
 
     /// Acts on the last round of chores, and begins the next one if it cannot wait.
     async fn check_folder(&mut self) {
-        let quota = self.home.config().storage.quota;
-        if let Some(chores) = self.disk.take_chores(&self.peer, quota) {
+        let storage = &self.home.config().storage;
+        if let Some(chores) = self.disk.take_chores(self.clock.now(), &self.peer, storage) {
             for (job, bytes) in chores.synced {
                 self.tell(compute::Input::ResultsSynced { job, bytes })
                     .await;
             }
-            self.remove_expired_jobs(chores.lacks_room).await;
+            for (item, why) in chores.due {
+                self.remove(item, why).await;
+            }
         }
         if self.disk.needs_chores(&self.peer) {
             self.disk
@@ -65,25 +70,31 @@ impl Driver {
         }
     }
 
-    /// Removes the jobs whose results were kept long enough, or whose space is needed.
-    async fn remove_expired_jobs(&mut self, lacks_room: bool) {
-        // A wrong clock must not cost anybody a result. If the journal has failed, no removal would
-        // ever be stored, and each look would begin all of them again.
-        if self.peer.clock_ahead_ms().is_some() || self.disk.is_journal_broken() {
-            return;
+    async fn remove(&mut self, item: Item, why: Why) {
+        match item {
+            Item::Unfetched(job) | Item::Fetched(job) => {
+                retention::log_removal(&job, why);
+                let command = Command::Release { job, remove: true };
+                let input = self.commands.open(command.into(), None);
+                self.tell(input).await;
+            }
+            Item::Document(name) => {
+                let path = self.home.documents().join(name);
+                tokio::task::spawn_blocking(move || {
+                    if let Err(error) = retention::remove_file(&path, why) {
+                        tracing::debug!(%error, "failed to remove an old document");
+                    }
+                });
+            }
         }
-        let storage = &self.home.config().storage;
-        let mut expired = retention::expired(self.peer.jobs(), wall(), storage);
-        // One at a time, because only the next round of chores shows what that has freed.
-        if expired.is_empty() && lacks_room {
-            expired.extend(retention::first_fetched(self.peer.jobs()));
-        }
-        for job in expired {
-            tracing::info!(job = %job.short(), lacks_room, "removing an old job");
-            let input = self
-                .commands
-                .open(Command::Release { job, remove: true }.into(), None);
-            self.tell(input).await;
+    }
+
+    /// Tells the protocol which results of finished jobs the start has not found.
+    pub(super) async fn report_losses(&mut self) {
+        let losses = self.compute.results().losses().all().clone();
+        for (job, loss) in losses {
+            tracing::warn!("{}", loss.finding(&job).text);
+            self.tell(loss.input(job)).await;
         }
     }
 

@@ -5,7 +5,8 @@
 
 use super::Driver;
 use crate::{
-    compute::Compute,
+    clock::wall,
+    compute::{Compute, results::loss::Loss},
     credit::payments::Payments,
     device::{Enforcer, RulesReply},
     disk::Disk,
@@ -16,7 +17,7 @@ use pocketmesh_api::SetMode;
 use pocketmesh_ledger::driver::Backing;
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{Command, CommandId, Effect, Input, Peer, Reply};
-use pocketmesh_types::{Instant, PeerId};
+use pocketmesh_types::{Instant, JobId, PeerId};
 use pocketmesh_wire::{
     Key,
     message::{Needs, ProbeReply},
@@ -33,6 +34,8 @@ pub enum Request {
         command: Command,
         reply: oneshot::Sender<Reply>,
     },
+    /// Reports what the disk has lost of a finished job.
+    Lost(JobId, Loss),
     /// Hands over the key that signs the list of this device's fleet.
     OwnFleet(Box<Key>),
     /// Checks the owner's rules, perhaps with a new mode.
@@ -93,9 +96,13 @@ impl Driver {
                 Vec::new()
             }
             Request::Command { command, reply } => {
+                // A command may hold a time of the wall clock, which may just have been set.
+                let mut effects = self.handle(Input::WallClock(wall()));
                 let input = self.commands.open(command, Some(reply));
-                self.handle(input)
+                effects.extend(self.handle(input));
+                effects
             }
+            Request::Lost(job, loss) => self.handle(loss.input(job).into()),
             Request::OwnFleet(key) => {
                 self.peer.own_fleet(*key);
                 Vec::new()

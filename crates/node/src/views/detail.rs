@@ -162,6 +162,9 @@ fn message_of(
     state: JobState,
     wait: Option<&Finding>,
 ) -> String {
+    if let Some(loss) = facts.compute.results().losses().finding(&view.id()) {
+        return reasons::line(&loss);
+    }
     match state {
         JobState::Waiting | JobState::Running => match wait {
             Some(wait) => reasons::line(wait),

@@ -6,7 +6,7 @@ use super::{
 };
 use alloc::{boxed::Box, string::String, vec::Vec};
 use core::time::Duration;
-use pocketmesh_types::{Bytes, JobId, JobSpec, Outcome, Output, TaskIndex, TaskInput};
+use pocketmesh_types::{Bytes, JobId, JobSpec, Outcome, Output, RangeSet, TaskIndex, TaskInput};
 
 /// Identifies an execution that the peer has asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,6 +44,13 @@ pub enum Input {
         job: JobId,
         /// The size of that copy.
         bytes: u64,
+    },
+    /// The disk has lost or damaged results of a finished job.
+    ResultsLost {
+        job: JobId,
+        tasks: RangeSet,
+        /// Whether the output of its reduction is lost.
+        is_merged_lost: bool,
     },
 }
 

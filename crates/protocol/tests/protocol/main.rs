@@ -13,6 +13,7 @@ mod execution;
 mod fleet;
 mod given;
 mod jobs;
+mod keeping;
 mod leases;
 mod local;
 mod lottery;

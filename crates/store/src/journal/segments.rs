@@ -41,18 +41,10 @@ fn archived(folder: &Path) -> io::Result<Vec<(u64, OsString, u64)>> {
     Ok(found)
 }
 
-/// Removes the oldest archived segments until the others have at most `bytes_max`.
-pub fn trim_archive(folder: &Path, bytes_max: u64) -> io::Result<()> {
-    let archived = archived(folder)?;
-    let mut bytes: u64 = archived.iter().map(|(.., len)| len).sum();
-    for (_, name, len) in archived {
-        if bytes <= bytes_max {
-            break;
-        }
-        System.remove(&folder.join(name))?;
-        bytes -= len;
-    }
-    Ok(())
+/// The files of all archived segments, oldest first, with their lengths.
+pub fn archive(folder: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
+    let all = archived(folder)?.into_iter();
+    Ok(all.map(|(_, name, len)| (folder.join(name), len)).collect())
 }
 
 /// The number of the first record, from the header of a journal.

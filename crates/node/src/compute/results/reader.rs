@@ -72,7 +72,9 @@ impl Reader {
         match self.block.read(task)? {
             // An output with a gap must not pass for a whole one.
             None if self.filter.end().is_some() => {
-                Err(io::Error::other("the disk has lost a result"))
+                let folder = self.results.folder_of(&self.job);
+                let message = format!("a result is missing in {}", folder.display());
+                Err(io::Error::new(io::ErrorKind::InvalidData, message))
             }
             result => Ok(result),
         }

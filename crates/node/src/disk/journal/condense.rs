@@ -2,7 +2,8 @@
 //!
 //! A checkpoint follows from the records before it, and from nothing else. It describes the peer
 //! that a restart would restore from them. So anybody who has these records can compute the
-//! checkpoint again, and `ledger audit` does.
+//! checkpoint again, and `ledger audit` does. Earlier releases also dropped old jobs that had
+//! finished, so the audit takes from the checkpoint which of those it has kept.
 //!
 //! A checkpoint has four parts, in this order:
 //!
@@ -18,10 +19,10 @@ use super::{
 use crate::{credit::open_unchecked, disk::upgrade::version_1::translating};
 use parking_lot::Mutex;
 use pocketmesh_ledger as ledger;
-use pocketmesh_protocol::{Config, Peer, settlement::SettlementConfig};
+use pocketmesh_protocol::{Config, Peer, compute::Record, settlement::SettlementConfig};
 use pocketmesh_store::journal::{BoxError, Condense, Records, Visitor};
 use pocketmesh_types::{Arch, Hash, JobId, PeerId, PerGib, Price, ProfileId, UnixTime};
-use pocketmesh_wire::{Key, Signer, cbor};
+use pocketmesh_wire::{Key, Signer, cbor, envelope};
 use std::{
     collections::BTreeSet,
     sync::{
@@ -98,10 +99,43 @@ pub fn condense(
     records: &mut Records<'_>,
     put: &mut dyn FnMut(&[u8]) -> Result<(), BoxError>,
 ) -> Result<(Content, Vec<JobId>), BoxError> {
+    condense_among(me, records, put, |_| true)
+}
+
+/// The hash that the checkpoint of `records` must have, with which the segment `next` begins.
+pub fn recompute(
+    me: PeerId,
+    records: &mut Records<'_>,
+    next: &mut Records<'_>,
+) -> Result<Content, BoxError> {
+    let mut named = BTreeSet::new();
+    // The audit of that segment reports any damage in it, with its place.
+    let _ = next(&mut |_, payload| {
+        if !Entry::is_credit(payload)
+            && let Ok(Entry::Protocol(record)) = Entry::decode_without_batch(payload)
+            && let Some(Record::Submitted { job, .. }) = record.as_compute()
+        {
+            named.insert(JobId(envelope::id(&job.clone().into())));
+        }
+        Ok(())
+    });
+    let (content, _) = condense_among(me, records, &mut |_| Ok(()), |job| named.contains(job))?;
+    Ok(content)
+}
+
+fn condense_among(
+    me: PeerId,
+    records: &mut Records<'_>,
+    put: &mut dyn FnMut(&[u8]) -> Result<(), BoxError>,
+    stays: impl Fn(&JobId) -> bool,
+) -> Result<(Content, Vec<JobId>), BoxError> {
     let mut records = |look: &mut Visitor<'_>| records(&mut translating(look));
     let mut restored = Restored::new(me);
     records(&mut |_, payload| restored.take(Entry::decode(payload)?))?;
-    let jobs = restored.peer.jobs().kept(restored.peer.settlement());
+    let jobs = restored
+        .peer
+        .jobs()
+        .kept_among(restored.peer.settlement(), stays);
     let (credit, seen) = restored.peer.checkpoint(&jobs);
     let mut content = Content::default();
     let mut put = |payload: &[u8]| {

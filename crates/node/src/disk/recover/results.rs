@@ -4,13 +4,16 @@
 use crate::{
     compute::{
         pins,
-        results::{ResultFilter, Results, has_outputs, pin_outputs},
+        results::{ResultFilter, Results, has_outputs, loss::Expected, output_blobs, pin_outputs},
     },
-    disk::upgrade,
+    disk::{set_aside, upgrade},
 };
 use pocketmesh_blobs::Store;
-use pocketmesh_protocol::{FinalTask, compute::jobs::Jobs};
-use pocketmesh_types::{JobId, RangeSet};
+use pocketmesh_protocol::{
+    End, FinalTask,
+    compute::{jobs::Jobs, status::Phase},
+};
+use pocketmesh_types::{JobId, Outcome, RangeSet};
 use std::{
     collections::BTreeSet,
     io,
@@ -50,10 +53,29 @@ impl<'a> Restorer<'a> {
         if !self.results.is_released(job) {
             // A power cut may have lost blobs that were not synced. Then the result must not
             // count as final.
-            tasks.retain(|task| has_outputs(task, self.store));
+            tasks.retain(|task| self.is_whole(job, task));
             pin_outputs(self.store, job, tasks);
         }
         written
+    }
+
+    /// Whether all outputs of a task are here. If not, notes the loss.
+    fn is_whole(&self, job: &JobId, result: &FinalTask) -> bool {
+        if has_outputs(result, self.store) {
+            return true;
+        }
+        let mut blobs = output_blobs(result, self.store).into_iter();
+        if let Some(blob) = blobs.find(|&blob| self.store.open_file(blob).is_err()) {
+            let cause = self.store.fate_of(blob);
+            self.results.losses().add(*job, [result.task], cause);
+        }
+        false
+    }
+
+    /// The reduction of a job has succeeded.
+    pub fn on_merged(&self, job: &JobId, outcome: &Outcome) {
+        pins::pin_outcome(self.store, outcome, job);
+        self.results.note_merged(job, outcome);
     }
 
     fn write(&mut self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
@@ -101,18 +123,23 @@ impl<'a> Restorer<'a> {
     pub fn surviving(&self, job: &JobId, mut finals: RangeSet) -> RangeSet {
         // Truncated files count as lost altogether: a missing batch may have replaced a wrong
         // result in an earlier one.
-        let Some(with_blobs) = self.results.with_blobs(job) else {
-            return RangeSet::default();
+        let with_blobs = self.results.with_blobs(job);
+        let Some(with_blobs) = with_blobs.filter(|_| !self.results.is_still_damaged(job)) else {
+            return self.lose_all(job, &finals);
         };
         if self.results.is_released(job) {
             return finals;
         }
+        let stated = finals.clone();
         let doubtful = with_blobs.into_iter().filter(|&task| finals.remove(task));
         let doubtful = self
             .results
             .filtered(ResultFilter::finals(&doubtful.collect()));
-        for result in doubtful.of_job(job).flatten() {
-            if has_outputs(&result, self.store) {
+        for result in doubtful.of_job(job) {
+            let Ok(result) = result else {
+                return self.lose_all(job, &stated);
+            };
+            if self.is_whole(job, &result) {
                 finals.insert(result.task);
                 pin_outputs(self.store, job, &[result]);
             }
@@ -120,15 +147,37 @@ impl<'a> Restorer<'a> {
         finals
     }
 
-    /// Removes the results and pins that the restored jobs do not need. Unless the journal
-    /// `is_sound`, all results stay: a newer copy of it may know them.
+    /// Notes that the files of a job are not as they were written. Returns what survives: nothing.
+    fn lose_all(&self, job: &JobId, finals: &RangeSet) -> RangeSet {
+        let folder = self.results.folder_of(job);
+        let cause = format!("files in {} are damaged or missing", folder.display());
+        self.results.losses().add(*job, finals.iter(), cause);
+        RangeSet::default()
+    }
+
+    /// Sets aside the results of jobs that the journal does not know. Call this before any blob is
+    /// stored, which could evict their outputs.
+    pub fn hold_unknown(&self, jobs: &Jobs) {
+        let is_unknown = |id: &JobId| jobs.get(id).is_none() && self.results.has_files(id);
+        let unknown: Vec<JobId> = self.results.jobs().filter(is_unknown).collect();
+        set_aside::hold_results(self.store, self.results, &unknown);
+    }
+
+    /// Removes the files and pins that the restored jobs do not need. Unless the journal
+    /// `is_sound`, all files stay: a newer copy of it may know them.
     pub fn finish(self, jobs: &Jobs, is_sound: bool) {
         for id in self.results.jobs().filter(|_| is_sound) {
             let removed = match jobs.get(&id) {
-                // A checkpoint dropped the job just before the daemon stopped.
+                None if self.results.has_files(&id) => Ok(()),
+                // A checkpoint dropped a removed job just before the daemon stopped.
                 None => self.results.forget(&id),
-                // The daemon stopped before the job's first results were in the journal.
-                Some(job) if job.is_running() && !self.listed.contains(&id) => {
+                // The daemon stopped before the job's first results were in the journal. If they
+                // were synced, the journal is an old copy.
+                Some(job)
+                    if job.is_running()
+                        && !self.listed.contains(&id)
+                        && self.results.with_blobs(&id).is_none() =>
+                {
                     self.results.clear(&id)
                 }
                 Some(_) => upgrade::remove_old_rows(&self.results.folder_of(&id)),
@@ -139,6 +188,28 @@ impl<'a> Restorer<'a> {
         }
         for job in jobs.iter() {
             pins::release(self.store, jobs, &job.id());
+        }
+        self.settle_losses(jobs);
+    }
+
+    /// Leaves the losses of results that somebody can still ask for, and adds merged outputs.
+    fn settle_losses(&self, jobs: &Jobs) {
+        let losses = self.results.losses();
+        // A running job computes its tasks again, and a level's outputs are not kept.
+        losses.all().retain(|id, loss| {
+            jobs.shown(id).is_some_and(|job| {
+                matches!(job.phase(), Phase::Over(end) if end != End::Stopped)
+                    && jobs.parent_of(id).is_none()
+                    && loss.tasks.iter().any(|task| !job.finals().contains(task))
+            })
+        });
+        let ids = jobs.iter().map(|job| job.id());
+        for id in ids.filter(|id| jobs.reduction(id).is_some()) {
+            if let Some(expected) = Expected::of(jobs, id).filter(|it| !it.is_evictable)
+                && let Some(blob) = expected.merged.filter(|&blob| !self.store.contains(blob))
+            {
+                losses.add_merged(id, self.store.fate_of(blob));
+            }
         }
     }
 }

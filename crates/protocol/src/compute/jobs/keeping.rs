@@ -3,18 +3,13 @@
 
 use super::{Jobs, job::Job, view::JobView};
 use crate::{
-    compute::{Record, options::JobOptions, status::Release},
+    compute::{Record, ReduceError, options::JobOptions, status::Release},
     context::Context,
     settlement,
 };
 use alloc::{collections::BTreeSet, vec::Vec};
 use pocketmesh_types::{JobId, RangeSet};
 use pocketmesh_wire::envelope;
-
-/// The number of closed and paid jobs that are kept for display: the newest ones.
-pub const KEPT_JOBS_MAX: usize = 256;
-/// The number of their results in the journal, unless a single job has more.
-pub const KEPT_TASKS_MAX: u64 = 1 << 20;
 
 impl Jobs {
     /// Replays a record from before the restart. Nothing is sent yet.
@@ -96,35 +91,25 @@ impl Jobs {
         }
     }
 
-    /// The jobs that a checkpoint keeps: those that have not ended, are not fully paid or are being
-    /// reduced, and the newest of the others, unless their owner has removed them. Levels are kept
-    /// with the job that they belong to.
+    /// The jobs that a checkpoint keeps: all but those that were removed and are paid. A checkpoint
+    /// never decides that a result goes.
     pub fn kept(&self, credit: &settlement::State) -> BTreeSet<JobId> {
-        let (mut over, open): (Vec<JobView<'_>>, Vec<JobView<'_>>) = self
-            .iter()
-            .partition(|job| job.is_over() && credit.is_settled(&job.id()));
-        over.retain(|job| !self.releases.is_removed(&job.id()));
-        // Otherwise the turns of a chat would displace results that nobody has fetched yet.
-        let is_unfetched = |id| self.releases.get(&id).is_none();
-        over.sort_unstable_by_key(|job| {
-            core::cmp::Reverse((is_unfetched(job.id()), job.closed_at(), job.id()))
-        });
-        let mut tasks = 0;
-        let newest = over
-            .into_iter()
-            .take(KEPT_JOBS_MAX)
-            .enumerate()
-            .filter(|(at, job)| {
-                if !job.is_compacted() {
-                    tasks += u64::from(job.finals().len());
-                }
-                *at == 0 || job.is_compacted() || tasks <= KEPT_TASKS_MAX
-            });
-        let mut kept: BTreeSet<JobId> = newest
-            .map(|(_, job)| job)
-            .chain(open)
-            .map(JobView::id)
-            .collect();
+        self.kept_among(credit, |_| true)
+    }
+
+    /// The same, if a job that has ended and is paid stays only where `stays` holds. Levels are
+    /// kept with the job that they belong to.
+    pub fn kept_among(
+        &self,
+        credit: &settlement::State,
+        stays: impl Fn(&JobId) -> bool,
+    ) -> BTreeSet<JobId> {
+        let is_kept = |job: &JobView<'_>| {
+            let id = job.id();
+            let is_done = job.is_over() && credit.is_settled(&id);
+            !is_done || (stays(&id) && !self.releases.is_removed(&id))
+        };
+        let mut kept: BTreeSet<JobId> = self.iter().filter(is_kept).map(JobView::id).collect();
         for (job, reduction) in self.reductions.iter() {
             // The reduction reads the job's results.
             if kept.contains(job) || self.is_reducing(job) {
@@ -178,16 +163,13 @@ impl Jobs {
 
     /// The jobs whose results are in the journal, although they have ended and are paid.
     pub fn compactable(&self, credit: &settlement::State) -> impl Iterator<Item = JobView<'_>> {
-        self.iter()
-            .filter(|job| job.is_over() && !job.is_compacted() && credit.is_settled(&job.id()))
+        self.iter().filter(|&job| is_compactable(job, credit))
     }
 
     /// The driver keeps the results of such a job. specs/housekeeping.md §2.
     pub fn compact(&mut self, context: &mut Context, id: JobId, bytes: u64) {
-        let Some(job) = self
-            .compactable(&context.settlement)
-            .find(|job| job.id() == id)
-        else {
+        let job = self.get(&id);
+        let Some(job) = job.filter(|&job| is_compactable(job, &context.settlement)) else {
             return;
         };
         let record = Record::Compacted {
@@ -202,6 +184,25 @@ impl Jobs {
         self.restore(context, record);
     }
 
+    /// The disk has lost results of a finished job. Nothing is stored: each start looks at the disk
+    /// again, so a file that is restored counts again.
+    pub fn lose(&mut self, id: JobId, tasks: &RangeSet, is_merged_lost: bool) {
+        // While a worker may still be paid, its results have to stay final.
+        if !self.get(&id).is_some_and(JobView::is_over) || self.table.is_open(&id) {
+            return;
+        }
+        self.table.with(&id, |job| job.finals().lose(tasks));
+        if is_merged_lost && let Some(reduction) = self.reductions.get_mut(&id) {
+            let lost = ReduceError::Failed("the disk has lost its output".into());
+            reduction.end(Err(lost));
+        }
+    }
+
+    /// The number of jobs that run, or whose results nobody has fetched.
+    pub fn unfetched(&self) -> usize {
+        self.table.count().saturating_sub(self.releases.count())
+    }
+
     /// Forgets a job that has ended. Returns whether it did.
     pub fn forget(&mut self, id: &JobId) -> bool {
         let is_forgotten = self.table.remove(id);
@@ -211,6 +212,10 @@ impl Jobs {
         }
         is_forgotten
     }
+}
+
+fn is_compactable(job: JobView<'_>, credit: &settlement::State) -> bool {
+    job.is_over() && !job.is_compacted() && credit.is_settled(&job.id())
 }
 
 /// Applies a record from before the restart to its job.

@@ -26,6 +26,11 @@ impl Releases {
         self.stored.get(job).copied()
     }
 
+    /// The number of jobs that were fetched or removed, and are not forgotten yet.
+    pub fn count(&self) -> usize {
+        self.stored.len()
+    }
+
     /// Whether the owner has removed a job. It is known until it is paid, but is not shown.
     pub fn is_removed(&self, job: &JobId) -> bool {
         self.get(job).is_some_and(|release| release.is_removed)

@@ -168,6 +168,13 @@ impl Tasks {
         self.is_compacted
     }
 
+    /// The disk has lost the results of these tasks.
+    pub fn lose(&mut self, tasks: &RangeSet) {
+        for task in tasks.iter() {
+            self.finals.remove(task);
+        }
+    }
+
     /// Notes whether the program of a final task failed. If the result was corrected, only the last
     /// call counts. Returns the number of final tasks whose program failed.
     pub fn set_failed(&mut self, task: TaskIndex, has_failed: bool) -> u32 {

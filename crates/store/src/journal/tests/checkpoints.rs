@@ -5,7 +5,7 @@ use crate::{
     FolderLock,
     journal::{
         Event, Journal, Opened, REPLACED_MAX, Segment,
-        segments::{segments, trim_archive},
+        segments::{archive, segments},
     },
 };
 use pocketmesh_ledger::Accounts;
@@ -105,7 +105,9 @@ fn archived_segments_are_complete_and_the_oldest_are_removed_first() {
         next = scanned.next_sequence;
     }
     let first = |segment: &Segment| segment.first_sequence;
-    trim_archive(home.path(), 0).unwrap();
+    for (path, _) in archive(home.path()).unwrap() {
+        std::fs::remove_file(path).unwrap();
+    }
     let left = segments(home.path(), context()).unwrap();
     let left: Vec<u64> = left.iter().map(first).collect();
     let newest = first(kept.last().unwrap());

@@ -138,6 +138,11 @@ impl Finals<'_> {
         self.tasks.adopt(results);
     }
 
+    /// The disk has lost the results of these tasks, so they are no longer final.
+    pub fn lose(&mut self, tasks: &RangeSet) {
+        self.tasks.lose(tasks);
+    }
+
     /// Takes the decided tasks, for their record.
     pub fn take_decided(&mut self) -> Vec<FinalTask> {
         let tasks = self.tasks.take_decided();

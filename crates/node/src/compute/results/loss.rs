@@ -1,0 +1,154 @@
+//! Finds out which results of a finished job the disk has lost, and names the file.
+//! specs/housekeeping.md §6.
+
+use super::{ResultFilter, Results, output_blobs};
+use parking_lot::{Mutex, MutexGuard};
+use pocketmesh_api::Finding;
+use pocketmesh_blobs::{Store, store::GetError};
+use pocketmesh_protocol::compute::{
+    Input,
+    jobs::{Jobs, reduction::Reduction},
+};
+use pocketmesh_types::{BlobId, JobId, RangeSet, TaskIndex, text::count};
+use std::{collections::BTreeMap, io, sync::Arc};
+
+/// What the disk has lost of one job.
+#[derive(Debug, Clone, Default)]
+pub struct Loss {
+    pub tasks: RangeSet,
+    /// Whether the output of the reduce program is lost.
+    pub is_merged_lost: bool,
+    /// The first file that was found, as in "PATH is damaged".
+    cause: String,
+}
+
+impl Loss {
+    /// What to tell the owner.
+    pub fn finding(&self, job: &JobId) -> Finding {
+        let id = job.short();
+        let (what, flag) = if self.is_merged_lost {
+            ("the merged output".into(), "")
+        } else {
+            (count(self.tasks.len().into(), "result"), " --failed")
+        };
+        let cause = &self.cause;
+        let text = format!("the disk has lost {what} of job {id}, because {cause}");
+        let remedy = format!(
+            "`pocketmesh job rerun {id}{flag}` makes up for it in a new job, and \
+             `pocketmesh job rm {id}` then removes this one"
+        );
+        Finding::new("results_lost", text, &remedy)
+    }
+
+    /// What to tell the protocol.
+    pub fn input(&self, job: JobId) -> Input {
+        Input::ResultsLost {
+            job,
+            tasks: self.tasks.clone(),
+            is_merged_lost: self.is_merged_lost,
+        }
+    }
+}
+
+/// The losses that this run has found. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct Losses(Arc<Mutex<BTreeMap<JobId, Loss>>>);
+
+impl Losses {
+    /// The losses by job, under their lock.
+    pub fn all(&self) -> MutexGuard<'_, BTreeMap<JobId, Loss>> {
+        self.0.lock()
+    }
+
+    /// What to tell the owner of a job, if it has lost anything.
+    pub fn finding(&self, job: &JobId) -> Option<Finding> {
+        self.all().get(job).map(|loss| loss.finding(job))
+    }
+
+    /// Notes that the results of these tasks are lost.
+    pub fn add(&self, job: JobId, tasks: impl IntoIterator<Item = TaskIndex>, cause: String) {
+        self.change(job, cause, |loss| {
+            for task in tasks {
+                loss.tasks.insert(task);
+            }
+        });
+    }
+
+    /// Notes that the merged output is lost.
+    pub fn add_merged(&self, job: JobId, cause: String) {
+        self.change(job, cause, |loss| loss.is_merged_lost = true);
+    }
+
+    fn change(&self, job: JobId, cause: String, change: impl FnOnce(&mut Loss)) {
+        change(self.all().entry(job).or_insert(Loss {
+            cause,
+            ..Loss::default()
+        }));
+    }
+}
+
+/// What the disk should have of a finished job.
+pub struct Expected {
+    job: JobId,
+    finals: RangeSet,
+    /// The output of its reduce program.
+    pub merged: Option<BlobId>,
+    /// Whether nothing pins its outputs, so that a missing one is no loss.
+    pub is_evictable: bool,
+    is_compacted: bool,
+}
+
+impl Expected {
+    /// `None` unless the job has finished.
+    pub fn of(jobs: &Jobs, id: JobId) -> Option<Self> {
+        let job = jobs.shown(&id);
+        let job = job.filter(|job| job.is_over() && !jobs.is_reducing(&id))?;
+        let merged = match jobs.reduction(&id).and_then(Reduction::outcome) {
+            Some(Ok(outcome)) if outcome.stdout.len > 0 => Some(outcome.stdout.id),
+            _ => None,
+        };
+        Some(Self {
+            job: id,
+            finals: job.finals().clone(),
+            merged,
+            is_evictable: jobs.releases().get(&id).is_some() || jobs.parent_of(&id).is_some(),
+            is_compacted: job.is_compacted(),
+        })
+    }
+
+    /// Reads the results, opens their outputs, and notes what is lost. With `rehashes`, it does not
+    /// rely on an earlier check of a blob. Blocks on the disk.
+    pub fn check(&self, results: &Results, store: &Store, rehashes: bool) -> io::Result<()> {
+        let is_lost = |blob: &BlobId| {
+            let read = if rehashes {
+                store.verify(*blob)
+            } else {
+                store.open_file(*blob).map(drop)
+            };
+            matches!(read, Err(GetError::Missing(_)))
+                && (!self.is_evictable || store.is_damaged(*blob))
+        };
+        let losses = results.losses();
+        if let Some(blob) = self.merged.filter(is_lost) {
+            losses.add_merged(self.job, store.fate_of(blob));
+        }
+        let finals = results.filtered(ResultFilter::finals(&self.finals));
+        for result in finals.of_job(&self.job) {
+            match result {
+                Ok(result) => {
+                    if let Some(blob) = output_blobs(&result, store).into_iter().find(is_lost) {
+                        losses.add(self.job, [result.task], store.fate_of(blob));
+                    }
+                }
+                // A damaged batch may have corrected any other, so none of them counts. Before the
+                // compaction nothing is lost, because the journal has all of them.
+                Err(error) if self.is_compacted && error.kind() == io::ErrorKind::InvalidData => {
+                    losses.add(self.job, self.finals.iter(), error.to_string());
+                    results.suspect(&self.job);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}

@@ -19,6 +19,7 @@ mod testnet;
 pub use admission::Admission;
 pub use bench::{Bench, BenchCommand, Compare, Load};
 pub use blob::Blob;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 pub use config::{Config, Key};
 pub use credit::{Ledger, Receipts, Replay, Wallet};
@@ -67,6 +68,11 @@ impl Cli {
     }
 }
 
+/// Parses a path. No shell expands a `~` in a job file, in a variable, or after `--flag=`.
+fn path() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().map(pocketmesh_text::expand_home)
+}
+
 /// Flags that every command accepts.
 #[derive(Debug, Clone, Args)]
 // Otherwise the help would scatter these among the flags of each command.
@@ -74,6 +80,7 @@ impl Cli {
 pub struct Global {
     /// The peer's data folder [default: ~/.local/share/pocketmesh]
     #[arg(long, global = true, value_name = "DIR", env = "POCKETMESH_HOME")]
+    #[arg(value_parser = path())]
     pub data_dir: Option<PathBuf>,
     /// Print the output as JSON
     #[arg(long, global = true)]
@@ -225,6 +232,7 @@ pub enum Command {
     /// Write the manual pages of all commands
     Man {
         /// The folder for them, e.g. ~/.local/share/man/man1
+        #[arg(value_parser = path())]
         dir: PathBuf,
     },
     /// Print a shell's completion script

@@ -14,15 +14,19 @@ use crate::usage;
 use clap::FromArgMatches;
 use clap::error::{ContextKind, ErrorKind};
 use keys::{KEYS, Key, STEP};
+use pocketmesh_text::{Fault, Limit, Problem};
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::io::Read;
 use std::ops::Range;
 use std::path::Path;
 use toml_edit::{Document, Table};
 
 /// The largest job file. It has room for the names of all input files that a job may have.
-const FILE_BYTES_MAX: u64 = 4 << 20;
+const FILE: Limit = Limit {
+    bytes: 4 << 20,
+    of: "a job file",
+    remedy: "name many inputs by their folder or by a pattern, and keep data in files of its own",
+};
 
 /// One job of a file.
 #[derive(Debug)]
@@ -53,26 +57,32 @@ impl Places {
 /// Reads the steps of a file, at least one. Does not look at the files that they name.
 pub fn read(path: &Path) -> Result<Vec<Step>, Error> {
     let name = path.display().to_string();
-    let mut bytes = Vec::new();
-    std::fs::File::open(path)
-        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
-        .map_err(|error| Error::unreadable("the job file", path, &error))?;
-    match str::from_utf8(&bytes) {
-        Ok(text) if !text.contains('\0') && text.len() as u64 <= FILE_BYTES_MAX => {
-            JobFile { name: &name, text }.steps()
-        }
-        _ => Err(Error::usage(format!(
-            "{name} is not a job file: `pocketmesh run PROG.wasm --dry-run` prints one"
-        ))),
-    }
+    let text = pocketmesh_text::read_file(path, FILE).map_err(|error| match &error.problem {
+        Problem::Io(error) => Error::unreadable("the job file", path, error),
+        Problem::NotText(Fault::Nul { line: 1 }) => Error::usage(format!(
+            "{name} is not a job file, or not UTF-8: `pocketmesh run PROG.wasm --dry-run` prints one"
+        )),
+        _ => Error::usage(&error),
+    })?;
+    JobFile::new(&name, &text).steps()
 }
 
 struct JobFile<'a> {
     name: &'a str,
     text: &'a str,
+    line_ends: Vec<usize>,
 }
 
-impl JobFile<'_> {
+impl<'a> JobFile<'a> {
+    fn new(name: &'a str, text: &'a str) -> Self {
+        let line_ends = memchr::memchr_iter(b'\n', text.as_bytes()).collect();
+        Self {
+            name,
+            text,
+            line_ends,
+        }
+    }
+
     fn steps(&self) -> Result<Vec<Step>, Error> {
         let document = Document::parse(self.text).map_err(|error| {
             self.error(
@@ -118,8 +128,8 @@ impl JobFile<'_> {
     }
 
     fn place(&self, span: Option<Range<usize>>) -> String {
-        let before = self.text.bytes().take(span.map_or(0, |span| span.start));
-        let line = before.filter(|&byte| byte == b'\n').count() + 1;
+        let start = span.map_or(0, |span| span.start);
+        let line = self.line_ends.partition_point(|&end| end < start) + 1;
         format!("{}:{line}", self.name)
     }
 
@@ -153,7 +163,7 @@ mod tests {
     use super::*;
 
     fn steps(text: &str) -> Vec<Step> {
-        JobFile { name: "job", text }.steps().expect(text)
+        JobFile::new("job", text).steps().expect(text)
     }
 
     #[test]

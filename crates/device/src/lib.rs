@@ -9,8 +9,10 @@ mod reason;
 mod rules;
 pub mod sensors;
 mod state;
+mod time_of_day;
 
 pub use readings::{Battery, Idle, Readings};
 pub use reason::Reason;
 pub use rules::{Hours, Rules, Weekday};
 pub use state::{Saved, State, Verdict};
+pub use time_of_day::TimeOfDay;

@@ -1,6 +1,7 @@
 //! The section `[rules]` of `config.toml`. The names are BOINC's where it has one.
 //! specs/device.md §1.
 
+use crate::TimeOfDay;
 use pocketmesh_types::{size::Size, span::Span};
 use serde::Deserialize;
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
@@ -30,8 +31,8 @@ pub struct Rules {
     /// The names of programs beside which the device does not work.
     pub exclusive_apps: Vec<String>,
     /// With `end_hour`, the [`Hours`] of the days that `day_prefs` does not name.
-    pub start_hour: u8,
-    pub end_hour: u8,
+    pub start_hour: TimeOfDay,
+    pub end_hour: TimeOfDay,
     pub day_prefs: BTreeMap<Weekday, Hours>,
     /// The share of a core that each task of a stranger gets, in percent.
     pub cpu_usage_limit: u8,
@@ -63,16 +64,16 @@ pub enum Weekday {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Hours {
-    pub start_hour: u8,
-    pub end_hour: u8,
+    pub start_hour: TimeOfDay,
+    pub end_hour: TimeOfDay,
 }
 
 impl Hours {
-    pub(crate) fn contain(self, hour: u8) -> bool {
+    pub(crate) fn contain(self, time: TimeOfDay) -> bool {
         if self.start_hour < self.end_hour {
-            (self.start_hour..self.end_hour).contains(&hour)
+            (self.start_hour..self.end_hour).contains(&time)
         } else {
-            !(self.end_hour..self.start_hour).contains(&hour)
+            !(self.end_hour..self.start_hour).contains(&time)
         }
     }
 }
@@ -97,8 +98,8 @@ impl Default for Rules {
             suspend_cpu_usage: None,
             suspend_memory_pressure: None,
             exclusive_apps: Vec::new(),
-            start_hour: 0,
-            end_hour: 0,
+            start_hour: TimeOfDay::START,
+            end_hour: TimeOfDay::START,
             day_prefs: BTreeMap::new(),
             cpu_usage_limit: 100,
             network_wifi_only: false,
@@ -115,15 +116,12 @@ impl Rules {
     pub fn check(&self) -> Result<(), &'static str> {
         let is_bad = |share: Option<u8>| share.is_some_and(|share| !(1..=100).contains(&share));
         let is_slow = |rate: Option<Size>| rate.is_some_and(|rate| rate < RATE_MIN);
-        let mut hours = self.day_prefs.values().copied().chain([self.usual_hours()]);
         if is_bad(Some(self.cpu_usage_limit)) {
             Err("rules.cpu_usage_limit: use 1 to 100")
         } else if self.battery_charge_min_pct > Some(100) {
             Err("rules.battery_charge_min_pct: use 0 to 100")
         } else if is_bad(self.suspend_cpu_usage) || is_bad(self.suspend_memory_pressure) {
             Err("rules.suspend_…: use 1 to 100, or remove the line")
-        } else if hours.any(|hours| hours.start_hour.max(hours.end_hour) > 24) {
-            Err("rules: use 0 to 24 for start_hour and end_hour")
         } else if is_slow(self.max_bytes_sec_up) || is_slow(self.max_bytes_sec_down) {
             Err("rules.max_bytes_sec_…: use at least 16 KiB, or remove the line")
         } else if self.daily_xfer_limit.is_some_and(|limit| limit.0 < 1 << 20) {

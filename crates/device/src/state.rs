@@ -1,6 +1,6 @@
 //! Decides whether a device works for others. specs/device.md §3.
 
-use crate::{Idle, Readings, Reason, Rules};
+use crate::{Idle, Readings, Reason, Rules, TimeOfDay};
 use pocketmesh_types::{Instant, UnixTime, mode::Mode};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, time::Duration};
@@ -187,8 +187,8 @@ impl State {
         if self.traffic_left(wall) == Some(0) {
             reasons.push(Reason::DailyLimit);
         }
-        let hour = (self.readings.local_minutes(wall) % DAY_MINUTES / 60) as u8;
-        if !self.rules.hours_of(self.day(wall)).contain(hour) {
+        let time = TimeOfDay((self.readings.local_minutes(wall) % DAY_MINUTES) as u16);
+        if !self.rules.hours_of(self.day(wall)).contain(time) {
             reasons.push(Reason::Hours);
         }
         match self.mode(wall) {

@@ -2,7 +2,7 @@
 //!
 //! `bin/pocketmesh/tests/mesh/rules.rs` follows each rule from its sensor to a returned task.
 
-use pocketmesh_device::{Battery, Readings, Reason, Rules, State, sensors};
+use pocketmesh_device::{Battery, Readings, Reason, Rules, State, TimeOfDay, sensors};
 use pocketmesh_types::{Instant, UnixTime, mode::Mode};
 use std::fs;
 
@@ -95,6 +95,29 @@ fn hours_follow_the_local_clock_and_the_weekday() {
 }
 
 #[test]
+fn hours_hold_to_the_minute() {
+    for start in ["'22:30'", "22:30", "22:30:00"] {
+        let text = format!("start_hour = {start}\nend_hour = '7:05'");
+        let state = state(&text, Readings::default());
+        let works = |(hours, minutes): (u64, u64)| {
+            let time = UnixTime(hour(hours).0 + minutes * 60_000);
+            state.verdict(time).pause.is_none()
+        };
+        let times = [(7, 4), (7, 5), (22, 29), (22, 30)];
+        assert_eq!(times.map(works), [true, false, false, true], "{start}");
+    }
+}
+
+#[test]
+fn a_time_that_needs_a_guess_is_refused_with_the_right_form() {
+    let slips = "25 -1 2230 22.30 '22.30' '22,5' '22:3' '22:60' '24:01' '10pm' 22:30:15 true []";
+    for slip in slips.split(' ') {
+        let error = toml::from_str::<Rules>(&format!("end_hour = {slip}")).expect_err(slip);
+        assert_eq!(error.message(), TimeOfDay::ADVICE, "{slip}");
+    }
+}
+
+#[test]
 fn the_daily_limit_holds_until_local_midnight_in_every_mode() {
     let mut state = state("daily_xfer_limit = '100 MiB'", two_hours_east());
     state.on_traffic(hour(1), (100 << 20) - 1);
@@ -133,7 +156,6 @@ fn values_out_of_range_are_refused() {
         "cpu_usage_limit = 0",
         "battery_charge_min_pct = 101",
         "suspend_cpu_usage = 0",
-        "end_hour = 25",
         "max_bytes_sec_up = 0",
         "daily_xfer_limit = 100",
     ] {

@@ -2,19 +2,23 @@
 //!
 //! A byte order mark, UTF-16, CRLF and bare CR give the same text as the clean file. The reader
 //! never guesses an encoding and never cuts a text: it refuses, and says where and what to do.
+//! specs/guides/text.md.
 //!
 //! - [`Kind::of`] tells from the first bytes what a file is, so that a caller can leave it alone.
 //! - [`Reader`] cleans a stream in constant memory.
 //! - [`read_file`] and [`read`] return a whole text, up to a stated [`Limit`].
+//! - [`Items`] yields the lines that are not blank, each up to a stated [`Limit`].
 //! - [`expand_home`] reads the `~` of a path that no shell has seen.
 
 mod fault;
+mod items;
 mod kind;
 mod path;
 mod reader;
 mod whole;
 
 pub use fault::Fault;
+pub use items::{Item, Items};
 pub use kind::{ByteOrder, Format, Kind};
 pub use path::expand_home;
 pub use reader::{Reader, clean};

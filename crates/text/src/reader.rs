@@ -25,9 +25,10 @@ pub struct Reader<R> {
     end: Option<Result<(), Fault>>,
 }
 
-/// Cleans a text that is in memory already.
+/// Cleans a text that is in memory already. It leaves no copy of an ASCII text, such as a key.
 pub fn clean(bytes: &[u8]) -> Result<String, Fault> {
     let mut lines = Lines::default();
+    lines.text.reserve(bytes.len());
     lines.decode(Kind::of(bytes), bytes, true)?;
     Ok(lines.text)
 }
@@ -63,11 +64,10 @@ impl<R: Read> Reader<R> {
     }
 }
 
-/// A whole line of UTF-8 is enough, because its writer may wait for an answer to it.
+/// A whole line of 8-bit text is enough, because its writer may wait for an answer to it.
 fn is_enough_to_judge(head: &[u8]) -> bool {
     let is_line = head.len() > 1 && head.ends_with(b"\n");
-    head.len() >= Kind::HEAD_BYTES
-        || (is_line && !head.contains(&0) && str::from_utf8(head).is_ok())
+    head.len() >= Kind::HEAD_BYTES || (is_line && !head.contains(&0))
 }
 
 impl<R: Read> BufRead for Reader<R> {

@@ -30,6 +30,8 @@ pub struct Error {
 pub enum Problem {
     Io(io::Error),
     TooLarge(Limit),
+    /// The line with this number is too large.
+    LongLine(u64, Limit),
     NotText(Fault),
 }
 
@@ -63,7 +65,7 @@ fn text_of(source: impl Read, limit: Limit) -> Result<String, Problem> {
 }
 
 impl Error {
-    fn new(name: impl fmt::Display, problem: Problem) -> Self {
+    pub(crate) fn new(name: impl fmt::Display, problem: Problem) -> Self {
         let name = name.to_string();
         Self { name, problem }
     }
@@ -85,18 +87,21 @@ impl fmt::Display for Problem {
         match self {
             Self::Io(error) => error.fmt(f),
             Self::NotText(fault) => fault.fmt(f),
-            Self::TooLarge(Limit { bytes, of, remedy }) => {
-                let (shift, unit) = [(30, "GiB"), (20, "MiB"), (10, "KiB")]
-                    .into_iter()
-                    .find(|(shift, _)| bytes.trailing_zeros() >= *shift)
-                    .unwrap_or((0, "bytes"));
-                let count = bytes >> shift;
-                write!(
-                    f,
-                    "it is larger than {count} {unit}, the limit for {of}: {remedy}"
-                )
-            }
+            Self::TooLarge(limit) => write!(f, "it is larger than {limit}"),
+            Self::LongLine(line, limit) => write!(f, "line {line} is longer than {limit}"),
         }
+    }
+}
+
+impl fmt::Display for Limit {
+    /// Completes "it is larger than …".
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { bytes, of, remedy } = self;
+        let (shift, unit) = [(30, "GiB"), (20, "MiB"), (10, "KiB")]
+            .into_iter()
+            .find(|(shift, _)| bytes.trailing_zeros() >= *shift)
+            .unwrap_or((0, "bytes"));
+        write!(f, "{} {unit}, the limit for {of}: {remedy}", bytes >> shift)
     }
 }
 

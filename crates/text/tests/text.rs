@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, Read};
 use std::path::Path;
 
-use pocketmesh_text::{Fault, Kind, Limit, Reader, clean, expand_home, read, read_file};
+use pocketmesh_text::{Fault, Items, Kind, Limit, Reader, clean, expand_home, read, read_file};
 
 const LIMIT: Limit = Limit {
     bytes: 1024,
@@ -132,6 +132,19 @@ fn a_text_above_its_limit_is_refused_and_never_cut() {
     assert!(large.to_string().contains("larger than 1 KiB"), "{large}");
     let missing = read_file(Path::new("no such file"), LIMIT).unwrap_err();
     assert!(missing.is_not_found());
+}
+
+#[test]
+fn items_skip_blank_lines_and_keep_their_numbers() {
+    let items = Items::new("x", &b"\r\n one\r \t\rtwo"[..], LIMIT).map(Result::unwrap);
+    let items = Vec::from_iter(items.map(|item| (item.line, item.text)));
+    assert_eq!(items, [(2, " one".into()), (4, "two".into())]);
+
+    let longest = "é".repeat(512) + "\n";
+    let mut items = Items::new("x", longest.as_bytes().chain(io::repeat(b'a')), LIMIT);
+    assert_eq!(items.next().unwrap().unwrap().text.len(), 1024);
+    let refusal = items.next().unwrap().unwrap_err().to_string();
+    assert!(refusal.contains("line 2 is longer than 1 KiB"), "{refusal}");
 }
 
 #[test]

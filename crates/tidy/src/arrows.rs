@@ -167,7 +167,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "pocketmesh",
-        may_import: &[TYPES, TEXT, NODE, API, OPENAI, BENCH, MODELS, CHAIN],
+        may_import: &[TYPES, TEXT, NODE, API, OPENAI, BENCH, MODELS, NN, CHAIN],
         why: "the command line reaches the daemon through `node` and `api` only",
     },
     Rule {

@@ -1,5 +1,6 @@
 //! `bench` and `bench compare`, as clap parses them.
 
+use super::path;
 use clap::{Args, Subcommand, value_parser};
 use pocketmesh_bench::{Sizes, Work};
 use std::path::PathBuf;
@@ -33,9 +34,11 @@ pub enum BenchCommand {
 pub struct Compare {
     /// The other system's script, from the source code
     #[arg(default_value = "crates/bench/peers/bench_ray.py")]
+    #[arg(value_parser = path())]
     pub script: PathBuf,
     /// The Python that has the other system installed
     #[arg(long, value_name = "PATH", default_value = "python3")]
+    #[arg(value_parser = path())]
     pub python: PathBuf,
     /// How often each system runs each work
     #[arg(long, value_name = "N", default_value_t = 3,

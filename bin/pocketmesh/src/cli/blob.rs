@@ -1,5 +1,6 @@
 //! The arguments of `blob`.
 
+use super::path;
 use clap::Subcommand;
 use pocketmesh_types::PeerId;
 use std::path::PathBuf;
@@ -10,7 +11,7 @@ pub enum Blob {
     /// Store files as blobs, keep them, and announce them to the mesh
     Add {
         /// The files to store; `-` is standard input
-        #[arg(value_name = "FILE", required = true)]
+        #[arg(value_name = "FILE", required = true, value_parser = path())]
         files: Vec<PathBuf>,
         /// Do not keep them: they can be removed when space is needed, and are not announced
         #[arg(long)]
@@ -22,7 +23,7 @@ pub enum Blob {
         #[arg(value_name = "HASH", value_parser = digits)]
         id: String,
         /// Write to this file instead of standard output
-        #[arg(short, long, value_name = "FILE")]
+        #[arg(short, long, value_name = "FILE", value_parser = path())]
         output: Option<PathBuf>,
         /// Also ask this peer; can be repeated
         #[arg(long, value_name = "PEER")]

@@ -1,5 +1,6 @@
 //! The arguments of `config` and `key`: the settings and the identity of a peer.
 
+use super::path;
 use clap::Subcommand;
 use std::path::PathBuf;
 
@@ -39,11 +40,13 @@ pub enum Key {
     /// folder: to keep those too, stop the daemon and copy the whole folder.
     Export {
         /// The file to write; it must not exist
+        #[arg(value_parser = path())]
         file: PathBuf,
     },
     /// Create a peer with an exported key, in a new data folder
     Import {
         /// The file that `key export` wrote
+        #[arg(value_parser = path())]
         file: PathBuf,
     },
 }

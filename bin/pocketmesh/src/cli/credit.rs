@@ -1,5 +1,6 @@
 //! The arguments of `wallet`, `receipts` and `ledger`: who owes whom, and what was paid.
 
+use super::path;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
@@ -36,7 +37,7 @@ pub enum Receipts {
     /// not.
     Verify {
         /// The file to check
-        #[arg(value_name = "FILE")]
+        #[arg(value_name = "FILE", value_parser = path())]
         file: PathBuf,
     },
     /// Write a job's receipts to a file
@@ -50,6 +51,7 @@ pub enum Receipts {
         task: Option<u64>,
         /// The file to write; it must not exist
         #[arg(short, long, value_name = "FILE", default_value = "receipts.cbor")]
+        #[arg(value_parser = path())]
         output: PathBuf,
     },
     /// Run the task of a receipt from `export --task` again, and print its output
@@ -70,10 +72,10 @@ pub enum Receipts {
 #[derive(Debug, Args)]
 pub struct Replay {
     /// The file to replay
-    #[arg(value_name = "FILE")]
+    #[arg(value_name = "FILE", value_parser = path())]
     pub file: PathBuf,
     /// A large input that the file names only by its hash, such as a model; can be repeated
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub with: Vec<PathBuf>,
 }
 
@@ -86,7 +88,7 @@ pub enum Ledger {
     /// message names the first one.
     Audit {
         /// The data folder to audit [default: that of --data-dir]
-        #[arg(value_name = "DATA-DIR")]
+        #[arg(value_name = "DATA-DIR", value_parser = path())]
         folder: Option<PathBuf>,
     },
     /// Print the journal's records, one JSON object per line; the daemon must not be running

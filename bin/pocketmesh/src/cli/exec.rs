@@ -1,6 +1,7 @@
 //! The arguments of `exec`, as clap parses them.
 
 use super::Task;
+use super::path;
 use clap::Args;
 use std::path::PathBuf;
 
@@ -9,6 +10,7 @@ use std::path::PathBuf;
 pub struct Exec {
     /// The program: a WebAssembly command built for wasm32-wasip1
     #[arg(value_name = "PROG.wasm", required_unless_present = "job")]
+    #[arg(value_parser = path())]
     pub program: Option<PathBuf>,
     /// Repeat a task of this job, with the same input
     ///
@@ -26,10 +28,10 @@ pub struct Exec {
     ///
     /// SRC:DST is a file or folder that the task finds as /in/DST. If DST is empty, the file (or
     /// the folder's contents) goes directly into /in.
-    #[arg(short, long, value_name = "SRC[:DST]")]
+    #[arg(short, long, value_name = "SRC[:DST]", value_parser = path())]
     pub input: Vec<PathBuf>,
     /// Write the files that the task leaves to this folder, which must be empty or new
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", value_parser = path())]
     pub output: Option<PathBuf>,
     /// The task's number: replaces `{index}` in ARGS, and seeds the task's random numbers
     #[arg(long, value_name = "N", default_value_t = 0)]

@@ -1,5 +1,6 @@
 //! The commands for submitted jobs, as clap parses them.
 
+use super::path;
 use super::{Submitting, Task};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
@@ -19,7 +20,7 @@ pub enum Job {
         /// The job's id, or at least its first six digits
         job: String,
         /// Write the result to this folder, which must be empty or new
-        #[arg(short, long, value_name = "DIR")]
+        #[arg(short, long, value_name = "DIR", value_parser = path())]
         output: Option<PathBuf>,
     },
     /// Print what the tasks wrote, as far as their results are final
@@ -59,7 +60,7 @@ pub enum Job {
         /// The folder gets the standard output, the report, and under tasks/INDEX/ each task's
         /// files from /out and what failed tasks wrote to standard error. Without this flag,
         /// standard output is printed.
-        #[arg(short, long, value_name = "DIR")]
+        #[arg(short, long, value_name = "DIR", value_parser = path())]
         output: Option<PathBuf>,
     },
     /// Stop a job
@@ -85,10 +86,11 @@ pub enum Job {
 #[derive(Debug, Args)]
 pub struct Submit {
     /// The job file
-    #[arg(value_name = "FILE.toml")]
+    #[arg(value_name = "FILE.toml", value_parser = path())]
     pub file: PathBuf,
     /// Write the result of the last step to this folder, which must be empty or new
     #[arg(short, long, value_name = "DIR", conflicts_with_all = ["detach", "id_only"])]
+    #[arg(value_parser = path())]
     pub output: Option<PathBuf>,
     /// Begin with this step, because the results of those before it are there already
     #[arg(long, value_name = "N", default_value_t = 1)]
@@ -116,13 +118,14 @@ pub struct Rerun {
     /// The job's id, or at least its first six digits
     pub job: String,
     /// Run this program instead of the job's own
-    #[arg(value_name = "PROG.wasm")]
+    #[arg(value_name = "PROG.wasm", value_parser = path())]
     pub program: Option<PathBuf>,
     /// Run only the tasks that failed or have no result, and take over the other results
     #[arg(long)]
     pub failed: bool,
     /// Write the result to this folder, which must be empty or new
     #[arg(short, long, value_name = "DIR", conflicts_with = "detach")]
+    #[arg(value_parser = path())]
     pub output: Option<PathBuf>,
     /// Submit the job and return at once
     #[arg(long)]

@@ -1,6 +1,6 @@
 //! The commands for AI models, as clap parses them.
 
-use super::Run;
+use super::{Run, path};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgGroup, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use std::ffi::OsString;
@@ -59,7 +59,7 @@ pub enum Model {
 #[command(group = ArgGroup::new("source").required(true))]
 pub struct AddModel {
     /// A GGUF or ONNX file, or a folder with config.json, tokenizer.json and model.safetensors
-    #[arg(value_name = "FILE|DIR", group = "source")]
+    #[arg(value_name = "FILE|DIR", group = "source", value_parser = path())]
     pub path: Option<PathBuf>,
     /// Download a model from Hugging Face, or with /FILE one GGUF or ONNX file of it; needs curl
     ///
@@ -79,6 +79,7 @@ pub struct AddModel {
 pub struct Infer {
     /// A file, a folder, a pattern, or `-` for standard input; can be repeated
     #[arg(short, long, value_name = "SRC", required = true)]
+    #[arg(value_parser = path())]
     pub input: Vec<PathBuf>,
     /// The model's name, or a part of it [default: the only model that can do this]
     #[arg(short, long, value_name = "NAME")]

@@ -1,6 +1,7 @@
 //! The arguments of `run`, as clap parses them. They are also the keys of a job file, which have
 //! the names of these fields.
 
+use super::path;
 use crate::quantity;
 use clap::Args;
 use pocketmesh_api::Split;
@@ -15,7 +16,7 @@ use std::time::Duration;
 #[derive(Debug, Args)]
 pub struct Run {
     /// The program: a WebAssembly command built for wasm32-wasip1, or one such as builtin:embed
-    #[arg(value_name = "PROG.wasm")]
+    #[arg(value_name = "PROG.wasm", value_parser = path())]
     pub program: PathBuf,
     /// Input for the tasks; can be repeated
     ///
@@ -26,7 +27,7 @@ pub struct Run {
     /// SRC:DST is a file, a folder or a blob of the daemon that every task finds as /in/DST. If DST
     /// is empty, the file (or the folder's contents) goes directly into /in. Write `\:` for a colon
     /// that belongs to a name.
-    #[arg(short, long, value_name = "SRC[:DST]")]
+    #[arg(short, long, value_name = "SRC[:DST]", value_parser = path())]
     pub input: Vec<PathBuf>,
     /// How to split the input into tasks: lines=N, bytes=SIZE, or file for one task per file
     /// [default: file]
@@ -43,7 +44,7 @@ pub struct Run {
     ///
     /// It reads the outputs joined in task order. Large outputs are merged in a tree on the mesh,
     /// so the program must accept its own output as input.
-    #[arg(long, value_name = "PROG.wasm")]
+    #[arg(long, value_name = "PROG.wasm", value_parser = path())]
     pub reduce: Option<PathBuf>,
     /// Arguments for the reduce program, quoted as for a shell, e.g. '--top 10'; can be repeated
     #[arg(
@@ -80,6 +81,7 @@ pub struct Run {
     /// and what failed tasks wrote to standard error. Without this flag, standard output is printed
     /// and the files stay with the daemon.
     #[arg(short, long, value_name = "DIR", conflicts_with_all = ["detach", "id_only"])]
+    #[arg(value_parser = path())]
     pub output: Option<PathBuf>,
     /// Leave all tasks to other peers
     ///
@@ -169,6 +171,7 @@ pub struct Trust {
     /// the task's input, that input, and the claimed output. It exits with 0 if the output is
     /// right. Otherwise this device runs the task, and that decides.
     #[arg(long, value_name = "PROG.wasm", conflicts_with = "replicas")]
+    #[arg(value_parser = path())]
     pub check: Option<PathBuf>,
     /// Use replicas instead of audits: K unrelated peers run each task and must agree
     #[arg(long, value_name = "K", conflicts_with_all = ["confidence", "assume_saboteurs", "audit"],

@@ -1,5 +1,6 @@
 //! The commands that run a mesh on this machine, as clap parses them.
 
+use super::path;
 use clap::Args;
 use std::path::PathBuf;
 
@@ -12,7 +13,7 @@ pub struct Testnet {
     pub peers: u16,
     /// Keep the peers' data folders in this folder [default: a temporary folder, removed at the
     /// end]
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = path())]
     pub dir: Option<PathBuf>,
     #[command(flatten)]
     pub cheats: Cheats,
@@ -41,11 +42,11 @@ pub struct Demo {
         value_parser = clap::value_parser!(u16).range(5..=50))]
     pub peers: u16,
     /// The folder for the picture
-    #[arg(long, value_name = "DIR", default_value = ".")]
+    #[arg(long, value_name = "DIR", default_value = ".", value_parser = path())]
     pub out: PathBuf,
     /// Keep the peers' data folders, with the proofs of fraud, in this folder [default: a temporary
     /// folder, removed at the end]
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = path())]
     pub dir: Option<PathBuf>,
     #[command(flatten)]
     pub cheats: Cheats,

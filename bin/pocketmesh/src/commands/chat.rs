@@ -11,6 +11,7 @@ use crate::{output, quantity};
 use futures::TryStreamExt;
 use pocketmesh_api::{Model, ModelKind};
 use pocketmesh_openai::{ChatChunk, ChatRequest, FinishReason, JobOptions, Message, Role};
+use pocketmesh_text::Items;
 use pocketmesh_types::text::quoted;
 use serde_json::json;
 use std::io::{self, IsTerminal};
@@ -55,7 +56,8 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
                     format!("{}; Ctrl-D ends the chat", conversation.model.name),
                 ));
             }
-            while let Some(message) = next_message().await? {
+            let mut lines = infer::lines_of(&Source::Stdin, io::stdin());
+            while let Some(message) = next_message(&mut lines)? {
                 conversation.answer(message).await?;
             }
         }
@@ -74,17 +76,12 @@ fn readers(options: JobOptions) -> &'static str {
 }
 
 /// The next line of standard input that is not blank.
-async fn next_message() -> Result<Option<String>, Error> {
-    loop {
-        if io::stdin().is_terminal() {
-            output::foreign_note(b"\n> ");
-        }
-        let read = tokio::task::spawn_blocking(|| io::stdin().lines().next().transpose());
-        match read.await.map_err(Error::failed)? {
-            Ok(Some(line)) if line.trim().is_empty() => {}
-            line => return line.map_err(|error| Source::Stdin.cannot_read(&error)),
-        }
+fn next_message(lines: &mut Items<io::Stdin>) -> Result<Option<String>, Error> {
+    if io::stdin().is_terminal() {
+        output::foreign_note(b"\n> ");
     }
+    let line = tokio::task::block_in_place(|| lines.next()).transpose();
+    Ok(line.map_err(Error::usage)?.map(|item| item.text))
 }
 
 struct Conversation<'a> {

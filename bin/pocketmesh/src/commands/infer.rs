@@ -1,100 +1,159 @@
 //! `embed`, `generate` and `classify`: each writes a command line for `run`, shows it, and runs
-//! exactly that.
+//! exactly that. Then it counts the items that failed or were cut.
+
+mod answers;
+mod items;
+mod tally;
+
+pub use items::lines_of;
 
 use super::run::{self, Plan, row};
+use crate::activity::Activity;
 use crate::cli::{Infer, Run, RunOptions};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
-use crate::sources::{self, BUILTIN, Source};
+use crate::sources::{self, BUILTIN};
+use crate::terminal::one_line;
 use crate::{job_files, output, quantity};
+use answers::Flaws;
 use clap::FromArgMatches;
-use futures::StreamExt;
-use pocketmesh_api::{Model, ModelKind, Split, model::MODEL_PATH};
-use pocketmesh_types::text::quoted;
-use serde_json::{Map, Value};
+use items::{Items, Reading};
+use pocketmesh_api::result::GET_STDOUT;
+use pocketmesh_api::{Model, ModelKind, ResultScope, Split, model::MODEL_PATH};
+use pocketmesh_types::{JobId, text::quoted};
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Write};
+use std::io::{self, BufReader, BufWriter, IsTerminal};
 use std::path::{Path, PathBuf};
 
 /// Runs a model of this kind on an input.
 pub async fn run(context: &Context, kind: ModelKind, args: Infer) -> Outcome {
     let sources = sources::inputs(&args.input)?;
+    let client = context.client();
     let name = args.model.unwrap_or_default();
-    let model = context.client().model(&name, Some(kind)).await?;
-    let items = match kind {
-        ModelKind::Embed | ModelKind::Generate => count_lines(&sources).await?,
-        ModelKind::Classify => sources.len() as u64,
-    };
-    let words = run_words(&model, items, &args.input, &args.options, &args.args);
-    let matches = job_files::parser()
-        .try_get_matches_from(&words)
-        .map_err(Error::usage)?;
-    let run = Run::from_arg_matches(&matches).map_err(Error::usage)?;
-    if run.submitting.dry_run {
-        return run::print_job_file(&matches, &Plan::check(&run)?);
-    }
-    let is_binary = kind == ModelKind::Embed && run.args.is_empty();
-    let is_printed =
-        run.output.is_none() && !run.submitting.detach && !run.submitting.id_only && !context.json;
+    let model = client.model(&name, Some(kind)).await?;
+    let options = &args.options;
+    let is_dry = options.has("--dry-run");
+    let is_detached = options.has("--detach") || options.has("--id-only");
+    let is_binary = kind == ModelKind::Embed && args.args.is_empty();
+    let is_printed = !(options.has("--output") || is_detached || is_dry || context.json);
     if is_binary && is_printed && io::stdout().is_terminal() {
         return Err(Error::usage(
             "vectors are binary: name a folder for them with -o",
         ));
     }
+    let items = if kind == ModelKind::Classify {
+        Items::pictures(sources, args.input)
+    } else {
+        let activity = Activity::new(context, &args.input);
+        activity.show("reading the input");
+        let reading = Reading {
+            client: &client,
+            model: &model,
+            measures: is_binary,
+            is_dry,
+        };
+        Items::lines(sources, args.input, reading).await?
+    };
+    let words = run_words(&model, items.count, &items.input, options, &args.args);
+    let matches = job_files::parser()
+        .try_get_matches_from(&words)
+        .map_err(Error::usage)?;
+    let run = Run::from_arg_matches(&matches).map_err(Error::usage)?;
+    if is_dry {
+        return run::print_job_file(&matches, &Plan::check(&run)?);
+    }
     show_run(context, "", &words);
     let folder = run.output.clone();
-    let exit = run::run(context, run).await?;
-    // After a failed task, outputs and items no longer pair up by their order.
-    let Some(folder) = folder.filter(|_| exit == Exit::Complete) else {
-        return Ok(exit);
+    let mut job = None;
+    let exit = run::run_and_tell(context, run, |id| job = Some(id)).await?;
+    let is_complete = exit == Exit::Complete;
+    let blank_lines = items.blank_lines;
+    let flaws = match job {
+        Some(job) if !is_binary && !is_detached => {
+            let items = is_complete.then_some(&items);
+            read_answers(context, kind, job, folder.as_deref(), items).await?
+        }
+        _ => Flaws {
+            cut: items.cut,
+            ..Flaws::default()
+        },
     };
-    let stdout = folder.join("stdout");
-    if is_binary {
+    if let Some(folder) = folder.filter(|_| is_binary && is_complete) {
+        let stdout = folder.join("stdout");
         let width = model.description.dimensions;
         let code = format!("numpy.fromfile({stdout:?}, \"<f4\").reshape(-1, {width})");
         context.note(row("load", code));
-        return Ok(exit);
     }
-    let pictures = if kind == ModelKind::Classify {
-        &sources[..]
+    if blank_lines > 0 {
+        let lines = quantity::count(blank_lines, "blank line");
+        context.note(row("skipped", format!("{lines}, without an answer")));
+    }
+    show_flaws(context, &model, &flaws);
+    let is_flawed = flaws.failed.count > 0 || flaws.cut.count > 0;
+    // The exit code of a detached command says only that the job was submitted.
+    Ok(if is_flawed && !is_detached {
+        Exit::Partial
     } else {
-        &[]
-    };
-    let answers = folder.join("answers.jsonl");
-    let shown = answers.display();
-    let errors = write_answers(&stdout, pictures, &answers)
-        .map_err(|error| Error::failed(format!("cannot write {shown}: {error}")))?;
-    context.note(row("answers", format!("in {shown}")));
-    if errors == 0 {
-        return Ok(exit);
-    }
-    let items = quantity::count(errors, "item");
-    context.note(format!(
-        "partial: {items} failed: look for \"error\" in {shown}"
-    ));
-    Ok(Exit::Partial)
+        exit
+    })
 }
 
-/// Writes one line for each item: without the tokens that only auditors need, and with the name of
-/// its picture, which no task knows. Returns how many items have an error.
-fn write_answers(stdout: &Path, pictures: &[Source], to: &Path) -> io::Result<u64> {
-    let mut file = BufWriter::new(File::create_new(to)?);
-    let mut pictures = pictures.iter();
-    let mut errors = 0;
-    for line in BufReader::new(File::open(stdout)?).lines() {
-        let mut answer: Map<String, Value> = serde_json::from_str(&line?)?;
-        if answer.contains_key("token") {
-            continue;
+/// Reads a job's answers. If they pair up with `items`, a `folder` gets them as `answers.jsonl`.
+async fn read_answers(
+    context: &Context,
+    kind: ModelKind,
+    job: JobId,
+    folder: Option<&Path>,
+    items: Option<&Items>,
+) -> Result<Flaws, Error> {
+    let has_pictures = kind == ModelKind::Classify;
+    let unreadable = |error| Error::failed(format!("cannot count the failed items: {error}"));
+    let stdout = match folder {
+        Some(folder) => File::open(folder.join("stdout")).map_err(unreadable)?,
+        None => {
+            let id = job.to_string();
+            let client = context.client();
+            let chunks = client.call(GET_STDOUT, (id.as_str(), ResultScope::Final));
+            items::spool(chunks.await?).await?
         }
-        if let Some(picture) = pictures.next() {
-            answer.insert("file".into(), picture.shown().into());
-        }
-        errors += u64::from(answer.contains_key("error"));
-        writeln!(file, "{}", Value::Object(answer))?;
+    };
+    let stdout = BufReader::new(stdout);
+    let Some(folder) = folder.filter(|_| items.is_some()) else {
+        return answers::read(stdout, items, has_pictures, io::sink()).map_err(unreadable);
+    };
+    let path = folder.join("answers.jsonl");
+    let shown = one_line(&path.to_string_lossy());
+    let flaws = File::create_new(&path)
+        .and_then(|file| answers::read(stdout, items, has_pictures, BufWriter::new(file)))
+        .map_err(|error| Error::failed(format!("cannot write {shown}: {error}")))?;
+    context.note(row("answers", format!("in {shown}")));
+    Ok(flaws)
+}
+
+/// Ends with the counts. What explains an exit code is an error, so `--quiet` does not hide it.
+fn show_flaws(context: &Context, model: &Model, flaws: &Flaws) {
+    if flaws.unfinished > 0 {
+        let answers = quantity::count(flaws.unfinished, "answer");
+        let text = format!("{answers} cut by `max_tokens` or the context");
+        context.note(row("length", text));
     }
-    file.flush()?;
-    Ok(errors)
+    for line in flaws.cut.named.iter().chain(&flaws.failed.named) {
+        output::note(format!("  {line}"));
+    }
+    if flaws.cut.count > 0 {
+        let texts = quantity::count(flaws.cut.count, "text");
+        output::note(format!(
+            "partial: {texts} cut to the model's {} tokens: divide long texts into several lines",
+            model.description.context
+        ));
+    }
+    if flaws.failed.count > 0 {
+        let items = quantity::count(flaws.failed.count, "item");
+        output::note(format!(
+            "partial: {items} failed: look for \"error\" in the answers"
+        ));
+    }
 }
 
 /// The arguments with which `run` submits [`Model::job`], changed by the person's `options`.
@@ -150,17 +209,4 @@ pub fn show_run(context: &Context, pipe: &str, words: &[OsString]) {
         // Other notes are folded, and a folded command cannot be pasted.
         output::foreign_note(row("same as", line).as_bytes());
     }
-}
-
-/// Counts the lines of those sources that can be read twice.
-async fn count_lines(sources: &[Source]) -> Result<u64, Error> {
-    let mut lines = 0;
-    for source in sources.iter().filter(|source| source.len().is_some()) {
-        let mut chunks = source.open().await?;
-        while let Some(chunk) = chunks.next().await {
-            let chunk = chunk.map_err(|error| source.cannot_read(&error))?;
-            lines += memchr::memchr_iter(b'\n', &chunk).count() as u64;
-        }
-    }
-    Ok(lines)
 }

@@ -41,6 +41,11 @@ const STREAM_AFTER: Duration = Duration::from_millis(50);
 
 /// Submits the job; unless told to detach, waits for it and fetches its result.
 pub async fn run(context: &Context, args: Run) -> Outcome {
+    run_and_tell(context, args, |_| ()).await
+}
+
+/// The same, but calls `tell` with the job once it is submitted.
+pub async fn run_and_tell(context: &Context, args: Run, tell: impl FnOnce(JobId)) -> Outcome {
     let activity = Activity::new(context, &args.input);
     activity.show("reading the program and its input");
     let plan = Plan::check(&args)?;
@@ -84,6 +89,7 @@ pub async fn run(context: &Context, args: Run) -> Outcome {
         };
         drop(activity);
         let (submitted, running) = submit(context, &plan, request).await?;
+        tell(submitted.id);
         Ok((submitted, Some(running)))
     };
     launch(context, submitting, then).await

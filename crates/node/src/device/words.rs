@@ -1,7 +1,7 @@
 //! The rules and their verdict, in words that the owner of a phone knows.
 
 use pocketmesh_api::{Finding, RuleCheck};
-use pocketmesh_device::{Idle, Readings, Reason, Rules, State, Verdict};
+use pocketmesh_device::{Idle, Readings, Reason, Rules, State, TimeOfDay, Verdict};
 use pocketmesh_types::{UnixTime, size::Size, text::span};
 
 /// Explains why the device accepts no work, if that is so. `mode_ends` is the end of a temporary
@@ -178,8 +178,8 @@ impl Checks {
             let now = format!("{:02}:{:02}{zone}", minutes / 60 % 24, minutes % 60);
             let mut rule = match (rules.start_hour, rules.end_hour) {
                 (start, end) if start == end => "at any hour".into(),
-                (24, 0) => "at no hour".into(),
-                (start, end) => format!("only from {start:02}:00 to {end:02}:00"),
+                (TimeOfDay::END, TimeOfDay::START) => "at no hour".into(),
+                (start, end) => format!("only from {start} to {end}"),
             };
             if !rules.day_prefs.is_empty() {
                 rule += ", except on the days in `day_prefs`";

@@ -10,6 +10,7 @@ use pocketmesh_protocol::{
     Terms,
     admission::{Admission, List},
 };
+use pocketmesh_text::{Limit, expand_home};
 use pocketmesh_types::{PerGib, Price, limits, text::excerpt};
 use serde::Deserialize;
 use std::num::NonZeroUsize;
@@ -20,8 +21,12 @@ use toml_edit::{DocumentMut, Item, Value};
 
 /// The commented default configuration.
 const TEMPLATE: &str = include_str!("config.toml");
-/// The largest configuration that is read.
-pub(super) const FILE_BYTES_MAX: u64 = 1 << 20;
+/// The largest configuration that is read or written.
+pub(super) const FILE: Limit = Limit {
+    bytes: 1 << 20,
+    of: "the settings",
+    remedy: "remove comments, or shorten the lists",
+};
 /// The most addresses in one list. Each start dials all of them.
 const ADDRESSES_MAX: usize = 64;
 /// The network that is used when none is named.
@@ -343,7 +348,7 @@ impl Config {
 
     /// Reads and checks a configuration.
     pub(super) fn parse(text: &str) -> Result<Self, ConfigError> {
-        let config: Self = toml::from_str(text).map_err(|error| {
+        let mut config: Self = toml::from_str(text).map_err(|error| {
             let line = error.span().map_or(1, |span| {
                 text[..span.start.min(text.len())].matches('\n').count() + 1
             });
@@ -352,6 +357,7 @@ impl Config {
                 message: error.message().lines().collect::<Vec<_>>().join("; "),
             }
         })?;
+        config.rules.sysroot = expand_home(&config.rules.sysroot);
         config.check()?;
         Ok(config)
     }

@@ -23,6 +23,8 @@ pub enum EditError {
     /// A setting cannot have this value.
     #[error("{0}")]
     Value(String),
+    #[error("{} would become larger than {}", .0.display(), config::FILE)]
+    TooLarge(PathBuf),
     /// The configuration is invalid, or would become so.
     #[error(transparent)]
     Open(#[from] OpenError),
@@ -53,8 +55,7 @@ impl Home {
         let text = manual::changed(&self.valid_config()?, key, value)?;
         let mut home = self.clone();
         home.load_config(&text)?;
-        let path = self.config_path();
-        atomic_file::edit(&path, text.as_bytes()).map_err(|error| EditError::Io(path, error))?;
+        self.save_config(&text)?;
         *self = home;
         Ok(())
     }
@@ -97,12 +98,20 @@ impl Home {
     }
 
     fn save_bootstrap(&mut self, addresses: &[String]) -> Result<(), EditError> {
-        let path = self.config_path();
         let text = config::with_bootstrap(&self.config_text()?, addresses)
-            .map_err(|error| OpenError::Config(path.clone(), error))?;
-        atomic_file::edit(&path, text.as_bytes()).map_err(|error| EditError::Io(path, error))?;
+            .map_err(|error| OpenError::Config(self.config_path(), error))?;
+        self.save_config(&text)?;
         self.config.bootstrap = addresses.to_vec();
         Ok(())
+    }
+
+    /// Never writes a file that would be refused at the next start.
+    fn save_config(&self, text: &str) -> Result<(), EditError> {
+        let path = self.config_path();
+        if text.len() as u64 > config::FILE.bytes {
+            return Err(EditError::TooLarge(path));
+        }
+        atomic_file::edit(&path, text.as_bytes()).map_err(|error| EditError::Io(path, error))
     }
 
     /// Reads the file. Checking it first keeps an older mistake from being blamed on a change.

@@ -11,8 +11,9 @@ use std::path::Path;
 use zeroize::Zeroizing;
 
 const LABEL: &str = "pocketmesh-secret-key-1";
-/// More than the longest line. A buffer of this size never moves, so it leaves no copy behind.
-const LINE_BYTES_MAX: usize = 512;
+/// More than the longest line, even in UTF-16. A buffer of this size never moves, so it leaves no
+/// copy behind.
+const LINE_BYTES_MAX: usize = 1024;
 
 /// Writes an identity to a new file that only its owner can read.
 pub(super) fn write(path: &Path, network: &str, seed: &Seed) -> Result<(), KeyError> {
@@ -29,12 +30,15 @@ pub(super) fn read(path: &Path) -> Result<(String, Seed), KeyError> {
     File::open(path)
         .and_then(|file| file.take(LINE_BYTES_MAX as u64).read_to_end(&mut line))
         .map_err(|error| KeyError::Io(path.into(), error))?;
-    let (network, seed) = parse(&line).ok_or_else(|| KeyError::NotExported(path.into()))?;
+    let is_whole = line.len() < LINE_BYTES_MAX;
+    let text = pocketmesh_text::clean(&line).map(Zeroizing::new);
+    let text = text.ok().filter(|_| is_whole).unwrap_or_default();
+    let (network, seed) = parse(&text).ok_or_else(|| KeyError::NotExported(path.into()))?;
     Ok((network.into(), seed))
 }
 
-fn parse(line: &[u8]) -> Option<(&str, Seed)> {
-    let words: Vec<_> = str::from_utf8(line).ok()?.split_whitespace().collect();
+fn parse(line: &str) -> Option<(&str, Seed)> {
+    let words: Vec<_> = line.split_whitespace().collect();
     let [LABEL, network, peer, secret] = words[..] else {
         return None;
     };

@@ -1,9 +1,9 @@
 //! Tells whether a folder is a peer's, is complete, and can be opened by this release.
 
-use super::{Config, ConfigError, KeyError, config::FILE_BYTES_MAX, word};
+use super::{Config, ConfigError, KeyError, config, word};
+use pocketmesh_text::Problem;
 use pocketmesh_types::text::excerpt;
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
 pub(super) const KEY: &str = "identity.key";
@@ -72,6 +72,9 @@ pub enum OpenError {
         error = .1
     )]
     Config(PathBuf, #[source] ConfigError),
+    /// A file is too large, or is no text.
+    #[error(transparent)]
+    Text(pocketmesh_text::Error),
     #[error(transparent)]
     Key(#[from] KeyError),
     #[error("failed to read {path}: {error}", path = .0.display(), error = .1)]
@@ -148,9 +151,10 @@ impl Folder<'_> {
 
     pub(super) fn read(self, name: &str) -> Result<String, OpenError> {
         let path = self.0.join(name);
-        File::open(&path)
-            .and_then(|file| io::read_to_string(file.take(FILE_BYTES_MAX)))
-            .map_err(|error| OpenError::Io(path, error))
+        pocketmesh_text::read_file(&path, config::FILE).map_err(|error| match error.problem {
+            Problem::Io(error) => OpenError::Io(path, error),
+            _ => OpenError::Text(error),
+        })
     }
 }
 

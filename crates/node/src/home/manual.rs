@@ -4,6 +4,7 @@
 use super::EditError;
 use super::config::{Config, ConfigError, DEFAULT_NETWORK};
 use pocketmesh_api::Setting;
+use pocketmesh_device::TimeOfDay;
 use std::sync::LazyLock;
 use toml_edit::{Document, DocumentMut, Item, TableLike, Value};
 
@@ -51,7 +52,9 @@ pub(super) fn changed(
     match Config::parse(&text) {
         Ok(_) => Ok(text),
         // These messages name the choices. Others speak of Rust's types.
-        Err(ConfigError::Syntax { message, .. }) if entry.example.is_str() => {
+        Err(ConfigError::Syntax { message, .. })
+            if entry.example.is_str() || message == TimeOfDay::ADVICE =>
+        {
             Err(EditError::Value(format!("{key}: {message:.200}")))
         }
         Err(ConfigError::Syntax { .. }) => Err(invalid()),
@@ -83,6 +86,8 @@ impl Entry {
     /// Reads a value that a person has typed. A wrong one fails the check of the whole file.
     fn parse(&self, typed: &str) -> Item {
         match typed.trim().parse::<Value>() {
+            // In quotes, 22:30 is valid in every version of TOML.
+            Ok(Value::Datetime(_)) => typed.into(),
             Ok(value) if value.is_str() || !self.example.is_str() => value.into(),
             _ => typed.into(),
         }

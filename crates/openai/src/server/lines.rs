@@ -48,10 +48,12 @@ pub(super) struct Requests {
 impl Requests {
     /// Fails at the first line that is wrong, and names it.
     pub fn parse(file: &[u8], endpoint: Endpoint) -> Answer<Self> {
+        let text = pocketmesh_text::clean(file)
+            .map_err(|fault| invalid(format!("cannot read the input file: {fault}")))?;
         let mut requests = Self::default();
-        for (number, line) in (1..).zip(file.split(|&byte| byte == b'\n')) {
-            if !line.trim_ascii().is_empty() {
-                let added = requests.add(line, endpoint);
+        for (number, line) in (1..).zip(text.lines()) {
+            if !line.trim().is_empty() {
+                let added = requests.add(line.as_bytes(), endpoint);
                 added.map_err(|failure| invalid(format!("line {number}: {failure}")))?;
             }
         }

@@ -1,0 +1,242 @@
+//! The items of a model's job, and where each came from. A line of text is checked and cleaned
+//! here, because a task would take any bytes for a text.
+
+use super::tally::Tally;
+use crate::exit::Error;
+use crate::inputs::InputArgs;
+use crate::sources::{self, Source};
+use futures::{StreamExt, stream};
+use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
+use pocketmesh_api::{Chunks, Client, Model, Split};
+use pocketmesh_models::embed;
+use pocketmesh_nn::{bert::Bert, gguf::Gguf};
+use pocketmesh_text::{Item, Limit};
+use pocketmesh_types::limits::TASKS_PER_JOB_MAX;
+use std::fs::File;
+use std::io::{self, BufReader, Read, Seek, Write};
+use std::path::PathBuf;
+
+/// A task has as much memory for its input and output.
+const LINE: Limit = Limit {
+    bytes: 16 << 20,
+    of: "a text or a prompt",
+    remedy: "give each one a line of its own, and shorten it",
+};
+/// Clean text is measured and uploaded in pieces of about this size. *Guess*.
+const PIECE_BYTES: usize = 32 << 20;
+
+/// The pictures of a job, or its lines that are not blank.
+pub struct Items {
+    sources: Vec<Source>,
+    /// Empty for pictures, which are one item for each source.
+    stretches: Vec<Stretch>,
+    pub count: u64,
+    /// The values of `-i` with which `run` gets exactly these items.
+    pub input: Vec<PathBuf>,
+    /// The blank lines before an item of their source, after which lines and answers differ.
+    pub blank_lines: u64,
+    /// The texts of which the model reads only the beginning, if they were measured.
+    pub cut: Tally,
+}
+
+/// The start of items that stand on consecutive lines of one source.
+struct Stretch {
+    item: u64,
+    source: usize,
+    line: u64,
+}
+
+/// What is done with the lines of a job.
+#[derive(Clone, Copy)]
+pub struct Reading<'a> {
+    pub client: &'a Client,
+    pub model: &'a Model,
+    /// Whether to find the texts that the model cuts. A row of floats cannot say so.
+    pub measures: bool,
+    /// If so, pipes stay unread and nothing is uploaded.
+    pub is_dry: bool,
+}
+
+impl Items {
+    /// One item for each of the `sources`, which `input` names.
+    pub fn pictures(sources: Vec<Source>, input: Vec<PathBuf>) -> Self {
+        Self {
+            count: sources.len() as u64,
+            sources,
+            stretches: Vec::new(),
+            input,
+            blank_lines: 0,
+            cut: Tally::default(),
+        }
+    }
+
+    /// Reads the lines of the `sources`. Unless all are clean files, it uploads their clean text.
+    pub async fn lines(
+        sources: Vec<Source>,
+        input: Vec<PathBuf>,
+        reading: Reading<'_>,
+    ) -> Result<Self, Error> {
+        let uploads = !reading.is_dry && !sources.iter().all(is_clean_file);
+        let mut items = Self {
+            count: 0,
+            ..Self::pictures(sources.clone(), input)
+        };
+        if uploads {
+            // `run` will see only blobs.
+            let inputs = InputArgs::new(&std::mem::take(&mut items.input))?;
+            inputs.find(&[], u64::MAX)?.refuse_data_folders()?;
+        }
+        let mut piece = String::new();
+        for (index, source) in sources.iter().enumerate() {
+            if reading.is_dry && source.len().is_none() {
+                continue;
+            }
+            let mut last_line = 0;
+            for item in lines_of(source, open(reading.client, source).await?) {
+                let Item { line, text } = item.map_err(Error::usage)?;
+                items.add(index, line, last_line);
+                last_line = line;
+                piece.extend([text.as_str(), "\n"]);
+                if piece.len() >= PIECE_BYTES {
+                    let piece = std::mem::take(&mut piece);
+                    items.take(piece, reading, uploads).await?;
+                }
+            }
+        }
+        if items.count == 0 && !reading.is_dry {
+            return Err(sources::empty());
+        }
+        items.take(piece, reading, uploads).await?;
+        Ok(items)
+    }
+
+    /// Names an item for people: its picture, or `FILE:LINE`.
+    pub fn place(&self, item: u64) -> Option<String> {
+        let begun = self.stretches.partition_point(|next| next.item <= item);
+        let Some(stretch) = self.stretches[..begun].last() else {
+            return self.sources.get(item as usize).map(Source::shown);
+        };
+        let line = stretch.line + (item - stretch.item);
+        Some(format!("{}:{line}", name(&self.sources[stretch.source])))
+    }
+
+    fn add(&mut self, source: usize, line: u64, last_line: u64) {
+        let blank_lines = line - last_line - 1;
+        if last_line == 0 || blank_lines > 0 {
+            let item = self.count;
+            self.stretches.push(Stretch { item, source, line });
+        }
+        self.blank_lines += blank_lines;
+        self.count += 1;
+    }
+
+    /// Takes the clean text of the newest items.
+    async fn take(
+        &mut self,
+        piece: String,
+        reading: Reading<'_>,
+        uploads: bool,
+    ) -> Result<(), Error> {
+        if let Split::Lines(lines) = reading.model.split(self.count)
+            && let max = lines * u64::from(TASKS_PER_JOB_MAX)
+            && self.count > max
+        {
+            return Err(Error::usage(format!(
+                "the input has more than {max} lines, the limit for one job: divide it among \
+                 several"
+            )));
+        }
+        if reading.measures && !reading.is_dry {
+            self.find_cut(&piece, reading).await?;
+        }
+        if uploads && !piece.is_empty() {
+            let chunks = stream::iter([Ok(piece.into())]).boxed();
+            let blob = reading.client.call(PUT_BLOB, chunks).await?;
+            self.input.push(blob.id.to_string().into());
+        }
+        Ok(())
+    }
+
+    /// Runs the tokenizer of the tasks, but fetches it only if a text may be too long.
+    async fn find_cut(&mut self, piece: &str, reading: Reading<'_>) -> Result<(), Error> {
+        // A token has at least one byte, and two more tokens enclose the text.
+        let may_be_cut = |text: &str| text.len() + 2 > reading.model.description.context as usize;
+        if !piece.lines().any(may_be_cut) {
+            return Ok(());
+        }
+        let mut bytes = Vec::new();
+        let mut file = spool(reading.client.call(GET_BLOB, reading.model.blob).await?).await?;
+        file.read_to_end(&mut bytes).map_err(Error::failed)?;
+        let file = Gguf::parse(&bytes).map_err(Error::failed)?;
+        let model = Bert::load(&file).map_err(Error::failed)?;
+        let first = self.count - piece.lines().count() as u64;
+        for (item, text) in (first..).zip(piece.lines()) {
+            if may_be_cut(text) && embed::tokenize(&model, text).is_truncated {
+                let place = self.place(item);
+                self.cut.add(place, "cut");
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The lines of a source that are not blank.
+pub fn lines_of<R: Read>(source: &Source, bytes: R) -> pocketmesh_text::Items<R> {
+    pocketmesh_text::Items::new(name(source), bytes, LINE)
+}
+
+fn name(source: &Source) -> String {
+    match source {
+        Source::Stdin => "standard input".into(),
+        _ => source.shown(),
+    }
+}
+
+async fn open(client: &Client, source: &Source) -> Result<Box<dyn Read + Send>, Error> {
+    Ok(match source {
+        Source::Stdin => Box::new(io::stdin()),
+        Source::File(path) => {
+            Box::new(File::open(path).map_err(|error| source.cannot_read(&error))?)
+        }
+        Source::Blob(blob) => Box::new(spool(client.call(GET_BLOB, *blob).await?).await?),
+    })
+}
+
+/// Whether the lines that a task would see are the items already, so that the job can name the
+/// file. `false` after an error too, which the next reading reports.
+fn is_clean_file(source: &Source) -> bool {
+    let Source::File(path) = source else {
+        return false;
+    };
+    let compare = || {
+        let mut stored = BufReader::new(File::open(path)?);
+        for item in lines_of(source, File::open(path)?) {
+            let text = item.map_err(io::Error::other)?.text;
+            let mut line = Vec::new();
+            let mut next = (&mut stored).take(text.len() as u64 + 1);
+            next.read_to_end(&mut line)?;
+            if line.strip_suffix(b"\n").unwrap_or(&line) != text.as_bytes() {
+                return Ok(false);
+            }
+        }
+        io::Result::Ok(stored.read(&mut [0])? == 0)
+    };
+    source.len().is_some() && compare().unwrap_or(false)
+}
+
+/// Writes a download to a file without a name, which is ready to be read.
+pub async fn spool(mut chunks: Chunks) -> Result<File, Error> {
+    let write = async {
+        let mut file = tempfile::tempfile()?;
+        while let Some(chunk) = chunks.next().await {
+            file.write_all(&chunk?)?;
+        }
+        file.rewind()?;
+        io::Result::Ok(file)
+    };
+    write.await.map_err(|error| {
+        Error::failed(format!(
+            "cannot copy from the daemon to a temporary file: {error}; TMPDIR names the folder"
+        ))
+    })
+}

@@ -1,0 +1,140 @@
+//! Texts, prompts, pictures and batches: every saved form gives the same answers, and an item
+//! without a whole answer is counted. specs/guides/text.md.
+
+use super::saved_text::forms;
+use crate::lone::LoneDaemon;
+use crate::program::{Ended, Place, assert_contains, text_of, typed};
+use pocketmesh_models::made;
+use serde_json::{Value, json};
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::process::Output;
+
+fn with_model(name: &str, model: &[u8]) -> (LoneDaemon, Place) {
+    let place = Place::new();
+    let daemon = LoneDaemon::start(&place);
+    place.ok(&["model", "add", &place.file(name, model)]);
+    (daemon, place)
+}
+
+/// Runs a command line with `bytes` as the file `in`, which is also its standard input.
+fn run(place: &Place, line: &str, bytes: impl AsRef<[u8]>) -> Output {
+    let input = File::open(place.file("in", bytes)).unwrap();
+    let mut command = place.command(&typed(line, &[]));
+    command.stdin(input).output().unwrap()
+}
+
+#[track_caller]
+fn assert_partial(output: &Output, named: &str, counted: &str) {
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(3), "{said}");
+    assert_contains(&said, named);
+    assert_contains(said.lines().last().unwrap(), counted);
+}
+
+#[test]
+fn texts_give_the_same_vectors_in_every_form_and_cut_ones_are_counted() {
+    let (_daemon, place) = with_model("bert.gguf", &made::bert(1));
+    let texts = "a café\nby the river\n";
+    let right = run(&place, "embed -i in", texts).stdout;
+    assert_eq!(right.len(), 2 * 128 * 4);
+    for form in forms(texts) {
+        for line in ["embed -i in", "embed -i -"] {
+            let output = run(&place, line, &form);
+            assert!(output.status.success(), "{output:?}");
+            assert!(output.stdout == right, "{line}: {form:?}");
+        }
+    }
+    let ansi = Ended::from(run(&place, "embed -i in", b"tea\ncaf\xe9\n"));
+    ansi.fails(2, &["read in: line 2 is not UTF-8", "iconv"]);
+    Ended::from(run(&place, "embed -i in", "\r\n \n")).fails(2, &["empty"]);
+    place.file("home/notes", "private\r\n");
+    place.refuses("embed -i home/notes", &["private data folder"]);
+
+    // Two tokens enclose the text, so 510 of them fill the context.
+    let long = format!("{}\n\n{}\n", "a ".repeat(510), "a ".repeat(511));
+    let printed = run(&place, "-q embed -i in", &long);
+    assert_partial(&printed, "in:3: cut", "1 text cut");
+    assert_eq!(printed.stdout.len(), right.len());
+    let long = format!("\"{}\"\nno string\n", "a ".repeat(511));
+    let written = run(&place, "embed -i in -o out -- --json", long);
+    assert_partial(&written, "1 text cut", "1 item failed");
+}
+
+#[test]
+fn prompts_give_the_same_answers_in_every_form_and_failed_ones_are_counted() {
+    let (_daemon, place) = with_model("llama.gguf", &made::llama(1));
+    let prompts = "{\"prompt\":\"café\"}\n{\"prompt\":\"two\"}\n";
+    for (line, text) in [
+        ("generate -i in -- {\"max_tokens\":2}", prompts),
+        ("chat --max-tokens 2", "café\ntwo\n"),
+    ] {
+        let right = Ended::from(run(&place, line, text));
+        for form in forms(text) {
+            let ended = Ended::from(run(&place, line, form));
+            assert_eq!(ended.succeeds(), right.succeeds());
+        }
+    }
+    let wrong = "{\"prompt\":\"one\",\"max_tokens\":1}\n\n{\"question\":\"two\"}\n";
+    for flags in ["", " -o out", " --json", " -q"] {
+        let output = run(&place, &format!("generate -i in{flags}"), wrong);
+        assert_partial(&output, "in:3: the request is invalid", "1 item failed");
+    }
+}
+
+#[test]
+fn a_file_that_is_no_picture_is_named() {
+    let (_daemon, place) = with_model("resnet.onnx", &made::resnet(1));
+    let mut picture = Vec::new();
+    let encoder = png::Encoder::new(&mut picture, 40, 40).write_header();
+    encoder.unwrap().write_image_data(&[7; 1600]).unwrap();
+    fs::create_dir(place.path("all")).unwrap();
+    place.file("all/a.png", "");
+    place.file("all/b.png", picture);
+    place.file("all/notes.txt", "no picture");
+    for line in ["classify -i all", "classify -i all -o out"] {
+        assert_partial(&run(&place, line, ""), "all/notes.txt: ", "2 items failed");
+    }
+    let answers = fs::read_to_string(place.path("out/answers.jsonl")).unwrap();
+    let second: Value = answers.lines().nth(1).unwrap().parse().unwrap();
+    assert!(second["file"] == "all/b.png" && second["classes"].is_array());
+}
+
+fn post(place: &Place, path: &str, kind: &str, body: &[u8]) -> Value {
+    let read = |name| fs::read_to_string(place.home().join(name)).unwrap();
+    let host = read("api.url").trim().replace("http://", "");
+    let head = format!(
+        "POST {path} HTTP/1.1\r\nHost: {host}\r\nAuthorization: Bearer {}\r\nConnection: close\r\n\
+         Content-Type: {kind}\r\nContent-Length: {}\r\n\r\n",
+        read("api.token").trim(),
+        body.len()
+    );
+    let mut stream = TcpStream::connect(host).unwrap();
+    stream.write_all(&[head.as_bytes(), body].concat()).unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response.split_once("\r\n\r\n").unwrap().1.parse().unwrap()
+}
+
+#[test]
+fn a_batch_file_is_read_in_every_form() {
+    let (_daemon, place) = with_model("bert.gguf", &made::bert(1));
+    let url = "/v1/embeddings";
+    let start = |file: &[u8]| {
+        let head = "--B\r\nContent-Disposition: form-data; name=purpose\r\n\r\nbatch\r\n\
+                    --B\r\nContent-Disposition: form-data; name=file\r\n\r\n";
+        let form = [head.as_bytes(), file, b"\r\n--B--"].concat();
+        let kind = "multipart/form-data; boundary=B";
+        let id = text_of(&post(&place, "/v1/files", kind, &form)["id"]);
+        let batch = json!({ "input_file_id": id, "endpoint": url, "completion_window": "24h" });
+        let batch = batch.to_string();
+        post(&place, "/v1/batches", "application/json", batch.as_bytes())
+    };
+    let line = |id| json!({ "custom_id": id, "url": url, "body": {"model": "bert", "input": "é"} });
+    for form in forms(&format!("{}\n{}\n", line("a"), line("b"))) {
+        let batch = start(&form);
+        assert_eq!(batch["request_counts"]["total"], 2, "{batch}");
+    }
+    assert_contains(&start(b"\n\"caf\xe9\"").to_string(), "line 2 is not UTF-8");
+}

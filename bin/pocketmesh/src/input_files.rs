@@ -5,14 +5,21 @@ mod upload;
 mod walk;
 
 use crate::exit::Error;
-use crate::sources;
+use crate::{sources, whole_file};
 use pocketmesh_node::home::Size;
+use pocketmesh_text::Limit;
 use pocketmesh_types::limits::BLOB_BYTES_MAX;
 use pocketmesh_types::tree::{self, Tree, TreeError};
 use pocketmesh_types::{BlobId, Output};
 use std::ffi::OsStr;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
+
+const FILE: Limit = Limit {
+    bytes: BLOB_BYTES_MAX,
+    of: "a file under /in",
+    remedy: "cut it into several files",
+};
 
 /// One `SRC:DST` of `-i`: a file or folder, and its place under `/in`.
 #[derive(Debug, PartialEq, Eq)]
@@ -132,13 +139,9 @@ impl InputFile {
         if let Some(blob) = blob_of(&self.path) {
             return Err(sources::needs_daemon(blob));
         }
-        let mut bytes = Vec::new();
-        let read = std::fs::File::open(&self.path)
-            .and_then(|file| file.take(BLOB_BYTES_MAX + 1).read_to_end(&mut bytes));
-        let len = read.map_err(|error| cannot_read(&self.path, &error))? as u64;
+        let bytes = whole_file::read("the input", &self.path, FILE)?;
         match self.len {
-            Some(expected) if len != expected => Err(changed(&self.path)),
-            None if len > BLOB_BYTES_MAX => Err(too_large(&self.path)),
+            Some(expected) if bytes.len() as u64 != expected => Err(changed(&self.path)),
             _ => Ok(bytes),
         }
     }
@@ -169,14 +172,6 @@ fn blob_of(source: &Path) -> Option<BlobId> {
 
 fn cannot_read(path: &Path, error: &io::Error) -> Error {
     Error::unreadable("the input", path, error)
-}
-
-fn too_large(path: &Path) -> Error {
-    Error::usage(format!(
-        "the input {} is larger than {} MiB: cut it into several files",
-        path.display(),
-        BLOB_BYTES_MAX >> 20
-    ))
 }
 
 fn changed(path: &Path) -> Error {

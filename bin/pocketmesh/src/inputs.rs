@@ -3,8 +3,9 @@
 
 use crate::exit::Error;
 use crate::input_files::{InputFiles, Placement};
-use crate::sources::{self, Source};
+use crate::sources::{self, Source, pattern};
 use pocketmesh_node::Home;
+use pocketmesh_text::expand_home;
 use pocketmesh_types::{Placeholder, placeholder, tree};
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -33,13 +34,14 @@ pub struct Inputs {
 }
 
 impl InputArgs {
-    /// Distinguishes `SRC` from `SRC:DST`. The last colon separates the two, unless a file with the
-    /// whole name exists. A colon after a backslash belongs to a name.
+    /// Distinguishes `SRC` from `SRC:DST`. The last colon separates the two, unless the whole
+    /// value names or matches a file. A colon after a backslash belongs to a name.
     pub fn new(values: &[PathBuf]) -> Result<Self, Error> {
         let mut args = Self::default();
         for value in values {
             sources::require_local(value)?;
-            if value.exists() {
+            let value = &expand_home(value);
+            if value.exists() || is_pattern_with_colon(value) {
                 args.streams.push(value.clone());
                 continue;
             }
@@ -60,11 +62,14 @@ impl InputArgs {
 
     /// Whether a value of `-i` may name files in `folder`, which is absolute and need not exist.
     pub fn may_read(value: &Path, folder: &Path) -> bool {
-        let (source, _) = split(value);
-        let is_plain = |part: &&OsStr| !sources::pattern::is_pattern(&part.to_string_lossy());
-        let start: PathBuf = source.iter().take_while(is_plain).collect();
-        std::path::absolute(Path::new(".").join(start))
-            .is_ok_and(|start| start.starts_with(folder) || folder.starts_with(start))
+        let whole = expand_home(value);
+        let (source, _) = split(&whole);
+        let is_plain = |part: &&OsStr| !pattern::is_pattern(&part.to_string_lossy());
+        [source, whole].iter().any(|source| {
+            let start: PathBuf = source.iter().take_while(is_plain).collect();
+            std::path::absolute(Path::new(".").join(start))
+                .is_ok_and(|start| start.starts_with(folder) || folder.starts_with(start))
+        })
     }
 
     /// Whether anything goes to the tasks' standard input.
@@ -122,6 +127,13 @@ impl Inputs {
         }
         Ok(())
     }
+}
+
+/// Whether what looks like `SRC:DST` matches files as a whole, as `run 10:30/*.txt` may.
+fn is_pattern_with_colon(value: &Path) -> bool {
+    let matches = |text| pattern::files(text).is_ok_and(|files| !files.is_empty());
+    let text = value.to_str().filter(|text| pattern::is_pattern(text));
+    split(value).1.is_some() && text.is_some_and(matches)
 }
 
 /// Splits `SRC:DST` at its last colon, except for those in `\:` and in a class like `[:digit:]`.

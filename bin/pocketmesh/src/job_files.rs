@@ -28,6 +28,9 @@ const FILE: Limit = Limit {
     remedy: "name many inputs by their folder or by a pattern, and keep data in files of its own",
 };
 
+/// The most steps of a file. Each is compared with all earlier ones before the first one starts.
+const STEPS_MAX: usize = 1_000;
+
 /// One job of a file.
 #[derive(Debug)]
 pub struct Step {
@@ -97,6 +100,11 @@ impl<'a> JobFile<'a> {
         let tables = steps.as_array_of_tables();
         let tables =
             tables.ok_or_else(|| self.error(steps.span(), "begin each step with `[[step]]`"))?;
+        if let Some(extra) = tables.get(STEPS_MAX) {
+            let message =
+                format!("a job file may have {STEPS_MAX} steps: move the rest to another");
+            return Err(self.error(extra.span(), message));
+        }
         tables.iter().map(|own| self.step(&shared, own)).collect()
     }
 
@@ -122,7 +130,11 @@ impl<'a> JobFile<'a> {
             .flatten();
         let matches = keys::parser().try_get_matches_from(words);
         match matches.and_then(|matches| Run::from_arg_matches(&matches)) {
-            Ok(run) => Ok(Step { run, places }),
+            Ok(run) => {
+                run.check_bounds()
+                    .map_err(|error| error.at(places.step()))?;
+                Ok(Step { run, places })
+            }
             Err(error) => Err(explain(&error, &places)),
         }
     }

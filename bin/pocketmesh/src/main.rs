@@ -4,6 +4,9 @@
 //! through `pocketmesh-api`, and prints the answer. Every failure is one line on standard error and
 //! one of six exit codes.
 
+// Everything is printed through `output`, which escapes it.
+#![warn(clippy::print_stdout, clippy::print_stderr)]
+
 mod activity;
 mod cli;
 mod commands;
@@ -27,6 +30,7 @@ mod transfer;
 mod trust;
 mod usage;
 mod wait;
+mod whole_file;
 
 use cli::{Cli, Command};
 use pocketmesh_node::sandbox::{EXECUTOR_COMMAND, survive_forbidden_calls};

@@ -1,8 +1,11 @@
 //! What a command prints: text for people, JSON for scripts, and the bytes of results.
+//!
+//! Everything is escaped here, so no caller can send a control character to a terminal by mistake.
 
 use crate::exit::Error;
 use crate::fold;
 use crate::terminal::{self, Sanitiser};
+use console::Style;
 use futures::{StreamExt, stream};
 use pocketmesh_api::{Chunk, Chunks};
 use serde::Serialize;
@@ -10,7 +13,10 @@ use std::io::{self, IsTerminal, Write};
 
 /// Prints text, with a line break at the end if it has none.
 pub fn text(text: impl AsRef<str>) -> Result<(), Error> {
-    let text = text.as_ref();
+    write_lines(&terminal::escaped(text.as_ref()))
+}
+
+fn write_lines(text: &str) -> Result<(), Error> {
     let ending = if text.is_empty() || text.ends_with('\n') {
         ""
     } else {
@@ -21,7 +27,23 @@ pub fn text(text: impl AsRef<str>) -> Result<(), Error> {
 
 /// Prints sentences and tables for people, folded to the width of their terminal.
 pub fn page(page: impl AsRef<str>) -> Result<(), Error> {
-    text(fold::for_stream(io::stdout(), page.as_ref()))
+    write_lines(&fold::for_stream(
+        io::stdout(),
+        &terminal::escaped(page.as_ref()),
+    ))
+}
+
+/// The same, with a style for each of these words where it begins a line.
+pub fn styled_page(page: &str, styles: &[(&str, Style)]) -> Result<(), Error> {
+    let folded = fold::for_stream(io::stdout(), &terminal::escaped(page));
+    let styled = folded.split_inclusive('\n').map(|line| {
+        let (first, rest) = line.split_at(line.find(' ').unwrap_or(0));
+        match styles.iter().find(|(word, _)| *word == first) {
+            Some((word, style)) => format!("{}{rest}", style.apply_to(word)),
+            None => line.into(),
+        }
+    });
+    write_lines(&styled.collect::<String>())
 }
 
 /// Prints a value as indented JSON.
@@ -40,7 +62,7 @@ pub fn json_line(value: &impl Serialize) -> Result<(), Error> {
 
 /// Prints a note for people to standard error. Lost if that is closed.
 pub fn note(text: impl AsRef<str>) {
-    let folded = fold::for_stream(io::stderr(), text.as_ref());
+    let folded = fold::for_stream(io::stderr(), &terminal::escaped(text.as_ref()));
     // Standard error has no buffer, and each write wakes its reader.
     let _ = io::stderr().write_all(format!("{folded}\n").as_bytes());
 }

@@ -1,30 +1,38 @@
 //! Programs and inputs on this side of the daemon: found, checked, and then streamed to it.
 
-pub mod header;
+pub mod checks;
 pub mod pattern;
 mod segments;
 
 use crate::exit::Error;
-use crate::transfer;
-use futures::{StreamExt, stream};
+use crate::{transfer, whole_file};
+use futures::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
 use pocketmesh_api::blob::{CHUNK_BYTES, PUT_BLOB};
 use pocketmesh_api::{
     ATTACHED_BYTES_MAX, Attached, Blob, Builtin, Chunk, Chunks, Client, Failure, Refusal,
 };
+use pocketmesh_text::{Limit, expand_home};
 use pocketmesh_types::BlobId;
-use pocketmesh_types::limits::{BLOB_BYTES_MAX, PROGRAM_BYTES_MAX, SOURCES_PER_JOB_MAX};
+use pocketmesh_types::limits::{PROGRAM_BYTES_MAX, SOURCES_PER_JOB_MAX};
 use std::fs::Metadata;
-use std::io::{self, Read};
+use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// On a command line, this precedes the name of a [`Builtin`].
 pub const BUILTIN: &str = "builtin:";
 /// How much of a source's name is sent to the daemon: its end. A job may have thousands of sources.
 const NAME_BYTES_MAX: usize = 80;
+const PROGRAM: Limit = Limit {
+    bytes: PROGRAM_BYTES_MAX,
+    of: "a program",
+    remedy: "build it with optimisation, and strip it",
+};
 
 /// A program file that begins like a WebAssembly module.
 #[derive(Debug)]
@@ -44,18 +52,7 @@ impl Program {
             return Self::builtin(name);
         }
         let shown = path.display();
-        let cannot = |error| Error::unreadable(what, path, &error);
-        let file = std::fs::File::open(path).map_err(cannot)?;
-        let mut bytes = Vec::new();
-        file.take(PROGRAM_BYTES_MAX + 1)
-            .read_to_end(&mut bytes)
-            .map_err(cannot)?;
-        if bytes.len() as u64 > PROGRAM_BYTES_MAX {
-            return Err(Error::usage(format!(
-                "{what} {shown} is larger than {} MiB: build it with optimisation, and strip it",
-                PROGRAM_BYTES_MAX >> 20
-            )));
-        }
+        let bytes = whole_file::read(what, path, PROGRAM)?;
         if let Some(is) = why_not_a_module(&bytes) {
             return Err(Error::usage(format!("{what} {shown} {is}")));
         }
@@ -137,7 +134,7 @@ pub enum Source {
 pub fn inputs(paths: &[PathBuf]) -> Result<Vec<Source>, Error> {
     let mut sources = Vec::new();
     for path in paths {
-        find(path, &mut sources)?;
+        find(&expand_home(path), &mut sources)?;
     }
     Ok(sources)
 }
@@ -264,22 +261,6 @@ pub fn known_len(path: &Path, metadata: &Metadata) -> Option<u64> {
     is_known.then_some(metadata.len())
 }
 
-/// Fails if a source is too large to be one task's input.
-pub fn check_whole(sources: &[Source]) -> Result<(), Error> {
-    match sources
-        .iter()
-        .find(|source| source.len().is_some_and(|len| len > BLOB_BYTES_MAX))
-    {
-        Some(source) => Err(Error::usage(format!(
-            "the input {} is larger than {} MiB: split it into tasks with --split lines=N or \
-             bytes=SIZE",
-            source.shown(),
-            BLOB_BYTES_MAX >> 20
-        ))),
-        None => Ok(()),
-    }
-}
-
 /// Fails if all sources are known to be empty.
 pub fn check_not_empty(sources: &[Source]) -> Result<(), Error> {
     if !sources.is_empty() && sources.iter().all(|source| source.len() == Some(0)) {
@@ -356,19 +337,40 @@ impl Source {
         (bytes.len() as u64 <= ATTACHED_BYTES_MAX).then_some(Attached(bytes))
     }
 
-    /// Uploads the source as one blob. The daemon reads a regular file itself.
-    pub async fn put(&self, client: &Client, bar: &ProgressBar) -> Result<Blob, Error> {
-        Ok(match self {
-            Self::File(path) if self.len().is_some() => {
-                let file = std::fs::File::open(path).map_err(|error| self.cannot_read(&error))?;
-                transfer::watch_file(bar, &file, client.put_file(&file)).await?
-            }
-            _ => {
-                client
-                    .call(PUT_BLOB, transfer::watch(bar, self.open().await?))
-                    .await?
-            }
-        })
+    /// Fails if the source is known to be larger than `limit`.
+    pub fn check_len(&self, limit: Limit) -> Result<(), Error> {
+        whole_file::check("the input", self.shown(), self.len().unwrap_or(0), limit)
+    }
+
+    /// Uploads the source as one blob, for which `limit` has the words. The daemon reads a regular
+    /// file itself.
+    pub async fn put(
+        &self,
+        client: &Client,
+        bar: &ProgressBar,
+        limit: Limit,
+    ) -> Result<Blob, Error> {
+        if let Self::File(path) = self
+            && let Some(len) = self.len()
+        {
+            whole_file::check("the input", self.shown(), len, limit)?;
+            let file = std::fs::File::open(path).map_err(|error| self.cannot_read(&error))?;
+            return Ok(transfer::watch_file(bar, &file, client.put_file(&file)).await?);
+        }
+        let sent = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&sent);
+        let chunks = transfer::watch(bar, self.open().await?).inspect_ok(move |chunk| {
+            counter.fetch_add(chunk.len() as u64, Ordering::Relaxed);
+        });
+        let blob = client.call(PUT_BLOB, chunks.boxed()).await;
+        // The daemon stops at the limit, but knows neither the name nor a remedy.
+        whole_file::check(
+            "the input",
+            self.shown(),
+            sent.load(Ordering::Relaxed),
+            limit,
+        )?;
+        Ok(blob?)
     }
 
     /// Opens the source for reading.

@@ -4,7 +4,7 @@
 //! first. Files and pipes get each row on one line.
 
 use crate::fold::fold;
-use console::{Alignment, measure_text_width, pad_str, style};
+use console::{Alignment, measure_text_width, pad_str};
 use pocketmesh_types::PeerId;
 
 /// The space between two columns.
@@ -126,11 +126,7 @@ fn labelled(columns: &[Column], row: &[String], width: usize) -> Vec<String> {
 
 impl std::fmt::Display for Table {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let width = terminal_width();
-        let mut lines = self.lines(width.unwrap_or(usize::MAX));
-        if width.is_some() {
-            lines[0] = style(&lines[0]).bold().to_string();
-        }
+        let lines = self.lines(terminal_width().unwrap_or(usize::MAX));
         writeln!(f, "{}", lines.join("\n"))
     }
 }

@@ -1,7 +1,9 @@
 //! Makes text from strangers safe to print on a terminal: it cannot move the cursor, change colours
 //! or reorder what a person reads.
 
-use std::fmt::Write;
+use std::fmt::{self, Write};
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 
 /// Makes text safe to print on one line. Line breaks become spaces; control characters are shown as
 /// escapes.
@@ -16,7 +18,16 @@ pub fn one_line(text: &str) -> String {
     shown
 }
 
-/// The same for a stream of bytes, which keeps its line breaks. A character may be split between
+/// The same for text that keeps its line breaks and tabs. Safe text stays as it is.
+pub fn escaped(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for character in text.chars() {
+        push_in_block(&mut shown, character);
+    }
+    shown
+}
+
+/// The same for a stream of bytes. A character may be split between
 /// two chunks, and the bytes need not be UTF-8.
 #[derive(Debug, Default)]
 pub struct Sanitiser {
@@ -56,6 +67,17 @@ impl Sanitiser {
     }
 }
 
+/// The same for the messages and values in the daemon's log.
+pub struct EscapedFields;
+
+impl<'writer> FormatFields<'writer> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, mut into: Writer<'writer>, fields: R) -> fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        into.write_str(&escaped(&text))
+    }
+}
+
 /// Whether `bytes` are the beginning of a character.
 fn is_cut_short(bytes: &[u8]) -> bool {
     std::str::from_utf8(bytes).is_err_and(|error| error.error_len().is_none())
@@ -69,11 +91,11 @@ fn push_in_block(shown: &mut String, character: char) {
 }
 
 /// Whether a terminal obeys this character instead of showing it: control characters, and marks
-/// that reorder text.
+/// that reorder or break text.
 fn is_obeyed(character: char) -> bool {
     let reorders = matches!(
         character,
-        '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
+        '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
     );
     character.is_control() || reorders
 }

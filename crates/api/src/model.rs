@@ -212,7 +212,7 @@ impl Model {
         let items = match (self.description.kind, split) {
             // A convolution uses each weight many times, so their number says little.
             (ModelKind::Classify, _) => return limits::DEFAULT_TASK_FUEL,
-            (_, Split::Lines(lines)) => lines,
+            (_, Split::Lines(lines) | Split::Records(lines) | Split::RawLines(lines)) => lines,
             (_, Split::Bytes(_) | Split::File) => 1,
         };
         let factors = [

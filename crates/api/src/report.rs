@@ -127,7 +127,7 @@ pub struct InputPart {
     /// The number of its first line, from 1, if the file was split by lines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<u64>,
-    /// The position of its first byte in the file.
+    /// The position of its first byte in the file. Text counts as tasks read it, after cleaning.
     pub start: u64,
     /// One past the last byte.
     pub end: u64,

@@ -143,8 +143,9 @@ pub enum Input {
         /// The files to cut, in order.
         sources: Vec<Source>,
         split: Split,
-        /// Whether the client has repeated the first line of each file in all of its parts. Reports
-        /// leave these lines out when they say where a part is in its file.
+        /// Whether each part begins with the header of its file. For `records` and `raw_lines` the
+        /// daemon repeats it. For `lines` the client has done so, and counts it: the daemon then
+        /// changes no byte. Reports leave it out when they say where a part is in its file.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         header: bool,
     },
@@ -160,16 +161,20 @@ pub struct Source {
     pub len: u64,
 }
 
-/// How the sources are cut. No part spans two sources.
+/// How the sources are cut. No part spans two files. specs/guides/splitting.md has the rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Split {
-    /// Parts of this many lines.
+    /// Parts of this many lines. Tasks read text as UTF-8 whose lines end in LF.
     Lines(u64),
     /// Parts of this many bytes. A part may end in the middle of a line.
     Bytes(u64),
     /// One part for each source.
     File,
+    /// Parts of this many records of CSV, with any separator. A quoted cell stays whole.
+    Records(u64),
+    /// Parts of this many lines, each of which ends at an LF. No byte changes.
+    RawLines(u64),
 }
 
 /// The program that merges many outputs into one.
@@ -235,4 +240,7 @@ pub struct Submitted {
     pub promise: Promise,
     /// The expected cost in credits, as far as it is known.
     pub spending: Spending,
+    /// Sentences for people about input files that may not be what their owner expects.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }

@@ -33,7 +33,7 @@ mod run;
 mod services;
 mod views;
 
-pub use compute::{local, proofs, sandbox};
+pub use compute::{local, proofs, sandbox, split::SEGMENT_BYTES};
 pub use control::{DEFAULT_CEILING, loopback};
 pub use device::inspect_rules;
 pub use disk::journal::{ReadError, read as read_journal};

@@ -270,7 +270,8 @@ max = limits::TASKS_PER_JOB_MAX / 2
     )]
     OkCodes(usize),
     #[error(
-        "name, arguments and environment take {0} bytes; at most {max} are allowed",
+        "name, arguments and environment take {0} bytes; at most {max} are allowed: put the rest \
+         into a file for /in",
         max = limits::JOB_TEXT_BYTES_MAX
     )]
     Text(usize),
@@ -282,6 +283,45 @@ max = limits::TASKS_PER_JOB_MAX / 2
     PerGib(PerGib),
     #[error("the {0} limit is out of range: {1} allows {2} to {3}")]
     Limit(&'static str, &'static str, u64, u64),
+}
+
+/// Fails if arguments and variables, with `names_len` bytes of names, do not fit into a job.
+pub fn check_text(
+    names_len: usize,
+    args: &[String],
+    env: &[(String, String)],
+) -> Result<(), Invalid> {
+    let variables = env.iter().map(|(key, value)| key.len() + value.len());
+    let lens = args.iter().map(String::len).chain(variables);
+    // Each argument and variable counts 8 bytes more, so that many empty ones are not free.
+    let text = names_len + lens.map(|len| len + 8).sum::<usize>();
+    if text > limits::JOB_TEXT_BYTES_MAX {
+        return Err(Invalid::Text(text));
+    }
+    Ok(())
+}
+
+impl TaskLimits {
+    /// Fails if a limit is out of range.
+    pub fn check(&self) -> Result<(), Invalid> {
+        let ranges = [
+            ("fuel", self.fuel.0, 1, limits::TASK_FUEL_MAX),
+            (
+                "memory",
+                self.memory,
+                limits::WASM_PAGE_BYTES,
+                limits::TASK_MEMORY_BYTES_MAX,
+            ),
+            ("output", self.output, 0, limits::TASK_OUTPUT_BYTES_MAX),
+            ("timeout", self.wall_ms, 1, limits::TASK_WALL_MS_MAX),
+        ];
+        for (name, value, low, high) in ranges {
+            if !(low..=high).contains(&value) {
+                return Err(Invalid::Limit(name, "a task", low, high));
+            }
+        }
+        Ok(())
+    }
 }
 
 impl JobSpec {
@@ -336,41 +376,12 @@ impl JobSpec {
         if self.per_gib.0 > limits::PER_GIB_MAX {
             return Err(Invalid::PerGib(self.per_gib));
         }
-        // Each argument and variable counts 8 bytes more, so that many empty ones are not free.
-        let text = self.name.len()
-            + self.input_name.len()
-            + self.args.iter().map(String::len).sum::<usize>()
-            + self
-                .env
-                .iter()
-                .map(|(key, value)| key.len() + value.len())
-                .sum::<usize>()
-            + (self.args.len() + self.env.len()) * 8;
-        if text > limits::JOB_TEXT_BYTES_MAX {
-            return Err(Invalid::Text(text));
-        }
-        let ranges = [
-            ("fuel", self.limits.fuel.0, 1, limits::TASK_FUEL_MAX),
-            (
-                "memory",
-                self.limits.memory,
-                limits::WASM_PAGE_BYTES,
-                limits::TASK_MEMORY_BYTES_MAX,
-            ),
-            (
-                "output",
-                self.limits.output,
-                0,
-                limits::TASK_OUTPUT_BYTES_MAX,
-            ),
-            ("timeout", self.limits.wall_ms, 1, limits::TASK_WALL_MS_MAX),
-        ];
-        for (name, value, low, high) in ranges {
-            if !(low..=high).contains(&value) {
-                return Err(Invalid::Limit(name, "a task", low, high));
-            }
-        }
-        Ok(())
+        check_text(
+            self.name.len() + self.input_name.len(),
+            &self.args,
+            &self.env,
+        )?;
+        self.limits.check()
     }
 
     /// The program, and the checking program if there is one.

@@ -29,11 +29,15 @@ pub struct Run {
     /// that belongs to a name.
     #[arg(short, long, value_name = "SRC[:DST]", value_parser = path())]
     pub input: Vec<PathBuf>,
-    /// How to split the input into tasks: lines=N, bytes=SIZE, or file for one task per file
-    /// [default: file]
+    /// How to split the input into tasks: lines=N, records=N, raw-lines=N, bytes=SIZE, or file
+    /// for one task per file [default: file]
+    ///
+    /// With lines and records, tasks read UTF-8 whose lines end in LF, however the file was saved.
+    /// Records are the rows of CSV with any separator; a quoted cell stays whole. The other three
+    /// change no byte.
     #[arg(long, value_name = "HOW", value_parser = split, requires = "input")]
     pub split: Option<Split>,
-    /// Repeat the first line of each file in all of its parts, for tables; needs --split lines=N
+    /// Repeat the first row of each table in all of its parts; --split lines=N then counts records
     #[arg(long, requires = "split")]
     pub header: bool,
     /// Run one task for each number from A up to, but not including, B, e.g. 0..100; `{index}` in
@@ -244,22 +248,24 @@ fn auditors(text: &str) -> Result<Auditors, String> {
     Auditors::of_name(text).ok_or_else(|| "write own, mesh or auto".into())
 }
 
-/// Parses `lines=N`, `bytes=SIZE` or `file`.
+/// Parses the value of `--split`.
 fn split(text: &str) -> Result<Split, String> {
     let how = match text.split_once('=') {
         None if text == "file" => Some(Split::File),
         Some(("lines", lines)) => lines.parse().ok().map(Split::Lines),
+        Some(("records", records)) => records.parse().ok().map(Split::Records),
+        Some(("raw-lines", lines)) => lines.parse().ok().map(Split::RawLines),
         Some(("bytes", size)) => Some(Split::Bytes(
             size.parse::<Size>().map_err(|error| error.to_string())?.0,
         )),
         _ => None,
     };
     match how {
-        Some(Split::Lines(0) | Split::Bytes(0)) => {
+        Some(Split::Lines(0) | Split::Records(0) | Split::RawLines(0) | Split::Bytes(0)) => {
             Err("a part cannot be empty: use 1 or more".into())
         }
         Some(how) => Ok(how),
-        None => Err("write lines=N, bytes=SIZE or file".into()),
+        None => Err("write lines=N, records=N, raw-lines=N, bytes=SIZE or file".into()),
     }
 }
 

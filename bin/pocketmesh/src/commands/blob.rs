@@ -15,9 +15,17 @@ use bar::Bar;
 use pocketmesh_api::held::{COLLECT_BLOBS, DESCRIBE_BLOB, KEEP_BLOB, LIST_BLOBS, RELEASE_BLOB};
 use pocketmesh_api::{Client, CollectBlobs, CollectedBlobs, HeldBlob, HeldBlobs};
 use pocketmesh_node::home::Size;
+use pocketmesh_text::Limit;
 use pocketmesh_types::BlobId;
+use pocketmesh_types::limits::BLOB_BYTES_MAX;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
+
+const BLOB: Limit = Limit {
+    bytes: BLOB_BYTES_MAX,
+    of: "a blob",
+    remedy: "cut it into several files, for example with `split -b 1G`",
+};
 
 /// A file that was stored as a blob.
 #[derive(Debug, Serialize)]
@@ -78,11 +86,14 @@ async fn find(client: &Client, digits: &str) -> Result<BlobId, Error> {
 
 async fn add(context: &Context, files: Vec<PathBuf>, keep: bool) -> Result<(), Error> {
     let client = context.client();
+    for path in &files {
+        source_of(path)?.check_len(BLOB)?;
+    }
     let mut all = Vec::with_capacity(files.len());
     for path in files {
         let source = source_of(&path)?;
         let bar = Bar::new(context, "stored", source.len().unwrap_or(0));
-        let stored = source.put(&client, bar.bytes()).await?;
+        let stored = source.put(&client, bar.bytes(), BLOB).await?;
         drop(bar);
         let blob = if keep {
             client.call(KEEP_BLOB, stored.id).await?

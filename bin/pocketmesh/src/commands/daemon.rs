@@ -7,6 +7,7 @@ use super::status::reach;
 use crate::cli::Daemon;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
+use crate::terminal::EscapedFields;
 use crate::{output, wait};
 use folder::Folder;
 use pocketmesh_api::status::STOP_DAEMON;
@@ -223,8 +224,12 @@ fn log(context: &Context, home: &Home) -> Result<(), Error> {
     let is_coloured = std::io::stderr().is_terminal()
         && std::env::var_os("NO_COLOR").is_none_or(|set| set.is_empty());
     let file = Mutex::new(LogFile::new(&home.log(), LOG_BYTES));
-    let to_file = fmt::layer().with_ansi(false).with_writer(file);
+    let to_file = fmt::layer()
+        .fmt_fields(EscapedFields)
+        .with_ansi(false)
+        .with_writer(file);
     let to_stderr = fmt::layer()
+        .fmt_fields(EscapedFields)
         .with_ansi(is_coloured)
         .with_target(shows_targets)
         .with_writer(std::io::stderr);

@@ -57,7 +57,10 @@ pub async fn run(context: &Context) -> Outcome {
             context.verbose > 0 || finding.verdict != Verdict::Ok || !seals::is_feature(finding)
         });
         let lines: String = shown.map(Finding::to_string).collect();
-        output::page(format!("{lines}\n{}", conclusion(&findings)))?;
+        output::styled_page(
+            &format!("{lines}\n{}", conclusion(&findings)),
+            &finding::STYLES,
+        )?;
     }
     Ok(if healthy {
         Exit::Complete

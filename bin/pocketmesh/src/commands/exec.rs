@@ -10,8 +10,8 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::fresh_folder::FreshFolder;
 use crate::inputs::{InputArgs, Inputs};
-use crate::output;
-use crate::sources::{Program, Source};
+use crate::sources::{Program, Source, checks::TASK_INPUT};
+use crate::{output, whole_file};
 use account::Account;
 use futures::StreamExt;
 use pocketmesh_node::Home;
@@ -20,7 +20,6 @@ use pocketmesh_node::local::{
     self, LocalError, LocalFile, LocalRun, LocalTask, Options, RepeatedTask, Step,
 };
 use pocketmesh_types::job::TaskLimits;
-use pocketmesh_types::limits::BLOB_BYTES_MAX;
 use std::io::{self, IsTerminal};
 
 /// What to run.
@@ -171,17 +170,20 @@ fn sandbox(args: &Exec) -> Sandbox {
 
 /// Reads all sources and joins their contents.
 async fn join(sources: &[Source]) -> Result<Vec<u8>, Error> {
+    let check = |source: &Source, len| {
+        whole_file::check("the input up to", source.shown(), len, TASK_INPUT)
+    };
+    let mut known = 0;
+    for source in sources {
+        known += source.len().unwrap_or(0);
+        check(source, known)?;
+    }
     let mut joined = Vec::new();
     for source in sources {
         let mut chunks = source.open().await?;
         while let Some(chunk) = chunks.next().await {
             joined.extend_from_slice(&chunk.map_err(|error| source.cannot_read(&error))?);
-            if joined.len() as u64 > BLOB_BYTES_MAX {
-                return Err(Error::usage(format!(
-                    "the input is larger than {} MiB, the most that one task can read",
-                    BLOB_BYTES_MAX >> 20
-                )));
-            }
+            check(source, joined.len() as u64)?;
         }
     }
     Ok(joined)

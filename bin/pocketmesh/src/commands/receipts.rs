@@ -8,14 +8,27 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use crate::table::{self, Table};
+use crate::whole_file;
 use pocketmesh_node::Home;
 use pocketmesh_node::home::Sandbox;
 use pocketmesh_node::proofs::{self, Evidence, PROOF_BYTES_MAX, ProofStore, Verdict};
-use pocketmesh_types::{JobId, limits::TASK_MEMORY_BYTES_MAX};
+use pocketmesh_text::Limit;
+use pocketmesh_types::{JobId, limits::BLOB_BYTES_MAX};
 use serde_json::{Value, json};
 use std::fs::File;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::path::Path;
+
+const EVIDENCE: Limit = Limit {
+    bytes: PROOF_BYTES_MAX as u64,
+    of: "a proof or the receipt of a task",
+    remedy: "name the file that a daemon wrote",
+};
+const SUPPLIED: Limit = Limit {
+    bytes: BLOB_BYTES_MAX,
+    of: "a file that a task reads",
+    remedy: "name the files of the job after --with",
+};
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Receipts) -> Outcome {
@@ -43,24 +56,15 @@ pub async fn dispatch(context: &Context, command: Receipts) -> Outcome {
 
 /// Reads a proof and checks that it is intact.
 pub fn read(path: &Path) -> Result<Evidence, Error> {
-    let bytes = read_up_to(path, PROOF_BYTES_MAX as u64)?;
+    let bytes = whole_file::read("the proof", path, EVIDENCE)?;
     proofs::read(&bytes).map_err(|error| Error::usage(format!("{}: {error}", path.display())))
-}
-
-/// Reads a file, but no further than shows that it has more than `max` bytes.
-fn read_up_to(path: &Path, max: u64) -> Result<Vec<u8>, Error> {
-    let mut bytes = Vec::new();
-    File::open(path)
-        .and_then(|file| file.take(max + 1).read_to_end(&mut bytes))
-        .map_err(|error| Error::usage(format!("cannot read {}: {error}", path.display())))?;
-    Ok(bytes)
 }
 
 /// Reads the files of `--with`.
 fn supplied(args: &Replay) -> Result<Vec<Vec<u8>>, Error> {
     args.with
         .iter()
-        .map(|path| read_up_to(path, TASK_MEMORY_BYTES_MAX))
+        .map(|path| whole_file::read("the file", path, SUPPLIED))
         .collect()
 }
 

@@ -167,6 +167,10 @@ async fn submit(
                 has_asked = true;
             }
             Start::Submitted { quote, job } => {
+                for note in &job.notes {
+                    // Also with --quiet: the result may not be what the person expects.
+                    output::note(format!("warning: {}", one_line(note)));
+                }
                 if !has_asked {
                     context.note(consent::terms(&request.job, &quote));
                     // A person who waits for the result learns what holds for this job.

@@ -1,6 +1,6 @@
 //! Uploads the files for `/in` to the daemon, each distinct content once.
 
-use super::{InputFiles, blob_of, cannot_read, changed};
+use super::{FILE, InputFiles, blob_of, cannot_read, changed};
 use crate::activity::Activity;
 use crate::exit::Error;
 use crate::sources::Source;
@@ -53,7 +53,7 @@ async fn send(client: &Client, activity: &Activity, path: &Path) -> Result<Outpu
         return Ok(Output { id, len });
     }
     let source = Source::File(path.into());
-    let api::Blob { id, len } = source.put(client, activity.bytes()).await?;
+    let api::Blob { id, len } = source.put(client, activity.bytes(), FILE).await?;
     Ok(Output { id, len })
 }
 

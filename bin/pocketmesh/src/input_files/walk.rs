@@ -1,9 +1,10 @@
 //! Finds all files in a folder, each with its place under `/in`.
 
-use super::{InputFile, Placement, blob_of, cannot_read, too_large};
+use super::{FILE, InputFile, Placement, blob_of, cannot_read};
 use crate::exit::Error;
 use crate::sources::{known_len, pattern};
-use pocketmesh_types::limits::{BLOB_BYTES_MAX, TREE_FILES_MAX};
+use crate::whole_file;
+use pocketmesh_types::limits::TREE_FILES_MAX;
 use pocketmesh_types::tree::{self, TreeError};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::FileTypeExt;
@@ -133,9 +134,7 @@ fn add(
             "{shown} is neither a file nor a folder: leave it out"
         )));
     }
-    if metadata.len() > BLOB_BYTES_MAX {
-        return Err(too_large(path));
-    }
+    whole_file::check("the input", &shown, metadata.len(), FILE)?;
     if files.len() == TREE_FILES_MAX {
         return Err(Error::usage(format!(
             "there are more than {TREE_FILES_MAX} files for /in: put them into an archive that \

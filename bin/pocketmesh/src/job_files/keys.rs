@@ -2,8 +2,10 @@
 
 use crate::cli::{Run, Submitting};
 use crate::exit::Error;
+use crate::terminal;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command};
+use pocketmesh_types::limits::{SOURCES_PER_JOB_MAX, TREE_FILES_MAX};
 use serde_json::{Map, json};
 use std::sync::LazyLock;
 use toml_edit::{DocumentMut, Item, Value};
@@ -12,6 +14,8 @@ use toml_edit::{DocumentMut, Item, Value};
 pub const STEP: &str = "step";
 /// How similar a key must be to a misspelt one to be suggested. clap uses 0.7 for flags.
 const SIMILARITY_MIN: f64 = 0.8;
+/// The longest list: every file of a job as an input of its own.
+const ITEMS_MAX: usize = SOURCES_PER_JOB_MAX + TREE_FILES_MAX;
 
 /// The keys, in the order of `run --help`. The flags of [`Submitting`] say nothing about the job.
 pub static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| {
@@ -82,6 +86,12 @@ impl Key {
                 let is_set = item.as_bool().ok_or_else(|| needs("true or false"))?;
                 return Ok(flag.filter(|_| is_set).into_iter().collect());
             }
+            ArgAction::Append if item.as_array().is_some_and(|list| list.len() > ITEMS_MAX) => {
+                return Err(format!(
+                    "`{}` has more than {ITEMS_MAX} items: put them into a file that tasks read",
+                    self.name()
+                ));
+            }
             // A program would get 3.10 as 3.1, and a long fraction rounded.
             ArgAction::Append if item.as_array().into_iter().flatten().any(Value::is_float) => {
                 return Err(needs("fractions in quotes, such as [\"3.10\"]"));
@@ -144,6 +154,11 @@ fn text_of(value: &Value) -> Option<String> {
 fn value_of(text: &str) -> Value {
     match text.parse::<i64>() {
         Ok(number) if number.to_string() == text => number.into(),
+        // What `output` would escape gets an escape of TOML, which is that of JSON.
+        _ if terminal::escaped(text) != text => {
+            let quoted = terminal::json(&json!(text).to_string());
+            quoted.parse().expect("a string of JSON is one of TOML")
+        }
         _ => text.into(),
     }
 }

@@ -13,6 +13,11 @@ use std::collections::BTreeSet;
 use std::fs::{self, DirEntry};
 use std::path::{Path, PathBuf};
 
+/// The most patterns that braces stand for. Their number grows exponentially with the braces.
+const ALTERNATIVES_MAX: usize = SOURCES_PER_JOB_MAX;
+/// The longest pattern. Each alternative is a copy of it. *Guess*: four of the longest paths.
+const PATTERN_BYTES_MAX: usize = 16 << 10;
+
 /// How a shell writes a set of characters, and how [`Pattern`] does.
 const SPELLINGS: [(&str, &str); 7] = [
     ("[^", "[!"),
@@ -43,19 +48,42 @@ pub fn is_pattern(text: &str) -> bool {
 /// The files that match `pattern`, sorted, and at most one more than a job may have.
 pub fn files(pattern: &str) -> Result<BTreeSet<PathBuf>, Error> {
     let mut found = BTreeSet::new();
-    add_files(pattern, &mut found)?;
+    for pattern in alternatives(pattern)? {
+        add_files(&pattern, &mut found)?;
+    }
     Ok(found)
 }
 
-fn add_files(pattern: &str, found: &mut BTreeSet<PathBuf>) -> Result<(), Error> {
-    if let Some((start, after)) = pattern.split_once('}')
-        && let Some((before, words)) = start.rsplit_once('{')
-        && words.contains(',')
-        && !before.ends_with('\\')
-    {
-        let mut words = words.split(',');
-        return words.try_for_each(|word| add_files(&format!("{before}{word}{after}"), found));
+/// The patterns that result from each choice of the words in braces.
+fn alternatives(whole: &str) -> Result<Vec<String>, Error> {
+    let mut open = vec![whole.to_owned()];
+    let mut done = Vec::new();
+    while let Some(pattern) = open.pop() {
+        if pattern.len() > PATTERN_BYTES_MAX || open.len() + done.len() >= ALTERNATIVES_MAX {
+            return Err(Error::usage(format!(
+                "the pattern {whole:.80} has more than {} KiB or {ALTERNATIVES_MAX} alternatives: \
+                 use `*`, or name a folder",
+                PATTERN_BYTES_MAX >> 10
+            )));
+        }
+        if let Some((start, after)) = pattern.split_once('}')
+            && let Some((before, words)) = start.rsplit_once('{')
+            && words.contains(',')
+            && !before.ends_with('\\')
+        {
+            open.extend(
+                words
+                    .split(',')
+                    .map(|word| format!("{before}{word}{after}")),
+            );
+        } else {
+            done.push(pattern);
+        }
     }
+    Ok(done)
+}
+
+fn add_files(pattern: &str, found: &mut BTreeSet<PathBuf>) -> Result<(), Error> {
     let mut steps: Vec<Step> = pattern
         .split('/')
         .filter(|name| !name.is_empty())

@@ -1,17 +1,17 @@
 //! Uploads an input of any length to the daemon as several blobs. No task's part spans two blobs,
-//! so each blob must end where a part ends.
+//! so a blob ends where a part does, as far as counting LFs can tell. Otherwise the daemon has to
+//! copy the file.
 
-use super::{Source, header};
+use super::{Source, checks};
 use crate::activity::Activity;
 use crate::exit::Error;
 use crate::transfer;
 use futures::{SinkExt, StreamExt, channel::mpsc};
 use pocketmesh_api::{self as api, Chunk, Chunks, Client, Split, blob::PUT_BLOB};
+use pocketmesh_node::SEGMENT_BYTES;
+use pocketmesh_types::limits::BLOB_BYTES_MAX;
 use std::io;
 
-/// A blob ends at the first boundary between parts after this many bytes, well below the largest
-/// blob allowed.
-const SEGMENT_BYTES: u64 = 512 << 20;
 /// How many chunks may wait for the daemon.
 const CHUNKS_AHEAD: usize = 4;
 
@@ -23,6 +23,8 @@ struct Boundaries {
     len: u64,
     /// The lines of the current part so far.
     lines: u64,
+    /// The bytes of the current line so far, in all blobs.
+    line_len: u64,
 }
 
 impl Boundaries {
@@ -32,6 +34,7 @@ impl Boundaries {
             min_len,
             len: 0,
             lines: 0,
+            line_len: 0,
         }
     }
 
@@ -49,7 +52,18 @@ impl Boundaries {
                     .ok()
                     .filter(|&end| end <= bytes.len())
             }
-            Split::Lines(part) => self.find_line(bytes, part.max(1)),
+            Split::Lines(part) | Split::Records(part) | Split::RawLines(part) => {
+                // Lines may end in CR, so a full blob ends anywhere.
+                let room = (BLOB_BYTES_MAX - self.len) as usize;
+                let end = self.find_line(&bytes[..room.min(bytes.len())], part.max(1));
+                let end = end.or((room <= bytes.len()).then_some(room));
+                let taken = &bytes[..end.unwrap_or(bytes.len())];
+                self.line_len = match checks::last_line_end(taken) {
+                    Some(at) => (taken.len() - at - 1) as u64,
+                    None => self.line_len + taken.len() as u64,
+                };
+                end
+            }
         };
         self.len = end.map_or(self.len + bytes.len() as u64, |_| 0);
         end
@@ -103,13 +117,12 @@ impl Remaining {
 
 impl Source {
     /// Uploads the source in as many blobs as needed, as fast as it can be read. `split` is how the
-    /// daemon will split them. With `has_header`, each part begins with the source's first line.
+    /// daemon will split them.
     pub async fn upload(
         &self,
         client: &Client,
         activity: &Activity,
         split: Split,
-        has_header: bool,
     ) -> Result<Vec<api::Source>, Error> {
         let mut name = self.name();
         if let Self::Blob(blob) = self {
@@ -120,15 +133,16 @@ impl Source {
                 len,
             }]);
         }
-        if !has_header && self.len().is_some_and(|len| len <= SEGMENT_BYTES) {
-            let api::Blob { id: blob, len } = self.put(client, activity.bytes()).await?;
+        let is_one_part = match split {
+            Split::Bytes(size) => size > BLOB_BYTES_MAX,
+            _ => split == Split::File,
+        };
+        if is_one_part || self.len().is_some_and(|len| len <= SEGMENT_BYTES) {
+            let put = self.put(client, activity.bytes(), checks::TASK_INPUT);
+            let api::Blob { id: blob, len } = put.await?;
             return Ok(vec![api::Source { name, blob, len }]);
         }
         let chunks = transfer::watch(activity.bytes(), self.open().await?);
-        let chunks = match split {
-            Split::Lines(lines) if has_header => header::repeat(chunks, lines - 1),
-            _ => chunks,
-        };
         let mut remaining = Remaining {
             chunks,
             carry: None,
@@ -150,6 +164,9 @@ impl Source {
             }
             if !has_more {
                 return Ok(blobs);
+            }
+            if remaining.boundaries.line_len >= BLOB_BYTES_MAX {
+                return Err(checks::long_line(self));
             }
         }
     }
@@ -184,6 +201,14 @@ mod tests {
                 return blobs;
             }
         }
+    }
+
+    #[test]
+    fn a_full_blob_ends_within_a_line() {
+        let mut boundaries = Boundaries::new(Split::Lines(1), SEGMENT_BYTES);
+        boundaries.len = BLOB_BYTES_MAX - 4;
+        assert_eq!(boundaries.find(b"a\rbcd\n"), Some(4));
+        assert_eq!((boundaries.len, boundaries.line_len), (0, 2));
     }
 
     #[tokio::test]

@@ -210,6 +210,7 @@ pub fn detail() -> JobDetail {
 
 pub fn submitted() -> Submitted {
     Submitted {
+        notes: Vec::new(),
         id: job_id(0),
         tasks: 10,
         promise: promise(),

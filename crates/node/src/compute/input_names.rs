@@ -4,7 +4,7 @@
 //! blob of their own, which never leaves this device.
 
 use crate::compute::parts::InputReader;
-use pocketmesh_api::{InputPart, Source, Split};
+use pocketmesh_api::{InputPart, Split};
 use pocketmesh_blobs::{Store, store::PutError};
 use pocketmesh_types::{
     Output, TaskIndex,
@@ -12,49 +12,84 @@ use pocketmesh_types::{
 };
 use serde::{Deserialize, Serialize};
 use std::{
+    collections::BTreeMap,
     fs::File,
-    io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom},
+    io::{self, BufReader, Read as _, Seek as _, SeekFrom},
+    iter,
     sync::Arc,
 };
 
 /// The longest list that is read. It came in a request of at most 4 MiB.
 const NAMES_BYTES_MAX: u64 = 16 << 20;
+/// The most tasks whose line is listed. They take up to 6 MiB.
+pub const JUMPS_MAX: usize = 200_000;
 
 /// The names of a job's input files, and how they were split.
 #[derive(Debug, Serialize, Deserialize)]
-struct Names {
+pub struct Names {
+    /// Records count as lines, and so does a repeated header.
     split: Split,
     /// One name for each source blob. Empty if the blob continues the file of the one before.
     files: Vec<String>,
     /// For each source blob, the bytes of the line that all parts repeat. Empty without headers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     headers: Vec<u64>,
+    /// The line of each task that does not begin where counting says, because lines were skipped or
+    /// a record has several. If the list is full, the lines of later tasks are unknown.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    jumps: BTreeMap<TaskIndex, u64>,
 }
 
-/// Stores the names of a job's sources. With `has_header`, each part begins with the first line of
-/// its file. The caller has to pin the blob.
-pub fn put(
-    store: &Store,
-    sources: &[Source],
-    split: Split,
-    has_header: bool,
-) -> Result<Output, PutError> {
-    let with_header = sources.iter().filter(|_| has_header);
-    let names = Names {
-        split,
-        files: sources.iter().map(|source| source.name.clone()).collect(),
-        headers: with_header
-            .map(|source| first_line_len(store, source))
-            .collect::<io::Result<_>>()?,
-    };
-    let text = serde_json::to_vec(&names).map_err(io::Error::other)?;
-    store.put_durable(&text)?;
-    Ok(Output::of(&text))
-}
+impl Names {
+    pub fn new(split: Split) -> Self {
+        Self {
+            split,
+            files: Vec::new(),
+            headers: Vec::new(),
+            jumps: BTreeMap::new(),
+        }
+    }
 
-fn first_line_len(store: &Store, source: &Source) -> io::Result<u64> {
-    let (file, _) = store.open_file(source.blob).map_err(io::Error::other)?;
-    Ok(BufReader::new(file).skip_until(b'\n')? as u64)
+    /// Adds a file that has this many source blobs.
+    pub fn add_file(&mut self, name: &str, blobs: usize, header_len: Option<u64>) {
+        let names = iter::once(name).chain(iter::repeat(""));
+        for name in names.take(blobs) {
+            self.files.push(name.into());
+            self.headers.extend(header_len);
+        }
+    }
+
+    /// Says in which line of its file a task begins. Tasks must come in order.
+    pub fn add_jump(&mut self, task: TaskIndex, line: u64) {
+        if self.jumps.len() < JUMPS_MAX {
+            self.jumps.insert(task, line);
+        }
+    }
+
+    /// Stores the names. The caller has to pin the blob.
+    pub fn put(&self, store: &Store) -> Result<Output, PutError> {
+        let text = serde_json::to_vec(self).map_err(io::Error::other)?;
+        store.put_durable(&text)?;
+        Ok(Output::of(&text))
+    }
+
+    /// The line in which a task begins, if `before` parts of its file precede it.
+    fn line(&self, task: TaskIndex, before: u64, header_lines: u64) -> Option<u64> {
+        let Split::Lines(lines) = self.split else {
+            return None;
+        };
+        if self.jumps.len() == JUMPS_MAX && self.jumps.range(task..).next().is_none() {
+            return None;
+        }
+        let jump = self
+            .jumps
+            .range(task - before as TaskIndex..=task)
+            .next_back();
+        let (parts, line) = jump.map_or((before, header_lines + 1), |(&from, &line)| {
+            (u64::from(task - from), line)
+        });
+        Some(line + parts * (lines.max(1) - header_lines))
+    }
 }
 
 /// Walks over the inputs of a job's tasks, in task order.
@@ -113,12 +148,7 @@ impl InputParts {
         let start = (part.start - self.file_start).checked_sub(before * header)?;
         Some(InputPart {
             file: self.names.files.get(self.file)?.clone(),
-            line: match self.names.split {
-                Split::Lines(lines) => {
-                    Some(before * (lines.max(1) - header_lines) + header_lines + 1)
-                }
-                Split::Bytes(_) | Split::File => None,
-            },
+            line: self.names.line(self.next - 1, before, header_lines),
             start: start + header,
             end: start + part.len,
         })
@@ -134,7 +164,7 @@ impl InputParts {
             let is_here = match self.names.split {
                 // An empty file is a part too, which has no position.
                 Split::File => self.source == self.next as usize,
-                Split::Lines(_) | Split::Bytes(_) => part.start < self.source_start + len,
+                _ => part.start < self.source_start + len,
             };
             if is_here {
                 break;
@@ -157,6 +187,7 @@ impl InputParts {
 mod tests {
     use super::*;
     use crate::compute::split::split;
+    use pocketmesh_api::Source;
 
     /// Splits files with these names and contents, and describes the input of each task.
     fn described(files: &[(&str, &str)], how: Split, has_header: bool) -> Vec<String> {
@@ -168,9 +199,8 @@ mod tests {
             len: text.len() as u64,
         };
         let sources: Vec<Source> = files.iter().map(source).collect();
-        let cut = split(&store, &sources, how).expect("parts");
-        let names = put(&store, &sources, how, has_header).expect("stored");
-        let mut parts = InputParts::open(&store, cut.table, names).expect("names");
+        let cut = split(&store, &sources, how, has_header).expect("parts");
+        let mut parts = InputParts::open(&store, cut.input.table, cut.names).expect("names");
         let describe = |task| {
             let InputPart {
                 file,
@@ -183,7 +213,7 @@ mod tests {
                 .unwrap_or_default();
             format!("{file}: {line}{start}..{end}")
         };
-        (0..cut.tasks).map(describe).collect()
+        (0..cut.input.tasks).map(describe).collect()
     }
 
     #[test]
@@ -232,6 +262,23 @@ mod tests {
     }
 
     #[test]
+    fn lines_are_those_of_the_owners_file() {
+        let table = "sep=;\r\nid\r\n1\r\n\"2\r\n\"\r\n\r\n3\r\n4\r\n";
+        let parts = described(&[("a", table), ("b", "id\n5\n")], Split::Records(1), true);
+        let lines: Vec<_> = parts.iter().map(|part| &part[..9]).collect();
+        assert_eq!(
+            lines,
+            [
+                "a: line 3",
+                "a: line 4",
+                "a: line 7",
+                "a: line 8",
+                "b: line 2"
+            ]
+        );
+    }
+
+    #[test]
     fn tasks_can_be_skipped_and_names_can_be_missing() {
         let folder = tempfile::tempdir().expect("a folder");
         let store = Store::open(folder.path(), 1 << 30).expect("a store");
@@ -241,13 +288,12 @@ mod tests {
             blob: store.put(text.as_bytes()).expect("stored"),
             len: text.len() as u64,
         }];
-        let cut = split(&store, &sources, Split::Lines(1)).expect("parts");
-        let names = put(&store, &sources, Split::Lines(1), false).expect("stored");
-        let mut parts = InputParts::open(&store, cut.table, names).expect("names");
+        let cut = split(&store, &sources, Split::Lines(1), false).expect("parts");
+        let mut parts = InputParts::open(&store, cut.input.table, cut.names).expect("names");
         assert_eq!(parts.of(40).expect("a part").line, Some(41));
         assert_eq!(parts.of(99).expect("a part").start, 198);
         assert_eq!(parts.of(100), None);
-        assert!(InputParts::open(&store, cut.table, Output::default()).is_none());
-        assert!(InputParts::open(&store, cut.table, Output::of(b"lost")).is_none());
+        assert!(InputParts::open(&store, cut.input.table, Output::default()).is_none());
+        assert!(InputParts::open(&store, cut.input.table, Output::of(b"lost")).is_none());
     }
 }

@@ -1,7 +1,7 @@
 //! Reads the inputs of tasks. A job's table says which range of which blob is the input of which
 //! task. specs/jobs.md §8.
 //!
-//! No task's input is copied on disk. A long one is an excerpt of the blob that the owner uploaded.
+//! No task's input is a file of its own. A long one is an excerpt of its source blob.
 
 use crate::compute::results::{FilteredResults, stdout_of};
 use parking_lot::Mutex;
@@ -297,7 +297,9 @@ mod tests {
         let (_folder, store) = store(1 << 30);
         let text: Vec<u8> = (0..1u32 << 18).flat_map(u32::to_le_bytes).collect();
         let text = source(&store, &text);
-        let cut = split(&store, &[text], Split::Bytes(100_000)).expect("cut");
+        let cut = split(&store, &[text], Split::Bytes(100_000), false)
+            .expect("cut")
+            .input;
         let before = store.usage().blobs;
         let input_reader = InputReader::new(store.clone());
         let InputsRead { parts, problem } = input_reader.read(Hash::default(), cut.table, &[3, 1]);
@@ -317,7 +319,9 @@ mod tests {
         let (_folder, store) = store(1 << 30);
         let one = source(&store, &[1; 20_000]);
         let two = source(&store, &[2; 20_000]);
-        let cut = split(&store, &[one.clone(), two], Split::Bytes(8_000)).expect("cut");
+        let cut = split(&store, &[one.clone(), two], Split::Bytes(8_000), false)
+            .expect("cut")
+            .input;
         store.remove(one.blob).expect("removed");
         let input_reader = InputReader::new(store.clone());
         let InputsRead { parts, problem } =
@@ -339,7 +343,14 @@ mod tests {
     fn the_sources_of_a_job_are_not_evicted() {
         let (_folder, store) = store(200_000);
         let text = source(&store, &[1; 100_000]);
-        let cut = split(&store, std::slice::from_ref(&text), Split::Bytes(50_000)).expect("cut");
+        let cut = split(
+            &store,
+            std::slice::from_ref(&text),
+            Split::Bytes(50_000),
+            false,
+        )
+        .expect("cut")
+        .input;
         let id = JobId::default();
         store.pin(cut.table.id, id.0);
         store.pin(text.blob, id.0);

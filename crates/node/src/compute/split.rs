@@ -1,19 +1,36 @@
-//! Splits an input into parts, one for each task. No bytes are copied: a table lists the range of
-//! each part. specs/jobs.md §8.
+//! Splits an input into parts, one for each task. A table lists the range of each part, so bytes are
+//! copied only if tasks are to read other bytes than were uploaded. specs/jobs.md §8.
 
+mod blobs;
+mod lines;
+mod problem;
+mod quotes;
+#[cfg(test)]
+mod tests;
+
+use crate::compute::input_names::Names;
+use blobs::Joined;
+use lines::{Item, Layout, Rule};
 use pocketmesh_api::{Source, Split};
 use pocketmesh_blobs::{
     Durability, Store,
     store::{GetError, PutError, Writer, read_up_to},
 };
+use pocketmesh_text::{Fault, Kind};
 use pocketmesh_types::parts::{InvalidTable, Part, ROW_BYTES, SOURCE_BYTES, Sources};
 use pocketmesh_types::{BlobId, Hash, Output, TaskIndex, limits};
+pub use problem::Problem;
 use std::{
-    io::{self, Read},
-    thread,
+    io::{self, BufRead},
+    iter, slice, thread,
 };
 
-/// The size of the pieces in which an input is read and hashed.
+/// A file continues in another blob at the first boundary between parts after this many bytes, well
+/// below the largest blob allowed.
+pub const SEGMENT_BYTES: u64 = 512 << 20;
+/// The most files that get a note. Thousands of them may have the same flaw.
+const NOTES_MAX: usize = 3;
+/// The size of the pieces in which an input is written, and of parts that are worth a thread.
 const PIECE_BYTES: usize = 256 << 10;
 /// The most threads that hash one input. *Guess*: more would wait for the disk.
 const THREADS_MAX: usize = 4;
@@ -36,6 +53,16 @@ pub struct SplitInput {
     pub longest: u64,
 }
 
+/// An input that is split, and what there is to say about it.
+#[derive(Debug)]
+pub struct Described {
+    pub input: SplitInput,
+    /// The blob of its [`Names`]. The caller has to pin it.
+    pub names: Output,
+    /// Sentences for the owner about files that may not be what they expect.
+    pub notes: Vec<String>,
+}
+
 /// Why an input could not be split.
 #[derive(Debug, thiserror::Error)]
 pub enum SplitError {
@@ -56,12 +83,25 @@ pub enum SplitError {
         max = limits::BLOB_BYTES_MAX
     )]
     TooLarge,
+    #[error(transparent)]
+    Content(#[from] Problem),
+    #[error("cannot split {0}: {1}")]
+    File(String, Problem),
     #[error("the blob {0} is not on this peer: upload it first")]
     NoBlob(BlobId),
-    #[error("failed to store the table of the tasks' inputs: {0}")]
+    #[error("failed to store the tasks' inputs: {0}")]
     Store(#[from] PutError),
     #[error("failed to read the input: {0}")]
-    Read(#[from] io::Error),
+    Read(io::Error),
+}
+
+impl From<io::Error> for SplitError {
+    fn from(error: io::Error) -> Self {
+        match Fault::within(&error) {
+            Some(fault) => Problem::NotText(fault).into(),
+            None => Self::Read(error),
+        }
+    }
 }
 
 impl From<GetError> for SplitError {
@@ -74,43 +114,184 @@ impl From<GetError> for SplitError {
 }
 
 /// Splits all sources, in order. Memory use hardly depends on their size. The table is not synced:
-/// see [`crate::compute::job_blobs`].
-pub fn split(store: &Store, sources: &[Source], how: Split) -> Result<SplitInput, SplitError> {
-    let blob = |source: &Source| {
-        let len = store
-            .len(source.blob)
-            .ok_or(SplitError::NoBlob(source.blob))?;
-        Ok(Output {
-            id: source.blob,
-            len,
-        })
+/// see [`crate::compute::job_blobs`]. `header` is that of [`pocketmesh_api::Input::Split`].
+pub fn split(
+    store: &Store,
+    sources: &[Source],
+    how: Split,
+    header: bool,
+) -> Result<Described, SplitError> {
+    let (item, per_part) = match how {
+        Split::File => return split_bytes(store, sources, None),
+        Split::Bytes(size) => return split_bytes(store, sources, Some(size.max(1))),
+        // The client has formed these parts already, and a line less would shift all that follow.
+        Split::Lines(count) if header => (Item::RawLine, count),
+        Split::Lines(count) => (Item::Line, count),
+        Split::Records(count) => (Item::Record, count),
+        Split::RawLines(count) => (Item::RawLine, count),
     };
-    let sources = Sources::new(
-        sources
-            .iter()
-            .map(blob)
-            .collect::<Result<_, SplitError>>()?,
-    )?;
-    if sources.bytes() == 0 {
-        return Err(SplitError::Empty);
+    let rule = Rule {
+        item,
+        per_part: per_part.max(1),
+        repeats_header: header && !matches!(how, Split::Lines(_)),
+    };
+    // The copy of one file must not evict the files that are still to be read.
+    let mut owner = Hash::default();
+    getrandom::fill(&mut owner.0).map_err(io::Error::other)?;
+    for source in sources {
+        store.pin(source.blob, owner);
     }
-    let mut table = Table::new(store, sources.clone())?;
-    for blob in sources.blobs() {
-        match how {
-            // The part is the whole blob, whose hash is known.
-            Split::File => table.add(blob.id, blob.len)?,
-            Split::Bytes(size) if (PIECE_BYTES as u64..blob.len).contains(&size) => {
-                for part in cut_in_parallel(store, *blob, size)? {
-                    table.add(part.id, part.len)?;
-                }
-            }
-            Split::Lines(_) | Split::Bytes(_) => {
-                let (mut file, _) = store.open_file(blob.id)?;
-                cut(&mut file, how, &mut table)?;
-            }
+    let described = split_lines(store, owner, sources, rule, header);
+    store.unpin_all(owner);
+    described
+}
+
+fn split_lines(
+    store: &Store,
+    owner: Hash,
+    sources: &[Source],
+    rule: Rule,
+    has_header: bool,
+) -> Result<Described, SplitError> {
+    let lines = rule.per_part.saturating_add(rule.repeats_header.into());
+    let mut names = Names::new(Split::Lines(lines));
+    let mut notes = Vec::new();
+    let mut blobs = Vec::new();
+    let mut lens = Vec::new();
+    let mut without_rows = None;
+    // If a client names no source, none of them continues another.
+    let has_names = sources.first().is_some_and(|first| !first.name.is_empty());
+    for file in sources.chunk_by(|_, next| has_names && next.name.is_empty()) {
+        let layout = divide_file(store, owner, file, rule)?;
+        if layout.lens.is_empty() && layout.header_len > 0 {
+            without_rows = Some(SplitError::File(shown(&file[0]), Problem::OnlyHeader));
+        }
+        let first = lens.len() as TaskIndex;
+        let header_len = has_header.then_some(layout.header_len);
+        names.add_file(&file[0].name, layout.blobs.len(), header_len);
+        for (part, line) in layout.jumps {
+            names.add_jump(first + part, line);
+        }
+        notes.extend(
+            layout
+                .note
+                .map(|note| format!("{}: {note}", shown(&file[0]))),
+        );
+        blobs.extend(layout.blobs);
+        lens.extend(layout.lens);
+        if lens.len() > limits::TASKS_PER_JOB_MAX as usize {
+            return Err(SplitError::TooMany);
         }
     }
-    table.finish(Durability::Refetchable)
+    if lens.is_empty() {
+        return Err(without_rows.unwrap_or(SplitError::Empty));
+    }
+    let mut table = Table::new(store, Sources::new(blobs.clone())?)?;
+    table.add_read(Joined::open(store, &blobs), lens.into_iter().map(u64::from))?;
+    describe(store, table, &names, notes)
+}
+
+fn divide_file(
+    store: &Store,
+    owner: Hash,
+    file: &[Source],
+    rule: Rule,
+) -> Result<Layout, SplitError> {
+    let uploaded = blobs_of(store, file)?;
+    lines::divide(store, owner, &uploaded, rule).map_err(|error| match error {
+        SplitError::Content(problem) => SplitError::File(shown(&file[0]), problem),
+        error => error,
+    })
+}
+
+/// Splits into parts of `size` bytes, or into whole sources. No byte changes.
+fn split_bytes(
+    store: &Store,
+    sources: &[Source],
+    size: Option<u64>,
+) -> Result<Described, SplitError> {
+    let blobs = Sources::new(blobs_of(store, sources)?)?;
+    if blobs.bytes() == 0 {
+        return Err(SplitError::Empty);
+    }
+    let mut table = Table::new(store, blobs.clone())?;
+    let mut names = Names::new(size.map_or(Split::File, Split::Bytes));
+    let mut notes = Vec::new();
+    for (source, blob) in sources.iter().zip(blobs.blobs()) {
+        names.add_file(&source.name, 1, None);
+        match size {
+            Some(_) if blob.len == 0 => {}
+            Some(size) if size < blob.len => {
+                notes.extend(note_if_packed(store, source)?);
+                add_pieces(store, *blob, size, &mut table)?;
+            }
+            // The part is the whole blob, whose hash is known.
+            _ => table.add(blob.id, blob.len)?,
+        }
+    }
+    describe(store, table, &names, notes)
+}
+
+fn add_pieces(store: &Store, blob: Output, size: u64, table: &mut Table) -> Result<(), SplitError> {
+    if size >= PIECE_BYTES as u64 {
+        let mut parts = cut_in_parallel(store, blob, size)?.into_iter();
+        return parts.try_for_each(|part| table.add(part.id, part.len));
+    }
+    let whole = iter::repeat_n(size, (blob.len / size) as usize);
+    let rest = Some(blob.len % size).filter(|&rest| rest > 0);
+    table.add_read(
+        Joined::open(store, slice::from_ref(&blob)),
+        whole.chain(rest),
+    )
+}
+
+/// Pieces of a packed file suit a checksum, but no program that expects its content.
+fn note_if_packed(store: &Store, source: &Source) -> Result<Option<String>, SplitError> {
+    let mut head = [0; Kind::HEAD_BYTES];
+    let len = read_up_to(&mut store.open_file(source.blob)?.0, &mut head)?;
+    let Kind::Packed(format) = Kind::of(&head[..len]) else {
+        return Ok(None);
+    };
+    Ok(Some(format!(
+        "{} is {}, and tasks get pieces of it as it is: if they need its content, {}",
+        shown(source),
+        format.name,
+        format.remedy
+    )))
+}
+
+fn blobs_of(store: &Store, sources: &[Source]) -> Result<Vec<Output>, SplitError> {
+    let blob = |source: &Source| {
+        let id = source.blob;
+        let len = store.len(id).ok_or(SplitError::NoBlob(id))?;
+        Ok(Output { id, len })
+    };
+    sources.iter().map(blob).collect()
+}
+
+fn shown(source: &Source) -> String {
+    match &*source.name {
+        "" => format!("blob {}", source.blob),
+        "-" => "standard input".into(),
+        name => name.into(),
+    }
+}
+
+fn describe(
+    store: &Store,
+    table: Table,
+    names: &Names,
+    mut notes: Vec<String>,
+) -> Result<Described, SplitError> {
+    if notes.len() > NOTES_MAX + 1 {
+        let more = notes.drain(NOTES_MAX..).len();
+        notes.push(format!("{more} more files would get such a note"));
+    }
+    Ok(Described {
+        input: table.finish(Durability::Refetchable)?,
+        names: names.put(store)?,
+        notes,
+    })
 }
 
 /// Writes a table of consecutive parts with these hashes and lengths. Each part begins where the
@@ -172,6 +353,29 @@ impl Table {
         Ok(())
     }
 
+    /// Reads and adds parts with these lengths.
+    fn add_read(
+        &mut self,
+        mut bytes: impl BufRead,
+        lens: impl Iterator<Item = u64>,
+    ) -> Result<(), SplitError> {
+        let mut hasher = blake3::Hasher::new();
+        for len in lens {
+            hasher.reset();
+            while hasher.count() < len {
+                let piece = bytes.fill_buf()?;
+                let taken = (len - hasher.count()).min(piece.len() as u64) as usize;
+                if taken == 0 {
+                    return Err(SplitError::Read(io::ErrorKind::UnexpectedEof.into()));
+                }
+                hasher.update(&piece[..taken]);
+                bytes.consume(taken);
+            }
+            self.add(BlobId(Hash(*hasher.finalize().as_bytes())), len)?;
+        }
+        Ok(())
+    }
+
     fn finish(mut self, durability: Durability) -> Result<SplitInput, SplitError> {
         self.writer.write(&self.rows)?;
         let len = self.writer.len();
@@ -185,37 +389,6 @@ impl Table {
             tasks: self.tasks,
             longest: self.longest,
         })
-    }
-}
-
-/// The part that is being read.
-struct PartBuilder {
-    hasher: blake3::Hasher,
-    len: u64,
-    lines: u64,
-}
-
-impl PartBuilder {
-    fn new() -> Self {
-        Self {
-            hasher: blake3::Hasher::new(),
-            len: 0,
-            lines: 0,
-        }
-    }
-
-    fn take(&mut self, bytes: &[u8]) {
-        self.hasher.update(bytes);
-        self.len += bytes.len() as u64;
-    }
-
-    fn end(&mut self, table: &mut Table) -> Result<(), SplitError> {
-        let id = BlobId(Hash(*self.hasher.finalize().as_bytes()));
-        table.add(id, self.len)?;
-        self.hasher.reset();
-        self.len = 0;
-        self.lines = 0;
-        Ok(())
     }
 }
 
@@ -242,154 +415,4 @@ fn cut_in_parallel(store: &Store, source: Output, size: u64) -> Result<Vec<Outpu
         }
         Ok(parts)
     })
-}
-
-/// Splits one source. A part of lines includes their line ends; the last line may have none.
-fn cut(from: &mut impl Read, how: Split, table: &mut Table) -> Result<(), SplitError> {
-    let mut piece = vec![0; PIECE_BYTES];
-    let mut part = PartBuilder::new();
-    while let read @ 1.. = read_up_to(from, &mut piece)? {
-        let mut rest = &piece[..read];
-        while !rest.is_empty() {
-            let (taken, is_whole) = next(rest, how, &mut part);
-            part.take(&rest[..taken]);
-            rest = &rest[taken..];
-            if part.len > limits::BLOB_BYTES_MAX {
-                return Err(SplitError::TooLarge);
-            }
-            if is_whole {
-                part.end(table)?;
-            }
-        }
-    }
-    if part.len > 0 {
-        part.end(table)
-    } else {
-        Ok(())
-    }
-}
-
-/// Returns how many of these bytes belong to the current part, and whether they complete it.
-fn next(bytes: &[u8], how: Split, part: &mut PartBuilder) -> (usize, bool) {
-    match how {
-        Split::File => (bytes.len(), false),
-        Split::Bytes(most) => {
-            let missing = usize::try_from(most.max(1) - part.len).unwrap_or(usize::MAX);
-            (missing.min(bytes.len()), missing <= bytes.len())
-        }
-        Split::Lines(lines) => {
-            let mut ends = memchr::memchr_iter(b'\n', bytes);
-            let missing = lines.max(1) - part.lines;
-            match usize::try_from(missing - 1)
-                .ok()
-                .and_then(|before| ends.nth(before))
-            {
-                Some(end) => (end + 1, true),
-                None => {
-                    part.lines += memchr::memchr_iter(b'\n', bytes).count() as u64;
-                    (bytes.len(), false)
-                }
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::compute::parts::InputReader;
-
-    fn parts_of(texts: &[&[u8]], how: Split) -> Result<Vec<Vec<u8>>, SplitError> {
-        let folder = tempfile::tempdir().expect("a folder");
-        let store = Store::open(folder.path(), 1 << 30).expect("a store");
-        let source = |text: &&[u8]| Source {
-            name: "text".into(),
-            blob: store.put(text).expect("stored"),
-            len: 0,
-        };
-        let sources: Vec<Source> = texts.iter().map(source).collect();
-        let cut = split(&store, &sources, how)?;
-        let input_reader = InputReader::new(store.clone());
-        let tasks: Vec<TaskIndex> = (0..cut.tasks).collect();
-        let crate::compute::parts::InputsRead { parts, problem } =
-            input_reader.read(Hash::default(), cut.table, &tasks);
-        assert_eq!(problem, None);
-        let bytes_of = |input| match input {
-            pocketmesh_types::TaskInput::None => Vec::new(),
-            pocketmesh_types::TaskInput::Inline(bytes) => bytes.0,
-            pocketmesh_types::TaskInput::Blob(id, len) => store.get(id, len).expect("the part"),
-        };
-        let parts: Vec<Vec<u8>> = parts
-            .into_iter()
-            .map(|(_, input)| bytes_of(input.expect("it is here")))
-            .collect();
-        assert_eq!(
-            parts.iter().map(|part| part.len() as u64).max(),
-            Some(cut.longest)
-        );
-        Ok(parts)
-    }
-
-    #[test]
-    fn lines_stay_whole_and_nothing_is_lost() {
-        let parts = parts_of(&[b"one\ntwo\n\nfour\nfive"], Split::Lines(2)).expect("parts");
-        assert_eq!(parts, [&b"one\ntwo\n"[..], b"\nfour\n", b"five"]);
-    }
-
-    #[test]
-    fn lines_that_span_two_reads_stay_whole() {
-        let text: Vec<u8> = (0..300_000u32)
-            .flat_map(|n| format!("{n:x}\n").into_bytes())
-            .collect();
-        assert!(text.len() > 4 * PIECE_BYTES);
-        for lines in [1_000, 77_777] {
-            let parts = parts_of(&[&text], Split::Lines(lines)).expect("parts");
-            let ends = |part: &Vec<u8>| part.iter().filter(|&&byte| byte == b'\n').count() as u64;
-            let last = parts.len() - 1;
-            assert!(
-                parts[..last]
-                    .iter()
-                    .all(|part| ends(part) == lines && part.ends_with(b"\n"))
-            );
-            assert_eq!(parts.concat(), text);
-        }
-    }
-
-    #[test]
-    fn bytes_are_cut_evenly_and_large_parts_become_blobs() {
-        let text: Vec<u8> = (0..600_000u32).map(|n| (n % 251) as u8).collect();
-        for size in [
-            10_000,
-            PIECE_BYTES,
-            PIECE_BYTES + 1,
-            300_000,
-            599_999,
-            usize::MAX,
-        ] {
-            let parts = parts_of(&[&text], Split::Bytes(size as u64)).expect("parts");
-            assert!(
-                parts[..parts.len() - 1]
-                    .iter()
-                    .all(|part| part.len() == size)
-            );
-            assert_eq!(parts.concat(), text);
-        }
-    }
-
-    #[test]
-    fn no_part_spans_two_sources_and_a_file_is_one_part() {
-        let texts: [&[u8]; 4] = [b"a\nb", b"", b"c\n", &[7; 10_000]];
-        assert_eq!(
-            parts_of(&texts, Split::Lines(2)).expect("parts"),
-            [&b"a\nb"[..], b"c\n", texts[3]]
-        );
-        assert_eq!(parts_of(&texts, Split::File).expect("parts"), texts);
-    }
-
-    #[test]
-    fn an_empty_input_is_refused() {
-        for how in [Split::Lines(1), Split::Bytes(1), Split::File] {
-            assert!(matches!(parts_of(&[b""], how), Err(SplitError::Empty)));
-        }
-    }
 }

@@ -79,6 +79,7 @@ pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> 
         ..earlier.spec
     };
     let prepared = PreparedJob {
+        notes: Vec::new(),
         job,
         inputs: earlier.inputs,
         reduce: earlier.reduce,

@@ -9,9 +9,9 @@ use super::{
 use crate::{
     clock::wall,
     compute::{
-        input_names, job_blobs, pins,
+        job_blobs, pins,
         results::pin_outputs,
-        split::{self, SplitError, SplitInput},
+        split::{self, Described, SplitError, SplitInput},
     },
     views::{detail, promise},
 };
@@ -137,6 +137,7 @@ async fn assemble_run(
                 .map(|left| UnixTime(wall().0.saturating_add(left))),
         },
         results: Vec::new(),
+        notes: divided.notes,
     })
 }
 
@@ -148,6 +149,8 @@ pub struct PreparedJob {
     pub options: JobOptions,
     /// Results of an earlier job that count for this one too.
     pub results: Vec<FinalTask>,
+    /// What the owner should know about the input.
+    pub notes: Vec<String>,
 }
 
 impl PreparedJob {
@@ -183,6 +186,7 @@ pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<
         reduce,
         options,
         results,
+        notes,
     } = prepared;
     let store = server.store.clone();
     let spec = job.clone();
@@ -209,7 +213,7 @@ pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<
         blobs,
     }));
     match server.command(command).await? {
-        Reply::Submitted(id) => submitted(server, id, tasks).await,
+        Reply::Submitted(id) => submitted(server, id, tasks, notes).await,
         Reply::Refused(reason) => {
             pins::owners_of(&id)
                 .into_iter()
@@ -247,7 +251,12 @@ fn own_slots(server: &ControlServer, mesh: bool) -> u16 {
 }
 
 /// Describes a job that was just accepted.
-async fn submitted(server: &ControlServer, id: JobId, tasks: u32) -> Answer<Submitted> {
+async fn submitted(
+    server: &ControlServer,
+    id: JobId,
+    tasks: u32,
+    notes: Vec<String>,
+) -> Answer<Submitted> {
     let outlook = move |driver: &crate::driver::Driver| {
         let view = driver.peer().jobs().get(&id)?;
         Some((
@@ -264,6 +273,7 @@ async fn submitted(server: &ControlServer, id: JobId, tasks: u32) -> Answer<Subm
         tasks,
         promise,
         spending,
+        notes,
     })
 }
 
@@ -297,6 +307,7 @@ fn len_of(server: &ControlServer, id: BlobId) -> Answer<u64> {
 }
 
 /// A job's input, divided into tasks.
+#[derive(Default)]
 struct Divided {
     tasks: u32,
     first_index: u64,
@@ -304,6 +315,7 @@ struct Divided {
     cut: Option<SplitInput>,
     /// The names of the files that were split.
     names: Output,
+    notes: Vec<String>,
 }
 
 impl Divided {
@@ -333,9 +345,7 @@ async fn divide(
     match input {
         Input::None => Ok(Divided {
             tasks: 1,
-            first_index: 0,
-            cut: None,
-            names: Output::default(),
+            ..Divided::default()
         }),
         &Input::Range { start, end } => {
             let tasks = end
@@ -353,8 +363,7 @@ async fn divide(
             Ok(Divided {
                 tasks,
                 first_index: start,
-                cut: None,
-                names: Output::default(),
+                ..Divided::default()
             })
         }
         Input::Split {
@@ -372,19 +381,22 @@ async fn divide(
                 if let Some(source) = attached {
                     store.put(&source.0)?;
                 }
-                let cut = split::split(&store, &sources, how)?;
-                let names = input_names::put(&store, &sources, how, header)?;
-                Ok::<_, SplitError>((cut, names))
+                split::split(&store, &sources, how, header)
             });
-            let (cut, names) = split
+            let Described {
+                input,
+                names,
+                notes,
+            } = split
                 .await
                 .map_err(Failure::internal)?
                 .map_err(refusal_of)?;
             Ok(Divided {
-                tasks: cut.tasks,
+                tasks: input.tasks,
                 first_index: 0,
-                cut: Some(cut),
+                cut: Some(input),
                 names,
+                notes,
             })
         }
     }
@@ -394,9 +406,11 @@ fn refusal_of(error: SplitError) -> Failure {
     match error {
         SplitError::Empty => Refusal::EmptyInput.into(),
         SplitError::NoBlob(blob) => Refusal::NoBlob(blob).into(),
-        SplitError::TooMany | SplitError::TooManySources(_) | SplitError::TooLarge => {
-            Failure::new(Code::Invalid, error.to_string())
-        }
+        SplitError::TooMany
+        | SplitError::TooManySources(_)
+        | SplitError::TooLarge
+        | SplitError::Content(_)
+        | SplitError::File(..) => Failure::new(Code::Invalid, error.to_string()),
         SplitError::Store(error) => put_failure(&error),
         SplitError::Read(_) => Failure::internal(error),
     }

@@ -54,6 +54,7 @@ class Client:
         indices: range | None = None,
         inputs: Sequence[Data] | None = None,
         split: types.Split = "file",
+        header: bool = False,
         files: Mapping[str, Data] | None = None,
         env: Mapping[str, str] | None = None,
         reduce: Data | None = None,
@@ -67,7 +68,9 @@ class Client:
             args: Its arguments, in which `{index}` becomes the number of the task.
             indices: Runs one task for each of these numbers.
             inputs: Runs one task for each part of these, with the part on standard input.
-            split: Cuts the inputs into parts: `"file"`, `{"lines": N}` or `{"bytes": N}`.
+            split: Cuts the inputs into parts: `"file"`, `{"lines": N}`, `{"records": N}` of CSV,
+                `{"raw_lines": N}` or `{"bytes": N}`.
+            header: Repeats the first row of each table in all of its parts.
             files: What every task finds under /in, by path.
             env: Environment variables.
             reduce: A program that merges the outputs of the tasks.
@@ -79,6 +82,8 @@ class Client:
             raise ValueError("give either `indices` or `inputs`")
         if indices is not None and indices.step != 1:
             raise ValueError("`indices` must have a step of 1: let the program multiply")
+        if header and "records" not in split and "raw_lines" not in split:
+            raise ValueError('`header` is for tables: give `split={"records": N}`')
 
         job: dict[str, Any] = {
             "name": name_of(program, "job").removesuffix(".wasm"),
@@ -95,12 +100,15 @@ class Client:
                 self._file(data, name=name_of(data, f"inputs[{position}]"))
                 for position, data in enumerate(inputs)
             ]
-            job["input"] = {"split": {"sources": sources, "split": split}}
+            job["input"] = {"split": {"sources": sources, "split": split, "header": header}}
         if check is not None:
             job["check"] = (self.upload(check))["id"]
         if reduce is not None:
             job["reduce"] = {"program": (self.upload(reduce))["id"]}
-        return self.job((self.post("/v1/jobs", job))["id"])
+        submitted = self.post("/v1/jobs", job)
+        for note in submitted.get("notes", ()):
+            warnings.warn(note, stacklevel=2)
+        return self.job(submitted["id"])
 
     def job(self, id: str) -> "Job":
         """Returns an earlier job by its id, or by at least six of its first digits."""

@@ -1,7 +1,7 @@
 //! One thing that `doctor` checked.
 
 use crate::terminal::one_line;
-use console::style;
+use console::Style;
 use serde::Serialize;
 use std::fmt;
 
@@ -63,12 +63,19 @@ impl Finding {
     }
 }
 
+/// The style of each word with which a finding begins.
+pub const STYLES: [(&str, Style); 3] = [
+    ("ok", Style::new().green()),
+    ("warn", Style::new().yellow()),
+    ("FAILS", Style::new().red().bold()),
+];
+
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verdict = match self.verdict {
-            Verdict::Ok => style("ok").green(),
-            Verdict::Lacks => style("warn").yellow(),
-            Verdict::Fails => style("FAILS").red().bold(),
+            Verdict::Ok => "ok",
+            Verdict::Lacks => "warn",
+            Verdict::Fails => "FAILS",
         };
         writeln!(
             f,
@@ -89,7 +96,6 @@ mod tests {
 
     #[test]
     fn a_finding_and_its_remedy_are_one_line_each() {
-        console::set_colors_enabled(false);
         assert_eq!(
             Finding::ok("disk", "1 GiB\nfree").to_string(),
             "ok     disk                1 GiB free\n"

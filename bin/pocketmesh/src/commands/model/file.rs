@@ -2,14 +2,25 @@
 
 use crate::exit::Error;
 use crate::sources::{self, Source};
+use crate::whole_file;
 use pocketmesh_api::{ModelDescription, ModelKind};
 use pocketmesh_models::{Kind, describe, hub};
-use pocketmesh_node::home::Size;
+use pocketmesh_text::Limit;
 use pocketmesh_types::limits::BLOB_BYTES_MAX;
 use std::fmt::Display;
-use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
+
+const MODEL: Limit = Limit {
+    bytes: BLOB_BYTES_MAX,
+    of: "a model",
+    remedy: "choose a smaller one, or a smaller quantisation",
+};
+/// No conversion shrinks a file to less than a quarter: from 32 bits for a weight to 8.
+const HUB_FILE: Limit = Limit {
+    bytes: 4 * BLOB_BYTES_MAX,
+    of: "a file that is converted",
+    ..MODEL
+};
 
 /// Whether a file's name says that it is a whole model.
 pub fn is_model_file(path: &Path) -> bool {
@@ -22,22 +33,19 @@ pub fn load(path: &Path, shown: &str) -> Result<(Vec<u8>, ModelDescription), Err
     sources::require_local(path)?;
     let path = locate(path, shown)?;
     let bytes = if path.is_dir() {
+        for name in hub::FILES {
+            let len = Source::File(path.join(name)).len().unwrap_or(0);
+            whole_file::check(&format!("{name} of"), shown, len, HUB_FILE)?;
+        }
         hub::convert(&path).map_err(|error| unusable(shown, error))?
     } else {
-        let mut bytes = Vec::new();
-        File::open(&path)
-            .and_then(|file| file.take(BLOB_BYTES_MAX + 1).read_to_end(&mut bytes))
-            .map_err(|error| {
-                Error::unreadable("the model", &path, &error).advise("--from-hub downloads one")
-            })?;
-        bytes
+        let len = Source::File(path.clone()).len().unwrap_or(0);
+        // A download is not known by its path.
+        whole_file::check("the model", shown, len, MODEL)?;
+        whole_file::read("the model", &path, MODEL)
+            .map_err(|error| error.advise("--from-hub downloads one"))?
     };
-    if bytes.len() as u64 > BLOB_BYTES_MAX {
-        return Err(unusable(
-            shown,
-            format!("it is larger than {}", Size(BLOB_BYTES_MAX)),
-        ));
-    }
+    whole_file::check("the model", shown, bytes.len() as u64, MODEL)?;
     let found = describe(&bytes).map_err(|error| unusable(shown, error))?;
     let description = ModelDescription {
         kind: match found.kind {

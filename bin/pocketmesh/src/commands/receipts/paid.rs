@@ -4,28 +4,28 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::spending::REDEEMABLE;
 use crate::table::{self, Table};
+use crate::whole_file;
 use crate::{output, quantity};
 use pocketmesh_node::credit;
 use pocketmesh_node::credit::history::{self, RowKind};
 use pocketmesh_node::credit::receipts::{self, FILE_BYTES_MAX, PaymentSummary};
 use pocketmesh_node::proofs::TaskReceipt;
+use pocketmesh_text::Limit;
 use pocketmesh_types::{Credits, JobId, PeerId};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
+
+const RECEIPTS: Limit = Limit {
+    bytes: FILE_BYTES_MAX as u64,
+    of: "a file of receipts",
+    remedy: "name the file that `receipts export` wrote",
+};
 
 /// Checks a file of receipts, and prints what it says.
 pub fn verify(context: &Context, path: &Path) -> Outcome {
     let shown = path.display();
-    let cannot = |error| Error::usage(format!("cannot read {shown}: {error}"));
-    let mut bytes = Vec::new();
-    File::open(path)
-        .map_err(cannot)?
-        .take(FILE_BYTES_MAX as u64 + 1)
-        .read_to_end(&mut bytes)
-        .map_err(cannot)?;
+    let bytes = whole_file::read("the receipts", path, RECEIPTS)?;
     let checked = receipts::check(&bytes);
     if checked.is_err() && TaskReceipt::decode(&bytes).is_some() {
         return Err(Error::usage(format!(

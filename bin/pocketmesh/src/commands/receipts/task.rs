@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::{output, terminal};
 use pocketmesh_node::home::Sandbox;
-use pocketmesh_node::proofs::{PROOF_BYTES_MAX, TaskReceipt};
+use pocketmesh_node::proofs::TaskReceipt;
 use serde_json::json;
 use std::path::Path;
 
@@ -21,7 +21,7 @@ pub async fn export(context: &Context, job: &str, number: u64, path: &Path) -> O
 
 /// Runs the task of a receipt, and compares the outcomes.
 pub fn replay(context: &Context, args: &Replay) -> Outcome {
-    let bytes = super::read_up_to(&args.file, PROOF_BYTES_MAX as u64)?;
+    let bytes = crate::whole_file::read("the receipt", &args.file, super::EVIDENCE)?;
     let receipt = TaskReceipt::decode(&bytes).ok_or_else(|| {
         Error::usage(format!(
             "{} is not the receipt of a task: write one with `pocketmesh receipts export --task`",

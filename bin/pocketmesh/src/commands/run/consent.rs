@@ -124,7 +124,7 @@ pub fn terminal() -> Option<File> {
 
 /// Whether the person answers a question with yes.
 pub fn ask(mut terminal: &File, question: &str) -> io::Result<bool> {
-    write!(terminal, "{question} [y/N] ")?;
+    write!(terminal, "{} [y/N] ", crate::terminal::escaped(question))?;
     let mut answer = String::new();
     BufReader::new(terminal).read_line(&mut answer)?;
     Ok(matches!(&*answer.trim().to_lowercase(), "y" | "yes"))

@@ -80,7 +80,7 @@ pub fn quality(promise: &Promise, refuted: u32, spending: &Spending) -> Vec<Stri
 pub fn place(folder: &Path, files: u64) -> String {
     // `./text/` reads as a folder, and `text` as a word.
     let folder: PathBuf = Path::new(".").join(folder).components().collect();
-    let folder = folder.display();
+    let folder = one_line(&folder.to_string_lossy());
     row(
         "result",
         match files {

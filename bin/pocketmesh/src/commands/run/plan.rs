@@ -5,7 +5,7 @@ use crate::cli::{Run, Task};
 use crate::exit::Error;
 use crate::input_files::InputFiles;
 use crate::inputs::{InputArgs, Inputs};
-use crate::sources::{self, Program, Source, header};
+use crate::sources::{self, Program, Source, checks};
 use crate::terminal::one_line;
 use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS};
 use pocketmesh_api::{
@@ -13,8 +13,10 @@ use pocketmesh_api::{
     Split, SubmitJob,
 };
 use pocketmesh_node::home::Size;
-use pocketmesh_types::limits::TASKS_PER_JOB_MAX;
+use pocketmesh_types::job::{self, Invalid};
+use pocketmesh_types::limits::{OK_CODES_MAX, PER_GIB_MAX, TASKS_PER_JOB_MAX};
 use pocketmesh_types::{BlobId, Credits, PerGib, Policy, Price};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -55,6 +57,7 @@ enum Tasks {
 impl Plan {
     /// Checks everything that can be checked without the daemon.
     pub fn check(args: &Run) -> Result<Self, Error> {
+        args.check_bounds()?;
         let input_args = input_args(args)?;
         let program = Program::read(&args.program, "the program")?;
         let reduce = args
@@ -77,13 +80,8 @@ impl Plan {
             name,
         } = inputs;
         sources::check_not_empty(&streams)?;
-        let split = args.split.unwrap_or(Split::File);
-        if split == Split::File {
-            sources::check_whole(&streams)?;
-        }
-        if args.header {
-            check_header(&streams, split)?;
-        }
+        let split = args.split_of_daemon()?;
+        checks::check(&streams, split)?;
         let tasks = match &args.range {
             Some(range) => Tasks::Range(check_task_count(range)?),
             None if streams.is_empty() => Tasks::Once,
@@ -145,7 +143,7 @@ impl Plan {
     pub async fn upload(&self, activity: &Activity, client: &Client) -> Result<RunJob, Error> {
         let sources = self.sources();
         let attached = match sources {
-            [only] if !self.header => only.attached(),
+            [only] => only.attached(),
             _ => None,
         };
         let fits = self.files.files().is_empty() && (sources.is_empty() || attached.is_some());
@@ -161,18 +159,14 @@ impl Plan {
                 end: range.end,
             },
             Tasks::Split(sources, split) => {
-                let split = if self.header {
-                    header::split(*split)
-                } else {
-                    *split
-                };
+                let split = *split;
                 let sources = match &attached {
                     Some(Attached(bytes)) => vec![api::Source {
                         name: sources[0].name(),
                         blob: BlobId::of(bytes),
                         len: bytes.len() as u64,
                     }],
-                    None => upload(client, activity, sources, split, self.header).await?,
+                    None => upload(client, activity, sources, split).await?,
                 };
                 Input::Split {
                     sources,
@@ -276,21 +270,35 @@ fn input_args(args: &Run) -> Result<InputArgs, Error> {
     Ok(input_args)
 }
 
-/// Fails unless each part can get a header.
-fn check_header(sources: &[Source], split: Split) -> Result<(), Error> {
-    if !matches!(split, Split::Lines(_)) {
-        return Err(Error::usage(
-            "--header repeats the first line in parts of lines: use it with --split lines=N",
-        ));
+impl Run {
+    /// Fails if the job would be out of bounds whatever its files hold. Reads none of them.
+    pub fn check_bounds(&self) -> Result<(), Error> {
+        let refused = |invalid| Error::usage(api::Refusal::Bounds(invalid));
+        let name_len = self.program.file_stem().map_or(0, |name| name.len());
+        let env = self.task.variables();
+        for args in [&self.args, &words(&self.reduce_args)?] {
+            job::check_text(name_len, args, &env).map_err(refused)?;
+        }
+        if self.ok_codes.len() > OK_CODES_MAX {
+            return Err(refused(Invalid::OkCodes(self.ok_codes.len())));
+        }
+        if let Some(price) = self.per_gib.filter(|&price| price > PER_GIB_MAX) {
+            return Err(refused(Invalid::PerGib(PerGib(price))));
+        }
+        self.task.limits().resolve().check().map_err(refused)
     }
-    let blob = sources.iter().find(|source| source.is_blob());
-    blob.map_or(Ok(()), |blob| {
-        Err(Error::usage(format!(
-            "--header needs files, because the lines are repeated while they are uploaded: write \
-             blob {} to a file first",
-            blob.name()
-        )))
-    })
+
+    /// The split that the daemon is asked for.
+    fn split_of_daemon(&self) -> Result<Split, Error> {
+        match self.split.unwrap_or(Split::File) {
+            // A file with a header is a table, and half a cell is of no use to any task.
+            Split::Lines(lines) if self.header => Ok(Split::Records(lines)),
+            Split::Bytes(_) | Split::File if self.header => Err(Error::usage(
+                "--header repeats the first row of a table: use it with --split records=N",
+            )),
+            split => Ok(split),
+        }
+    }
 }
 
 /// Splits texts into words, as a shell does.
@@ -311,11 +319,10 @@ impl Task {
     /// The environment of the tasks. Of two variables with the same name, the last one counts, as
     /// in a shell. Most programs would take the first.
     pub fn variables(&self) -> Vec<(String, String)> {
-        let mut variables: Vec<(String, String)> = Vec::with_capacity(self.env.len());
-        for (name, value) in &self.env {
-            variables.retain(|(earlier, _)| earlier != name);
-            variables.push((name.clone(), value.clone()));
-        }
+        let mut seen = BTreeSet::new();
+        let last = self.env.iter().rev().filter(|(name, _)| seen.insert(name));
+        let mut variables: Vec<_> = last.cloned().collect();
+        variables.reverse();
         variables
     }
 
@@ -351,11 +358,10 @@ async fn upload(
     activity: &Activity,
     sources: &[Source],
     split: Split,
-    has_header: bool,
 ) -> Result<Vec<api::Source>, Error> {
     let mut uploaded = Vec::new();
     for source in sources {
-        let blobs = source.upload(client, activity, split, has_header).await?;
+        let blobs = source.upload(client, activity, split).await?;
         uploaded.extend(blobs);
     }
     // Whether standard input is empty is known only after it was read.

@@ -1,0 +1,262 @@
+//! Divides one file into parts of lines or records, in constant memory for any length of line.
+//! specs/guides/splitting.md has the rules.
+
+use super::{
+    Problem, SplitError,
+    blobs::{Joined, Rewriter},
+    quotes::Quotes,
+};
+use crate::compute::input_names::JUMPS_MAX;
+use pocketmesh_blobs::Store;
+use pocketmesh_text::{Fault, Reader};
+use pocketmesh_types::{Hash, Output, limits};
+use std::{
+    io::{BufRead, Read},
+    mem,
+};
+
+/// A longer line is read in pieces.
+const LINE_PIECE_BYTES: usize = 64 << 10;
+/// The longest header. *Guess*: a table with ten thousand columns.
+pub const HEADER_BYTES_MAX: usize = 1 << 20;
+/// The lines in which a header is expected, even below a title. *Guess*.
+const TITLE_LINES_MAX: u64 = 8;
+
+/// How a file is divided.
+#[derive(Debug, Clone, Copy)]
+pub struct Rule {
+    pub item: Item,
+    /// The items of a part, without a repeated header. At least 1.
+    pub per_part: u64,
+    pub repeats_header: bool,
+}
+
+/// What a part is counted in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Item {
+    /// Bytes up to an LF, whatever they are.
+    RawLine,
+    Line,
+    Record,
+}
+
+/// Where the parts of a file are.
+#[derive(Debug, Default)]
+pub struct Layout {
+    /// The blobs that hold all parts, and nothing else.
+    pub blobs: Vec<Output>,
+    /// The length of each part.
+    pub lens: Vec<u32>,
+    /// The length of the first item.
+    pub header_len: u64,
+    /// Parts that do not begin in the line that counting gives, each with its line in the file.
+    pub jumps: Vec<(u32, u64)>,
+    /// What the file's owner should know about it.
+    pub note: Option<String>,
+}
+
+/// Divides the file that consists of the `uploaded` blobs. Pins new blobs for `owner`.
+pub fn divide(
+    store: &Store,
+    owner: Hash,
+    uploaded: &[Output],
+    rule: Rule,
+) -> Result<Layout, SplitError> {
+    let bytes = Joined::open(store, uploaded);
+    let divider = Divider::new(rule, Rewriter::new(store, owner, uploaded));
+    if rule.item == Item::RawLine {
+        return divider.read(bytes);
+    }
+    match divider.read(Reader::new(bytes)) {
+        // One stray byte must not stop the search of a log, and LF is LF in every 8-bit encoding.
+        Err(SplitError::Content(Problem::NotText(
+            Fault::NotUtf8 { line, .. } | Fault::Nul { line },
+        ))) if rule.item == Item::Line => {
+            let item = Item::RawLine;
+            let note = format!(
+                "line {line} is binary or not UTF-8, so tasks get the whole file's bytes as they \
+                 are: if they need UTF-8, convert it, for example with `iconv -f WINDOWS-1252 -t \
+                 UTF-8`"
+            );
+            Ok(Layout {
+                note: Some(note),
+                ..divide(store, owner, uploaded, Rule { item, ..rule })?
+            })
+        }
+        divided => divided,
+    }
+}
+
+struct Divider<'a> {
+    rule: Rule,
+    output: Rewriter<'a>,
+    layout: Layout,
+    /// `Some` for records.
+    quotes: Option<Quotes>,
+    header: Vec<u8>,
+    is_first_item: bool,
+    is_within_item: bool,
+    /// Empty lines that are kept unless the file ends with them.
+    held_lines: u64,
+    part: Part,
+    /// The line in which the next part begins if every item is one line, and none is skipped.
+    expected_line: u64,
+}
+
+/// The part that is being written.
+#[derive(Default)]
+struct Part {
+    line: u64,
+    len: u32,
+    items: u64,
+}
+
+impl<'a> Divider<'a> {
+    fn new(rule: Rule, output: Rewriter<'a>) -> Self {
+        Self {
+            rule,
+            output,
+            layout: Layout::default(),
+            quotes: (rule.item == Item::Record).then(Quotes::new),
+            header: Vec::new(),
+            is_first_item: true,
+            is_within_item: false,
+            held_lines: 0,
+            part: Part::default(),
+            expected_line: 1 + u64::from(rule.repeats_header),
+        }
+    }
+
+    fn read(mut self, mut text: impl BufRead) -> Result<Layout, SplitError> {
+        let mut piece = Vec::new();
+        let mut line = 1;
+        let mut is_within_line = false;
+        loop {
+            piece.clear();
+            let mut limited = text.by_ref().take(LINE_PIECE_BYTES as u64);
+            limited.read_until(b'\n', &mut piece)?;
+            let is_last = piece.len() < LINE_PIECE_BYTES && !piece.ends_with(b"\n");
+            let is_open = is_within_line || !piece.is_empty();
+            if is_last && is_open && self.rule.item != Item::RawLine {
+                piece.push(b'\n');
+            }
+            if !piece.is_empty() && (self.is_within_item || !self.skip(&piece, line)) {
+                self.take(&piece, line)?;
+            }
+            if is_last {
+                return self.finish();
+            }
+            is_within_line = !piece.ends_with(b"\n");
+            line += u64::from(!is_within_line);
+        }
+    }
+
+    /// Whether a line that would begin an item is left out, at least for now.
+    fn skip(&mut self, text: &[u8], line: u64) -> bool {
+        let is_blank = |spaces: &[u8]| {
+            let text = text.strip_suffix(b"\n");
+            text.is_some_and(|text| text.iter().all(|byte| spaces.contains(byte)))
+        };
+        match (&mut self.quotes, self.rule.item) {
+            // A tab separates empty cells.
+            (Some(quotes), _) => is_blank(b" ") || (line == 1 && quotes.take_declaration(text)),
+            (None, Item::Line) if self.rule.per_part == 1 => is_blank(b" \t"),
+            // Among other lines an empty one has a meaning: it ends a paragraph, or fills a group.
+            (None, Item::Line) if text == b"\n" => {
+                self.held_lines += 1;
+                true
+            }
+            (None, _) => false,
+        }
+    }
+
+    /// Takes a line, or a piece of it.
+    fn take(&mut self, piece: &[u8], line: u64) -> Result<(), SplitError> {
+        for held in line - mem::take(&mut self.held_lines)..line {
+            self.add(b"\n", held, true)?;
+        }
+        let ends_item = match &mut self.quotes {
+            Some(quotes) => quotes.read(piece, line)?,
+            None => piece.ends_with(b"\n"),
+        };
+        if line <= TITLE_LINES_MAX {
+            self.look_for_title(piece, line);
+        }
+        self.is_within_item = !ends_item;
+        self.add(piece, line, ends_item)
+    }
+
+    fn look_for_title(&mut self, piece: &[u8], line: u64) {
+        if let Some(quotes) = &self.quotes
+            && self.rule.repeats_header
+            && !self.is_first_item
+            && !quotes.has_several_cells(&self.header)
+            && quotes.has_several_cells(piece)
+        {
+            self.layout.note.get_or_insert_with(|| {
+                format!(
+                    "the header has one cell, but line {line} seems to have more: if the first \
+                     line is a title, remove it"
+                )
+            });
+        }
+    }
+
+    fn add(&mut self, piece: &[u8], line: u64, ends_item: bool) -> Result<(), SplitError> {
+        if self.is_first_item {
+            self.is_first_item = !ends_item;
+            self.layout.header_len += piece.len() as u64;
+            if self.rule.repeats_header {
+                self.header.extend_from_slice(piece);
+                let fits = self.header.len() <= HEADER_BYTES_MAX;
+                return fits.then_some(()).ok_or(Problem::LongHeader.into());
+            }
+        }
+        if self.part.len == 0 {
+            self.begin_part(line)?;
+        }
+        self.part.write(&mut self.output, piece)?;
+        self.part.items += u64::from(ends_item);
+        if self.part.items == self.rule.per_part {
+            self.end_part()?;
+        }
+        Ok(())
+    }
+
+    fn begin_part(&mut self, line: u64) -> Result<(), SplitError> {
+        let number = self.layout.lens.len() as u32;
+        if number == limits::TASKS_PER_JOB_MAX {
+            return Err(SplitError::TooMany);
+        }
+        if line != self.expected_line && self.layout.jumps.len() < JUMPS_MAX {
+            self.layout.jumps.push((number, line));
+        }
+        self.expected_line = line.saturating_add(self.rule.per_part);
+        self.part.line = line;
+        self.part.write(&mut self.output, &self.header)
+    }
+
+    fn end_part(&mut self) -> Result<(), SplitError> {
+        self.layout.lens.push(mem::take(&mut self.part).len);
+        self.output.end_part()
+    }
+
+    fn finish(mut self) -> Result<Layout, SplitError> {
+        self.quotes.as_ref().map_or(Ok(()), Quotes::finish)?;
+        if self.part.len > 0 {
+            self.end_part()?;
+        }
+        self.layout.blobs = self.output.finish()?;
+        Ok(self.layout)
+    }
+}
+
+impl Part {
+    fn write(&mut self, output: &mut Rewriter<'_>, bytes: &[u8]) -> Result<(), SplitError> {
+        if !output.has_room(bytes) {
+            return Err(Problem::LongPart { line: self.line }.into());
+        }
+        self.len += bytes.len() as u32;
+        output.write(bytes)
+    }
+}

@@ -176,18 +176,20 @@ pub enum Command {
     /// Each line of the input is a request in JSON, such as {"prompt": "Hello", "max_tokens": 50}.
     /// Further keys are messages, chat, temperature, top_p, seed, stop and id. Such an object after
     /// `--` holds for all lines. The result has a line of JSON for each token and each answer. With
-    /// -o DIR, the answers alone are in DIR/answers.jsonl.
+    /// -o DIR, the answers alone are in DIR/answers.jsonl. Blank lines get no answer. If a request
+    /// fails, the exit code is 3.
     Generate(Infer),
     /// Turn texts into vectors, for search and clustering
     ///
-    /// Each line of the input is a text. The result has a row of little-endian 32-bit floats for
-    /// each. With `-- --json`, texts and vectors are lines of JSON.
+    /// Each line of the input that is not blank is a text. The result has a row of little-endian
+    /// 32-bit floats for each. With `-- --json`, texts and vectors are lines of JSON. If a text is
+    /// cut to fit the model, the exit code is 3.
     Embed(Infer),
     /// Say what pictures show
     ///
     /// Each file of the input is a PNG or JPEG. The result has a line of JSON for each, in the same
     /// order. With -o DIR, DIR/answers.jsonl also names the files. `-- --top N` sets the number of
-    /// classes.
+    /// classes. If a file is no such picture, the exit code is 3.
     Classify(Infer),
     /// Store and fetch blobs: data named by its hash
     #[command(subcommand)]
@@ -218,6 +220,7 @@ pub enum Command {
     /// restore it, stop the daemon, move the data folder away, and copy the backup to its place.
     Backup {
         /// A new or empty folder outside the data folder
+        #[arg(value_parser = path())]
         dir: PathBuf,
     },
     /// Check whether this release can take over the data folder

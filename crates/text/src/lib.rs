@@ -6,7 +6,7 @@
 //!
 //! - [`Kind::of`] tells from the first bytes what a file is, so that a caller can leave it alone.
 //! - [`Reader`] cleans a stream in constant memory.
-//! - [`read_file`] and [`read`] return a whole text, up to a stated [`Limit`].
+//! - [`read_file`] returns a whole text, up to a stated [`Limit`].
 //! - [`Items`] yields the lines that are not blank, each up to a stated [`Limit`].
 //! - [`expand_home`] reads the `~` of a path that no shell has seen.
 
@@ -22,4 +22,4 @@ pub use items::{Item, Items};
 pub use kind::{ByteOrder, Format, Kind};
 pub use path::expand_home;
 pub use reader::{Reader, clean};
-pub use whole::{Error, Limit, Problem, read, read_file};
+pub use whole::{Error, Limit, Problem, read_file};

@@ -40,23 +40,15 @@ pub fn read_file(path: &Path, limit: Limit) -> Result<String, Error> {
     text_of_file(path, limit).map_err(|problem| Error::new(path.display(), problem))
 }
 
-/// Reads `source` to its end. Errors call it `name`.
-pub fn read(name: impl fmt::Display, source: impl Read, limit: Limit) -> Result<String, Error> {
-    text_of(source, limit).map_err(|problem| Error::new(name, problem))
-}
-
 fn text_of_file(path: &Path, limit: Limit) -> Result<String, Problem> {
     let file = File::open(path).map_err(Problem::Io)?;
     let metadata = file.metadata().map_err(Problem::Io)?;
     if metadata.is_file() && metadata.len() > limit.bytes {
         return Err(Problem::TooLarge(limit));
     }
-    text_of(file, limit)
-}
-
-fn text_of(source: impl Read, limit: Limit) -> Result<String, Problem> {
+    // A pipe or a device states no length.
     let mut bytes = Vec::new();
-    let mut source = source.take(limit.bytes.saturating_add(1));
+    let mut source = file.take(limit.bytes.saturating_add(1));
     source.read_to_end(&mut bytes).map_err(Problem::Io)?;
     if bytes.len() as u64 > limit.bytes {
         return Err(Problem::TooLarge(limit));

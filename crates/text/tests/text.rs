@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, Read};
 use std::path::Path;
 
-use pocketmesh_text::{Fault, Items, Kind, Limit, Reader, clean, expand_home, read, read_file};
+use pocketmesh_text::{Fault, Items, Kind, Limit, Reader, clean, expand_home, read_file};
 
 const LIMIT: Limit = Limit {
     bytes: 1024,
@@ -122,11 +122,10 @@ fn a_line_is_passed_on_before_more_is_read() {
 
 #[test]
 fn a_text_above_its_limit_is_refused_and_never_cut() {
-    assert_eq!(read("x", &[b'a'; 1024][..], LIMIT).unwrap().len(), 1024);
-    let endless = read("the pipe", io::repeat(b'a'), LIMIT).unwrap_err();
+    let endless = read_file(Path::new("/dev/zero"), LIMIT).unwrap_err();
     assert_eq!(
         endless.to_string(),
-        "cannot read the pipe: it is larger than 1 KiB, the limit for a note: shorten it"
+        "cannot read /dev/zero: it is larger than 1 KiB, the limit for a note: shorten it"
     );
     let large = read_file(&std::env::current_exe().unwrap(), LIMIT).unwrap_err();
     assert!(large.to_string().contains("larger than 1 KiB"), "{large}");

@@ -86,8 +86,9 @@ pub async fn run(context: &Context, kind: ModelKind, args: Infer) -> Outcome {
         context.note(row("load", code));
     }
     if blank_lines > 0 {
+        // Also with --quiet: a script may pair lines and answers by their number.
         let lines = quantity::count(blank_lines, "blank line");
-        context.note(row("skipped", format!("{lines}, without an answer")));
+        output::note(row("skipped", format!("{lines}, without an answer")));
     }
     show_flaws(context, &model, &flaws);
     let is_flawed = flaws.failed.count > 0 || flaws.cut.count > 0;

@@ -165,8 +165,10 @@ impl Items {
             return Ok(());
         }
         let mut bytes = Vec::new();
-        let mut file = spool(reading.client.call(GET_BLOB, reading.model.blob).await?).await?;
-        file.read_to_end(&mut bytes).map_err(Error::failed)?;
+        let mut chunks = reading.client.call(GET_BLOB, reading.model.blob).await?;
+        while let Some(chunk) = chunks.next().await {
+            bytes.extend_from_slice(&chunk.map_err(Error::failed)?);
+        }
         let file = Gguf::parse(&bytes).map_err(Error::failed)?;
         let model = Bert::load(&file).map_err(Error::failed)?;
         let first = self.count - piece.lines().count() as u64;

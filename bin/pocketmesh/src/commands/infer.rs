@@ -3,9 +3,10 @@
 
 mod answers;
 mod items;
+mod lines;
 mod tally;
 
-pub use items::lines_of;
+pub use lines::lines_of;
 
 use super::run::{self, Plan, row};
 use crate::activity::Activity;
@@ -116,7 +117,7 @@ async fn read_answers(
             let id = job.to_string();
             let client = context.client();
             let chunks = client.call(GET_STDOUT, (id.as_str(), ResultScope::Final));
-            items::spool(chunks.await?).await?
+            lines::spool(chunks.await?).await?
         }
     };
     let stdout = BufReader::new(stdout);

@@ -5,6 +5,7 @@ use crate::rig::Testnet;
 use pocketmesh_models::embed::{self, Lines};
 use pocketmesh_models::made;
 use pocketmesh_nn::{bert::Bert, gguf::Gguf};
+use pocketmesh_types::BlobId;
 use serde_json::Value;
 use std::fs;
 
@@ -30,6 +31,17 @@ fn vectors_are_right_in_spite_of_a_cheat() {
         let mut peers = peers.as_array().unwrap().iter();
         peers.any(|peer| peer["refuted"] != 0)
     });
+}
+
+#[test]
+fn texts_may_be_a_blob_of_another_peer() {
+    let mesh = Testnet::start(2);
+    add(&mesh, "bert.gguf", &made::bert(1));
+    let texts = write(&mesh, "texts", "\u{feff}one\r\n\r\ntwo");
+    let blob = BlobId::of(&fs::read(&texts).unwrap()).to_string();
+    mesh.ok(0, &["blob", "add", &texts]);
+    let right = mesh.ok(1, &["embed", "-i", &write(&mesh, "clean", "one\ntwo\n")]);
+    assert!(mesh.ok(1, &["embed", "-i", &blob]).stdout == right.stdout);
 }
 
 #[test]

@@ -1,27 +1,20 @@
 //! The items of a model's job, and where each came from. A line of text is checked and cleaned
 //! here, because a task would take any bytes for a text.
 
+use super::lines::{is_clean_file, lines_of, name, open};
 use super::tally::Tally;
 use crate::exit::Error;
 use crate::inputs::InputArgs;
 use crate::sources::{self, Source};
 use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
-use pocketmesh_api::{Chunks, Client, Model, Split};
+use pocketmesh_api::{Client, Model, Split};
 use pocketmesh_models::embed;
 use pocketmesh_nn::{bert::Bert, gguf::Gguf};
-use pocketmesh_text::{Item, Limit};
+use pocketmesh_text::Item;
 use pocketmesh_types::limits::TASKS_PER_JOB_MAX;
-use std::fs::File;
-use std::io::{self, BufReader, Read, Seek, Write};
 use std::path::PathBuf;
 
-/// A task has as much memory for its input and output.
-const LINE: Limit = Limit {
-    bytes: 16 << 20,
-    of: "a text or a prompt",
-    remedy: "give each one a line of its own, and shorten it",
-};
 /// Clean text is measured and uploaded in pieces of about this size. *Guess*.
 const PIECE_BYTES: usize = 32 << 20;
 
@@ -180,65 +173,4 @@ impl Items {
         }
         Ok(())
     }
-}
-
-/// The lines of a source that are not blank.
-pub fn lines_of<R: Read>(source: &Source, bytes: R) -> pocketmesh_text::Items<R> {
-    pocketmesh_text::Items::new(name(source), bytes, LINE)
-}
-
-fn name(source: &Source) -> String {
-    match source {
-        Source::Stdin => "standard input".into(),
-        _ => source.shown(),
-    }
-}
-
-async fn open(client: &Client, source: &Source) -> Result<Box<dyn Read + Send>, Error> {
-    Ok(match source {
-        Source::Stdin => Box::new(io::stdin()),
-        Source::File(path) => {
-            Box::new(File::open(path).map_err(|error| source.cannot_read(&error))?)
-        }
-        Source::Blob(blob) => Box::new(spool(client.call(GET_BLOB, *blob).await?).await?),
-    })
-}
-
-/// Whether the lines that a task would see are the items already, so that the job can name the
-/// file. `false` after an error too, which the next reading reports.
-fn is_clean_file(source: &Source) -> bool {
-    let Source::File(path) = source else {
-        return false;
-    };
-    let compare = || {
-        let mut stored = BufReader::new(File::open(path)?);
-        for item in lines_of(source, File::open(path)?) {
-            let text = item.map_err(io::Error::other)?.text;
-            let mut line = Vec::new();
-            let mut next = (&mut stored).take(text.len() as u64 + 1);
-            next.read_to_end(&mut line)?;
-            if line.strip_suffix(b"\n").unwrap_or(&line) != text.as_bytes() {
-                return Ok(false);
-            }
-        }
-        io::Result::Ok(stored.read(&mut [0])? == 0)
-    };
-    source.len().is_some() && compare().unwrap_or(false)
-}
-
-/// Writes a download to a file without a name, which is ready to be read.
-pub async fn spool(mut chunks: Chunks) -> Result<File, Error> {
-    let write = async {
-        let mut file = tempfile::tempfile()?;
-        while let Some(chunk) = chunks.next().await {
-            file.write_all(&chunk?)?;
-        }
-        file.rewind()?;
-        io::Result::Ok(file)
-    };
-    write.await.map_err(|error| {
-        Error::failed(format!(
-            "cannot copy from the daemon to a temporary file: {error}; TMPDIR names the folder"
-        ))
-    })
 }

@@ -148,7 +148,7 @@ impl State {
                 // A voucher that we have lost may pay these debts. They go first, or else a crash
                 // could leave them in a journal that agrees with the payee.
                 self.granted.void_inherited(worker);
-                if mismatch.is_lost && mismatch.needs_lane {
+                if mismatch.needs_lane {
                     self.granted.bar_from_resumed_jobs(worker);
                 }
             }
@@ -213,10 +213,15 @@ impl State {
 
     /// Resends the payment that a reconnected peer may have missed. Returns whether there is one.
     ///
-    /// A client also gets to see its newest voucher, in case it was restored from a backup.
+    /// The peer also gets to see the newest voucher of each direction, in case it was restored from
+    /// a backup. Ours goes first, because it sets the other off.
     pub fn on_connected(&mut self, peer: PeerId) -> bool {
-        self.bookkeeper.send_newest_voucher(peer);
-        self.outgoing.on_connected(&mut self.bookkeeper, peer)
+        let is_resent = self.outgoing.on_connected(&mut self.bookkeeper, peer);
+        if !is_resent && !self.shown.is_strict(&peer) {
+            self.bookkeeper.show_newest(peer, Debtor::Us);
+        }
+        self.bookkeeper.show_newest(peer, Debtor::Them);
+        is_resent
     }
 
     /// Says whether a peer is connected and has a release that cannot catch up with a voucher.
@@ -234,8 +239,8 @@ impl State {
         open: &impl Open,
     ) {
         // specs/settlement.md §2: the last statement says what the message is. It is an
-        // acknowledgement, our own voucher shown to us, or a voucher after the receipts that it
-        // pays.
+        // acknowledgement, our own voucher shown to us, or a client's voucher after any receipts
+        // that it pays.
         let Some(last) = statements.pop() else { return };
         match open.open(&last).map(|signed| signed.statement) {
             Ok(Statement::PaymentAck(ack)) if statements.is_empty() => {
@@ -284,13 +289,16 @@ impl State {
         let Some(opened) = self.bookkeeper.on_paid(id) else {
             return;
         };
-        let payee = opened.voucher.payee;
+        let voucher = opened.voucher;
+        let payee = voucher.payee;
+        let sealed = payment.voucher.clone();
         let sent = Sent::new(payment, &opened);
         self.spent.on_paid(&opened);
         opened.usages().for_each(|usage| self.meters.on_paid(usage));
         if let Err(wrong) = self.bookkeeper.apply(&Entry::Paid(opened)) {
             return self.bookkeeper.refuse(payee, wrong.into());
         }
+        self.bookkeeper.set_newest(&voucher, sealed);
         self.outgoing.send(&mut self.bookkeeper, sent);
         self.granted.mark_unsettled(payee);
     }
@@ -303,6 +311,9 @@ impl State {
         };
         self.worker.on_received(&mut self.bookkeeper, &opened);
         let client = opened.voucher.client;
+        if self.shown.is_waiting(&client) {
+            self.granted.mark_unsettled(client);
+        }
         let paid = opened.usages().filter_map(|usage| {
             Some(Paid {
                 agreement: Agreement::of(client, usage),

@@ -8,7 +8,7 @@ use crate::{
     truth::{Truth, index_of},
 };
 use pocketmesh_ledger::record::Content;
-use pocketmesh_types::{Lane, PeerId, Signed, Statement, Voucher};
+use pocketmesh_types::{Credits, Lane, PeerId, Signed, Statement, Voucher};
 use pocketmesh_wire::{Message, Payment};
 use std::collections::BTreeMap;
 
@@ -16,12 +16,16 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub struct Vouchers {
     newest: BTreeMap<(PeerId, PeerId, Lane), Voucher>,
+    /// The highest sum of each lane that a disk ever had. A restored client shows such vouchers.
+    highest: BTreeMap<(PeerId, PeerId, Lane), Credits>,
     said: u64,
 }
 
 impl Vouchers {
     fn on_disk(&mut self, voucher: Voucher, violations: &mut Violations) {
         let key = (voucher.client, voucher.payee, voucher.lane);
+        let highest = self.highest.entry(key).or_default();
+        *highest = voucher.cumulative.max(*highest);
         let before = self.newest.insert(key, voucher);
         if before.is_some_and(|before| voucher.cumulative < before.cumulative) {
             violations.add(|| {
@@ -42,12 +46,9 @@ impl Vouchers {
             return;
         };
         self.said += 1;
-        let newest = self
-            .newest
-            .get(&(voucher.client, voucher.payee, voucher.lane));
-        if voucher.client == name
-            && newest.is_none_or(|newest| newest.cumulative < voucher.cumulative)
-        {
+        let key = (voucher.client, voucher.payee, voucher.lane);
+        let highest = self.highest.get(&key);
+        if voucher.client == name && highest.is_none_or(|highest| *highest < voucher.cumulative) {
             violations.add(|| format!("peer {from} sent a voucher that is not on its disk"));
         }
     }

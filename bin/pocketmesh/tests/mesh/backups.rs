@@ -39,6 +39,7 @@ fn is_restored_twice_from_one_backup(peer: usize, other: usize) {
             .status();
         assert!(copied.expect("cp runs").success());
         daemons.push(mesh.restart_beside(peer, other));
+        mesh.wait_until("the books agree", || agree(&mesh, &[WORKER, CLIENT]));
         work(&mesh, round);
         let log = fs::read_to_string(mesh.home(peer).join("daemon.log")).expect("a log");
         assert_contains(&log, "is an old copy. The difference is booked");

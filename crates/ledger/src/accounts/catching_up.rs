@@ -18,7 +18,7 @@ impl Accounts {
             return false;
         };
         match lane.step(&payment.voucher, &totals) {
-            Err(Broken::Root) => true,
+            Err(Broken::Root | Broken::NoReceipts) => true,
             Err(Broken::Sum { found, .. }) => found > lane.cumulative(),
             _ => false,
         }

@@ -26,6 +26,9 @@ pub struct Opening {
     pub received: Vec<LaneState>,
     /// The peer's newest voucher, sealed.
     pub newest: Option<Bytes>,
+    /// Our newest voucher to it, sealed. Earlier releases did not keep it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_given: Option<Bytes>,
     /// Our last payment, if the peer has not acknowledged it.
     pub unacknowledged: Option<Payment>,
     /// How far the agreements with it are paid, the most recently paid one last.
@@ -106,6 +109,7 @@ impl Accounts {
                 .map(|(number, lane)| LaneState::new(*number, lane, Credits::default()))
                 .collect(),
             newest: None,
+            newest_given: None,
             unacknowledged: None,
             agreements: self.agreements.with(&peer).to_vec(),
         }

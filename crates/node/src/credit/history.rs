@@ -194,7 +194,9 @@ fn rows(record: u64, at: UnixTime, entry: &Entry, added: Credits, accounts: &Acc
                 lane: Some(voucher.lane),
                 ..row(RowKind::CaughtUp, peer, missing)
             };
-            [vec![lost], of_payment(RowKind::Received, peer, payment)].concat()
+            let lost = (missing.0 > 0).then_some(lost).into_iter();
+            lost.chain(of_payment(RowKind::Received, peer, payment))
+                .collect()
         }
         Entry::Acknowledged(ack) => {
             let lane = Some(ack.lane);

@@ -29,8 +29,8 @@ pub(super) struct Bookkeeper {
     giving: BTreeMap<PeerId, Giving>,
     /// Payments to us that are being written to the journal, at most one from each client.
     receiving: BTreeMap<PeerId, Receiving>,
-    /// The newest voucher of each client.
-    newest: BTreeMap<PeerId, Bytes>,
+    /// The newest voucher with each peer, sealed, by the side that has signed it.
+    newest: BTreeMap<(PeerId, Debtor), Bytes>,
     effects: Vec<Effect>,
     next_id: u64,
     /// What backs the vouchers.
@@ -78,29 +78,31 @@ impl Bookkeeper {
     pub(super) fn restore(&mut self, content: &Content, entry: &Entry) -> Result<(), Wrong> {
         self.accounts.apply(entry)?;
         match (content, entry) {
-            (Content::Received(payment), Entry::Received(Opened { voucher, .. }))
-            | (Content::CaughtUp(payment), Entry::CaughtUp(Opened { voucher, .. }))
-                if voucher.payee == self.accounts.me() =>
-            {
-                self.newest.insert(voucher.client, payment.voucher.clone());
-            }
+            (
+                Content::Paid(payment) | Content::Received(payment) | Content::CaughtUp(payment),
+                Entry::Paid(opened) | Entry::Received(opened) | Entry::CaughtUp(opened),
+            ) => self.set_newest(&opened.voucher, payment.voucher.clone()),
             (Content::Opening(opening), _) => {
-                if let Some(newest) = &opening.newest {
-                    self.newest.insert(opening.peer, newest.clone());
+                if let Some(theirs) = opening.newest.clone() {
+                    self.newest.insert((opening.peer, Debtor::Them), theirs);
+                }
+                if let Some(ours) = opening.newest_given.clone() {
+                    self.newest.insert((opening.peer, Debtor::Us), ours);
                 }
             }
-            (_, Entry::Forgotten(peer)) => drop(self.newest.remove(peer)),
+            (_, &Entry::Forgotten(peer)) => drop(self.newest.remove(&(peer, Debtor::Them))),
             _ => {}
         }
         Ok(())
     }
 
-    /// The records that restore the accounts, with the newest voucher of each client.
+    /// The records that restore the accounts, with the newest vouchers.
     pub(super) fn openings(&self) -> Vec<Content> {
         let mut records = self.accounts.openings();
         for record in &mut records {
             if let Content::Opening(opening) = record {
-                opening.newest = self.newest.get(&opening.peer).cloned();
+                opening.newest = self.newest.get(&(opening.peer, Debtor::Them)).cloned();
+                opening.newest_given = self.newest.get(&(opening.peer, Debtor::Us)).cloned();
             }
         }
         records
@@ -391,7 +393,7 @@ impl Bookkeeper {
         if let Some(missing) = missing {
             self.emit(Effect::Notify(Event::CaughtUp { client, missing }));
         }
-        self.newest.insert(client, voucher);
+        self.set_newest(&opened.voucher, voucher);
         Some(opened)
     }
 
@@ -414,14 +416,21 @@ impl Bookkeeper {
         }));
     }
 
-    /// Shows a client its newest voucher that we hold.
-    pub(super) fn send_newest_voucher(&mut self, client: PeerId) {
-        if let Some(voucher) = self.newest.get(&client) {
+    /// Keeps a voucher, by us or to us, that the accounts have just taken.
+    pub(super) fn set_newest(&mut self, voucher: &Voucher, sealed: Bytes) {
+        let with = if voucher.client == self.accounts.me() {
+            (voucher.payee, Debtor::Us)
+        } else {
+            (voucher.client, Debtor::Them)
+        };
+        self.newest.insert(with, sealed);
+    }
+
+    /// Shows a peer the newest voucher between us that `by` has signed.
+    pub(super) fn show_newest(&mut self, to: PeerId, by: Debtor) {
+        if let Some(voucher) = self.newest.get(&(to, by)) {
             let statements = alloc::vec![voucher.clone()];
-            self.emit(Effect::Send {
-                to: client,
-                statements,
-            });
+            self.emit(Effect::Send { to, statements });
         }
     }
 
@@ -447,7 +456,7 @@ impl Bookkeeper {
         }
         let is_closed = self.record(&Entry::Forgotten(idle), Content::Forgotten(idle));
         if is_closed {
-            self.newest.remove(&idle);
+            self.newest.remove(&(idle, Debtor::Them));
         }
         is_closed
     }

@@ -16,7 +16,7 @@ use pocketmesh_types::{Bytes, Lane, PeerId, Voucher, limits};
 #[derive(Debug, Default)]
 pub(super) struct Shown {
     /// The last voucher that each payee has shown, also as it was sealed. It waits while a payment
-    /// to that payee is being written to the journal.
+    /// with that payee is being written to the journal.
     waiting: BTreeMap<PeerId, (Voucher, Bytes)>,
     /// Connected peers that accept only vouchers which follow from all before them.
     strict: BTreeSet<PeerId>,
@@ -28,7 +28,7 @@ pub(super) struct Mismatch {
     voucher: Voucher,
     sealed: Bytes,
     /// Whether our journal lacks it.
-    pub is_lost: bool,
+    is_lost: bool,
     /// Whether its payee would accept no further voucher on our lane.
     pub needs_lane: bool,
 }
@@ -40,6 +40,15 @@ impl Shown {
         } else {
             self.strict.remove(&peer);
         }
+    }
+
+    pub(super) fn is_strict(&self, peer: &PeerId) -> bool {
+        self.strict.contains(peer)
+    }
+
+    /// Whether a voucher that this payee has shown is not compared yet.
+    pub(super) fn is_waiting(&self, payee: &PeerId) -> bool {
+        self.waiting.contains_key(payee)
     }
 
     /// The payee of a voucher of ours shows it to us.
@@ -54,13 +63,15 @@ impl Shown {
         outgoing: &Outgoing,
         payee: &PeerId,
     ) -> Option<Mismatch> {
-        if bookkeeper.is_paying(payee) {
+        let accounts = bookkeeper.accounts();
+        let is_lost = is_lost(accounts, &self.waiting.get(payee)?.0);
+        // The payee's own voucher may set our lost one off, so it is booked first. Otherwise a
+        // chain's driver could sign for a debt that does not exist.
+        if bookkeeper.is_paying(payee) || (is_lost && bookkeeper.is_receiving(payee)) {
             return None;
         }
         let (voucher, sealed) = self.waiting.remove(payee)?;
-        let accounts = bookkeeper.accounts();
-        let is_lost = is_lost(accounts, &voucher);
-        let needs_lane = self.strict.contains(payee) && !is_in_step(accounts, outgoing, &voucher);
+        let needs_lane = self.is_strict(payee) && !is_in_step(accounts, outgoing, &voucher);
         (is_lost || needs_lane).then_some(Mismatch {
             voucher,
             sealed,
@@ -88,9 +99,10 @@ impl Mismatch {
             });
             let content = Content::CaughtUp(Payment {
                 receipts: Vec::new(),
-                voucher: self.sealed,
+                voucher: self.sealed.clone(),
             });
             if bookkeeper.record(&entry, content) {
+                bookkeeper.set_newest(&voucher, self.sealed);
                 outgoing.on_caught_up(&voucher);
                 bookkeeper.emit(Effect::Notify(behind));
             }

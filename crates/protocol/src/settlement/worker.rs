@@ -11,7 +11,7 @@ use pocketmesh_ledger::{
     books::Refused,
     lanes::Broken,
     priority::{self, Applicant},
-    record::{Open, Opened, Payment},
+    record::{Debtor, Open, Opened, Payment},
     slices::{Earner, Row, Terms},
 };
 use pocketmesh_types::{
@@ -157,7 +157,7 @@ impl Worker {
         if terms.are_fair() {
             bookkeeper.make_room_for(applicant.peer);
             // If the client's journal is an older copy, it learns so before it makes a new payment.
-            bookkeeper.send_newest_voucher(applicant.peer);
+            bookkeeper.show_newest(applicant.peer, Debtor::Them);
             self.earning.entry(lease).or_insert_with(|| Earning {
                 applicant,
                 earner: Earner::new(terms, tariff),
@@ -381,6 +381,9 @@ impl Worker {
         let accounts = bookkeeper.accounts();
         let checked = if accounts.skips(&opened) {
             check_skipping(accounts, &mut payment, &mut opened).map(Some)
+        } else if opened.receipts.is_empty() {
+            // The client only shows its newest voucher, and we have not lost it.
+            return;
         } else {
             match accounts.check_payment(&opened) {
                 // The client has missed our acknowledgement.
@@ -393,7 +396,7 @@ impl Worker {
             Err(wrong) => {
                 // The client's journal may be an older copy: our newest voucher of it proves that.
                 if let Wrong::Voucher(Broken::NotMonotone { .. } | Broken::Sum { .. }) = wrong {
-                    bookkeeper.send_newest_voucher(from);
+                    bookkeeper.show_newest(from, Debtor::Them);
                 }
                 return bookkeeper.refuse(from, wrong.into());
             }

@@ -109,6 +109,8 @@ fn either_side_or_both_are_restored_more_often_than_there_are_lanes() {
                 sides
                     .iter()
                     .for_each(|&side| backups[side].restore(&mut pair.world));
+                pair.world.run_for(seconds(1));
+                pair.assert_agreed();
                 pair.work();
                 pair.assert_agreed();
             }

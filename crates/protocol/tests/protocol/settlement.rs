@@ -2,6 +2,7 @@
 //! with slow disks and crashes. specs/settlement.md.
 
 mod pretending;
+mod set_off;
 
 use crate::world::sealing::{open, seal};
 use pocketmesh_ledger::{
@@ -104,9 +105,12 @@ impl Node {
         let pays =
             |payment: &Payment| payment.voucher == *sealed || payment.receipts.contains(sealed);
         self.disk.iter().any(|record| match &record.content {
-            Content::Paid(payment) | Content::Received(payment) => pays(payment),
+            Content::Paid(payment) | Content::Received(payment) | Content::CaughtUp(payment) => {
+                pays(payment)
+            }
             Content::Opening(opening) => {
                 opening.newest.as_ref() == Some(sealed)
+                    || opening.newest_given.as_ref() == Some(sealed)
                     || opening.unacknowledged.as_ref().is_some_and(pays)
             }
             _ => false,

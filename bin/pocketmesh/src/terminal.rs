@@ -27,8 +27,8 @@ pub fn escaped(text: &str) -> String {
     shown
 }
 
-/// The same for a stream of bytes. A character may be split between
-/// two chunks, and the bytes need not be UTF-8.
+/// The same for a stream of bytes. A character may be split between two chunks, and the bytes need
+/// not be UTF-8.
 #[derive(Debug, Default)]
 pub struct Sanitiser {
     /// The first bytes of a character that is not complete yet: at most three.

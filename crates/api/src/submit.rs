@@ -161,7 +161,7 @@ pub struct Source {
     pub len: u64,
 }
 
-/// How the sources are cut. No part spans two files. specs/guides/splitting.md has the rules.
+/// How the sources are cut. No part spans two files. specs/guides/text.md has the rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Split {

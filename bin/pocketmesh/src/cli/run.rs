@@ -25,8 +25,8 @@ pub struct Run {
     /// daemon or one of its peers has.
     ///
     /// SRC:DST is a file, a folder or a blob of the daemon that every task finds as /in/DST. If DST
-    /// is empty, the file (or the folder's contents) goes directly into /in. Write `\:` for a colon
-    /// that belongs to a name.
+    /// is empty, the file (or the folder's contents) goes directly into /in. A colon belongs to a
+    /// name if the whole value names or matches a file, or if you write `\:`.
     #[arg(short, long, value_name = "SRC[:DST]", value_parser = path())]
     pub input: Vec<PathBuf>,
     /// How to split the input into tasks: lines=N, records=N, raw-lines=N, bytes=SIZE, or file

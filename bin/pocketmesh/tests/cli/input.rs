@@ -116,7 +116,7 @@ fn arguments_for_the_reduce_program_are_checked() {
 }
 
 #[test]
-fn a_header_needs_parts_of_lines_and_files() {
+fn a_header_needs_parts_of_rows() {
     let place = Place::new();
     let program = place.file("a.wasm", MODULE);
     let table = place.file("table.csv", "h\na\nb\n");
@@ -130,9 +130,5 @@ fn a_header_needs_parts_of_lines_and_files() {
     assert_eq!(job["split"].as_str(), Some("lines=1"));
     place
         .run(&[&run[..], &[&*table, "--split", "bytes=1"]].concat())
-        .fails(2, &["use it with --split lines=N"]);
-    let blob = "ab".repeat(32);
-    place
-        .run(&[&run[..], &[&*blob, "--split", "lines=1"]].concat())
-        .fails(2, &["--header needs files", &blob]);
+        .fails(2, &["use it with --split records=N"]);
 }

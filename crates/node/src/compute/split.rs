@@ -5,6 +5,7 @@ mod blobs;
 mod lines;
 mod problem;
 mod quotes;
+mod table;
 #[cfg(test)]
 mod tests;
 
@@ -14,32 +15,24 @@ use lines::{Item, Layout, Rule};
 use pocketmesh_api::{Source, Split};
 use pocketmesh_blobs::{
     Durability, Store,
-    store::{GetError, PutError, Writer, read_up_to},
+    store::{GetError, PutError, read_up_to},
 };
 use pocketmesh_text::{Fault, Kind};
-use pocketmesh_types::parts::{InvalidTable, Part, ROW_BYTES, SOURCE_BYTES, Sources};
+use pocketmesh_types::parts::{InvalidTable, Sources};
 use pocketmesh_types::{BlobId, Hash, Output, TaskIndex, limits};
 pub use problem::Problem;
-use std::{
-    io::{self, BufRead},
-    iter, slice, thread,
-};
+use std::{io, iter, slice, thread};
+use table::Table;
 
 /// A file continues in another blob at the first boundary between parts after this many bytes, well
 /// below the largest blob allowed.
 pub const SEGMENT_BYTES: u64 = 512 << 20;
-/// The most files that get a note. Thousands of them may have the same flaw.
+/// The most notes of a job. Thousands of files may have the same flaw.
 const NOTES_MAX: usize = 3;
 /// The size of the pieces in which an input is written, and of parts that are worth a thread.
 const PIECE_BYTES: usize = 256 << 10;
 /// The most threads that hash one input. *Guess*: more would wait for the disk.
 const THREADS_MAX: usize = 4;
-/// The size of the batches in which rows are written.
-const ROWS_BYTES: usize = 64 << 10;
-/// The largest table, with as many tasks and source blobs as there can be.
-const TABLE_BYTES_MAX: u64 = limits::TASKS_PER_JOB_MAX as u64 * ROW_BYTES
-    + limits::SOURCES_PER_JOB_MAX as u64 * SOURCE_BYTES
-    + 16;
 
 /// The inputs of a job's tasks.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,11 +61,6 @@ pub struct Described {
 pub enum SplitError {
     #[error("the input is empty: there is nothing to split into tasks")]
     Empty,
-    #[error(
-        "the job would have more than {max} tasks: use larger parts",
-        max = limits::TASKS_PER_JOB_MAX
-    )]
-    TooMany,
     #[error(
         "the input has more than {max} files: put several into one",
         max = limits::SOURCES_PER_JOB_MAX
@@ -158,6 +146,7 @@ fn split_lines(
     let mut notes = Vec::new();
     let mut blobs = Vec::new();
     let mut lens = Vec::new();
+    let mut tasks = 0;
     let mut without_rows = None;
     // If a client names no source, none of them continues another.
     let has_names = sources.first().is_some_and(|first| !first.name.is_empty());
@@ -166,28 +155,27 @@ fn split_lines(
         if layout.lens.is_empty() && layout.header_len > 0 {
             without_rows = Some(SplitError::File(shown(&file[0]), Problem::OnlyHeader));
         }
-        let first = lens.len() as TaskIndex;
         let header_len = has_header.then_some(layout.header_len);
         names.add_file(&file[0].name, layout.blobs.len(), header_len);
         for (part, line) in layout.jumps {
-            names.add_jump(first + part, line);
+            names.add_jump(tasks + part, line);
         }
-        notes.extend(
-            layout
-                .note
-                .map(|note| format!("{}: {note}", shown(&file[0]))),
-        );
+        for note in layout.notes {
+            notes.push(format!("{}: {note}", shown(&file[0])));
+        }
         blobs.extend(layout.blobs);
-        lens.extend(layout.lens);
-        if lens.len() > limits::TASKS_PER_JOB_MAX as usize {
-            return Err(SplitError::TooMany);
+        tasks += layout.lens.len() as TaskIndex;
+        lens.push(layout.lens);
+        if tasks > limits::TASKS_PER_JOB_MAX {
+            return Err(SplitError::File(shown(&file[0]), Problem::TooMany));
         }
     }
-    if lens.is_empty() {
+    if tasks == 0 {
         return Err(without_rows.unwrap_or(SplitError::Empty));
     }
     let mut table = Table::new(store, Sources::new(blobs.clone())?)?;
-    table.add_read(Joined::open(store, &blobs), lens.into_iter().map(u64::from))?;
+    let lens = lens.into_iter().flatten().map(u64::from);
+    table.add_read(Joined::open(store, &blobs), lens)?;
     describe(store, table, &names, notes)
 }
 
@@ -285,7 +273,7 @@ fn describe(
 ) -> Result<Described, SplitError> {
     if notes.len() > NOTES_MAX + 1 {
         let more = notes.drain(NOTES_MAX..).len();
-        notes.push(format!("{more} more files would get such a note"));
+        notes.push(format!("{more} more notes like these are left out"));
     }
     Ok(Described {
         input: table.finish(Durability::Refetchable)?,
@@ -306,90 +294,6 @@ pub fn tabulate(
         table.add(id, len)?;
     }
     table.finish(Durability::Durable)
-}
-
-/// A table that is being written.
-struct Table {
-    writer: Writer,
-    rows: Vec<u8>,
-    sources: Sources,
-    tasks: TaskIndex,
-    longest: u64,
-    /// The offset of the next part.
-    next: u64,
-}
-
-impl Table {
-    fn new(store: &Store, sources: Sources) -> Result<Self, SplitError> {
-        let mut writer = store.writer(TABLE_BYTES_MAX)?;
-        writer.write(&sources.to_bytes())?;
-        Ok(Self {
-            writer,
-            rows: Vec::with_capacity(ROWS_BYTES),
-            sources,
-            tasks: 0,
-            longest: 0,
-            next: 0,
-        })
-    }
-
-    /// Adds the part that follows the last one.
-    fn add(&mut self, id: BlobId, len: u64) -> Result<(), SplitError> {
-        if self.tasks == limits::TASKS_PER_JOB_MAX {
-            return Err(SplitError::TooMany);
-        }
-        if len > limits::BLOB_BYTES_MAX {
-            return Err(SplitError::TooLarge);
-        }
-        let start = self.next;
-        self.rows.extend(Part { id, start, len }.to_bytes());
-        if self.rows.len() >= ROWS_BYTES {
-            self.writer.write(&self.rows)?;
-            self.rows.clear();
-        }
-        self.tasks += 1;
-        self.longest = self.longest.max(len);
-        self.next += len;
-        Ok(())
-    }
-
-    /// Reads and adds parts with these lengths.
-    fn add_read(
-        &mut self,
-        mut bytes: impl BufRead,
-        lens: impl Iterator<Item = u64>,
-    ) -> Result<(), SplitError> {
-        let mut hasher = blake3::Hasher::new();
-        for len in lens {
-            hasher.reset();
-            while hasher.count() < len {
-                let piece = bytes.fill_buf()?;
-                let taken = (len - hasher.count()).min(piece.len() as u64) as usize;
-                if taken == 0 {
-                    return Err(SplitError::Read(io::ErrorKind::UnexpectedEof.into()));
-                }
-                hasher.update(&piece[..taken]);
-                bytes.consume(taken);
-            }
-            self.add(BlobId(Hash(*hasher.finalize().as_bytes())), len)?;
-        }
-        Ok(())
-    }
-
-    fn finish(mut self, durability: Durability) -> Result<SplitInput, SplitError> {
-        self.writer.write(&self.rows)?;
-        let len = self.writer.len();
-        let table = Output {
-            id: self.writer.finish(durability)?,
-            len,
-        };
-        Ok(SplitInput {
-            table,
-            sources: self.sources,
-            tasks: self.tasks,
-            longest: self.longest,
-        })
-    }
 }
 
 /// Splits one source into long parts of `size` bytes, which become excerpts. Their places are known

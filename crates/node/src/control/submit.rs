@@ -406,8 +406,7 @@ fn refusal_of(error: SplitError) -> Failure {
     match error {
         SplitError::Empty => Refusal::EmptyInput.into(),
         SplitError::NoBlob(blob) => Refusal::NoBlob(blob).into(),
-        SplitError::TooMany
-        | SplitError::TooManySources(_)
+        SplitError::TooManySources(_)
         | SplitError::TooLarge
         | SplitError::Content(_)
         | SplitError::File(..) => Failure::new(Code::Invalid, error.to_string()),

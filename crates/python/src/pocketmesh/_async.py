@@ -1,6 +1,7 @@
 """The client for asyncio. The blocking one is generated from this file."""
 
 import os
+import warnings
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

@@ -1,6 +1,7 @@
 """The blocking client. Generated from `_async.py`."""
 
 import os
+import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field

@@ -1,10 +1,10 @@
 //! Divides one file into parts of lines or records, in constant memory for any length of line.
-//! specs/guides/splitting.md has the rules.
+//! specs/guides/text.md has the rules.
 
 use super::{
     Problem, SplitError,
     blobs::{Joined, Rewriter},
-    quotes::Quotes,
+    quotes::{Quotes, has_several_cells},
 };
 use crate::compute::input_names::JUMPS_MAX;
 use pocketmesh_blobs::Store;
@@ -52,7 +52,7 @@ pub struct Layout {
     /// Parts that do not begin in the line that counting gives, each with its line in the file.
     pub jumps: Vec<(u32, u64)>,
     /// What the file's owner should know about it.
-    pub note: Option<String>,
+    pub notes: Vec<String>,
 }
 
 /// Divides the file that consists of the `uploaded` blobs. Pins new blobs for `owner`.
@@ -67,24 +67,34 @@ pub fn divide(
     if rule.item == Item::RawLine {
         return divider.read(bytes);
     }
-    match divider.read(Reader::new(bytes)) {
+    let (item, note) = match divider.read(Reader::new(bytes)) {
         // One stray byte must not stop the search of a log, and LF is LF in every 8-bit encoding.
         Err(SplitError::Content(Problem::NotText(
             Fault::NotUtf8 { line, .. } | Fault::Nul { line },
-        ))) if rule.item == Item::Line => {
-            let item = Item::RawLine;
-            let note = format!(
+        ))) if rule.item == Item::Line => (
+            Item::RawLine,
+            format!(
                 "line {line} is binary or not UTF-8, so tasks get the whole file's bytes as they \
                  are: if they need UTF-8, convert it, for example with `iconv -f WINDOWS-1252 -t \
                  UTF-8`"
-            );
-            Ok(Layout {
-                note: Some(note),
-                ..divide(store, owner, uploaded, Rule { item, ..rule })?
-            })
-        }
-        divided => divided,
-    }
+            ),
+        ),
+        // Many tables with tabs, and lists under a heading, quote nothing.
+        Err(SplitError::Content(Problem::OpenQuote {
+            line,
+            is_csv: false,
+        })) => (
+            Item::Line,
+            format!(
+                "the quote in line {line} is not closed, so every line counts as a record: if \
+                 cells have line breaks, mend it"
+            ),
+        ),
+        divided => return divided,
+    };
+    let mut layout = divide(store, owner, uploaded, Rule { item, ..rule })?;
+    layout.notes.push(note);
+    Ok(layout)
 }
 
 struct Divider<'a> {
@@ -187,18 +197,17 @@ impl<'a> Divider<'a> {
     }
 
     fn look_for_title(&mut self, piece: &[u8], line: u64) {
-        if let Some(quotes) = &self.quotes
+        let begins_row = self.quotes.is_some() && !self.is_first_item && !self.is_within_item;
+        if begins_row
             && self.rule.repeats_header
-            && !self.is_first_item
-            && !quotes.has_several_cells(&self.header)
-            && quotes.has_several_cells(piece)
+            && self.layout.notes.is_empty()
+            && !has_several_cells(&self.header)
+            && has_several_cells(piece)
         {
-            self.layout.note.get_or_insert_with(|| {
-                format!(
-                    "the header has one cell, but line {line} seems to have more: if the first \
-                     line is a title, remove it"
-                )
-            });
+            self.layout.notes.push(format!(
+                "the header has one cell, but line {line} seems to have more: if the first line \
+                 is a title, remove it"
+            ));
         }
     }
 
@@ -226,7 +235,7 @@ impl<'a> Divider<'a> {
     fn begin_part(&mut self, line: u64) -> Result<(), SplitError> {
         let number = self.layout.lens.len() as u32;
         if number == limits::TASKS_PER_JOB_MAX {
-            return Err(SplitError::TooMany);
+            return Err(Problem::TooMany.into());
         }
         if line != self.expected_line && self.layout.jumps.len() < JUMPS_MAX {
             self.layout.jumps.push((number, line));
@@ -242,7 +251,9 @@ impl<'a> Divider<'a> {
     }
 
     fn finish(mut self) -> Result<Layout, SplitError> {
-        self.quotes.as_ref().map_or(Ok(()), Quotes::finish)?;
+        if let Some(quotes) = &self.quotes {
+            self.layout.notes.extend(quotes.finish()?);
+        }
         if self.part.len > 0 {
             self.end_part()?;
         }

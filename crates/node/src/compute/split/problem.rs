@@ -2,7 +2,7 @@
 
 use super::lines::HEADER_BYTES_MAX;
 use pocketmesh_text::Fault;
-use pocketmesh_types::limits::BLOB_BYTES_MAX;
+use pocketmesh_types::limits::{BLOB_BYTES_MAX, TASKS_PER_JOB_MAX};
 
 const RAW: &str = "`--split raw-lines=N` cuts at every LF, and changes no byte";
 
@@ -12,7 +12,7 @@ pub enum Problem {
     #[error("{0}; {otherwise}", otherwise = otherwise(.0))]
     NotText(Fault),
     #[error("the quote that opens a cell in line {line} is not closed: mend it; {RAW}")]
-    OpenQuote { line: u64 },
+    OpenQuote { line: u64, is_csv: bool },
     #[error(
         "its header is larger than {} MiB, the limit for one: shorten it, or leave out --header",
         HEADER_BYTES_MAX >> 20
@@ -26,6 +26,8 @@ pub enum Problem {
         BLOB_BYTES_MAX >> 30
     )]
     LongPart { line: u64 },
+    #[error("the job would have more than {TASKS_PER_JOB_MAX} tasks, the limit: use larger parts")]
+    TooMany,
 }
 
 fn otherwise(fault: &Fault) -> &'static str {

@@ -94,7 +94,7 @@ fn lines_are_the_same_however_the_file_was_saved() {
 
 #[test]
 fn records_stay_whole_with_every_separator() {
-    for separator in [",", ";", "\t", "|"] {
+    for separator in [",", ";", "\t", "|", ":", " ", "\x1f"] {
         let table = TABLE.replace(',', separator);
         let parts = [
             "id,note\n1,\"two\n\n\"\"lines\"\"\"\n2,é\n",
@@ -190,10 +190,38 @@ fn lines_in_an_unknown_encoding_pass_unchanged_and_with_a_note() {
 }
 
 #[test]
+fn a_table_with_tabs_may_have_quotes_that_are_only_text() {
+    let table = b"id\ttitle\r\n1\t\"Rolling\r\n2\tsay \"b\" c\r\n";
+    let parts = texts_of(table, Split::Records(1), true);
+    assert_eq!(
+        parts,
+        ["id\ttitle\n1\t\"Rolling\n", "id\ttitle\n2\tsay \"b\" c\n"]
+    );
+    assert!(notes_of(table, Split::Records(1), true).contains("line 2 is not closed"));
+}
+
+#[test]
+fn a_cell_that_is_quoted_in_another_way_is_not_cut_silently() {
+    for row in ["1, \"a\nb\"\n", "1,\"a \\\"b\\\"\nc\"\n", "1§\"a\nb\"\n"] {
+        let notes = notes_of(
+            format!("id,note\n{row}").as_bytes(),
+            Split::Records(1),
+            true,
+        );
+        assert!(
+            notes.starts_with("t: line 2 ends a record"),
+            "{row}: {notes}"
+        );
+    }
+}
+
+#[test]
 fn titles_and_pieces_of_packed_files_get_a_note() {
     assert!(notes_of(b"Sales;\nid;sum\n1;2\n", Split::Records(1), true).contains("is a title"));
     assert!(notes_of(b"\x1f\x8b\x08abc", Split::Bytes(2), false).contains("`gzip -d`"));
-    assert_eq!(notes_of(TABLE.as_bytes(), Split::Records(1), true), "");
+    for table in [TABLE, "note\n\"a, b\nc, d\"\n"] {
+        assert_eq!(notes_of(table.as_bytes(), Split::Records(1), true), "");
+    }
 }
 
 #[test]
@@ -203,11 +231,15 @@ fn a_refusal_names_the_file_the_cause_and_a_remedy() {
         (b"h\ncaf\xe9\n", "line 2 is not UTF-8", "raw-lines=N"),
         (b"\x1f\x8b\x08\0\n\n", "compressed with gzip", "`gzip -d`"),
         (
-            b"h\n1\n2,\"a\nb\n",
+            b"h,i\n1\n2,\"a\nb\n",
             "in line 3 is not closed",
             "raw-lines=N",
         ),
-        (b"h\n\"a\nsay \"b\" c\n", "in line 2 is not closed", "mend"),
+        (
+            b"h;i\n\"a\nsay \"b\" c\n",
+            "in line 2 is not closed",
+            "mend",
+        ),
         (b"h\r\n\r\n", "only a header", "leave out --header"),
         (&endless, "larger than 1 MiB", "leave out --header"),
     ];

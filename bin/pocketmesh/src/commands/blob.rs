@@ -7,7 +7,7 @@ mod target;
 use crate::cli::Blob;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
-use crate::sources::Source;
+use crate::sources::{Source, checks};
 use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{output, quantity};
@@ -87,7 +87,9 @@ async fn find(client: &Client, digits: &str) -> Result<BlobId, Error> {
 async fn add(context: &Context, files: Vec<PathBuf>, keep: bool) -> Result<(), Error> {
     let client = context.client();
     for path in &files {
-        source_of(path)?.check_len(BLOB)?;
+        let source = source_of(path)?;
+        source.check_len(BLOB)?;
+        checks::check_room(&client, [source].into_iter()).await?;
     }
     let mut all = Vec::with_capacity(files.len());
     for path in files {

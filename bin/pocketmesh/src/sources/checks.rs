@@ -4,15 +4,18 @@
 use super::Source;
 use crate::exit::Error;
 use crate::whole_file;
-use pocketmesh_api::{Refusal, Split};
+use pocketmesh_api::{Client, Refusal, Split, status::GET_STATUS};
 use pocketmesh_text::{Fault, Kind, Limit};
 use pocketmesh_types::limits::{BLOB_BYTES_MAX, TASKS_PER_JOB_MAX};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 
 /// How much is searched for a line end at a time.
 const WINDOW_BYTES: u64 = 64 << 10;
+/// Less is uploaded without asking for the quota, which would take about as long. *Guess*.
+const UNASKED_BYTES_MAX: u64 = 16 << 20;
 
 /// What one task may read on its standard input.
 pub const TASK_INPUT: Limit = Limit {
@@ -34,6 +37,11 @@ pub fn check(sources: &[Source], split: Split) -> Result<(), Error> {
             Split::Bytes(size) => {
                 whole_file::check("a part of", path.display(), len.min(size), TASK_INPUT)?;
                 tasks += len.div_ceil(size);
+                let max = TASKS_PER_JOB_MAX.into();
+                if tasks > max {
+                    let refusal = Error::usage(Refusal::TooManyTasks { tasks, max });
+                    return Err(refusal.at(&source.shown()));
+                }
             }
             Split::Lines(_) | Split::Records(_) | Split::RawLines(_) => {
                 let file = File::open(path).map_err(cannot)?;
@@ -52,11 +60,29 @@ pub fn check(sources: &[Source], split: Split) -> Result<(), Error> {
             }
         }
     }
-    let max = TASKS_PER_JOB_MAX.into();
-    if tasks > max {
-        return Err(Error::usage(Refusal::TooManyTasks { tasks, max }));
-    }
     Ok(())
+}
+
+/// Fails if the files cannot fit into the daemon's store together.
+pub async fn check_room(client: &Client, files: impl Iterator<Item = Source>) -> Result<(), Error> {
+    let lens = files.filter_map(|file| Some((file.shown(), file.len()?)));
+    // A file that is named twice is stored once.
+    let lens: BTreeMap<String, u64> = lens.collect();
+    let bytes: u64 = lens.values().sum();
+    let largest = lens.iter().max_by_key(|(_, len)| **len);
+    let Some((largest, _)) = largest.filter(|_| bytes > UNASKED_BYTES_MAX) else {
+        return Ok(());
+    };
+    let room = client.call(GET_STATUS, ()).await?.storage.quota;
+    if bytes <= room {
+        return Ok(());
+    }
+    Err(Error::failed(format!(
+        "with {largest} the input has {} MiB, but the daemon can store only {} MiB: raise \
+         `storage.quota`, free some disk space, or divide the input among several jobs",
+        bytes.div_ceil(1 << 20),
+        room >> 20
+    )))
 }
 
 /// The error for a source with a line that no task could read.

@@ -148,6 +148,9 @@ impl Plan {
         };
         let fits = self.files.files().is_empty() && (sources.is_empty() || attached.is_some());
         if !fits {
+            let files = self.files.files().iter();
+            let files = files.map(|file| Source::File(file.path.clone()));
+            checks::check_room(client, sources.iter().cloned().chain(files)).await?;
             // A program that cannot run is refused before a long upload.
             self.prepare(activity, client).await?;
             activity.show_upload(self.bytes());

@@ -119,7 +119,7 @@ impl Lines {
 
     fn decode_utf8(&mut self, raw: &[u8], is_last: bool) -> Result<usize, Fault> {
         let valid = raw.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-        valid.chars().try_for_each(|next| self.push(next))?;
+        self.push_str(valid)?;
         let rest = &raw[valid.len()..];
         match str::from_utf8(rest) {
             Err(error) if is_last || error.error_len().is_some() => Err(Fault::NotUtf8 {
@@ -147,6 +147,19 @@ impl Lines {
             return Err(Fault::BrokenUtf16 { line: self.line() });
         }
         Ok(decoded)
+    }
+
+    fn push_str(&mut self, text: &str) -> Result<(), Fault> {
+        if self.is_after_cr || ['\0', '\r', MARK].iter().any(|&next| text.contains(next)) {
+            return text.chars().try_for_each(|next| self.push(next));
+        }
+        // Most text is clean already, and a split reads gigabytes of it.
+        self.text.push_str(text);
+        self.ended_lines += text.bytes().filter(|&byte| byte == b'\n').count() as u64;
+        if !text.is_empty() {
+            self.is_within_line = !text.ends_with('\n');
+        }
+        Ok(())
     }
 
     fn push(&mut self, next: char) -> Result<(), Fault> {

@@ -291,9 +291,6 @@ impl Compute {
                 pins::pin_outcome(&self.store, outcome, job);
                 self.results().note_merged(job, outcome);
             }
-            Record::Closed { job, .. } => {
-                self.notes.of_mut(*job).lacked_room = self.lacks_room(job, jobs);
-            }
             _ => {}
         }
         Ok(())

@@ -365,7 +365,8 @@ impl Driver {
                 }
             }
             Written::Checkpoint(mut dropped) => {
-                dropped.retain(|job| self.peer.forget(job));
+                // Most of them have left the memory before, and only their files remain.
+                dropped.retain(|job| self.peer.forget(job) || self.peer.jobs().get(job).is_none());
                 self.compute.forget(dropped);
             }
             Written::Nothing => {}

@@ -92,6 +92,16 @@ pub fn removed(peer: &Peer) -> Vec<(JobId, u64)> {
         .collect()
 }
 
+/// The removed jobs that nothing needs any more: they are paid, and their results are gone.
+pub fn forgettable(peer: &Peer, results: &Results) -> Vec<JobId> {
+    let jobs = peer.jobs();
+    let compacted = jobs.iter().filter(|job| job.is_compacted());
+    (compacted.map(|job| job.id()))
+        .filter(|job| jobs.releases().is_removed(job) && peer.settlement().is_settled(job))
+        .filter(|job| !results.has_files(job))
+        .collect()
+}
+
 fn round(home: &Home, results: &Results, ended: Vec<(JobId, RangeSet)>, archive_max: u64) -> Round {
     let mut synced = Vec::new();
     for (job, finals) in ended {

@@ -3,7 +3,10 @@
 use super::{Driver, LoopError};
 use crate::{
     clock::wall,
-    disk::retention::{self, Item, Why},
+    disk::{
+        housekeeping,
+        retention::{self, Item, Why},
+    },
 };
 use pocketmesh_protocol::{
     Effect, Input,
@@ -59,6 +62,10 @@ impl Driver {
             for (job, bytes) in chores.synced {
                 self.tell(compute::Input::ResultsSynced { job, bytes })
                     .await;
+            }
+            // Thousands of small jobs can pass between two checkpoints.
+            for job in housekeeping::forgettable(&self.peer, self.compute.results()) {
+                self.peer.forget(&job);
             }
             for (item, why) in chores.due {
                 self.remove(item, why).await;

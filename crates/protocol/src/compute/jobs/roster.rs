@@ -5,6 +5,7 @@ use crate::compute::{
     jobs::{durations::Durations, lease::GrantedLease},
 };
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
@@ -30,7 +31,8 @@ const LEASES_KEPT_MAX: usize = 1024;
 /// protocol, never do; *avoided* ones, who withheld what they owed, do not for a while.
 #[derive(Debug, Default)]
 pub struct Roster {
-    leases: BTreeMap<LeaseId, GrantedLease>,
+    /// Boxed, because a map reserves room for eleven, and thousands of small jobs may be kept.
+    leases: BTreeMap<LeaseId, Box<GrantedLease>>,
     live: BTreeSet<LeaseId>,
     /// The number of live leases that members of our fleet hold.
     members: usize,
@@ -55,16 +57,16 @@ struct Avoided {
 impl Roster {
     /// A lease, live or not.
     pub fn get(&self, lease: &LeaseId) -> Option<&GrantedLease> {
-        self.leases.get(lease)
+        self.leases.get(lease).map(Box::as_ref)
     }
 
     /// A lease, live or not.
     pub fn get_mut(&mut self, lease: &LeaseId) -> Option<&mut GrantedLease> {
-        self.leases.get_mut(lease)
+        self.leases.get_mut(lease).map(Box::as_mut)
     }
 
     /// All leases that are kept.
-    pub fn leases(&self) -> &BTreeMap<LeaseId, GrantedLease> {
+    pub fn leases(&self) -> &BTreeMap<LeaseId, Box<GrantedLease>> {
         &self.leases
     }
 
@@ -72,7 +74,7 @@ impl Roster {
     pub fn live(&self) -> impl Iterator<Item = (&LeaseId, &GrantedLease)> {
         self.live
             .iter()
-            .filter_map(|lease| self.leases.get_key_value(lease))
+            .filter_map(|lease| Some((lease, self.get(lease)?)))
     }
 
     /// The ids of the live leases.
@@ -122,7 +124,7 @@ impl Roster {
     /// restart.
     pub fn hired(&self) -> usize {
         let paid = self.leases.values().filter(|granted| !granted.is_member());
-        let workers = paid.map(GrantedLease::worker);
+        let workers = paid.map(|granted| granted.worker());
         let workers: BTreeSet<PeerId> = workers.chain(self.restored.keys().copied()).collect();
         workers.len()
     }
@@ -206,7 +208,7 @@ impl Roster {
                 .retain(|_, old| !old.has_ended() || old.service().done > 0);
         }
         self.members += usize::from(granted.is_member());
-        self.leases.insert(lease, granted);
+        self.leases.insert(lease, Box::new(granted));
         self.live.insert(lease);
     }
 

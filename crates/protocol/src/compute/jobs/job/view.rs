@@ -214,7 +214,7 @@ impl<'a> JobView<'a> {
     }
 
     /// The leases so far.
-    pub fn leases(self) -> &'a BTreeMap<LeaseId, GrantedLease> {
+    pub fn leases(self) -> &'a BTreeMap<LeaseId, Box<GrantedLease>> {
         self.0.roster.leases()
     }
 

@@ -205,7 +205,12 @@ async fn rerun(context: &Context, args: &Rerun) -> Outcome {
             env: args.task.variables(),
             limits: args.task.limits(),
         };
-        Ok((client.call(RERUN_JOB, (&args.job, &request)).await?, None))
+        let submitted = client.call(RERUN_JOB, (&args.job, &request)).await?;
+        if args.failed {
+            let note = "results that are taken over keep the error bound of the old job";
+            context.note(run::row("note", note));
+        }
+        Ok((submitted, None))
     };
     let then = if args.detach {
         Then::Detach { id_only: false }

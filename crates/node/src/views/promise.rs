@@ -2,7 +2,7 @@
 //!
 //! Nothing is decided here. The protocol says how many audits a window gets.
 
-use super::job_notes::JobNotes;
+use super::{job_notes::JobNotes, wallet::levels_of};
 use crate::clock::wall;
 use pocketmesh_api::{CheckedBy, Cost, Promise, RefutedClaim};
 use pocketmesh_protocol::{
@@ -31,6 +31,9 @@ pub fn regime_of(view: JobView<'_>) -> CheckedBy {
 
 /// The error rate that the owner of a job may rely on.
 pub fn promise(peer: &Peer, view: JobView<'_>) -> Promise {
+    // Strangers may have merged the outputs of a job that ran here.
+    let level = levels_of(peer, view).find(|&level| level.hired() > 0 && !has_run_here(level));
+    let view = level.filter(|_| has_run_here(view)).unwrap_or(view);
     let seen = peer.reputation().windows();
     let live = view.live().count() - view.members();
     // Before any worker has a lease, every connected peer may become one.

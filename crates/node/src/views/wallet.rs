@@ -158,7 +158,10 @@ pub fn owed(peer: &Peer, view: JobView<'_>) -> Credits {
 }
 
 /// The levels of a job's reduction so far.
-fn levels_of<'a>(peer: &'a Peer, view: JobView<'_>) -> impl Iterator<Item = JobView<'a>> + use<'a> {
+pub fn levels_of<'a>(
+    peer: &'a Peer,
+    view: JobView<'_>,
+) -> impl Iterator<Item = JobView<'a>> + use<'a> {
     let jobs = peer.jobs();
     let levels = jobs
         .reduction(&view.id())

@@ -14,7 +14,7 @@ use crate::usage;
 use clap::FromArgMatches;
 use clap::error::{ContextKind, ErrorKind};
 use keys::{KEYS, Key, STEP};
-use pocketmesh_text::{Fault, Limit, Problem};
+use pocketmesh_text::{Fault, Limit, Problem, lookalike};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Range;
@@ -88,10 +88,9 @@ impl<'a> JobFile<'a> {
 
     fn steps(&self) -> Result<Vec<Step>, Error> {
         let document = Document::parse(self.text).map_err(|error| {
-            self.error(
-                error.span(),
-                format!("{}: correct the TOML", error.message()),
-            )
+            let cause = error.span().and_then(|at| lookalike(self.text, at.start));
+            let advice = cause.unwrap_or("correct the TOML");
+            self.error(error.span(), format!("{}: {advice}", error.message()))
         })?;
         let mut shared = document.as_table().clone();
         let Some(steps) = shared.remove(STEP) else {

@@ -8,11 +8,13 @@
 //! - [`Reader`] cleans a stream in constant memory.
 //! - [`read_file`] returns a whole text, up to a stated [`Limit`].
 //! - [`Items`] yields the lines that are not blank, each up to a stated [`Limit`].
+//! - [`lookalike`] names what a person cannot see in a line that a parser refuses.
 //! - [`expand_home`] reads the `~` of a path that no shell has seen.
 
 mod fault;
 mod items;
 mod kind;
+mod lookalike;
 mod path;
 mod reader;
 mod whole;
@@ -20,6 +22,7 @@ mod whole;
 pub use fault::Fault;
 pub use items::{Item, Items};
 pub use kind::{ByteOrder, Format, Kind};
+pub use lookalike::lookalike;
 pub use path::expand_home;
 pub use reader::{Reader, clean};
 pub use whole::{Error, Limit, Problem, read_file};

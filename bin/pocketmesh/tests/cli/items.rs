@@ -136,5 +136,12 @@ fn a_batch_file_is_read_in_every_form() {
         let batch = start(&form);
         assert_eq!(batch["request_counts"]["total"], 2, "{batch}");
     }
-    assert_contains(&start(b"\n\"caf\xe9\"").to_string(), "line 2 is not UTF-8");
+    for (file, cause) in [
+        (&b"\n\"caf\xe9\""[..], "line 2 is not UTF-8"),
+        (b"\n[{}]", "line 2: write each request as one"),
+        (b"{\n}", "line 1: write each request as one"),
+        (b"\n{}", "`custom_id` at column 2"),
+    ] {
+        assert_contains(&start(file).to_string(), cause);
+    }
 }

@@ -45,6 +45,23 @@ fn a_job_file_that_cannot_be_read_is_refused_with_the_cause() {
 }
 
 #[test]
+fn a_character_that_only_looks_right_is_named() {
+    let place = Place::new();
+    place.ok(&["init"]);
+    for (line, cause) in [
+        ("name =\u{a0}'a'", "no-break space"),
+        ("name\u{200b} = 'a'", "invisible character"),
+        ("name = “a”", "curly quote"),
+    ] {
+        let text = format!("# it’s mine\n{line}\n");
+        place.file("job.toml", &text);
+        place.refuses("job submit job.toml", &["job.toml:2", cause]);
+        place.file("home/config.toml", &text);
+        place.refuses("config list", &["line 2", cause]);
+    }
+}
+
+#[test]
 fn a_tilde_is_the_home_folder_in_job_files_and_flags() {
     let place = Place::new();
     place.file("p.wasm", MODULE);

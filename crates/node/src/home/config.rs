@@ -10,7 +10,7 @@ use pocketmesh_protocol::{
     Terms,
     admission::{Admission, List},
 };
-use pocketmesh_text::{Limit, expand_home};
+use pocketmesh_text::{Limit, expand_home, lookalike};
 use pocketmesh_types::{PerGib, Price, limits, text::excerpt};
 use serde::Deserialize;
 use std::num::NonZeroUsize;
@@ -352,9 +352,10 @@ impl Config {
             let line = error.span().map_or(1, |span| {
                 text[..span.start.min(text.len())].matches('\n').count() + 1
             });
+            let cause = error.span().and_then(|at| lookalike(text, at.start));
             ConfigError::Syntax {
                 line,
-                message: error.message().lines().collect::<Vec<_>>().join("; "),
+                message: Vec::from_iter(error.message().lines().chain(cause)).join("; "),
             }
         })?;
         config.rules.sysroot = expand_home(&config.rules.sysroot);

@@ -32,12 +32,18 @@ impl Input for FileForm {
         let bytes = request
             .whole(FORM, FORM_BYTES_MAX, "split the file")
             .await?;
-        parameter(request.content_type(), "boundary")
+        let form = parameter(request.content_type(), "boundary")
             .and_then(|boundary| parse(&bytes, boundary))
-            .filter(|form| form.purpose == "batch" && !form.file.is_empty())
+            .filter(|form| form.purpose == "batch")
             .ok_or_else(|| {
                 invalid("send a form with a `file`, the `purpose` \"batch\", and nothing else")
-            })
+            })?;
+        if form.file.is_empty() {
+            return Err(invalid(
+                "the `file` is missing or empty: send one with requests",
+            ));
+        }
+        Ok(form)
     }
 }
 

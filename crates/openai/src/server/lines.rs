@@ -21,7 +21,17 @@ struct Line<T> {
 
 impl<T: DeserializeOwned> Line<T> {
     fn parse(line: &[u8]) -> Answer<Self> {
-        serde_json::from_slice(line).map_err(|error| Failure::malformed("request", error))
+        serde_json::from_slice(line).map_err(|error| {
+            // An array of requests, or one that is spread over several lines.
+            if error.is_eof() || !line.trim_ascii_start().starts_with(b"{") {
+                return invalid("write each request as one whole JSON object on a line of its own");
+            }
+            // The parser has seen only this line, and calls it the first.
+            let why = error
+                .to_string()
+                .replace(" at line 1 column ", " at column ");
+            Failure::malformed("request", why)
+        })
     }
 }
 

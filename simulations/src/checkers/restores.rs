@@ -13,7 +13,7 @@ use crate::{
 use pocketmesh_ledger::{Entry, Record, record::Opened};
 use pocketmesh_types::{Hash, JobId, LeaseId, PeerId, TaskCharge, TaskIndex};
 use pocketmesh_wire::{Message, envelope};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, btree_map};
 
 /// How long an accepted result may be unpaid. A client pays small amounts every 10 s.
 const PATIENCE: u64 = 30 * SECOND;
@@ -71,9 +71,9 @@ impl Restores {
             .insert((at, index_of(&opened.voucher.payee)), root);
         if has_caught_up {
             self.of_clients.insert(root);
-        } else if !self.vouchers.contains_key(&root) {
+        } else if let btree_map::Entry::Vacant(new) = self.vouchers.entry(root) {
             let charges = opened.tasks().cloned().collect();
-            self.vouchers.insert(root, Promise { before, charges });
+            new.insert(Promise { before, charges });
             self.check_seats(opened, violations);
         }
     }

@@ -6,7 +6,8 @@ use crate::{
 };
 use pocketmesh_ledger::{self as ledger, Audit, Entry, record::Content};
 use pocketmesh_protocol::{End, Inputs, Record, compute};
-use pocketmesh_types::{Auditors, JobId, PeerId, ServiceSet, limits};
+use pocketmesh_types::{Auditors, JobId, PeerId, ServiceSet, TaskIndex, limits};
+use std::collections::BTreeSet;
 
 /// The disk of a peer at one moment.
 struct Backup(PeerId, Vec<Record>, Vec<ledger::Record>);
@@ -68,7 +69,7 @@ impl Pair {
     fn work(&mut self) {
         let job = self.submit(20);
         self.finish(job);
-        assert_eq!(seats_paid(&self.world, self.worker, job), 20);
+        assert_eq!(paid_seats(&self.world, self.worker, job).len(), 20);
     }
 
     fn assert_agreed(&self) {
@@ -84,15 +85,19 @@ impl Pair {
 }
 
 /// The seats of a job for which a peer's journal has receipts.
-fn seats_paid(world: &World, peer: PeerId, job: JobId) -> u64 {
-    let seats = |record: &ledger::Record| match record.open(&sealing::open).unwrap() {
-        Entry::Paid(opened) | Entry::Received(opened) | Entry::CaughtUp(opened) => {
+fn paid_seats(world: &World, peer: PeerId, job: JobId) -> Vec<(PeerId, TaskIndex)> {
+    let mut seats = Vec::new();
+    for record in &world.host(peer).credit {
+        if let Entry::Paid(opened) | Entry::Received(opened) | Entry::CaughtUp(opened) =
+            record.open(&sealing::open).unwrap()
+        {
             let charges = opened.tasks().filter(|charge| charge.job == job);
-            charges.map(|charge| charge.count()).sum()
+            for &(start, end) in charges.flat_map(|charge| &charge.tasks) {
+                seats.extend((start..end).map(|task| (opened.voucher.payee, task)));
+            }
         }
-        _ => 0,
-    };
-    world.host(peer).credit.iter().map(seats).sum()
+    }
+    seats
 }
 
 #[test]
@@ -137,8 +142,8 @@ fn a_client_that_is_restored_into_a_running_job_pays_each_execution_once_at_most
             pair.assert_agreed();
             let executions: u32 = pair.world.executions("job 1").values().sum();
             assert_eq!(
-                seats_paid(&pair.world, pair.worker, job),
-                u64::from(executions)
+                paid_seats(&pair.world, pair.worker, job).len(),
+                executions as usize
             );
         }
     }
@@ -176,7 +181,7 @@ fn such_a_payee_gets_no_second_receipt_for_a_seat_and_is_paid_for_the_next_job()
     pair.finish(job);
     backup.restore(&mut pair.world);
     pair.finish(job);
-    assert_eq!(seats_paid(&pair.world, pair.worker, job), 20);
+    assert_eq!(paid_seats(&pair.world, pair.worker, job).len(), 20);
     pair.work();
 }
 
@@ -188,19 +193,28 @@ fn after_a_restart_a_claim_beside_another_waits_for_the_audits() {
     let job = audited_by(Auditors::Auto, "beside", 400);
     let id = id_of(&job);
     world.submit(client, &job, Inputs::None);
-    let is_beside = |record: &compute::Record| {
-        matches!(record, compute::Record::Delivered { tasks, .. }
-            if tasks.iter().any(|task| task.workers.len() > 1))
-    };
     let end = world.now() + seconds(60);
-    assert!(world.run_until(end, |world| world.records(client).any(is_beside)));
-    let before = seats_paid(&world, client, id);
+    assert!(world.run_until(end, |world| !beside(world, client).is_empty()));
+    let seats = beside(&world, client);
     world.restart(client, millis(1));
     world.run_for(millis(500));
-    assert_eq!(seats_paid(&world, client, id), before);
+    let paid = |world: &World| BTreeSet::from_iter(paid_seats(world, client, id));
+    assert_eq!(&paid(&world) & &seats, BTreeSet::new());
     assert_eq!(world.finish(client, id, seconds(600)), End::Complete);
     world.run_for(seconds(20));
-    let finals = world.finals(client, id);
-    let seats: usize = finals.values().map(|task| task.workers.len()).sum();
-    assert!(seats_paid(&world, client, id) >= seats as u64);
+    assert!(paid(&world).is_superset(&seats));
+}
+
+/// The seats whose claims agree with a result that another worker has delivered.
+fn beside(world: &World, client: PeerId) -> BTreeSet<(PeerId, TaskIndex)> {
+    let mut seats = BTreeSet::new();
+    for record in world.records(client) {
+        if let compute::Record::Delivered { worker, tasks, .. } = record {
+            for task in tasks {
+                let others = task.workers.iter().filter(|other| *other != worker);
+                seats.extend(others.map(|&other| (other, task.task)));
+            }
+        }
+    }
+    seats
 }

@@ -34,7 +34,7 @@ fn a_peer_that_has_lost_both_vouchers_gets_them_back_and_owes_nothing_in_between
     world.node(CLIENT).store_one();
     world.perform();
     assert_eq!(world.client().accounts().standing(&WORKER), before);
-    world.settle();
+    world.node(CLIENT).store_one();
     world.nodes[&CLIENT].audit();
 }
 

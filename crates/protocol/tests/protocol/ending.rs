@@ -49,7 +49,7 @@ impl Overtaken {
         assert_eq!(self.world.peer(self.slow).load(), (0, 0));
         assert_eq!((view.progress().running, self.may_follow()), (0, 0));
         let done = self.world.dismissed(self.requester, EndReason::JobDone);
-        assert!(done.contains(&self.slow), "it is not to blame");
+        assert!(done.contains(&self.slow));
     }
 }
 

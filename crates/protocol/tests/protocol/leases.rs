@@ -48,12 +48,10 @@ fn a_worker_that_never_finishes_does_not_block_a_job() {
             "hedges do its tasks"
         );
         world.assert_right(requester, &job, &Inputs::None);
-        world.run_for(seconds(200));
-        assert_eq!(
-            over(&world, requester, workers[0]),
-            [SILENT],
-            "in the end its lease is ended"
-        );
+        world.run_for(seconds(4));
+        assert_eq!(over(&world, requester, workers[0]), [JOB_DONE]);
+        let seen = world.peer(requester).reputation().of(&workers[0]);
+        assert_eq!((seen.served, seen.failed), (0, 1));
     }
 }
 
@@ -75,7 +73,7 @@ fn workers_on_busy_devices_get_the_time_that_they_need() {
 
 #[test]
 fn a_worker_whose_tasks_stand_still_is_found_by_its_heartbeats() {
-    let (mut world, requester, workers) = World::mesh_with(52, 4, &[(0, Behaviour::Stalls)]);
+    let (mut world, requester, workers) = World::mesh_with(52, 1, &[(0, Behaviour::Stalls)]);
     world.submit_plain(requester, &job("count", 20, 1));
     // The first heartbeat comes after 5 s and reports the last progress. Two more report none.
     world.run_for(seconds(13));
@@ -86,8 +84,8 @@ fn a_worker_whose_tasks_stand_still_is_found_by_its_heartbeats() {
 
 #[test]
 fn a_worker_that_claims_progress_for_ever_is_given_up() {
-    let (mut world, requester, workers) = World::mesh_with(53, 4, &[(0, Behaviour::Pretends)]);
-    world.run_complete(requester, &job("count", 20, 1), seconds(20));
+    let (mut world, requester, workers) = World::mesh_with(53, 1, &[(0, Behaviour::Pretends)]);
+    world.submit_plain(requester, &job("count", 20, 1));
     // Twenty times twice the limit of 20 s and a minute.
     world.run_for(seconds(1_970));
     assert_eq!(over(&world, requester, workers[0]), []);

@@ -206,9 +206,12 @@ fn a_level_waits_for_late_workers_if_their_pay_counts_against_the_budget() {
             panic!("there are levels")
         };
         let paid = world.peer(requester).settlement().paid_for(&id);
+        // The fee of its lease is still set aside then.
+        let slow = world.worker(requester, id, workers[0]);
+        let fee = slow.price.fee(job.program_len);
         assert_eq!(
             jobs.get(first).unwrap().spec().budget,
-            budget.map(|budget| Credits(budget.0 - paid.0))
+            budget.map(|budget| Credits(budget.0 - paid.0 - fee.0))
         );
     }
 }

@@ -279,6 +279,11 @@ impl GrantedLease {
             || self.answer_by.is_some_and(|by| now > by)
     }
 
+    /// Whether the worker has tasks, and has not finished a single one under this lease.
+    pub fn has_only_begun(&self) -> bool {
+        !self.running.is_empty() && self.service.done == 0
+    }
+
     /// The lease has ended.
     pub fn end(&mut self, why: LeaseEnded) {
         self.over = Some(why);

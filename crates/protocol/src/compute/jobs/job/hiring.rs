@@ -164,6 +164,10 @@ impl Hiring<'_> {
 
     /// Notes the end of a lease, and what it says about the worker. Returns whether it was live.
     pub fn end(&mut self, context: &mut Context, lease: LeaseId, why: LeaseEnded) -> bool {
+        let has_only_begun = self
+            .roster
+            .get(&lease)
+            .is_some_and(GrantedLease::has_only_begun);
         let Some(granted) = self.roster.end(&lease, why) else {
             return false;
         };
@@ -178,6 +182,10 @@ impl Hiring<'_> {
                 .record(worker, self.spec, took, fuel);
         }
         match why {
+            // Otherwise a worker could take tasks of short jobs, run none, and gain reputation.
+            LeaseEnded::Ended(EndReason::JobDone) if has_only_begun => {
+                context.reputation.failed(worker);
+            }
             LeaseEnded::Ended(EndReason::JobDone | EndReason::JobStopped) => {
                 context.reputation.served(worker);
                 if standing::has_files_for_few(self.spec) {
@@ -201,7 +209,7 @@ impl Hiring<'_> {
             reason: why,
         });
         // Only workers that have all stayed to the end serve the next job.
-        if why != LeaseEnded::Ended(EndReason::JobDone) {
+        if why != LeaseEnded::Ended(EndReason::JobDone) || has_only_begun {
             self.market.on_lease_failed(context);
         } else if self.roster.is_empty() {
             self.market.pass_on();

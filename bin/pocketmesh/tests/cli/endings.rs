@@ -61,7 +61,7 @@ fn a_reduce_program_that_timed_out_says_so() {
     write_stuck(&place, "");
     let _daemon = LoneDaemon::start(&place);
     let line = "run {} --reduce stuck.wasm --timeout 500ms";
-    let ran = place.run(&typed(line, &[&guest("noop")]));
+    let ran = place.run(&typed(line, &[&guest("wordcount")]));
     assert_contains(&ran.stderr, "the reduce program failed: it took longer");
 }
 
@@ -85,12 +85,12 @@ fn a_job_that_ran_here_has_no_error_bound_and_a_final_cost() {
     let _daemon = LoneDaemon::start(&place);
     for replicas in ["1", "2"] {
         let line = "--json run {} --range 0..3 --replicas {}";
-        let report = place.run(&typed(line, &[&guest("noop"), replicas])).json();
+        let report = place.run(&typed(line, &[&guest("wordcount"), replicas])).json();
         assert_eq!(report["promise"]["error"], 0.0);
         assert!(report["promise"]["clique_error"].is_null());
         assert_eq!(report["spending"]["may_follow"], "0");
     }
-    let said = place.run(&["run", &guest("noop")]).stderr;
+    let said = place.run(&["run", &guest("wordcount")]).stderr;
     let is_about_errors = |line: &&str| line.contains("wrong results");
     assert_eq!(said.lines().filter(is_about_errors).count(), 1, "{said}");
 }

@@ -10,6 +10,7 @@ pub mod durable;
 pub mod exposure;
 pub mod finality;
 pub mod fleets;
+pub mod kept;
 pub mod meters;
 pub mod paid_once;
 pub mod payment;
@@ -118,6 +119,7 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(exposure::Exposure::default()),
         Box::new(finality::Finality::default()),
         Box::new(fleets::Fleets::default()),
+        Box::new(kept::Kept::default()),
         Box::new(meters::Meters::default()),
         Box::new(paid_once::PaidOnce::default()),
         Box::new(payment::Payment::default()),

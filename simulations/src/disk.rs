@@ -123,6 +123,13 @@ impl World {
         match self.plant {
             Some(Plant::RecordLost) if disk.len() > 1 => drop(records.pop()),
             Some(Plant::OldJournal) => records.truncate(disk.len().div_ceil(2)),
+            Some(Plant::OldJobDropped) => {
+                let mut all = disk.iter().map(|record| record.as_compute());
+                let oldest = all.position(|it| matches!(it, Some(Record::Submitted { .. })));
+                if let Some(place) = oldest {
+                    records.remove(place);
+                }
+            }
             Some(Plant::DrawRepeated) => {
                 records.retain(|record| !matches!(record.as_compute(), Some(Record::Drawn { .. })))
             }

@@ -40,6 +40,8 @@ plants! {
         "each restart loses the last record on the disk";
     OldJournal, "old-journal", found_by: "finality",
         "a restarted peer reads only the first half of its journal";
+    OldJobDropped, "old-job-dropped", found_by: "kept",
+        "a restarted peer drops its oldest job";
     WritesOvertake, "writes-overtake", found_by: "finality",
         "the end of a job reaches the disk before its last results";
     NeverStored, "never-stored", found_by: "settles",

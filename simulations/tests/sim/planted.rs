@@ -13,6 +13,7 @@ fn scenario_for(plant: Plant) -> &'static str {
         "reductions" => "reduction",
         "meters" => "relay-mixed",
         "restores" => "restores",
+        "kept" => "unfetched",
         "fleets" => "fleet-thief",
         "stragglers" => "stragglers",
         _ => "planted",
@@ -48,6 +49,7 @@ fn the_same_scenarios_pass_without_a_bug() {
     passes("credit-crowd", 1);
     passes("inflating", 1);
     passes("fleet-thief", 1);
+    passes("unfetched", 1);
     passes("stragglers", 1);
 }
 

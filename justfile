@@ -141,6 +141,10 @@ million:
     cargo test --release --locked --test processes -- --ignored --nocapture after_a_million
     cargo test --locked --test protocol -- --ignored a_million_small
 
+# 2,000 unfetched results through checkpoints and a wrong clock, and the time of `job list`. Needs libfaketime.
+unfetched:
+    cargo test --release --locked --test processes -- --ignored --nocapture two_thousand_unfetched
+
 # An honest job beside each of nine attacks, and without it: times, processor time and memory. Five minutes.
 attacks:
     cargo build --release --locked --bin pocketmesh

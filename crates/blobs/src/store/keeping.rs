@@ -141,12 +141,12 @@ impl Store {
         })
     }
 
-    /// Reads every blob and compares its hash. Damaged ones are moved aside. Blocks until all are
-    /// read.
+    /// Reads every pinned blob and compares its hash. Damaged ones are moved aside. Blocks until
+    /// all are read.
     pub fn scrub(&self) -> io::Result<Scrubbed> {
         let ids: Vec<BlobId> = self.catalogue().all().map(|(id, _)| id).collect();
         let mut scrubbed = Scrubbed::default();
-        for id in ids {
+        for id in ids.into_iter().filter(|&id| self.is_pinned(id)) {
             match self.verify(id) {
                 Ok(()) => scrubbed.good += 1,
                 Err(super::GetError::Io(error)) => return Err(error),

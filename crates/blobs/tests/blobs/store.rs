@@ -410,6 +410,9 @@ fn scrub_finds_damaged_blobs() {
     let (home, store) = open(PLENTY);
     let [good, bad] = [b"good", b"evil"].map(|bytes| store.put(bytes).unwrap());
     fs::write(path_of(&home, bad), b"live").unwrap();
+    for id in [good, bad] {
+        store.keep(id).unwrap();
+    }
     let scrubbed = store.scrub().unwrap();
     assert_eq!((scrubbed.good, scrubbed.damaged), (1, vec![bad]));
     assert_eq!(store.get(good, 10).unwrap(), b"good");

@@ -44,8 +44,8 @@ impl ItemFault {
             Self::Missing => {}
             Self::NoRoom(bytes) => tracing::warn!(
                 bytes,
-                "no room for the data of a job: allow more with \
-                 `pocketmesh config set storage.quota SIZE`"
+                "no room for the data of a job: free some space if the disk is full, or allow \
+                 more with `pocketmesh config set storage.quota SIZE`"
             ),
             Self::LongList(_) | Self::List(_) => {
                 tracing::warn!(from, error = %self, "refused a tree of files")

@@ -2,7 +2,7 @@
 
 use super::{
     pins,
-    results::{ResultFilter, Results, pin_outputs},
+    results::{Results, pin_outputs},
 };
 use crate::blobs::trees;
 use pocketmesh_blobs::Store;
@@ -53,10 +53,7 @@ impl Outputs {
     /// Removes everything that is stored because of a job, and that nobody else needs. Blocks.
     pub fn remove(&self, job: &JobId) {
         // The outputs of a job that its owner has fetched are not pinned, but may still be here.
-        let all = self.results.filtered(ResultFilter::all());
-        for result in all.of_job(job).filter_map(Result::ok) {
-            pin_outputs(&self.store, job, &[result]);
-        }
+        self.results.pin_readable(&self.store, job);
         for owner in pins::owners_of(job) {
             if let Err(error) = self.store.drop_all_of(owner) {
                 tracing::warn!(%error, "failed to remove the blobs of a job");

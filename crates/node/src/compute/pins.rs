@@ -37,6 +37,16 @@ pub fn pin_inputs(store: &Store, job: &JobSpec, id: &JobId) {
     parts::pin(store, job, owner);
 }
 
+/// Pins all that `job rerun` needs of a job that has lost results, until the job is removed.
+pub fn pin_for_rerun(store: &Store, jobs: &Jobs, id: &JobId) {
+    if let Some(job) = jobs.shown(id) {
+        pin_inputs(store, job.spec(), id);
+        if let Some(reduction) = jobs.reduction(id) {
+            store.pin(reduction.spec().program, inputs_of(id));
+        }
+    }
+}
+
 /// Pins the outputs of a task for as long as its job is known.
 pub fn pin_outcome(store: &Store, outcome: &Outcome, job: &JobId) {
     store.pin(outcome.stdout.id, job.0);

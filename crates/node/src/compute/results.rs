@@ -242,6 +242,15 @@ impl Results {
         (bytes == manifest.bytes).then_some(manifest.with_blobs)
     }
 
+    /// Pins the outputs of all results of a job that can be read, final or not.
+    pub fn pin_readable(&self, store: &Store, job: &JobId) {
+        if self.with_blobs(job).is_none_or(|tasks| !tasks.is_empty()) {
+            for result in self.filtered(ResultFilter::all()).of_job(job).flatten() {
+                pin_outputs(store, job, &[result]);
+            }
+        }
+    }
+
     /// Keeps the receipts of a paid job for as long as its results.
     pub fn save_receipts(&self, job: &JobId, file: &[u8]) -> io::Result<()> {
         self.write(job, RECEIPTS, file)

@@ -1,6 +1,6 @@
 //! The requests for blobs: the owner stores, reads, keeps and fetches them.
 
-use super::{ControlServer, models, pieces, server::put_failure};
+use super::{ControlServer, damage, models, pieces, server::put_failure};
 use crate::compute::pins;
 use futures::{FutureExt, StreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
@@ -164,26 +164,22 @@ async fn fetch(
 }
 
 async fn collect(server: &ControlServer, request: CollectBlobs) -> Answer<CollectedBlobs> {
+    // The check comes first, because a job that has lost outputs needs its inputs again.
     let store = server.store.clone();
-    let collected = tokio::task::spawn_blocking(move || {
-        let freed = store.collect()?;
-        let scrubbed = if request.check {
-            store.scrub()?
-        } else {
-            Default::default()
-        };
-        std::io::Result::Ok(CollectedBlobs {
-            blobs: freed.blobs,
-            partial: freed.partial,
-            bytes: freed.bytes,
-            good: scrubbed.good,
-            damaged: scrubbed.damaged,
-        })
-    });
-    collected
-        .await
-        .map_err(Failure::internal)?
-        .map_err(Failure::internal)
+    let scrubbed = damage::on_disk(move || request.check.then(|| store.scrub()).transpose());
+    let scrubbed = scrubbed.await?.map_err(Failure::internal)?;
+    let scrubbed = scrubbed.unwrap_or_default();
+    damage::trace(server, &scrubbed.damaged).await?;
+    let store = server.store.clone();
+    let freed = damage::on_disk(move || store.collect()).await?;
+    let freed = freed.map_err(Failure::internal)?;
+    Ok(CollectedBlobs {
+        blobs: freed.blobs,
+        partial: freed.partial,
+        bytes: freed.bytes,
+        good: scrubbed.good,
+        damaged: scrubbed.damaged,
+    })
 }
 
 /// Describes the owner's models, the programs of jobs, and the blobs that jobs still need.

@@ -1,10 +1,10 @@
 //! What is damaged, lost or set aside in the data folder, as requests meet it.
-//! specs/housekeeping.md §6.
+//! specs/housekeeping.md §7.
 
 use super::server::{ControlServer, stopping};
 use crate::{
     clock::wall,
-    compute::{outputs::Outputs, results::loss::Expected},
+    compute::{outputs::Outputs, pins, results::loss::Expected},
     disk::set_aside,
     driver::{Driver, Request},
 };
@@ -43,8 +43,23 @@ pub(super) async fn check(server: &ControlServer, id: JobId) -> Answer<bool> {
         return Ok(false);
     };
     tracing::warn!("{}", loss.finding(&id).text);
+    let store = server.store.clone();
+    let pin = move |driver: &Driver| pins::pin_for_rerun(&store, driver.peer().jobs(), &id);
+    server.with_driver(pin).await?;
     let sent = server.requests.send(Request::Lost(id, loss)).await;
     sent.map(|()| true).map_err(|_| stopping())
+}
+
+/// Finds the jobs to which these damaged blobs belong, and notes their losses.
+pub(super) async fn trace(server: &ControlServer, damaged: &[BlobId]) -> Answer<()> {
+    let all = |driver: &Driver| Vec::from_iter(driver.peer().jobs().iter().map(|job| job.id()));
+    for id in server.with_driver(all).await? {
+        let pinned = server.store.pinned_by(id.0);
+        if pinned.iter().any(|blob| damaged.contains(blob)) {
+            check(server, id).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Whether the journal does not know a job whose results are here.
@@ -90,8 +105,7 @@ pub(super) async fn findings(server: &ControlServer, unknown: &[JobId]) -> Answe
     let dir = server.home().dir().to_owned();
     findings.extend(on_disk(move || set_aside::lost_journals(&dir)).await?);
     findings.extend(set_aside::of_results(&server.results, unknown));
-    let losses = server.results.losses().all().clone();
-    findings.extend(losses.iter().map(|(job, loss)| loss.finding(job)));
+    findings.extend(server.results.losses().findings());
     let models = Arc::clone(&server.models);
     match on_disk(move || models.list()).await? {
         Ok(models) => findings.extend(models.iter().filter_map(Model::loss)),
@@ -126,7 +140,10 @@ fn of_kept(store: &Store, blob: BlobId) -> Finding {
     Finding::new("blob_lost", text, &remedy)
 }
 
-async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Answer<T> {
+/// Does work that blocks on another thread.
+pub(super) async fn on_disk<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Answer<T> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(Failure::internal)
 }

@@ -25,13 +25,13 @@ use crate::{
     views::job_notes::NotesTable,
 };
 use pocketmesh_blobs::Store;
-use pocketmesh_ledger::journal::ReadError;
+use pocketmesh_ledger::journal::{HeaderError, ReadError};
 use pocketmesh_protocol::{self as protocol, Config, Peer, compute::Record};
 use pocketmesh_store::{
     FolderLock, Index, Journal,
     journal::{self, BoxError},
 };
-use pocketmesh_types::{Bytes, Hash, JobId, RangeSet};
+use pocketmesh_types::{Bytes, JobId, RangeSet};
 use pocketmesh_wire::Key;
 use results::Restorer;
 use std::{io, sync::Arc};
@@ -86,20 +86,11 @@ pub fn recover(
     let mut claims = Claims::open(index.tree(claims::TREE)?, home.claims());
     let ages = Ages::open(index.tree(Ages::TREE)?);
     let marks = index.tree(HighWaterMark::TREE)?;
-    let context = crate::disk::journal::context(&home.config().network, &config.me);
     let proof_store = ProofStore::new(Home::proofs_of(home.dir()));
     let mut replay = Replay::new(config.clone(), &results, store, proof_store.clone());
     let forgotten = Forgotten::default();
-    let condenser = Condenser {
-        key: Key::from_seed(home.seed()?.bytes()),
-        forgotten: forgotten.clone(),
-        is_only_copy: replay.restorer.is_only_copy(),
-    };
-    let look = translating(|sequence, payload| replay.take(sequence, payload));
-    let opened = inspect(home, context, store, &results)
-        .and_then(|()| Journal::open_with_checkpoints(lock, context, look, condenser));
-    replay.restorer.hold_unknown(replay.peer.jobs());
-    replay.restore_blobs();
+    let key = Key::from_seed(home.seed()?.bytes());
+    let opened = replay.open(home, lock, key, forgotten.clone());
     let Replay {
         mut peer,
         mut job_notes,
@@ -121,12 +112,7 @@ pub fn recover(
                 high_water_mark,
             )
         }
-        Err(
-            error @ journal::OpenError::Unreadable {
-                source: ReadError::Damage(_),
-                ..
-            },
-        ) => {
+        Err(error) if is_damage(&error) => {
             peer = Peer::new(config);
             job_notes = NotesTable::default();
             set_aside::hold_all_blobs(store);
@@ -162,20 +148,16 @@ pub fn recover(
     })
 }
 
-/// Looks for a lost or damaged journal before it is replayed. A replay writes results again, and
-/// one that stops halfway would leave less than it has found.
-fn inspect(
-    home: &Home,
-    context: Hash,
-    store: &Store,
-    results: &Results,
-) -> Result<(), journal::OpenError> {
-    let path = home.journal();
-    if path.exists() {
-        return journal::scan(home.dir(), context, |_, _| Ok(())).map(drop);
-    }
-    set_aside::notice_lost_journal(home, store, results)
-        .map_err(|source| journal::OpenError::Io { path, source })
+/// Whether the journal is damaged. One of another release or another peer is not.
+fn is_damage(error: &journal::OpenError) -> bool {
+    matches!(
+        error,
+        journal::OpenError::Unreadable {
+            source: ReadError::Damage(_)
+                | ReadError::Header(HeaderError::NotAJournal | HeaderError::Damaged),
+            ..
+        }
+    )
 }
 
 fn warn_of_truncation(bytes: u64) {
@@ -206,6 +188,38 @@ impl<'a> Replay<'a> {
             unwritten: None,
             damage: None,
         }
+    }
+
+    /// Opens the journal, and replays it unless it is damaged.
+    fn open(
+        &mut self,
+        home: &Home,
+        lock: &FolderLock,
+        key: Key,
+        forgotten: Forgotten,
+    ) -> Result<journal::Opened, journal::OpenError> {
+        let me = self.peer.settlement().accounts().me();
+        let context = crate::disk::journal::context(&home.config().network, &me);
+        let path = home.journal();
+        let inspected = if path.exists() {
+            // A replay writes results again. One that stopped at damage would leave fewer than it
+            // has found.
+            journal::scan(home.dir(), context, |_, _| Ok(())).map(drop)
+        } else {
+            set_aside::notice_lost_journal(home, self.store)
+                .map_err(|source| journal::OpenError::Io { path, source })
+        };
+        let condenser = Condenser {
+            key,
+            forgotten,
+            is_only_copy: self.restorer.is_only_copy(),
+        };
+        let look = translating(|sequence, payload| self.take(sequence, payload));
+        let opened =
+            inspected.and_then(|()| Journal::open_with_checkpoints(lock, context, look, condenser));
+        self.restorer.hold_unknown(self.peer.jobs());
+        self.restore_blobs();
+        opened
     }
 
     /// Call this after the last record: only then is it known which jobs continue.

@@ -1,13 +1,10 @@
-//! Keeps what the daemon cannot account for, until its owner decides. specs/housekeeping.md §6.
+//! Keeps what the daemon cannot account for, until its owner decides. specs/housekeeping.md §7.
 //!
 //! Results stay in their folders, so a journal that is restored finds them. No list of them is
 //! stored: a folder is set aside for as long as the journal does not know its job.
 
 use crate::{
-    compute::{
-        pins,
-        results::{ResultFilter, Results, pin_outputs},
-    },
+    compute::{pins, results::Results},
     home::Home,
 };
 use pocketmesh_api::Finding;
@@ -24,12 +21,12 @@ const LOST: &str = "journal-lost-";
 
 /// Call this before the journal is opened. If a folder that was used has none, this notes the loss
 /// and moves the old segments aside: the new journal would overwrite them.
-pub(crate) fn notice_lost_journal(home: &Home, store: &Store, results: &Results) -> io::Result<()> {
+pub(crate) fn notice_lost_journal(home: &Home, store: &Store) -> io::Result<()> {
     if home.journal().try_exists()? {
         return Ok(());
     }
     let segments = journal::archive(home.dir())?;
-    if segments.is_empty() && store.usage().blobs == 0 && results.jobs().next().is_none() {
+    if segments.is_empty() && store.usage().blobs == 0 && !home.results().exists() {
         return Ok(());
     }
     let mut names = (1..=u32::MAX).map(|number| home.dir().join(format!("{LOST}{number}")));
@@ -71,14 +68,7 @@ pub(crate) fn hold_results(store: &Store, results: &Results, unknown: &[JobId]) 
         if let Some(outcome) = results.merged(job) {
             pins::pin_outcome(store, &outcome, job);
         }
-        if results
-            .with_blobs(job)
-            .is_none_or(|tasks| !tasks.is_empty())
-        {
-            for result in results.filtered(ResultFilter::all()).of_job(job).flatten() {
-                pin_outputs(store, job, &[result]);
-            }
-        }
+        results.pin_readable(store, job);
     }
     if let Some(finding) = of_results(results, unknown) {
         warn(&finding);

@@ -61,7 +61,11 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
     let view = jobs.shown(id)?;
     let reduction = jobs.reduction(id);
     let progress = view.progress();
-    let state = state_of(view, reduction);
+    let loss = facts.compute.results().losses().finding(id);
+    let state = match state_of(view, reduction) {
+        JobState::Complete if loss.is_some() => JobState::Partial,
+        state => state,
+    };
     let wait = wait_of(facts, current(jobs, view));
     Some(JobSummary {
         id: *id,
@@ -80,7 +84,10 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         regime: promise::regime_of(view),
         created: view.submitted_at(),
         finished: view.closed_at().filter(|_| state.is_final()),
-        message: message_of(facts, view, reduction, state, wait.as_ref()),
+        message: match loss {
+            Some(loss) => reasons::line(&loss),
+            None => message_of(facts, view, reduction, state, wait.as_ref()),
+        },
         disk: None,
         waits_for: wait.map(|wait| wait.code),
         estimate: estimate(view, facts.now, facts.cores),
@@ -162,9 +169,6 @@ fn message_of(
     state: JobState,
     wait: Option<&Finding>,
 ) -> String {
-    if let Some(loss) = facts.compute.results().losses().finding(&view.id()) {
-        return reasons::line(&loss);
-    }
     match state {
         JobState::Waiting | JobState::Running => match wait {
             Some(wait) => reasons::line(wait),

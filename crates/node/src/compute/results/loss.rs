@@ -1,5 +1,5 @@
 //! Finds out which results of a finished job the disk has lost, and names the file.
-//! specs/housekeeping.md §6.
+//! specs/housekeeping.md §7.
 
 use super::{ResultFilter, Results, output_blobs};
 use parking_lot::{Mutex, MutexGuard};
@@ -11,6 +11,9 @@ use pocketmesh_protocol::compute::{
 };
 use pocketmesh_types::{BlobId, JobId, RangeSet, TaskIndex, text::count};
 use std::{collections::BTreeMap, io, sync::Arc};
+
+/// The most jobs whose losses `status` names. One lost folder can cost thousands their results.
+const NAMED_MAX: usize = 5;
 
 /// What the disk has lost of one job.
 #[derive(Debug, Clone, Default)]
@@ -63,6 +66,19 @@ impl Losses {
     /// What to tell the owner of a job, if it has lost anything.
     pub fn finding(&self, job: &JobId) -> Option<Finding> {
         self.all().get(job).map(|loss| loss.finding(job))
+    }
+
+    /// What to tell the owner of all jobs. Only the first ones are named.
+    pub fn findings(&self) -> Vec<Finding> {
+        let all = self.all();
+        let named = all.iter().take(NAMED_MAX);
+        let mut findings: Vec<Finding> = named.map(|(job, loss)| loss.finding(job)).collect();
+        if all.len() > NAMED_MAX {
+            let text = format!("the disk has lost results of {} jobs in all", all.len());
+            let remedy = "`pocketmesh job list` names each";
+            findings.push(Finding::new("results_lost", text, remedy));
+        }
+        findings
     }
 
     /// Notes that the results of these tasks are lost.

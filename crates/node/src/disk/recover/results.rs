@@ -52,9 +52,9 @@ impl<'a> Restorer<'a> {
         // The outputs of a released job may be gone. Its results count all the same.
         if !self.results.is_released(job) {
             // A power cut may have lost blobs that were not synced. Then the result must not
-            // count as final.
-            tasks.retain(|task| self.is_whole(job, task));
+            // count as final. Its other outputs stay, in case the owner restores that file.
             pin_outputs(self.store, job, tasks);
+            tasks.retain(|task| self.is_whole(job, task));
         }
         written
     }
@@ -141,14 +141,17 @@ impl<'a> Restorer<'a> {
             };
             if self.is_whole(job, &result) {
                 finals.insert(result.task);
-                pin_outputs(self.store, job, &[result]);
             }
+            pin_outputs(self.store, job, &[result]);
         }
         finals
     }
 
     /// Notes that the files of a job are not as they were written. Returns what survives: nothing.
     fn lose_all(&self, job: &JobId, finals: &RangeSet) -> RangeSet {
+        if !self.results.is_released(job) {
+            self.results.pin_readable(self.store, job);
+        }
         let folder = self.results.folder_of(job);
         let cause = format!("files in {} are damaged or missing", folder.display());
         self.results.losses().add(*job, finals.iter(), cause);
@@ -190,6 +193,9 @@ impl<'a> Restorer<'a> {
             pins::release(self.store, jobs, &job.id());
         }
         self.settle_losses(jobs);
+        for id in self.results.losses().all().keys() {
+            pins::pin_for_rerun(self.store, jobs, id);
+        }
     }
 
     /// Leaves the losses of results that somebody can still ask for, and adds merged outputs.

@@ -1,0 +1,209 @@
+//! Results go only by the stated rules: not for their number, and not by a wrong clock.
+//! specs/housekeeping.md §6.
+
+use crate::lone::LoneDaemon;
+use crate::program::{Place, guest, list, names, typed};
+use crate::rig::{DAEMON, Killed, LIMIT, Testnet, poll};
+use serde_json::Value;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+/// Submits a job of `textgen` with these flags and arguments, and returns its id.
+pub fn submit(place: &Place, line: &str) -> String {
+    let line = format!("run {{}} --id-only {line}");
+    let id = place.ok(&typed(&line, &[&guest("textgen")]));
+    id.trim().into()
+}
+
+/// The job's row in `job list`.
+pub fn listed(place: &Place, id: &str) -> Option<Value> {
+    let jobs = place.run(&["--json", "job", "list"]).json();
+    list(&jobs).iter().find(|job| job["id"] == id).cloned()
+}
+
+/// Runs such a job, and returns when its results are safe in files of their own.
+pub fn finish(place: &Place, line: &str) -> String {
+    let id = submit(place, line);
+    let manifest = place.home().join("results").join(&id).join("manifest");
+    poll(LIMIT, "the results are synced", || manifest.exists());
+    poll(LIMIT, "the job is complete", || {
+        listed(place, &id).is_some_and(|job| job["state"] == "complete")
+    });
+    id
+}
+
+/// Runs a job that is large enough for a checkpoint, waits for that, and returns the job's id.
+pub fn cause_checkpoint(place: &Place) -> String {
+    let segments = || {
+        let names = names(&place.home());
+        names
+            .iter()
+            .filter(|it| it.starts_with("journal.0"))
+            .count()
+    };
+    let before = segments();
+    let id = finish(place, "--range 0..2400 -- {index} 3900");
+    poll(LIMIT, "a checkpoint is taken", || segments() > before);
+    id
+}
+
+/// Submits a job that nobody takes. While it waits, the daemon looks at its folder every two
+/// seconds.
+fn keep_busy(place: &Place) -> String {
+    submit(place, "--mesh --deadline 1h -- 0")
+}
+
+fn wait_for_removal(place: &Place, id: &str) {
+    poll(LIMIT, "the job is removed", || listed(place, id).is_none());
+}
+
+/// The wall clock of a daemon, which libfaketime reads from a file.
+struct Clock<'a> {
+    place: &'a Place,
+    library: PathBuf,
+}
+
+impl<'a> Clock<'a> {
+    fn find(place: &'a Place) -> Option<Self> {
+        let folders = fs::read_dir("/usr/lib").ok()?.flatten();
+        let mut libraries = folders.map(|it| it.path().join("faketime/libfaketimeMT.so.1"));
+        let library = libraries.find(|library| library.exists())?;
+        Some(Self { place, library })
+    }
+
+    fn set(&self, offset: &str) {
+        // The daemon must never read half of the file.
+        let next = self.place.file("clock.next", offset);
+        fs::rename(next, self.place.path("clock")).expect("renamed");
+    }
+
+    fn start_daemon(&self) -> Killed {
+        let mut command = self.place.command(&DAEMON);
+        command
+            .env("LD_PRELOAD", &self.library)
+            .env("FAKETIME_TIMESTAMP_FILE", self.place.path("clock"))
+            .env("FAKETIME_NO_CACHE", "1")
+            .env("DONT_FAKE_MONOTONIC", "1")
+            .stderr(Stdio::null());
+        Testnet::started(command)
+    }
+}
+
+/// Leaves this many results unfetched through two checkpoints, a clock that jumps 40 days ahead and
+/// back, and a start at the wrong time. Then fetches one in `step`. Returns how long
+/// `job list` took with all of them.
+fn outlive_checkpoints_and_a_wrong_clock(count: usize, step: usize) -> Option<Duration> {
+    let place = Place::new();
+    let Some(clock) = Clock::find(&place) else {
+        println!("skipped: libfaketime is not installed");
+        return None;
+    };
+    place.ok(&["init"]);
+    place.ok(&["config", "set", "storage.keep_fetched", "1s"]);
+    clock.set("+0d");
+    let daemon = clock.start_daemon();
+    let ids: Vec<String> = (0..count)
+        .map(|number| submit(&place, &format!("-- {} 100", number % 2)))
+        .collect();
+    let waiting = keep_busy(&place);
+    for offset in ["+40d", "+0d"] {
+        clock.set(offset);
+        // Its removal shows that the daemon has applied its rules at this time.
+        let large = cause_checkpoint(&place);
+        place.ok(&["job", "get", &large]);
+        wait_for_removal(&place, &large);
+    }
+    let job = listed(&place, &waiting).expect("listed");
+    assert_eq!(job["state"], "waiting", "its deadline has not passed");
+
+    drop(daemon);
+    clock.set("+40d");
+    let _daemon = clock.start_daemon();
+    let texts = ["0", "1"].map(|index| place.ok(&["run", &guest("textgen"), "--", index, "100"]));
+    clock.set("+0d");
+    let waiting = keep_busy(&place);
+    let began = Instant::now();
+    let table = place.ok(&["job", "list"]);
+    let took = began.elapsed();
+    assert!(table.matches("complete").count() >= count);
+    for (id, text) in ids.iter().zip(texts.iter().cycle()).step_by(step) {
+        assert_eq!(&place.ok(&["job", "get", id]), text);
+    }
+    let job = listed(&place, &waiting).expect("listed");
+    assert_eq!(job["state"], "waiting", "the clock was just set back");
+    place.ok(&["ledger", "audit"]);
+    Some(took)
+}
+
+#[test]
+fn unfetched_results_outlive_checkpoints_and_a_wrong_clock() {
+    outlive_checkpoints_and_a_wrong_clock(260, 13);
+}
+
+#[test]
+#[ignore = "a long form: `just unfetched`"]
+fn two_thousand_unfetched_results_stay_and_are_listed_within_a_second() {
+    let took = outlive_checkpoints_and_a_wrong_clock(2_000, 1).expect("libfaketime");
+    println!("`job list` took {took:.2?}");
+    assert!(took < Duration::from_secs(1));
+}
+
+#[test]
+fn each_removal_is_logged_with_its_rule_and_spares_foreign_files() {
+    let place = Place::new();
+    let daemon = LoneDaemon::start(&place);
+    let [old, fetched, removed] = [1, 2, 3].map(|index| finish(&place, &format!("-- {index}")));
+    let foreign = [
+        "notes".into(),
+        "journal.txt".into(),
+        "results/notes".into(),
+        format!("results/{old}/notes"),
+        format!("results/{removed}/photos/1"),
+        format!("results/{}/notes", "ab".repeat(32)),
+        "blobs/notes".into(),
+        "blobs/incoming/1".into(),
+        "blobs/partial/notes.data".into(),
+        "batches/notes.json".into(),
+        "claims/notes".into(),
+    ];
+    let document = format!("batches/file-{}", "0a".repeat(11));
+    for name in foreign.iter().chain([&document]) {
+        let path = place.home().join(name);
+        fs::create_dir_all(path.parent().expect("a folder")).expect("made");
+        fs::write(path, "mine").expect("written");
+    }
+    place.ok(&["job", "get", &fetched]);
+    place.ok(&["job", "rm", &removed]);
+    keep_busy(&place);
+    place.ok(&["config", "set", "storage.keep_fetched", "1s"]);
+    wait_for_removal(&place, &fetched);
+    assert!(listed(&place, &old).is_some());
+    place.ok(&["config", "set", "storage.keep_results", "1s"]);
+    wait_for_removal(&place, &old);
+
+    let rules = [
+        (&removed, "its owner has asked"),
+        (&fetched, "storage.keep_fetched"),
+        (&old, "storage.keep_results"),
+        (&document, "storage.keep_results"),
+    ];
+    poll(LIMIT, "the log has each removal", || {
+        let log = fs::read_to_string(place.home().join("daemon.log")).expect("a log");
+        let is_logged =
+            |what: &str, rule| (log.lines()).any(|line| line.contains(what) && line.contains(rule));
+        rules.iter().all(|&(what, rule)| is_logged(what, rule))
+    });
+    assert!(!place.home().join(document).exists());
+
+    drop(daemon);
+    let _daemon = LoneDaemon::start(&place);
+    place.ok(&["blob", "gc"]);
+    assert!(!place.home().join(format!("results/{old}/batches")).exists());
+    for name in foreign {
+        assert!(place.home().join(&name).exists(), "{name}");
+    }
+    let status = place.run(&["--json", "status"]).json();
+    assert!(list(&status["damage"]).is_empty(), "{status}");
+}

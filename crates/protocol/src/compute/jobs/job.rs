@@ -457,9 +457,10 @@ impl Job {
         self.watch(context);
     }
 
-    /// Pays for all final results, also where they are less than a slice.
+    /// Pays for all final results, also where they are less than a slice. A result may become
+    /// final after its lease has ended.
     fn pay_all(&self, context: &mut Context) {
-        for (lease, _) in self.roster.live() {
+        for lease in self.roster.leases().keys() {
             context.settlement.on_pause(lease);
         }
     }

@@ -122,7 +122,7 @@ fn files_larger_than_the_memory_limit_are_refused_unread() {
     run("-i large:x").fails(2, &["300 MiB together", "may use 256 MiB", "--memory"]);
     run("-i large:x --memory 512MiB").fails(4, &["no daemon is running"]);
     large.set_len(1025 << 20).unwrap();
-    run("-i large:x --memory 2GiB").fails(2, &["large is larger than 1024 MiB"]);
+    run("-i large:x --memory 2GiB").fails(2, &["large: it is larger than 1 GiB"]);
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn a_colon_can_be_written_in_any_name() {
     let job = dry(&place, &["run", &program, "-i", r"data/a:at 10\:30"]);
     assert_eq!(job, ["/in/at 10:30: data/a"]);
     place
-        .run(&["run", &program, "-i", "10:*.log"])
+        .run(&["run", &program, "-i", "10:*.txt"])
         .fails(2, &["cannot read the input 10", r"write `\:` for a colon"]);
 }
 

@@ -172,8 +172,8 @@ fn usage_errors_are_one_line_and_exit_with_2() {
         &["more than the 1 --saboteurs"],
     );
     place.refuses("run a.wasm --budget lots", &["--budget", "nano-credits"]);
-    place.refuses("receipts verify nowhere", &["cannot read nowhere"]);
-    place.refuses("receipts verify-fraud nowhere", &["cannot read nowhere"]);
+    place.refuses("receipts verify nowhere", &["the receipts nowhere"]);
+    place.refuses("receipts verify-fraud nowhere", &["the proof nowhere"]);
     run("--split lines=0").fails(2, &["--split", "cannot be empty"]);
     place.refuses("run a.wasm --split lines=5", &["--input"]);
     place.refuses("run a.wasm --memory much", &["`much` is not a size"]);

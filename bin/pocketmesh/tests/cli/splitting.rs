@@ -1,0 +1,125 @@
+//! What tasks read when `run` splits lines and tables as people save them. specs/guides/text.md.
+
+use crate::lone::LoneDaemon;
+use crate::program::{Ended, Place, assert_contains, typed};
+use super::saved_text::forms;
+use std::fs::{self, File};
+
+/// Prints up to 4 KiB of its input, and then `#`.
+const SHOW: &str = r##"(module
+  (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
+  (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+  (memory (export "memory") 1)
+  (data (i32.const 0) "\40\00\00\00\00\10\00\00" "\10\00\00\00\01\00\00\00" "#")
+  (func (export "_start")
+    (drop (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 4)))
+    (drop (call $write (i32.const 1) (i32.const 0) (i32.const 2) (i32.const 32)))))"##;
+const GZIP: &[u8] = b"\x1f\x8b\x08\0\n\n\n";
+
+fn start() -> (Place, LoneDaemon) {
+    let place = Place::new();
+    place.file("show.wasm", wat::parse_str(SHOW).expect("a module"));
+    let daemon = LoneDaemon::start(&place);
+    (place, daemon)
+}
+
+fn show(place: &Place, file: impl AsRef<[u8]>, flags: &str) -> Ended {
+    place.file("t.csv", file);
+    place.runner(&["-q", "run", "show.wasm", "--yes", "-i", "t.csv"])(flags)
+}
+
+#[test]
+fn a_table_gives_the_same_parts_however_it_was_saved() {
+    let (place, _daemon) = start();
+    for form in forms("id;town\n1;Zürich\n2;Graz\n3;Lyon\n") {
+        let ended = show(&place, &form, "--split lines=2 --header");
+        let parts = "id;town\n1;Zürich\n2;Graz\n#id;town\n3;Lyon\n#";
+        assert_eq!((ended.succeeds(), &*ended.stderr), (parts, ""), "{form:?}");
+        let ended = show(&place, &form, "--split lines=1");
+        assert_eq!(ended.succeeds(), "id;town\n#1;Zürich\n#2;Graz\n#3;Lyon\n#");
+    }
+}
+
+#[test]
+fn a_quoted_cell_stays_whole_and_the_report_has_the_lines_of_the_file() {
+    let (place, _daemon) = start();
+    let table = "id,note\r\n1,\"two\nlines\"\r\n\r\n2,plain\r\n";
+    for flags in ["--split lines=1 --header", "--split records=1 --header"] {
+        let parts = "id,note\n1,\"two\nlines\"\n#id,note\n2,plain\n#";
+        assert_eq!(show(&place, table, flags).succeeds(), parts);
+    }
+    let report = show(&place, table, "--split records=1 --header --json").json();
+    let line = |task: usize| report["results"][task]["input"]["line"].as_u64();
+    assert_eq!([line(0), line(1)], [Some(2), Some(5)], "{report}");
+}
+
+#[test]
+fn pipes_and_blobs_are_split_like_files() {
+    let (place, _daemon) = start();
+    let path = place.file("t.csv", "\u{feff}id\r1\r2");
+    let line = "run show.wasm --yes -i {} --split records=1 --header";
+    let mut piped = place.command(&typed(line, &["-"]));
+    let output = piped.stdin(File::open(&path).unwrap()).output().unwrap();
+    assert_eq!(Ended::from(output).succeeds(), "id\n1\n#id\n2\n#");
+    let blob = pocketmesh_types::BlobId::of(&fs::read(&path).unwrap()).to_string();
+    place.ok(&["blob", "add", &path]);
+    assert_eq!(place.ok(&typed(line, &[&blob])), "id\n1\n#id\n2\n#");
+}
+
+#[test]
+fn bytes_that_are_not_split_as_text_do_not_change() {
+    let (place, _daemon) = start();
+    let file = "\u{feff}a\r\n\nb\rc";
+    for flags in ["--split file", "--split bytes=64", "--split raw-lines=1"] {
+        assert_eq!(show(&place, file, flags).succeeds().replace('#', ""), file);
+    }
+}
+
+#[test]
+fn what_would_need_a_guess_is_refused_with_file_cause_and_remedy() {
+    let (place, _daemon) = start();
+    let cases: [(&[u8], &str, &str); 4] = [
+        (GZIP, "compressed with gzip", "`gzip -d`"),
+        (b"id,a\n1,caf\xe9\n", "line 2 is not UTF-8", "iconv"),
+        (b"id,a\n1,\"b\n2,c\n", "line 2 is not closed", "raw-lines"),
+        (b"id,a\r\n", "only a header", "leave out --header"),
+    ];
+    for (file, cause, remedy) in cases {
+        show(&place, file, "--split records=1 --header").fails(2, &["t.csv", cause, remedy]);
+    }
+    let mut piped = place.command(&typed("-q run show.wasm -i - --split lines=1", &[]));
+    piped.stdin(File::open(place.file("packed", GZIP)).unwrap());
+    Ended::from(piped.output().unwrap()).fails(2, &["standard input", "gzip"]);
+}
+
+#[test]
+fn a_doubtful_file_gets_a_warning_even_in_a_quiet_run() {
+    let (place, _daemon) = start();
+    let cases: [(&[u8], &str, &str); 3] = [
+        (b"Sales\nid,sum\n1,2\n", "records=1 --header", "is a title"),
+        (b"caf\xe9\n", "lines=1", "line 1 is binary or not UTF-8"),
+        (GZIP, "bytes=4", "compressed with gzip"),
+    ];
+    for (file, split, warning) in cases {
+        let ended = show(&place, file, &format!("--detach --split {split}"));
+        ended.succeeds();
+        assert_contains(&ended.stderr, "warning: t.csv");
+        assert_contains(&ended.stderr, warning);
+    }
+}
+
+#[test]
+fn a_pattern_may_have_a_colon() {
+    let place = Place::new();
+    place.file("show.wasm", crate::program::MODULE);
+    fs::create_dir(place.path("at 10:30")).unwrap();
+    place.file("at 10:30/11:00.txt", "x");
+    for (pattern, role) in [
+        ("at 10:30/*.txt", "standard input"),
+        ("*/11:*", "standard input"),
+        ("at 10:30/*.txt:logs", "/in/logs/11:00.txt"),
+    ] {
+        let found = place.ok(&["run", "show.wasm", "--dry-run", "-i", pattern]);
+        assert_contains(&found, &format!("# {role}: at 10:30/11:00.txt"));
+    }
+}

@@ -476,7 +476,8 @@ mod tests {
         fs::write(home.config_path(), "network = \"main\"\nlisten = 5\n").expect("written");
         let error = Home::open(home.dir()).expect_err("bad").to_string();
         assert!(error.contains("config.toml: line 2: "), "{error}");
-        fs::write(home.config_path(), [0xff, 0xfe]).expect("written");
-        assert!(matches!(Home::open(home.dir()), Err(OpenError::Io(..))));
+        fs::write(home.config_path(), b"\n# caf\xe9\n").expect("written");
+        let error = Home::open(home.dir()).expect_err("bad").to_string();
+        assert!(error.contains("config.toml: line 2 is not"), "{error}");
     }
 }

@@ -6,8 +6,8 @@ use std::fs::{self, File};
 
 /// Makes a file of zeros that takes no space.
 fn sparse(place: &Place, name: &str, len: u64) {
-    let file = File::create(place.path(name)).unwrap();
-    file.set_len(len).unwrap();
+    let file = File::create(place.path(name)).expect("a file");
+    file.set_len(len).expect("its length");
 }
 
 /// A command that read its tebibyte would not end.

@@ -10,6 +10,7 @@ use crate::key::PaymentKey;
 use crate::rpc::{Endpoint, Http};
 use crate::voucher::Domain;
 use alloy_primitives::{Address, B256, hex};
+use pocketmesh_text::{Limit, Problem};
 use pocketmesh_types::PeerId;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
@@ -31,6 +32,12 @@ pub(crate) const EVENTS: &str = "events.json";
 const PAYEES: &str = "payees";
 /// Written by the daemon alone.
 pub(crate) const VOUCHERS: &str = "vouchers.json";
+
+const TEXT: Limit = Limit {
+    bytes: 1 << 20,
+    of: "a key or settings",
+    remedy: "restore it from your backup",
+};
 
 /// What the owner has chosen.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -125,7 +132,7 @@ impl Folder {
                     .persist_noclobber(self.key_file());
                 File::open(&self.0)?.sync_all()?;
             }
-            let digits = Zeroizing::new(fs::read_to_string(self.key_file())?);
+            let digits = Zeroizing::new(self.text(KEY)?);
             let secret = digits.trim().parse::<B256>().ok();
             let key = secret.and_then(|secret| PaymentKey::from_secret(&secret.0));
             key.ok_or_else(|| io::Error::other("it is not a key: restore it from your backup"))
@@ -152,7 +159,7 @@ impl Folder {
 
     /// Fails with [`FolderError::NotJoined`] if there are none.
     pub fn settings(&self) -> Result<Settings, FolderError> {
-        let settings = match fs::read_to_string(self.0.join(SETTINGS)) {
+        let settings = match self.text(SETTINGS) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(FolderError::NotJoined);
             }
@@ -161,6 +168,14 @@ impl Folder {
             }),
         };
         settings.map_err(self.failed(SETTINGS))
+    }
+
+    /// A file that its owner may have saved with an editor.
+    fn text(&self, name: &str) -> io::Result<String> {
+        pocketmesh_text::read_file(&self.0.join(name), TEXT).map_err(|error| match error.problem {
+            Problem::Io(error) => error,
+            problem => io::Error::other(problem.to_string()),
+        })
     }
 
     /// A running daemon notices the change.

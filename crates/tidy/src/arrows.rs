@@ -147,7 +147,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: CHAIN,
-        may_import: NOUNS,
+        may_import: &[TYPES, WIRE, LEDGER, TEXT],
         why: WHY_IO,
     },
     Rule {

@@ -142,6 +142,25 @@ fn an_address_is_fixed_with_the_first_debt_and_so_is_in_every_later_backup() {
 }
 
 #[test]
+fn the_key_and_the_settings_may_be_saved_by_an_editor_of_windows() {
+    let mesh = Mesh::new(DEVNET, 2, milli(100));
+    let folder = &mesh.peers[0].folder;
+    let read = || {
+        let settings = folder.settings().expect("settings");
+        (folder.key().expect("a key").address(), settings.domain())
+    };
+    let before = read();
+    for name in ["payment.key", "settings.toml"] {
+        let path = file(&mesh, 0, name);
+        let text = fs::read_to_string(&path).expect("text");
+        let text = format!("\u{feff}{text}\n").replace('\n', "\r\n");
+        let bytes: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        fs::write(path, bytes).expect("saved");
+    }
+    assert_eq!(read(), before);
+}
+
+#[test]
 fn a_reserve_is_found_again_after_a_damaged_book_was_moved_away() {
     let mesh = Mesh::new(DEVNET, 2, milli(100));
     mesh.reserve(1, milli(10));

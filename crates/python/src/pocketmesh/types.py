@@ -40,6 +40,15 @@ class Cause(TypedDict):
     text: str
 
 
+class ChainStatus(TypedDict):
+    block: int | None
+    chain_id: int | None
+    deposited: str | None
+    problem: str | None
+    vault: str | None
+    vouchers: int
+
+
 class ChangeSetting(TypedDict):
     key: str
     value: NotRequired[str | None]
@@ -406,6 +415,7 @@ class Spending(TypedDict):
     expected: Credits | None
     levels: Credits
     max_price: Price
+    may_follow: Credits | None
     owed: Credits
     paid: Credits
     per_gib: PerGib
@@ -420,7 +430,15 @@ class Split2(TypedDict):
     bytes: int
 
 
-Split: TypeAlias = Split1 | Split2 | Literal["file"]
+class Split3(TypedDict):
+    records: int
+
+
+class Split4(TypedDict):
+    raw_lines: int
+
+
+Split: TypeAlias = Split1 | Split2 | Literal["file"] | Split3 | Split4
 
 
 class Storage(TypedDict):
@@ -919,7 +937,9 @@ class Start1(TypedDict):
 
 class Status(TypedDict):
     addresses: list[str]
+    chain: ChainStatus | None
     clock_ahead_ms: int | None
+    damage: list[Finding]
     disk_full: str | None
     identity_elsewhere: bool
     jobs: JobCounts
@@ -931,6 +951,7 @@ class Status(TypedDict):
     provide: Provide
     reach: Reach
     rules: Rules
+    set_aside: list[JobId]
     storage: Storage
     unreached: str | None
     uptime_ms: int
@@ -941,6 +962,7 @@ class Status(TypedDict):
 
 class Submitted(TypedDict):
     id: JobId
+    notes: NotRequired[list[str]]
     promise: Promise
     spending: Spending
     tasks: int
@@ -1137,6 +1159,7 @@ class Model(TypedDict):
     blob: BlobId
     description: ModelDescription
     len: int
+    lost: NotRequired[str | None]
     name: str
 
 
@@ -1285,6 +1308,7 @@ class Embeddings(TypedDict):
 
 
 class JobTask(TypedDict):
+    is_unresolved: bool
     job: JobId
     outcome: Outcome | None
     spec: JobSpec

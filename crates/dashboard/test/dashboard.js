@@ -1,7 +1,7 @@
 // One person's visit, on a real mesh with a saboteur. Each step builds on those before it.
 
 import assert from "node:assert/strict";
-import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after } from "node:test";
 import { download, drop, frames, inspect, openTab, visitor } from "./browser.js";
@@ -254,6 +254,17 @@ step("the map and the list of jobs fit every screen", async () => {
   await inspect(page, "mesh");
   await visit("Jobs");
   await inspect(page, "jobs");
+});
+
+step("a damaged file is named on every page", async () => {
+  const file = join(testnet.dir, "notes.txt");
+  await writeFile(file, "the only copy\n".repeat(1000));
+  const [hash] = (await me.cli("blob", "add", file)).match(/[0-9a-f]{64}/);
+  const blob = join(me.home, "blobs", hash.slice(0, 2), hash);
+  await rm(blob);
+  await writeFile(blob, "the only c0py\n".repeat(1000));
+  await me.cli("blob", "gc", "--check");
+  await see(hash.slice(0, 8), page.getByRole("alert"));
 });
 
 step("the page says so when the daemon has stopped", async () => {

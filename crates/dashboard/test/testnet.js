@@ -78,6 +78,7 @@ function asPeer({ peer, data_dir }) {
   }
   return {
     name: peer.slice(-8),
+    home: data_dir,
     cli,
     status: async () => JSON.parse(await cli("status", "--json")),
     /** Waits until this peer holds a voucher. No event announces one, so it asks repeatedly. */

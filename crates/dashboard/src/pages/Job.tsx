@@ -96,7 +96,7 @@ function Figures({ job: { summary, spending, promise } }: { job: JobDetail }) {
       <Figure
         label="Cost"
         value={number(nano(spending.owed) + nano(spending.levels))}
-        note={`${spending.expected ? `of about ${credits(spending.expected)} ` : ""}nano-credits`}
+        note={costNote(spending)}
       />
       <Figure label="Wrong results" {...promised(promise)} />
     </dl>
@@ -165,4 +165,10 @@ function Workers({ workers }: { workers: WorkerRow[] }) {
       />
     </Card>
   );
+}
+
+function costNote({ expected, may_follow }: JobDetail["spending"]): string {
+  if (may_follow && nano(may_follow) > 0)
+    return `nano-credits; up to ${credits(may_follow)} more may follow`;
+  return `${expected ? `of about ${credits(expected)} ` : ""}nano-credits`;
 }

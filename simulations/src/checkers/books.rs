@@ -4,6 +4,7 @@
 
 use super::{Checker, Violations};
 use crate::{
+    engine::SECOND,
     sealing,
     seen::Observation,
     truth::{Truth, index_of},
@@ -12,17 +13,29 @@ use pocketmesh_ledger::{Accounts, Entry, Record};
 use pocketmesh_types::{Credits, PeerId};
 use std::collections::BTreeMap;
 
+/// How long a payment between connected peers may be under way.
+const UNDER_WAY_MAX: u64 = 20 * SECOND;
+
 /// The accounts of all peers, as their disks have them.
 #[derive(Debug, Default)]
 pub struct Books {
     accounts: BTreeMap<u32, Accounts>,
     names: BTreeMap<u32, PeerId>,
-    /// Client and worker of each payment, with the most that the client's accounts ever showed.
-    pairs: BTreeMap<(PeerId, PeerId), Credits>,
+    /// By client and worker.
+    pairs: BTreeMap<(PeerId, PeerId), Promised>,
     records: u64,
     /// What was promised but had not arrived at the end.
     under_way: u128,
     promised: u128,
+}
+
+/// What a client has promised to one worker.
+#[derive(Debug, Default)]
+struct Promised {
+    /// The most that its accounts ever showed.
+    most: Credits,
+    /// When it last stored a voucher.
+    at: u64,
 }
 
 impl Books {
@@ -57,8 +70,9 @@ impl Books {
         let payee = opened.voucher.payee;
         let promised = self.pairs.entry((client, payee)).or_default();
         if client == accounts.me() {
-            *promised = accounts.standing(&payee).given.max(*promised);
-        } else if accounts.standing(&client).received > *promised {
+            promised.most = accounts.standing(&payee).given.max(promised.most);
+            promised.at = violations.now;
+        } else if accounts.standing(&client).received > promised.most {
             violations.add(|| {
                 format!(
                     "peer {at} holds a larger promise of peer {} than was made",
@@ -88,8 +102,8 @@ impl Checker for Books {
         }
     }
 
-    fn end(&mut self, _: &Truth, violations: &mut Violations) {
-        for (client, worker) in self.pairs.keys() {
+    fn end(&mut self, truth: &Truth, violations: &mut Violations) {
+        for ((client, worker), promised) in &self.pairs {
             let (Some(payer), Some(payee)) = (self.of(client), self.of(worker)) else {
                 continue;
             };
@@ -97,7 +111,9 @@ impl Checker for Books {
             let received = payee.standing(client).received.0;
             self.promised += given;
             self.under_way += given.saturating_sub(received);
-            if received > given {
+            // The peers of a scenario with restores all meet again, and then catch up.
+            let is_due = truth.has_restores && promised.at + UNDER_WAY_MAX < violations.now;
+            if received > given || (received < given && is_due) {
                 violations.add(|| {
                     format!(
                         "the accounts of peers {} and {} disagree",

@@ -11,6 +11,7 @@ use crate::{
     truth::{Truth, index_of},
 };
 use pocketmesh_ledger::{Entry, Record, record::Opened};
+use pocketmesh_protocol::compute;
 use pocketmesh_types::{Hash, JobId, LeaseId, PeerId, TaskCharge, TaskIndex};
 use pocketmesh_wire::{Message, envelope};
 use std::collections::{BTreeMap, BTreeSet, btree_map};
@@ -28,6 +29,8 @@ pub struct Restores {
     /// The leases under which a worker has claimed a task.
     claimed: BTreeMap<(JobId, TaskIndex, PeerId), BTreeSet<LeaseId>>,
     new_leases: BTreeMap<LeaseId, NewLease>,
+    /// Seats beside another worker's. They are accepted with its window, but paid with their own.
+    beside: BTreeSet<(JobId, TaskIndex, PeerId)>,
     restores: u64,
     /// The vouchers with which a client has caught up, and a payee.
     of_clients: BTreeSet<Hash>,
@@ -115,7 +118,7 @@ impl Restores {
         }
     }
 
-    fn on_sent(&mut self, name: PeerId, message: &Message, now: u64) {
+    fn on_sent(&mut self, name: PeerId, to: PeerId, message: &Message, now: u64) {
         match message {
             Message::Claim(claim) => {
                 for row in &claim.results {
@@ -125,8 +128,10 @@ impl Restores {
             }
             Message::Verdicts(verdicts) => {
                 if let Some(lease) = self.new_leases.get_mut(&verdicts.lease) {
-                    let accepted = verdicts.accepted.iter();
-                    let unpaid = accepted.filter(|task| !lease.paid.contains(task));
+                    let unpaid = verdicts.accepted.iter().filter(|&&task| {
+                        !lease.paid.contains(&task)
+                            && !self.beside.contains(&(verdicts.job, task, to))
+                    });
                     lease.unpaid.extend(unpaid.map(|&task| (task, now)));
                 }
             }
@@ -193,7 +198,22 @@ impl Checker for Restores {
                     paid: BTreeSet::new(),
                 });
             }
-            Observation::Sent { name, message, .. } => self.on_sent(*name, message, now),
+            Observation::Sent {
+                name, to, message, ..
+            } => self.on_sent(*name, *to, message, now),
+            Observation::Stored {
+                record:
+                    compute::Record::Delivered {
+                        job, worker, tasks, ..
+                    },
+                ..
+            } => {
+                for task in tasks {
+                    let others = task.workers.iter().filter(|other| *other != worker);
+                    self.beside
+                        .extend(others.map(|&other| (*job, task.task, other)));
+                }
+            }
             Observation::CreditStored { at, record } => self.on_record(at, record, violations),
             _ => {}
         }

@@ -227,3 +227,55 @@ impl Restored {
         }))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::compute::pins::tests::job;
+    use pocketmesh_protocol::{End, Inputs};
+
+    /// The payloads of a job that has ended and is paid, and its id.
+    fn ended(number: u8) -> (JobId, Vec<Vec<u8>>) {
+        let job = job(number);
+        let id = JobId(envelope::id(&job.clone().into()));
+        let at = UnixTime(0);
+        let submitted = Record::Submitted {
+            job,
+            inputs: Inputs::None,
+            own_slots: 0,
+            fleet_only: false,
+            deadline: None,
+            at,
+            reduce: None,
+            level_of: None,
+            blobs: Vec::new(),
+        };
+        let end = End::Stopped;
+        let records = [submitted, Record::Closed { job: id, end, at }];
+        let entries = records.map(|it| Entry::Protocol(Box::new(it.into())));
+        let record = Box::new(ledger::Record::new(ledger::record::Content::Closed(id)));
+        let entries = entries.into_iter().chain([Entry::Credit { at, record }]);
+        (id, entries.map(|entry| cbor::encode(&entry)).collect())
+    }
+
+    fn replay(payloads: &[Vec<u8>]) -> impl FnMut(&mut Visitor<'_>) -> Result<(), BoxError> {
+        |look| payloads.iter().try_for_each(|payload| look(0, payload))
+    }
+
+    #[test]
+    fn the_audit_accepts_a_checkpoint_of_a_release_that_dropped_old_jobs() {
+        let me = PeerId([1; 32]);
+        let (old, first) = ended(0);
+        let journal = [first, ended(1).1].concat();
+        let mut next = Vec::new();
+        let mut put = |payload: &[u8]| {
+            next.push(payload.to_vec());
+            Ok(())
+        };
+        let condensed = condense_among(me, &mut replay(&journal), &mut put, |job| *job != old);
+        let (content, dropped) = condensed.expect("condensed");
+        assert_eq!(dropped, [old]);
+        let recomputed = recompute(me, &mut replay(&journal), &mut replay(&next));
+        assert_eq!(recomputed.expect("recomputed"), content);
+    }
+}

@@ -20,9 +20,9 @@ fn with_model(name: &str, model: &[u8]) -> (LoneDaemon, Place) {
 
 /// Runs a command line with `bytes` as the file `in`, which is also its standard input.
 fn run(place: &Place, line: &str, bytes: impl AsRef<[u8]>) -> Output {
-    let input = File::open(place.file("in", bytes)).unwrap();
+    let input = File::open(place.file("in", bytes)).expect("opened");
     let mut command = place.command(&typed(line, &[]));
-    command.stdin(input).output().unwrap()
+    command.stdin(input).output().expect("run")
 }
 
 #[track_caller]
@@ -30,7 +30,7 @@ fn assert_partial(output: &Output, named: &str, counted: &str) {
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(3), "{said}");
     assert_contains(&said, named);
-    assert_contains(said.lines().last().unwrap(), counted);
+    assert_contains(said.lines().last().expect("a line"), counted);
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn a_file_that_is_no_picture_is_named() {
 }
 
 fn post(place: &Place, path: &str, kind: &str, body: &[u8]) -> Value {
-    let read = |name| fs::read_to_string(place.home().join(name)).unwrap();
+    let read = |name| fs::read_to_string(place.home().join(name)).expect("read");
     let host = read("api.url").trim().replace("http://", "");
     let head = format!(
         "POST {path} HTTP/1.1\r\nHost: {host}\r\nAuthorization: Bearer {}\r\nConnection: close\r\n\
@@ -110,11 +110,14 @@ fn post(place: &Place, path: &str, kind: &str, body: &[u8]) -> Value {
         read("api.token").trim(),
         body.len()
     );
-    let mut stream = TcpStream::connect(host).unwrap();
-    stream.write_all(&[head.as_bytes(), body].concat()).unwrap();
+    let mut stream = TcpStream::connect(host).expect("connected");
+    stream
+        .write_all(&[head.as_bytes(), body].concat())
+        .expect("sent");
     let mut response = String::new();
-    stream.read_to_string(&mut response).unwrap();
-    response.split_once("\r\n\r\n").unwrap().1.parse().unwrap()
+    stream.read_to_string(&mut response).expect("read");
+    let (_, body) = response.split_once("\r\n\r\n").expect("a body");
+    body.parse().expect("JSON")
 }
 
 #[test]

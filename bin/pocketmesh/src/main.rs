@@ -8,6 +8,8 @@
 #![warn(clippy::print_stdout, clippy::print_stderr)]
 
 mod activity;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod allocator;
 mod cli;
 mod commands;
 mod context;
@@ -68,7 +70,7 @@ fn main() -> ExitCode {
             // Even on one core, a busy event loop must leave a thread to the network.
             let cores = std::thread::available_parallelism().map_or(1, usize::from);
             #[cfg(all(target_os = "linux", target_env = "gnu"))]
-            limit_arenas(cores);
+            allocator::limit_arenas(cores);
             let mut builder = Builder::new_multi_thread();
             builder.worker_threads(cores.max(2));
             builder
@@ -85,14 +87,4 @@ fn main() -> ExitCode {
         Ok(exit) => exit.into(),
         Err(error) => error.report(),
     }
-}
-
-/// By default glibc has up to eight arenas for each core. Every thread that reads or writes a blob
-/// would leave its freed buffers in another one.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-#[expect(unsafe_code, reason = "the standard library has no call for it")]
-fn limit_arenas(cores: usize) {
-    let arenas = (cores + 2).try_into().unwrap_or(libc::c_int::MAX);
-    // SAFETY: this only tunes the allocator, and no other thread runs yet.
-    unsafe { libc::mallopt(libc::M_ARENA_MAX, arenas) };
 }

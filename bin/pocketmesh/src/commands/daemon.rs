@@ -74,6 +74,8 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
     };
     let (tell_ready, ready) = tokio::sync::oneshot::channel();
     let on_ready = |ready: &Ready| drop(tell_ready.send(ready.clone()));
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    tokio::spawn(crate::allocator::return_free_memory());
     // As a task, the event loop runs on the thread that has woken it. That saves a small job some
     // ten changes of threads, or a tenth of its time.
     let daemon = tokio::spawn(pocketmesh_node::run(options, on_ready, stop));

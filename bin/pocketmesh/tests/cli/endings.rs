@@ -85,7 +85,9 @@ fn a_job_that_ran_here_has_no_error_bound_and_a_final_cost() {
     let _daemon = LoneDaemon::start(&place);
     for replicas in ["1", "2"] {
         let line = "--json run {} --range 0..3 --replicas {}";
-        let report = place.run(&typed(line, &[&guest("wordcount"), replicas])).json();
+        let report = place
+            .run(&typed(line, &[&guest("wordcount"), replicas]))
+            .json();
         assert_eq!(report["promise"]["error"], 0.0);
         assert!(report["promise"]["clique_error"].is_null());
         assert_eq!(report["spending"]["may_follow"], "0");

@@ -1,8 +1,8 @@
 //! What tasks read when `run` splits lines and tables as people save them. specs/guides/text.md.
 
+use super::saved_text::forms;
 use crate::lone::LoneDaemon;
 use crate::program::{Ended, Place, assert_contains, typed};
-use super::saved_text::forms;
 use std::fs::{self, File};
 
 /// Prints up to 4 KiB of its input, and then `#`.

@@ -6,7 +6,7 @@ use crate::rig::Testnet;
 use std::time::{Duration, Instant};
 
 const PEERS: usize = 4;
-/// The time between two jobs. A daemon then takes a checkpoint about every twelve minutes.
+/// The time between two jobs. A daemon then takes a checkpoint about every twenty minutes.
 const PACE: Duration = Duration::from_millis(500);
 const MINUTE: Duration = Duration::from_secs(60);
 /// How much a daemon may exceed, in the last third of the run, the most that it had before.

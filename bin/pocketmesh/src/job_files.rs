@@ -117,7 +117,8 @@ impl<'a> JobFile<'a> {
         for table in [shared, own] {
             for (name, item) in table {
                 let place = self.place(table.key(name).and_then(toml_edit::Key::span));
-                let read = Key::named(name).and_then(|key| key.words(item));
+                let source = &self.text[item.span().unwrap_or_default()];
+                let read = Key::named(name).and_then(|key| key.words(item, source));
                 words.insert(name, read.map_err(|why| Error::usage(why).at(&place))?);
                 places.keys.insert(name.into(), place);
             }

@@ -33,8 +33,8 @@ impl fmt::Display for Fault {
             ),
             Self::BrokenUtf16 { line } => write!(
                 f,
-                "line {line} has half a character of UTF-16, so the file is cut off or mixes \
-                 encodings: save it again, as UTF-8"
+                "line {line} is not UTF-16 as the start of the file is, so the file is cut off or \
+                 mixes encodings: save it again, as UTF-8"
             ),
             Self::Nul { line } => write!(
                 f,

@@ -1,6 +1,7 @@
 //! Turns a stream of text into clean UTF-8, in constant memory.
 
 use std::io::{self, BufRead, Read};
+use std::mem;
 
 use crate::{ByteOrder, Fault, Kind};
 
@@ -103,18 +104,26 @@ struct Lines {
     text: String,
     ended_lines: u64,
     is_within_line: bool,
-    is_after_cr: bool,
+    /// The character before the next one.
+    last: char,
+    /// Whether `last` is a CR after another. Before an LF it ends no line: Python's `csv` writes
+    /// CR CR LF on Windows.
+    is_cr_in_doubt: bool,
 }
 
 impl Lines {
     /// Appends the whole characters of `raw`, and returns the number of their bytes.
     fn decode(&mut self, kind: Kind, raw: &[u8], is_last: bool) -> Result<usize, Fault> {
-        match kind {
+        let decoded = match kind {
             Kind::Plain | Kind::MarkedUtf8 => self.decode_utf8(raw, is_last),
             Kind::Utf16(order) => self.decode_utf16(order, raw, is_last),
             Kind::Utf32 => Err(Fault::Utf32),
             Kind::Packed(format) => Err(Fault::Packed(format)),
+        }?;
+        if is_last && self.is_cr_in_doubt {
+            self.end_line();
         }
+        Ok(decoded)
     }
 
     fn decode_utf8(&mut self, raw: &[u8], is_last: bool) -> Result<usize, Fault> {
@@ -138,6 +147,9 @@ impl Lines {
     ) -> Result<usize, Fault> {
         let mut decoded = 0;
         for next in char::decode_utf16(order.units(raw)).map_while(Result::ok) {
+            if matches!(order, ByteOrder::Little) && ends_line_of_bytes(self.last, next) {
+                return Err(Fault::BrokenUtf16 { line: self.line() });
+            }
             self.push(next)?;
             decoded += 2 * next.len_utf16();
         }
@@ -150,38 +162,55 @@ impl Lines {
     }
 
     fn push_str(&mut self, text: &str) -> Result<(), Fault> {
-        if self.is_after_cr || ['\0', '\r', MARK].iter().any(|&next| text.contains(next)) {
+        if self.last == '\r' || ['\0', '\r', MARK].iter().any(|&next| text.contains(next)) {
             return text.chars().try_for_each(|next| self.push(next));
         }
         // Most text is clean already, and a split reads gigabytes of it.
         self.text.push_str(text);
         self.ended_lines += text.bytes().filter(|&byte| byte == b'\n').count() as u64;
-        if !text.is_empty() {
-            self.is_within_line = !text.ends_with('\n');
+        if let Some(last) = text.chars().next_back() {
+            self.is_within_line = last != '\n';
+            self.last = last;
         }
         Ok(())
     }
 
     fn push(&mut self, next: char) -> Result<(), Fault> {
+        if mem::take(&mut self.is_cr_in_doubt) && next != '\n' {
+            self.end_line();
+        }
         match next {
             '\0' => return Err(Fault::Nul { line: self.line() }),
             MARK if !self.is_within_line => {}
-            '\n' if self.is_after_cr => {}
-            '\n' | '\r' => {
-                self.text.push('\n');
-                self.ended_lines += 1;
-                self.is_within_line = false;
-            }
+            '\n' if self.last == '\r' => {}
+            '\r' if self.last == '\r' => self.is_cr_in_doubt = true,
+            '\n' | '\r' => self.end_line(),
             _ => {
                 self.text.push(next);
                 self.is_within_line = true;
             }
         }
-        self.is_after_cr = next == '\r';
+        self.last = next;
         Ok(())
+    }
+
+    fn end_line(&mut self) {
+        self.text.push('\n');
+        self.ended_lines += 1;
+        self.is_within_line = false;
     }
 
     fn line(&self) -> u64 {
         self.ended_lines + 1
     }
+}
+
+/// Whether two characters of UTF-16LE are really the end of a line of ASCII, which `>>` has added to
+/// such a file. CRLF then reads as an unassigned character, and other ends as Gurmukhi after Chinese.
+fn ends_line_of_bytes(last: char, next: char) -> bool {
+    let bytes_of = |unit: char| u32::from(unit).to_le_bytes();
+    matches!(
+        (bytes_of(last), bytes_of(next)),
+        (_, [b'\r', b'\n', 0, 0]) | ([b' '..=b'~', b'0'..=b'~', 0, 0], [b' '..=b'~', b'\n', 0, 0])
+    )
 }

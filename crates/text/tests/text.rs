@@ -39,9 +39,9 @@ fn utf16(text: &str, bytes_of: fn(u16) -> [u8; 2]) -> Vec<u8> {
 #[test]
 fn every_mark_encoding_and_line_end_gives_the_clean_text() {
     let long = "café 🦀 by the river\n\n二 lines\n".repeat(900) + "no end";
-    for text in ["", "a", "\nb\n", &long] {
+    for text in ["", "a", "\nb\n", "a\n\n\n", "one…ਸਤ\n", &long] {
         for mark in ["", "\u{feff}"] {
-            for end in ["\n", "\r\n", "\r"] {
+            for end in ["\n", "\r\n", "\r", "\r\r\n"] {
                 let saved = format!("{mark}{}", text.replace('\n', end));
                 let little = utf16(&saved, u16::to_le_bytes);
                 let big = utf16(&saved, u16::to_be_bytes);
@@ -71,6 +71,11 @@ fn what_needs_a_guess_is_refused_with_its_line() {
         (b"\xff\xfe\0\0a\0\0\0", Fault::Utf32),
         (b"\xff\xfea\0\n\0b", Fault::BrokenUtf16 { line: 2 }),
         (b"\xff\xfe\x3e\xd8a\0b\0", Fault::BrokenUtf16 { line: 1 }),
+        (
+            b"\xff\xfea\0\n\0two\r\nsix\r\n",
+            Fault::BrokenUtf16 { line: 2 },
+        ),
+        (b"\xff\xfea\0\n\0two\nsix\n", Fault::BrokenUtf16 { line: 2 }),
         (&unmarked, not_utf8(1, 0xe5)),
     ] {
         assert_eq!(text_of(bytes), Err(fault));

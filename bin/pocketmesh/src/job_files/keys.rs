@@ -17,6 +17,11 @@ const SIMILARITY_MIN: f64 = 0.8;
 /// The longest list: every file of a job as an input of its own.
 const ITEMS_MAX: usize = SOURCES_PER_JOB_MAX + TREE_FILES_MAX;
 
+/// The keys whose values name files.
+const PATHS: [&str; 5] = ["program", "input", "output", "reduce", "check"];
+/// What TOML makes of `\b`, `\f`, `\n`, `\r` and `\t`, as in `"out\results"`.
+const ESCAPED: [char; 5] = ['\x08', '\x0c', '\n', '\r', '\t'];
+
 /// The keys, in the order of `run --help`. The flags of [`Submitting`] say nothing about the job.
 pub static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| {
     let flags = Submitting::augment_args(Command::new(""));
@@ -77,8 +82,9 @@ impl Key {
         self.0.get_id().as_str()
     }
 
-    /// The words with which a command line gives this value. The error is for people.
-    pub fn words(&self, item: &Item) -> Result<Vec<String>, String> {
+    /// The words with which a command line gives this value, which the file spells as `source`.
+    /// The error is for people.
+    pub fn words(&self, item: &Item, source: &str) -> Result<Vec<String>, String> {
         let needs = |what| format!("invalid `{}`: write {what}", self.name());
         let flag = self.0.get_long().map(|long| format!("--{long}"));
         let texts: Vec<_> = match self.0.get_action() {
@@ -105,6 +111,13 @@ impl Key {
                 vec![text.ok_or_else(|| needs("one text or number"))?]
             }
         };
+        // A name that really has such a character is written with its number, as `to_toml` does.
+        let is_mangled = texts.iter().any(|text| text.contains(ESCAPED))
+            && source.contains('\\')
+            && !source.contains("\\u00");
+        if is_mangled && PATHS.contains(&self.name()) {
+            return Err(needs("a path with /, because a backslash begins an escape"));
+        }
         // No value may be mistaken for a flag.
         match flag {
             Some(flag) => Ok(texts.iter().map(|text| format!("{flag}={text}")).collect()),
@@ -155,8 +168,13 @@ fn value_of(text: &str) -> Value {
     match text.parse::<i64>() {
         Ok(number) if number.to_string() == text => number.into(),
         // What `output` would escape gets an escape of TOML, which is that of JSON.
-        _ if terminal::escaped(text) != text => {
-            let quoted = terminal::json(&json!(text).to_string());
+        _ if terminal::one_line(text) != text => {
+            let inner = text.chars().map(|next| match next {
+                '"' | '\\' => format!("\\{next}"),
+                ..' ' => format!("\\u{:04x}", u32::from(next)),
+                _ => next.into(),
+            });
+            let quoted = terminal::json(&format!("\"{}\"", String::from_iter(inner)));
             quoted.parse().expect("a string of JSON is one of TOML")
         }
         _ => text.into(),

@@ -52,12 +52,22 @@ fn a_character_that_only_looks_right_is_named() {
         ("name =\u{a0}'a'", "no-break space"),
         ("name\u{200b} = 'a'", "invisible character"),
         ("name = “a”", "curly quote"),
+        (r#"name = "C:\Users""#, "backslash"),
     ] {
         let text = format!("# it’s mine\n{line}\n");
         place.file("job.toml", &text);
         place.refuses("job submit job.toml", &["job.toml:2", cause]);
         place.file("home/config.toml", &text);
         place.refuses("config list", &["line 2", cause]);
+    }
+}
+
+#[test]
+fn a_backslash_does_not_turn_a_path_into_another() {
+    let place = Place::new();
+    for line in [r#"output = "out\results""#, r#"input = ["data\t.txt"]"#] {
+        place.file("job.toml", format!("program = 'p.wasm'\n{line}"));
+        place.refuses("job submit job.toml", &["job.toml:2", "backslash"]);
     }
 }
 

@@ -100,7 +100,8 @@ impl Quotes {
         Ok(self.doubt.map(|line| {
             format!(
                 "line {line} ends a record although it has a lone quote: if that opens a cell, \
-                 put it right after the separator, and name an unusual one in a first line `sep=:`"
+                 put it right after the separator, double the quotes in the cell, and name an \
+                 unusual separator in a first line `sep=:`"
             )
         }))
     }
@@ -129,10 +130,16 @@ pub fn has_several_cells(line: &[u8]) -> bool {
     cells.skip(1).any(|cell| !cell.trim_ascii().is_empty())
 }
 
-/// Whether a line has a lone quote, unless that follows a word, as in `5" disk`.
+/// Whether a line has a lone quote, unless that follows a word, as in `5" disk`. Some writers put a
+/// backslash before a quote within a cell, so the quotes are also counted without those.
 fn may_open_cell(line: &[u8]) -> bool {
     let follows_sign = |pair: &[u8]| is_sign(pair[0]) && pair[1] == b'"';
-    memchr::memchr_iter(b'"', line).count() % 2 == 1 && line.windows(2).any(follows_sign)
+    let is_escaped = |three: &&[u8]| {
+        three.starts_with(b"\\\"") && three[2] != b'\n' && !SEPARATORS.contains(&three[2])
+    };
+    let quotes = memchr::memchr_iter(b'"', line).count();
+    let unescaped = quotes - line.windows(3).filter(is_escaped).count();
+    (quotes % 2 == 1 || unescaped % 2 == 1) && line.windows(2).any(follows_sign)
 }
 
 fn is_sign(byte: u8) -> bool {

@@ -202,7 +202,12 @@ fn a_table_with_tabs_may_have_quotes_that_are_only_text() {
 
 #[test]
 fn a_cell_that_is_quoted_in_another_way_is_not_cut_silently() {
-    for row in ["1, \"a\nb\"\n", "1,\"a \\\"b\\\"\nc\"\n", "1§\"a\nb\"\n"] {
+    for row in [
+        "1, \"a\nb\"\n",
+        "1,\"a \\\"b\\\"\nc\"\n",
+        "1,\"a \\\"b\nc\"\n",
+        "1§\"a\nb\"\n",
+    ] {
         let notes = notes_of(
             format!("id,note\n{row}").as_bytes(),
             Split::Records(1),

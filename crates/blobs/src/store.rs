@@ -8,6 +8,7 @@
 mod catalogue;
 mod excerpts;
 mod files;
+mod inspection;
 mod keeping;
 mod notes;
 pub(crate) mod partial;
@@ -19,6 +20,7 @@ use crate::{buffers::Buffers, tree::PART_BYTES};
 use catalogue::Catalogue;
 use excerpts::Excerpts;
 use files::Files;
+pub use inspection::Inspection;
 pub use keeping::{Blob, Freed, Scrubbed};
 pub use notes::Notes;
 use partials::Partials;
@@ -201,17 +203,19 @@ impl Store {
 
     fn put_with(&self, bytes: &[u8], durability: Durability) -> Result<BlobId, PutError> {
         let id = BlobId::of(bytes);
-        if self
-            .catalogue()
-            .reuse(id)
-            .is_some_and(|entry| entry.satisfies(durability))
-        {
+        if self.can_reuse(id, durability) {
             return Ok(id);
         }
         let mut writer = self.writer(bytes.len() as u64)?;
         writer.write(bytes)?;
         writer.finish_as(id, durability)?;
         Ok(id)
+    }
+
+    /// Whether a blob need not be stored again, because its file is here and seems unchanged.
+    fn can_reuse(&self, id: BlobId, durability: Durability) -> bool {
+        let entry = self.catalogue().reuse(id);
+        entry.is_some_and(|it| it.satisfies(durability) && it.modified == self.0.files.modified(id))
     }
 
     /// Stores everything that `reader` yields, up to `max_bytes`.

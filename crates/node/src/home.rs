@@ -30,6 +30,7 @@ pub use pocketmesh_types::span::{ParseError as SpanError, Span};
 pub use profile::{Profile, Setting};
 pub use socket::PlaceError;
 
+use crate::disk::journal;
 use folder::{CONFIG, FLEET_KEY, Folder, KEY, NETWORK, VERSION};
 use pocketmesh_store::{FolderLock, atomic_file};
 use pocketmesh_types::text::quoted;
@@ -163,9 +164,14 @@ impl Home {
         self.dir.join("device.json")
     }
 
-    /// Reads the identity.
+    /// Reads the identity. Any 32 bytes are a key, so only the journal shows that one has changed.
     pub fn seed(&self) -> Result<Seed, KeyError> {
-        Seed::read(&self.dir.join(KEY))
+        let path = self.dir.join(KEY);
+        let seed = Seed::read(&path)?;
+        if journal::is_foreign(&self.dir, &self.config.network, &seed.peer()) {
+            return Err(KeyError::Unmatched(path));
+        }
+        Ok(seed)
     }
 
     /// Writes the identity to a new file that only its owner can read.

@@ -27,6 +27,15 @@ pub struct Batches {
     ranges: File,
 }
 
+/// What a scan finds of one batch.
+#[derive(Debug)]
+pub enum Found<'a> {
+    /// Its offset and its bytes.
+    Intact(u64, &'a [u8]),
+    /// The numbers that it may have had, and an error that names the file.
+    Damaged(Range<u32>, io::Error),
+}
+
 /// What the index says about a batch.
 struct Entry {
     offset: u64,
@@ -80,20 +89,37 @@ impl Batches {
         numbers: Range<u32>,
         mut visit: impl FnMut(u64, &[u8]) -> io::Result<()>,
     ) -> io::Result<u32> {
+        self.scan_past_damage(numbers, |found| match found {
+            Found::Intact(offset, batch) => visit(offset, batch),
+            Found::Damaged(_, error) => Err(error),
+        })
+    }
+
+    /// The same, but leaves it to `visit` what damage means.
+    pub fn scan_past_damage(
+        &mut self,
+        numbers: Range<u32>,
+        mut visit: impl FnMut(Found<'_>) -> io::Result<()>,
+    ) -> io::Result<u32> {
         self.ranges.rewind()?;
         let mut ranges = BufReader::new(&self.ranges);
         let mut end = 0;
         for _ in 0..self.count()? {
             let mut entry = [0; ENTRY_BYTES];
             ranges.read_exact(&mut entry)?;
-            let entry = Entry::decode(&entry).ok_or_else(|| self.damaged("ranges"))?;
+            let Some(entry) = Entry::decode(&entry) else {
+                visit(Found::Damaged(0..u32::MAX, self.damaged("ranges")))?;
+                continue;
+            };
             end = end.max(entry.numbers.end);
             if entry.numbers.start < numbers.end && numbers.start < entry.numbers.end {
-                let batch = self.read(entry.offset, entry.len as usize)?;
-                if crc32fast::hash(&batch) != entry.checksum {
-                    return Err(self.damaged("batches"));
+                match self.read(entry.offset, entry.len as usize) {
+                    Ok(batch) if crc32fast::hash(&batch) == entry.checksum => {
+                        visit(Found::Intact(entry.offset, &batch))?;
+                    }
+                    Err(error) if error.kind() != ErrorKind::InvalidData => return Err(error),
+                    _ => visit(Found::Damaged(entry.numbers, self.damaged("batches")))?,
                 }
-                visit(entry.offset, &batch)?;
             }
         }
         Ok(end)

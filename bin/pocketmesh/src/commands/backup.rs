@@ -17,6 +17,9 @@ use std::ops::ControlFlow;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+/// The most damaged files that are named in text. JSON has all.
+const NAMED_MAX: usize = 10;
+
 /// Copies the data folder to `dir`, and says how to restore it.
 pub async fn run(context: &Context, dir: &Path) -> Outcome {
     let home = context.home()?;
@@ -35,13 +38,26 @@ pub async fn run(context: &Context, dir: &Path) -> Outcome {
     let interrupted = wait::interrupted().map_err(cannot)?;
     let folder = FreshFolder::begin(dir)?;
     make_private(folder.partial());
-    let copied = copy(context, &home, folder.partial(), interrupted).await?;
+    let (copied, faults) = copy(context, &home, folder.partial(), interrupted).await?;
     sync_all_of(folder.partial()).map_err(cannot)?;
     folder.finish()?;
     make_private(dir);
     sync_all_of(dir).map_err(cannot)?;
     backup::complete(&home, dir).map_err(Error::failed)?;
-    report(context, dir, copied)
+    report(context, dir, copied, &faults)?;
+    if faults.is_empty() {
+        return Ok(Exit::Complete);
+    }
+    for fault in faults.iter().take(NAMED_MAX) {
+        context.note(terminal::one_line(fault));
+    }
+    context.note(format!(
+        "partial: the data folder has {}, and so has this backup: keep your earlier backups, and \
+         run `{} blob gc --check` to see what is lost",
+        quantity::count(faults.len() as u64, "fault"),
+        context.program
+    ));
+    Ok(Exit::Partial)
 }
 
 /// Copies the files, and shows how far that is.
@@ -50,7 +66,7 @@ async fn copy(
     home: &Home,
     to: &Path,
     mut interrupted: impl Future<Output = ()> + Send + Unpin + 'static,
-) -> Result<Copied, Error> {
+) -> Result<(Copied, Vec<String>), Error> {
     let activity = Activity::new(context, &[]);
     activity.show("copying the data folder");
     let line = activity.bytes().clone();
@@ -71,7 +87,7 @@ async fn copy(
     })
 }
 
-fn report(context: &Context, dir: &Path, copied: Copied) -> Outcome {
+fn report(context: &Context, dir: &Path, copied: Copied, faults: &[String]) -> Result<(), Error> {
     let word = |path: &Path| quoted(&path.to_string_lossy());
     let home: PathBuf = context.dir.components().collect();
     let restore = [
@@ -81,11 +97,10 @@ fn report(context: &Context, dir: &Path, copied: Copied) -> Outcome {
         format!("cp -a {}/. {}", word(dir), word(&home)),
     ];
     if context.json {
-        output::json(&json!({
+        return output::json(&json!({
             "dir": dir.to_string_lossy(), "files": copied.files, "bytes": copied.bytes,
-            "restore": restore,
-        }))?;
-        return Ok(Exit::Complete);
+            "restore": restore, "faults": faults,
+        }));
     }
     let line = format!("backed up {} to {}", amount(copied), dir.display());
     output::text(terminal::one_line(&line))?;
@@ -94,7 +109,7 @@ fn report(context: &Context, dir: &Path, copied: Copied) -> Outcome {
          and start the daemon again",
         restore.map(|step| terminal::one_line(&step)).join("\n  ")
     ));
-    Ok(Exit::Complete)
+    Ok(())
 }
 
 fn amount(copied: Copied) -> String {

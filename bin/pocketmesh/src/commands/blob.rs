@@ -13,8 +13,10 @@ use crate::terminal::one_line;
 use crate::{output, quantity};
 use bar::Bar;
 use pocketmesh_api::held::{COLLECT_BLOBS, DESCRIBE_BLOB, KEEP_BLOB, LIST_BLOBS, RELEASE_BLOB};
+use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_api::{Client, CollectBlobs, CollectedBlobs, HeldBlob, HeldBlobs};
 use pocketmesh_node::home::Size;
+use pocketmesh_node::reasons;
 use pocketmesh_text::Limit;
 use pocketmesh_types::BlobId;
 use pocketmesh_types::limits::BLOB_BYTES_MAX;
@@ -58,10 +60,15 @@ pub async fn dispatch(context: &Context, command: Blob) -> Outcome {
             context,
             &client.call(RELEASE_BLOB, find(&client, &id).await?).await?,
         )?,
-        Blob::Gc { check } => collected(
-            context,
-            &client.call(COLLECT_BLOBS, &CollectBlobs { check }).await?,
-        )?,
+        Blob::Gc { check } => {
+            let freed = client.call(COLLECT_BLOBS, &CollectBlobs { check }).await?;
+            collected(context, &freed)?;
+            if check {
+                for finding in client.call(GET_STATUS, ()).await?.damage {
+                    context.note(reasons::line(&finding));
+                }
+            }
+        }
     }
     Ok(Exit::Complete)
 }

@@ -209,7 +209,7 @@ fn a_damaged_list_of_results_is_named_and_counts_again_when_it_is_restored() {
     let id = finish(&place, JOB);
     let whole = outputs(&place).concat();
     cause_checkpoint(&place);
-    for name in ["batches", "ranges", "manifest"] {
+    for name in ["batches", "ranges"] {
         drop(daemon);
         let path = place.home().join("results").join(&id).join(name);
         let sound = fs::read(&path).expect("read");
@@ -225,7 +225,157 @@ fn a_damaged_list_of_results_is_named_and_counts_again_when_it_is_restored() {
         daemon = LoneDaemon::start(&place);
         assert!(reported(&place).is_empty());
     }
+    drop(daemon);
+    flip(&results_file(&place, &id, "manifest"));
+    let _daemon = LoneDaemon::start(&place);
     assert!(place.ok(&["job", "get", &id]) == whole);
+}
+
+/// Asserts that a command exits with 3, and says all of this.
+fn assert_partial(place: &Place, args: &[&str], parts: &[&str]) {
+    let ended = place.run(args);
+    assert_eq!(ended.code, 3, "{}", ended.stderr);
+    for part in parts {
+        assert_contains(&ended.stderr, part);
+    }
+}
+
+fn results_file(place: &Place, id: &str, name: &str) -> PathBuf {
+    place.home().join("results").join(id).join(name)
+}
+
+#[test]
+fn a_check_finds_a_damaged_batch_and_keeps_the_other_results_and_the_input() {
+    let place = Place::new();
+    let daemon = LoneDaemon::start(&place);
+    place.file("lines", "a line of input\n".repeat(2_400));
+    let id = finish(&place, "-i lines --split lines=1 -- {index} 3900");
+    let whole = place.ok(&["job", "get", &id]);
+    poll(LIMIT, "the journal has dropped the results", || {
+        let journal = place.home().join("journal").metadata();
+        journal.is_ok_and(|it| it.len() < 1 << 20)
+    });
+    drop(daemon);
+    flip(&results_file(&place, &id, "batches"));
+    assert_partial(&place, &["backup", "copy"], &["batches is damaged"]);
+
+    let daemon = LoneDaemon::start(&place);
+    let checked = place.run(&["blob", "gc", "--check"]);
+    assert_contains(&checked.stderr, "batches is damaged");
+    let rest = place.run(&["job", "get", &id]).stdout;
+    assert!(!rest.is_empty() && rest.len() < whole.len());
+    let mut lines = whole.lines();
+    assert!(rest.lines().all(|line| lines.any(|it| it == line)));
+    drop(daemon);
+    let _daemon = LoneDaemon::start(&place);
+    assert!(place.run(&["job", "get", &id]).stdout == rest);
+    assert_repairable(&place, &id, "batches", &whole);
+}
+
+#[test]
+fn damaged_results_that_are_in_the_journal_are_named_until_a_restart() {
+    let place = Place::new();
+    let daemon = LoneDaemon::start(&place);
+    let id = &finish(&place, JOB);
+    let whole = outputs(&place).concat();
+    flip(&results_file(&place, id, "batches"));
+    assert_contains(&place.run(&["job", "get", id]).stderr, "batches is damaged");
+    assert_eq!(listed(&place, id).expect("listed")["state"], "partial");
+    assert_eq!(reported(&place), ["results_lost"]);
+    drop(daemon);
+    let _daemon = LoneDaemon::start(&place);
+    assert!(place.ok(&["job", "get", id]) == whole);
+}
+
+#[test]
+fn damage_in_a_job_that_is_set_aside_is_named() {
+    let place = Place::new();
+    let daemon = LoneDaemon::start(&place);
+    let id = finish(&place, JOB);
+    drop(daemon);
+    remove(&place.home().join("journal"));
+    let _daemon = LoneDaemon::start(&place);
+    flip(&results_file(&place, &id, "batches"));
+    assert_partial(
+        &place,
+        &["job", "get", &id, "-o", "out"],
+        &["batches is damaged"],
+    );
+}
+
+#[test]
+fn a_backup_names_damaged_and_missing_outputs() {
+    let place = Place::new();
+    let _daemon = LoneDaemon::start(&place);
+    finish(&place, JOB);
+    place.ok(&["backup", "sound"]);
+    let [changed, missing, _] = outputs(&place).map(|output| path_of_blob(&place, output));
+    flip(&changed);
+    remove(&missing);
+    let faults = [
+        format!("home/blobs/{0:.2}/{0} is damaged", name_of(&changed)),
+        format!("home/blobs/{0:.2}/{0} is missing", name_of(&missing)),
+    ];
+    assert_partial(
+        &place,
+        &["backup", "copy"],
+        &[&faults[0], &faults[1], "2 faults"],
+    );
+    assert_eq!(place.ok(&["--data-dir", "copy", "id"]), place.ok(&["id"]));
+}
+
+#[test]
+fn a_damaged_copy_of_an_input_is_replaced_by_the_upload() {
+    let place = Place::new();
+    let _daemon = LoneDaemon::start(&place);
+    let text = "a line\n".repeat(10_000);
+    place.file("text", &text);
+    let run = [
+        "run",
+        &guest("wordcount"),
+        "-i",
+        "text",
+        "--split",
+        "lines=6000",
+    ];
+    let counted = place.ok(&run);
+    let blob = path_of_blob(&place, &text);
+    for keeps_time in [false, true] {
+        let time = blob.metadata().and_then(|it| it.modified());
+        flip(&blob);
+        if keeps_time {
+            let file = fs::File::open(&blob).expect("opened");
+            file.set_modified(time.expect("a time")).expect("set");
+        }
+        assert_eq!(place.ok(&run), counted);
+    }
+}
+
+#[test]
+fn a_damaged_key_version_or_network_is_named_with_its_repair() {
+    let place = Place::new();
+    drop(LoneDaemon::start(&place));
+    let key = place.home().join("identity.key");
+    flip(&key);
+    assert_contains(
+        &place.run(&["doctor"]).stdout,
+        "identity.key does not match",
+    );
+    assert_contains(
+        &place.run(&["daemon"]).stderr,
+        "identity.key does not match",
+    );
+    flip(&key);
+    for name in ["version", "network"] {
+        fs::write(place.home().join(name), "").expect("written");
+        let said = place.run(&["id"]).stderr;
+        assert_contains(&said, &format!("{name} is damaged"));
+        let repair = said.split('`').nth(1).expect("a command");
+        let mut shell = std::process::Command::new("sh");
+        shell.current_dir(place.path("")).args(["-c", repair]);
+        assert!(shell.status().expect("a shell").success());
+        place.ok(&["id"]);
+    }
 }
 
 #[test]

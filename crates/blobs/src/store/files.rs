@@ -46,9 +46,9 @@ pub struct Found {
 }
 
 impl Files {
-    /// Creates missing folders and deletes incomplete blobs.
-    pub fn open(folder: &Path) -> io::Result<Self> {
-        let files = Self {
+    /// The files in `folder` as they are.
+    pub fn at(folder: &Path) -> Self {
+        Self {
             folder: folder.to_owned(),
             incoming: folder.join("incoming"),
             partial: folder.join("partial"),
@@ -56,7 +56,12 @@ impl Files {
             damaged: folder.join("damaged"),
             count: AtomicU64::new(0),
             folder_synced: [const { AtomicBool::new(false) }; 256],
-        };
+        }
+    }
+
+    /// Creates missing folders and deletes incomplete blobs.
+    pub fn open(folder: &Path) -> io::Result<Self> {
+        let files = Self::at(folder);
         for folder in [&files.damaged, &files.partial, &files.kept, &files.incoming] {
             fs::create_dir_all(folder)?;
         }

@@ -116,11 +116,9 @@ impl Writer {
     }
 
     fn admit(mut self, id: BlobId, durability: Durability) -> Result<(), PutError> {
-        if self
-            .store
-            .catalogue()
-            .reuse(id)
-            .is_some_and(|entry| entry.satisfies(durability))
+        // A disk can change bytes without a trace, and this may be the last intact copy.
+        if self.store.can_reuse(id, durability)
+            && (durability == Durability::Refetchable || self.store.verify(id).is_ok())
         {
             // The store has this blob already. Dropping `self` removes the new files.
             return Ok(());

@@ -6,6 +6,7 @@
 pub mod batch;
 pub mod loss;
 mod reader;
+mod salvage;
 
 use crate::blobs::trees;
 use loss::Losses;
@@ -235,17 +236,22 @@ impl Results {
     /// The tasks that have outputs in the blob store. `None` unless the job's results are as
     /// [`sync`](Self::sync) has left them.
     pub fn with_blobs(&self, job: &JobId) -> Option<Vec<TaskIndex>> {
-        let folder = self.folder_of(job);
-        let manifest = fs::read(folder.join(MANIFEST)).ok()?;
+        let manifest = fs::read(self.folder_of(job).join(MANIFEST)).ok()?;
         let manifest: Manifest = cbor::decode(&manifest, manifest.len()).ok()?;
-        let bytes = Batches::open(&folder).ok()??.bytes().ok()?;
-        (bytes == manifest.bytes).then_some(manifest.with_blobs)
+        (self.bytes(job)? == manifest.bytes).then_some(manifest.with_blobs)
+    }
+
+    /// The size of a job's batches and ranges, if it has both.
+    pub fn bytes(&self, job: &JobId) -> Option<u64> {
+        Batches::open(&self.folder_of(job)).ok()??.bytes().ok()
     }
 
     /// Pins the outputs of all results of a job that can be read, final or not.
     pub fn pin_readable(&self, store: &Store, job: &JobId) {
         if self.with_blobs(job).is_none_or(|tasks| !tasks.is_empty()) {
-            for result in self.filtered(ResultFilter::all()).of_job(job).flatten() {
+            let damaged = self.survey(job).ok().filter(|it| it.damage.is_some());
+            let filter = damaged.map_or(ResultFilter::all(), |it| ResultFilter::finals(&it.sound));
+            for result in self.filtered(filter).of_job(job).flatten() {
                 pin_outputs(store, job, &[result]);
             }
         }
@@ -323,16 +329,6 @@ impl Results {
     pub fn merged(&self, job: &JobId) -> Option<Outcome> {
         let bytes = fs::read(self.folder_of(job).join(MERGED)).ok()?;
         cbor::decode(&bytes, bytes.len()).ok()
-    }
-
-    /// Notes that the files of a job are damaged. A start does not read them otherwise.
-    fn suspect(&self, job: &JobId) {
-        self.hint(job, SUSPECT, &[]);
-    }
-
-    /// Whether the files of a job were found damaged, and still are.
-    pub fn is_still_damaged(&self, job: &JobId) -> bool {
-        self.folder_of(job).join(SUSPECT).exists() && !self.is_intact(job)
     }
 
     /// Writes a file on which nothing relies.
@@ -446,7 +442,7 @@ fn has_blobs(task: &FinalTask) -> bool {
 }
 
 /// The standard streams of a task that are too long to be part of its result.
-fn stream_blobs(task: &FinalTask) -> impl Iterator<Item = BlobId> {
+pub fn stream_blobs(task: &FinalTask) -> impl Iterator<Item = BlobId> {
     let streams = task.outcome.map(|outcome| {
         [
             (outcome.stdout, &task.stdout),

@@ -164,12 +164,14 @@ async fn fetch(
 }
 
 async fn collect(server: &ControlServer, request: CollectBlobs) -> Answer<CollectedBlobs> {
-    // The check comes first, because a job that has lost outputs needs its inputs again.
+    // The check comes first, because a job that has lost results needs its inputs again.
     let store = server.store.clone();
     let scrubbed = damage::on_disk(move || request.check.then(|| store.scrub()).transpose());
     let scrubbed = scrubbed.await?.map_err(Failure::internal)?;
     let scrubbed = scrubbed.unwrap_or_default();
-    damage::trace(server, &scrubbed.damaged).await?;
+    if request.check {
+        damage::check_all(server).await?;
+    }
     let store = server.store.clone();
     let freed = damage::on_disk(move || store.collect()).await?;
     let freed = freed.map_err(Failure::internal)?;

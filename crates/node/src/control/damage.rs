@@ -4,9 +4,17 @@
 use super::server::{ControlServer, stopping};
 use crate::{
     clock::wall,
-    compute::{outputs::Outputs, pins, results::loss::Expected},
+    compute::{
+        outputs::Outputs,
+        pins,
+        results::{
+            FilteredResults,
+            loss::{Expected, Loss},
+        },
+    },
     disk::set_aside,
     driver::{Driver, Request},
+    views::reasons,
 };
 use pocketmesh_api::{Answer, Failure, Finding, Model};
 use pocketmesh_blobs::Store;
@@ -25,41 +33,61 @@ pub(super) fn is_recent(end: UnixTime) -> bool {
 /// Looks for damage in the results of a finished job, and returns whether it has lost any. Those
 /// are not final any more, so the others can be read.
 pub(super) async fn check(server: &ControlServer, id: JobId) -> Answer<bool> {
+    match examine(server, id, true).await? {
+        Some(loss) if loss.is_restorable() => {
+            Err(Failure::internal(reasons::line(&loss.finding(&id))))
+        }
+        loss => Ok(loss.is_some()),
+    }
+}
+
+/// The same for all finished jobs, whose pinned blobs have just been hashed.
+pub(super) async fn check_all(server: &ControlServer) -> Answer<()> {
+    let all = |driver: &Driver| {
+        let jobs = driver.peer().jobs();
+        let ids = jobs.iter().map(|job| job.id());
+        Vec::from_iter(ids.filter(|id| jobs.parent_of(id).is_none()))
+    };
+    for id in server.with_driver(all).await? {
+        examine(server, id, false).await?;
+    }
+    Ok(())
+}
+
+/// Notes what a job has lost, and pins what makes up for it.
+async fn examine(server: &ControlServer, id: JobId, rehashes: bool) -> Answer<Option<Loss>> {
     let look = move |driver: &Driver| {
         let jobs = driver.peer().jobs();
         Some((Expected::of(jobs, id)?, jobs.get(&id)?.closed_at()?))
     };
     let Some((expected, end)) = server.with_driver(look).await? else {
-        return Ok(false);
+        return Ok(None);
     };
     let results = server.results.clone();
     let store = server.store.clone();
-    let checked = on_disk(move || expected.check(&results, &store, !is_recent(end))).await?;
+    let checked =
+        on_disk(move || expected.check(&results, &store, rehashes && !is_recent(end))).await?;
     checked.map_err(|error| {
         let advice = "check the disk and restart the daemon, which restores recent results";
         Failure::internal(format!("{error}; {advice}"))
     })?;
     let Some(loss) = server.results.losses().all().get(&id).cloned() else {
-        return Ok(false);
+        return Ok(None);
     };
     tracing::warn!("{}", loss.finding(&id).text);
     let store = server.store.clone();
     let pin = move |driver: &Driver| pins::pin_for_rerun(&store, driver.peer().jobs(), &id);
     server.with_driver(pin).await?;
-    let sent = server.requests.send(Request::Lost(id, loss)).await;
-    sent.map(|()| true).map_err(|_| stopping())
+    let sent = server.requests.send(Request::Lost(id, loss.clone())).await;
+    sent.map(|()| Some(loss)).map_err(|_| stopping())
 }
 
-/// Finds the jobs to which these damaged blobs belong, and notes their losses.
-pub(super) async fn trace(server: &ControlServer, damaged: &[BlobId]) -> Answer<()> {
-    let all = |driver: &Driver| Vec::from_iter(driver.peer().jobs().iter().map(|job| job.id()));
-    for id in server.with_driver(all).await? {
-        let pinned = server.store.pinned_by(id.0);
-        if pinned.iter().any(|blob| damaged.contains(blob)) {
-            check(server, id).await?;
-        }
-    }
-    Ok(())
+/// What can be read of a job that is set aside.
+pub(super) async fn salvage(server: &ControlServer, id: JobId) -> Answer<FilteredResults> {
+    let results = server.results.clone();
+    let store = server.store.clone();
+    let salvaged = on_disk(move || results.salvage_unknown(&id, &store)).await?;
+    salvaged.map_err(Failure::internal)
 }
 
 /// Whether the journal does not know a job whose results are here.

@@ -2,7 +2,7 @@
 
 use super::{ControlServer, blobs, damage, files, live, pieces, provisional, receipts};
 use crate::{
-    compute::results::{FilteredResults, ResultFilter},
+    compute::results::FilteredResults,
     driver::Driver,
     views::{detail, report::TaskLister},
 };
@@ -32,7 +32,7 @@ pub(super) async fn stdout(
     let found = server.with_result(id, scope, look).await;
     let (results, reduced) = if found.is_err() && damage::is_set_aside(server, id).await? {
         let merged = server.results.merged(&id).map(|outcome| outcome.stdout);
-        (server.results.filtered(ResultFilter::all()), merged)
+        (damage::salvage(server, id).await?, merged)
     } else {
         found?
     };
@@ -49,7 +49,7 @@ async fn list_files(
     let look = move |driver: &Driver| Some(driver.peer().jobs().get(&id)?.spec().first_index);
     let found = server.with_result(id, scope, look).await;
     let (results, first_index) = if found.is_err() && damage::is_set_aside(server, id).await? {
-        (server.results.filtered(ResultFilter::all()), 0)
+        (damage::salvage(server, id).await?, 0)
     } else {
         found?
     };

@@ -10,17 +10,20 @@ use crate::{
     home::{Home, KeyError},
 };
 use checkpoint::Checkpoint;
-use pocketmesh_ledger as ledger;
+use pocketmesh_ledger::{
+    self as ledger,
+    journal::{HeaderError::OtherContext, ReadError::Header},
+};
 use pocketmesh_protocol::{FinalTask, Record, RecordId, compute, settlement::StoreId};
 use pocketmesh_store::{
     FolderLock, Journal, LockError,
     index::{Tree, UseError},
-    journal::{AppendError, BehindMark, Failure, Mark, OpenError, Recovered},
+    journal::{AppendError, BehindMark, Failure, Mark, OpenError, Recovered, scan},
 };
 use pocketmesh_types::{Hash, PeerId, UnixTime};
 use pocketmesh_wire::{Key, Signer, cbor};
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
+use std::{collections::VecDeque, path::Path};
 
 /// The longest entry that is decoded. The journal itself limits the length of a record.
 const ENTRY_BYTES_MAX: usize = usize::MAX;
@@ -359,6 +362,20 @@ impl HighWaterMark {
 /// The context of a journal's hashes. It ties a data folder to one network and one peer.
 pub fn context(network: &str, peer: &PeerId) -> Hash {
     Hash::of_parts("pocketmesh journal 1", &[network.as_bytes(), &peer.0])
+}
+
+/// Whether the folder `dir` has the journal of another network or another peer.
+pub fn is_foreign(dir: &Path, network: &str, peer: &PeerId) -> bool {
+    let scanned = scan(dir, context(network, peer), |_, _| {
+        Err("only the header counts".into())
+    });
+    matches!(
+        scanned,
+        Err(OpenError::Unreadable {
+            source: Header(OtherContext { .. }),
+            ..
+        })
+    )
 }
 
 #[cfg(test)]

@@ -332,10 +332,12 @@ fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::
         Record::Final { job, tasks } | Record::Delivered { job, tasks, .. } => {
             restorer.on_results(job, tasks)?;
         }
-        Record::Compacted { job, finals, .. } => {
+        Record::Compacted {
+            job, finals, bytes, ..
+        } => {
             let stated = RangeSet::from_ranges(finals);
             restorer.on_compacted(job, &stated)?;
-            *finals = restorer.surviving(job, stated).ranges().collect();
+            *finals = restorer.surviving(job, &stated, *bytes).ranges().collect();
         }
         Record::Released { job, removed, .. } => restorer.on_released(job, *removed)?,
         Record::Granted { .. }

@@ -3,20 +3,15 @@
 //! The copy has the state of the moment at which its journal was read. It takes no lock, and changes
 //! nothing in the data folder.
 
+mod check;
+
 use super::{Home, KeyError, folder::VERSION};
-use crate::{
-    compute::results::Results,
-    disk::{
-        journal::{Entry, context},
-        upgrade::version_1::translating,
-    },
-};
-use pocketmesh_protocol::compute::Record;
+use crate::{compute::results::Results, disk::journal::context};
+use check::Promised;
 use pocketmesh_store::{
     atomic_file::{self, Access},
     journal,
 };
-use pocketmesh_types::{Hash, JobId};
 use std::{
     fs::{self, DirBuilder, File, OpenOptions},
     io::{self, ErrorKind, Read},
@@ -82,12 +77,13 @@ pub fn is_inside(home: &Home, dir: &Path) -> bool {
 }
 
 /// Copies a data folder into the empty folder `to`, and syncs nothing. No daemon opens the copy
-/// before [`complete`].
+/// before [`complete`]. Also returns the faults that the copy shares with the original, as in
+/// "PATH is damaged".
 pub fn copy(
     home: &Home,
     to: &Path,
     progress: impl FnMut(Copied) -> ControlFlow<()>,
-) -> Result<Copied, BackupError> {
+) -> Result<(Copied, Vec<String>), BackupError> {
     let mut copier = Copier {
         from: home.dir(),
         to,
@@ -99,6 +95,7 @@ pub fn copy(
     // one until then. So these are copied before and after. The first pass takes longest.
     copier.tree(&home.blobs())?;
     copier.tree(home.dir())?;
+    let mut promised = Promised::default();
     if home.journal().exists() {
         for segment in journal::segments(home.dir(), context)? {
             let (path, file) = segment.into_file().map_err(at(&home.journal()))?;
@@ -106,12 +103,21 @@ pub fn copy(
         }
         // A start writes the results of all other jobs again, from the journal.
         let results = Results::new(home.results());
-        for job in ended_jobs(to, context)? {
-            copier.tree(&results.folder_of(&job))?;
+        promised = Promised::by_journal(to, context).map_err(|error| match error {
+            // The owner has to repair the original.
+            journal::OpenError::Unreadable { source, .. } => {
+                let path = home.journal();
+                journal::OpenError::Unreadable { path, source }
+            }
+            error => error,
+        })?;
+        for job in &promised.ended {
+            copier.tree(&results.folder_of(job))?;
         }
     }
     copier.tree(&home.blobs())?;
-    Ok(copier.copied)
+    let faults = promised.faults(home, to, || (copier.progress)(copier.copied))?;
+    Ok((copier.copied, faults))
 }
 
 /// Makes a data folder of the copy at `dir`. Call this when all of it is on disk.
@@ -119,23 +125,6 @@ pub fn complete(home: &Home, dir: &Path) -> Result<(), BackupError> {
     let path = dir.join(VERSION);
     let version = format!("{}\n", home.layout());
     atomic_file::replace(&path, version.as_bytes(), Access::Owner).map_err(at(&path))
-}
-
-/// The jobs that have ended according to the journal in `dir`. Fails if it is damaged.
-fn ended_jobs(dir: &Path, context: Hash) -> Result<Vec<JobId>, journal::OpenError> {
-    let mut jobs = Vec::new();
-    if let Some(mut newest) = journal::segments(dir, context)?.pop() {
-        let look = translating(|_, payload| {
-            if let Entry::Protocol(record) = Entry::decode(payload)?
-                && let Some(Record::Closed { job, .. }) = record.as_compute()
-            {
-                jobs.push(*job);
-            }
-            Ok(())
-        });
-        newest.scan(context, look)?;
-    }
-    Ok(jobs)
 }
 
 struct Copier<'a, P> {

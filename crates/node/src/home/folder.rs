@@ -44,6 +44,18 @@ pub enum OpenError {
         /// The names of these files.
         missing: String,
     },
+    /// A file of one line has lost it.
+    #[error(
+        "{path} is damaged: restore it from a backup, or run `echo {line} > {word}` if {condition}",
+        path = .path.display(),
+        word = word(.path)
+    )]
+    Garbled {
+        path: PathBuf,
+        /// What it probably said, and when that is so.
+        line: String,
+        condition: &'static str,
+    },
     #[error(
         "the data folder {dir} belongs to the network `{actual}`, not to `{wanted}`: use another \
          --data-dir for that one",
@@ -119,12 +131,20 @@ impl Folder<'_> {
     /// Fails unless the folder was created for the network `wanted`.
     pub(super) fn require_network(self, wanted: &str) -> Result<(), OpenError> {
         let actual = self.read(NETWORK)?;
+        let actual = actual.trim_end();
         if actual == wanted {
             return Ok(());
         }
+        if config::check_network(actual).is_err() {
+            return Err(OpenError::Garbled {
+                path: self.0.join(NETWORK),
+                line: wanted.into(),
+                condition: "this peer belongs to that network",
+            });
+        }
         Err(OpenError::OtherNetwork {
             dir: self.0.into(),
-            actual: excerpt(&actual, 64),
+            actual: excerpt(actual, 64),
             wanted: wanted.into(),
         })
     }
@@ -133,7 +153,12 @@ impl Folder<'_> {
         let text = self.read(VERSION)?;
         match text.trim_end().parse() {
             Ok(layout @ OLDEST_LAYOUT..=LAYOUT) => Ok(layout),
-            _ => Err(OpenError::OtherVersion {
+            Err(_) => Err(OpenError::Garbled {
+                path: self.0.join(VERSION),
+                line: LAYOUT.to_string(),
+                condition: "a daemon of this release was the last to use the folder",
+            }),
+            Ok(_) => Err(OpenError::OtherVersion {
                 dir: self.0.into(),
                 version: excerpt(text.trim_end(), 20),
             }),

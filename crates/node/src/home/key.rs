@@ -34,6 +34,13 @@ pub enum KeyError {
         .0.display()
     )]
     Damaged(PathBuf),
+    /// The journal was written with another key, or for another network.
+    #[error(
+        "the key {} does not match the journal beside it: restore the key from a backup; if the \
+         journal is that of another peer or network, put this peer's own back",
+        .0.display()
+    )]
+    Unmatched(PathBuf),
     #[error("the key {} exists already", .0.display())]
     Exists(PathBuf),
     #[error("{} is not an intact key: name a file from `pocketmesh key export`", .0.display())]

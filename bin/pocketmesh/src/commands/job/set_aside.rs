@@ -61,6 +61,11 @@ pub async fn get(context: &Context, id: JobId, folder: Option<ResultFolder>) -> 
         }
         None => output::bytes(client.call(GET_STDOUT, (&job, ResultScope::Final)).await?).await?,
     }
+    for finding in client.call(GET_STATUS, ()).await?.damage {
+        if finding.code == "results_lost" && finding.text.contains(&id.short()) {
+            context.note(reasons::line(&finding));
+        }
+    }
     context.note(format!(
         "partial: this result may be incomplete or unchecked; {}",
         explain(context, id)

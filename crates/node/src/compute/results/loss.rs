@@ -21,20 +21,39 @@ pub struct Loss {
     pub tasks: RangeSet,
     /// Whether the output of the reduce program is lost.
     pub is_merged_lost: bool,
+    /// Whether the job is set aside, so that nobody knows which tasks it had.
+    is_unknown: bool,
     /// The first file that was found, as in "PATH is damaged".
     cause: String,
 }
 
 impl Loss {
+    /// Whether only files are damaged that a start writes again from the journal.
+    pub fn is_restorable(&self) -> bool {
+        self.tasks.is_empty() && !self.is_merged_lost && !self.is_unknown
+    }
+
     /// What to tell the owner.
     pub fn finding(&self, job: &JobId) -> Finding {
         let id = job.short();
+        let cause = &self.cause;
+        if self.is_restorable() {
+            let text = format!("the results of job {id} cannot be read, because {cause}");
+            let remedy = "check the disk and restart the daemon, which restores recent results";
+            return Finding::new("results_lost", text, remedy);
+        }
+        if self.is_unknown {
+            let text = format!("the disk has lost results of job {id}, because {cause}");
+            let remedy = format!(
+                "submit it again with `pocketmesh run`, and remove it with `pocketmesh job rm {id}`"
+            );
+            return Finding::new("results_lost", text, &remedy);
+        }
         let (what, flag) = if self.is_merged_lost {
             ("the merged output".into(), "")
         } else {
             (count(self.tasks.len().into(), "result"), " --failed")
         };
-        let cause = &self.cause;
         let text = format!("the disk has lost {what} of job {id}, because {cause}");
         let remedy = format!(
             "`pocketmesh job rerun {id}{flag}` makes up for it in a new job, and \
@@ -95,6 +114,11 @@ impl Losses {
         self.change(job, cause, |loss| loss.is_merged_lost = true);
     }
 
+    /// Notes that a job which is set aside has lost results.
+    pub fn add_unknown(&self, job: JobId, cause: String) {
+        self.change(job, cause, |loss| loss.is_unknown = true);
+    }
+
     fn change(&self, job: JobId, cause: String, change: impl FnOnce(&mut Loss)) {
         change(self.all().entry(job).or_insert(Loss {
             cause,
@@ -148,23 +172,26 @@ impl Expected {
         if let Some(blob) = self.merged.filter(is_lost) {
             losses.add_merged(self.job, store.fate_of(blob));
         }
-        let finals = results.filtered(ResultFilter::finals(&self.finals));
-        for result in finals.of_job(&self.job) {
-            match result {
-                Ok(result) => {
-                    if let Some(blob) = output_blobs(&result, store).into_iter().find(is_lost) {
-                        losses.add(self.job, [result.task], store.fate_of(blob));
-                    }
+        let check_outputs = |tasks: &RangeSet| -> io::Result<()> {
+            let finals = results.filtered(ResultFilter::finals(tasks));
+            for result in finals.of_job(&self.job) {
+                let result = result?;
+                if let Some(blob) = output_blobs(&result, store).into_iter().find(is_lost) {
+                    losses.add(self.job, [result.task], store.fate_of(blob));
                 }
-                // A damaged batch may have corrected any other, so none of them counts. Before the
-                // compaction nothing is lost, because the journal has all of them.
-                Err(error) if self.is_compacted && error.kind() == io::ErrorKind::InvalidData => {
-                    losses.add(self.job, self.finals.iter(), error.to_string());
-                    results.suspect(&self.job);
-                }
-                Err(error) => return Err(error),
             }
+            Ok(())
+        };
+        match check_outputs(&self.finals) {
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                if self.is_compacted {
+                    return check_outputs(&results.salvage(&self.job, &self.finals));
+                }
+                // No task is lost, because the journal has all results.
+                losses.add(self.job, [], error.to_string());
+                Ok(())
+            }
+            checked => checked,
         }
-        Ok(())
     }
 }

@@ -5,7 +5,7 @@ use super::{
     batch::{self, Head},
 };
 use pocketmesh_protocol::FinalTask;
-use pocketmesh_store::batches::Batches;
+use pocketmesh_store::batches::{Batches, Found};
 use pocketmesh_types::{JobId, TaskIndex};
 use std::{io, ops::Range, sync::Arc};
 
@@ -35,6 +35,8 @@ struct Block {
     /// One for each task, up to the last that has a row.
     places: Vec<Option<Place>>,
     cached: Vec<u8>,
+    /// Why rows are missing, if a batch is damaged.
+    damage: Option<io::Error>,
 }
 
 #[derive(Debug, Clone)]
@@ -74,7 +76,8 @@ impl Reader {
             None if self.filter.end().is_some() => {
                 let folder = self.results.folder_of(&self.job);
                 let message = format!("a result is missing in {}", folder.display());
-                Err(io::Error::new(io::ErrorKind::InvalidData, message))
+                let missing = io::Error::new(io::ErrorKind::InvalidData, message);
+                Err(self.block.damage.take().unwrap_or(missing))
             }
             result => Ok(result),
         }
@@ -96,7 +99,15 @@ impl Reader {
             written_end = batch.tasks.end;
         } else if let Some(mut batches) = files {
             let tasks = self.block.tasks.clone();
-            written_end = batches.scan(tasks, |offset, batch| self.block.add(offset, batch))?;
+            written_end = batches.scan_past_damage(tasks, |found| match found {
+                Found::Intact(offset, batch) => self.block.add(offset, batch),
+                // Without a list of tasks, nobody would notice the gap.
+                Found::Damaged(_, error) if self.filter.end().is_none() => Err(error),
+                Found::Damaged(tasks, error) => {
+                    self.block.void(&tasks, error);
+                    Ok(())
+                }
+            })?;
             self.block.batches = Some(batches);
         }
         self.tasks.end = self.tasks.end.min(self.filter.end().unwrap_or(written_end));
@@ -139,6 +150,14 @@ impl Block {
             });
         }
         Ok(())
+    }
+
+    /// Drops the rows that a damaged batch may have replaced.
+    fn void(&mut self, tasks: &Range<TaskIndex>, damage: io::Error) {
+        for (place, task) in self.places.iter_mut().zip(self.tasks.clone()) {
+            place.take_if(|_| tasks.contains(&task));
+        }
+        self.damage.get_or_insert(damage);
     }
 
     fn read(&self, task: TaskIndex) -> io::Result<Option<FinalTask>> {

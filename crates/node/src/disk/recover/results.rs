@@ -13,7 +13,7 @@ use pocketmesh_protocol::{
     End, FinalTask,
     compute::{jobs::Jobs, status::Phase},
 };
-use pocketmesh_types::{JobId, Outcome, RangeSet};
+use pocketmesh_types::{JobId, Outcome, RangeSet, TaskIndex};
 use std::{
     collections::BTreeSet,
     io,
@@ -118,44 +118,52 @@ impl<'a> Restorer<'a> {
         Arc::clone(&self.is_only_copy)
     }
 
-    /// Pins the outputs of a compacted job. Returns those of its final tasks that the disk still
-    /// has.
-    pub fn surviving(&self, job: &JobId, mut finals: RangeSet) -> RangeSet {
-        // Truncated files count as lost altogether: a missing batch may have replaced a wrong
-        // result in an earlier one.
-        let with_blobs = self.results.with_blobs(job);
-        let Some(with_blobs) = with_blobs.filter(|_| !self.results.is_still_damaged(job)) else {
-            return self.lose_all(job, &finals);
+    /// Pins the outputs of a compacted job, whose results took `bytes`. Returns those of its final
+    /// tasks that the disk still has.
+    pub fn surviving(&self, job: &JobId, finals: &RangeSet, bytes: u64) -> RangeSet {
+        let with_blobs = self.results.with_blobs(job).or_else(|| {
+            // If the other files are whole, the manifest follows from them.
+            self.results.bytes(job).filter(|&found| found == bytes)?;
+            self.results.sync(job, finals).ok()?;
+            self.results.with_blobs(job)
+        });
+        let Some(with_blobs) = with_blobs else {
+            if !self.results.is_released(job) {
+                self.results.pin_readable(self.store, job);
+            }
+            return self.results.salvage(job, finals);
         };
-        if self.results.is_released(job) {
-            return finals;
+        if !self.results.is_suspect(job)
+            && let Ok(whole) = self.with_outputs(job, finals.clone(), &with_blobs)
+        {
+            return whole;
         }
-        let stated = finals.clone();
-        let doubtful = with_blobs.into_iter().filter(|&task| finals.remove(task));
-        let doubtful = self
-            .results
-            .filtered(ResultFilter::finals(&doubtful.collect()));
-        for result in doubtful.of_job(job) {
-            let Ok(result) = result else {
-                return self.lose_all(job, &stated);
-            };
+        let sound = self.results.salvage(job, finals);
+        // If the disk fails to read them now, a fetch says so.
+        let whole = self.with_outputs(job, sound.clone(), &with_blobs);
+        whole.unwrap_or(sound)
+    }
+
+    /// Pins the outputs of those `finals` that have blobs, and leaves out the tasks that lack one.
+    fn with_outputs(
+        &self,
+        job: &JobId,
+        mut finals: RangeSet,
+        with_blobs: &[TaskIndex],
+    ) -> io::Result<RangeSet> {
+        if self.results.is_released(job) {
+            return Ok(finals);
+        }
+        let doubtful = with_blobs.iter().copied();
+        let doubtful = ResultFilter::finals(&doubtful.filter(|&it| finals.remove(it)).collect());
+        for result in self.results.filtered(doubtful).of_job(job) {
+            let result = result?;
             if self.is_whole(job, &result) {
                 finals.insert(result.task);
             }
             pin_outputs(self.store, job, &[result]);
         }
-        finals
-    }
-
-    /// Notes that the files of a job are not as they were written. Returns what survives: nothing.
-    fn lose_all(&self, job: &JobId, finals: &RangeSet) -> RangeSet {
-        if !self.results.is_released(job) {
-            self.results.pin_readable(self.store, job);
-        }
-        let folder = self.results.folder_of(job);
-        let cause = format!("files in {} are damaged or missing", folder.display());
-        self.results.losses().add(*job, finals.iter(), cause);
-        RangeSet::default()
+        Ok(finals)
     }
 
     /// Sets aside the results of jobs that the journal does not know. Call this before any blob is
@@ -265,7 +273,8 @@ mod tests {
                 .expect("restored");
         }
         restorer.on_compacted(&job, &finals).expect("synced");
-        assert_eq!(restorer.surviving(&job, finals.clone()), finals);
+        let bytes = results.bytes(&job).expect("files");
+        assert_eq!(restorer.surviving(&job, &finals, bytes), finals);
         let all = results.filtered(ResultFilter::all()).of_job(&job);
         assert_eq!(all.flatten().collect::<Vec<_>>(), [printed(0, b"right")]);
 
@@ -274,7 +283,7 @@ mod tests {
         fs::write(&ranges, &both[..both.len() / 2]).expect("truncated");
         assert!(
             Restorer::new(&results, &store)
-                .surviving(&job, finals)
+                .surviving(&job, &finals, bytes)
                 .is_empty()
         );
     }

@@ -162,19 +162,29 @@ fn strangers_help_only_if_the_fleet_would_need_more_than_a_minute() {
 
 #[test]
 fn a_member_that_a_stranger_contradicts_is_checked_here() {
-    let (mut world, devices) = devices(1, 3);
-    let member = devices.members[0];
-    world.set_speed(&devices.all(), seconds(1));
-    // It is so slow that strangers run its tasks too, and have decided them before it answers.
-    world.node_mut(member).speed = seconds(60);
-    world.node_mut(member).behaviour = Behaviour::Wrong;
-    let job = job("count", 200, 1);
-    world.run_complete(devices.owner, &job, seconds(200));
-    world.run_for(seconds(60));
-    world.assert_right(devices.owner, &job, &Inputs::None);
-    let is_refuted =
-        |event: &Event| matches!(event, Event::Refuted { worker, .. } if *worker == member);
-    assert!(world.events(devices.owner, is_refuted) > 0);
+    // Returns how long the job took, and whether a member of this speed was refuted.
+    let run = |speed| {
+        let (mut world, devices) = devices(1, 3);
+        let member = devices.members[0];
+        world.set_speed(&devices.all(), seconds(1));
+        world.node_mut(member).speed = speed;
+        world.node_mut(member).behaviour = Behaviour::Wrong;
+        let job = job("count", 200, 1);
+        let began = world.now();
+        world.run_complete(devices.owner, &job, seconds(200));
+        let took = world.now().since(began);
+        world.run_for(seconds(60));
+        world.assert_right(devices.owner, &job, &Inputs::None);
+        let is_refuted =
+            |event: &Event| matches!(event, Event::Refuted { worker, .. } if *worker == member);
+        (took, world.events(devices.owner, is_refuted) > 0)
+    };
+    // Strangers run its tasks too, and decide them. A member that is far too slow is just stopped.
+    let (took, is_refuted) = run(seconds(60));
+    assert!(!is_refuted);
+    // One that answers just before it would be stopped meets their results.
+    let (_, is_refuted) = run(took - seconds(1));
+    assert!(is_refuted);
 }
 
 #[test]

@@ -149,6 +149,10 @@ pub struct JobDetail {
     pub offers: Vec<OfferRow>,
     /// The latest events, oldest first. Older ones are dropped.
     pub events: Vec<JobEvent>,
+    /// The fields that lack what happened before the daemon's last start, such as `workers`. Absent
+    /// if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_kept: Vec<String>,
 }
 
 /// One worker's part in a job.

@@ -62,6 +62,10 @@ pub struct Report {
     /// tasks.
     #[serde(default)]
     pub results: Vec<TaskResult>,
+    /// The fields that lack what happened before the daemon's last start, such as `workers`. Absent
+    /// if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_kept: Vec<String>,
 }
 
 /// A task that did not succeed.

@@ -323,6 +323,10 @@ fn description(detail: &JobDetail) -> String {
     {
         text += &format!("            {line}\n");
     }
+    if !detail.not_kept.is_empty() {
+        let fields = one_line(&detail.not_kept.join(", "));
+        text += &format!("not kept    {fields} from before the daemon's last start\n");
+    }
     if !detail.failed.is_empty() {
         text += "\nFAILED\n";
     }

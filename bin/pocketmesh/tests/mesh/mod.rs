@@ -25,6 +25,7 @@ mod outage;
 mod readme;
 mod reasons;
 mod receipts;
+mod restarts;
 pub mod rig;
 mod rules;
 mod sharing;

@@ -205,6 +205,7 @@ pub fn detail() -> JobDetail {
             time: UnixTime(2),
             text: "offered".into(),
         }],
+        not_kept: Vec::new(),
     }
 }
 
@@ -334,6 +335,7 @@ pub fn report(job: JobSummary) -> Report {
             stdout: 7,
             input: failed().input,
         }],
+        not_kept: Vec::new(),
     }
 }
 

@@ -186,6 +186,7 @@ pub(crate) mod tests {
                         job: id(number),
                         end: End::Complete,
                         at,
+                        figures: None,
                     });
                 }
             }

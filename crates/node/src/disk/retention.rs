@@ -217,7 +217,12 @@ mod tests {
                 blobs: Vec::new(),
             });
             let end = End::Complete;
-            self.peer.restore(Record::Closed { job: id, end, at });
+            self.peer.restore(Record::Closed {
+                job: id,
+                end,
+                at,
+                figures: None,
+            });
             id
         }
 

@@ -16,10 +16,10 @@ use pocketmesh_protocol::{
     End, Peer, ReduceError,
     compute::{
         jobs::{Jobs, reduction::Reduction, view::JobView},
-        status::{Phase, WaitReason, WorkerView},
+        status::{Phase, Summary, WaitReason, WorkerView},
     },
 };
-use pocketmesh_types::{Credits, Fuel, Instant, JobId, TaskIndex, outcome::Output, text};
+use pocketmesh_types::{Fuel, Instant, JobId, TaskIndex, outcome::Output, text};
 use std::time::Duration;
 
 /// How long nobody works on a job that has workers, before its owner is told why.
@@ -336,6 +336,7 @@ pub fn detail(facts: JobFacts<'_>, id: &JobId) -> Option<JobDetail> {
             .notes(id)
             .map(|notes| notes.events.iter().cloned().collect())
             .unwrap_or_default(),
+        not_kept: not_kept(facts.peer, view, &[("offers", true), ("events", true)]),
     })
 }
 
@@ -345,7 +346,20 @@ pub fn spending(facts: JobFacts<'_>, view: JobView<'_>) -> Spending {
 }
 
 fn cost(facts: JobFacts<'_>, view: JobView<'_>) -> Cost {
-    promise::cost(facts.peer, view, facts.compute.notes(&view.id()), facts.now)
+    promise::cost(facts.peer, view, facts.compute.notes(&view.id()))
+}
+
+/// The fields that lack what happened before the daemon's last start: those of every description,
+/// and `others`.
+fn not_kept(peer: &Peer, view: JobView<'_>, others: &[(&str, bool)]) -> Vec<String> {
+    let summary = view.summary(peer.reputation());
+    let fields = [
+        ("workers", view.hired() > 0 || summary.workers > 0),
+        ("cost.claims", view.counts().refuted > 0),
+    ];
+    let fields = fields.iter().chain(others);
+    let lacking = fields.filter(|(_, had_any)| view.is_restored() && *had_any);
+    lacking.map(|&(name, _)| name.into()).collect()
 }
 
 fn row_of(worker: WorkerView) -> WorkerRow {
@@ -388,10 +402,11 @@ pub fn report(facts: JobFacts<'_>, id: &JobId) -> Option<Report> {
     let view = facts.peer.jobs().get(id)?;
     let summary = summary(facts, id)?;
     let reduction = facts.peer.jobs().reduction(id);
-    let workers: Vec<WorkerRow> = view.workers().into_iter().map(row_of).collect();
-    let owed = workers
-        .iter()
-        .try_fold(Credits::default(), |sum, row| sum.checked_add(row.owed));
+    let Summary {
+        owed,
+        since_restart,
+        ..
+    } = view.summary(facts.peer.reputation());
     Some(Report {
         job: *id,
         name: summary.name,
@@ -412,7 +427,7 @@ pub fn report(facts: JobFacts<'_>, id: &JobId) -> Option<Report> {
         voided: summary.voided,
         executions: summary.executions,
         fuel: Fuel(0),
-        owed: owed.unwrap_or_default(),
+        owed,
         created: summary.created,
         finished: summary.finished.unwrap_or_else(wall),
         stdout: match reduction.and_then(Reduction::outcome) {
@@ -420,9 +435,14 @@ pub fn report(facts: JobFacts<'_>, id: &JobId) -> Option<Report> {
             _ => Output::default(),
         },
         files: 0,
-        workers,
+        workers: view.workers().into_iter().map(row_of).collect(),
         failed: Vec::new(),
         outputs_apart: false,
         results: Vec::new(),
+        not_kept: not_kept(
+            facts.peer,
+            view,
+            &[("owed", since_restart && view.hired() > 0)],
+        ),
     })
 }

@@ -3,7 +3,6 @@
 //! Nothing is decided here. The protocol says how many audits a window gets.
 
 use super::{job_notes::JobNotes, wallet::levels_of};
-use crate::clock::wall;
 use pocketmesh_api::{CheckedBy, Cost, Promise, RefutedClaim};
 use pocketmesh_protocol::{
     Peer,
@@ -12,11 +11,12 @@ use pocketmesh_protocol::{
             plan::{AuditPlan, BIG_TASKS_PER_WORKER, aim},
             view::JobView,
         },
+        status::Summary,
         verification::sizing::{self, AuditedBy, Ppm},
     },
     reputation::Windows,
 };
-use pocketmesh_types::{Auditors, Instant, Policy, Regime, Target};
+use pocketmesh_types::{Auditors, Policy, Regime, Target};
 
 /// The most refuted claims that are listed.
 const CLAIMS_LISTED_MAX: usize = 100;
@@ -34,8 +34,14 @@ pub fn promise(peer: &Peer, view: JobView<'_>) -> Promise {
     // Strangers may have merged the outputs of a job that ran here.
     let level = levels_of(peer, view).find(|&level| level.hired() > 0 && !has_run_here(level));
     let view = level.filter(|_| has_run_here(view)).unwrap_or(view);
-    let seen = peer.reputation().windows();
-    let live = view.live().count() - view.members();
+    let summary = view.summary(peer.reputation());
+    let (seen, fastest) = (summary.seen, share(Ppm(summary.fastest_ppm)));
+    // Leases end one by one after the job, which must not change its bound.
+    let live = if view.is_over() {
+        0
+    } else {
+        view.live().count() - view.members()
+    };
     // Before any worker has a lease, every connected peer may become one.
     let workers = match (live, view.hired()) {
         (0, 0) => {
@@ -50,15 +56,10 @@ pub fn promise(peer: &Peer, view: JobView<'_>) -> Promise {
             regime: regime_of(view),
             ..of_own(policy.target().unwrap_or_default())
         },
-        Policy::Replicas(seats) => {
-            of_replicas(seats, view.share_of_the_fastest(assumed(Target::default())))
-        }
+        Policy::Replicas(seats) => of_replicas(seats, fastest),
         Policy::Audited(target) => match view.plan().regime() {
             Regime::Small => of_small(target),
-            Regime::Middle => {
-                let fastest = view.share_of_the_fastest(share(aim(seen, target).saboteurs));
-                of_middle(view.plan(), target, seen, workers, fastest)
-            }
+            Regime::Middle => of_middle(view.plan(), target, seen, workers, fastest),
             Regime::Big => of_big(view.plan(), target, seen, workers),
             Regime::Unknown if is_own(view) => of_own(target),
             Regime::Unknown => of_unknown(view, target, seen, workers),
@@ -236,17 +237,16 @@ fn expected(plan: &AuditPlan, target: Target, seen: Windows, workers: usize) -> 
 }
 
 /// The effort that a job has taken so far.
-pub fn cost(peer: &Peer, view: JobView<'_>, notes: Option<&JobNotes>, now: Instant) -> Cost {
+pub fn cost(peer: &Peer, view: JobView<'_>, notes: Option<&JobNotes>) -> Cost {
     let (counts, done) = (view.counts(), f64::from(view.finals().len().max(1)));
-    let workers = view.workers();
-    let paid: u64 = workers.iter().map(|worker| worker.accepted).sum();
-    let delivered = workers.iter().filter(|worker| worker.done > 0).count();
-    let caught = workers
-        .iter()
-        .filter(|worker| peer.reputation().is_distrusted(&worker.worker))
-        .count();
+    let Summary {
+        paid,
+        workers,
+        caught,
+        since_restart,
+        ..
+    } = view.summary(peer.reputation());
     let claims = notes.map(|notes| &*notes.refuted).unwrap_or_default();
-    let started = wall().0.saturating_sub(now.0 / 1000);
     Cost {
         executions: counts.executions,
         own_runs: counts.own_runs,
@@ -258,9 +258,9 @@ pub fn cost(peer: &Peer, view: JobView<'_>, notes: Option<&JobNotes>, now: Insta
         windows_final: counts.windows,
         windows_voided: counts.voided_windows,
         refuted: u32::try_from(counts.refuted).unwrap_or(u32::MAX),
-        workers: u32::try_from(delivered).unwrap_or(u32::MAX),
-        saboteurs_seen: caught.min(delivered) as f64 / delivered.max(1) as f64,
-        since_restart: view.submitted_at().0 < started,
+        workers: u32::try_from(workers).unwrap_or(u32::MAX),
+        saboteurs_seen: caught.min(workers) as f64 / workers.max(1) as f64,
+        since_restart,
         claims: claims
             .iter()
             .take(CLAIMS_LISTED_MAX)

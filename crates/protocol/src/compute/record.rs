@@ -3,7 +3,7 @@
 use crate::{
     compute::{
         options::{Inputs, ReduceSpec},
-        status::Counts,
+        status::{Counts, Summary},
         verification::windows::WindowId,
     },
     reputation::{Remembered, Windows},
@@ -127,6 +127,9 @@ pub enum Record {
         end: End,
         /// The wall-clock time of the end.
         at: UnixTime,
+        /// Its figures at that time. Earlier releases wrote none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        figures: Option<(Counts, Summary)>,
     },
     /// Why nobody worked on a job when its deadline passed, in the driver's words.
     Expired { job: JobId, why: String },
@@ -150,6 +153,9 @@ pub enum Record {
         /// The tasks whose results are final, as half-open ranges.
         finals: Vec<(TaskIndex, TaskIndex)>,
         counts: Counts,
+        /// Unlike that of `Closed`, it includes late results. Earlier releases wrote none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        summary: Option<Summary>,
         /// The mean fuel of a task, if any has an outcome.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         mean_fuel: Option<Fuel>,

@@ -3,9 +3,12 @@
 //!
 //! A driver gets copies of them, so changing one changes no job.
 
-use crate::compute::{End, LeaseEnded};
+use crate::{
+    compute::{End, LeaseEnded},
+    reputation::Windows,
+};
 use core::time::Duration;
-use pocketmesh_types::{Credits, NoBidReason, PeerId, Price, TaskIndex, UnixTime, bytes};
+use pocketmesh_types::{Credits, NoBidReason, PeerId, Price, Regime, TaskIndex, UnixTime, bytes};
 use serde::{Deserialize, Serialize};
 
 /// A job's progress, at one moment.
@@ -66,6 +69,29 @@ pub struct Counts {
     /// Final results that name no worker, because none had delivered them.
     #[serde(skip_serializing_if = "bytes::is_zero")]
     pub unclaimed: u64,
+}
+
+/// What a job's error bound and cost follow from, besides its [`Counts`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Summary {
+    pub regime: Regime,
+    /// Whether workers did audits that were meant for this device.
+    pub has_delegated: bool,
+    /// How the audit windows of all jobs had ended when this job did.
+    pub seen: Windows,
+    /// The share of the seats that a clique of the assumed size gets if it has the fastest workers.
+    pub fastest_ppm: u32,
+    /// Workers that delivered a result.
+    pub workers: u64,
+    /// Workers that are distrusted.
+    pub caught: u64,
+    /// Seats whose outcome is final.
+    pub paid: u64,
+    /// What these seats cost, without fees.
+    pub owed: Credits,
+    /// Whether what workers did before a restart is missing in these figures.
+    pub since_restart: bool,
 }
 
 /// What one worker did for a job.

@@ -27,6 +27,7 @@ fn at_the_limit_new_jobs_are_refused_and_a_checkpoint_keeps_all_old_ones() {
             job: id_of(&job),
             end: End::Stopped,
             at: UnixTime(0),
+            figures: None,
         };
         [submitted(&job, None, None), closed]
     });

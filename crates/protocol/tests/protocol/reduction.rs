@@ -247,7 +247,12 @@ fn a_job_that_lost_results_is_not_reduced() {
                 let at = pocketmesh_types::UnixTime(0);
                 [
                     Record::Final { job: id, tasks },
-                    Record::Closed { job: id, end, at },
+                    Record::Closed {
+                        job: id,
+                        end,
+                        at,
+                        figures: None,
+                    },
                 ]
             };
             let (own, level) = (job("short", 2, 1), job("short-reduce-1", 2, 1));

@@ -213,7 +213,12 @@ fn after_a_restart_only_the_corrected_result_counts() {
             submitted(&job, None, None),
             result(first),
             result(last),
-            Record::Closed { job: id, end, at },
+            Record::Closed {
+                job: id,
+                end,
+                at,
+                figures: None,
+            },
         ];
         world.set_records(requester, disk);
         world.start(requester);

@@ -1122,6 +1122,7 @@ class JobDetail(TypedDict):
     events: list[JobEvent]
     failed: list[FailedTask]
     files: int | None
+    not_kept: NotRequired[list[str]]
     offers: list[OfferRow]
     promise: Promise
     results: list[ResultRow] | None
@@ -1193,6 +1194,7 @@ class Report(TypedDict):
     job: JobId
     message: str
     name: str
+    not_kept: NotRequired[list[str]]
     outputs_apart: bool
     owed: Credits
     profile: ProfileId

@@ -251,7 +251,15 @@ mod tests {
             blobs: Vec::new(),
         };
         let end = End::Stopped;
-        let records = [submitted, Record::Closed { job: id, end, at }];
+        let records = [
+            submitted,
+            Record::Closed {
+                job: id,
+                end,
+                at,
+                figures: None,
+            },
+        ];
         let entries = records.map(|it| Entry::Protocol(Box::new(it.into())));
         let record = Box::new(ledger::Record::new(ledger::record::Content::Closed(id)));
         let entries = entries.into_iter().chain([Entry::Credit { at, record }]);

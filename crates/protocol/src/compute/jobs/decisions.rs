@@ -1,6 +1,6 @@
 //! What running jobs have decided, on its way to the disk. specs/jobs.md §2.
 
-use super::{job::Job, table::Table};
+use super::{job::Job, table::Table, view::JobView};
 use crate::{
     compute::{
         End, Record,
@@ -10,7 +10,7 @@ use crate::{
     record::RecordId,
 };
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
-use pocketmesh_types::{JobId, TaskIndex, limits};
+use pocketmesh_types::{JobId, TaskIndex, UnixTime, limits};
 
 /// Turns the decisions of jobs into records, and tells each job when it may rely on them.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ enum Decision {
         is_own: bool,
     },
     Window(JobId, WindowId, Box<Window>),
-    End(JobId, End),
+    End(JobId, End, UnixTime),
 }
 
 impl Decisions {
@@ -94,8 +94,15 @@ impl Decisions {
     pub fn store_end(&mut self, context: &mut Context, id: JobId, job: &mut Job) {
         if let Some(end) = job.take_end(context) {
             let at = context.wall();
-            let record = context.store(Record::Closed { job: id, end, at });
-            self.0.insert(record, Decision::End(id, end));
+            let view = JobView::of(job);
+            let figures = Some((view.counts(), view.summary(&context.reputation)));
+            let record = context.store(Record::Closed {
+                job: id,
+                end,
+                at,
+                figures,
+            });
+            self.0.insert(record, Decision::End(id, end, at));
         }
     }
 
@@ -120,8 +127,10 @@ impl Decisions {
             Decision::Window(id, number, window) => table.change(context, id, |job, context| {
                 job.finals().on_window_stored(context, number, &window);
             }),
-            Decision::End(id, end) => {
-                table.change(context, id, |job, context| job.on_end_stored(context, end));
+            Decision::End(id, end, at) => {
+                table.change(context, id, |job, context| {
+                    job.on_end_stored(context, end, at);
+                });
                 return Some(id);
             }
         }

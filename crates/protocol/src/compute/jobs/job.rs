@@ -28,6 +28,7 @@ pub mod judging;
 mod late;
 pub mod own_tasks;
 pub mod seating;
+mod summary;
 pub mod view;
 mod waiting;
 
@@ -52,14 +53,14 @@ use crate::{
         },
         options::{Inputs, JobOptions},
         standing::Awards,
-        status::Counts,
+        status::{Counts, Summary},
         turns::Turns,
         verification::{Seat, Stage, windows::WindowId},
     },
     context::Context,
     reputation::deliveries::Workload,
 };
-use alloc::{collections::BTreeMap, string::String, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
 use auditing::Auditing;
 use core::time::Duration;
 use finals::Finals;
@@ -84,6 +85,8 @@ pub struct Job {
     spec: JobSpec,
     life: Life,
     counts: Counts,
+    /// From the journal, if the job has ended.
+    summary: Option<Box<Summary>>,
     /// Which task is next, and which are final.
     tasks: Tasks,
     /// What workers say about the tasks under way.
@@ -118,6 +121,7 @@ impl Job {
             id,
             life: Life::new(submitted_at, options.deadline),
             counts: Counts::default(),
+            summary: None,
             tasks: Tasks::new(spec.tasks),
             tally: Tally::new(plan.rule()),
             audits: Audits::new(plan),
@@ -259,7 +263,7 @@ impl Job {
                 _ => End::Partial,
             });
         }
-        let end = self.life.take_end()?;
+        let end = self.life.take_end(context.reputation.windows())?;
         self.market.withdraw(context);
         context.timers.cancel(Timer::Deadline(self.id));
         Some(end)
@@ -272,8 +276,8 @@ impl Job {
     }
 
     /// The end is on disk.
-    pub fn on_end_stored(&mut self, context: &mut Context, end: End) {
-        self.life.close(end, context.wall());
+    pub fn on_end_stored(&mut self, context: &mut Context, end: End, at: UnixTime) {
+        self.life.close(end, at);
         self.market.forget_last();
         self.roster.on_job_over(context.now);
         context.notify(Event::JobClosed { job: self.id, end });
@@ -285,6 +289,21 @@ impl Job {
             for lease in self.roster.live_ids() {
                 self.end_lease(context, lease, EndReason::JobStopped);
             }
+        }
+    }
+
+    /// The job was submitted before the restart.
+    pub fn restore(&mut self) {
+        self.life.restore();
+    }
+
+    /// The journal has the figures of a job that has ended.
+    pub fn restore_figures(&mut self, counts: Counts, summary: Option<Summary>) {
+        self.counts = counts;
+        if let Some(summary) = summary {
+            let plan = self.audits.plan_mut();
+            plan.restore(summary.regime, summary.has_delegated);
+            self.summary = Some(Box::new(summary));
         }
     }
 

@@ -32,8 +32,9 @@ impl Jobs {
                     fleet_only: *fleet_only,
                     deadline: *deadline,
                 };
-                self.table
-                    .insert(Job::new(id, job.clone(), *inputs, options, *at));
+                let mut job = Job::new(id, job.clone(), *inputs, options, *at);
+                job.restore();
+                self.table.insert(job);
                 self.reductions.insert(id, reduce.clone());
                 if let Some(reduction) = level_of.and_then(|of| self.reductions.get_mut(&of)) {
                     reduction.add_level(id);
@@ -83,6 +84,9 @@ impl Jobs {
         for &id in &ids {
             if self.get(&id).is_some_and(JobView::is_running) {
                 self.table.begin(context, id);
+            } else {
+                // As before the restart, it forgets the results that never became final.
+                self.table.with(&id, Job::is_finished);
             }
         }
         self.after(context);
@@ -176,6 +180,7 @@ impl Jobs {
             job: id,
             finals: job.finals().ranges().collect(),
             counts: job.counts(),
+            summary: Some(job.summary(&context.reputation)),
             mean_fuel: job.expected_fuel(),
             bytes,
         };
@@ -267,12 +272,22 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
         Record::Compacted {
             finals,
             counts,
+            summary,
             mean_fuel,
             ..
-        } => job
-            .finals()
-            .restore_compacted(RangeSet::from_ranges(&finals), counts, mean_fuel),
-        Record::Closed { end, at, .. } => job.restore_end(end, at),
+        } => {
+            let finals = RangeSet::from_ranges(&finals);
+            job.finals().restore_compacted(finals, mean_fuel);
+            job.restore_figures(counts, summary);
+        }
+        Record::Closed {
+            end, at, figures, ..
+        } => {
+            job.restore_end(end, at);
+            if let Some((counts, summary)) = figures {
+                job.restore_figures(counts, Some(summary));
+            }
+        }
         Record::Expired { why, .. } => job.explain_expiry(why),
         Record::Submitted { .. }
         | Record::Reduced { .. }

@@ -1,8 +1,11 @@
 //! When a job began, how far it is, and how it ends. specs/jobs.md §1.
 
-use crate::compute::{
-    End,
-    status::{Phase, WaitReason},
+use crate::{
+    compute::{
+        End,
+        status::{Phase, WaitReason},
+    },
+    reputation::Windows,
 };
 use alloc::string::String;
 use core::time::Duration;
@@ -18,6 +21,8 @@ pub struct Life {
     idle_since: Option<Instant>,
     waited_for: Option<WaitReason>,
     why_expired: Option<String>,
+    seen_at_end: Option<Windows>,
+    is_restored: bool,
 }
 
 impl Life {
@@ -31,6 +36,8 @@ impl Life {
             idle_since: None,
             waited_for: None,
             why_expired: None,
+            seen_at_end: None,
+            is_restored: false,
         }
     }
 
@@ -57,6 +64,22 @@ impl Life {
     /// When the job was closed. `None` before that.
     pub fn closed_at(&self) -> Option<UnixTime> {
         self.closed_at
+    }
+
+    /// How the audit windows of all jobs had ended when this one did. Later jobs do not change its
+    /// error bound.
+    pub fn seen_at_end(&self) -> Option<Windows> {
+        self.seen_at_end
+    }
+
+    /// Whether the job was submitted before the last start.
+    pub fn is_restored(&self) -> bool {
+        self.is_restored
+    }
+
+    /// Notes that it was.
+    pub fn restore(&mut self) {
+        self.is_restored = true;
     }
 
     /// The time until the deadline, if the job has one.
@@ -108,11 +131,12 @@ impl Life {
     }
 
     /// Returns the end of the job once, so that the caller stores it.
-    pub fn take_end(&mut self) -> Option<End> {
+    pub fn take_end(&mut self, seen: Windows) -> Option<End> {
         let Phase::Closing(end) = self.phase else {
             return None;
         };
         self.phase = Phase::Storing(end);
+        self.seen_at_end = Some(seen);
         Some(end)
     }
 
@@ -133,8 +157,8 @@ mod tests {
         assert!(life.end(End::Stopped) && !life.end(End::Complete));
         life.expire(Some(WaitReason::NoPeers));
         assert_eq!(life.waited_for(), None);
-        assert_eq!(life.take_end(), Some(End::Stopped));
-        assert_eq!(life.take_end(), None);
+        assert_eq!(life.take_end(Windows::default()), Some(End::Stopped));
+        assert_eq!(life.take_end(Windows::default()), None);
         assert!(!life.is_over(), "the end is not on disk yet");
     }
 

@@ -103,6 +103,12 @@ impl AuditPlan {
         }
     }
 
+    /// The job had ended under this plan.
+    pub fn restore(&mut self, regime: Regime, has_delegated: bool) {
+        self.regime = regime;
+        self.has_delegated = has_delegated;
+    }
+
     /// Chooses another regime for a job that looked small, because this device does not run all of
     /// its tasks to confirm them.
     pub fn leave_small(&mut self, seen: Windows, workers: usize) {

@@ -550,22 +550,26 @@ impl Ballot {
         })
     }
 
-    /// Marks all seats that agree with the decision as paid. Returns those that were not marked
-    /// before.
+    /// The seats that agree with the decision, and are not marked as paid.
+    pub fn unpaid(&self) -> Vec<(LeaseId, Outcome)> {
+        let due = |(&lease, seat): (&LeaseId, &Seat)| match seat.stage {
+            Stage::Claimed(_, said) if !seat.paid && Some(said) == self.decided => {
+                Some((lease, said))
+            }
+            _ => None,
+        };
+        self.seats.iter().filter_map(due).collect()
+    }
+
+    /// Marks these seats as paid, and returns them.
     pub fn pay(&mut self) -> Vec<(LeaseId, Outcome)> {
-        let Some(decided) = self.decided else {
-            return Vec::new();
-        };
-        let agrees = |seat: &Seat| matches!(seat.stage, Stage::Claimed(_, said) if said == decided);
-        let unpaid = self
-            .seats
-            .iter_mut()
-            .filter(|(_, seat)| agrees(seat) && !seat.paid);
-        let pay = |(&lease, seat): (&LeaseId, &mut Seat)| {
-            seat.paid = true;
-            (lease, decided)
-        };
-        unpaid.map(pay).collect()
+        let unpaid = self.unpaid();
+        for (lease, _) in &unpaid {
+            if let Some(seat) = self.seats.get_mut(lease) {
+                seat.paid = true;
+            }
+        }
+        unpaid
     }
 
     /// When the longest-running seat got the task.

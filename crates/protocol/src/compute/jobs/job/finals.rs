@@ -343,9 +343,8 @@ impl Finals<'_> {
     }
 
     /// The results were summed up.
-    pub fn restore_compacted(&mut self, finals: RangeSet, counts: Counts, mean_fuel: Option<Fuel>) {
+    pub fn restore_compacted(&mut self, finals: RangeSet, mean_fuel: Option<Fuel>) {
         self.tasks.compact(finals, mean_fuel);
-        *self.counts = counts;
     }
 
     /// A result was delivered. The last record about a task counts.

@@ -1,16 +1,17 @@
 //! What the daemon, the simulator and people can see of a job.
 
-use super::{Job, late, waiting};
+use super::{Job, late, summary::summary_of, waiting};
 use crate::{
     compute::{
         jobs::{
             lease::GrantedLease, outputs::Outputs, own_runs::OwnRuns, plan::AuditPlan,
             roster::Roster,
         },
-        status::{Auctioned, Counts, Phase, Progress, Wait, WaitReason, WorkerView},
+        status::{Auctioned, Counts, Phase, Progress, Summary, Wait, WaitReason, WorkerView},
         verification::Ballot,
     },
     context::Context,
+    reputation::Reputation,
     settlement,
 };
 use alloc::{
@@ -101,6 +102,17 @@ impl<'a> JobView<'a> {
     /// What the job has counted.
     pub fn counts(self) -> Counts {
         self.0.counts
+    }
+
+    /// How the job was checked, and what that took. After its end, this outlasts a restart.
+    pub fn summary(self, reputation: &Reputation) -> Summary {
+        summary_of(self.0, reputation)
+    }
+
+    /// Whether the job was submitted before the last start. Its earlier leases and auctions are
+    /// not kept.
+    pub fn is_restored(self) -> bool {
+        self.0.life.is_restored()
     }
 
     /// The tasks whose results are final.
@@ -324,24 +336,5 @@ impl<'a> JobView<'a> {
             row.leased |= !granted.has_ended();
         }
         rows.into_values().collect()
-    }
-
-    /// The share of the executions that the fastest workers have done, where `saboteurs` is their
-    /// share of all workers. If a clique of this size has the fastest workers, this is its share of
-    /// the seats.
-    pub fn share_of_the_fastest(self, saboteurs: f64) -> f64 {
-        let mut done: Vec<u64> = self.workers().iter().map(|worker| worker.done).collect();
-        done.sort_unstable_by(|one, other| other.cmp(one));
-        let all: u64 = done.iter().sum();
-        if all == 0 {
-            return saboteurs;
-        }
-        let mut left = saboteurs * done.len() as f64;
-        let theirs = done.iter().map(|&count| {
-            let part = left.clamp(0.0, 1.0);
-            left -= part;
-            part * count as f64
-        });
-        theirs.sum::<f64>() / all as f64
     }
 }

@@ -145,6 +145,7 @@ fn a_job_continues_by_itself_when_a_full_disk_has_space_again() {
     // The other peers continue without it.
     mesh.run_small_job(2);
     assert!(mesh.only_job(1)["finished"].is_null(), "the job waits");
+    assert_eq!(mesh.only_job(1)["waits_for"], "disk_full_here");
     disk.free();
     assert_done(&mesh);
     assert_eq!(mesh.pid(1), process, "the daemon keeps its process id");

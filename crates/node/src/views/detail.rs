@@ -125,7 +125,10 @@ pub fn current<'a>(jobs: &'a Jobs, view: JobView<'a>) -> JobView<'a> {
 
 /// What a job waits for. `None` if somebody works on it, or did a moment ago.
 pub fn wait_of(facts: JobFacts<'_>, view: JobView<'_>) -> Option<Finding> {
-    if view.is_running() && facts.compute.lacks_room(&view.id(), facts.peer.jobs()) {
+    // On a full disk, tasks may seem to run while their results wait for the journal.
+    let lacks_room =
+        facts.space.is_full() || facts.compute.lacks_room(&view.id(), facts.peer.jobs());
+    if view.is_running() && lacks_room {
         return Some(lack_of_room(facts, view));
     }
     let wait = facts.peer.wait_of(&view.id())?;

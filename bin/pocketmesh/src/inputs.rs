@@ -5,7 +5,6 @@ use crate::exit::Error;
 use crate::input_files::{InputFiles, Placement};
 use crate::sources::{self, Source, pattern};
 use pocketmesh_node::Home;
-use pocketmesh_text::expand_home;
 use pocketmesh_types::{Placeholder, placeholder, tree};
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -40,7 +39,6 @@ impl InputArgs {
         let mut args = Self::default();
         for value in values {
             sources::require_local(value)?;
-            let value = &expand_home(value);
             if value.exists() || is_pattern_with_colon(value) {
                 args.streams.push(value.clone());
                 continue;
@@ -62,10 +60,9 @@ impl InputArgs {
 
     /// Whether a value of `-i` may name files in `folder`, which is absolute and need not exist.
     pub fn may_read(value: &Path, folder: &Path) -> bool {
-        let whole = expand_home(value);
-        let (source, _) = split(&whole);
+        let (source, _) = split(value);
         let is_plain = |part: &&OsStr| !pattern::is_pattern(&part.to_string_lossy());
-        [source, whole].iter().any(|source| {
+        [source.as_path(), value].iter().any(|source| {
             let start: PathBuf = source.iter().take_while(is_plain).collect();
             std::path::absolute(Path::new(".").join(start))
                 .is_ok_and(|start| start.starts_with(folder) || folder.starts_with(start))

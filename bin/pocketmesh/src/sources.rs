@@ -12,7 +12,7 @@ use pocketmesh_api::blob::{CHUNK_BYTES, PUT_BLOB};
 use pocketmesh_api::{
     ATTACHED_BYTES_MAX, Attached, Blob, Builtin, Chunk, Chunks, Client, Failure, Refusal,
 };
-use pocketmesh_text::{Limit, expand_home};
+use pocketmesh_text::Limit;
 use pocketmesh_types::BlobId;
 use pocketmesh_types::limits::{PROGRAM_BYTES_MAX, SOURCES_PER_JOB_MAX};
 use std::fs::Metadata;
@@ -134,7 +134,7 @@ pub enum Source {
 pub fn inputs(paths: &[PathBuf]) -> Result<Vec<Source>, Error> {
     let mut sources = Vec::new();
     for path in paths {
-        find(&expand_home(path), &mut sources)?;
+        find(path, &mut sources)?;
     }
     Ok(sources)
 }

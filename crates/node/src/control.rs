@@ -35,7 +35,7 @@ pub use server::{ControlServer, ask};
 pub use submit::DEFAULT_CEILING;
 
 use futures::{StreamExt, stream};
-use pocketmesh_api::{Api, Chunk, Chunks};
+use pocketmesh_api::{Answer, Api, Chunk, Chunks, Failure};
 use server::PIECE_BYTES;
 use std::io::{self, Read};
 use std::sync::Arc;
@@ -87,4 +87,10 @@ fn pieces(open: Open) -> Chunks {
         })
     });
     pieces.boxed()
+}
+
+/// Does work that blocks on another thread.
+async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Answer<T> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(Failure::internal)
 }

@@ -153,6 +153,29 @@ pub(crate) mod tests {
         }
     }
 
+    /// The id of a job without a reduction, and the records of its submission and its end.
+    pub(crate) fn ended(job: JobSpec, end: End, at: UnixTime) -> (JobId, [Record; 2]) {
+        let id = JobId(envelope::id(&job.clone().into()));
+        let submitted = Record::Submitted {
+            job,
+            inputs: Inputs::None,
+            own_slots: 0,
+            fleet_only: false,
+            deadline: None,
+            at,
+            reduce: None,
+            level_of: None,
+            blobs: Vec::new(),
+        };
+        let closed = Record::Closed {
+            job: id,
+            end,
+            at,
+            figures: None,
+        };
+        (id, [submitted, closed])
+    }
+
     impl Rig {
         /// The job has ended, and so have its levels before number `under_way`.
         fn new(levels: u8, under_way: u8) -> Self {

@@ -1,6 +1,6 @@
 //! The requests for blobs: the owner stores, reads, keeps and fetches them.
 
-use super::{ControlServer, damage, models, pieces, server::put_failure};
+use super::{ControlServer, damage, models, on_disk, pieces, server::put_failure};
 use crate::compute::pins;
 use futures::{FutureExt, StreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
@@ -166,14 +166,14 @@ async fn fetch(
 async fn collect(server: &ControlServer, request: CollectBlobs) -> Answer<CollectedBlobs> {
     // The check comes first, because a job that has lost results needs its inputs again.
     let store = server.store.clone();
-    let scrubbed = damage::on_disk(move || request.check.then(|| store.scrub()).transpose());
+    let scrubbed = on_disk(move || request.check.then(|| store.scrub()).transpose());
     let scrubbed = scrubbed.await?.map_err(Failure::internal)?;
     let scrubbed = scrubbed.unwrap_or_default();
     if request.check {
         damage::check_all(server).await?;
     }
     let store = server.store.clone();
-    let freed = damage::on_disk(move || store.collect()).await?;
+    let freed = on_disk(move || store.collect()).await?;
     let freed = freed.map_err(Failure::internal)?;
     Ok(CollectedBlobs {
         blobs: freed.blobs,

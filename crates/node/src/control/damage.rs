@@ -1,6 +1,7 @@
 //! What is damaged, lost or set aside in the data folder, as requests meet it.
 //! specs/housekeeping.md §7.
 
+use super::on_disk;
 use super::server::{ControlServer, stopping};
 use crate::{
     clock::wall,
@@ -9,7 +10,7 @@ use crate::{
         pins,
         results::{
             FilteredResults,
-            loss::{Expected, Loss},
+            loss::{Expected, Loss, RESTART},
         },
     },
     disk::set_aside,
@@ -67,10 +68,7 @@ async fn examine(server: &ControlServer, id: JobId, rehashes: bool) -> Answer<Op
     let store = server.store.clone();
     let checked =
         on_disk(move || expected.check(&results, &store, rehashes && !is_recent(end))).await?;
-    checked.map_err(|error| {
-        let advice = "check the disk and restart the daemon, which restores recent results";
-        Failure::internal(format!("{error}; {advice}"))
-    })?;
+    checked.map_err(|error| Failure::internal(format!("{error}; {RESTART}")))?;
     let Some(loss) = server.results.losses().all().get(&id).cloned() else {
         return Ok(None);
     };
@@ -166,12 +164,4 @@ fn of_kept(store: &Store, blob: BlobId) -> Finding {
          `pocketmesh blob get {blob}`; to give it up, remove the damaged file"
     );
     Finding::new("blob_lost", text, &remedy)
-}
-
-/// Does work that blocks on another thread.
-pub(super) async fn on_disk<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Answer<T> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(Failure::internal)
 }

@@ -96,12 +96,11 @@ fn contents(home: &Home) -> io::Result<Contents> {
 async fn on_disk<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Answer<T> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(Failure::internal)?
-        .map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => missing(),
-            _ => Failure::internal(error),
-        })
+    let done = super::on_disk(work).await?;
+    done.map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => missing(),
+        _ => Failure::internal(error),
+    })
 }
 
 fn missing() -> Failure {

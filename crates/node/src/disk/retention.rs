@@ -162,11 +162,10 @@ pub fn log_removal(job: &JobId, why: Why) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compute::pins::tests::{job, peer};
-    use pocketmesh_protocol::{End, Inputs, Peer, compute::Record};
+    use crate::compute::pins::tests::{ended, job, peer};
+    use pocketmesh_protocol::{End, Peer, compute::Record};
     use pocketmesh_store::{FolderLock, Index};
     use pocketmesh_types::{JobSpec, UnixTime, span::Span};
-    use pocketmesh_wire::envelope;
     use std::time::Duration;
 
     const MINUTE: Duration = Duration::from_secs(60);
@@ -203,26 +202,10 @@ mod tests {
         /// Ends a job while the wall clock says `at`.
         fn finish(&mut self, number: u128, at: UnixTime) -> JobId {
             let nonce = number.to_le_bytes();
-            let job = JobSpec { nonce, ..job(0) };
-            let id = JobId(envelope::id(&job.clone().into()));
-            self.peer.restore(Record::Submitted {
-                job,
-                inputs: Inputs::None,
-                own_slots: 0,
-                fleet_only: false,
-                deadline: None,
-                at,
-                reduce: None,
-                level_of: None,
-                blobs: Vec::new(),
-            });
-            let end = End::Complete;
-            self.peer.restore(Record::Closed {
-                job: id,
-                end,
-                at,
-                figures: None,
-            });
+            let (id, records) = ended(JobSpec { nonce, ..job(0) }, End::Complete, at);
+            for record in records {
+                self.peer.restore(record);
+            }
             id
         }
 

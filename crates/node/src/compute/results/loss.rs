@@ -14,6 +14,8 @@ use std::{collections::BTreeMap, io, sync::Arc};
 
 /// The most jobs whose losses `status` names. One lost folder can cost thousands their results.
 const NAMED_MAX: usize = 5;
+/// The remedy for results that cannot be read, while the journal still has them.
+pub const RESTART: &str = "check the disk and restart the daemon, which restores recent results";
 
 /// What the disk has lost of one job.
 #[derive(Debug, Clone, Default)]
@@ -39,8 +41,7 @@ impl Loss {
         let cause = &self.cause;
         if self.is_restorable() {
             let text = format!("the results of job {id} cannot be read, because {cause}");
-            let remedy = "check the disk and restart the daemon, which restores recent results";
-            return Finding::new("results_lost", text, remedy);
+            return Finding::new("results_lost", text, RESTART);
         }
         if self.is_unknown {
             let text = format!("the disk has lost results of job {id}, because {cause}");

@@ -231,35 +231,13 @@ impl Restored {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compute::pins::tests::job;
-    use pocketmesh_protocol::{End, Inputs};
+    use crate::compute::pins::tests::{self, job};
+    use pocketmesh_protocol::End;
 
     /// The payloads of a job that has ended and is paid, and its id.
     fn ended(number: u8) -> (JobId, Vec<Vec<u8>>) {
-        let job = job(number);
-        let id = JobId(envelope::id(&job.clone().into()));
         let at = UnixTime(0);
-        let submitted = Record::Submitted {
-            job,
-            inputs: Inputs::None,
-            own_slots: 0,
-            fleet_only: false,
-            deadline: None,
-            at,
-            reduce: None,
-            level_of: None,
-            blobs: Vec::new(),
-        };
-        let end = End::Stopped;
-        let records = [
-            submitted,
-            Record::Closed {
-                job: id,
-                end,
-                at,
-                figures: None,
-            },
-        ];
+        let (id, records) = tests::ended(job(number), End::Stopped, at);
         let entries = records.map(|it| Entry::Protocol(Box::new(it.into())));
         let record = Box::new(ledger::Record::new(ledger::record::Content::Closed(id)));
         let entries = entries.into_iter().chain([Entry::Credit { at, record }]);

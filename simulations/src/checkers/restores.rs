@@ -1,5 +1,5 @@
-//! Whoever is restored from a backup, and however often: no voucher pays for a seat more often than
-//! its payee has run the task, and new work is paid. specs/settlement.md §8.
+//! Checks payments across restores from backups. A seat is paid at most once for each run of its
+//! task, and new work is paid. specs/settlement.md §8.
 //!
 //! Work is new if neither side was restored since its lease was granted.
 

@@ -2,10 +2,12 @@
 
 use crate::context::Context;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use pocketmesh_node::home::Size;
+use pocketmesh_api::Builtin;
+use pocketmesh_node::{home::Size, local::Module};
 use std::borrow::Cow;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::time::{Instant, interval_at};
 
@@ -23,6 +25,25 @@ pub struct Activity {
     line: ProgressBar,
     /// Whether standard error is a file or a pipe, in which a line cannot be replaced.
     is_logged: bool,
+    /// Whether the current step stays out of a log, however long it takes.
+    is_muted: AtomicBool,
+}
+
+/// A program that is being made ready to run.
+#[derive(Clone, Copy)]
+pub enum Preparing {
+    Runtime(Builtin),
+    /// Any other, of this many bytes.
+    Program(u64),
+}
+
+impl Preparing {
+    pub fn of(module: &Module) -> Self {
+        match *module {
+            Module::Builtin(runtime @ Builtin::Python(_)) => Self::Runtime(runtime),
+            _ => Self::Program(module.size()),
+        }
+    }
 }
 
 impl Activity {
@@ -34,6 +55,7 @@ impl Activity {
             return Self {
                 line: ProgressBar::with_draw_target(None, ProgressDrawTarget::hidden()),
                 is_logged: !context.quiet && !io::stderr().is_terminal(),
+                is_muted: false.into(),
             };
         }
         let line = ProgressBar::new_spinner();
@@ -41,6 +63,7 @@ impl Activity {
         Self {
             line,
             is_logged: false,
+            is_muted: false.into(),
         }
     }
 
@@ -48,11 +71,36 @@ impl Activity {
     pub fn show(&self, step: impl Into<Cow<'static, str>>) {
         self.line.set_style(ProgressStyle::default_spinner());
         self.line.set_message(step);
+        self.is_muted.store(false, Relaxed);
     }
 
-    /// Shows that a program of `len` bytes is being compiled.
-    pub fn show_compiling(&self, len: usize) {
-        self.show(format!("compiling the program ({})", Size(len as u64)));
+    /// Shows the next step on a terminal only.
+    pub fn show_unlogged(&self, step: &'static str) {
+        self.is_muted.store(true, Relaxed);
+        self.line.set_style(ProgressStyle::default_spinner());
+        self.line.set_message(step);
+    }
+
+    /// Shows that a program is being checked, for which a runtime may have to be unpacked.
+    pub fn show_checking(&self, program: Preparing) {
+        match program {
+            Preparing::Runtime(runtime) => self.show(format!("loading {}", runtime.name())),
+            Preparing::Program(_) => self.show_unlogged("checking the program"),
+        }
+    }
+
+    /// Shows that a program is being compiled, and for how long.
+    pub fn show_compiling(&self, program: Preparing) {
+        self.show(match program {
+            Preparing::Runtime(runtime) => format!(
+                "compiling {}, once for this device; that can take minutes",
+                runtime.name()
+            ),
+            Preparing::Program(len) => format!("compiling the program ({})", Size(len)),
+        });
+        if let Ok(style) = ProgressStyle::with_template("{spinner} {msg}: {elapsed}") {
+            self.line.set_style(style);
+        }
     }
 
     /// Waits for the current step, which may take minutes, and logs that it is still under way.
@@ -62,7 +110,11 @@ impl Activity {
         loop {
             tokio::select! {
                 done = &mut step => return done,
-                _ = ticks.tick(), if self.is_logged => crate::output::note(self.line.message()),
+                _ = ticks.tick(), if self.is_logged => {
+                    if !self.is_muted.load(Relaxed) {
+                        crate::output::note(self.line.message());
+                    }
+                }
             }
         }
     }

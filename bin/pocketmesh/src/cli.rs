@@ -153,13 +153,15 @@ pub enum Command {
     /// Join your own devices into a fleet, whose members trust each other
     #[command(subcommand)]
     Fleet(Fleet),
-    /// Run a program on the mesh
+    /// Run a Python script or a WebAssembly program on the mesh
     #[command(after_help = help::RUN_EXAMPLES, help_template = help::EXAMPLES_FIRST)]
     Run(Box<Run>),
     /// Run one task of a program on this machine, exactly as a worker would
     ///
     /// Needs no daemon, no data folder and no network, except to repeat a task of a job.
     Exec(Box<Exec>),
+    /// List the built-in programs: Python, examples, and those for AI models
+    Programs,
     /// Submit job files; list, watch, fetch, stop, repeat and remove jobs
     #[command(subcommand)]
     Job(Job),
@@ -253,8 +255,17 @@ pub enum Upgrade {
 }
 
 /// `daemon`
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct Daemon {
+    /// Run in the background, and return when the daemon answers; `stop` ends it
+    #[arg(long, conflicts_with_all = ["sabotage", "until_stdin_ends"])]
+    pub detach: bool,
+    /// Work only for you and your fleet, until `config set provide.private false`
+    #[arg(long)]
+    pub private: bool,
+    /// Marks the process that --detach starts
+    #[arg(long, hide = true)]
+    pub background: bool,
     /// Listen on this address instead of those in the configuration, e.g. /ip4/0.0.0.0/tcp/4001;
     /// can be repeated
     #[arg(long, value_name = "MULTIADDR")]

@@ -23,6 +23,7 @@ mod ledger;
 mod model;
 mod open;
 pub mod peers;
+mod programs;
 mod provide;
 pub mod receipts;
 mod reputation;
@@ -69,6 +70,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Fleet(command) => fleet::dispatch(&context, command).await,
         Command::Run(args) => run::run(&context, *args).await,
         Command::Exec(args) => exec::run(&context, *args).await,
+        Command::Programs => programs::list(&context),
         Command::Job(command) => job::dispatch(&context, command).await,
         Command::Model(command) => model::dispatch(&context, command).await,
         Command::Chat(args) => chat::run(&context, args).await,

@@ -32,7 +32,7 @@ pub struct Placement {
 }
 
 /// A file, and its place under `/in`.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InputFile {
     /// Relative to `/in`.
     pub place: String,
@@ -90,6 +90,24 @@ impl InputFiles {
         files.sort_unstable_by(|a, b| a.place.cmp(&b.place));
         check_places(&files)?;
         Ok(Self(files))
+    }
+
+    /// Adds the files of a script, of which some may be here already.
+    pub fn add(&mut self, files: &[InputFile]) -> Result<(), Error> {
+        self.0.extend_from_slice(files);
+        self.0.sort_by(|a, b| a.place.cmp(&b.place));
+        self.0.dedup_by(|a, b| {
+            a.place == b.place && a.path.canonicalize().ok() == b.path.canonicalize().ok()
+        });
+        if let Some([a, b]) = self.0.array_windows().find(|[a, b]| a.place == b.place) {
+            return Err(Error::usage(format!(
+                "both {} and {} would become /in/{}: rename one of them",
+                a.path.display(),
+                b.path.display(),
+                a.place
+            )));
+        }
+        check_places(&self.0)
     }
 
     /// Fails if the files take up all of the `memory` bytes that a task may use.

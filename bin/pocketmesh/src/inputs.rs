@@ -74,6 +74,11 @@ impl InputArgs {
         !self.streams.is_empty()
     }
 
+    /// Finds the files for `/in`.
+    pub fn files(&self) -> Result<InputFiles, Error> {
+        InputFiles::find(&self.placements)
+    }
+
     /// Finds and checks all inputs, for a program with these arguments and `memory` bytes.
     pub fn find(&self, args: &[String], memory: u64) -> Result<Inputs, Error> {
         let streams = sources::inputs(&self.streams)?;
@@ -83,7 +88,7 @@ impl InputArgs {
         } else {
             String::new()
         };
-        let files = InputFiles::find(&self.placements)?;
+        let files = self.files()?;
         files.check_input_name(&name)?;
         files.check_memory(memory)?;
         Ok(Inputs {

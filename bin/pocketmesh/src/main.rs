@@ -24,6 +24,7 @@ mod mesh;
 mod output;
 mod quantity;
 mod result_folder;
+mod script;
 mod sources;
 mod spending;
 mod table;

@@ -5,13 +5,17 @@ pub mod pattern;
 mod segments;
 
 use crate::exit::Error;
+use crate::inputs::InputArgs;
+use crate::script::Script;
 use crate::{transfer, whole_file};
 use futures::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
 use pocketmesh_api::blob::{CHUNK_BYTES, PUT_BLOB};
+use pocketmesh_api::builtin::LIST_PROGRAMS;
 use pocketmesh_api::{
-    ATTACHED_BYTES_MAX, Attached, Blob, Builtin, Chunk, Chunks, Client, Failure, Refusal,
+    ATTACHED_BYTES_MAX, Attached, Blob, Builtin, Chunks, Client, Failure, Refusal,
 };
+use pocketmesh_node::local::Module;
 use pocketmesh_text::Limit;
 use pocketmesh_types::BlobId;
 use pocketmesh_types::limits::{PROGRAM_BYTES_MAX, SOURCES_PER_JOB_MAX};
@@ -28,72 +32,115 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 pub const BUILTIN: &str = "builtin:";
 /// How much of a source's name is sent to the daemon: its end. A job may have thousands of sources.
 const NAME_BYTES_MAX: usize = 80;
+const NATIVE: &str = "is a native program, not WebAssembly: run it on your own devices with \
+                      `pocketmesh run --native -- COMMAND`, or build it for wasm32-wasip1";
 const PROGRAM: Limit = Limit {
     bytes: PROGRAM_BYTES_MAX,
     of: "a program",
     remedy: "build it with optimisation, and strip it",
 };
 
-/// A program file that begins like a WebAssembly module.
+/// A built-in program, or a file that begins like a WebAssembly module.
 #[derive(Debug)]
 pub struct Program {
     /// The file's name without its extension.
     pub name: String,
     pub id: BlobId,
-    pub bytes: Chunk,
+    pub module: Module,
+    /// What the program runs, if it is a Python runtime that stands for a script.
+    pub script: Option<Script>,
 }
 
 impl Program {
+    /// Like [`read`](Self::read), but also accepts a Python script. `inputs` are the values of `-i`.
+    pub fn read_or_script(path: &Path, what: &str, inputs: &[PathBuf]) -> Result<Self, Error> {
+        require_local(path)?;
+        if !Script::is_at(path) {
+            return Self::read(path, what);
+        }
+        let script = Script::read(path, &InputArgs::new(inputs)?.files()?)?;
+        let runtime = Self::builtin(Builtin::Python(script.runtime));
+        Ok(Self {
+            name: stem(path),
+            script: Some(script),
+            ..runtime
+        })
+    }
+
     /// Reads and checks a program. `what` names it in errors: "the program" or "the reduce
     /// program".
     pub fn read(path: &Path, what: &str) -> Result<Self, Error> {
         require_local(path)?;
         if let Some(name) = path.to_str().and_then(|path| path.strip_prefix(BUILTIN)) {
-            return Self::builtin(name);
+            let found = Builtin::all().find(|builtin| builtin.name() == name);
+            return found.map(Self::builtin).ok_or_else(|| {
+                Error::usage(format!(
+                    "there is no built-in program `{name}`: `pocketmesh programs` lists them"
+                ))
+            });
         }
         let shown = path.display();
+        if let Some(is) = what_else_it_names(path) {
+            return Err(Error::usage(format!("{what} {shown} {is}")));
+        }
         let bytes = whole_file::read(what, path, PROGRAM)?;
         if let Some(is) = why_not_a_module(&bytes) {
             return Err(Error::usage(format!("{what} {shown} {is}")));
         }
-        let name = path
-            .file_stem()
-            .map(|stem| stem.to_string_lossy().into_owned())
-            .unwrap_or_default();
         Ok(Self {
-            name,
+            name: stem(path),
             id: BlobId::of(&bytes),
-            bytes: bytes.into(),
+            module: Module::Bytes(bytes),
+            script: None,
         })
     }
 
-    fn builtin(name: &str) -> Result<Self, Error> {
-        match Builtin::ALL
-            .into_iter()
-            .find(|builtin| builtin.name() == name)
-        {
-            Some(builtin) => Ok(Self::embedded(name, builtin.bytes())),
-            None => Err(Error::usage(format!(
-                "there is no built-in program `{name}`: choose one of {}",
-                Builtin::ALL.map(Builtin::name).join(", ")
-            ))),
-        }
-    }
-
-    /// A program that is part of this binary.
-    pub fn embedded(name: &str, bytes: &'static [u8]) -> Self {
+    fn builtin(builtin: Builtin) -> Self {
         Self {
-            name: name.into(),
-            id: BlobId::of(bytes),
-            bytes: Chunk::from_static(bytes),
+            name: builtin.name().into(),
+            id: builtin.id(),
+            module: Module::Builtin(builtin),
+            script: None,
         }
     }
 
-    /// Uploads the program to the daemon.
+    /// Uploads the program, unless it is built into the daemon, which may be of another release.
     pub async fn upload(&self, client: &Client) -> Result<Blob, Error> {
-        Ok(client
-            .call(PUT_BLOB, stream::iter([Ok(self.bytes.clone())]).boxed())
-            .await?)
+        if let Module::Builtin(_) = self.module
+            && let Ok(listed) = client.call(LIST_PROGRAMS, ()).await
+            && let Some(same) = listed.iter().find(|program| program.id == self.id)
+        {
+            return Ok(Blob {
+                id: same.id,
+                len: same.len,
+            });
+        }
+        let chunks = stream::iter([Ok(self.module.to_vec().into())]);
+        Ok(client.call(PUT_BLOB, chunks.boxed()).await?)
+    }
+}
+
+fn stem(path: &Path) -> String {
+    path.file_stem().unwrap_or_default().display().to_string()
+}
+
+/// Explains a name that means something else than a file of WebAssembly.
+fn what_else_it_names(path: &Path) -> Option<String> {
+    if Script::is_at(path) {
+        return Some("is a Python script: here, name a WebAssembly program".into());
+    }
+    let name = path
+        .to_str()
+        .filter(|name| !name.contains('/') && !path.exists())?;
+    let folders = std::env::var_os("PATH").unwrap_or_default();
+    let is_command = std::env::split_paths(&folders).any(|folder| folder.join(name).is_file());
+    if matches!(name, "python" | "python3") {
+        Some("is no file: name the script itself, as in `pocketmesh run task.py`".into())
+    } else if is_command {
+        Some(NATIVE.into())
+    } else {
+        let is_builtin = Builtin::all().any(|builtin| builtin.name() == name);
+        is_builtin.then(|| format!("is no file: write {BUILTIN}{name} for the built-in one"))
     }
 }
 
@@ -109,9 +156,7 @@ fn why_not_a_module(bytes: &[u8]) -> Option<&'static str> {
         [0, b'a', b's', b'm', ..] => {
             Some("has an unknown WebAssembly version: build it for wasm32-wasip1 (WASI preview 1)")
         }
-        [0x7f, b'E', b'L', b'F', ..] => {
-            Some("is a native program, not WebAssembly: build it for wasm32-wasip1")
-        }
+        [0x7f, b'E', b'L', b'F', ..] | [b'#', b'!', ..] => Some(NATIVE),
         _ if starts_as_text() => {
             Some("is WebAssembly text: convert it to a module with `wat2wasm` first")
         }

@@ -7,7 +7,7 @@ use crate::meter;
 use anyhow::Result;
 use sha2::{Digest, Sha512};
 use shake::{Shake128, digest::ExtendableOutput};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::ops::Range;
 use std::path::Path;
@@ -29,12 +29,12 @@ pub enum Program {
 }
 
 impl Program {
-    fn module(self) -> &'static [u8] {
+    fn name(self) -> &'static str {
         match self {
-            Self::Noop => include_bytes!("../../guests/wasm/noop.wasm"),
-            Self::Primes(_) => include_bytes!("../../guests/wasm/primes.wasm"),
-            Self::Mandel => include_bytes!("../../guests/wasm/mandelbrot.wasm"),
-            Self::MandelScalar | Self::Data => include_bytes!("../../guests/wasm/kernels.wasm"),
+            Self::Noop => "noop",
+            Self::Primes(_) => "primes",
+            Self::Mandel => "mandelbrot",
+            Self::MandelScalar | Self::Data => "kernels",
         }
     }
 
@@ -75,9 +75,8 @@ impl Program {
         Ok(Reference { output, cpu_s })
     }
 
-    /// Writes the program and its input to `folder`. Returns the arguments for a `run` there.
+    /// Writes the input to `folder`. Returns the arguments for a `run` there.
     pub fn prepare(self, tasks: Range<u32>, folder: &Path) -> Result<String> {
-        fs::write(folder.join("bench.wasm"), self.module())?;
         let mut input = BufWriter::new(File::create(folder.join("input"))?);
         for index in tasks.clone() {
             input.write_all(&self.input(index))?;
@@ -91,7 +90,7 @@ impl Program {
             Self::Mandel => format!("--range {tasks:?} -- {{index}}"),
             Self::MandelScalar => format!("--range {tasks:?} -- mandel {{index}}"),
         };
-        Ok(format!("bench.wasm {args}"))
+        Ok(format!("builtin:{} {args}", self.name()))
     }
 }
 

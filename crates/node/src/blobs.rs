@@ -3,6 +3,7 @@
 
 pub mod access;
 mod announcements;
+pub mod builtins;
 mod fault;
 mod holders;
 #[cfg(test)]
@@ -562,6 +563,9 @@ impl Exchange {
         self.access
             .lock()
             .share(blob.id, blob.len, &from.co_fetchers.as_slice().into());
+        if let Some(builtin) = builtins::find(blob) {
+            return builtins::supply(builtin, self.store.clone()).await;
+        }
         let wanted = Wanted::new(blob.id, Some(blob.len), limits::BLOB_BYTES_MAX);
         match self.fetch_from(wanted, from.clone(), Arc::default()).await {
             Ok(fetched) => {

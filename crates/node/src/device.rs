@@ -9,7 +9,7 @@ pub use enforcer::{Enforcer, RulesReply};
 
 use crate::{
     clock::{Clock, wall},
-    home::Home,
+    home::{Config, Home},
 };
 use pocketmesh_api::{self as api, SetMode};
 use pocketmesh_device::{Readings, Rules, Saved, State, Verdict, sensors};
@@ -159,9 +159,10 @@ impl Device {
     }
 
     /// What the network may do now. The daily limit does not slow the owner's own work down.
-    pub fn network_rules(&self, has_own_work: bool) -> network::Rules {
+    pub fn network_rules(&self, config: &Config, has_own_work: bool) -> network::Rules {
         let verdict = self.verdict();
         let participation = match verdict.pause {
+            None if config.provide.private => Participation::OwnJobs,
             None => Participation::Full,
             Some(_) if verdict.is_offline && !self.lingers() => Participation::Offline,
             Some(_) => Participation::OwnJobs,

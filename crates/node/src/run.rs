@@ -120,7 +120,7 @@ pub async fn run(
     let mut network_config = network_config(&options)?;
     let protocols = Protocols::new(options.chain.clone());
     network_config.streams = protocols.names();
-    network_config.rules = device.network_rules(false);
+    network_config.rules = device.network_rules(home.config(), false);
     network_config.seed = zeroize::Zeroizing::new(*seed.bytes());
     network_config.known = peers::load(&recovered.files.index.tree(peers::TREE)?);
     let (network, network_events) = pocketmesh_network::start(network_config).await?;
@@ -210,8 +210,7 @@ fn start_executor(home: &Home, store: &Store) -> Result<Arc<dyn Executor>, RunEr
         cache_dir: Some(home.cache().into()),
         // The owner's own jobs may need more memory than the device offers to others.
         memory: limits::TASK_MEMORY_BYTES_MAX,
-        // Compiling runs beside the tasks, and no requester pays for its memory yet.
-        compile_memory: Some(provide.memory() / 4),
+        provided_memory: Some(provide.memory()),
     };
     let saver_store = store.clone();
     let saver: OutputStore = Arc::new(move |mut bytes, len| {

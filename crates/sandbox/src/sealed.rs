@@ -32,6 +32,7 @@ use parent::launch::{Launch, START_WAIT};
 use parent::link::Wait;
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, ProfileId, limits};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
 use std::num::NonZeroUsize;
@@ -73,6 +74,8 @@ pub struct SealedConfig {
     pub compile_time: Duration,
     /// How much memory compiling a program may take, in bytes.
     pub compile_memory: u64,
+    /// Known programs that may take another amount.
+    pub compile_memory_of: BTreeMap<BlobId, u64>,
     /// How long a runner without a task is kept. It holds up to hundreds of megabytes of programs
     /// and files, and starting another one takes milliseconds. After a task with large files, it is
     /// kept longer: specs/memory.md §3.
@@ -93,6 +96,7 @@ impl SealedConfig {
             memory: limits::TASK_MEMORY_BYTES_MAX,
             compile_time: Duration::from_secs(1200),
             compile_memory: 3 << 30,
+            compile_memory_of: BTreeMap::new(),
             idle_time: Duration::from_secs(60),
         }
     }
@@ -181,6 +185,7 @@ fn launch(config: &SealedConfig, priority: Priority) -> Launch {
             .saturating_mul(2)
             .saturating_add(RUNNER_OWN_BYTES),
         compiler_bytes: config.compile_memory,
+        compiler_bytes_of: config.compile_memory_of.clone(),
     }
 }
 

@@ -8,13 +8,17 @@ use std::path::PathBuf;
 /// `exec`
 #[derive(Debug, Args)]
 pub struct Exec {
-    /// The program: a WebAssembly command built for wasm32-wasip1
-    #[arg(value_name = "PROG.wasm", required_unless_present = "job")]
+    /// The program: a Python script, a WebAssembly command built for wasm32-wasip1, or one that
+    /// `pocketmesh programs` lists
+    ///
+    /// A script takes along the modules beside it that it imports. It can use the standard library
+    /// and numpy.
+    #[arg(value_name = "PROGRAM", required_unless_present = "job")]
     #[arg(value_parser = path())]
     pub program: Option<PathBuf>,
     /// Repeat a task of this job, with the same input
     ///
-    /// Its daemon must be running. With PROG.wasm, that program runs instead of the job's own.
+    /// Its daemon must be running. With PROGRAM, that program runs instead of the job's own.
     #[arg(long, value_name = "ID", requires = "number",
         conflicts_with_all = ["input", "index", "args"])]
     pub job: Option<String>,

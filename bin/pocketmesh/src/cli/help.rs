@@ -6,7 +6,7 @@ use std::io;
 
 /// The commands by what a person wants. The most used groups and commands come first.
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Run programs", &["run", "job", "exec", "blob"]),
+    ("Run programs", &["run", "job", "exec", "programs", "blob"]),
     (
         "Start and watch your peer",
         &["daemon", "status", "open", "stop", "config", "doctor"],
@@ -48,20 +48,19 @@ pub const EXAMPLES_FIRST: &str = "{about}{after-help}\n\n{usage-heading} {usage}
 pub const RUN_EXAMPLES: &str = "\
 \x1b[1;4mExamples:\x1b[0m
   # Ten tasks, each of which gets its number for {index}
-  pocketmesh run primes.wasm --range 0..10 -- '{index}' 0 1000 --text
+  pocketmesh run builtin:primes --range 0..10 -- '{index}' 0 1000 --text
 
   # A task for every 1,000 lines, and a program that merges their outputs
-  pocketmesh run wordcount.wasm -i book.txt --split lines=1000 \\
-      --reduce wordmerge.wasm
+  pocketmesh run builtin:wordcount -i book.txt --split lines=1000 \\
+      --reduce builtin:wordmerge
 
   # A task for each file in a folder, with the results in a new folder
-  pocketmesh run wordcount.wasm -i letters -o counts
+  pocketmesh run builtin:wordcount -i letters -o counts
 
   # In the background, and only on your own devices
-  pocketmesh run wordcount.wasm -i book.txt --detach --fleet-only
+  pocketmesh run builtin:wordcount -i book.txt --detach --fleet-only
 
-They need a running `pocketmesh daemon`. The programs are in the source, under
-crates/guests/wasm.";
+They need a daemon, and offer to start one.";
 
 /// Makes the help of `root` list its commands in groups.
 pub fn grouped(root: Command) -> Command {

@@ -15,8 +15,12 @@ use std::time::Duration;
 /// `run`
 #[derive(Debug, Args)]
 pub struct Run {
-    /// The program: a WebAssembly command built for wasm32-wasip1, or one such as builtin:embed
-    #[arg(value_name = "PROG.wasm", value_parser = path())]
+    /// The program: a Python script, a WebAssembly command built for wasm32-wasip1, or one that
+    /// `pocketmesh programs` lists
+    ///
+    /// A script takes along the modules beside it that it imports. It can use the standard library
+    /// and numpy.
+    #[arg(value_name = "PROGRAM", value_parser = path())]
     pub program: PathBuf,
     /// Input for the tasks; can be repeated
     ///
@@ -44,11 +48,11 @@ pub struct Run {
     /// ARGS becomes the number
     #[arg(long, value_name = "A..B", value_parser = quantity::range)]
     pub range: Option<Range<u64>>,
-    /// Merge the standard output of all tasks with this program
+    /// Merge the standard output of all tasks with this program or Python script
     ///
     /// It reads the outputs joined in task order. Large outputs are merged in a tree on the mesh,
     /// so the program must accept its own output as input.
-    #[arg(long, value_name = "PROG.wasm", value_parser = path())]
+    #[arg(long, value_name = "PROGRAM", value_parser = path())]
     pub reduce: Option<PathBuf>,
     /// Arguments for the reduce program, quoted as for a shell, e.g. '--top 10'; can be repeated
     #[arg(

@@ -95,9 +95,9 @@ fn edit<T: Ord>(
 
 /// The program with this hash or path. `None` if the name can only mean a peer.
 fn program(name: &str) -> Result<Option<BlobId>, Error> {
-    if name.contains(['.', '/']) {
+    if name.contains(['.', '/', ':']) {
         let program = Program::read(Path::new(name), "the program")?;
-        return Ok(Some(BlobId::of(&program.bytes)));
+        return Ok(Some(program.id));
     }
     Ok(name.parse().ok())
 }

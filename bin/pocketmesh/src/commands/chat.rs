@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 
 /// Answers one message, or each line of standard input.
 pub async fn run(context: &Context, args: Chat) -> Outcome {
+    super::daemon::offer(context).await?;
     let name = args.model.unwrap_or_default();
     let model = context
         .client()

@@ -1,6 +1,9 @@
 //! `daemon` and `stop`.
 
+mod background;
 mod folder;
+
+pub use background::offer;
 
 use super::provide::OFFLINE;
 use super::status::reach;
@@ -41,7 +44,20 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
         .iter()
         .chain(&args.bootstrap)
         .try_for_each(|text| address::check(text))?;
-    let folder = Folder::open(context, args.network.as_deref()).await?;
+    if args.detach {
+        return background::detach(context, &args).await;
+    }
+    if args.background {
+        background::enter();
+    }
+    let mut folder = Folder::open(context, args.network.as_deref()).await?;
+    if args.private && !folder.home.config().provide.private {
+        let _lock = context.lock_settings();
+        folder
+            .home
+            .change_setting("provide.private", Some("true"))?;
+    }
+    note_if_private(context, &folder.home);
     log(context, &folder.home)?;
     protect_memory();
     let home = folder.home.clone().with_shared_cache();
@@ -102,6 +118,17 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
         .map_err(|error| explain(context, &error))
 }
 
+/// The setting outlasts the command that made it, so every start recalls it.
+fn note_if_private(context: &Context, home: &Home) {
+    if home.config().provide.private {
+        context.note(format!(
+            "this device works only for you and your fleet; to share it, run `{} config set \
+             provide.private false`",
+            context.program
+        ));
+    }
+}
+
 /// Adds a next step to the errors that name none.
 fn explain(context: &Context, error: &RunError) -> Error {
     let failed = Error::failed(error);
@@ -146,7 +173,8 @@ fn protect_memory() {
 /// data folder afresh. Returns only on failure.
 fn restart(context: &Context) -> Error {
     context.note("the disk has space again: restarting the daemon");
-    let mut arguments = std::env::args_os();
+    // The owner may have changed that setting since the start.
+    let mut arguments = std::env::args_os().filter(|argument| argument != "--private");
     let name = arguments.next().unwrap_or_else(|| "pocketmesh".into());
     let started = pocketmesh_node::sandbox::this_binary();
     let failed = started.map_or_else(

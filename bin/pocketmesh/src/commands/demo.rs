@@ -15,10 +15,11 @@ use crate::cli::Demo;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::mesh::{Child, Mesh, Plan};
-use crate::sources::Program;
 use crate::wait;
 use futures::TryStreamExt;
-use pocketmesh_api::{Client, Input, JobDetail, Limits, ResultScope, SubmitJob, Submitted};
+use pocketmesh_api::{
+    Builtin, Client, Input, JobDetail, Limits, ResultScope, SubmitJob, Submitted,
+};
 use pocketmesh_api::{job::DESCRIBE_JOB, result::GET_STDOUT, submit::SUBMIT_JOB};
 use pocketmesh_bench::mandelbrot::{self, HEIGHT, TILES, WIDTH};
 use pocketmesh_node::Home;
@@ -30,8 +31,6 @@ use std::time::{Duration, Instant};
 use timeline::Timeline;
 use tokio::task::JoinHandle;
 
-/// The guest program, built from this repository.
-const PROGRAM: &[u8] = include_bytes!("../../../../crates/guests/wasm/zoom.wasm");
 /// The files that the demo writes.
 const PICTURE: &str = "mandelbrot.png";
 const ANIMATION: &str = "mandelbrot-mesh.png";
@@ -159,7 +158,7 @@ async fn round(context: &Context, mesh: &Mesh) -> Result<Round, Error> {
 }
 
 async fn submit(client: &Client) -> Result<Submitted, Error> {
-    let program = Program::embedded("zoom", PROGRAM).upload(client).await?.id;
+    let program = Builtin::Zoom.id();
     let job = SubmitJob {
         name: "mandelbrot".into(),
         program,

@@ -4,7 +4,7 @@
 mod account;
 pub mod repeat;
 
-use crate::activity::Activity;
+use crate::activity::{Activity, Preparing};
 use crate::cli::Exec;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
@@ -21,6 +21,7 @@ use pocketmesh_node::local::{
 };
 use pocketmesh_types::job::TaskLimits;
 use std::io::{self, IsTerminal};
+use std::sync::Arc;
 
 /// What to run.
 enum Work {
@@ -36,7 +37,7 @@ pub async fn run(context: &Context, args: Exec) -> Outcome {
         // time, and nothing may be left in the folder then.
         FreshFolder::begin(dir)?;
     }
-    let activity = Activity::new(context, &args.input);
+    let activity = Arc::new(Activity::new(context, &args.input));
     activity.show("reading the program and its input");
     let (task, earlier) = match (&args.job, args.number) {
         (Some(job), Some(number)) => {
@@ -47,9 +48,17 @@ pub async fn run(context: &Context, args: Exec) -> Outcome {
     };
     let sandbox = sandbox(&args);
     let limits = task.limits();
-    let ran = tokio::task::spawn_blocking(move || execute(task, sandbox, &activity))
-        .await
-        .map_err(Error::failed)?;
+    let is_python = matches!(task.preparing(), Preparing::Runtime(_));
+    let shown = Arc::clone(&activity);
+    let running = tokio::task::spawn_blocking(move || execute(task, sandbox, &shown));
+    // Standard error belongs to the task, so only the minutes that a runtime takes are logged.
+    let ran = if is_python {
+        activity.wait_for(running).await
+    } else {
+        running.await
+    };
+    let ran = ran.map_err(Error::failed)?;
+    drop(activity);
     if let Err(LocalError::Unfinished { stderr, .. }) = &ran
         && !stderr.is_empty()
     {
@@ -84,24 +93,24 @@ impl Work {
         }
     }
 
-    fn program_len(&self) -> usize {
+    fn preparing(&self) -> Preparing {
         match self {
-            Self::New(task) => task.program.len(),
-            Self::Repeated(task) => task.program.len(),
+            Self::New(task) => Preparing::of(&task.program),
+            Self::Repeated(task) => Preparing::Program(task.program.len() as u64),
         }
     }
 }
 
 /// Runs the task. Keeps the compiled program for the next time, and for this user's daemons.
 fn execute(task: Work, sandbox: Sandbox, activity: &Activity) -> Result<LocalRun, LocalError> {
-    let program_len = task.program_len();
+    let program = task.preparing();
     let options = Options {
         sandbox,
         cache_dir: Home::shared_cache(),
         on_step: &|step| match step {
-            Step::Check => activity.show("checking the program"),
-            Step::Compile => activity.show_compiling(program_len),
-            Step::Run => activity.show("running"),
+            Step::Check => activity.show_checking(program),
+            Step::Compile => activity.show_compiling(program),
+            Step::Run => activity.show_unlogged("running"),
         },
     };
     match task {
@@ -122,13 +131,19 @@ async fn task(args: &Exec) -> Result<LocalTask, Error> {
     let inputs = InputArgs::new(&args.input)?;
     let program = args.program.as_deref();
     let program = program.ok_or_else(|| Error::usage("name the program to run"))?;
-    let program = Program::read(program, "the program")?;
+    let program = Program::read_or_script(program, "the program", &args.input)?;
     let limits = args.task.limits().resolve();
     let Inputs {
         streams,
-        files,
+        mut files,
         name,
     } = inputs.find(&args.args, limits.memory)?;
+    let mut words = args.args.clone();
+    let mut env = args.task.variables();
+    if let Some(script) = &program.script {
+        files.add(&script.files)?;
+        script.invoke(&mut words, &mut env);
+    }
     let read = |file: &crate::input_files::InputFile| {
         let bytes = file.read()?;
         Ok(LocalFile {
@@ -137,10 +152,10 @@ async fn task(args: &Exec) -> Result<LocalTask, Error> {
         })
     };
     Ok(LocalTask {
-        program: program.bytes.to_vec(),
+        program: program.module,
         name: program.name,
-        args: args.args.clone(),
-        env: args.task.variables(),
+        args: words,
+        env,
         index: args.index,
         stdin: join(&streams).await?,
         files: files

@@ -30,6 +30,7 @@ use std::path::{Path, PathBuf};
 /// Runs a model of this kind on an input.
 pub async fn run(context: &Context, kind: ModelKind, args: Infer) -> Outcome {
     let sources = sources::inputs(&args.input)?;
+    super::daemon::offer(context).await?;
     let client = context.client();
     let name = args.model.unwrap_or_default();
     let model = client.model(&name, Some(kind)).await?;

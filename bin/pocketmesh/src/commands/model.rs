@@ -22,6 +22,7 @@ pub async fn dispatch(context: &Context, command: cli::Model) -> Outcome {
     let client = context.client();
     match command {
         cli::Model::Add(args) => {
+            super::daemon::offer(context).await?;
             // Dropping the work removes what it has downloaded.
             let interrupted = wait::interrupted().map_err(Error::failed)?;
             let model = tokio::select! {

@@ -49,13 +49,16 @@ pub async fn run_and_tell(context: &Context, args: Run, tell: impl FnOnce(JobId)
     let activity = Activity::new(context, &args.input);
     activity.show("reading the program and its input");
     let plan = Plan::check(&args)?;
+    drop(activity);
+    if !args.submitting.dry_run {
+        super::daemon::offer(context).await?;
+    }
     let folder = args
         .output
         .as_deref()
         .map(ResultFolder::begin)
         .transpose()?;
     if args.submitting.dry_run {
-        drop(activity);
         // The arguments are parsed again, so that each value appears as the person wrote it.
         let matches = Cli::command().get_matches();
         let run = matches
@@ -80,7 +83,11 @@ pub async fn run_and_tell(context: &Context, args: Run, tell: impl FnOnce(JobId)
         Then::Attend(which, folder)
     };
     let with_result = matches!(then, Then::Attend(ResultScope::Final, _));
+    for note in plan.script_notes() {
+        context.note(row("files", note));
+    }
     let submitting = async {
+        let activity = Activity::new(context, &args.input);
         let request = RunJob {
             agreed: yes,
             with_result,

@@ -1,8 +1,9 @@
 //! A daemon without other peers, and snapshots of what commands say.
 
 use crate::program::{Place, typed};
-use crate::rig::Killed;
+use crate::rig::{Killed, command};
 use std::io::{BufRead, BufReader};
+use std::path::PathBuf;
 use std::process::Stdio;
 
 /// A daemon that is killed when this is dropped.
@@ -40,4 +41,14 @@ pub fn assert_snapshot(path: &str, actual: &str) {
         assert_eq!(actual, expected, "UPDATE_SNAPSHOTS=1 rewrites {path}");
     }
     assert_eq!(actual.len(), expected.len(), "{path}");
+}
+
+/// Stops the daemon that a test has left in the background for this data folder, when dropped.
+pub struct Detached(pub PathBuf);
+
+impl Drop for Detached {
+    fn drop(&mut self) {
+        // There may be none.
+        let _ = command().args(["stop", "--data-dir"]).arg(&self.0).output();
+    }
 }

@@ -2,9 +2,11 @@
 //! no other peer or start their own.
 
 mod api;
+mod background;
 mod backup;
 mod bench;
 mod bootstrap;
+mod builtins;
 mod config;
 mod credit;
 mod damage;

@@ -80,6 +80,16 @@ impl Place {
         Ended::from(output)
     }
 
+    /// The same with one more variable.
+    pub fn run_with(&self, variable: (&str, &str), args: &[&str]) -> Ended {
+        Ended::from(
+            self.command(args)
+                .envs([variable])
+                .output()
+                .expect("it runs"),
+        )
+    }
+
     /// A function that runs `beginning`, followed by the words of a line.
     pub fn runner(&self, beginning: &[&str]) -> impl Fn(&str) -> Ended + use<'_> {
         let beginning: Vec<String> = beginning.iter().map(|&word| word.into()).collect();

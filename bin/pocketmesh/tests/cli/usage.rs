@@ -1,7 +1,7 @@
 //! Help, versions, completions, and errors in the command line itself.
 
 use crate::lone::LoneDaemon;
-use crate::program::{Place, guest};
+use crate::program::Place;
 use std::fs;
 
 #[test]
@@ -108,9 +108,6 @@ fn run_has_the_flags_that_scripts_rely_on() {
 #[test]
 fn the_help_of_run_begins_with_examples_that_work() {
     let place = Place::new();
-    for name in ["primes", "wordcount", "wordmerge"] {
-        fs::copy(guest(name), place.path(&format!("{name}.wasm"))).unwrap();
-    }
     place.file("book.txt", "to be or\nnot to be\n".repeat(1000));
     fs::create_dir(place.path("letters")).unwrap();
     place.file("letters/first.txt", "dear reader");
@@ -156,7 +153,7 @@ fn without_a_command_the_help_is_shown_and_the_exit_code_is_2() {
 fn usage_errors_are_one_line_and_exit_with_2() {
     let place = Place::new();
     place.run(&["rum"]).fails(2, &["rum", "--help"]);
-    place.refuses("run", &["PROG.wasm", "pocketmesh run --help"]);
+    place.refuses("run", &["PROGRAM", "pocketmesh run --help"]);
     place.refuses("run a.wasm --replikas 3", &["--replikas"]);
     place.refuses("run a.wasm --replicas 0", &["--replicas", "1 to 16"]);
     place.refuses("run a.wasm --replicas 17", &["--replicas"]);

@@ -22,6 +22,7 @@ mod models;
 mod nat;
 mod open;
 mod outage;
+mod private;
 mod readme;
 mod reasons;
 mod receipts;

@@ -14,7 +14,7 @@ use crate::{
     },
     home::Sandbox,
 };
-use pocketmesh_api::Refusal;
+use pocketmesh_api::{Builtin, Refusal};
 use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_sandbox::{Failure, LoadError, Priority, Stdin, Submission, Task, sealed::Sealed};
 use pocketmesh_types::{
@@ -46,10 +46,42 @@ pub struct LocalFile {
     pub bytes: Vec<u8>,
 }
 
+/// The WebAssembly of a program.
+#[derive(Debug, Clone)]
+pub enum Module {
+    Bytes(Vec<u8>),
+    /// It is unpacked only if it has to be compiled.
+    Builtin(Builtin),
+}
+
+impl Default for Module {
+    fn default() -> Self {
+        Self::Bytes(Vec::new())
+    }
+}
+
+impl Module {
+    /// Its size in bytes.
+    pub fn size(&self) -> u64 {
+        match self {
+            Self::Bytes(bytes) => bytes.len() as u64,
+            Self::Builtin(builtin) => builtin.size(),
+        }
+    }
+
+    /// A copy of its bytes.
+    pub fn to_vec(&self) -> Vec<u8> {
+        match self {
+            Self::Bytes(bytes) => bytes.clone(),
+            Self::Builtin(builtin) => builtin.to_vec(),
+        }
+    }
+}
+
 /// The task to run.
 #[derive(Debug, Clone, Default)]
 pub struct LocalTask {
-    pub program: Vec<u8>,
+    pub program: Module,
     /// The program's name, which is its argument 0.
     pub name: String,
     /// The arguments after the program's name, in which `{index}` and `{input}` are not yet
@@ -305,7 +337,7 @@ fn plan(settings: Sandbox, memory: u64) -> ExecutorOptions {
         queue: executors.get() + 1,
         cache_dir: None,
         memory,
-        compile_memory: None,
+        provided_memory: None,
     }
 }
 
@@ -339,6 +371,7 @@ impl Blobs {
     fn get(&self, id: BlobId) -> io::Result<Vec<u8>> {
         self.find(id)
             .map(<[u8]>::to_vec)
+            .or_else(|| Builtin::with_id(id).map(Builtin::to_vec))
             .ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 }
@@ -355,7 +388,13 @@ fn tree_of(files: Vec<LocalFile>, blobs: &mut Blobs) -> Result<Tree, Refusal> {
 fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
     let mut blobs = Blobs::default();
     let tree = tree_of(local.files, &mut blobs)?;
-    let program = blobs.keep(local.program);
+    let program = match local.program {
+        Module::Bytes(bytes) => blobs.keep(bytes),
+        Module::Builtin(builtin) => Output {
+            id: builtin.id(),
+            len: builtin.size(),
+        },
+    };
     let job = JobSpec {
         program: program.id,
         program_len: program.len,
@@ -410,7 +449,7 @@ mod tests {
     fn task(name: &str, args: &[&str]) -> LocalTask {
         let path = format!("{}/../guests/wasm/{name}.wasm", env!("CARGO_MANIFEST_DIR"));
         LocalTask {
-            program: std::fs::read(path).expect("a guest"),
+            program: Module::Bytes(std::fs::read(path).expect("a guest")),
             name: name.into(),
             args: args.iter().map(|arg| (*arg).into()).collect(),
             ..LocalTask::default()
@@ -469,7 +508,7 @@ mod tests {
             job: JobId::default(),
             spec,
             task: 7,
-            program: local.program.clone(),
+            program: local.program.to_vec(),
             stdin: Vec::new(),
             files: Vec::new(),
         };
@@ -515,7 +554,7 @@ mod tests {
         let cases = [
             (
                 LocalTask {
-                    program: b"\0asm\x01\0\0\0".to_vec(),
+                    program: Module::Bytes(b"\0asm\x01\0\0\0".to_vec()),
                     ..LocalTask::default()
                 },
                 "no `_start`",

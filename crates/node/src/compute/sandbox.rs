@@ -1,6 +1,7 @@
 //! Starts the executor of programs, as the owner's settings say and as the system allows.
 
 use crate::home::{Sandbox, SandboxBackend, SandboxExecutor};
+use pocketmesh_api::{Builtin, builtin::Runtime};
 use pocketmesh_sandbox::sealed::{Sealed, SealedConfig, SealedError};
 use pocketmesh_sandbox::{
     Backend, Config, Engine, EngineError, Executor, Loader, OutputStore, Pool, PoolConfig,
@@ -27,8 +28,9 @@ pub struct ExecutorOptions {
     pub cache_dir: Option<PathBuf>,
     /// The largest memory limit of a task, in bytes.
     pub memory: u64,
-    /// The memory for compiling a program, in bytes. `None` if no program comes from another peer.
-    pub compile_memory: Option<u64>,
+    /// The memory that other peers may use, in bytes. It bounds compilers. `None` if no program
+    /// comes from another peer.
+    pub provided_memory: Option<u64>,
 }
 
 /// Why the executor could not be started.
@@ -71,15 +73,19 @@ pub fn sealed(plan: ExecutorOptions) -> Result<SealedConfig, StartError> {
     let command = this_binary().map_err(StartError::Binary)?;
     let usual = SealedConfig::new(command, vec![EXECUTOR_COMMAND.into()], plan.executors);
     let platform = Platform::detect();
+    let provided = plan.provided_memory.unwrap_or(u64::MAX);
+    // A runtime is compiled only once, and on a laptop a quarter would be too little for it.
+    let runtimes = Runtime::all().iter().map(|it| Builtin::Python(it).id());
+    let for_runtime = provided.min(usual.compile_memory);
     Ok(SealedConfig {
         queue: plan.queue.saturating_sub(plan.executors.get()),
         cache_dir: plan.cache_dir,
         backend: backend(plan.settings, platform),
         scarce_address_space: platform.scarce_address_space,
         memory: plan.memory,
-        compile_memory: plan
-            .compile_memory
-            .map_or(usual.compile_memory, |most| most.min(usual.compile_memory)),
+        // Compiling runs beside the tasks, and no requester pays for its memory yet.
+        compile_memory: (provided / 4).min(usual.compile_memory),
+        compile_memory_of: runtimes.map(|id| (id, for_runtime)).collect(),
         ..usual
     })
 }

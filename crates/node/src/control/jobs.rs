@@ -6,6 +6,7 @@ use crate::{
     driver::Driver,
     views::{detail, report::TaskLister},
 };
+use pocketmesh_api::builtin::LIST_PROGRAMS;
 use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB, LIST_JOBS, STOP_JOB};
 use pocketmesh_api::quote::{QUOTE_JOB, TRY_JOB};
 use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS, SUBMIT_JOB};
@@ -19,6 +20,7 @@ use std::{sync::Arc, time::Duration};
 const STOP_WITHIN: Duration = Duration::from_secs(2);
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(LIST_PROGRAMS, server, programs::list);
     api.on(CHECK_PROGRAMS, server, programs::check);
     api.on(COMPILE_PROGRAMS, server, programs::compile);
     api.on(QUOTE_JOB, server, quote::quote);

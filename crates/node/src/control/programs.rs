@@ -2,12 +2,18 @@
 //! so that a program that cannot run is refused at once.
 
 use super::server::{ControlServer, put_failure, stopping};
-use crate::compute::checks::program_refusal;
+use crate::{blobs::builtins, compute::checks::program_refusal};
+use pocketmesh_api::builtin::BuiltinProgram;
 use pocketmesh_api::{Answer, Builtin, CheckedPrograms, Code, Failure, JobPrograms, Refusal};
 use pocketmesh_sandbox::{self as sandbox, LoadError};
 use pocketmesh_types::{BlobId, job::TaskLimits};
 use std::sync::Arc;
 use tokio::sync::oneshot;
+
+/// The programs that need no upload.
+pub async fn list(_: &ControlServer, (): ()) -> Answer<Vec<BuiltinProgram>> {
+    Ok(Builtin::all().map(Builtin::describe).collect())
+}
 
 /// Checks that the programs can run here, and so on every peer, as far as their bytes show.
 pub async fn check(server: &ControlServer, programs: JobPrograms) -> Answer<CheckedPrograms> {
@@ -50,9 +56,8 @@ async fn check_one(
         // The compiled code may outlive the blob, which workers need. Opening the blob also finds
         // damage, and makes it the last to be evicted.
         if store.open_file(id).is_err() {
-            let builtin = Builtin::ALL.into_iter().find(|builtin| builtin.id() == id);
-            let bytes = builtin.ok_or(Refusal::NoBlob(id))?.bytes();
-            store.put(bytes).map_err(|error| put_failure(&error))?;
+            let builtin = Builtin::with_id(id).ok_or(Refusal::NoBlob(id))?;
+            builtins::unpack(builtin, &store).map_err(|error| put_failure(&error))?;
         }
         executor
             .check(id, &limits)

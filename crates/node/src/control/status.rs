@@ -168,6 +168,8 @@ fn provide_reason(driver: &Driver, rules: &Rules) -> String {
         "nobody is served while the disk is full".into()
     } else if let Some(pause) = &rules.paused {
         format!("paused: {}", pause.text)
+    } else if driver.config().provide.private {
+        "private: only for you and your fleet, until `config set provide.private false`".into()
     } else if leases == 0 {
         "ready: waiting for work".into()
     } else {

@@ -126,7 +126,7 @@ impl Enforcer {
     }
 
     /// Passes the current verdict to the network, and returns what is news to the protocol.
-    pub fn enforce(&mut self, peer: &Peer) -> Vec<Input> {
+    pub fn enforce(&mut self, peer: &Peer, config: &Config) -> Vec<Input> {
         self.device.count(self.network.traffic());
         let verdict = self.device.verdict();
         let capacity = peer.capacity();
@@ -137,8 +137,9 @@ impl Enforcer {
             self.device.stay_online();
         }
         self.network
-            .set_rules(self.device.network_rules(has_own_work));
-        self.exchange.serve_strangers(verdict.pause.is_none());
+            .set_rules(self.device.network_rules(config, has_own_work));
+        self.exchange
+            .serve_strangers(verdict.pause.is_none() && !config.provide.private);
 
         let is_finishing = verdict.pause == Some(Reason::Finish);
         let may_run = verdict.pause.is_none() || is_finishing;

@@ -36,7 +36,7 @@ impl Driver {
         let config = self.home.config();
         self.disk.set_keep_free(config.storage.keep_free);
         let terms = Input::TermsChanged(config.provide.terms());
-        let admission = Input::AdmissionChanged(config.admission());
+        let admission = Input::AdmissionChanged(config.admission(self.peer.me()));
         let mut effects = self.handle(admission);
         effects.extend(self.handle(terms));
         effects
@@ -44,7 +44,7 @@ impl Driver {
 
     /// Passes the current verdict on. The caller has to carry out the returned effects.
     pub(super) fn enforce_rules(&mut self) -> Vec<Effect> {
-        let changes = self.rules.enforce(&self.peer);
+        let changes = self.rules.enforce(&self.peer, self.home.config());
         self.owner_log.on_pause(self.rules.device().report().paused);
         let mut effects = Vec::new();
         for input in changes {

@@ -11,7 +11,7 @@ use pocketmesh_protocol::{
     admission::{Admission, List},
 };
 use pocketmesh_text::{Limit, expand_home, lookalike};
-use pocketmesh_types::{PerGib, Price, limits, text::excerpt};
+use pocketmesh_types::{PeerId, PerGib, Price, limits, text::excerpt};
 use serde::Deserialize;
 use std::num::NonZeroUsize;
 use std::sync::LazyLock;
@@ -130,6 +130,8 @@ impl OwnJobs {
 pub struct Provide {
     /// Whether it runs tasks of other peers.
     pub enabled: bool,
+    /// Whether it serves only its owner's fleet, in every service.
+    pub private: bool,
     /// The number of tasks to run at once, if set.
     pub cores: Option<u32>,
     /// The memory for all tasks together, if set.
@@ -245,6 +247,7 @@ impl Default for Provide {
     fn default() -> Self {
         Self {
             enabled: true,
+            private: false,
             cores: None,
             memory: None,
             price: Price(DEFAULT_PRICE),
@@ -326,9 +329,14 @@ fn total_memory() -> Option<u64> {
 
 impl Config {
     /// The requesters and programs that the device works for.
-    pub(crate) fn admission(&self) -> Admission {
+    pub(crate) fn admission(&self, me: PeerId) -> Admission {
+        let mut allow = self.allow.clone();
+        if self.provide.private {
+            // An empty list would admit everybody. The fleet needs no entry.
+            allow.requesters = [me].into();
+        }
         Admission {
-            allow: self.allow.clone(),
+            allow,
             deny: self.deny.clone(),
         }
     }

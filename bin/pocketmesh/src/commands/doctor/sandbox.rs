@@ -4,9 +4,10 @@ use super::finding::Finding;
 use super::{platform, seals};
 use crate::quantity::grouped;
 use crate::spending::TYPICAL_SECONDS;
+use pocketmesh_api::Builtin;
 use pocketmesh_node::DEFAULT_CEILING;
 use pocketmesh_node::home::{Provide, Sandbox, SandboxBackend, SandboxExecutor};
-use pocketmesh_node::local::{self, LocalTask};
+use pocketmesh_node::local::{self, LocalTask, Module};
 use pocketmesh_node::sandbox::Platform;
 use pocketmesh_types::Price;
 
@@ -15,7 +16,7 @@ const SMALLEST: &[u8] = b"\0asm\x01\0\0\0\x01\x04\x01\x60\0\0\x03\x02\x01\0\
       \x07\x0a\x01\x06_start\0\0\x0a\x04\x01\x02\0\x0b";
 
 /// A benchmark and its arguments: about 150 million units of fuel.
-const BENCHMARK: &[u8] = include_bytes!("../../../../../crates/guests/wasm/mandelbrot.wasm");
+const BENCHMARK: Module = Module::Builtin(Builtin::Mandelbrot);
 const BENCHMARK_ARGS: [&str; 3] = ["2", "1024", "16"];
 
 /// Runs two programs as the daemon would, and reports how they are sealed and what their work is
@@ -54,7 +55,7 @@ fn seal(sandbox: Sandbox) -> Vec<Finding> {
 fn speed(sandbox: Sandbox, price: Price) -> Finding {
     let args = BENCHMARK_ARGS.map(str::to_owned).to_vec();
     let task = LocalTask {
-        program: BENCHMARK.to_vec(),
+        program: BENCHMARK,
         name: "doctor".into(),
         args,
         ..LocalTask::default()
@@ -103,7 +104,7 @@ fn suggest(seconds_per_gigafuel: f64) -> u64 {
 
 fn programs(sandbox: Sandbox, platform: Platform) -> Finding {
     let task = LocalTask {
-        program: SMALLEST.to_vec(),
+        program: Module::Bytes(SMALLEST.to_vec()),
         name: "doctor".into(),
         ..LocalTask::default()
     };

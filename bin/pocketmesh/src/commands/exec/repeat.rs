@@ -3,10 +3,11 @@
 use crate::cli::Exec;
 use crate::context::Context;
 use crate::exit::Error;
+use crate::script::Script;
 use crate::sources::Program;
 use futures::StreamExt;
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
-use pocketmesh_api::{Chunks, Client, JobTask, TaskStream, blob::GET_BLOB};
+use pocketmesh_api::{Builtin, Chunks, Client, JobTask, TaskStream, blob::GET_BLOB};
 use pocketmesh_node::local::{LocalFile, RepeatedTask};
 use pocketmesh_types::tree::Tree;
 use pocketmesh_types::{Outcome, Output};
@@ -20,10 +21,14 @@ pub async fn fetch(
     number: u64,
 ) -> Result<(RepeatedTask, Option<Outcome>), Error> {
     let program = args.program.as_ref();
-    let program = program
-        .map(|path| Program::read(path, "the program"))
+    let mut program = program
+        .map(|path| Program::read_or_script(path, "the program", &[]))
         .transpose()?;
+    let script = program.as_mut().and_then(|program| program.script.take());
     let (mut repeated, outcome) = download(context, job, number, program).await?;
+    if let Some(script) = script {
+        replace_script(&mut repeated, &script)?;
+    }
     let spec = &mut repeated.spec;
     spec.limits = args.task.limits().over(spec.limits);
     let variables = args.task.variables();
@@ -31,6 +36,24 @@ pub async fn fetch(
         .retain(|(name, _)| variables.iter().all(|(new, _)| new != name));
     spec.env.extend(variables);
     Ok((repeated, outcome))
+}
+
+/// Puts a script in place of the job's own script or program.
+fn replace_script(task: &mut RepeatedTask, script: &Script) -> Result<(), Error> {
+    let spec = &mut task.spec;
+    let was_python = matches!(Builtin::with_id(spec.program), Some(Builtin::Python(_)));
+    if was_python && spec.args.first().is_some_and(|arg| arg.starts_with("/in/")) {
+        spec.args.remove(0);
+    }
+    script.invoke(&mut spec.args, &mut spec.env);
+    for file in &script.files {
+        task.files.retain(|old| old.path != file.place);
+        task.files.push(LocalFile {
+            path: file.place.clone(),
+            bytes: file.read()?,
+        });
+    }
+    Ok(())
 }
 
 /// Fetches a task as it is in its job, and its outcome. `program` replaces that of the job.
@@ -52,7 +75,7 @@ pub async fn download(
     let input = client.call(GET_TASK_STREAM, ((&id, number), TaskStream::Input));
     let stdin = collect(input.await?).await?;
     let program = match program {
-        Some(program) => program.bytes.to_vec(),
+        Some(program) => program.module.to_vec(),
         None => collect(client.call(GET_BLOB, spec.program).await?).await?,
     };
     let files = files(&client, spec.files).await?;

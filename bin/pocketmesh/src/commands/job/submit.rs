@@ -121,14 +121,9 @@ fn check(steps: &[Step]) -> Result<(), Error> {
 
 /// Checks what a step reads, except for the `outputs` of earlier steps, which do not exist yet.
 fn check_inputs(Step { run, places }: &Step, outputs: &[PathBuf]) -> Result<(), Error> {
-    Program::read(&run.program, "the program").map_err(|error| error.at(places.of("program")))?;
     if let Some(check) = &run.trust.check {
         Program::read(check, "the checking program")
             .map_err(|error| error.at(places.of("check")))?;
-    }
-    if let Some(reduce) = &run.reduce {
-        Program::read(reduce, "the reduce program")
-            .map_err(|error| error.at(places.of("reduce")))?;
     }
     let mut present = run.input.clone();
     present.retain(|input| {
@@ -139,6 +134,12 @@ fn check_inputs(Step { run, places }: &Step, outputs: &[PathBuf]) -> Result<(), 
     InputArgs::new(&present)
         .and_then(|inputs| inputs.find(&[], u64::MAX)?.refuse_data_folders())
         .map_err(|error| error.at(places.of("input")))?;
+    Program::read_or_script(&run.program, "the program", &present)
+        .map_err(|error| error.at(places.of("program")))?;
+    if let Some(reduce) = &run.reduce {
+        Program::read_or_script(reduce, "the reduce program", &present)
+            .map_err(|error| error.at(places.of("reduce")))?;
+    }
     if present.len() == run.input.len() {
         Plan::check(run).map_err(|error| error.at(places.step()))?;
     }

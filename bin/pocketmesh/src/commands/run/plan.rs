@@ -1,10 +1,11 @@
 //! Turns the arguments of `run` into a job. Everything that needs no daemon is checked here.
 
-use crate::activity::Activity;
+use crate::activity::{Activity, Preparing};
 use crate::cli::{Run, Task};
 use crate::exit::Error;
 use crate::input_files::InputFiles;
 use crate::inputs::{InputArgs, Inputs};
+use crate::script::Script;
 use crate::sources::{self, Program, Source, checks};
 use crate::terminal::one_line;
 use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS};
@@ -59,11 +60,11 @@ impl Plan {
     pub fn check(args: &Run) -> Result<Self, Error> {
         args.check_bounds()?;
         let input_args = input_args(args)?;
-        let program = Program::read(&args.program, "the program")?;
+        let program = Program::read_or_script(&args.program, "the program", &args.input)?;
         let reduce = args
             .reduce
             .as_ref()
-            .map(|path| Program::read(path, "the reduce program"))
+            .map(|path| Program::read_or_script(path, "the reduce program", &args.input))
             .transpose()?;
         let check = args
             .trust
@@ -72,7 +73,10 @@ impl Plan {
             .map(|path| Program::read(path, "the checking program"))
             .transpose()?;
         let limits = args.task.limits();
-        let inputs = input_args.find(&args.args, limits.resolve().memory)?;
+        let mut inputs = input_args.find(&args.args, limits.resolve().memory)?;
+        for script in scripts(&program, reduce.as_ref()) {
+            inputs.files.add(&script.files)?;
+        }
         inputs.refuse_data_folders()?;
         let Inputs {
             streams,
@@ -112,16 +116,27 @@ impl Plan {
         })
     }
 
+    /// Says which modules go along with scripts.
+    pub fn script_notes(&self) -> impl Iterator<Item = String> {
+        scripts(&self.program, self.reduce.as_ref()).filter_map(Script::note)
+    }
+
     /// Has the programs checked and compiled. Uploads them only if the daemon lacks one.
     pub async fn prepare(&self, activity: &Activity, client: &Client) -> Result<(), Error> {
-        activity.show("checking the program");
+        let all = self.reduce.iter().chain([&self.program]);
+        let largest = all.max_by_key(|program| program.module.size());
+        let preparing = Preparing::of(&largest.unwrap_or(&self.program).module);
+        activity.show_checking(preparing);
         let programs = JobPrograms {
             program: self.program.id,
             reduce: self.reduce.as_ref().map(|reduce| reduce.id),
             check: self.check.as_ref().map(|check| check.id),
             limits: self.limits,
         };
-        let checked = match client.call(CHECK_PROGRAMS, &programs).await {
+        let checked = match activity
+            .wait_for(client.call(CHECK_PROGRAMS, &programs))
+            .await
+        {
             Err(ClientError::Failed(failure)) if failure.code == Code::NotFound => {
                 for program in self.reduce.iter().chain(&self.check).chain([&self.program]) {
                     program.upload(client).await?;
@@ -131,7 +146,7 @@ impl Plan {
             checked => checked?,
         };
         if !checked.compiled {
-            activity.show_compiling(self.program.bytes.len());
+            activity.show_compiling(preparing);
             activity
                 .wait_for(client.call(COMPILE_PROGRAMS, &programs))
                 .await?;
@@ -190,17 +205,27 @@ impl Plan {
     }
 
     fn job(&self, input: Input, files: Vec<api::InputFile>) -> SubmitJob {
+        let mut args = self.args.clone();
+        let mut env = self.env.clone();
+        if let Some(script) = &self.program.script {
+            script.invoke(&mut args, &mut env);
+        }
+        let script = self
+            .reduce
+            .iter()
+            .flat_map(|it| &it.script)
+            .map(Script::path);
         let reduce = self.reduce.as_ref().map(|reduce| Reduce {
             program: reduce.id,
-            args: self.reduce_args.clone(),
+            args: script.chain(self.reduce_args.clone()).collect(),
             fan_in: self.fan_in,
             partial: self.reduce_partial,
         });
         SubmitJob {
             name: self.program.name.clone(),
             program: self.program.id,
-            args: self.args.clone(),
-            env: self.env.clone(),
+            args,
+            env,
             input,
             files,
             input_name: self.input_name.clone(),
@@ -236,6 +261,13 @@ impl Plan {
     /// The files that the inputs stand for, as comments for a job file.
     pub fn found_files(&self) -> String {
         let mut lines = Vec::new();
+        for script in scripts(&self.program, self.reduce.as_ref()) {
+            let runtime = api::Builtin::Python(script.runtime).name();
+            lines.push(format!(
+                "the script {} runs in builtin:{runtime}",
+                script.path()
+            ));
+        }
         if let Tasks::Split(sources, _) = &self.tasks {
             lines.extend(
                 sources
@@ -254,6 +286,14 @@ impl Plan {
             .map(|line| format!("\n# {}", one_line(line)))
             .collect()
     }
+}
+
+fn scripts<'a>(
+    program: &'a Program,
+    reduce: Option<&'a Program>,
+) -> impl Iterator<Item = &'a Script> {
+    let programs = [program].into_iter().chain(reduce);
+    programs.flat_map(|program| &program.script)
 }
 
 /// Parses `-i`, and checks that it fits `--range` and `--split`.

@@ -31,7 +31,7 @@ fn guest(name: &str) -> Vec<u8> {
 fn profile() -> ProfileId {
     run(
         LocalTask {
-            program: guest("noop"),
+            program: local::Module::Bytes(guest("noop")),
             name: "noop".into(),
             ..LocalTask::default()
         },

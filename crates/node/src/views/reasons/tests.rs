@@ -109,6 +109,7 @@ fn tables() -> [Vec<Finding>; 4] {
         .map(|fate| requester::of_fate(fate, &needs()));
     let states = [
         State::Disabled,
+        State::Private,
         State::NoPeers,
         State::Working,
         State::ClockWrong,

@@ -9,6 +9,7 @@ use pocketmesh_wire::message::Standing;
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum State {
     Disabled,
+    Private,
     NoPeers,
     Working,
     ClockWrong,
@@ -23,6 +24,11 @@ impl State {
                 "disabled",
                 "sharing is switched off in the configuration",
                 "run `pocketmesh config set provide.enabled true`",
+            ),
+            Self::Private => (
+                "private",
+                "this device works only for you and your fleet",
+                "to share it, run `pocketmesh config set provide.private false`",
             ),
             Self::NoPeers => ("no_peers", "no peer is connected", CONNECT),
             Self::Working => ("working", "this device has work from others", NOTHING),

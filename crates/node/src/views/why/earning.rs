@@ -41,6 +41,8 @@ fn state(peer: &Peer, provide: &Provide, device: &Device, has_heard: bool) -> Op
         Some(worker::of_refusal(reason))
     } else if let Some(pause) = device.report().paused {
         Some(pause)
+    } else if provide.private {
+        Some(State::Private.finding())
     } else if peer.peers().next().is_none() {
         Some(State::NoPeers.finding())
     } else if leases > 0 {

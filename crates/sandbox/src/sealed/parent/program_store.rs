@@ -95,16 +95,22 @@ impl ProgramStore {
 
     /// Starts a runner.
     pub(super) fn start_runner(&self, wait: &Wait<'_>) -> Result<Link, LaunchError> {
-        self.start(Role::Runner, 0, wait)
+        self.start(&self.launch, Role::Runner, 0, wait)
     }
 
-    fn start(&self, role: Role, cpu_s: u64, wait: &Wait<'_>) -> Result<Link, LaunchError> {
+    fn start(
+        &self,
+        launch: &Launch,
+        role: Role,
+        cpu_s: u64,
+        wait: &Wait<'_>,
+    ) -> Result<Link, LaunchError> {
         let (
             link,
             Ready {
                 fingerprint, seal, ..
             },
-        ) = self.launch.start(role, cpu_s, wait)?;
+        ) = launch.start(role, cpu_s, wait)?;
         if *self.fingerprint.get_or_init(|| fingerprint) != fingerprint {
             return Err(LaunchError::OtherVersion(self.launch.command.clone()));
         }
@@ -213,7 +219,7 @@ impl ProgramStore {
         let wasm = Wasm::new(id, wasm)?;
         let cpu_s = cpu_s_of(wasm.len);
         let mut link = self
-            .start(Role::Compiler, cpu_s, wait)
+            .start(&self.launch.for_program(id), Role::Compiler, cpu_s, wait)
             .map_err(no_compiler)?;
         let wait = wait.at_most(self.compile_time);
         let answer = exchange(&mut link, wasm, &wait);

@@ -4,7 +4,7 @@
 use crate::Finding;
 
 /// The known entries of the top level, besides those whose names begin with a dot.
-const TOP_LEVEL: [&str; 15] = [
+const TOP_LEVEL: [&str; 16] = [
     "Cargo.toml",
     "Cargo.lock",
     "README.md",
@@ -15,6 +15,7 @@ const TOP_LEVEL: [&str; 15] = [
     "LICENSE-APACHE",
     "clippy.toml",
     "deny.toml",
+    "pyproject.toml",
     "rustfmt.toml",
     "justfile",
     "crates",

@@ -1,7 +1,8 @@
 //! Every block of the README, the tutorial and the mesh by hand, and the first ones of the guides
 //! to programs and models, pasted as one piece into a fresh shell.
 
-use crate::rig::{Killed, Testnet};
+use crate::lone::Detached;
+use crate::rig::{Killed, Testnet, assert_succeeded};
 use std::{
     io::{BufRead, BufReader},
     net::TcpListener,
@@ -22,7 +23,7 @@ fn blocks(page: &str) -> Vec<&str> {
         .collect()
 }
 
-/// A shell in the root of the repository, as the pages assume, that finds our binary.
+/// A shell in a folder without a checkout, which finds our binary.
 fn shell(block: &str, work: &Path) -> Command {
     let binary = Path::new(env!("CARGO_BIN_EXE_pocketmesh"));
     let path = std::env::join_paths([
@@ -53,7 +54,7 @@ fn free_port() -> String {
 }
 
 #[test]
-fn every_command_of_the_readme_runs_here_or_in_ci() {
+fn the_first_commands_of_the_readme_run_here_or_in_ci() {
     let folder = tempfile::tempdir().expect("a folder");
     let work = folder.path();
     let built = Path::new(env!("CARGO_BIN_EXE_pocketmesh")).parent();
@@ -62,7 +63,7 @@ fn every_command_of_the_readme_runs_here_or_in_ci() {
         .expect("a link");
 
     let ci = include_str!("../../../../.ci/run");
-    for line in blocks(README).concat().lines() {
+    for line in blocks(README)[0].lines() {
         let command = line.split('#').next().unwrap_or_default().trim();
         if command.starts_with("cargo ") {
             // These compile everything. CI runs them itself, with options of its own between the
@@ -80,14 +81,25 @@ fn every_command_of_the_readme_runs_here_or_in_ci() {
 }
 
 #[test]
+fn the_examples_of_the_readme_need_only_the_binary() {
+    let _turn = Testnet::turn();
+    let folder = tempfile::tempdir().expect("a folder");
+    let _daemon = Detached(folder.path().join(".local/share/pocketmesh"));
+    // `dist/check-install` tries the ways to install.
+    let mut examples = blocks(README);
+    examples.retain(|block| block.starts_with("pocketmesh "));
+    let output = shell(&examples.concat(), folder.path())
+        .output()
+        .expect("bash");
+    assert_succeeded(&output);
+    assert!(output.stdout.ends_with(b" 8751 mealpar\n"), "{output:?}");
+}
+
+#[test]
 fn the_mesh_by_hand_runs_jobs_and_a_chat() {
     let _turn = Testnet::turn();
     let folder = tempfile::tempdir().expect("a folder");
     let work = folder.path();
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    for name in ["README.md", "crates"] {
-        std::os::unix::fs::symlink(root.join(name), work.join(name)).expect("a link");
-    }
 
     // Three peers on one machine, and nothing of the user's is touched.
     let mesh = work.join("mesh").display().to_string();
@@ -138,8 +150,6 @@ fn the_tutorial_ends_as_it_says() {
     let _turn = Testnet::turn();
     let folder = tempfile::tempdir().expect("a folder");
     let work = folder.path();
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates");
-    std::os::unix::fs::symlink(crates, work.join("crates")).expect("a link");
     let page = TUTORIAL.replace("/tmp/tutorial", &work.join("mesh").display().to_string());
     let [testnet, steps @ .., program, job] = &blocks(&page)[..] else {
         panic!("the tutorial has too few blocks");

@@ -5,6 +5,7 @@ pub mod auctions;
 pub mod blame;
 pub mod books;
 pub mod budget;
+pub mod consent;
 pub mod copies;
 pub mod durable;
 pub mod exposure;
@@ -119,6 +120,7 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(exposure::Exposure::default()),
         Box::new(finality::Finality::default()),
         Box::new(fleets::Fleets::default()),
+        Box::new(consent::Consent::default()),
         Box::new(kept::Kept::default()),
         Box::new(meters::Meters::default()),
         Box::new(paid_once::PaidOnce::default()),

@@ -270,6 +270,9 @@ fn perform_compute(model: &mut impl Model, at: u32, effect: compute::Effect) {
     use compute::Effect;
     match effect {
         Effect::Execute(run) => sandbox::execute(model, at, run),
+        Effect::ExecuteNative(native) => sandbox::execute(model, at, native.run),
+        // No process outlives its task here, and a restarted peer is told its consent again.
+        Effect::EndNative(_) | Effect::ForgetConsent(_) => {}
         Effect::Cancel(run) => sandbox::cancel(model, at, run),
         Effect::Suspend(run) => sandbox::suspend(model, at, run),
         Effect::Resume(run) => sandbox::resume(model, at, run),

@@ -7,9 +7,10 @@ use crate::{
         disk::{self, Entry, Write},
     },
     plant::Plant,
+    seen::Observation,
     world::{Scheduled, World},
 };
-use pocketmesh_protocol::{Command, FleetCommand, Record, RecordId, fleet};
+use pocketmesh_protocol::{Command, FleetCommand, Input, Record, RecordId, fleet};
 use pocketmesh_types::limits;
 use pocketmesh_wire::{
     Key,
@@ -46,6 +47,23 @@ impl World {
     pub(crate) fn fleet_key(&self, at: u32) -> Option<Key> {
         let is_owner = self.members().first() == Some(&at);
         is_owner.then(|| Key::from_seed(&OWNER_KEY))
+    }
+
+    /// What a peer is told at its start, if its owner allows native tasks.
+    pub(crate) fn consent(&mut self, at: u32) -> Option<Input> {
+        let is_given = self
+            .plan
+            .fleet
+            .as_ref()?
+            .allow_native
+            .contains(&self.group(at).name);
+        let requester = *self.members().first()?;
+        if is_given {
+            self.observe(&Observation::Consented { at, requester });
+        }
+        let named = [self.core.host(requester).id].into();
+        (is_given || self.plant == Some(Plant::ConsentAssumed))
+            .then_some(Input::ConsentChanged(named))
     }
 
     /// The owner removes a device.

@@ -68,13 +68,15 @@ impl World {
             peers: 0,
             contacts: vec![Bytes(at.to_le_bytes().to_vec())],
         };
+        let mut inputs = vec![Input::WallClock(self.wall(at)), nobody_yet];
+        inputs.extend(self.consent(at));
         Boot {
             config: self.config(at),
             records: self.journal_of(at),
             credit: self.credit_of(at),
             checkpoints: usize::from(self.plant.is_none() && incarnation > 1),
             fleet_key: self.fleet_key(at),
-            inputs: vec![Input::WallClock(self.wall(at)), nobody_yet],
+            inputs,
         }
     }
 

@@ -46,7 +46,7 @@ const SEAL_BYTES: usize = 116;
 fn sized(kind: Kind, body: &[u8], attached: &[Bytes]) -> (usize, Hash) {
     let id = if matches!(
         kind,
-        Kind::Bid | Kind::Lease | Kind::Claim | Kind::Offer | Kind::OfferClosed
+        Kind::Bid | Kind::Lease | Kind::NativeLease | Kind::Claim | Kind::Offer | Kind::OfferClosed
     ) {
         let mut hasher = blake3::Hasher::new();
         hasher

@@ -72,6 +72,8 @@ plants! {
         "peers are not told public address prefixes";
     RemovalUnheard, "removal-unheard", found_by: "fleets",
         "a device is removed from its fleet on disk, and the requester does not hear of it";
+    ConsentAssumed, "consent-assumed", found_by: "consent",
+        "peers allow native tasks that their owners have not allowed";
     BidsDoubled, "bids-doubled", found_by: "auctions",
         "each bid arrives a second time, from a peer that does not exist";
     SameRng, "same-rng", found_by: "auctions",

@@ -59,6 +59,9 @@ pub struct Fleet {
     /// The groups whose peers are its members. The first peer of the first group is the owner's
     /// device.
     pub groups: Vec<String>,
+    /// The groups whose owners allow the native tasks of the owner's device.
+    #[serde(default)]
+    pub allow_native: Vec<String>,
     /// One of these groups, if its peers are removed later.
     pub removes: Option<String>,
     /// When they are removed, in seconds.
@@ -275,6 +278,9 @@ pub struct JobGroup {
     /// How many of its tasks the requester runs itself at once. With 0 it leaves them to others.
     #[serde(default)]
     pub own_slots: u16,
+    /// Whether its tasks are commands. Such a job has one replica.
+    #[serde(default)]
+    pub native: bool,
     /// The highest price for a gigafuel, in nano-credits.
     #[serde(default = "JobGroup::ceiling_default")]
     pub ceiling: u64,

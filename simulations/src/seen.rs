@@ -57,6 +57,8 @@ pub enum Observation<'a> {
         name: PeerId,
         disk: &'a [Record],
     },
+    /// A peer's owner allows the native tasks of a requester.
+    Consented { at: u32, requester: u32 },
     /// A peer's protocol starts an execution.
     ExecutionStarted {
         at: u32,

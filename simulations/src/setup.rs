@@ -209,6 +209,11 @@ impl World {
         }
         let plan = &self.plan.jobs[usize::from(job_group)];
         let mut job = job_of(plan, job_group, self.truth.jobs.len(), self.wall(by));
+        if plan.native {
+            job.native = Some(Box::default());
+            job.program = BlobId::default();
+            job.program_len = 0;
+        }
         let budget = job.budget;
         let reduce = plan.fan_in.map(blobs::reduce_spec);
         if self.plant == Some(Plant::BudgetDoubled) {
@@ -326,6 +331,7 @@ fn job_of(plan: &JobGroup, job_group: u16, number: usize, epoch: UnixTime) -> Jo
         check: None,
         stream: false,
         ok_codes: Vec::new(),
+        native: None,
         limits: TaskLimits {
             fuel: plan
                 .fuel_limit_ms

@@ -12,6 +12,7 @@ mod fleet;
 mod help;
 mod job;
 mod model;
+mod native;
 mod provide;
 mod run;
 mod testnet;
@@ -27,6 +28,7 @@ pub use exec::Exec;
 pub use fleet::Fleet;
 pub use job::{Job, Logs, Rerun, Submit};
 pub use model::{AddModel, Chat, Infer, Model, RunOptions};
+pub use native::{Native, NativeJob};
 use pocketmesh_node::home::Profile;
 use pocketmesh_node::sabotage::Sabotage;
 pub use provide::Provide;
@@ -153,6 +155,9 @@ pub enum Command {
     /// Join your own devices into a fleet, whose members trust each other
     #[command(subcommand)]
     Fleet(Fleet),
+    /// Choose which of your devices may run commands here, outside the sandbox
+    #[command(subcommand)]
+    Native(Native),
     /// Run a Python script or a WebAssembly program on the mesh
     #[command(after_help = help::RUN_EXAMPLES, help_template = help::EXAMPLES_FIRST)]
     Run(Box<Run>),

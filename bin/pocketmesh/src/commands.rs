@@ -21,6 +21,7 @@ mod infer;
 mod job;
 mod ledger;
 mod model;
+mod native;
 mod open;
 pub mod peers;
 mod programs;
@@ -68,6 +69,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Peers(command) => peers::dispatch(&context, command).await,
         Command::Bootstrap(command) => bootstrap::dispatch(&context, command).await,
         Command::Fleet(command) => fleet::dispatch(&context, command).await,
+        Command::Native(command) => native::dispatch(&context, command).await,
         Command::Run(args) => run::run(&context, *args).await,
         Command::Exec(args) => exec::run(&context, *args).await,
         Command::Programs => programs::list(&context),

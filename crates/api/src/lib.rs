@@ -24,6 +24,7 @@ pub mod job;
 pub mod login;
 pub mod market;
 pub mod model;
+pub mod native;
 pub mod peer;
 pub mod quote;
 pub mod records;
@@ -59,6 +60,7 @@ pub use job::{
 pub use login::{LoginLink, Secret};
 pub use market::{BidRow, HeardAuction, HeldAuction, Market};
 pub use model::{AddModel, Model, ModelDescription, ModelKind, RemoveModel};
+pub use native::{NativeDevice, NativeStatus};
 pub use peer::{Bootstrap, Connect, Connected, Peer};
 pub use quote::{Quote, Trial};
 pub use records::{Balance, PaymentSum, ProofFile, RecentPayments};

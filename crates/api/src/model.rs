@@ -250,6 +250,7 @@ impl Model {
             check: kind.check().map(Builtin::id),
             stream: false,
             ok_codes: Vec::new(),
+            native: None,
             verification: Policy::default(),
             max_price: None,
             per_gib: None,

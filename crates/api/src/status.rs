@@ -40,6 +40,8 @@ pub struct Status {
     /// Settlement in tokens, if this peer has joined a chain and this binary supports chains.
     #[serde(default)]
     pub chain: Option<ChainStatus>,
+    #[serde(default)]
+    pub native: crate::NativeStatus,
     /// Offers of other peers since the start.
     pub offers: Offers,
     /// Tasks executed for other peers since the start.

@@ -2,7 +2,9 @@
 
 use crate::endpoint::{COMPILE, Endpoint, Json, SUBMIT};
 use crate::{InputFile, Promise, Spending, verification::PolicyJson};
-use pocketmesh_types::{BlobId, Credits, Fuel, JobId, PerGib, Policy, Price, job::TaskLimits};
+use pocketmesh_types::{
+    BlobId, Credits, Fuel, JobId, Native, PerGib, Policy, Price, job::TaskLimits,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -27,8 +29,13 @@ pub const SUBMIT_JOB: Endpoint<Json<SubmitJob>, Submitted> =
 pub struct SubmitJob {
     /// A name for people.
     pub name: String,
-    /// A WASI preview 1 command.
+    /// A WASI preview 1 command. A native job leaves it out, and all others need it.
+    #[serde(default)]
     pub program: BlobId,
+    /// Makes `args` a whole command, which runs outside the sandbox on those devices of the fleet
+    /// that allow it. Nobody checks the results, whatever `verification` says. specs/native.md.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub native: Option<Box<Native>>,
     /// The arguments after the program's name. `{index}` becomes the task's index. If `input_name`
     /// is set, `{input}` becomes the path of the task's input. `{{index}}` becomes `{index}`: see
     /// [`placeholder`](pocketmesh_types::placeholder).
@@ -214,6 +221,15 @@ pub struct Limits {
 }
 
 impl Limits {
+    /// Fills in the defaults of a native job, or those of the sandbox.
+    pub fn resolve_for(self, is_native: bool) -> TaskLimits {
+        if is_native {
+            self.over(Native::default_limits())
+        } else {
+            self.resolve()
+        }
+    }
+
     /// Fills in the defaults.
     pub fn resolve(self) -> TaskLimits {
         self.over(TaskLimits::default())

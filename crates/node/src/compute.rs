@@ -6,6 +6,7 @@ pub mod job_blobs;
 pub mod last_words;
 pub mod local;
 pub mod models;
+pub mod native;
 pub mod outputs;
 pub mod parts;
 pub mod pins;
@@ -119,6 +120,12 @@ impl Compute {
     pub fn perform(&mut self, effect: Effect, peer: &Peer, config: &Config) {
         match effect {
             Effect::Execute(run) => self.runs.execute(run, peer, config, &self.transcripts),
+            Effect::ExecuteNative(run) => {
+                self.runs
+                    .execute_native(*run, peer, config, &self.transcripts)
+            }
+            Effect::EndNative(denied) => self.native().runner().end(|peer| peer == denied),
+            Effect::ForgetConsent(peer) => self.native().forget_consent(peer),
             Effect::Cancel(run) => self.runs.cancel(run),
             Effect::Suspend(run) => self.runs.suspend(run),
             Effect::Resume(run) => self.runs.resume(run),
@@ -362,6 +369,10 @@ impl Compute {
     /// Tells the protocol how much processor time its executions have used.
     pub fn processor_time(&self) -> Input {
         Input::ProcessorTime(self.runs.processor_times())
+    }
+
+    pub fn native(&self) -> &native::NativeRuns {
+        self.runs.native()
     }
 
     pub fn store_usage(&self) -> Usage {

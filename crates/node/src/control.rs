@@ -13,6 +13,7 @@ mod jobs;
 mod live;
 pub mod loopback;
 mod models;
+mod native;
 mod peers;
 mod programs;
 mod provisional;
@@ -50,6 +51,7 @@ pub fn api(server: ControlServer) -> Api {
     fleet::register(&mut api, server);
     jobs::register(&mut api, server);
     models::register(&mut api, server);
+    native::register(&mut api, server);
     peers::register(&mut api, server);
     records::register(&mut api, server);
     results::register(&mut api, server);

@@ -41,6 +41,7 @@ pub use disk::{set_aside::lost_journals, space, upgrade};
 pub use driver::LoopError;
 pub use home::Home;
 pub use pocketmesh_blobs::WriteBack;
+pub use pocketmesh_native as native;
 pub use pocketmesh_sandbox::{sabotage, sealed::executor_main};
 pub use pocketmesh_store::{FolderLock, LockError, LogFile};
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};

@@ -31,7 +31,7 @@ mod timer;
 pub mod turns;
 pub mod verification;
 
-pub use effect::{Check, Effect, Run};
+pub use effect::{Check, Effect, NativeRun, Run};
 pub use event::{Event, LeaseEnded};
 pub use input::{Command, Executed, Gathered, Groups, Input, NoOutcome, RunId, Submission};
 pub use options::{FanIn, Inputs, JobOptions, ReduceSpec};
@@ -51,7 +51,7 @@ use offers::Gate;
 use pocketmesh_types::{Acceptance, ClaimId, JobId, LeaseId, OfferId, PeerId, limits};
 use pocketmesh_wire::{
     Message, Verified,
-    message::{Lease, Offer},
+    message::{Lease, NativeLease, Offer},
 };
 
 nest!(Compute: Input, Command, Effect, Event, Timer, Record);
@@ -226,6 +226,8 @@ impl State {
             self.execution.on_removed(context, peer);
             self.jobs.on_removed(context, peer);
         }
+        self.execution.on_consent_changed(context);
+        self.jobs.on_consent_changed(context);
         self.jobs.hire_members(context);
     }
 
@@ -307,6 +309,13 @@ impl State {
             Message::Closing(closing) => self.bidding.on_closing(context, from, &closing),
             Message::Lease(lease) => {
                 self.on_lease(context, from, is_member, LeaseId(message.id), lease);
+            }
+            // specs/native.md §2: it answers no bid, and a stranger gets no reply.
+            Message::NativeLease(NativeLease(lease)) => {
+                if is_member && message.signer == from {
+                    self.execution
+                        .on_member_lease(context, from, LeaseId(message.id), lease);
+                }
             }
             Message::Decline(decline) => self.jobs.on_decline(context, from, &decline),
             Message::Assign(assign) => self.execution.on_assign(context, from, assign),

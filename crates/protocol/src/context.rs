@@ -4,6 +4,7 @@
 use crate::{
     admission::Admission,
     capacity::Capacity,
+    consent::Consent,
     effect::{Effect, Event, Reply},
     input::{CommandId, Item},
     mesh::Mesh,
@@ -86,6 +87,7 @@ pub struct Context {
     pub mesh: Mesh,
     pub capacity: Capacity,
     pub admission: Admission,
+    pub consent: Consent,
     pub timers: Timers,
     /// What this peer has observed of others.
     pub reputation: Reputation,
@@ -110,6 +112,7 @@ impl Context {
             now: Instant::default(),
             mesh: Mesh::default(),
             admission: Admission::default(),
+            consent: Consent::default(),
             timers: Timers::default(),
             reputation: Reputation::default(),
             effects: Vec::new(),

@@ -184,6 +184,11 @@ impl Fleet {
         workers.map(|(&peer, &slots)| (peer, slots)).collect()
     }
 
+    /// Whether a connected peer has said that it belongs to our fleet.
+    pub fn has_heard(&self, peer: &PeerId) -> bool {
+        self.slots.contains_key(peer)
+    }
+
     /// Whether the members, or what they can do, may have changed since the last call.
     pub fn take_change(&mut self) -> bool {
         core::mem::take(&mut self.has_changed)

@@ -7,7 +7,11 @@ use crate::{
     admission::Admission, compute, context::Terms, fleet, record::RecordId, services::relay,
     settlement::StoreId,
 };
-use alloc::{collections::BTreeMap, string::String, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    string::String,
+    vec::Vec,
+};
 use pocketmesh_ledger::{driver::Backing, record::Payment};
 use pocketmesh_types::{BlobId, Bytes, NoBidReason, PeerId, Prefix, ServiceSet, UnixTime};
 use pocketmesh_wire::{Message, Verified};
@@ -129,6 +133,8 @@ pub enum Input {
     TermsChanged(Terms),
     /// The owner has changed who and what is admitted. Leases that are no longer admitted end.
     AdmissionChanged(Admission),
+    /// The peers whose native tasks the owner allows on this device. Those of all others end.
+    ConsentChanged(BTreeSet<PeerId>),
     /// The reason that requesters are told while the device may not work. It decides nothing.
     PauseReason(NoBidReason),
     /// Whether the disk lacks room for new work. If so, the peer accepts and assigns no tasks, and

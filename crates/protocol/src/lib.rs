@@ -28,6 +28,7 @@ pub mod admission;
 pub mod capacity;
 pub mod clocks;
 pub mod compute;
+pub mod consent;
 pub mod context;
 pub mod double;
 pub mod effect;

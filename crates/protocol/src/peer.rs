@@ -9,7 +9,7 @@ mod views;
 use crate::{
     admission::Admission,
     clocks::Clocks,
-    compute,
+    compute, consent,
     context::{Config, Context},
     double::Double,
     effect::Effect,
@@ -203,6 +203,10 @@ impl Peer {
             }
             Input::TermsChanged(terms) => self.context.set_terms(terms),
             Input::AdmissionChanged(admission) => self.on_admission_changed(admission),
+            Input::ConsentChanged(named) => {
+                self.context.consent.set_named(named);
+                self.on_fleet_changed();
+            }
             Input::PauseReason(reason) => self.context.capacity.set_pause_reason(reason),
             Input::DiskFull(is_full) => self.on_disk_full(is_full),
             Input::WallClock(wall) => {
@@ -260,6 +264,8 @@ impl Peer {
     fn on_fleet_changed(&mut self) {
         let workers = self.fleet.workers(&self.context);
         self.context.mesh.set_members(workers);
+        // Members hear it first. Otherwise they would hire us again after we give up their leases.
+        consent::review(&mut self.context, &self.fleet);
         let is_member = |context: &Context, peer: &PeerId| self.fleet.is_member(context, peer);
         self.compute.on_fleet_changed(&mut self.context, is_member);
     }
@@ -320,6 +326,7 @@ impl Peer {
 
     fn on_disconnected(&mut self, peer: PeerId) {
         self.context.mesh.on_disconnected(&peer);
+        self.context.consent.on_disconnected(&peer);
         self.context.settlement.set_strict(peer, false);
         self.services.on_disconnected(&mut self.context, peer);
         self.clocks.forget(&peer);
@@ -351,6 +358,12 @@ impl Peer {
             Message::RelayBill(bill) => self.services.on_bill(context, from, &bill.into()),
             Message::FleetJoin(join) => self.fleet.on_join(context, from, join),
             Message::FleetList(list) => self.fleet.on_list(context, from, list),
+            Message::NativeConsent(consent) => {
+                let is_given = consent.is_given && self.fleet.is_member(context, &from);
+                if context.consent.on_message(from, is_given) {
+                    self.on_fleet_changed();
+                }
+            }
             _ => {
                 let is_member = self.fleet.is_member(context, &from);
                 self.compute.on_message(context, from, is_member, message);

@@ -34,7 +34,7 @@ impl Tap {
     }
 
     /// Passes on the part of a piece of standard output that is within the limit.
-    pub(crate) fn write(&self, offset: usize, bytes: &[u8]) {
+    pub fn write(&self, offset: usize, bytes: &[u8]) {
         let fits = bytes
             .len()
             .min(PROVISIONAL_BYTES_MAX.saturating_sub(offset));

@@ -54,6 +54,7 @@ const MODELS: &str = "pocketmesh-models";
 const SANDBOX: &str = "pocketmesh-sandbox";
 const BLOBS: &str = "pocketmesh-blobs";
 const STORE: &str = "pocketmesh-store";
+const NATIVE: &str = "pocketmesh-native";
 const DEVICE: &str = "pocketmesh-device";
 const API: &str = "pocketmesh-api";
 const OPENAI: &str = "pocketmesh-openai";
@@ -63,7 +64,8 @@ const NODE: &str = "pocketmesh-node";
 
 const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
 const DAEMON: &[&str] = &[
-    TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, API, OPENAI, NN, TEXT,
+    TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, NATIVE, API, OPENAI, NN,
+    TEXT,
 ];
 const WHY_IO: &str =
     "crates that do IO know only plain values, and `node` carries these between them";
@@ -127,6 +129,11 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: STORE,
+        may_import: NOUNS,
+        why: WHY_IO,
+    },
+    Rule {
+        package: NATIVE,
         may_import: NOUNS,
         why: WHY_IO,
     },

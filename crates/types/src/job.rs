@@ -1,10 +1,10 @@
 //! Jobs: one program, many independent tasks, and the terms on which they run.
 
 use crate::{
-    BlobId, Bytes, Credits, Exit, Fuel, Output, PerGib, Placeholder, Price, ProfileId, Tariff,
-    UnixTime, limits, parts, placeholder, tree,
+    BlobId, Bytes, Credits, Exit, Fuel, Native, Output, PerGib, Placeholder, Price, ProfileId,
+    Tariff, UnixTime, limits, native::InvalidNative, parts, placeholder, tree,
 };
-use alloc::{format, string::String, string::ToString, vec::Vec};
+use alloc::{boxed::Box, format, string::String, string::ToString, vec::Vec};
 use core::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -18,10 +18,13 @@ pub type TaskIndex = u32;
 /// terms. [`check`](Self::check) enforces the limits of every field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JobSpec {
-    /// A WASI preview 1 command.
+    /// A WASI preview 1 command. All zeros in a native job.
     pub program: BlobId,
     /// In bytes.
     pub program_len: u64,
+    /// If set, `args` is a whole command, which runs outside the sandbox. specs/native.md.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub native: Option<Box<Native>>,
     /// The checking program, which auditors run instead of the program. specs/verification.md §11.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Output>,
@@ -283,6 +286,8 @@ max = limits::TASKS_PER_JOB_MAX / 2
     PerGib(PerGib),
     #[error("the {0} limit is out of range: {1} allows {2} to {3}")]
     Limit(&'static str, &'static str, u64, u64),
+    #[error(transparent)]
+    Native(#[from] InvalidNative),
 }
 
 /// Fails if arguments and variables, with `names_len` bytes of names, do not fit into a job.
@@ -381,16 +386,34 @@ impl JobSpec {
             &self.args,
             &self.env,
         )?;
-        self.limits.check()
+        let Some(native) = &self.native else {
+            return self.limits.check();
+        };
+        native.check(self)?;
+        Native::check_limits(self.limits)
     }
 
-    /// The program, and the checking program if there is one.
+    /// Whether the tasks are commands, which run outside the sandbox.
+    pub fn is_native(&self) -> bool {
+        self.native.is_some()
+    }
+
+    /// The terms on which a reduce program runs: always in the sandbox, and within its time limit.
+    pub fn for_reduction(&self) -> Self {
+        let mut job = self.clone();
+        job.native = None;
+        job.limits.wall_ms = job.limits.wall_ms.min(limits::TASK_WALL_MS_MAX);
+        job
+    }
+
+    /// The program, and the checking program if there is one. A native job has none.
     pub fn programs(&self) -> impl Iterator<Item = Output> + use<> {
         let program = Output {
             id: self.program,
             len: self.program_len,
         };
-        [program].into_iter().chain(self.check)
+        let program = (!self.is_native()).then_some(program);
+        program.into_iter().chain(self.check)
     }
 
     /// The length of these programs together, in bytes.
@@ -457,6 +480,8 @@ impl JobSpec {
         let input = if self.input_name.is_empty() {
             // The task's input has no path, so the text stays as it is.
             "{input}".to_string()
+        } else if self.is_native() {
+            self.input_name.clone()
         } else {
             format!("/in/{}", self.input_name)
         };

@@ -17,6 +17,7 @@ pub mod job;
 pub mod limits;
 pub mod merkle;
 pub mod mode;
+pub mod native;
 pub mod no_bid;
 pub mod outcome;
 pub mod parts;
@@ -41,6 +42,7 @@ pub use id::{
     VoucherId,
 };
 pub use job::{Auditors, JobSpec, Policy, Regime, Target, TaskIndex, TaskInput};
+pub use native::{Native, PythonEnvironment};
 pub use no_bid::NoBidReason;
 pub use outcome::{Exit, Outcome, Output};
 pub use payment::{Charge, Lane, PaymentAck, Receipt, Signed, Statement, TaskCharge, Voucher};

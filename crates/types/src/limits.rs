@@ -204,3 +204,7 @@ pub const TASK_OUTPUT_BYTES_MAX: u64 = 1 << 30;
 pub const TASK_BYTES_MAX: u64 = BLOB_BYTES_MAX + TASK_OUTPUT_BYTES_MAX + TREE_BYTES_MAX;
 /// The highest time limit: one day.
 pub const TASK_WALL_MS_MAX: u64 = 86_400_000;
+/// The highest time limit of a native task, and its default: 30 days, for long trainings.
+pub const NATIVE_WALL_MS_MAX: u64 = 30 * 86_400_000;
+/// The requirements of a Python environment: a thousand packages. They travel in every lease.
+pub const REQUIREMENTS_BYTES_MAX: usize = 32 << 10;

@@ -4,6 +4,7 @@ pub mod auction;
 pub mod fleet;
 pub mod lease;
 pub mod meter;
+pub mod native;
 pub mod probe;
 pub mod relay;
 pub mod verdict;
@@ -15,6 +16,7 @@ pub use lease::{
     Piece, ReturnReason, ReturnTasks,
 };
 pub use meter::Bill;
+pub use native::{NativeConsent, NativeLease};
 pub use probe::{Needs, Probe, ProbeReply, Refusal};
 pub use relay::RelayBill;
 pub use verdict::{Claim, ClaimAck, Claimed, Commit, Committed, Reveal, Verdicts, Void};
@@ -162,6 +164,10 @@ messages! {
     Piece, "piece", sealed: false, max: 2 * limits::INLINE_BYTES_MAX;
     /// The payee of a service asks its client to pay.
     Bill, "bill", sealed: false, max: limits::BID_BYTES_MAX;
+    /// A member says whether it runs the receiver's native tasks.
+    NativeConsent, "native-consent", sealed: false, max: limits::BID_BYTES_MAX;
+    /// A lease of a native job, for a member that has consented.
+    NativeLease, "native-lease", sealed: true, max: limits::MESSAGE_BYTES_TARGET;
 }
 
 /// Checks the bounds of one kind of message. Every opened envelope has passed this check.
@@ -185,6 +191,7 @@ impl Check for Payment {
 
 impl Check for JobSpec {
     fn check(&self) -> Result<(), BoundError> {
+        bounded("the kind of job", !self.is_native())?;
         Self::check(self).map_err(|_| BoundError { what: "the job" })
     }
 }

@@ -70,7 +70,7 @@ impl Checker for Fleets {
             Observation::Sent {
                 from,
                 to,
-                message: message @ Message::Lease(_),
+                message: message @ (Message::Lease(_) | Message::NativeLease(_)),
                 ..
             } if self.is_member(*from, to) => {
                 self.leases.insert(LeaseId(envelope::id(message)));

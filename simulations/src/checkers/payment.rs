@@ -9,6 +9,7 @@ use crate::{
 use pocketmesh_types::{Credits, JobId, LeaseId, PeerId, RangeSet};
 use pocketmesh_wire::{
     Message, envelope,
+    message::NativeLease,
     message::{Lease, Verdicts},
 };
 use std::collections::BTreeMap;
@@ -117,7 +118,7 @@ impl Checker for Payment {
                 self.seats.retain(|(job, _), _| !jobs.contains(job));
             }
             Observation::Sent {
-                message: Message::Lease(lease),
+                message: Message::Lease(lease) | Message::NativeLease(NativeLease(lease)),
                 ..
             } => self.on_granted(truth, lease),
             Observation::Sent {
@@ -136,7 +137,7 @@ impl Checker for Payment {
             Observation::Received {
                 to,
                 from,
-                message: message @ Message::Lease(_),
+                message: message @ (Message::Lease(_) | Message::NativeLease(_)),
                 ..
             } if !self.leases.contains_key(&LeaseId(envelope::id(message))) => {
                 violations.add(|| {

@@ -14,6 +14,7 @@ fn scenario_for(plant: Plant) -> &'static str {
         "meters" => "relay-mixed",
         "restores" => "restores",
         "kept" => "unfetched",
+        "consent" => "fleet-native",
         "fleets" => "fleet-thief",
         "stragglers" => "stragglers",
         _ => "planted",
@@ -49,6 +50,7 @@ fn the_same_scenarios_pass_without_a_bug() {
     passes("credit-crowd", 1);
     passes("inflating", 1);
     passes("fleet-thief", 1);
+    passes("fleet-native", 1);
     passes("unfetched", 1);
     passes("stragglers", 1);
 }

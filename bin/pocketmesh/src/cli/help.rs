@@ -16,7 +16,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         "Use AI models",
         &["chat", "model", "generate", "embed", "classify", "api"],
     ),
-    ("Share this device", &["provide", "allow", "deny"]),
+    ("Share this device", &["provide", "allow", "deny", "native"]),
     ("Connect to others", &["peers", "fleet", "bootstrap", "id"]),
     (
         "Check credit and trust",

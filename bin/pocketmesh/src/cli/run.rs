@@ -20,8 +20,8 @@ pub struct Run {
     ///
     /// A script takes along the modules beside it that it imports. It can use the standard library
     /// and numpy.
-    #[arg(value_name = "PROGRAM", value_parser = path())]
-    pub program: PathBuf,
+    #[arg(value_name = "PROGRAM", value_parser = path(), required = true)]
+    pub program: Option<PathBuf>,
     /// Input for the tasks; can be repeated
     ///
     /// SRC goes to the tasks' standard input. It is a file, a folder (all files in it), a pattern
@@ -100,6 +100,8 @@ pub struct Run {
     /// Use only this device and its fleet; otherwise strangers may read the input and the results
     #[arg(long)]
     pub fleet_only: bool,
+    #[command(flatten)]
+    pub command: super::NativeJob,
     #[command(flatten)]
     pub trust: Trust,
     /// Return as soon as every task has a result, even if some are not final yet

@@ -173,6 +173,7 @@ async fn submit(client: &Client) -> Result<Submitted, Error> {
         reduce: None,
         check: None,
         ok_codes: Vec::new(),
+        native: None,
         stream: false,
         verification: Policy::default(),
         max_price: None,

@@ -4,6 +4,7 @@ pub mod consent;
 mod ending;
 pub mod follow;
 pub mod forecast;
+mod native;
 mod plan;
 pub mod progress;
 #[cfg(test)]

@@ -42,7 +42,7 @@ fn text(context: &Context, status: &Status) -> String {
          provides   {}: {} of {} cores busy, {} of memory, {} nano-credits per gigafuel, at least \
          {} per GiB\n           {}\n\
          offers     {} heard, {} bid on, {} won{}\n\
-         work       {} tasks executed, {} accepted, {} voided\n\
+         work       {} tasks executed, {} accepted, {} voided\n{}\
          jobs       {} active, {} finished\n\
          storage    {} of {} used, {} of it kept for jobs{}{}",
         status.peer,
@@ -68,6 +68,7 @@ fn text(context: &Context, status: &Status) -> String {
         work.executed,
         work.accepted,
         work.voided,
+        super::native::status_line(&status.native),
         jobs.active,
         jobs.finished,
         Size(storage.used),

@@ -18,7 +18,14 @@ const SIMILARITY_MIN: f64 = 0.8;
 const ITEMS_MAX: usize = SOURCES_PER_JOB_MAX + TREE_FILES_MAX;
 
 /// The keys whose values name files.
-const PATHS: [&str; 5] = ["program", "input", "output", "reduce", "check"];
+const PATHS: [&str; 6] = [
+    "program",
+    "requirements",
+    "input",
+    "output",
+    "reduce",
+    "check",
+];
 /// What TOML makes of `\b`, `\f`, `\n`, `\r` and `\t`, as in `"out\results"`.
 const ESCAPED: [char; 5] = ['\x08', '\x0c', '\n', '\r', '\t'];
 

@@ -20,6 +20,7 @@ mod memory;
 mod mixed;
 mod models;
 mod nat;
+mod native;
 mod open;
 mod outage;
 mod private;

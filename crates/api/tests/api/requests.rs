@@ -185,6 +185,7 @@ fn job(input: Input) -> SubmitJob {
         }),
         check: None,
         ok_codes: vec![0, -1],
+        native: None,
         stream: false,
         verification: Policy::Replicas(2),
         max_price: Some(Price(500)),

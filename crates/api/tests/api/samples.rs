@@ -182,6 +182,7 @@ pub fn status() -> Status {
         disk_full: None,
         clock_ahead_ms: None,
         identity_elsewhere: false,
+        native: Default::default(),
     }
 }
 
@@ -373,6 +374,7 @@ pub fn task(id: JobId, index: u64) -> JobTask {
             check: None,
             stream: false,
             ok_codes: vec![0, 10, 20],
+            native: None,
             limits: TaskLimits::default(),
             policy: Policy::default(),
             max_price: Price(10),

@@ -10,7 +10,7 @@
 
 use pocketmesh_blobs::Uplink;
 use pocketmesh_types::{BlobId, Outcome, Output, PeerId, TaskInput};
-use pocketmesh_wire::Message;
+use pocketmesh_wire::{Message, message::NativeLease};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -139,10 +139,14 @@ pub fn bytes_announced(message: &Message) -> u64 {
             .fold(0, u64::saturating_add)
     };
     match message {
-        Message::Lease(lease) if lease.job.files.len > 0 => lease
-            .job
-            .programs_len()
-            .saturating_add(lease.job.limits.memory),
+        Message::Lease(lease) | Message::NativeLease(NativeLease(lease))
+            if lease.job.files.len > 0 =>
+        {
+            lease
+                .job
+                .programs_len()
+                .saturating_add(lease.job.limits.memory)
+        }
         Message::Lease(lease) => lease.job.programs_len(),
         Message::Assign(assign) => assign
             .tasks

@@ -409,6 +409,7 @@ fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
         check: None,
         stream: false,
         ok_codes: Vec::new(),
+        native: None,
         limits: local.limits,
         policy: Policy::Replicas(1),
         max_price: Price::default(),

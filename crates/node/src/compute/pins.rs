@@ -142,6 +142,7 @@ pub(crate) mod tests {
             check: None,
             stream: false,
             ok_codes: Vec::new(),
+            native: None,
             limits: TaskLimits::default(),
             policy: Policy::Replicas(2),
             max_price: Price(1),

@@ -56,6 +56,11 @@ impl TaskRunner {
         )
     }
 
+    /// The channel for the ends of executions.
+    pub fn finished(&self) -> mpsc::Sender<Finished> {
+        self.finished.clone()
+    }
+
     /// Starts a task. Its end arrives through the channel.
     pub fn execute(&self, run: Run, priority: Priority, tap: Option<Tap>) {
         self.tickets.lock().insert(run.run, None);

@@ -3,6 +3,7 @@
 
 use super::{
     last_words::LastWords,
+    native::NativeRuns,
     pins,
     provisional::{PieceSender, Transcripts},
     runner::{Finished, TaskRunner},
@@ -10,9 +11,10 @@ use super::{
 use crate::{blobs::trees, home::Config};
 use pocketmesh_blobs::Store;
 use pocketmesh_ledger::priority::Unpaid;
+use pocketmesh_native::Lane;
 use pocketmesh_protocol::{
     Peer,
-    compute::{Executed, NoOutcome, Run, RunId, jobs::Jobs},
+    compute::{Executed, NativeRun, NoOutcome, Run, RunId, jobs::Jobs},
 };
 use pocketmesh_sandbox::{Executor, Failure, LoadError, Priority, Tap};
 use pocketmesh_types::{JobId, Outcome, limits};
@@ -31,15 +33,22 @@ pub async fn next_finished(from: &mut mpsc::Receiver<Finished>) -> Option<Vec<Fi
 /// The run of a task of our own, until the protocol knows its end.
 #[derive(Debug)]
 struct OwnRun {
-    run: Run,
+    run: Execution,
     /// It waits until the store has more room than this, in bytes. `None` while it runs.
     needs_more_than: Option<u64>,
     has_waited: bool,
 }
 
+#[derive(Debug, Clone)]
+enum Execution {
+    Sandboxed(Run),
+    Native(NativeRun),
+}
+
 /// The executions on this device, for its owner and for other peers.
 pub struct Runs {
     runner: TaskRunner,
+    native: NativeRuns,
     /// Shares the cores out. The executor of `runner` may wrap it.
     executor: Arc<dyn Executor>,
     store: Store,
@@ -54,6 +63,7 @@ pub struct Runs {
 impl Runs {
     pub fn new(
         runner: TaskRunner,
+        native: NativeRuns,
         executor: Arc<dyn Executor>,
         store: Store,
         piece_sender: Arc<PieceSender>,
@@ -61,6 +71,7 @@ impl Runs {
     ) -> Self {
         Self {
             runner,
+            native,
             executor,
             store,
             piece_sender,
@@ -73,16 +84,54 @@ impl Runs {
     /// Starts an execution. If it is of our own job, its provisional output goes to `transcripts`.
     pub fn execute(&mut self, run: Run, peer: &Peer, config: &Config, transcripts: &Transcripts) {
         if peer.jobs().task_of(&run.run).is_some() {
-            let own = OwnRun {
-                run: run.clone(),
-                needs_more_than: None,
-                has_waited: false,
-            };
-            self.own.insert(run.run, own);
+            self.remember(run.run, Execution::Sandboxed(run.clone()));
         }
         let priority = self.priority_of(run.run, peer, config);
         self.executor
             .set_cores(priority, self.cores_at(priority, peer, config));
+        let tap = self.listen(&run, peer, config, transcripts);
+        self.runner.execute(run, priority, tap);
+    }
+
+    /// The same for a command.
+    pub fn execute_native(
+        &mut self,
+        execution: NativeRun,
+        peer: &Peer,
+        config: &Config,
+        transcripts: &Transcripts,
+    ) {
+        if execution.requester == peer.me() {
+            self.remember(execution.run.run, Execution::Native(execution.clone()));
+        }
+        let runner = self.native.runner();
+        runner.set_cores(Lane::Own, config.jobs.cores().max(1).into());
+        runner.set_cores(Lane::Members, peer.capacity().slots().into());
+        let tap = self.listen(&execution.run, peer, config, transcripts);
+        self.native.execute(execution, tap);
+    }
+
+    pub fn native(&self) -> &NativeRuns {
+        &self.native
+    }
+
+    fn remember(&mut self, id: RunId, run: Execution) {
+        let own = OwnRun {
+            run,
+            needs_more_than: None,
+            has_waited: false,
+        };
+        self.own.insert(id, own);
+    }
+
+    /// What sees the streams of a run before its end.
+    fn listen(
+        &mut self,
+        run: &Run,
+        peer: &Peer,
+        config: &Config,
+        transcripts: &Transcripts,
+    ) -> Option<Tap> {
         let mut tap = run
             .stream
             .then(|| self.tap_of(run.run, peer, config, transcripts))
@@ -91,7 +140,7 @@ impl Runs {
         if run.is_reduction || has_failed_here(peer.jobs(), &run.run) {
             tap = Some(self.last_words.entry(run.run).or_default().listen(tap));
         }
-        self.runner.execute(run, priority, tap);
+        tap
     }
 
     /// Where the provisional output of a run goes.
@@ -121,19 +170,27 @@ impl Runs {
         self.own.remove(&run);
         self.last_words.remove(&run);
         self.runner.cancel(run);
+        self.native.runner().cancel(run.0);
     }
 
     pub fn suspend(&self, run: RunId) {
         self.runner.suspend(run);
+        self.native.runner().set_suspended(run.0, true);
     }
 
     pub fn resume(&self, run: RunId) {
         self.runner.resume(run);
+        self.native.runner().set_suspended(run.0, false);
     }
 
     /// The processor time that each execution has used so far.
     pub fn processor_times(&self) -> Vec<(RunId, Duration)> {
-        self.runner.processor_times()
+        // A command that waits for a GPU or a network makes progress too, so its clock counts.
+        let native = self.native.runner().times().into_iter();
+        native
+            .map(|(id, time)| (RunId(id), time))
+            .chain(self.runner.processor_times())
+            .collect()
     }
 
     /// Our own jobs compete with the owner's other programs. So do those of our fleet, while we
@@ -224,7 +281,10 @@ impl Runs {
         let room = self.store.room();
         for own in self.own.values_mut() {
             if own.needs_more_than.take_if(|bytes| room > *bytes).is_some() {
-                self.runner.execute(own.run.clone(), Priority::Normal, None);
+                match own.run.clone() {
+                    Execution::Sandboxed(run) => self.runner.execute(run, Priority::Normal, None),
+                    Execution::Native(run) => self.native.execute(run, None),
+                }
             }
         }
     }

@@ -18,6 +18,10 @@ pub async fn list(_: &ControlServer, (): ()) -> Answer<Vec<BuiltinProgram>> {
 /// Checks that the programs can run here, and so on every peer, as far as their bytes show.
 pub async fn check(server: &ControlServer, programs: JobPrograms) -> Answer<CheckedPrograms> {
     let limits = programs.limits.resolve();
+    if programs.program == BlobId::default() {
+        let message = "missing field `program`: name one, or make the job native";
+        return Err(Failure::new(Code::Invalid, message));
+    }
     let mut compiled = true;
     for (id, what) in named(&programs) {
         compiled &= check_one(server, id, limits, what).await?;

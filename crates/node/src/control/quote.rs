@@ -53,7 +53,7 @@ pub async fn trial(server: &ControlServer, request: SubmitJob) -> Answer<Option<
     let prepared = submit::assemble(server, request).await?;
     let promise = assess(server, &prepared).await?;
     let PreparedJob { job, inputs, .. } = prepared;
-    if longest(inputs) > TRIAL_INPUT_BYTES_MAX {
+    if job.is_native() || longest(inputs) > TRIAL_INPUT_BYTES_MAX {
         return Ok(None);
     }
     let workers = server

@@ -1,7 +1,7 @@
 //! Submits a new job with the input of an old one: all of it, or only the tasks that failed.
 
 use super::{
-    damage,
+    damage, native,
     server::ControlServer,
     submit::{self, PreparedJob},
 };
@@ -56,7 +56,12 @@ pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> 
         check: check.map(|check| check.id),
         limits: limits_for_program(server, &earlier, limits).await?,
     };
-    let program_len = submit::prepare(server, &programs).await?;
+    let program_len = if earlier.spec.is_native() {
+        native::prepare(server, earlier.options.own_slots > 0, programs.reduce).await?;
+        0
+    } else {
+        submit::prepare(server, &programs).await?
+    };
     let results = if request.failed {
         successes(server, &id, &earlier).await?
     } else {

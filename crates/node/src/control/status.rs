@@ -140,6 +140,7 @@ fn status_of(driver: &Driver, network: String, chain: Option<ChainStatus>) -> St
         payments_stopped: stopped,
         disk_full,
         clock_ahead_ms: driver.peer().clock_ahead_ms(),
+        native: super::native::status_of(driver),
         identity_elsewhere: driver.peer().has_double(),
     }
 }

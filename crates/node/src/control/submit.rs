@@ -3,7 +3,7 @@
 
 use super::{
     files::InputFiles,
-    programs, quote,
+    native, programs, quote,
     server::{ControlServer, put_failure},
 };
 use crate::{
@@ -23,7 +23,7 @@ use pocketmesh_protocol::{
     FanIn, FinalTask, Inputs, JobOptions, ReduceSpec, Reply, Submission, compute::Command,
 };
 use pocketmesh_types::{
-    BlobId, JobId, JobSpec, Output, PerGib, Price, UnixTime, limits, placeholder::escape,
+    BlobId, JobId, JobSpec, Native, Output, PerGib, Price, UnixTime, limits, placeholder::escape,
 };
 use pocketmesh_wire::envelope;
 
@@ -40,7 +40,7 @@ pub async fn submit(server: &ControlServer, request: SubmitJob) -> Answer<Submit
 
 /// Quotes a job, and accepts it if the conditions of the request hold. The input is split once.
 pub async fn start(server: &ControlServer, request: RunJob) -> Answer<Start> {
-    if request.only_if_compiled {
+    if request.only_if_compiled && request.job.native.is_none() {
         match programs::check(server, request.job.programs()).await {
             Ok(checked) if checked.compiled => {}
             Err(failure) if failure.code != Code::NotFound => return Err(failure),
@@ -76,14 +76,22 @@ async fn assemble_run(
 ) -> Answer<PreparedJob> {
     require_disk(server).await?;
     let mut programs = request.programs();
-    let limits = request.limits.resolve();
+    let is_native = request.native.is_some();
+    let mut limits = request.limits.resolve_for(is_native);
+    if request.reduce.is_some() {
+        // It runs in the sandboxes of members, which may not provide more.
+        limits.memory = request.limits.resolve().memory;
+    }
     let files = InputFiles::new(&server.store, request.files).await?;
     check_input_name(&request.input_name, &request.input, &files)?;
     let divided = divide(server, &request.input, source).await?;
     // The files come first: a program that needs more memory than they leave could never start.
     let left = files.memory_left(limits.memory, &request.input_name, divided.longest())?;
     programs.limits.memory = Some(left);
-    let program_len = if is_compiled && left == limits.memory {
+    let program_len = if is_native {
+        native::prepare(server, !request.mesh, programs.reduce).await?;
+        0
+    } else if is_compiled && left == limits.memory {
         len_of(server, request.program)?
     } else {
         prepare(server, &programs).await?
@@ -105,6 +113,7 @@ async fn assemble_run(
     let job = JobSpec {
         program: request.program,
         program_len,
+        native: request.native,
         check: check.transpose()?,
         name: request.name,
         args: request.args,
@@ -117,7 +126,11 @@ async fn assemble_run(
         stream: request.stream,
         ok_codes: request.ok_codes,
         limits,
-        policy: request.verification,
+        policy: if is_native {
+            Native::POLICY
+        } else {
+            request.verification
+        },
         max_price: request.max_price.unwrap_or(DEFAULT_CEILING),
         per_gib: request.per_gib.unwrap_or(DEFAULT_PER_GIB),
         budget: request.budget,
@@ -131,7 +144,7 @@ async fn assemble_run(
         reduce,
         options: JobOptions {
             own_slots: own_slots(server, request.mesh),
-            fleet_only: request.fleet_only,
+            fleet_only: request.fleet_only || is_native,
             deadline: request
                 .deadline_ms
                 .map(|left| UnixTime(wall().0.saturating_add(left))),
@@ -163,7 +176,9 @@ impl PreparedJob {
         let level = JobSpec {
             name: format!("{}-reduce-99", self.job.name),
             args: reduce.args.clone(),
-            ..self.job.clone()
+            program: reduce.program,
+            program_len: reduce.program_len,
+            ..self.job.for_reduction()
         };
         level.check().map_err(Refusal::Bounds)
     }

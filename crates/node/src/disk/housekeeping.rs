@@ -6,7 +6,12 @@ use futures::FutureExt;
 use pocketmesh_protocol::Peer;
 use pocketmesh_store::journal::BoxError;
 use pocketmesh_types::{JobId, RangeSet, limits};
-use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt, path::Path};
+use std::{
+    collections::BTreeSet,
+    fs,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+};
 use tokio::task::JoinHandle;
 
 /// Old segments of the journal get a tenth of the quota. At 830 bytes per payment, a tenth of the
@@ -122,7 +127,10 @@ fn round(home: &Home, results: &Results, ended: Vec<(JobId, RangeSet)>, archive_
     }
     Round {
         synced,
-        records_bytes: space_of(home.dir(), &home.blobs()),
+        records_bytes: space_of(
+            home.dir(),
+            &[home.blobs(), home.dir().join(pocketmesh_native::FOLDER)],
+        ),
         documents: retention::documents(home),
     }
 }
@@ -132,10 +140,10 @@ fn save_receipts(home: &Home, results: &Results, job: JobId) -> Result<(), BoxEr
 }
 
 /// The bytes that a folder takes on the disk, as `du` counts them. Files may vanish meanwhile.
-fn space_of(folder: &Path, except: &Path) -> u64 {
+fn space_of(folder: &Path, except: &[PathBuf]) -> u64 {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let sizes = entries
-        .filter(|entry| entry.path() != except)
+        .filter(|entry| !except.contains(&entry.path()))
         .filter_map(|entry| {
             let metadata = entry.metadata().ok()?;
             let inside = metadata.is_dir().then(|| space_of(&entry.path(), except));

@@ -4,7 +4,10 @@ use super::{Commands, Driver, EventSources, Mesh};
 use crate::{
     blobs::Exchange,
     clock::Clock,
-    compute::{Compute, models::Models, provisional::PieceSender, runner::TaskRunner, runs::Runs},
+    compute::{
+        Compute, models::Models, native::NativeRuns, provisional::PieceSender, runner::TaskRunner,
+        runs::Runs,
+    },
     control::{ControlServer, LIVE_STREAMS_MAX},
     credit::payments::Payments,
     device::{Device, Enforcer, settings::Settings},
@@ -61,8 +64,15 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
     exchange.announcements.add_kept();
     let (runner, finished) = TaskRunner::new(opened.task_executor, store.clone());
     let piece_sender = PieceSender::new(network.clone(), Arc::clone(&key));
+    let native = NativeRuns::new(
+        home.dir(),
+        network.peer_id(),
+        store.clone(),
+        runner.finished(),
+    );
     let runs = Runs::new(
         runner,
+        native,
         Arc::clone(&executor),
         store.clone(),
         piece_sender,

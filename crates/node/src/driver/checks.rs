@@ -29,15 +29,19 @@ impl Driver {
 
     /// The caller has to carry out the returned effects.
     pub(super) fn reload_settings(&mut self) -> Vec<Effect> {
+        let mut effects = match self.compute.native().changed_consent(&self.peer) {
+            Some(named) => self.handle(Input::ConsentChanged(named)),
+            None => Vec::new(),
+        };
         let Some(home) = self.rules.reload_settings() else {
-            return Vec::new();
+            return effects;
         };
         self.home = home;
         let config = self.home.config();
         self.disk.set_keep_free(config.storage.keep_free);
         let terms = Input::TermsChanged(config.provide.terms());
         let admission = Input::AdmissionChanged(config.admission(self.peer.me()));
-        let mut effects = self.handle(admission);
+        effects.extend(self.handle(admission));
         effects.extend(self.handle(terms));
         effects
     }

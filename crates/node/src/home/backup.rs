@@ -22,7 +22,7 @@ use std::{
 
 /// What belongs to a running daemon, or can be rebuilt. The index would also tell a restored daemon
 /// that its journal is too short.
-const LEFT_OUT: [&str; 13] = [
+const LEFT_OUT: [&str; 14] = [
     "api.path",
     "api.token",
     "api.url",
@@ -36,6 +36,8 @@ const LEFT_OUT: [&str; 13] = [
     "journal.reserve",
     "lock",
     "lost+found",
+    // The owner may withdraw a consent after the backup.
+    pocketmesh_native::FOLDER,
 ];
 /// Progress is reported after at most this many bytes.
 const PIECE_BYTES: u64 = 8 << 20;

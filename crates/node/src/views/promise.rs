@@ -52,6 +52,8 @@ pub fn promise(peer: &Peer, view: JobView<'_>) -> Promise {
         (live, _) => live,
     };
     let promise = match view.spec().policy {
+        // Even this device cannot say what a command should have returned.
+        _ if view.spec().is_native() => of_replicas(1, fastest),
         policy if has_run_here(view) && view.plan().regime() != Regime::Small => Promise {
             regime: regime_of(view),
             ..of_own(policy.target().unwrap_or_default())

@@ -80,6 +80,7 @@ fn code(reason: &WaitReason) -> &'static str {
         WaitReason::IdentityElsewhere => "identity_elsewhere",
         WaitReason::NoPeers => "no_peers",
         WaitReason::NoMember => "no_member",
+        WaitReason::NoConsent => "no_consent",
         WaitReason::Turn { .. } => "turn",
         WaitReason::NextOffer => "next_offer",
         WaitReason::Bids { .. } => "bids",
@@ -125,6 +126,9 @@ fn text_of(reason: &WaitReason) -> String {
             "another device uses the identity of this one, and gets its messages".into()
         }
         WaitReason::NoPeers => "no peer is connected".into(),
+        WaitReason::NoConsent => {
+            "no device that is connected and may work allows your native tasks".into()
+        }
         WaitReason::NoMember => "the job may not leave your fleet, and no member takes it".into(),
         WaitReason::Turn { left } => format!(
             "other jobs of this device were offered first, and peers accept a limited number \
@@ -194,6 +198,9 @@ fn remedy_of(reason: &WaitReason) -> &'static str {
             "stop that device, and create a peer of its own there with `pocketmesh init`"
         }
         WaitReason::NoPeers | WaitReason::Distrusted { .. } => CONNECT,
+        WaitReason::NoConsent => {
+            "run `pocketmesh native allow NAME` on one; `pocketmesh native list` shows them"
+        }
         WaitReason::NoMember => "`pocketmesh fleet list` shows which members are connected",
         WaitReason::Refused { .. }
         | WaitReason::NoAnswer { .. }

@@ -38,8 +38,12 @@ impl Observer {
 
     /// `peer` may begin a task of its own.
     pub fn on_effect(&mut self, peer: &Peer, effect: &Effect) {
-        if let Effect::Execute(run) = effect
-            && let Some((job, task)) = peer.jobs().task_of(&run.run)
+        let run = match effect {
+            Effect::Execute(run) => run,
+            Effect::ExecuteNative(native) => &native.run,
+            _ => return,
+        };
+        if let Some((job, task)) = peer.jobs().task_of(&run.run)
             && let Some(job) = peer.jobs().get(&job)
         {
             self.seats.on_assigned(job, task, peer.me());

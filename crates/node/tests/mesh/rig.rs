@@ -42,6 +42,7 @@ pub fn job(program: BlobId, input: Input, args: &[&str]) -> SubmitJob {
         reduce: None,
         check: None,
         ok_codes: vec![],
+        native: None,
         stream: false,
         verification: Policy::Replicas(2),
         max_price: None,

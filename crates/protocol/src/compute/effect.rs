@@ -2,9 +2,10 @@
 
 use super::{input::RunId, options::FanIn};
 use crate::input::Item;
-use alloc::{string::String, vec::Vec};
+use alloc::{boxed::Box, string::String, vec::Vec};
 use pocketmesh_types::{
-    BlobId, ClaimId, Hash, JobId, JobSpec, Output, TaskIndex, TaskInput, UnixTime, job::TaskLimits,
+    BlobId, ClaimId, Hash, JobId, JobSpec, Native, Output, PeerId, TaskIndex, TaskInput, UnixTime,
+    job::TaskLimits,
 };
 
 /// Something for the driver to do that only computing needs.
@@ -16,6 +17,12 @@ use pocketmesh_types::{
 pub enum Effect {
     /// Run a task. Answer with [`ExecutionsFinished`](super::Input::ExecutionsFinished).
     Execute(Run),
+    /// The same for a command, outside the sandbox. The owner allows its requester to do that.
+    ExecuteNative(Box<NativeRun>),
+    /// This peer is no longer allowed. End the processes that its native tasks have left.
+    EndNative(PeerId),
+    /// This peer is no longer on the list of the fleet. Delete the owner's consent for it.
+    ForgetConsent(PeerId),
     /// Abandon this execution. Its result is no longer needed.
     Cancel(RunId),
     /// Suspend this execution, and let the next one run. Its time limit counts only the time during
@@ -58,6 +65,32 @@ pub enum Effect {
     /// Keep the claim that is being handled in its original bytes. If it is refuted later, they are
     /// the evidence.
     KeepClaim { job: JobId, claim: ClaimId },
+}
+
+impl Effect {
+    /// Runs a task of a job in the way that the job says. Whatever else runs here goes to the
+    /// sandbox.
+    pub(super) fn of_task(run: Run, job: &JobSpec, id: JobId, requester: PeerId) -> Self {
+        match job.native.as_deref().cloned() {
+            None => Self::Execute(run),
+            Some(native) => Self::ExecuteNative(Box::new(NativeRun {
+                run,
+                native,
+                job: id,
+                requester,
+            })),
+        }
+    }
+}
+
+/// One execution of a native task.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NativeRun {
+    /// Its arguments are the whole command. It has no program.
+    pub run: Run,
+    pub native: Native,
+    pub job: JobId,
+    pub requester: PeerId,
 }
 
 /// What a check is about. specs/verification.md §11.

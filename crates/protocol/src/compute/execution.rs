@@ -153,7 +153,9 @@ impl Execution {
         if self.leases.get(&id).is_some() {
             return None;
         }
-        let refusal = if is_for_us(context, &lease) {
+        let refusal = if !context.consent.covers(&from, &lease.job) {
+            Some(DeclineReason::Denied)
+        } else if is_for_us(context, &lease) {
             self.refusal_of(context, &from)
         } else {
             Some(DeclineReason::ProgramRefused)
@@ -201,7 +203,8 @@ impl Execution {
         lease: &Lease,
         held: Option<&HeldOffer>,
     ) -> Option<DeclineReason> {
-        if !held.is_some_and(|held| held.is_kept_by(lease, context.config.me)) {
+        let is_offered = held.is_some_and(|held| held.is_kept_by(lease, context.config.me));
+        if !is_offered || lease.job.is_native() {
             return Some(DeclineReason::NotAsOffered);
         }
         // The owner may have changed the lists since our bid.
@@ -443,6 +446,10 @@ impl Execution {
         let Some(lease) = self.leases.of_claim(from, &void.job, void.task) else {
             return;
         };
+        // A second run of a command would prove nothing.
+        if lease.terms().job().is_native() {
+            return;
+        }
         self.counters.refuted += 1;
         context.notify(Event::Accused {
             requester: from,
@@ -596,9 +603,9 @@ impl Execution {
 /// Whether a lease is for this device, and its tasks can run here.
 fn is_for_us(context: &Context, lease: &Lease) -> bool {
     let config = &context.config;
-    lease.worker == config.me
-        && lease.job.profile == config.profile
-        && lease.job.limits.memory <= config.memory_max
+    let job = &lease.job;
+    let fits_sandbox = job.profile == config.profile && job.limits.memory <= config.memory_max;
+    lease.worker == config.me && (job.is_native() || fits_sandbox)
 }
 
 /// Fetches the programs and the files of a job. All winners of an auction do that at the same time,

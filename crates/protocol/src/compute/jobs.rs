@@ -497,6 +497,24 @@ impl Jobs {
         self.after(context);
     }
 
+    /// This device begins to run its own native tasks, or leaves them to members.
+    pub fn on_consent_changed(&mut self, context: &mut Context) {
+        self.table.change_open(context, |job, context| {
+            let view = JobView::of(job);
+            let id = view.id();
+            let is_native = view.spec().is_native();
+            if !context.consent.covers(&context.config.me, view.spec()) {
+                let mut cancelled = Vec::new();
+                for (run, (_, task)) in self.runs.extract_if(.., |_, (of, _)| *of == id) {
+                    context.emit(Effect::Cancel(run));
+                    cancelled.push(task);
+                }
+                job.seating().leave_all(context, cancelled);
+            }
+            is_native
+        });
+    }
+
     /// This worker is no longer a member of our fleet. It loses its leases.
     pub fn on_removed(&mut self, context: &mut Context, worker: PeerId) {
         self.table

@@ -180,6 +180,8 @@ pub enum WaitReason {
     NoPeers,
     /// The job may not leave the fleet, and no member works for it.
     NoMember,
+    /// The job is native, and no device that is free allows that.
+    NoConsent,
     /// Other jobs of this peer were offered first.
     Turn {
         /// The time until the turn of this job.

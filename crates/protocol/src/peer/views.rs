@@ -8,6 +8,7 @@ use crate::{
         jobs::Jobs,
         status::{Wait, WaitReason},
     },
+    consent::Consent,
     fleet::Fleet,
     input::Item,
     reputation::Reputation,
@@ -31,6 +32,19 @@ impl Peer {
     /// The devices of this peer's owner.
     pub fn fleet(&self) -> &Fleet {
         &self.fleet
+    }
+
+    /// Whose native tasks this device runs, and who runs ours.
+    pub fn consent(&self) -> &Consent {
+        &self.context.consent
+    }
+
+    /// How many of our native tasks a member would run at once now.
+    pub fn native_slots_of(&self, member: &PeerId) -> u16 {
+        let slots = self.context.mesh.members().get(member).copied();
+        slots
+            .filter(|_| self.consent().is_given_by(member))
+            .unwrap_or(0)
     }
 
     /// The services that are sold by the unit.

@@ -19,6 +19,7 @@ mod local;
 mod lottery;
 mod members;
 mod meters;
+mod native;
 mod offers;
 mod parts;
 mod payment;

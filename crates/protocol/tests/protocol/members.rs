@@ -13,13 +13,13 @@ use pocketmesh_types::{JobId, JobSpec, PeerId, Target};
 use std::time::Duration;
 
 /// The owner's device, and devices that are connected to it. All have two slots.
-struct Devices {
-    owner: PeerId,
-    members: Vec<PeerId>,
-    strangers: Vec<PeerId>,
+pub struct Devices {
+    pub owner: PeerId,
+    pub members: Vec<PeerId>,
+    pub strangers: Vec<PeerId>,
 }
 
-fn devices(members: usize, strangers: usize) -> (World, Devices) {
+pub fn devices(members: usize, strangers: usize) -> (World, Devices) {
     let (mut world, owner, mut others) = fleet_of(members, members + strangers);
     let strangers = others.split_off(members);
     let devices = Devices {

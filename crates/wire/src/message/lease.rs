@@ -35,15 +35,20 @@ impl Lease {
     pub fn tariff(&self) -> Tariff {
         self.job.tariff(self.price)
     }
-}
 
-impl Check for Lease {
-    fn check(&self) -> Result<(), BoundError> {
+    pub(super) fn check_terms(&self) -> Result<(), BoundError> {
         bounded("the job", self.job.check().is_ok())?;
         bounded(
             "the heartbeat",
             (100..=600_000).contains(&self.heartbeat_ms),
         )
+    }
+}
+
+impl Check for Lease {
+    fn check(&self) -> Result<(), BoundError> {
+        bounded("the kind of job", !self.job.is_native())?;
+        self.check_terms()
     }
 }
 

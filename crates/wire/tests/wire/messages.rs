@@ -11,8 +11,9 @@ use pocketmesh_wire::{
     message::{
         Assign, Assigned, Bid, BidEntry, Bill, Claim, ClaimAck, Claimed, Closing, Commit,
         Committed, Decline, DeclineReason, EndReason, Ext, FleetJoin, FleetList, Heartbeat, Lease,
-        LeaseEnd, LeaseReport, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply, RelayBill,
-        ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
+        LeaseEnd, LeaseReport, NativeConsent, NativeLease, NoBid, Offer, OfferClosed, Piece, Probe,
+        ProbeReply, RelayBill, ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void,
+        verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -47,6 +48,7 @@ fn job() -> JobSpec {
         check: None,
         stream: false,
         ok_codes: Vec::new(),
+        native: None,
         limits: TaskLimits::default(),
         policy: Policy::Replicas(2),
         max_price: Price(1_000),
@@ -281,7 +283,56 @@ fn samples(worker: PeerId) -> Vec<Message> {
             price: PerGib(5_000).into(),
         })
         .into(),
+        NativeConsent { is_given: true }.into(),
+        NativeLease(native_lease(worker)).into(),
     ]
+}
+
+fn native_lease(worker: PeerId) -> Lease {
+    let job = JobSpec {
+        native: Some(Box::default()),
+        program: BlobId::default(),
+        program_len: 0,
+        policy: Policy::Replicas(1),
+        ..job()
+    };
+    Lease {
+        offer: OfferId(hash("none")),
+        worker,
+        job,
+        price: Price(0),
+        heartbeat_ms: 5_000,
+        commit_first: false,
+        slice_tasks: 64,
+        hold_back_tasks: 20,
+        fee: Credits(0),
+        ext: Ext::new(),
+    }
+}
+
+#[test]
+fn only_a_native_lease_can_carry_a_native_job() {
+    let native = native_lease(key().peer());
+    let mut with_program = native.clone();
+    with_program.job.program_len = 7;
+    let refused: [Message; 5] = [
+        native.clone().into(),
+        native.job.clone().into(),
+        Offer {
+            program_len: native.job.program_len,
+            ..offered()
+        }
+        .into(),
+        NativeLease(with_program).into(),
+        NativeLease(Lease {
+            job: job(),
+            ..native
+        })
+        .into(),
+    ];
+    for message in refused {
+        assert!(message.check().is_err(), "{message:?}");
+    }
 }
 
 fn key() -> Key {

@@ -71,6 +71,11 @@ pub async fn download(
         outcome,
         ..
     } = client.call(DESCRIBE_TASK, (job, number)).await?;
+    if spec.is_native() {
+        return Err(Error::usage(
+            "a native task cannot be replayed: `pocketmesh job rerun` runs its job again",
+        ));
+    }
     let id = job.to_string();
     let input = client.call(GET_TASK_STREAM, ((&id, number), TaskStream::Input));
     let stdin = collect(input.await?).await?;

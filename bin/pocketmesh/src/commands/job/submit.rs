@@ -134,8 +134,10 @@ fn check_inputs(Step { run, places }: &Step, outputs: &[PathBuf]) -> Result<(), 
     InputArgs::new(&present)
         .and_then(|inputs| inputs.find(&[], u64::MAX)?.refuse_data_folders())
         .map_err(|error| error.at(places.of("input")))?;
-    Program::read_or_script(&run.program, "the program", &present)
-        .map_err(|error| error.at(places.of("program")))?;
+    if let Some(program) = &run.program {
+        Program::read_or_script(program, "the program", &present)
+            .map_err(|error| error.at(places.of("program")))?;
+    }
     if let Some(reduce) = &run.reduce {
         Program::read_or_script(reduce, "the reduce program", &present)
             .map_err(|error| error.at(places.of("reduce")))?;

@@ -1,5 +1,6 @@
 //! Turns the arguments of `run` into a job. Everything that needs no daemon is checked here.
 
+use super::native;
 use crate::activity::{Activity, Preparing};
 use crate::cli::{Run, Task};
 use crate::exit::Error;
@@ -16,7 +17,7 @@ use pocketmesh_api::{
 use pocketmesh_node::home::Size;
 use pocketmesh_types::job::{self, Invalid};
 use pocketmesh_types::limits::{OK_CODES_MAX, PER_GIB_MAX, TASKS_PER_JOB_MAX};
-use pocketmesh_types::{BlobId, Credits, PerGib, Policy, Price};
+use pocketmesh_types::{BlobId, Credits, Native, PerGib, Policy, Price};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
@@ -24,7 +25,9 @@ use std::time::Duration;
 /// A job whose arguments, program and inputs have been checked.
 #[derive(Debug)]
 pub struct Plan {
-    program: Program,
+    /// `None` if the job is native.
+    program: Option<Program>,
+    native: Option<Box<Native>>,
     check: Option<Program>,
     reduce: Option<Program>,
     reduce_args: Vec<String>,
@@ -60,7 +63,11 @@ impl Plan {
     pub fn check(args: &Run) -> Result<Self, Error> {
         args.check_bounds()?;
         let input_args = input_args(args)?;
-        let program = Program::read_or_script(&args.program, "the program", &args.input)?;
+        let program = args
+            .program
+            .as_ref()
+            .map(|path| Program::read_or_script(path, "the program", &args.input))
+            .transpose()?;
         let reduce = args
             .reduce
             .as_ref()
@@ -73,8 +80,10 @@ impl Plan {
             .map(|path| Program::read(path, "the checking program"))
             .transpose()?;
         let limits = args.task.limits();
-        let mut inputs = input_args.find(&args.args, limits.resolve().memory)?;
-        for script in scripts(&program, reduce.as_ref()) {
+        let memory = limits.resolve_for(args.command.native).memory;
+        let mut inputs = input_args.find(&args.args, memory)?;
+        native::add_command(args, &mut inputs.files)?;
+        for script in scripts(program.as_ref(), reduce.as_ref()) {
             inputs.files.add(&script.files)?;
         }
         inputs.refuse_data_folders()?;
@@ -93,6 +102,7 @@ impl Plan {
         };
         Ok(Self {
             program,
+            native: native::of(args)?,
             check,
             reduce,
             reduce_args: words(&args.reduce_args)?,
@@ -111,34 +121,42 @@ impl Plan {
             budget: args.budget,
             limits,
             mesh: args.mesh,
-            fleet_only: args.fleet_only,
+            fleet_only: args.fleet_only || args.command.native,
             deadline: args.deadline,
         })
     }
 
     /// Says which modules go along with scripts.
     pub fn script_notes(&self) -> impl Iterator<Item = String> {
-        scripts(&self.program, self.reduce.as_ref()).filter_map(Script::note)
+        scripts(self.program.as_ref(), self.reduce.as_ref()).filter_map(Script::note)
     }
 
     /// Has the programs checked and compiled. Uploads them only if the daemon lacks one.
     pub async fn prepare(&self, activity: &Activity, client: &Client) -> Result<(), Error> {
-        let all = self.reduce.iter().chain([&self.program]);
+        // A native job has at most a reduce program.
+        let Some(main) = self.program.as_ref().or(self.reduce.as_ref()) else {
+            return Ok(());
+        };
+        let all = self.reduce.iter().chain([main]);
         let largest = all.max_by_key(|program| program.module.size());
-        let preparing = Preparing::of(&largest.unwrap_or(&self.program).module);
+        let preparing = Preparing::of(&largest.unwrap_or(main).module);
         activity.show_checking(preparing);
         let programs = JobPrograms {
-            program: self.program.id,
+            program: main.id,
             reduce: self.reduce.as_ref().map(|reduce| reduce.id),
             check: self.check.as_ref().map(|check| check.id),
-            limits: self.limits,
+            // The time does not matter here, and that of a native job may be too long.
+            limits: Limits {
+                wall_ms: None,
+                ..self.limits
+            },
         };
         let checked = match activity
             .wait_for(client.call(CHECK_PROGRAMS, &programs))
             .await
         {
             Err(ClientError::Failed(failure)) if failure.code == Code::NotFound => {
-                for program in self.reduce.iter().chain(&self.check).chain([&self.program]) {
+                for program in self.reduce.iter().chain(&self.check).chain([main]) {
                     program.upload(client).await?;
                 }
                 client.call(CHECK_PROGRAMS, &programs).await?
@@ -161,7 +179,9 @@ impl Plan {
             [only] => only.attached(),
             _ => None,
         };
-        let fits = self.files.files().is_empty() && (sources.is_empty() || attached.is_some());
+        let fits = self.program.is_some()
+            && self.files.files().is_empty()
+            && (sources.is_empty() || attached.is_some());
         if !fits {
             let files = self.files.files().iter();
             let files = files.map(|file| Source::File(file.path.clone()));
@@ -207,7 +227,8 @@ impl Plan {
     fn job(&self, input: Input, files: Vec<api::InputFile>) -> SubmitJob {
         let mut args = self.args.clone();
         let mut env = self.env.clone();
-        if let Some(script) = &self.program.script {
+        let program = self.program.as_ref();
+        if let Some(script) = program.and_then(|program| program.script.as_ref()) {
             script.invoke(&mut args, &mut env);
         }
         let script = self
@@ -222,8 +243,9 @@ impl Plan {
             partial: self.reduce_partial,
         });
         SubmitJob {
-            name: self.program.name.clone(),
-            program: self.program.id,
+            name: program.map_or_else(|| native::name(&self.args), |program| program.name.clone()),
+            program: program.map(|program| program.id).unwrap_or_default(),
+            native: self.native.clone(),
             args,
             env,
             input,
@@ -261,7 +283,7 @@ impl Plan {
     /// The files that the inputs stand for, as comments for a job file.
     pub fn found_files(&self) -> String {
         let mut lines = Vec::new();
-        for script in scripts(&self.program, self.reduce.as_ref()) {
+        for script in scripts(self.program.as_ref(), self.reduce.as_ref()) {
             let runtime = api::Builtin::Python(script.runtime).name();
             lines.push(format!(
                 "the script {} runs in builtin:{runtime}",
@@ -289,10 +311,10 @@ impl Plan {
 }
 
 fn scripts<'a>(
-    program: &'a Program,
+    program: Option<&'a Program>,
     reduce: Option<&'a Program>,
 ) -> impl Iterator<Item = &'a Script> {
-    let programs = [program].into_iter().chain(reduce);
+    let programs = program.into_iter().chain(reduce);
     programs.flat_map(|program| &program.script)
 }
 
@@ -317,7 +339,11 @@ impl Run {
     /// Fails if the job would be out of bounds whatever its files hold. Reads none of them.
     pub fn check_bounds(&self) -> Result<(), Error> {
         let refused = |invalid| Error::usage(api::Refusal::Bounds(invalid));
-        let name_len = self.program.file_stem().map_or(0, |name| name.len());
+        let name_len = self
+            .program
+            .as_ref()
+            .and_then(|path| path.file_stem())
+            .map_or(0, |name| name.len());
         let env = self.task.variables();
         for args in [&self.args, &words(&self.reduce_args)?] {
             job::check_text(name_len, args, &env).map_err(refused)?;
@@ -328,7 +354,12 @@ impl Run {
         if let Some(price) = self.per_gib.filter(|&price| price > PER_GIB_MAX) {
             return Err(refused(Invalid::PerGib(PerGib(price))));
         }
-        self.task.limits().resolve().check().map_err(refused)
+        let limits = self.task.limits().resolve_for(self.command.native);
+        if self.command.native {
+            Native::check_limits(limits).map_err(refused)
+        } else {
+            limits.check().map_err(refused)
+        }
     }
 
     /// The split that the daemon is asked for.

@@ -15,8 +15,8 @@ use pocketmesh_wire::{
     message::{
         Assign, Assigned, Bid, BidEntry, Bill, Claim, ClaimAck, Claimed, Closing, Commit,
         Committed, Decline, DeclineReason, EndReason, FleetJoin, FleetList, Heartbeat, Lease,
-        LeaseEnd, LeaseReport, Needs, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply,
-        RelayBill, ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void,
+        LeaseEnd, LeaseReport, NativeConsent, NativeLease, Needs, NoBid, Offer, OfferClosed, Piece,
+        Probe, ProbeReply, RelayBill, ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void,
         verdict::commitment,
     },
     statement,
@@ -80,6 +80,7 @@ fn job_of(nonce: u8, policy: Policy) -> JobSpec {
         check: None,
         stream: false,
         ok_codes: Vec::new(),
+        native: None,
         limits: TaskLimits {
             wall_ms: 20_000,
             ..TaskLimits::default()
@@ -377,6 +378,24 @@ fn fleet_message(rng: &mut Unstructured<'_>, known: &Known, wall: UnixTime) -> R
         let secret = *rng.choose(&known.secrets)?;
         let name = "phone".into();
         return Ok(FleetJoin { secret, name }.into());
+    }
+    if rng.ratio(1, 4)? {
+        let is_given = rng.arbitrary()?;
+        return Ok(NativeConsent { is_given }.into());
+    }
+    if rng.ratio(1, 4)?
+        && let Message::Lease(mut lease) = lease(0, *rng.choose(&known.offers)?, Price(0))
+    {
+        lease.job = JobSpec {
+            native: Some(Box::default()),
+            program: BlobId::default(),
+            program_len: 0,
+            args: vec!["true".into()],
+            check: None,
+            policy: Policy::Replicas(1),
+            ..lease.job
+        };
+        return Ok(NativeLease(lease).into());
     }
     let member = |peer| Member {
         peer,

@@ -340,6 +340,7 @@ impl Scene {
                 check(&message, &[]);
                 self.known.offers.push(near);
             }
+            Effect::Compute(compute::Effect::ExecuteNative(_)) => panic!("nobody was allowed"),
             Effect::Compute(compute::Effect::Execute(run)) => self.runs.push(run.run),
             Effect::Fetch { item, .. } => self.items.push(item),
             Effect::Compute(compute::Effect::ReadParts { job, tasks, .. }) => {

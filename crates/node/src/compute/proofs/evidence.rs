@@ -186,7 +186,7 @@ pub fn read(bytes: &[u8]) -> Result<Evidence, Rejected> {
         return Err(Rejected::Kind(wrong));
     };
     let terms = match Message::decode_body(Kind::JobSpec, &proof.job) {
-        Ok(Message::JobSpec(job)) if job.check().is_ok() => job,
+        Ok(Message::JobSpec(job)) if job.check().is_ok() && !job.is_native() => job,
         _ => return Err(Rejected::JobSpec),
     };
     let id = JobId(envelope::id(&terms.clone().into()));

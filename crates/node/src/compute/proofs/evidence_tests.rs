@@ -60,6 +60,7 @@ fn job(store: &Store, text: &[u8], profile: ProfileId) -> (JobSpec, TaskInput) {
         check: None,
         stream: false,
         ok_codes: Vec::new(),
+        native: None,
         limits: TaskLimits {
             memory: 64 << 20,
             ..TaskLimits::default()

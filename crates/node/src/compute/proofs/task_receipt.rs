@@ -66,7 +66,9 @@ impl TaskReceipt {
     /// Reads a file. `None` if it is not the receipt of a task.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let receipt: Self = cbor::decode(bytes, PROOF_BYTES_MAX).ok()?;
-        let is_valid = receipt.job.check().is_ok() && receipt.task < receipt.job.tasks;
+        let is_valid = receipt.job.check().is_ok()
+            && !receipt.job.is_native()
+            && receipt.task < receipt.job.tasks;
         (receipt.v == VERSION && is_valid).then_some(receipt)
     }
 

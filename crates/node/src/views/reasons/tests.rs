@@ -66,12 +66,13 @@ fn fates() -> impl Iterator<Item = Fate> {
         .chain(others)
 }
 
-fn waits() -> [WaitReason; 17] {
+fn waits() -> [WaitReason; 18] {
     [
         WaitReason::DiskFull,
         WaitReason::IdentityElsewhere,
         WaitReason::NoPeers,
         WaitReason::NoMember,
+        WaitReason::NoConsent,
         WaitReason::Turn {
             left: Duration::from_secs(42),
         },

@@ -11,7 +11,7 @@ use std::time::UNIX_EPOCH;
 pub fn on_sent(message: &Message) {
     match message {
         Message::Offer(_) => log("offered"),
-        Message::Lease(_) => log("granted"),
+        Message::Lease(_) | Message::NativeLease(_) => log("granted"),
         _ => {}
     }
 }

@@ -101,6 +101,7 @@ impl Requester {
             check: None,
             stream: false,
             ok_codes: Vec::new(),
+            native: None,
             limits: TaskLimits {
                 memory: MEMORY,
                 ..TaskLimits::default()

@@ -131,6 +131,10 @@ impl WorkerLease {
     /// Whether the tasks cost far more than the offer pays for. `programs` learns the pace of this
     /// one.
     pub fn is_dearer_than_offered(&self, programs: &mut Programs) -> bool {
+        // Commands burn no fuel, so their pace says nothing about programs.
+        if self.terms.job().is_native() {
+            return false;
+        }
         let program = self.terms.job().program;
         self.cost
             .is_dearer_than_offered(programs, self.terms.job_id(), program)

@@ -88,6 +88,22 @@ impl Execution {
         self.start_runs(context);
     }
 
+    /// Gives up the native leases that the owner no longer allows.
+    pub fn on_consent_changed(&mut self, context: &mut Context) {
+        let is_denied = |lease: &WorkerLease| {
+            let terms = lease.terms();
+            !context.consent.covers(&terms.requester(), terms.job())
+        };
+        let denied = self.leases.ids_where(is_denied);
+        for &id in &denied {
+            // After this reason, the requester hires us as soon as we consent again.
+            self.give_up(context, id, DeclineReason::Unknown);
+        }
+        if !denied.is_empty() {
+            self.start_runs(context);
+        }
+    }
+
     /// Sends heartbeats to all requesters. Gives up leases that have been idle or unpaid for too
     /// long.
     pub fn heartbeat(&mut self, context: &mut Context) {

@@ -149,9 +149,7 @@ impl Sharing {
             };
             // The sandbox may have other processes for members than for strangers. So a task would
             // not wait there behind those of the other kind, but run at once, beyond our slots.
-            if self.slots.in_line() >= slots
-                && self.slots.has_other_kind(lease.terms().is_for_member())
-            {
+            if self.slots.in_line() >= slots && self.slots.has_other_kind(lease.terms()) {
                 return;
             }
             match earning::begin(context, &id, lease, task) {
@@ -190,12 +188,19 @@ impl Sharing {
             requester: lease.terms().requester(),
             owner: lease.terms().owner(),
             is_for_member: lease.terms().is_for_member(),
+            is_native: lease.terms().job().is_native(),
             wall: Duration::from_millis(effect.limits.wall_ms),
             since: context.now,
             ran: Duration::ZERO,
             received: None,
         });
-        context.emit(Effect::Execute(effect));
+        let terms = lease.terms();
+        context.emit(Effect::of_task(
+            effect,
+            terms.job(),
+            terms.job_id(),
+            terms.requester(),
+        ));
     }
 
     /// The best rank among the requesters that wait for a slot.

@@ -3,6 +3,7 @@
 //! The sandbox runs tasks in the order in which it gets them. So this peer knows which of them run
 //! and which wait, without asking.
 
+use super::lease::terms::LeaseTerms;
 use crate::compute::RunId;
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
@@ -121,6 +122,7 @@ pub struct SandboxRun {
     pub owner: Owner,
     /// Whether that peer is a member of our fleet.
     pub is_for_member: bool,
+    pub is_native: bool,
     /// The task's time limit.
     pub wall: Duration,
     /// When the sandbox got it, or when it was last suspended.
@@ -181,10 +183,14 @@ impl Slots {
         self.line.len()
     }
 
-    /// Whether there are runs for strangers in line if this one is for a member, and vice versa.
-    pub fn has_other_kind(&self, is_for_member: bool) -> bool {
+    /// Whether there are runs in line of another kind than those of this lease: for strangers, for
+    /// members, or native.
+    pub fn has_other_kind(&self, terms: &LeaseTerms) -> bool {
         let mut line = self.line.iter();
-        line.any(|given| given.is_for_member != is_for_member)
+        line.any(|given| {
+            given.is_for_member != terms.is_for_member()
+                || given.is_native != terms.job().is_native()
+        })
     }
 
     /// The number of suspended runs.

@@ -129,7 +129,7 @@ impl Job {
             refuted: Vec::new(),
             roster: Roster::default(),
             market: Market::new(id),
-            fleet_only: options.fleet_only,
+            fleet_only: options.fleet_only || spec.is_native(),
             parts: Parts::new(spec.has_inputs(), inputs.bytes()),
             outputs: Outputs::default(),
             own_runs: OwnRuns::new(options.own_slots),

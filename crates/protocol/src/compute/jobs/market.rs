@@ -23,7 +23,7 @@ use pocketmesh_types::{
 };
 use pocketmesh_wire::{
     Message, envelope,
-    message::{Bid, Ext, Lease, NoBid, Offer, OfferClosed, Standing},
+    message::{Bid, Ext, Lease, NativeLease, NoBid, Offer, OfferClosed, Standing},
 };
 
 /// The time between an auction and the next offer of a job without enough workers. It doubles while
@@ -564,7 +564,7 @@ pub fn lease_for(
     offer: OfferId,
     terms: LeaseTerms,
 ) -> Message {
-    Message::from(Lease {
+    let lease = Lease {
         offer,
         worker,
         job: job.clone(),
@@ -575,5 +575,10 @@ pub fn lease_for(
         hold_back_tasks: terms.payment.hold_back_tasks,
         fee: price.fee(job.programs_len()),
         ext: Ext::new(),
-    })
+    };
+    if job.is_native() {
+        NativeLease(lease).into()
+    } else {
+        lease.into()
+    }
 }

@@ -96,6 +96,11 @@ impl OwnRuns {
         (2 * self.at_once()).saturating_sub(self.running + self.waiting.len())
     }
 
+    /// The same if no other device can take a task over later. Then only short ones may wait.
+    pub fn room_without_hedging(&self) -> usize {
+        self.room().saturating_sub(self.slots.into())
+    }
+
     /// A task had no outcome here.
     pub fn leave_to_others(&mut self) {
         self.needs_others = true;

@@ -126,6 +126,7 @@ impl Reduction {
             Placeholder::Input => "{input}",
         };
         let args = self.spec.args.iter();
+        let job = job.for_reduction();
         Run {
             run,
             program: self.spec.program,
@@ -176,7 +177,7 @@ impl Reduction {
             ok_codes: Vec::new(),
             budget,
             nonce,
-            ..job.clone()
+            ..job.for_reduction()
         }
     }
 }

@@ -69,6 +69,7 @@ pub fn job(name: &str, tasks: TaskIndex, replicas: u8) -> JobSpec {
         check: None,
         stream: false,
         ok_codes: Vec::new(),
+        native: None,
         limits: TaskLimits {
             wall_ms: 20_000,
             ..TaskLimits::default()

@@ -62,10 +62,17 @@ impl Hiring<'_> {
     /// Whether any other device could work for the job.
     pub fn has_candidates(&self, context: &Context) -> bool {
         if self.fleet_only {
-            !context.mesh.members().is_empty()
+            let mut members = context.mesh.members().keys();
+            members.any(|member| self.is_willing(context, member))
         } else {
             context.mesh.size() > 0
         }
+    }
+
+    /// Whether a member runs this kind of job for us. One of an older release never consents, so it
+    /// gets no native lease.
+    fn is_willing(&self, context: &Context, member: &PeerId) -> bool {
+        !self.spec.is_native() || context.consent.is_given_by(member)
     }
 
     /// Asks for workers soon, if more would help.
@@ -231,6 +238,7 @@ impl Hiring<'_> {
             self.eligibility(context, peer) == Eligibility::Eligible
                 && self.roster.leases_of(peer).is_empty()
                 && !self.roster.has_worked_for_pay(peer)
+                && self.is_willing(context, peer)
         };
         let members = context.mesh.members().iter();
         let free: Vec<(PeerId, u16)> = members

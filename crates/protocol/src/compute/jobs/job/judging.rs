@@ -142,6 +142,8 @@ impl Job {
                     claimed.push(task);
                 }
                 Err(ClaimError::NotDue) => {}
+                // A repeated assignment may have run a command again. The first claim counts.
+                Err(ClaimError::Equivocates) if self.spec.is_native() => {}
                 Err(_) => is_broken = true,
             }
         }
@@ -196,7 +198,7 @@ impl Job {
                     granted.add_returned(context.now);
                 }
                 if self.tally.add_returned(task) {
-                    self.run_here(task);
+                    self.take_over(context, task);
                 }
             }
         }
@@ -216,6 +218,20 @@ impl Job {
         }
         self.seating().fill_all(context);
         self.hiring().hurry(context);
+    }
+
+    /// Workers have returned a task too often, so this device runs it if it may.
+    fn take_over(&mut self, context: &Context, task: TaskIndex) {
+        if !self.spec.is_native() {
+            self.run_here(task);
+        } else if self.seating().may_run_here(context) && self.tally.may_take_here(task) {
+            // No worker gets a task that this device has taken, so it has only one outcome.
+            self.tally.take_here(task);
+            self.own_runs.request(task);
+        } else {
+            let why = b"no member could finish it: see `pocketmesh doctor` and the log there\n";
+            self.finals().give_up(task, Some(Bytes(why.into())));
+        }
     }
 
     /// A worker broke the protocol. None of its claims counts in this job any more.

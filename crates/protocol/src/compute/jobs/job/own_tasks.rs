@@ -8,6 +8,7 @@ use crate::{
     },
     context::Context,
 };
+use alloc::vec::Vec;
 use pocketmesh_types::TaskIndex;
 
 /// The number of disputed tasks that run here at once. It is small, because refuting one claim
@@ -23,7 +24,14 @@ impl Seating<'_> {
         if self.phase != Phase::Running || context.capacity.is_disk_full() {
             return;
         }
-        for _ in 0..self.own_runs.room() {
+        let room = if !self.spec.is_native() {
+            self.own_runs.room()
+        } else if self.may_run_here(context) {
+            self.own_runs.room_without_hedging()
+        } else {
+            0
+        };
+        for _ in 0..room {
             let Some(task) = self.pick_here(context) else {
                 return;
             };
@@ -31,6 +39,27 @@ impl Seating<'_> {
                 self.own_runs.request(task);
             }
         }
+    }
+
+    /// Whether this device takes part in the job, and its owner allows that.
+    pub fn may_run_here(&self, context: &Context) -> bool {
+        self.own_runs.takes_part() && context.consent.covers(&context.config.me, self.spec)
+    }
+
+    /// Leaves to workers the tasks that wait here, and those whose runs were `cancelled`.
+    pub fn leave_all(&mut self, context: &mut Context, mut cancelled: Vec<TaskIndex>) {
+        for _ in &cancelled {
+            self.own_runs.finish(context.now);
+        }
+        cancelled.extend(core::iter::from_fn(|| self.own_runs.take(|_| true)));
+        for task in cancelled {
+            if let Some(ballot) = self.tally.get_mut(task) {
+                ballot.cancel_own_run();
+                ballot.release_here();
+            }
+            self.tally.rate(task);
+        }
+        self.fill_all(context);
     }
 
     /// The next task for this device: a new one, or if there is none, one that waits for another
@@ -43,7 +72,7 @@ impl Seating<'_> {
         let may_take = |task: &TaskIndex| self.tally.may_take_here(*task);
         let mut open = self.tally.wanting().iter().copied();
         open.find(may_take).or_else(|| {
-            let slow = self.tally.overdue(context.now, self.roster.slow()?);
+            let slow = self.tally.overdue(context.now, self.slow()?);
             slow.into_iter().find(may_take)
         })
     }
@@ -60,6 +89,10 @@ impl Seating<'_> {
 
     /// Starts the next run of our own, if one may be started. All jobs together have `runs`.
     pub fn start_run(&mut self, context: &mut Context, runs: usize) -> Option<(RunId, TaskIndex)> {
+        let me = context.config.me;
+        if !context.consent.covers(&me, self.spec) {
+            return None;
+        }
         let task = self.next_run(runs)?;
         self.own_runs.start(context.now);
         let run = RunId(context.next_number());
@@ -68,9 +101,8 @@ impl Seating<'_> {
             context.notify(Event::Disputed { job, task });
         }
         let input = self.parts.input(task);
-        context.emit(Effect::Execute(Run::of_task(
-            run, self.spec, &job, task, input,
-        )));
+        let execution = Run::of_task(run, self.spec, &job, task, input);
+        context.emit(Effect::of_task(execution, self.spec, job, me));
         Some((run, task))
     }
 

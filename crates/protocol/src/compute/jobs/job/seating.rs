@@ -98,10 +98,16 @@ impl Seating<'_> {
         }
     }
 
+    /// The time after which a task gets a second seat. A native task never does: it may have side
+    /// effects, and two runs may differ.
+    pub(super) fn slow(&self) -> Option<Duration> {
+        self.roster.slow().filter(|_| !self.spec.is_native())
+    }
+
     /// Hedges against slow workers: gives tasks that run longer than most to a second worker that
     /// has room. specs/jobs.md §5.
     pub fn hedge(&mut self, context: &mut Context) {
-        let slow = self.roster.slow().filter(|_| self.phase == Phase::Running);
+        let slow = self.slow().filter(|_| self.phase == Phase::Running);
         let Some(slow) = slow else {
             return;
         };
@@ -393,8 +399,10 @@ impl Seating<'_> {
             .live()
             .map(|(_, other)| other.running().len())
             .sum();
+        // This device cannot take a native task over later, so it has a share too.
+        let here = usize::from(self.spec.is_native() && self.may_run_here(context));
         let share = (self.tally.seats_left(self.tasks.untouched()) + held)
-            .div_ceil(self.roster.len().max(1));
+            .div_ceil(self.roster.len().max(1) + here);
         let room = granted
             .quota_of(share)
             .saturating_sub(granted.running().len());

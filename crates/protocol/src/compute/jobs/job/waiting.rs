@@ -53,6 +53,8 @@ fn reason_of(job: &Job, context: &Context) -> WaitReason {
     let has_member = employed.any(|(_, granted)| granted.is_member());
     if context.capacity.is_disk_full() {
         WaitReason::DiskFull
+    } else if job.spec.is_native() && !has_member {
+        WaitReason::NoConsent
     } else if job.fleet_only && !has_member {
         WaitReason::NoMember
     } else if mesh.connected().next().is_none() {

@@ -1,0 +1,320 @@
+//! Native tasks on real daemons. specs/native.md.
+
+mod device;
+
+use crate::program::{assert_contains, guest, list, text_of};
+use crate::rig::{LIMIT, Testnet, poll};
+use device::Device;
+use pocketmesh_api::{Client, SubmitJob, submit::SUBMIT_JOB};
+use pocketmesh_node::{Home, native};
+use serde_json::json;
+use std::{env, fs};
+
+/// Three processes that never end.
+const ENDLESS: &str = "sleep 999 & sleep 999 & wait";
+
+/// A laptop, and a server that runs its native tasks.
+fn pair() -> (Device, Device) {
+    let laptop = Device::start();
+    let server = Device::start();
+    server.join(&laptop);
+    server.ok("native allow laptop --yes", &[]);
+    (laptop, server)
+}
+
+fn submit(device: &Device, script: &str) -> String {
+    device
+        .ok("run --native --id-only -- sh -c {}", &[script])
+        .trim()
+        .into()
+}
+
+fn allows_anybody(device: &Device) -> bool {
+    let status = device.json("native list");
+    list(&status["devices"])
+        .iter()
+        .any(|one| one["is_allowed"] == true)
+}
+
+#[test]
+fn only_the_local_command_allows_native_tasks() {
+    let laptop = Device::start();
+    let server = Device::start();
+    assert_contains(
+        &laptop.fails("run --native -- true", &[]),
+        "native allow self",
+    );
+    server.join(&laptop);
+    let job = submit(&laptop, "echo hello");
+    poll(LIMIT, "the job says why it waits", || {
+        laptop
+            .ok("job describe {}", &[&job])
+            .contains("native allow")
+    });
+    assert_contains(
+        &server.fails("native allow laptop", &[]),
+        "can run any program on this device as you",
+    );
+    server.fails("native allow tablet --yes", &[]);
+    assert!(!allows_anybody(&server));
+
+    // The API has no request for it, and neither have the settings, which the API can change.
+    let api: serde_json::Value =
+        serde_json::from_str(include_str!("../../../../crates/api/openapi.json")).expect("JSON");
+    for (path, methods) in api["paths"].as_object().expect("paths") {
+        let mut methods = methods.as_object().expect("methods").keys();
+        assert!(!path.contains("native") || methods.all(|method| method == "get"));
+    }
+    let settings = || fs::read(server.path("data/config.toml")).expect("settings");
+    let before = settings();
+    server.ok("native allow laptop --yes", &[]);
+    assert_eq!(settings(), before);
+    assert_contains(&server.ok("status", &[]), "laptop may run any command here");
+    laptop.ok("job watch {}", &[&job]);
+    assert_eq!(laptop.ok("job get {}", &[&job]), "hello\n");
+}
+
+#[test]
+fn no_backup_brings_a_consent_back() {
+    let device = Device::allowed();
+    device.ok("backup copy", &[]);
+    assert!(!device.path("copy/native").exists());
+    let file = device
+        .path("data/native/allowed")
+        .join(text_of(&device.json("id")["peer"]));
+    device.write("saved", &fs::read_to_string(&file).expect("a consent"));
+    device.ok("native deny self", &[]);
+    fs::rename(device.path("saved"), file).expect("restored");
+    assert!(native::consent::read(&device.path("data")).is_empty());
+}
+
+#[test]
+fn a_member_gets_files_and_inputs_and_returns_files() {
+    let (laptop, server) = pair();
+    // Each task finds the folder as it was sent, whatever the one before has done to it.
+    let script = "#!/bin/sh\nset -e; mkdir new; cat word - $1; seq 500000 >out/$2; echo >word";
+    laptop.write("task", script);
+    laptop.write("word", "to ");
+    laptop.write("lines", "a\nb\nc\n");
+    laptop.ok(
+        "run --native -i word: -i lines --split lines=1 -o got -- ./task {input} {index}",
+        &[],
+    );
+    let read = |name| fs::read_to_string(laptop.path(name)).expect(name);
+    assert_eq!(read("got/stdout"), "to a\na\nto b\nb\nto c\nc\n");
+    let numbers = read("got/tasks/2/2");
+    assert_eq!(numbers.lines().count(), 500_000);
+    assert_contains(&server.ok("native log", &[]), "./task input 2");
+    assert_eq!(laptop.json("native log"), json!([]));
+
+    laptop.write("numbers", &numbers);
+    assert!(laptop.ok("run --native -i numbers -- cat", &[]) == numbers);
+    assert_eq!(laptop.ok("run --native -i numbers -- head -1", &[]), "1\n");
+}
+
+#[test]
+fn a_native_task_runs_again_only_as_a_native_job() {
+    let (laptop, server) = pair();
+    let job = submit(&laptop, "echo hello");
+    laptop.ok("job watch {}", &[&job]);
+    assert_contains(
+        &laptop.fails("exec --job {} --task 0", &[&job]),
+        "cannot be replayed",
+    );
+    assert_eq!(laptop.ok("job rerun {}", &[&job]), "hello\n");
+    assert_eq!(list(&server.json("native log")).len(), 2);
+
+    laptop.install(guest("wordcount").as_ref());
+    let reduced = "run --native --range 0..3 --reduce wordcount.wasm -- echo word";
+    assert_contains(&laptop.ok(reduced, &[]), "3");
+    // The sandbox never falls back.
+    laptop.fails("run /bin/true", &[]);
+    assert_eq!(list(&server.json("native log")).len(), 5);
+}
+
+#[test]
+fn denial_pause_and_removal_kill_all_processes() {
+    let (laptop, server) = pair();
+    submit(&laptop, ENDLESS);
+    for (end, begin) in [
+        ("native deny laptop", "native allow laptop --yes"),
+        ("provide never", "provide auto"),
+    ] {
+        server.wait_for_processes(3);
+        server.ok(end, &[]);
+        server.wait_for_processes(0);
+        server.ok(begin, &[]);
+    }
+    server.wait_for_processes(3);
+    laptop.ok("fleet remove server", &[]);
+    server.wait_for_processes(0);
+    poll(LIMIT, "it has left", || {
+        server.json("fleet list")["members"] == json!([])
+    });
+    server.join(&laptop);
+    server.ok("provide auto", &[]);
+    assert!(!allows_anybody(&server));
+    assert_eq!(list(&server.json("native log")).len(), 3);
+}
+
+#[test]
+fn no_process_outlives_its_task_its_job_or_its_daemon() {
+    let mut device = Device::allowed();
+    device.ok("run --native -- sh -c {}", &["sleep 999 &"]);
+    device.wait_for_processes(0);
+    let job = submit(&device, ENDLESS);
+    device.wait_for_processes(3);
+    device.daemon = None;
+    device.wait_for_processes(0);
+    device.restart();
+    device.wait_for_processes(3);
+    device.ok("job stop {}", &[&job]);
+    device.wait_for_processes(0);
+}
+
+#[test]
+fn a_task_gets_neither_the_variables_nor_the_folder_of_its_daemon() {
+    let device = Device::allowed();
+    let variables = device.ok("run --native --env MINE=1 -- env", &[]);
+    let names: Vec<&str> = variables
+        .lines()
+        .filter_map(|line| line.split('=').next())
+        .collect();
+    assert_eq!(names, ["HOME", "LANG", "MINE", "PATH", "TMPDIR"]);
+
+    let log = fs::read_to_string(device.path("data/daemon.log")).expect("a log");
+    if log.contains("without landlock") {
+        return eprintln!("skipped in part: this kernel has no landlock");
+    }
+    device.write("beside", "open");
+    let path = |name| device.path(name).display().to_string();
+    assert_eq!(
+        device.ok("run --native -- cat {}", &[&path("beside")]),
+        "open"
+    );
+    for (command, name) in [
+        ("cat", "data/identity.key"),
+        ("rm", "data/native/log"),
+        ("touch", "data/native/allowed/new"),
+    ] {
+        assert_contains(
+            &device.fails("run --native -- {} {}", &[command, &path(name)]),
+            "denied",
+        );
+    }
+}
+
+#[test]
+fn root_runs_no_native_task() {
+    if !native::is_root() {
+        return eprintln!("skipped: it needs root");
+    }
+    let net = Testnet::start(2);
+    assert_contains(
+        &net.fails(0, 1, &["native", "allow", "self", "--yes"]),
+        "root",
+    );
+    let me = text_of(&net.json(0, &["id"])["peer"])
+        .parse()
+        .expect("a peer");
+    native::consent::give(&net.home(0), &me).expect("written");
+    net.ok(0, &["provide", "auto"]);
+    assert_eq!(net.json(0, &["native", "list"])["slots"], 0);
+    assert_contains(&net.fails(0, 2, &["run", "--native", "--", "true"]), "root");
+}
+
+#[test]
+fn each_failure_says_what_to_do() {
+    let device = Device::allowed();
+    device.write("text", "no program");
+    device.write("dies", "#!/bin/sh\nkill -9 $$");
+    for (arguments, said) in [
+        ("-- no-such-command", "install it"),
+        ("-- ./text", "#!"),
+        ("-- ./dies", "SIGKILL"),
+        ("--timeout 1s -- sleep 999", "--timeout"),
+        ("--output-limit 1MiB -- yes", "output"),
+        (
+            "--output-limit 1MiB -- truncate -s 2M out/large",
+            "--output-limit",
+        ),
+        ("-- ln -s /etc/passwd out/link", "plain file"),
+        ("--python latest -- python", "such as 3.12"),
+        ("--replicas 2 -- true", "--replicas"),
+    ] {
+        assert_contains(
+            &device.fails(&format!("run --native {arguments}"), &[]),
+            said,
+        );
+    }
+    device.wait_for_processes(0);
+}
+
+#[test]
+fn no_more_tasks_run_at_once_than_the_owner_allows() {
+    let device = Device::allowed();
+    let alone = "mkdir ~/lock && sleep 0.2 && rmdir ~/lock";
+    for job in [alone; 3].map(|script| submit(&device, script)) {
+        device.ok("job watch {}", &[&job]);
+        device.ok("job get {}", &[&job]);
+    }
+}
+
+#[test]
+fn uv_makes_each_environment_once() {
+    let device = Device::allowed();
+    let line = "run --native --range 0..3 --python 3 -- python -c {}";
+    let code = ["import sys; print(sys.prefix)"];
+    let folders = env::var_os("PATH").unwrap_or_default();
+    let mut paths = env::split_paths(&folders).map(|folder| folder.join("uv"));
+    let Some(uv) = paths.find(|path| fs::read(path).is_ok_and(|uv| !uv.starts_with(b"#!"))) else {
+        return assert_contains(&device.fails(line, &code), "needs `uv`");
+    };
+    device.install(&uv);
+    device.write("wanted.txt", "# for the test\r\nno-such-package\r\n");
+    for _ in 0..2 {
+        assert_contains(&device.ok(line, &code), "native/tasks/python");
+    }
+    let failing = "run --native --range 0..3 --requirements wanted.txt -- python";
+    assert_contains(&device.fails(failing, &[]), "no-such-package");
+    assert_eq!(device.ok("native log", &[]).matches("uv venv").count(), 2);
+}
+
+#[tokio::test]
+async fn a_resident_process_serves_several_jobs_until_it_is_denied() {
+    let device = Device::allowed();
+    let dir = device.path("data");
+    let client = Client::new(Home::socket_of(&dir), &dir);
+    let run = async |script: &str| {
+        let job = json!({
+            "name": "resident",
+            "native": { "resident": true },
+            "args": ["sh", "-c", script],
+            "input": { "range": { "start": 0, "end": 3 } },
+        });
+        let job: SubmitJob = serde_json::from_value(job).expect("a job");
+        let id = client
+            .call(SUBMIT_JOB, &job)
+            .await
+            .expect("submitted")
+            .id
+            .to_string();
+        device
+            .command(&["job", "watch", &id])
+            .output()
+            .expect("it ends");
+        id
+    };
+    let counts = r"while head -c8 >/dev/null; do printf '\1\0\0\0\0\0\0\0%s' $((n+=1)); done";
+    assert_eq!(device.ok("job get {}", &[&run(counts).await]), "123");
+    assert_eq!(device.ok("job get {}", &[&run(counts).await]), "456");
+    for (script, said) in [
+        ("echo last words >&2", "last words"),
+        ("echo stray text; sleep 999", "standard error"),
+    ] {
+        assert_contains(&device.fails("job get {}", &[&run(script).await]), said);
+    }
+    device.wait_for_processes(2);
+    device.ok("native deny self", &[]);
+    device.wait_for_processes(0);
+}

@@ -1,0 +1,37 @@
+//! Runs native tasks: ordinary commands, with the rights of the daemon's user. specs/native.md.
+//!
+//! This is no sandbox. It guards against accidents, and decides nothing: the protocol says whose
+//! tasks may run.
+//!
+//! | file | owns |
+//! | --- | --- |
+//! | [`consent`], [`log`] | the files that say who is allowed, and what has run |
+//! | `runner` | the queue, the threads, and the workplaces that wait for a task |
+//! | `workplace` | what consecutive tasks share: a `folder`, a `group`, a resident process |
+//! | `group`, `launcher` | processes that end together, and cannot open the data folder |
+//! | `process` | the pipes of one process, and the limits of its task |
+//! | `python` | the environments that `uv` makes |
+
+pub mod consent;
+mod folder;
+mod group;
+mod launcher;
+pub mod log;
+mod process;
+mod python;
+mod runner;
+mod task;
+mod workplace;
+
+pub use runner::{Lane, Runner};
+pub use task::{Blobs, Ended, Setup, Tap, Task};
+
+/// The part of a data folder that belongs to this crate. No backup contains it.
+pub const FOLDER: &str = "native";
+/// The part of a data folder that tasks can open.
+const OPEN_FOLDER: &str = "native/tasks";
+
+/// Whether this process has the rights of root. Then it runs no native task.
+pub fn is_root() -> bool {
+    rustix::process::geteuid().is_root() || rustix::process::getuid().is_root()
+}

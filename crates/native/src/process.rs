@@ -1,0 +1,303 @@
+//! Passes a task's input to a process and takes its output, within the task's limits.
+
+use crate::{
+    group::Group,
+    task::{FAILED, Fault, Flags, TIMED_OUT, Tap},
+};
+use pocketmesh_types::{Exit, text::span};
+use rustix::{
+    event::{PollFd, PollFlags, Timespec, poll},
+    io::{Errno, ioctl_fionbio},
+    process::{Pid, Signal, kill_process_group},
+};
+use std::{
+    io::{self, BufRead, ErrorKind, Read, Write},
+    os::{fd::AsFd, unix::process::ExitStatusExt},
+    path::Path,
+    process::{Child, Command, ExitStatus},
+    sync::atomic::Ordering::Relaxed,
+    thread,
+    time::{Duration, Instant},
+};
+use tempfile::SpooledTempFile;
+
+/// The longest time until a task notices its flags and its time limit.
+pub const TICK: Duration = Duration::from_millis(50);
+/// The first wait for a process that has closed its pipes. Usually it is about to end.
+const EXIT_WAIT: Duration = Duration::from_micros(20);
+/// What a pipe holds.
+pub const PIECE_BYTES: usize = 64 << 10;
+/// A longer stream moves from memory to a file.
+const HELD_BYTES_MAX: usize = 1 << 20;
+/// The length before each output of a resident process.
+const HEAD_BYTES: usize = size_of::<u64>();
+
+/// What a task has written to one stream.
+pub struct Stream {
+    pub bytes: SpooledTempFile,
+    pub len: u64,
+}
+
+impl Stream {
+    pub fn add(&mut self, piece: &[u8]) -> io::Result<()> {
+        self.len += piece.len() as u64;
+        self.bytes.write_all(piece)
+    }
+}
+
+/// Both streams of a task.
+pub struct Streams {
+    pub stdout: Stream,
+    pub stderr: Stream,
+    limit: u64,
+}
+
+impl Streams {
+    /// Long streams go to files without names in `folder`.
+    pub fn new(folder: &Path, limit: u64) -> Self {
+        let stream = || Stream {
+            bytes: SpooledTempFile::new_in(HELD_BYTES_MAX, folder),
+            len: 0,
+        };
+        Self {
+            stdout: stream(),
+            stderr: stream(),
+            limit,
+        }
+    }
+
+    /// How many more bytes the task may write.
+    pub fn room(&self) -> u64 {
+        self.limit - self.stdout.len - self.stderr.len
+    }
+
+    fn require_room(&self, len: usize) -> Result<(), Fault> {
+        if len as u64 > self.room() {
+            Err(Fault::output_limit())
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// The terms of one exchange with a process.
+pub struct Exchange<'a> {
+    pub group: &'a Group,
+    pub flags: &'a Flags,
+    pub time: Duration,
+    pub tap: Option<&'a Tap>,
+    /// Whether it ends with one output that follows its length, instead of with the process.
+    pub is_resident: bool,
+}
+
+/// A process, which is killed when this is dropped.
+pub struct Process {
+    child: Child,
+    buffer: Vec<u8>,
+}
+
+impl Process {
+    pub fn start(group: &Group, command: Command) -> io::Result<Self> {
+        let process = Self {
+            child: group.spawn(command)?,
+            buffer: vec![0; PIECE_BYTES],
+        };
+        for pipe in process.pipes(true) {
+            ioctl_fionbio(pipe, true)?;
+        }
+        Ok(process)
+    }
+
+    pub fn is_alive(&mut self) -> bool {
+        matches!(self.child.try_wait(), Ok(None))
+    }
+
+    /// Whether the process, or one that it has started, can still write to us.
+    pub fn has_pipes(&self) -> bool {
+        self.child.stdout.is_some() || self.child.stderr.is_some()
+    }
+
+    /// Runs one task, and returns how it has ended.
+    pub fn exchange(
+        &mut self,
+        terms: &Exchange<'_>,
+        mut input: impl BufRead,
+        streams: &mut Streams,
+    ) -> Result<Exit, Fault> {
+        let mut deadline = Instant::now() + terms.time;
+        let mut head = terms.is_resident.then(Vec::new);
+        let mut exit_wait = EXIT_WAIT;
+        loop {
+            deadline += Self::obey(terms)?;
+            let has_input = self.feed(&mut input)?;
+            if !has_input && !terms.is_resident {
+                self.child.stdin = None;
+            }
+            if self.has_pipes() || has_input {
+                self.wait(has_input, TICK)?;
+            } else if self.is_alive() {
+                self.wait(false, exit_wait)?;
+                exit_wait = TICK.min(2 * exit_wait);
+            }
+            // This comes first: all that an ended process has written is in the pipes.
+            let status = self.child.try_wait()?;
+            self.drain(head.as_mut(), terms.tap, streams)?;
+            if !has_input && is_answered(head.as_deref(), streams)? {
+                return Ok(Exit::Code(0));
+            }
+            if let Some(status) = status {
+                return exit_of(status, terms.is_resident);
+            }
+            if Instant::now() > deadline {
+                let why = format!(
+                    "it took longer than {}: raise `--timeout`",
+                    span(terms.time)
+                );
+                return Err(Fault::Task(TIMED_OUT, why));
+            }
+        }
+    }
+
+    /// Does what the flags say. Returns how long the task was suspended.
+    fn obey(terms: &Exchange<'_>) -> Result<Duration, Fault> {
+        let Flags {
+            is_stopped,
+            is_suspended,
+        } = terms.flags;
+        let since = Instant::now();
+        if is_suspended.load(Relaxed) {
+            terms.group.signal(Signal::STOP);
+            while is_suspended.load(Relaxed) && !is_stopped.load(Relaxed) {
+                thread::park_timeout(TICK);
+            }
+            terms.group.signal(Signal::CONT);
+        }
+        if is_stopped.load(Relaxed) {
+            Err(Fault::stopped())
+        } else {
+            Ok(since.elapsed())
+        }
+    }
+
+    /// Writes as much as the pipe takes. Returns whether more is left.
+    fn feed(&mut self, input: &mut impl BufRead) -> io::Result<bool> {
+        while let Some(stdin) = &mut self.child.stdin
+            && let piece @ [_, ..] = input.fill_buf()?
+        {
+            match stdin.write(piece) {
+                Ok(len) => input.consume(len),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(true),
+                // A command need not read its input.
+                Err(error) if error.kind() == ErrorKind::BrokenPipe => self.child.stdin = None,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(false)
+    }
+
+    /// Reads what the pipes hold. The first bytes of standard output fill `head`.
+    fn drain(
+        &mut self,
+        mut head: Option<&mut Vec<u8>>,
+        tap: Option<&Tap>,
+        streams: &mut Streams,
+    ) -> Result<(), Fault> {
+        while let Some(mut piece) = read(&mut self.child.stdout, &mut self.buffer)? {
+            if let Some(head) = &mut head {
+                let missing = HEAD_BYTES - head.len();
+                piece.by_ref().take(missing as u64).read_to_end(head)?;
+            }
+            streams.require_room(piece.len())?;
+            if let Some(tap) = tap {
+                tap(streams.stdout.len as usize, piece);
+            }
+            streams.stdout.add(piece)?;
+        }
+        while let Some(piece) = read(&mut self.child.stderr, &mut self.buffer)? {
+            streams.require_room(piece.len())?;
+            streams.stderr.add(piece)?;
+        }
+        Ok(())
+    }
+
+    fn wait(&self, has_input: bool, longest: Duration) -> io::Result<()> {
+        let longest = Timespec::try_from(longest).map_err(io::Error::other)?;
+        match poll(&mut self.pipes(has_input), Some(&longest)) {
+            Ok(_) | Err(Errno::INTR) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn pipes(&self, with_stdin: bool) -> Vec<PollFd<'_>> {
+        let stdin = self.child.stdin.as_ref().filter(|_| with_stdin);
+        let pipes = [
+            (stdin.map(AsFd::as_fd), PollFlags::OUT),
+            (self.child.stdout.as_ref().map(AsFd::as_fd), PollFlags::IN),
+            (self.child.stderr.as_ref().map(AsFd::as_fd), PollFlags::IN),
+        ];
+        pipes
+            .into_iter()
+            .filter_map(|(pipe, event)| Some(PollFd::from_borrowed_fd(pipe?, event)))
+            .collect()
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        if self.is_alive() {
+            // Some commands, such as `timeout`, begin a group of their own.
+            let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
+            let _ = self.child.kill();
+            let _ = self.child.wait();
+        }
+    }
+}
+
+/// The next piece that a pipe holds. Closes the pipe at its end.
+fn read<'a>(pipe: &mut Option<impl Read>, buffer: &'a mut [u8]) -> io::Result<Option<&'a [u8]>> {
+    match pipe.as_mut().map(|pipe| pipe.read(buffer)) {
+        None | Some(Ok(0)) => *pipe = None,
+        Some(Ok(len)) => return Ok(Some(&buffer[..len])),
+        Some(Err(error)) if error.kind() == ErrorKind::WouldBlock => {}
+        Some(Err(error)) => return Err(error),
+    }
+    Ok(None)
+}
+
+/// Whether a resident process has written all that its `head` announces.
+fn is_answered(head: Option<&[u8]>, streams: &Streams) -> Result<bool, Fault> {
+    let Some(&head) = head.and_then(<[u8]>::first_chunk) else {
+        return Ok(false);
+    };
+    let len = u64::from_le_bytes(head);
+    // Eight bytes of text make a number that no output can have.
+    if len < streams.stdout.len || len >> 48 > 0 {
+        let why = "the resident process wrote something else than a length and an output: print \
+                   to standard error";
+        return Err(Fault::Task(FAILED, why.into()));
+    }
+    if len > streams.limit {
+        return Err(Fault::output_limit());
+    }
+    Ok(len == streams.stdout.len)
+}
+
+fn exit_of(status: ExitStatus, is_resident: bool) -> Result<Exit, Fault> {
+    match status.code() {
+        Some(code) if is_resident => {
+            let exit = if code == 0 { FAILED } else { Exit::Code(code) };
+            Err(Fault::Task(
+                exit,
+                "the resident process ended before it answered".into(),
+            ))
+        }
+        Some(code) => Ok(Exit::Code(code)),
+        None => {
+            let exit = Exit::Code(128 + status.signal().unwrap_or_default());
+            Err(Fault::Task(
+                exit,
+                format!("the command was ended by {status}"),
+            ))
+        }
+    }
+}

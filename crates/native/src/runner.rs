@@ -1,0 +1,250 @@
+//! The queue of native tasks, and the threads that run them. An idle runner has no thread.
+
+use crate::{
+    task::{Blobs, Ended, Flags, Task},
+    workplace::{Site, Workplace},
+};
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use pocketmesh_types::PeerId;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    io,
+    path::Path,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    thread,
+    time::{Duration, Instant},
+};
+
+/// Workplaces that may wait for each core. A resident process may hold gigabytes.
+const IDLE_PER_CORE: usize = 2;
+
+/// Whose tasks share a number of cores. The owner sets one for each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lane {
+    Own,
+    Members,
+}
+
+/// Runs native tasks in their order. Dropping it ends all of them.
+pub struct Runner(Arc<Shared>);
+
+struct Shared {
+    site: Site,
+    state: Mutex<State>,
+    changed: Condvar,
+    on_done: Box<dyn Fn(u64, io::Result<Ended>) + Send + Sync>,
+}
+
+#[derive(Default)]
+struct State {
+    /// For each lane.
+    cores: [usize; 2],
+    queue: VecDeque<(u64, Ticket, Task)>,
+    running: BTreeMap<u64, Ticket>,
+    /// The one that was used last is at the end.
+    idle: Vec<Workplace>,
+    /// Those that a thread has to drop, which takes time.
+    retired: Vec<Workplace>,
+    threads: usize,
+}
+
+struct Ticket {
+    lane: Lane,
+    requester: PeerId,
+    flags: Arc<Flags>,
+    since: Instant,
+}
+
+impl Runner {
+    /// The runner of the peer `me`, whose data folder is `dir`. One of its threads calls `on_done`
+    /// for each task that was not cancelled.
+    pub fn new(
+        dir: &Path,
+        me: PeerId,
+        blobs: impl Blobs + 'static,
+        on_done: impl Fn(u64, io::Result<Ended>) + Send + Sync + 'static,
+    ) -> Self {
+        Self(Arc::new(Shared {
+            site: Site::new(dir, me, Box::new(blobs)),
+            state: Mutex::default(),
+            changed: Condvar::new(),
+            on_done: Box::new(on_done),
+        }))
+    }
+
+    /// From now on, a task of this lane begins only while fewer than `cores` of them run.
+    pub fn set_cores(&self, lane: Lane, cores: usize) {
+        self.change(|state| state.cores[lane as usize] = cores);
+    }
+
+    /// Queues a task.
+    pub fn submit(&self, id: u64, lane: Lane, task: Task) {
+        let ticket = Ticket {
+            lane,
+            requester: task.setup.requester,
+            flags: Arc::default(),
+            since: Instant::now(),
+        };
+        self.change(|state| state.queue.push_back((id, ticket, task)));
+    }
+
+    /// Drops a task, and kills its processes.
+    pub fn cancel(&self, id: u64) {
+        let mut state = self.0.state.lock();
+        state.queue.retain(|(queued, ..)| *queued != id);
+        if let Some(ticket) = state.running.get(&id) {
+            ticket.flags.is_stopped.store(true, Relaxed);
+        }
+    }
+
+    /// Stops the processes of a task and frees its core, or continues them.
+    pub fn set_suspended(&self, id: u64, is_suspended: bool) {
+        self.change(|state| {
+            let queued = state.queue.iter().find(|(queued, ..)| *queued == id);
+            if let Some(ticket) = state
+                .running
+                .get(&id)
+                .or(queued.map(|(_, ticket, _)| ticket))
+            {
+                ticket.flags.is_suspended.store(is_suspended, Relaxed);
+            }
+        });
+    }
+
+    /// Cancels the tasks of these requesters, and kills all processes that they have left.
+    pub fn end(&self, is_meant: impl Fn(PeerId) -> bool) {
+        self.change(|state| {
+            state
+                .queue
+                .retain(|(_, ticket, _)| !is_meant(ticket.requester));
+            for ticket in state
+                .running
+                .values()
+                .filter(|ticket| is_meant(ticket.requester))
+            {
+                ticket.flags.is_stopped.store(true, Relaxed);
+            }
+            let theirs = state
+                .idle
+                .extract_if(.., |place| is_meant(place.requester()));
+            state.retired.extend(theirs);
+        });
+    }
+
+    /// How long ago each running task began.
+    pub fn times(&self) -> Vec<(u64, Duration)> {
+        let state = self.0.state.lock();
+        state
+            .running
+            .iter()
+            .map(|(&id, ticket)| (id, ticket.since.elapsed()))
+            .collect()
+    }
+
+    /// Changes the state, and provides a thread for all that can be done then.
+    fn change(&self, act: impl FnOnce(&mut State)) {
+        let mut state = self.0.state.lock();
+        act(&mut state);
+        let due = state.startable(Lane::Own)
+            + state.startable(Lane::Members)
+            + usize::from(!state.retired.is_empty());
+        while state.threads < state.running.len() + due {
+            let shared = Arc::clone(&self.0);
+            let builder = thread::Builder::new().name("native".into());
+            if let Err(error) = builder.spawn(move || shared.work()) {
+                tracing::warn!(%error, "failed to start a thread: native tasks wait");
+                break;
+            }
+            state.threads += 1;
+        }
+        for _ in 0..due {
+            self.0.changed.notify_one();
+        }
+    }
+}
+
+impl Drop for Runner {
+    fn drop(&mut self) {
+        self.end(|_| true);
+        self.0.changed.notify_all();
+    }
+}
+
+impl Shared {
+    fn work(&self) {
+        let mut state = self.state.lock();
+        loop {
+            if let Some(place) = state.take_retired() {
+                MutexGuard::unlocked(&mut state, || drop(place));
+            } else if let Some((id, flags, task)) = state.begin_next() {
+                let suited = state.idle.iter().rposition(|place| place.suits(&task));
+                let mut place = suited.map(|at| state.idle.remove(at));
+                let ended =
+                    MutexGuard::unlocked(&mut state, || self.site.run(&mut place, &task, &flags));
+                state.running.remove(&id);
+                if flags.is_stopped.load(Relaxed) {
+                    state.retired.extend(place);
+                } else {
+                    state.idle.extend(place);
+                    MutexGuard::unlocked(&mut state, || (self.on_done)(id, ended));
+                }
+            } else if let Some(expiry) = state.idle.iter().map(Workplace::expires).min() {
+                self.changed.wait_until(&mut state, expiry);
+            } else {
+                state.threads -= 1;
+                return;
+            }
+        }
+    }
+}
+
+impl Ticket {
+    fn wants_core_of(&self, lane: Lane) -> bool {
+        self.lane == lane && !self.flags.is_suspended.load(Relaxed)
+    }
+}
+
+impl State {
+    /// The number of queued tasks of a lane for which a core is free.
+    fn startable(&self, lane: Lane) -> usize {
+        let busy = self
+            .running
+            .values()
+            .filter(|ticket| ticket.wants_core_of(lane));
+        let free = self.cores[lane as usize].saturating_sub(busy.count());
+        let queued = self
+            .queue
+            .iter()
+            .filter(|(_, ticket, _)| ticket.wants_core_of(lane));
+        queued.take(free).count()
+    }
+
+    fn begin_next(&mut self) -> Option<(u64, Arc<Flags>, Task)> {
+        let lane = [Lane::Own, Lane::Members]
+            .into_iter()
+            .find(|&lane| self.startable(lane) > 0)?;
+        let next = self
+            .queue
+            .iter()
+            .position(|(_, ticket, _)| ticket.wants_core_of(lane))?;
+        let (id, mut ticket, task) = self.queue.remove(next)?;
+        ticket.since = Instant::now();
+        let flags = Arc::clone(&ticket.flags);
+        self.running.insert(id, ticket);
+        Some((id, flags, task))
+    }
+
+    /// A workplace that is no longer wanted.
+    fn take_retired(&mut self) -> Option<Workplace> {
+        let now = Instant::now();
+        let [own, members] = self.cores;
+        let is_crowded = self.idle.len() > IDLE_PER_CORE * own.max(members);
+        let oldest = self
+            .idle
+            .iter()
+            .position(|place| is_crowded || place.expires() <= now);
+        oldest
+            .map(|at| self.idle.remove(at))
+            .or_else(|| self.retired.pop())
+    }
+}

@@ -1,0 +1,115 @@
+//! Joins the runner of native tasks with the store and the event loop. specs/native.md.
+
+use super::runner::{Finished, not_stored};
+use crate::blobs::trees;
+use pocketmesh_blobs::{Durability, Store};
+use pocketmesh_native::{self as native, Blobs, Ended, Lane, Runner, Setup, Task, consent};
+use pocketmesh_protocol::{Executed, Peer, RunId, compute::NativeRun};
+use pocketmesh_sandbox::{Failure, Tap};
+use pocketmesh_types::{BlobId, Output, PeerId, Tree};
+use std::{
+    collections::BTreeSet,
+    io::{self, Read},
+    path::{Path, PathBuf},
+};
+use tokio::sync::mpsc;
+
+/// The native tasks on this device. Their ends arrive among those of the sandbox.
+pub struct NativeRuns {
+    dir: PathBuf,
+    me: PeerId,
+    runner: Runner,
+}
+
+impl NativeRuns {
+    pub fn new(dir: &Path, me: PeerId, store: Store, finished: mpsc::Sender<Finished>) -> Self {
+        let on_done = move |id, ended: io::Result<Ended>| {
+            let executed = ended.map(|ended| Executed {
+                outcome: ended.outcome,
+                inline: ended.inline,
+                took: ended.took,
+            });
+            // This fails only when the daemon stops.
+            let _ = finished.blocking_send((RunId(id), executed.map_err(failure_of)));
+        };
+        Self {
+            dir: dir.into(),
+            me,
+            runner: Runner::new(dir, me, Stored(store), on_done),
+        }
+    }
+
+    pub fn runner(&self) -> &Runner {
+        &self.runner
+    }
+
+    /// The peers that the owner allows, if the protocol does not know them yet.
+    pub fn changed_consent(&self, peer: &Peer) -> Option<BTreeSet<PeerId>> {
+        let named = consent::read(&self.dir);
+        (!native::is_root() && named != *peer.consent().named()).then_some(named)
+    }
+
+    pub fn forget_consent(&self, peer: PeerId) {
+        // If the file stays, the next look finds it, and the protocol asks again.
+        if let Err(error) = consent::withdraw(&self.dir, &peer) {
+            tracing::warn!(%error, %peer, "failed to delete the consent for a former member");
+        }
+    }
+
+    pub fn execute(&self, execution: NativeRun, tap: Option<Tap>) {
+        let NativeRun {
+            run,
+            native,
+            job,
+            requester,
+        } = execution;
+        let task = Task {
+            job,
+            setup: Setup {
+                requester,
+                native,
+                env: run.env,
+                files: run.files,
+            },
+            command: run.args,
+            stdin: run.stdin,
+            input_name: run.input_name,
+            limits: run.limits,
+            tap: tap.map(|tap| Box::new(move |at, piece: &[u8]| tap.write(at, piece)) as _),
+        };
+        let lane = if requester == self.me {
+            Lane::Own
+        } else {
+            Lane::Members
+        };
+        self.runner.submit(run.run.0, lane, task);
+    }
+}
+
+fn failure_of(error: io::Error) -> Failure {
+    if error.kind() == io::ErrorKind::QuotaExceeded {
+        return Failure::NotStored(error);
+    }
+    tracing::warn!(%error, "failed to run a native task");
+    Failure::Host(error.to_string())
+}
+
+struct Stored(Store);
+
+impl Blobs for Stored {
+    fn open(&self, id: BlobId) -> io::Result<Box<dyn Read>> {
+        Ok(Box::new(self.0.reader(id).map_err(io::Error::other)?))
+    }
+
+    fn tree(&self, list: Output) -> io::Result<Tree> {
+        trees::read(&self.0, list).map_err(io::Error::other)
+    }
+
+    fn save(&self, mut bytes: &mut dyn Read, len: u64) -> io::Result<Output> {
+        let id = self
+            .0
+            .put_reader(&mut bytes, len, Durability::Refetchable)
+            .map_err(not_stored)?;
+        Ok(Output { id, len })
+    }
+}

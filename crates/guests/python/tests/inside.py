@@ -1,0 +1,136 @@
+"""inside.py SUITE PART…: runs the tests that /in/log does not have yet, in the sandbox.
+
+Each test adds a line to /out/log: its name before it runs, then its outcome and the reason.
+"""
+
+import importlib.machinery
+import os
+import sys
+import types
+import unittest
+from pathlib import Path
+
+suite, *parts = sys.argv[1:]
+done = {line.split("\t")[0] for line in Path("/in/log").read_text().splitlines()}
+log = open("/out/log", "wb", buffering=0)
+outcomes = []
+
+
+def begin(name):
+    outcomes.clear()
+    log.write(f"{name!a}\t".encode())
+
+
+def end():
+    # "failed" sorts before "skipped".
+    outcome, reason = min(outcomes, default=("passed", ""))
+    log.write(f"{outcome}\t{reason[:200]!a}\n".encode())
+
+
+class Result(unittest.TestResult):
+    """Logs for unittest."""
+
+    running = False
+
+    def startTest(self, test):
+        self.running = True
+        begin(test.id())
+
+    def stopTest(self, test):
+        self.running = False
+        end()
+
+    def note(self, test, *outcome):
+        if self.running:
+            outcomes.append(outcome)
+        else:
+            # The set-up of a class or module counts as one test.
+            begin(test.id())
+            outcomes.append(outcome)
+            end()
+
+    def addSkip(self, test, reason):
+        self.note(test, "skipped", reason)
+
+    def addExpectedFailure(self, test, error):
+        self.note(test, "skipped", "expected failure")
+
+    def addError(self, test, error):
+        self.note(test, "failed", f"{error[0].__name__}: {str(error[1])[-150:]}")
+
+    addFailure = addError
+
+    def addSubTest(self, test, subtest, error):
+        if error:
+            self.addError(test, error)
+
+
+def flatten(tests):
+    for test in tests:
+        yield from flatten(test) if isinstance(test, unittest.TestSuite) else [test]
+
+
+def run_unittest():
+    from test import support
+
+    # As in CPython's own runner: no tests that need a network, or much time or memory.
+    support.use_resources = {}
+    support.verbose = 0
+    result = Result()
+    for part in parts:
+        name = "test." + part.removesuffix(".py")
+        try:
+            module = importlib.import_module(name)
+            tests = list(flatten(unittest.defaultTestLoader.loadTestsFromModule(module)))
+        except Exception as error:
+            outcome = "skipped" if isinstance(error, unittest.SkipTest) else "failed"
+            result.note(types.SimpleNamespace(id=name.__str__), outcome, repr(error))
+        else:
+            unittest.TestSuite(test for test in tests if ascii(test.id()) not in done).run(result)
+
+
+class Plugin:
+    """Logs for pytest, and adds the tests to the package in the runtime."""
+
+    def find_spec(self, name, path, target=None):
+        *package, module = name.split(".")
+        if module in ("tests", "conftest"):
+            return importlib.machinery.PathFinder.find_spec(name, ["/".join(["/in", *package])])
+
+    def pytest_collectreport(self, report):
+        if not report.passed:
+            begin(report.nodeid)
+            self.pytest_runtest_logreport(report)
+            end()
+
+    def pytest_collection_modifyitems(self, items):
+        items[:] = [item for item in items if ascii(item.nodeid) not in done]
+
+    def pytest_runtest_logstart(self, nodeid):
+        begin(nodeid)
+
+    def pytest_runtest_logreport(self, report):
+        if not report.passed:
+            crash = getattr(report.longrepr, "reprcrash", None)
+            reason = crash.message if crash else str(report.longrepr)[-200:]
+            outcomes.append((report.outcome, reason))
+
+    def pytest_runtest_logfinish(self):
+        end()
+
+
+def run_pytest():
+    import pytest
+
+    plugin = Plugin()
+    sys.meta_path.append(plugin)
+    options = "--assert=plain --capture=sys --tb=native --continue-on-collection-errors -qq"
+    options += " -p no:faulthandler -p no:cacheprovider --log-file=/tmp/log --basetemp=/tmp/pytest"
+    paths = [f"/in/{suite}/{part}" for part in parts]
+    code = pytest.main([*options.split(), "-m", "not slow", "--rootdir=/in", *paths], [plugin])
+    assert code in (code.OK, code.TESTS_FAILED, code.NO_TESTS_COLLECTED)
+
+
+os.chdir("/tmp")
+run_unittest() if suite == "cpython" else run_pytest()
+os._exit(0)

@@ -242,7 +242,7 @@ impl World {
             options: JobOptions {
                 own_slots: plan.own_slots,
                 fleet_only: false,
-                deadline: None,
+                ..JobOptions::default()
             },
             results: Vec::new(),
             blobs: Vec::new(),

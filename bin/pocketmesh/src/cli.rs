@@ -32,7 +32,7 @@ pub use native::{Native, NativeJob};
 use pocketmesh_node::home::Profile;
 use pocketmesh_node::sabotage::Sabotage;
 pub use provide::Provide;
-pub use run::{Run, Submitting, Task};
+pub use run::{Layout, Privacy, Run, Submitting, Task};
 use std::path::PathBuf;
 pub use testnet::{Cheats, Demo, Testnet};
 

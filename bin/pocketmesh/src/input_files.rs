@@ -14,6 +14,7 @@ use pocketmesh_types::{BlobId, Output};
 use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
+pub use upload::hash;
 
 const FILE: Limit = Limit {
     bytes: BLOB_BYTES_MAX,

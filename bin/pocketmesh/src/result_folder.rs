@@ -1,10 +1,14 @@
 //! Writes the folder of a job's result: the standard output, what each task left behind, the report
 //! and the receipts.
 
+mod arranged;
 mod stdout;
 
+use crate::cli::Layout;
 use crate::exit::Error;
 use crate::fresh_folder::{FreshFolder, NewFile};
+use crate::layout::Outputs;
+use arranged::Names;
 use futures::{Stream, StreamExt, stream};
 use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, LIST_FILES};
 use pocketmesh_api::{
@@ -62,7 +66,7 @@ impl ResultFolder {
         let Self { fresh, .. } = self;
         let output = client.call(GET_STDOUT, (id, ResultScope::Final)).await?;
         save(output, fresh.create("", STDOUT)?, &fresh).await?;
-        write_files(client, id, ResultScope::Final, &fresh).await?;
+        write_files(client, id, ResultScope::Final, &Names::default(), &fresh).await?;
         fresh.finish()?;
         Ok(())
     }
@@ -74,6 +78,7 @@ impl ResultFolder {
         client: &Client,
         id: &str,
         which: ResultScope,
+        layout: Layout,
         sent: Option<RunResult>,
     ) -> Result<Report, Error> {
         let Self { fresh, live } = self;
@@ -91,29 +96,38 @@ impl ResultFolder {
         };
         let receipts = save(receipts, fresh.create("", RECEIPTS)?, &fresh);
         let (mut report, _) = tokio::try_join!(report, receipts)?;
-        let mut stdout = match live {
-            Some(live) => live.await.map_err(Error::failed)?,
-            None => Stdout::new(fresh.create("", STDOUT)?),
+        let (written, names, stdout) = if layout.is_plain() {
+            let mut stdout = match live {
+                Some(live) => live.await.map_err(Error::failed)?,
+                None => Stdout::new(fresh.create("", STDOUT)?),
+            };
+            let output = unless_sent(output, client.call(GET_STDOUT, (id, which)));
+            let written = stdout.complete(report.stdout, output).await?;
+            (written, Names::default(), Some(stdout.into_file()))
+        } else {
+            let outputs = Outputs::open(client, id, which).await?;
+            let (written, names) = arranged::write(outputs, layout, &fresh).await?;
+            report.outputs_apart = false;
+            (written, names, None)
         };
-        let output = unless_sent(output, client.call(GET_STDOUT, (id, which)));
-        let written = stdout.complete(report.stdout, output).await?;
-        let stdout = stdout.into_file();
         if which != ResultScope::SoFar && written != report.stdout {
             return Err(Error::failed(
                 "the standard output does not have the hash in the report",
             ));
         }
         if report.files > 0 || which == ResultScope::SoFar {
-            write_files(client, id, which, &fresh).await?;
+            write_files(client, id, which, &names, &fresh).await?;
         }
         // The report says where to cut, unless a running job has got further results since.
-        let joined = (written == report.stdout).then_some(&stdout);
-        write_outputs(client, id, &report, joined, &fresh).await?;
+        let joined = stdout.as_ref().filter(|_| written == report.stdout);
+        write_outputs(client, id, &report, joined, &names, &fresh).await?;
         if which == ResultScope::SoFar {
             // More tasks may have become final since the report was requested.
             report.stdout = written;
         }
-        fresh.close(stdout)?;
+        if let Some(stdout) = stdout {
+            fresh.close(stdout)?;
+        }
         let text = serde_json::to_string_pretty(&report)
             .map_err(|error| Error::failed(format!("{REPORT}: {error}")))?;
         let mut file = fresh.create("", REPORT)?;
@@ -140,11 +154,12 @@ async fn write_files(
     client: &Client,
     id: &str,
     which: ResultScope,
+    names: &Names,
     fresh: &FreshFolder,
 ) -> Result<(), Error> {
     let mut lists = client.call(LIST_FILES, (id, which)).await?;
     while let Some(TaskFiles { index, files }) = lists.next().await.transpose()? {
-        let folder = format!("{TASKS}/{index}");
+        let folder = names.folder(index);
         for file in files {
             let new = fresh.create(&folder, &file.path)?;
             let len = save(client.call(GET_BLOB, file.blob).await?, new, fresh).await?;
@@ -166,10 +181,11 @@ async fn write_outputs(
     id: &str,
     report: &Report,
     joined: Option<&NewFile>,
+    names: &Names,
     fresh: &FreshFolder,
 ) -> Result<(), Error> {
     let write = async |index: u64, stream: TaskStream, known: Option<&[u8]>| {
-        let mut file = fresh.create_beside_others(&format!("{TASKS}/{index}"), stream.name())?;
+        let mut file = fresh.create_beside_others(&names.folder(index), stream.name())?;
         match known {
             Some(bytes) => file.write(bytes)?,
             None => {
@@ -207,9 +223,11 @@ async fn copy(
     file: &mut NewFile,
 ) -> Result<(), Error> {
     while let Some(chunk) = chunks.next().await {
-        file.write(
-            &chunk.map_err(|error| Error::failed(format!("the result ended early: {error}")))?,
-        )?;
+        file.write(&chunk.map_err(ended_early)?)?;
     }
     Ok(())
+}
+
+fn ended_early(error: impl std::fmt::Display) -> Error {
+    Error::failed(format!("the result ended early: {error}"))
 }

@@ -30,7 +30,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// On a command line, this precedes the name of a [`Builtin`].
 pub const BUILTIN: &str = "builtin:";
-/// How much of a source's name is sent to the daemon: its end. A job may have thousands of sources.
+/// The room for each name in the request for a job with the most sources.
 const NAME_BYTES_MAX: usize = 80;
 const NATIVE: &str = "is a native program, not WebAssembly: run it on your own devices with \
                       `pocketmesh run --native -- COMMAND`, or build it for wasm32-wasip1";
@@ -306,6 +306,17 @@ pub fn known_len(path: &Path, metadata: &Metadata) -> Option<u64> {
     is_known.then_some(metadata.len())
 }
 
+/// Whether the whole names of these sources fit into the request for a job.
+pub fn names_fit(sources: &[Source]) -> bool {
+    let bytes: usize = sources.iter().map(|source| source.shown().len()).sum();
+    bytes <= NAME_BYTES_MAX * SOURCES_PER_JOB_MAX
+}
+
+/// Keeps only the end of a name, so that any number of them fits.
+pub fn shorten(name: &mut String) {
+    name.drain(..name.ceil_char_boundary(name.len().saturating_sub(NAME_BYTES_MAX)));
+}
+
 /// Fails if all sources are known to be empty.
 pub fn check_not_empty(sources: &[Source]) -> Result<(), Error> {
     if !sources.is_empty() && sources.iter().all(|source| source.len() == Some(0)) {
@@ -328,24 +339,12 @@ pub fn empty() -> Error {
 }
 
 impl Source {
-    /// The source's name, for the daemon and for people.
-    pub fn name(&self) -> String {
-        match self {
-            Self::Stdin => "-".into(),
-            Self::File(path) => {
-                let name = path.display().to_string();
-                let start = name.len().saturating_sub(NAME_BYTES_MAX);
-                name[name.ceil_char_boundary(start)..].to_owned()
-            }
-            Self::Blob(blob) => blob.to_string(),
-        }
-    }
-
     /// The source as the person wrote it.
     pub fn shown(&self) -> String {
         match self {
+            Self::Stdin => "-".into(),
             Self::File(path) => path.display().to_string(),
-            Self::Stdin | Self::Blob(_) => self.name(),
+            Self::Blob(blob) => blob.to_string(),
         }
     }
 

@@ -243,6 +243,16 @@ pub enum Refusal {
     )]
     NoInput(String),
     #[error(
+        "a task with several files has no `{{input.name}}` or `{{input.path}}`: with --split \
+         tar=N, it finds the paths in its archive"
+    )]
+    SeveralNames,
+    #[error(
+        "the paths of the input files are too long to be passed on: start the job in a folder \
+         that is nearer to them, or make several jobs"
+    )]
+    LongPaths,
+    #[error(
         "/in/{0} is both one of the input files and each task's own input: choose another path for \
          the file"
     )]
@@ -265,6 +275,8 @@ impl From<Refusal> for Failure {
             | Refusal::Files(_)
             | Refusal::FilesMemory { .. }
             | Refusal::NoInput(_)
+            | Refusal::SeveralNames
+            | Refusal::LongPaths
             | Refusal::InputTaken(_)
             | Refusal::Bounds(_) => Code::Invalid,
         };

@@ -31,3 +31,15 @@ pub struct TaskFiles {
     /// At least one file, sorted by path.
     pub files: Vec<OutputFile>,
 }
+
+/// Where the owner has a job's program, or one of its files. No other peer learns this.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Origin {
+    /// The path relative to `/in`. Empty for the program.
+    pub place: String,
+    /// The absolute path on the owner's device. The daemon never opens it.
+    pub path: String,
+    /// What the file held when the job was submitted.
+    pub blob: BlobId,
+}

@@ -48,7 +48,7 @@ pub use client::{Client, ClientError, Running};
 pub use config::{ChangeSetting, Configuration, Setting};
 pub use estimate::Estimate;
 pub use failure::{Answer, Code, Failure, Refusal};
-pub use files::{InputFile, OutputFile, TaskFiles};
+pub use files::{InputFile, Origin, OutputFile, TaskFiles};
 pub use fleet::{Fleet, FleetChange, FleetCode, FleetMember, InviteDevice};
 pub use grid::{Grid, GridRange, SeatRow, SeatVerdict, TaskSeats, TaskStage};
 pub use held::{

@@ -213,7 +213,7 @@ impl Model {
             // A convolution uses each weight many times, so their number says little.
             (ModelKind::Classify, _) => return limits::DEFAULT_TASK_FUEL,
             (_, Split::Lines(lines) | Split::Records(lines) | Split::RawLines(lines)) => lines,
-            (_, Split::Bytes(_) | Split::File) => 1,
+            _ => 1,
         };
         let factors = [
             items,
@@ -261,7 +261,7 @@ impl Model {
                 ..Limits::default()
             },
             mesh: false,
-            fleet_only: false,
+            fleet_only: None,
             deadline_ms: None,
         }
     }

@@ -26,6 +26,9 @@ pub struct Quote {
     /// Whether this device runs tasks too. With its fleet, it then finishes a job of less than a
     /// minute alone, at no cost and without wrong results.
     pub starts_here: bool,
+    /// Whether the job stays in the fleet, by its request or by the setting `jobs.fleet_only`.
+    #[serde(default)]
+    pub fleet_only: bool,
     /// The error rate if the peers that are connected now share the job.
     pub promise: Promise,
     /// The highest price of a seat, in nano-credits per gigafuel.

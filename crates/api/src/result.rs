@@ -5,8 +5,9 @@ use crate::endpoint::{ClientInput, Endpoint, Input, Job, Lines, Raw};
 use crate::server::{Incoming, Operation};
 use crate::{Answer, Report, TaskFiles};
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
+use std::ops::Range;
 
 /// That of all tasks in task order, or that of the reduce program.
 pub const GET_STDOUT: Endpoint<(Job, ResultScope), Raw> =
@@ -27,6 +28,13 @@ pub const FOLLOW_STDOUT: Endpoint<Job, Raw> = Endpoint::get(
 pub const FOLLOW_PROVISIONAL: Endpoint<Job, Raw> = Endpoint::get(
     "/v1/jobs/{id}/stdout/provisional",
     "Download unchecked output as the task writes it; breaks off if it was wrong",
+);
+
+/// For each task with an outcome, in task order: a line of JSON, and then its standard output. A job
+/// whose outputs a reduce program has merged is refused. specs/api.md has the fields of the line.
+pub const GET_OUTPUTS: Endpoint<(Job, ResultScope), Raw> = Endpoint::get(
+    "/v1/jobs/{id}/outputs",
+    "Download the standard output of each task, with the name of its input",
 );
 
 /// In task order, without the tasks that left no files under `/out`. The files' bytes are blobs.
@@ -52,6 +60,19 @@ pub const MARK_FETCHED: Endpoint<Job, ()> = Endpoint::post(
 /// The longest list of one task's files. The list itself has at most 1 MiB; JSON adds keys and may
 /// have to escape every path.
 const LINE_BYTES_MAX: usize = 4 << 20;
+
+/// The line before each output in [`GET_OUTPUTS`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutputHead {
+    /// The value of `{index}` in the task.
+    pub index: u64,
+    /// The number of bytes that follow the line.
+    pub len: u64,
+    /// The task's input file, as its owner named it. `None` if it has none.
+    pub path: Option<String>,
+    /// The values of `{index}` in all tasks that read this file; without a file, in this task.
+    pub parts: Range<u64>,
+}
 
 /// Selects the results that a request for a job's output returns.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]

@@ -1,7 +1,7 @@
 //! A job in one request, from its input to its result: specs/api.md §4.
 
 use crate::endpoint::{Endpoint, Json, Lines, SUBMIT};
-use crate::{Quote, Report, SubmitJob, Submitted, Update, client::ANSWER_BYTES_MAX};
+use crate::{Origin, Quote, Report, SubmitJob, Submitted, Update, client::ANSWER_BYTES_MAX};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
@@ -22,6 +22,9 @@ pub struct RunJob {
     /// A small source of the job's input, which then needs no upload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Attached>,
+    /// Kept with the job, so that a client can notice which of its files have changed since.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub origins: Vec<Origin>,
     /// Whether to submit nothing unless the programs are here, and compiled.
     #[serde(default)]
     pub only_if_compiled: bool,

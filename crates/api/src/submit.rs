@@ -38,7 +38,8 @@ pub struct SubmitJob {
     pub native: Option<Box<Native>>,
     /// The arguments after the program's name. `{index}` becomes the task's index. If `input_name`
     /// is set, `{input}` becomes the path of the task's input. `{{index}}` becomes `{index}`: see
-    /// [`placeholder`](pocketmesh_types::placeholder).
+    /// [`placeholder`](pocketmesh_types::placeholder). If the job has sources, `{input.path}`
+    /// becomes the name of the task's source, and `{input.name}` its part after the last `/`.
     #[serde(default)]
     pub args: Vec<String>,
     /// Environment variables, in this order.
@@ -89,9 +90,11 @@ pub struct SubmitJob {
     /// what it can within a minute.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub mesh: bool,
-    /// Whether only this device and its fleet may run tasks, so that no stranger sees the job.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub fleet_only: bool,
+    /// Whether only this device and its fleet may run tasks, so that no stranger sees the job. The
+    /// default is the setting `jobs.fleet_only`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "bool")]
+    pub fleet_only: Option<bool>,
     /// How long the job may take, in milliseconds. It then ends with the results that are final. By
     /// default it may take any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -150,9 +153,10 @@ pub enum Input {
         /// The files to cut, in order.
         sources: Vec<Source>,
         split: Split,
-        /// Whether each part begins with the header of its file. For `records` and `raw_lines` the
-        /// daemon repeats it. For `lines` the client has done so, and counts it: the daemon then
-        /// changes no byte. Reports leave it out when they say where a part is in its file.
+        /// Whether each part begins with the header of its file. For `records`, `raw_lines` and
+        /// `block` the daemon repeats it. For `lines` the client has done so, and counts it: the
+        /// daemon then changes no byte. Reports leave it out when they say where a part is in its
+        /// file.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         header: bool,
     },
@@ -168,7 +172,7 @@ pub struct Source {
     pub len: u64,
 }
 
-/// How the sources are cut. No part spans two files. specs/guides/text.md has the rules.
+/// How the sources are cut. specs/guides/text.md has the rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Split {
@@ -182,6 +186,21 @@ pub enum Split {
     Records(u64),
     /// Parts of this many lines, each of which ends at an LF. No byte changes.
     RawLines(u64),
+    /// Parts that end with the line in which they reach this many bytes; with `header`, with the
+    /// record. Tasks read text as for `lines`.
+    Block(u64),
+    /// Parts of this many whole texts, joined. Tasks read them as for `lines`. With `header`, a part
+    /// has the header once, and a table with another one begins a new part.
+    Files(u64),
+    /// Parts of this many whole files, as a tar archive with their names. No byte of them changes.
+    Tar(u64),
+}
+
+impl Split {
+    /// Whether a part may have several files.
+    pub fn joins_files(self) -> bool {
+        matches!(self, Self::Files(_) | Self::Tar(_))
+    }
 }
 
 /// The program that merges many outputs into one.

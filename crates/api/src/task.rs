@@ -1,7 +1,7 @@
 //! Single tasks of a job: what one said, and everything that it takes to run it again.
 
 use crate::endpoint::{COMPILE, Endpoint, Job, Json, Parameter, Path, Raw};
-use crate::{Limits, Submitted};
+use crate::{InputFile, Limits, Origin, Submitted};
 use pocketmesh_types::{BlobId, JobId, JobSpec, Outcome, TaskIndex};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -20,6 +20,12 @@ pub const RERUN_JOB: Endpoint<(Job, Json<RerunJob>), Submitted> = Endpoint::post
     "Submit a new job with the input of this one",
 )
 .within(COMPILE);
+
+/// Empty if the client that submitted the job has named none.
+pub const LIST_ORIGINS: Endpoint<Job, Vec<Origin>> = Endpoint::get(
+    "/v1/jobs/{id}/origins",
+    "List where the owner has a job's program and files",
+);
 
 /// The input of a request for one task: its job, and its value of `{index}`.
 pub type Task = (Job, Path<TaskPath>);
@@ -106,4 +112,14 @@ pub struct RerunJob {
     pub env: Vec<(String, String)>,
     /// Limits that differ from those of the job.
     pub limits: Limits,
+    /// Files for `/in`, in addition to those of the job or in place of them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<InputFile>,
+    /// Where the owner has the other program and these files.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub origins: Vec<Origin>,
+    /// Whether only this device and its fleet may run tasks. By default that holds if it held for
+    /// the old job, or if the setting `jobs.fleet_only` is on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fleet_only: Option<bool>,
 }

@@ -180,7 +180,7 @@ impl Shared {
                 let suited = state.idle.iter().rposition(|place| place.suits(&task));
                 let mut place = suited.map(|at| state.idle.remove(at));
                 let ended =
-                    MutexGuard::unlocked(&mut state, || self.site.run(&mut place, &task, &flags));
+                    MutexGuard::unlocked(&mut state, || self.site.run(&mut place, task, &flags));
                 state.running.remove(&id);
                 if flags.is_stopped.load(Relaxed) {
                     state.retired.extend(place);

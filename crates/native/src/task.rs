@@ -1,7 +1,8 @@
 //! A native task, and the ways in which it ends.
 
 use pocketmesh_types::{
-    BlobId, Bytes, Exit, JobId, Native, Outcome, Output, PeerId, TaskInput, Tree, job::TaskLimits,
+    BlobId, Bytes, Exit, JobId, Native, Outcome, Output, PeerId, TaskIndex, TaskInput, Tree,
+    job::TaskLimits,
 };
 use std::{
     io::{self, Read},
@@ -19,6 +20,13 @@ pub(crate) const NOT_FOUND: Exit = Exit::Code(127);
 pub trait Blobs: Send + Sync {
     fn open(&self, id: BlobId) -> io::Result<Box<dyn Read>>;
     fn tree(&self, list: Output) -> io::Result<Tree>;
+    /// Replaces the placeholders for a task's input file, whose path is in one of the job's `files`.
+    fn name_input(
+        &self,
+        command: &[String],
+        files: Output,
+        task: TaskIndex,
+    ) -> io::Result<Vec<String>>;
     fn save(&self, bytes: &mut dyn Read, len: u64) -> io::Result<Output>;
 }
 
@@ -31,6 +39,8 @@ pub struct Task {
     pub setup: Setup,
     /// The program and its arguments. Never empty.
     pub command: Vec<String>,
+    /// The task's position, if the command still needs [`Blobs::name_input`].
+    pub named_input: Option<TaskIndex>,
     pub stdin: TaskInput,
     /// If not empty, standard input is also a file of this name.
     pub input_name: String,

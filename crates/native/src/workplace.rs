@@ -58,12 +58,17 @@ impl Site {
     pub fn run(
         &self,
         place: &mut Option<Workplace>,
-        task: &Task,
+        mut task: Task,
         flags: &Flags,
     ) -> io::Result<Ended> {
+        if let Some(index) = task.named_input {
+            task.command = self
+                .blobs
+                .name_input(&task.command, task.setup.files, index)?;
+        }
         let began = Instant::now();
         let mut streams = Streams::new(&self.dir.join(OPEN_FOLDER), task.limits.output);
-        let (exit, files) = match self.attempt(place, task, flags, &mut streams) {
+        let (exit, files) = match self.attempt(place, &task, flags, &mut streams) {
             Ok(ended) => ended,
             Err(Fault::Device(error)) => return Err(error),
             Err(Fault::Task(exit, why)) => {

@@ -2,6 +2,7 @@
 
 pub mod checks;
 pub mod input_names;
+pub mod input_paths;
 pub mod job_blobs;
 pub mod last_words;
 pub mod local;
@@ -280,12 +281,14 @@ impl Compute {
             }
             Record::Submitted {
                 job,
+                origins,
                 inputs,
                 level_of,
                 ..
             } => {
                 let id = JobId(envelope::id(&job.clone().into()));
                 self.notes.of_mut(id).inputs = *inputs;
+                self.notes.of_mut(id).origins = *origins;
                 if let Some(parent) = level_of {
                     pins::pin_inputs(&self.store, job, &id);
                     self.store.unpin_all(pins::gathered_for(parent));

@@ -26,14 +26,27 @@ use std::collections::BTreeMap;
 pub struct JobOptions {
     /// Whether other peers do all the work.
     pub mesh: bool,
-    /// Whether only the owner's devices may see the request.
-    pub fleet_only: bool,
+    /// Whether only the owner's devices may see the request. If it is left out, the setting
+    /// `jobs.fleet_only` decides.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "bool", extend("default" = false))]
+    pub fleet_only: Option<bool>,
     /// In nano-credits per gigafuel.
     pub max_price: Option<Price>,
     /// The most that the request may cost, in atto-credits.
     pub budget: Option<Credits>,
     /// Whether the owner agrees to a ceiling above `jobs.ask_above`.
     pub agreed: bool,
+}
+
+impl JobOptions {
+    /// What holds without any option or setting.
+    pub(crate) fn plain() -> Self {
+        Self {
+            fleet_only: Some(false),
+            ..Self::default()
+        }
+    }
 }
 
 /// Where an answer, or a part of one, comes from.

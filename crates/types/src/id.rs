@@ -156,6 +156,30 @@ ids! {
     NetworkId
 }
 
+impl ProfileId {
+    /// How the id of a profile ends if workers fill in the names of inputs.
+    const INPUT_NAMES: &[u8; 8] = b"+names.1";
+
+    /// The profile that also replaces `{input.name}` and `{input.path}`. That changes outcomes, so
+    /// a release that would leave them as they are must see another id. specs/jobs.md §8.
+    #[must_use]
+    pub fn with_input_names(self) -> Self {
+        let mut bytes = *self.as_bytes();
+        bytes[32 - Self::INPUT_NAMES.len()..].copy_from_slice(Self::INPUT_NAMES);
+        Self(Hash(bytes))
+    }
+
+    /// Whether this comes from [`with_input_names`](Self::with_input_names).
+    pub fn has_input_names(self) -> bool {
+        self.as_bytes().ends_with(Self::INPUT_NAMES)
+    }
+
+    /// Whether a sandbox with this profile can run a job with that one.
+    pub fn covers(self, job: Self) -> bool {
+        job == self || job == self.with_input_names()
+    }
+}
+
 impl BlobId {
     /// The id of the blob with these bytes.
     pub fn of(bytes: &[u8]) -> Self {

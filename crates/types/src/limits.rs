@@ -39,6 +39,11 @@ pub const SOURCES_PER_JOB_MAX: usize = 20_000;
 pub const TASKS_PER_MESSAGE_MAX: usize = 1024;
 /// The name, arguments and environment of a job together. They travel in every lease.
 pub const JOB_TEXT_BYTES_MAX: usize = 12 << 10;
+/// The arguments of one task after `{input.name}` and `{input.path}` are replaced. A worker holds
+/// them for every task that waits.
+pub const NAMED_ARGS_BYTES_MAX: usize = 2 * JOB_TEXT_BYTES_MAX;
+/// The list from which these two get their values: 100 bytes for each file of the largest job.
+pub const INPUT_PATHS_BYTES_MAX: u64 = 2 << 20;
 /// Exit codes that one job can count as success. They travel in every lease. Guess.
 pub const OK_CODES_MAX: usize = 32;
 /// Files in one tree, under `/in` or `/out`. This is enough for some thousand frames or tables;

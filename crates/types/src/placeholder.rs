@@ -4,6 +4,9 @@
 //! them stand for one, as in the format strings of Rust and Python: `{{index}}` becomes `{index}`,
 //! and `{{{index}}}` becomes the number in braces. All other braces stay as they are, so JSON and
 //! scripts pass unchanged.
+//!
+//! `{input.name}` and `{input.path}` follow the same rules, in a second pass that only jobs
+//! [with input names](crate::ProfileId::with_input_names) have.
 
 use alloc::string::String;
 
@@ -16,25 +19,43 @@ pub enum Placeholder {
     Input,
 }
 
-impl Placeholder {
-    const ALL: [Self; 2] = [Self::Index, Self::Input];
+/// The words of one pass, each with its meaning.
+type Words<T> = [(&'static str, T); 2];
 
-    fn word(self) -> &'static str {
-        match self {
-            Self::Index => "index",
-            Self::Input => "input",
-        }
-    }
+const WORDS: Words<Placeholder> = [("index", Placeholder::Index), ("input", Placeholder::Input)];
+
+/// The words of the second pass, each with its value for the input file at `path`.
+fn names(path: &str) -> Words<&str> {
+    let name = path.rsplit_once('/').map_or(path, |(_, name)| name);
+    [("input.name", name), ("input.path", path)]
 }
 
 /// Replaces the placeholders in `text` by their values.
-pub fn fill<'a>(text: &str, mut value_of: impl FnMut(Placeholder) -> &'a str) -> String {
-    rewrite(text, |written, placeholder, pairs| {
+pub fn fill<'a>(text: &str, value_of: impl FnMut(Placeholder) -> &'a str) -> String {
+    replace(text, WORDS, value_of)
+}
+
+/// Replaces `{input.name}` and `{input.path}` for the input file at `path`.
+pub fn fill_names(text: &str, path: &str) -> String {
+    replace(text, names(path), |value| value)
+}
+
+/// Whether the result of [`fill_names`] depends on the path.
+pub fn has_names(text: &str) -> bool {
+    fill_names(text, "a") != fill_names(text, "b")
+}
+
+fn replace<'a, T: Copy>(
+    text: &str,
+    words: Words<T>,
+    mut value_of: impl FnMut(T) -> &'a str,
+) -> String {
+    rewrite(text, words, |written, (word, placeholder), pairs| {
         // Two pairs stand for one. A single pair belongs to the placeholder.
         let is_escaped = pairs.is_multiple_of(2);
         written.push_str(&"{".repeat(pairs / 2));
         written.push_str(if is_escaped {
-            placeholder.word()
+            word
         } else {
             value_of(placeholder)
         });
@@ -44,9 +65,9 @@ pub fn fill<'a>(text: &str, mut value_of: impl FnMut(Placeholder) -> &'a str) ->
 
 /// Changes `text` so that [`fill`] returns it as it is now.
 pub fn escape(text: &str) -> String {
-    rewrite(text, |written, placeholder, pairs| {
+    rewrite(text, WORDS, |written, (word, _), pairs| {
         written.push_str(&"{".repeat(2 * pairs));
-        written.push_str(placeholder.word());
+        written.push_str(word);
         written.push_str(&"}".repeat(2 * pairs));
     })
 }
@@ -64,16 +85,20 @@ pub fn contains(text: &str, wanted: Placeholder) -> bool {
 /// Copies `text`, and lets `write` write each word of a placeholder together with the pairs of
 /// braces around it, of which there may be none. Takes one pass, because the text may come from a
 /// stranger.
-fn rewrite(text: &str, mut write: impl FnMut(&mut String, Placeholder, usize)) -> String {
+fn rewrite<T: Copy>(
+    text: &str,
+    words: Words<T>,
+    mut write: impl FnMut(&mut String, (&str, T), usize),
+) -> String {
     let mut written = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(start) = rest.find('{') {
         let inner = rest[start..].trim_start_matches('{');
         let opened = rest.len() - start - inner.len();
         written.push_str(&rest[..start]);
-        let found = Placeholder::ALL
+        let found = words
             .into_iter()
-            .find_map(|placeholder| Some((placeholder, inner.strip_prefix(placeholder.word())?)));
+            .find_map(|placeholder| Some((placeholder, inner.strip_prefix(placeholder.0)?)));
         let Some((placeholder, after)) = found else {
             written.push_str(&"{".repeat(opened));
             rest = inner;
@@ -140,6 +165,15 @@ mod tests {
         assert!(contains("--from={input}", Placeholder::Input));
         assert!(!contains("{{input}} {index}", Placeholder::Input));
         assert!(!contains("{input", Placeholder::Input));
+    }
+
+    #[test]
+    fn only_the_second_pass_replaces_names() {
+        let text = "{input.name} {input.path} {{input.name}} {name} {input.size}";
+        assert_eq!(filled(text), text);
+        let named = "{index} a/{index} {input.name} {name} {input.size}";
+        assert_eq!(fill_names(text, "a/{index}"), named);
+        assert!(has_names(text) && !has_names("{{input.name}} {input}"));
     }
 
     #[test]

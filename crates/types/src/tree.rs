@@ -64,6 +64,15 @@ pub fn is_name(name: &str) -> bool {
             .any(|c| c == '/' || c == '\\' || c.is_control())
 }
 
+/// Makes an owner's path into one that stays within a folder. It may still be empty, or too long.
+pub fn contained(path: &str) -> String {
+    let names = path.split('/').filter(|name| !matches!(*name, "" | "."));
+    let names = Vec::from_iter(names.map(|name| if name == ".." { "__" } else { name }));
+    names
+        .join("/")
+        .replace(|c: char| c == '\\' || c.is_control(), "_")
+}
+
 impl Tree {
     /// Creates a tree from files in any order.
     pub fn new(mut files: Vec<File>) -> Result<Self, TreeError> {

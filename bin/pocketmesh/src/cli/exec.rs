@@ -57,7 +57,8 @@ pub struct Exec {
     ///
     /// `{index}` becomes the number given with --index. `{input}` becomes the path of a file under
     /// /in that holds the task's standard input; it has the extension of its SRC. `{{index}}`
-    /// becomes `{index}`, and all other braces stay as they are.
+    /// becomes `{index}`, and all other braces stay as they are. `{input.path}` becomes SRC, and
+    /// `{input.name}` its last part.
     #[arg(last = true, value_name = "ARGS")]
     pub args: Vec<String>,
 }

@@ -1,7 +1,7 @@
 //! The commands for submitted jobs, as clap parses them.
 
 use super::path;
-use super::{Submitting, Task};
+use super::{Layout, Privacy, Submitting, Task};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
@@ -22,6 +22,8 @@ pub enum Job {
         /// Write the result to this folder, which must be empty or new
         #[arg(short, long, value_name = "DIR", value_parser = path())]
         output: Option<PathBuf>,
+        #[command(flatten)]
+        layout: Layout,
     },
     /// Print what the tasks wrote, as far as their results are final
     Logs(Logs),
@@ -62,6 +64,8 @@ pub enum Job {
         /// standard output is printed.
         #[arg(short, long, value_name = "DIR", value_parser = path())]
         output: Option<PathBuf>,
+        #[command(flatten)]
+        layout: Layout,
     },
     /// Stop a job
     Stop {
@@ -117,9 +121,17 @@ pub struct Logs {
 pub struct Rerun {
     /// The job's id, or at least its first six digits
     pub job: String,
-    /// Run this program instead of the job's own
-    #[arg(value_name = "PROG.wasm", value_parser = path())]
+    /// Run this program or script instead of the job's own
+    #[arg(value_name = "PROGRAM", value_parser = path())]
     pub program: Option<PathBuf>,
+    /// Put a file or folder under /in, in place of one that the job has there; can be repeated
+    #[arg(short, long, value_name = "SRC:DST", value_parser = path())]
+    pub input: Vec<PathBuf>,
+    /// Take the job's program or script, and its files for /in, as they are now
+    ///
+    /// Without this flag, the job keeps the old ones, and a warning names those that have changed.
+    #[arg(long)]
+    pub changed: bool,
     /// Run only the tasks that failed or have no result, and take over the other results
     #[arg(long)]
     pub failed: bool,
@@ -130,6 +142,10 @@ pub struct Rerun {
     /// Submit the job and return at once
     #[arg(long)]
     pub detach: bool,
+    #[command(flatten)]
+    pub layout: Layout,
+    #[command(flatten)]
+    pub privacy: Privacy,
     #[command(flatten)]
     pub task: Task,
 }

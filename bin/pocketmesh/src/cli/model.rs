@@ -1,16 +1,18 @@
 //! The commands for AI models, as clap parses them.
 
-use super::{Run, path};
+use super::{Privacy, Run, path};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgGroup, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
 /// The options of `run` that also suit a job of a model.
-const SHARED: [&str; 19] = [
+const SHARED: [&str; 21] = [
+    "name",
     "output",
     "mesh",
     "fleet_only",
+    "no_fleet_only",
     "confidence",
     "assume_saboteurs",
     "audit",
@@ -114,9 +116,8 @@ pub struct Chat {
     /// Let another peer answer, which can then read the conversation
     #[arg(long)]
     pub mesh: bool,
-    /// Use only this device and its fleet; otherwise strangers may help with slow answers
-    #[arg(long)]
-    pub fleet_only: bool,
+    #[command(flatten)]
+    pub privacy: Privacy,
     /// Agree that an answer may cost more than the setting jobs.ask_above
     #[arg(short, long)]
     pub yes: bool,

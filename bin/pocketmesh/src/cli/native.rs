@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
 /// The arguments of `run` that concern only the sandbox, or strangers.
-const NOT_NATIVE: [&str; 9] = [
+const NOT_NATIVE: [&str; 10] = [
     "program",
     "confidence",
     "assume_saboteurs",
@@ -15,6 +15,7 @@ const NOT_NATIVE: [&str; 9] = [
     "max_price",
     "per_gib",
     "budget",
+    "no_fleet_only",
 ];
 
 /// `native`

@@ -22,6 +22,9 @@ pub struct Run {
     /// and numpy.
     #[arg(value_name = "PROGRAM", value_parser = path(), required = true)]
     pub program: Option<PathBuf>,
+    /// The job's name in lists; the program gets it as argument 0 [default: that of the program]
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub name: Option<String>,
     /// Input for the tasks; can be repeated
     ///
     /// SRC goes to the tasks' standard input. It is a file, a folder (all files in it), a pattern
@@ -33,15 +36,16 @@ pub struct Run {
     /// name if the whole value names or matches a file, or if you write `\:`.
     #[arg(short, long, value_name = "SRC[:DST]", value_parser = path())]
     pub input: Vec<PathBuf>,
-    /// How to split the input into tasks: lines=N, records=N, raw-lines=N, bytes=SIZE, or file
-    /// for one task per file [default: file]
+    /// How to split the input into tasks: lines=N, records=N, block=SIZE, raw-lines=N, bytes=SIZE,
+    /// file for one task per file, or files=N and tar=N for several [default: file]
     ///
-    /// With lines and records, tasks read UTF-8 whose lines end in LF, however the file was saved.
-    /// Records are the rows of CSV with any separator; a quoted cell stays whole. The other three
-    /// change no byte.
+    /// Records are the rows of CSV with any separator; a quoted cell stays whole. A block ends with
+    /// the line in which it reaches SIZE. files=N joins N texts. With these and lines, tasks read
+    /// UTF-8 whose lines end in LF, however the file was saved. The others change no byte; tar=N
+    /// gives each task an archive of N files with their paths.
     #[arg(long, value_name = "HOW", value_parser = split, requires = "input")]
     pub split: Option<Split>,
-    /// Repeat the first row of each table in all of its parts; --split lines=N then counts records
+    /// Repeat the first row of each table in all of its parts; lines and blocks then end at records
     #[arg(long, requires = "split")]
     pub header: bool,
     /// Run one task for each number from A up to, but not including, B, e.g. 0..100; `{index}` in
@@ -53,6 +57,7 @@ pub struct Run {
     /// It reads the outputs joined in task order. Large outputs are merged in a tree on the mesh,
     /// so the program must accept its own output as input.
     #[arg(long, value_name = "PROGRAM", value_parser = path())]
+    #[arg(conflicts_with_all = ["tag", "one_header", "named_outputs"])]
     pub reduce: Option<PathBuf>,
     /// Arguments for the reduce program, quoted as for a shell, e.g. '--top 10'; can be repeated
     #[arg(
@@ -91,15 +96,16 @@ pub struct Run {
     #[arg(short, long, value_name = "DIR", conflicts_with_all = ["detach", "id_only"])]
     #[arg(value_parser = path())]
     pub output: Option<PathBuf>,
+    #[command(flatten)]
+    pub layout: Layout,
     /// Leave all tasks to other peers
     ///
     /// By default this device runs tasks too. With its fleet, it finishes alone what it can within
     /// a minute, and asks others for help with everything larger.
     #[arg(long)]
     pub mesh: bool,
-    /// Use only this device and its fleet; otherwise strangers may read the input and the results
-    #[arg(long)]
-    pub fleet_only: bool,
+    #[command(flatten)]
+    pub privacy: Privacy,
     #[command(flatten)]
     pub command: super::NativeJob,
     #[command(flatten)]
@@ -138,6 +144,9 @@ pub struct Run {
     /// `{index}` becomes the task's number. `{input}` becomes the path of a file under /in that
     /// holds the task's standard input; it has the extension of its SRC. `{{index}}` becomes
     /// `{index}`, and all other braces stay as they are.
+    ///
+    /// `{input.path}` becomes the task's input file as you named it, such as logs/a.txt, and
+    /// `{input.name}` its last part. Workers then see the paths of all input files.
     #[arg(last = true, value_name = "ARGS")]
     pub args: Vec<String>,
 }
@@ -157,6 +166,41 @@ pub struct Submitting {
     /// Check the job without running it; `run` also prints it as a job file
     #[arg(long, conflicts_with_all = ["detach", "id_only"])]
     pub dry_run: bool,
+}
+
+/// Who may see a job.
+#[derive(Debug, Clone, Copy, Args)]
+pub struct Privacy {
+    /// Use only this device and its fleet; otherwise strangers may read the input and the results
+    /// [default: the setting jobs.fleet_only]
+    #[arg(long)]
+    pub fleet_only: bool,
+    /// Let strangers help, even if the setting jobs.fleet_only is on
+    #[arg(long, conflicts_with = "fleet_only")]
+    pub no_fleet_only: bool,
+}
+
+impl Privacy {
+    /// Whether the job stays in the fleet. `None` leaves that to the daemon's setting.
+    pub fn choice(self) -> Option<bool> {
+        (self.fleet_only || self.no_fleet_only).then_some(self.fleet_only)
+    }
+}
+
+/// How the outputs of the tasks are put together. The daemon keeps them as they were written.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Args)]
+pub struct Layout {
+    /// Begin each line of output with its input file and a tab; without input, with the task's
+    /// number
+    #[arg(long)]
+    pub tag: bool,
+    /// Keep the first row of the output only once, if each task writes a table with a header
+    #[arg(long)]
+    pub one_header: bool,
+    /// Name outputs after their inputs: DIR/outputs/PATH gets the standard output for the input
+    /// file PATH, and DIR/tasks/PATH/ the files
+    #[arg(long)]
+    pub named_outputs: bool,
 }
 
 /// How results are verified: by audits after delivery, or by replicas.
@@ -256,22 +300,29 @@ fn auditors(text: &str) -> Result<Auditors, String> {
 
 /// Parses the value of `--split`.
 fn split(text: &str) -> Result<Split, String> {
-    let how = match text.split_once('=') {
-        None if text == "file" => Some(Split::File),
-        Some(("lines", lines)) => lines.parse().ok().map(Split::Lines),
-        Some(("records", records)) => records.parse().ok().map(Split::Records),
-        Some(("raw-lines", lines)) => lines.parse().ok().map(Split::RawLines),
-        Some(("bytes", size)) => Some(Split::Bytes(
-            size.parse::<Size>().map_err(|error| error.to_string())?.0,
-        )),
-        _ => None,
+    const FORMS: &str =
+        "write lines=N, records=N, block=SIZE, raw-lines=N, bytes=SIZE, files=N, tar=N or file";
+    if text == "file" {
+        return Ok(Split::File);
+    }
+    let (unit, amount) = text.split_once('=').ok_or(FORMS)?;
+    let amount = match unit {
+        "bytes" | "block" => amount.parse::<Size>().map_err(|error| error.to_string())?.0,
+        _ => amount.parse().map_err(|_| FORMS)?,
     };
-    match how {
-        Some(Split::Lines(0) | Split::Records(0) | Split::RawLines(0) | Split::Bytes(0)) => {
-            Err("a part cannot be empty: use 1 or more".into())
-        }
-        Some(how) => Ok(how),
-        None => Err("write lines=N, records=N, raw-lines=N, bytes=SIZE or file".into()),
+    let how = match unit {
+        "lines" => Split::Lines,
+        "records" => Split::Records,
+        "block" => Split::Block,
+        "raw-lines" => Split::RawLines,
+        "bytes" => Split::Bytes,
+        "files" => Split::Files,
+        "tar" => Split::Tar,
+        _ => return Err(FORMS.into()),
+    };
+    match amount {
+        0 => Err("a part cannot be empty: use 1 or more".into()),
+        _ => Ok(how(amount)),
     }
 }
 

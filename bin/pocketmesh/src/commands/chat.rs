@@ -2,14 +2,14 @@
 
 use super::{infer, run::row};
 use crate::activity::Activity;
-use crate::cli::{Chat, RunOptions};
+use crate::cli::{Chat, Privacy, RunOptions};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::sources::Source;
 use crate::terminal::one_line;
 use crate::{output, quantity};
 use futures::TryStreamExt;
-use pocketmesh_api::{Model, ModelKind};
+use pocketmesh_api::{Model, ModelKind, config::LIST_SETTINGS};
 use pocketmesh_openai::{ChatChunk, ChatRequest, FinishReason, JobOptions, Message, Role};
 use pocketmesh_text::Items;
 use pocketmesh_types::text::quoted;
@@ -26,6 +26,11 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
         .model(&name, Some(ModelKind::Generate))
         .await?;
     let system = args.system.map(|text| Message::new(Role::System, text));
+    // Decided once, so that the note below holds for the whole conversation.
+    let fleet_only = match args.privacy.choice() {
+        Some(choice) => choice,
+        None => is_private(context).await?,
+    };
     let request = ChatRequest {
         model: model.name.clone(),
         messages: system.into_iter().collect(),
@@ -34,7 +39,7 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
         seed: Some(args.seed.into()),
         pocketmesh: JobOptions {
             mesh: args.mesh,
-            fleet_only: args.fleet_only,
+            fleet_only: Some(fleet_only),
             agreed: args.yes,
             ..JobOptions::default()
         },
@@ -45,6 +50,7 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
         context,
         model,
         request,
+        privacy: args.privacy,
         // The command holds the whole conversation, and would bury the answers.
         shows_run: args.message.is_some() || context.verbose > 0,
     };
@@ -66,8 +72,15 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
     Ok(Exit::Complete)
 }
 
+/// The daemon's setting `jobs.fleet_only`.
+async fn is_private(context: &Context) -> Result<bool, Error> {
+    let settings = context.client().call(LIST_SETTINGS, ()).await?.settings;
+    let setting = settings.iter().find(|one| one.key == "jobs.fleet_only");
+    Ok(setting.is_some_and(|setting| setting.value.as_deref() == Some("true")))
+}
+
 fn readers(options: JobOptions) -> &'static str {
-    if options.fleet_only {
+    if options.fleet_only == Some(true) {
         "stays on this device and its fleet"
     } else if options.mesh {
         "workers can read the whole conversation; see --fleet-only"
@@ -90,6 +103,7 @@ struct Conversation<'a> {
     model: Model,
     /// It holds all turns so far, and only checked answers.
     request: ChatRequest,
+    privacy: Privacy,
     shows_run: bool,
 }
 
@@ -162,12 +176,10 @@ impl Conversation<'_> {
     }
 
     fn show_run(&self) -> Result<(), Error> {
-        let JobOptions {
-            mesh, fleet_only, ..
-        } = self.request.pocketmesh;
         let flags = [
-            mesh.then_some("--mesh"),
-            fleet_only.then_some("--fleet-only"),
+            self.request.pocketmesh.mesh.then_some("--mesh"),
+            self.privacy.fleet_only.then_some("--fleet-only"),
+            self.privacy.no_fleet_only.then_some("--no-fleet-only"),
         ];
         let options = RunOptions(flags.into_iter().flatten().map(Into::into).collect());
         let words = infer::run_words(&self.model, 1, &["-".into()], &options, &[]);

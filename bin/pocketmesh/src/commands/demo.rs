@@ -181,7 +181,7 @@ async fn submit(client: &Client) -> Result<Submitted, Error> {
         budget: None,
         limits: Limits::default(),
         mesh: true,
-        fleet_only: false,
+        fleet_only: None,
         deadline_ms: None,
     };
     Ok(client.call(SUBMIT_JOB, &job).await?)

@@ -19,7 +19,7 @@ use pocketmesh_node::home::{Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_node::local::{
     self, LocalError, LocalFile, LocalRun, LocalTask, Options, RepeatedTask, Step,
 };
-use pocketmesh_types::job::TaskLimits;
+use pocketmesh_types::{job::TaskLimits, placeholder};
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
 
@@ -154,7 +154,7 @@ async fn task(args: &Exec) -> Result<LocalTask, Error> {
     Ok(LocalTask {
         program: program.module,
         name: program.name,
-        args: words,
+        args: with_names(&words, &streams)?,
         env,
         index: args.index,
         stdin: join(&streams).await?,
@@ -166,6 +166,24 @@ async fn task(args: &Exec) -> Result<LocalTask, Error> {
         input_name: name,
         limits,
     })
+}
+
+/// Replaces `{input.name}` and `{input.path}`, as the workers of a job do.
+fn with_names(args: &[String], streams: &[Source]) -> Result<Vec<String>, Error> {
+    let path = match streams {
+        [] => return Ok(args.to_vec()),
+        [_, _, ..] if args.iter().any(|arg| placeholder::has_names(arg)) => {
+            return Err(Error::usage(
+                "`{input.name}` and `{input.path}` need one input file: leave out the others",
+            ));
+        }
+        // The other placeholders are replaced later, but not those in a file's name.
+        [first, ..] => placeholder::escape(&first.shown()),
+    };
+    Ok(args
+        .iter()
+        .map(|arg| placeholder::fill_names(arg, &path))
+        .collect())
 }
 
 fn sandbox(args: &Exec) -> Sandbox {

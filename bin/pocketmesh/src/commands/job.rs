@@ -1,22 +1,20 @@
 //! `job`: the commands for job files and for submitted jobs.
 
 mod logs;
+pub mod rerun;
 mod set_aside;
 mod submit;
 
-use super::run::{self, Then, forecast, state_text};
-use crate::cli::{Job, Rerun};
+use super::run::{self, Wanted, forecast, state_text};
+use crate::cli::{Job, Layout};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
-use crate::result_folder::ResultFolder;
-use crate::sources::Program;
 use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{failed, job_files, output, quantity, spending, trust, wait};
 use pocketmesh_api::job::{DESCRIBE_JOB, LIST_JOBS, REMOVE_JOB, STOP_JOB};
 use pocketmesh_api::{
-    JobDetail, JobEvent, JobState, JobSummary, OfferRow, RerunJob, ResultScope, WorkerRow,
-    status::GET_STATUS, task::RERUN_JOB,
+    JobDetail, JobEvent, JobState, JobSummary, OfferRow, ResultScope, WorkerRow, status::GET_STATUS,
 };
 use pocketmesh_node::{home::Size, reasons};
 use set_aside::Found;
@@ -31,15 +29,23 @@ pub async fn dispatch(context: &Context, command: Job) -> Outcome {
     match command {
         Job::Submit(args) => submit::submit(context, &args).await,
         Job::Schema => output::json(&job_files::schema()).map(|()| Exit::Complete),
-        Job::Watch { job, output } => watch(context, &job, output.as_deref()).await,
+        Job::Watch {
+            job,
+            output,
+            layout,
+        } => watch(context, &job, output.as_deref(), layout).await,
         Job::Logs(args) => logs::logs(context, &args).await,
         Job::History { job } => history(context, &job).await,
         Job::List { wide } => list(context, wide).await,
         Job::Describe { job } => describe(context, &job).await,
-        Job::Get { job, output } => get(context, &job, output.as_deref()).await,
+        Job::Get {
+            job,
+            output,
+            layout,
+        } => get(context, &job, output.as_deref(), layout).await,
         Job::Explain { job } => super::explain::run(context, &job).await,
         Job::Stop { job } => stop(context, &job).await,
-        Job::Rerun(args) => rerun(context, &args).await,
+        Job::Rerun(args) => rerun::rerun(context, &args).await,
         Job::Rm { jobs } => remove(context, &jobs).await,
     }
 }
@@ -73,17 +79,17 @@ async fn describe(context: &Context, job: &str) -> Outcome {
     Ok(Exit::Complete)
 }
 
-async fn watch(context: &Context, job: &str, folder: Option<&Path>) -> Outcome {
+async fn watch(context: &Context, job: &str, folder: Option<&Path>, layout: Layout) -> Outcome {
     let client = context.client();
     let job = run::follow::snapshot(&client, job).await?;
     let interrupted = wait::interrupted().map_err(Error::failed)?;
-    let folder = folder.map(ResultFolder::begin).transpose()?;
+    let wanted = Wanted::new(folder, layout)?;
     run::attend(
         context,
         job.id,
         job.tasks,
-        ResultScope::Final,
-        folder,
+        wanted,
+        forecast::Forecast::default(),
         None,
         interrupted,
     )
@@ -128,22 +134,28 @@ async fn history(context: &Context, job: &str) -> Outcome {
     Ok(Exit::Complete)
 }
 
-async fn get(context: &Context, job: &str, folder: Option<&Path>) -> Outcome {
+async fn get(context: &Context, job: &str, folder: Option<&Path>, layout: Layout) -> Outcome {
     // Listens before the folder is begun, which an interruption has to remove.
     let interrupted = wait::interrupted().map_err(Error::failed)?;
-    let folder = folder.map(ResultFolder::begin).transpose()?;
+    let wanted = Wanted::new(folder, layout)?;
     tokio::select! {
-        ended = fetch(context, job, folder) => ended,
+        ended = fetch(context, job, wanted) => ended,
         () = interrupted => Err(Error::interrupted("nothing was written")),
     }
 }
 
-async fn fetch(context: &Context, job: &str, folder: Option<ResultFolder>) -> Outcome {
+async fn fetch(context: &Context, job: &str, wanted: Wanted) -> Outcome {
     let client = context.client();
     // Several requests follow. An abbreviated id could become ambiguous between them.
     let summary = match set_aside::find(&client, job).await? {
         Found::Known(detail) => detail.summary,
-        Found::SetAside(id) => return set_aside::get(context, id, folder).await,
+        Found::SetAside(_) if !wanted.layout.is_plain() => {
+            let flags = wanted.layout.flags();
+            return Err(Error::usage(format!(
+                "the job is set aside, and its inputs are unknown: leave out{flags}"
+            )));
+        }
+        Found::SetAside(id) => return set_aside::get(context, id, wanted.folder).await,
     };
     let id = summary.id.to_string();
     let which = if summary.state.is_final() {
@@ -165,7 +177,8 @@ async fn fetch(context: &Context, job: &str, folder: Option<ResultFolder>) -> Ou
         )));
     }
     let told = run::forecast::Forecast::default();
-    run::fetch(context, &client, &id, which, folder, &told, None).await
+    let wanted = Wanted { which, ..wanted };
+    run::fetch(context, &client, &id, wanted, &told, None, None).await
 }
 
 async fn stop(context: &Context, job: &str) -> Outcome {
@@ -181,43 +194,6 @@ async fn stop(context: &Context, job: &str) -> Outcome {
         output::text(format!("job {} is {state}", summary.id))?;
     }
     Ok(Exit::Complete)
-}
-
-async fn rerun(context: &Context, args: &Rerun) -> Outcome {
-    let folder = args
-        .output
-        .as_deref()
-        .map(ResultFolder::begin)
-        .transpose()?;
-    let program = args.program.as_ref();
-    let program = program
-        .map(|path| Program::read(path, "the program"))
-        .transpose()?;
-    let client = context.client();
-    let submit = async {
-        let program = match &program {
-            Some(program) => Some(program.upload(&client).await?.id),
-            None => None,
-        };
-        let request = RerunJob {
-            failed: args.failed,
-            program,
-            env: args.task.variables(),
-            limits: args.task.limits(),
-        };
-        let submitted = client.call(RERUN_JOB, (&args.job, &request)).await?;
-        if args.failed {
-            let note = "results that are taken over keep the error bound of the old job";
-            context.note(run::row("note", note));
-        }
-        Ok((submitted, None))
-    };
-    let then = if args.detach {
-        Then::Detach { id_only: false }
-    } else {
-        Then::Attend(ResultScope::Final, folder)
-    };
-    run::launch(context, submit, then).await
 }
 
 async fn remove(context: &Context, jobs: &[String]) -> Outcome {

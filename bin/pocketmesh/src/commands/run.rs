@@ -9,11 +9,13 @@ mod plan;
 pub mod progress;
 #[cfg(test)]
 mod tests;
+mod wanted;
 
 use crate::activity::Activity;
-use crate::cli::{Cli, Run, Submitting};
+use crate::cli::{Cli, Layout, Run, Submitting};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
+use crate::layout::Outputs;
 use crate::result_folder::ResultFolder;
 use crate::terminal::one_line;
 use crate::{failed, job_files, output, quantity, wait};
@@ -24,13 +26,13 @@ use futures::future::OptionFuture;
 pub use plan::Plan;
 use pocketmesh_api::result::{GET_REPORT, GET_STDOUT, MARK_FETCHED};
 use pocketmesh_api::{
-    Attached, Client, JobState, Report, ResultScope, RunJob, Running, Start, Submitted,
+    Attached, Client, JobState, Quote, Report, ResultScope, RunJob, Running, Start, Submitted,
 };
 use pocketmesh_types::{JobId, text::quoted};
 use std::fmt::Display;
-use std::path::Path;
 use std::time::Duration;
 use tokio::time::sleep;
+pub use wanted::Wanted;
 
 /// How many digits of a job id are shown in messages. Unique in practice, and accepted wherever an
 /// id is.
@@ -54,11 +56,7 @@ pub async fn run_and_tell(context: &Context, args: Run, tell: impl FnOnce(JobId)
     if !args.submitting.dry_run {
         super::daemon::offer(context).await?;
     }
-    let folder = args
-        .output
-        .as_deref()
-        .map(ResultFolder::begin)
-        .transpose()?;
+    let wanted = Wanted::new(args.output.as_deref(), args.layout)?;
     if args.submitting.dry_run {
         // The arguments are parsed again, so that each value appears as the person wrote it.
         let matches = Cli::command().get_matches();
@@ -81,12 +79,12 @@ pub async fn run_and_tell(context: &Context, args: Run, tell: impl FnOnce(JobId)
     let then = if detach || id_only {
         Then::Detach { id_only }
     } else {
-        Then::Attend(which, folder)
+        Then::Attend(Wanted { which, ..wanted })
     };
-    let with_result = matches!(then, Then::Attend(ResultScope::Final, _));
     for note in plan.script_notes() {
         context.note(row("files", note));
     }
+    let with_result = matches!(then, Then::Attend(_)) && which == ResultScope::Final;
     let submitting = async {
         let activity = Activity::new(context, &args.input);
         let request = RunJob {
@@ -96,9 +94,9 @@ pub async fn run_and_tell(context: &Context, args: Run, tell: impl FnOnce(JobId)
             ..plan.upload(&activity, &context.client()).await?
         };
         drop(activity);
-        let (submitted, running) = submit(context, &plan, request).await?;
-        tell(submitted.id);
-        Ok((submitted, Some(running)))
+        let begun = submit(context, &plan, request).await?;
+        tell(begun.job.id);
+        Ok(begun)
     };
     launch(context, submitting, then).await
 }
@@ -108,17 +106,25 @@ pub enum Then {
     /// Print its id.
     Detach { id_only: bool },
     /// Wait for these results, and print them or write them to a folder.
-    Attend(ResultScope, Option<ResultFolder>),
+    Attend(Wanted),
+}
+
+/// A job that was just submitted.
+pub struct Begun {
+    pub job: Submitted,
+    /// The rest of the daemon's answer, if that follows the job.
+    pub running: Option<Running>,
+    pub told: Forecast,
 }
 
 /// Submits a job, unless a person interrupts that, and continues as `then` says.
 pub async fn launch(
     context: &Context,
-    submitting: impl Future<Output = Result<(Submitted, Option<Running>), Error>>,
+    submitting: impl Future<Output = Result<Begun, Error>>,
     then: Then,
 ) -> Outcome {
     let mut interrupted = wait::interrupted().map_err(Error::failed)?;
-    let (job, running) = tokio::select! {
+    let Begun { job, running, told } = tokio::select! {
         submitted = submitting => submitted?,
         () = &mut interrupted => {
             // The daemon may have accepted the job, and not have answered yet.
@@ -129,13 +135,13 @@ pub async fn launch(
     };
     match then {
         Then::Detach { id_only } => show_submitted(context, id_only, &job).map(|()| Exit::Complete),
-        Then::Attend(which, folder) => {
+        Then::Attend(wanted) => {
             attend(
                 context,
                 job.id,
                 job.tasks,
-                which,
-                folder,
+                wanted,
+                told,
                 running,
                 interrupted,
             )
@@ -152,11 +158,7 @@ pub fn print_job_file(run: &ArgMatches, plan: &Plan) -> Outcome {
 
 /// Sends the request. If the daemon names a condition that does not hold, sees to that and sends it
 /// again.
-async fn submit(
-    context: &Context,
-    plan: &Plan,
-    mut request: RunJob,
-) -> Result<(Submitted, Running), Error> {
+async fn submit(context: &Context, plan: &Plan, mut request: RunJob) -> Result<Begun, Error> {
     let client = context.client();
     let mut has_asked = false;
     loop {
@@ -179,17 +181,33 @@ async fn submit(
                     // Also with --quiet: the result may not be what the person expects.
                     output::note(format!("warning: {}", one_line(note)));
                 }
-                if !has_asked {
-                    context.note(consent::terms(&request.job, &quote));
-                    // A person who waits for the result learns what holds for this job.
-                    if !request.with_result && !request.job.fleet_only {
-                        context.note(consent::promise(&quote));
-                    }
-                }
-                return Ok((*job, running));
+                let told = if has_asked {
+                    Forecast::default()
+                } else {
+                    announce(context, &request, &quote)
+                };
+                return Ok(Begun {
+                    job: *job,
+                    running: Some(running),
+                    told,
+                });
             }
         }
     }
+}
+
+/// Shows the terms of a job, or holds them back while it may still end here within moments.
+fn announce(context: &Context, request: &RunJob, quote: &Quote) -> Forecast {
+    let terms = consent::terms(&request.job, quote);
+    if request.with_result && quote.starts_here && context.verbose == 0 {
+        return Forecast::brief(terms, quote.fleet_only);
+    }
+    context.note(terms);
+    // A person who waits for the result learns what holds for this job.
+    if !request.with_result && !quote.fleet_only {
+        context.note(consent::promise(quote));
+    }
+    Forecast::default()
 }
 
 /// Waits for a job, and fetches its result. If a person interrupts this, the job continues.
@@ -197,18 +215,22 @@ pub async fn attend(
     context: &Context,
     job: JobId,
     tasks: u32,
-    which: ResultScope,
-    folder: Option<ResultFolder>,
+    wanted: Wanted,
+    mut told: Forecast,
     running: Option<Running>,
     interrupted: impl Future<Output = ()>,
 ) -> Outcome {
     let client = context.client();
     let id = job.to_string();
-    let way_back = interrupted_error(context, &id, folder.as_ref().map(ResultFolder::dir));
+    let way_back = interrupted_error(context, &id, &wanted);
     context.note(forecast::opening(&id, tasks));
     tokio::select! {
-        ended = finish(context, &client, &id, which, folder, running) => ended,
-        () = interrupted => Err(way_back),
+        ended = finish(context, &client, &id, wanted, &mut told, running) => ended,
+        () = interrupted => {
+            // Strangers may get the job later, when nobody watches.
+            told.release().iter().for_each(|line| context.note(line));
+            Err(way_back)
+        }
     }
 }
 
@@ -233,21 +255,23 @@ async fn finish(
     context: &Context,
     client: &Client,
     id: &str,
-    which: ResultScope,
-    mut folder: Option<ResultFolder>,
+    mut wanted: Wanted,
+    told: &mut Forecast,
     mut running: Option<Running>,
 ) -> Outcome {
+    let which = wanted.which;
     let streaming = async {
         sleep(STREAM_AFTER).await;
-        if let Some(folder) = &mut folder
+        if let Some(folder) = &mut wanted.folder
+            && wanted.layout.is_plain()
             && which == ResultScope::Final
         {
             folder.follow(client.clone(), id.into())?;
         }
         std::future::pending().await
     };
-    let (last, told) = tokio::select! {
-        ended = follow::follow(context, client, id, which, &mut running) => ended?,
+    let last = tokio::select! {
+        ended = follow::follow(context, client, id, which, told, &mut running) => ended?,
         failed = streaming => return failed,
     };
     if last.state == JobState::Failed {
@@ -267,22 +291,32 @@ async fn finish(
         .finished
         .map_or(0, |end| end.0.saturating_sub(last.created.0));
     let took = context.started.elapsed().max(Duration::from_millis(lasted));
-    context.note(ending::done(&last, took));
+    let done = ending::done(&last, took);
     let running = running.filter(|_| last.state.is_final());
-    fetch(context, client, id, which, folder, &told, running).await
+    fetch(context, client, id, wanted, told, Some(done), running).await
 }
 
 /// Fetches a job's result and prints it or writes it to `folder`. The exit code says whether the
-/// result is complete and final. What the person was `told` is not repeated.
+/// result is complete and final. What the person was `told` is not repeated. `done` is the line
+/// about the end of a job that they have waited for.
 pub async fn fetch(
     context: &Context,
     client: &Client,
     id: &str,
-    which: ResultScope,
-    folder: Option<ResultFolder>,
+    wanted: Wanted,
     told: &Forecast,
+    mut done: Option<String>,
     running: Option<Running>,
 ) -> Outcome {
+    let Wanted {
+        which,
+        folder,
+        layout,
+    } = wanted;
+    // The line of a small job also says where the result is, once it is there.
+    if let Some(line) = done.take_if(|_| !told.is_brief() || folder.is_none() || context.json) {
+        context.note(line);
+    }
     let activity = Activity::new(context, &[]);
     activity.show("fetching the result");
     let dir = folder.as_ref().map(|folder| folder.dir().to_owned());
@@ -290,7 +324,7 @@ pub async fn fetch(
     let sent = OptionFuture::from(running.map(Running::result));
     let (report, stdout) = match (folder, sent.await.flatten()) {
         (Some(folder), sent) => {
-            let written = folder.write(client, id, which, sent).await;
+            let written = folder.write(client, id, which, layout, sent).await;
             (written.map_err(way_back)?, None)
         }
         (None, Some(result)) => (result.report, result.stdout),
@@ -304,14 +338,16 @@ pub async fn fetch(
     };
     drop(activity);
     for line in ending::quality(&report.promise, report.cost.refuted, &report.spending) {
-        if !told.has_said(&line) {
+        if !told.is_brief() && !told.has_said(&line) {
             context.note(line);
         }
     }
     match (&dir, context.json) {
         (_, true) => output::json(&report).map_err(way_back)?,
-        (Some(dir), false) => context.note(ending::place(dir, report.files)),
-        (None, false) => print(client, id, which, stdout).await.map_err(way_back)?,
+        (Some(dir), false) => context.note(ending::place(done, dir, report.files)),
+        (None, false) => print(client, id, which, layout, stdout)
+            .await
+            .map_err(way_back)?,
     }
     if dir.is_none() && report.files > 0 {
         let files = quantity::count(report.files, "file");
@@ -325,15 +361,24 @@ pub async fn fetch(
         // If this fails, the daemon only keeps the result longer than it has to.
         let _ = client.call(MARK_FETCHED, id).await;
     }
-    Ok(verdict(context, &report, which))
+    let exit = verdict(context, &report, which);
+    if !report.failed.is_empty() && !report.provisional {
+        let rerun = super::job::rerun::hint(context, id, dir.as_deref(), layout).await;
+        context.note(format!("after a fix: `{rerun}`"));
+    }
+    Ok(exit)
 }
 
 async fn print(
     client: &Client,
     id: &str,
     which: ResultScope,
+    layout: Layout,
     stdout: Option<Attached>,
 ) -> Result<(), Error> {
+    if !layout.is_plain() {
+        return output::bytes(Outputs::open(client, id, which).await?.joined(layout)).await;
+    }
     match stdout {
         Some(Attached(bytes)) => output::in_memory(&bytes).await,
         None => output::bytes(client.call(GET_STDOUT, (id, which)).await?).await,
@@ -377,12 +422,10 @@ fn verdict(context: &Context, report: &Report, which: ResultScope) -> Exit {
     }
     if let Some(task) = report.failed.first() {
         let exec = command(context, "exec --job", &report.job.to_string());
-        let rerun = command(context, "job rerun", &report.job.to_string());
         context.note(format!(
             "to repeat one here: `{exec} --task {}`",
             task.index
         ));
-        context.note(format!("after a fix: `{rerun} FIXED.wasm --failed`"));
     }
     Exit::Partial
 }
@@ -401,9 +444,9 @@ fn so_far(report: &Report) -> String {
 }
 
 /// The error for a person who interrupts the command. The job itself continues.
-fn interrupted_error(context: &Context, id: &str, folder: Option<&Path>) -> Error {
-    let mut watch = command(context, "job watch", id);
-    if let Some(folder) = folder {
+fn interrupted_error(context: &Context, id: &str, wanted: &Wanted) -> Error {
+    let mut watch = command(context, "job watch", id) + &wanted.layout.flags();
+    if let Some(folder) = wanted.folder.as_ref().map(ResultFolder::dir) {
         watch += &format!(" -o {}", quoted(&folder.to_string_lossy()));
     }
     let stop = command(context, "job stop", id);

@@ -71,7 +71,8 @@ async fn identify(path: &Path, len: u64) -> Result<Output, Error> {
     }
 }
 
-fn hash(path: &Path) -> io::Result<Output> {
+/// The hash and the length of a file.
+pub fn hash(path: &Path) -> io::Result<Output> {
     let mut hasher = blake3::Hasher::new();
     let mut len = 0;
     let mut file = File::open(path)?.take(BLOB_BYTES_MAX + 1);

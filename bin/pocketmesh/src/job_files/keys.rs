@@ -17,6 +17,9 @@ const SIMILARITY_MIN: f64 = 0.8;
 /// The longest list: every file of a job as an input of its own.
 const ITEMS_MAX: usize = SOURCES_PER_JOB_MAX + TREE_FILES_MAX;
 
+/// A file writes this flag as `fleet_only = false`.
+const NO_FLEET_ONLY: &str = "no_fleet_only";
+
 /// The keys whose values name files.
 const PATHS: [&str; 6] = [
     "program",
@@ -42,6 +45,7 @@ pub static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| {
     parser
         .get_arguments()
         .filter(is_key)
+        .filter(|arg| arg.get_id() != NO_FLEET_ONLY)
         .cloned()
         .map(Key)
         .collect()
@@ -97,6 +101,9 @@ impl Key {
         let texts: Vec<_> = match self.0.get_action() {
             ArgAction::SetTrue => {
                 let is_set = item.as_bool().ok_or_else(|| needs("true or false"))?;
+                if self.name() == "fleet_only" && !is_set {
+                    return Ok(vec!["--no-fleet-only".into()]);
+                }
                 return Ok(flag.filter(|_| is_set).into_iter().collect());
             }
             ArgAction::Append if item.as_array().is_some_and(|list| list.len() > ITEMS_MAX) => {
@@ -199,6 +206,9 @@ pub fn to_toml(matches: &ArgMatches) -> Result<String, Error> {
             })?;
             document.insert(name, value.into());
         }
+    }
+    if matches.get_flag(NO_FLEET_ONLY) {
+        document.insert("fleet_only", false.into());
     }
     Ok(document.to_string())
 }

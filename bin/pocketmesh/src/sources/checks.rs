@@ -26,6 +26,12 @@ pub const TASK_INPUT: Limit = Limit {
 
 /// Checks the sources whose length is known.
 pub fn check(sources: &[Source], split: Split) -> Result<(), Error> {
+    if let Split::Files(count) | Split::Tar(count) = split {
+        for group in sources.chunks(usize::try_from(count).unwrap_or(usize::MAX)) {
+            let len = group.iter().filter_map(Source::len).sum();
+            whole_file::check("the files from", group[0].shown(), len, TASK_INPUT)?;
+        }
+    }
     let mut tasks = 0;
     for source in sources {
         let (Source::File(path), Some(len)) = (source, source.len()) else {
@@ -33,7 +39,9 @@ pub fn check(sources: &[Source], split: Split) -> Result<(), Error> {
         };
         let cannot = |error| source.cannot_read(&error);
         match split {
-            Split::File => whole_file::check("the input", path.display(), len, TASK_INPUT)?,
+            Split::File | Split::Files(_) | Split::Tar(_) => {
+                whole_file::check("the input", path.display(), len, TASK_INPUT)?
+            }
             Split::Bytes(size) => {
                 whole_file::check("a part of", path.display(), len.min(size), TASK_INPUT)?;
                 tasks += len.div_ceil(size);
@@ -43,7 +51,7 @@ pub fn check(sources: &[Source], split: Split) -> Result<(), Error> {
                     return Err(refusal.at(&source.shown()));
                 }
             }
-            Split::Lines(_) | Split::Records(_) | Split::RawLines(_) => {
+            Split::Lines(_) | Split::Records(_) | Split::RawLines(_) | Split::Block(_) => {
                 let file = File::open(path).map_err(cannot)?;
                 if !matches!(split, Split::RawLines(_))
                     && let Kind::Packed(format) = kind_of(&file).map_err(cannot)?

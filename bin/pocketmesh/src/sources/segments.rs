@@ -23,6 +23,8 @@ struct Boundaries {
     len: u64,
     /// The lines of the current part so far.
     lines: u64,
+    /// Where the current part begins in the current blob.
+    part_start: u64,
     /// The bytes of the current line so far, in all blobs.
     line_len: u64,
 }
@@ -34,6 +36,7 @@ impl Boundaries {
             min_len,
             len: 0,
             lines: 0,
+            part_start: 0,
             line_len: 0,
         }
     }
@@ -41,7 +44,7 @@ impl Boundaries {
     /// How many of `bytes` belong to the current blob, if it ends within them.
     fn find(&mut self, bytes: &[u8]) -> Option<usize> {
         let end = match self.split {
-            Split::File => None,
+            Split::File | Split::Files(_) | Split::Tar(_) => None,
             Split::Bytes(part) => {
                 let end = self
                     .min_len
@@ -52,7 +55,10 @@ impl Boundaries {
                     .ok()
                     .filter(|&end| end <= bytes.len())
             }
-            Split::Lines(part) | Split::Records(part) | Split::RawLines(part) => {
+            Split::Lines(part)
+            | Split::Records(part)
+            | Split::RawLines(part)
+            | Split::Block(part) => {
                 // Lines may end in CR, so a full blob ends anywhere.
                 let room = (BLOB_BYTES_MAX - self.len) as usize;
                 let end = self.find_line(&bytes[..room.min(bytes.len())], part.max(1));
@@ -65,6 +71,9 @@ impl Boundaries {
                 end
             }
         };
+        if end.is_some() {
+            self.part_start = 0;
+        }
         self.len = end.map_or(self.len + bytes.len() as u64, |_| 0);
         end
     }
@@ -72,8 +81,16 @@ impl Boundaries {
     fn find_line(&mut self, bytes: &[u8], part: u64) -> Option<usize> {
         for end in memchr::memchr_iter(b'\n', bytes).map(|place| place + 1) {
             self.lines = (self.lines + 1) % part;
-            if self.lines == 0 && self.len + end as u64 >= self.min_len {
-                return Some(end);
+            let len = self.len + end as u64;
+            let ends_part = match self.split {
+                Split::Block(_) => len - self.part_start >= part,
+                _ => self.lines == 0,
+            };
+            if ends_part {
+                self.part_start = len;
+                if len >= self.min_len {
+                    return Some(end);
+                }
             }
         }
         None
@@ -124,7 +141,7 @@ impl Source {
         activity: &Activity,
         split: Split,
     ) -> Result<Vec<api::Source>, Error> {
-        let mut name = self.name();
+        let mut name = self.shown();
         if let Self::Blob(blob) = self {
             let len = 0;
             return Ok(vec![api::Source {
@@ -135,7 +152,7 @@ impl Source {
         }
         let is_one_part = match split {
             Split::Bytes(size) => size > BLOB_BYTES_MAX,
-            _ => split == Split::File,
+            _ => split == Split::File || split.joins_files(),
         };
         if is_one_part || self.len().is_some_and(|len| len <= SEGMENT_BYTES) {
             let put = self.put(client, activity.bytes(), checks::TASK_INPUT);

@@ -92,7 +92,7 @@ fn a_job_that_ran_here_has_no_error_bound_and_a_final_cost() {
         assert!(report["promise"]["clique_error"].is_null());
         assert_eq!(report["spending"]["may_follow"], "0");
     }
-    let said = place.run(&["run", &guest("wordcount")]).stderr;
+    let said = place.run(&["-v", "run", &guest("wordcount")]).stderr;
     let is_about_errors = |line: &&str| line.contains("wrong results");
     assert_eq!(said.lines().filter(is_about_errors).count(), 1, "{said}");
 }

@@ -4,6 +4,7 @@
 mod api;
 mod background;
 mod backup;
+pub mod batch;
 mod bench;
 mod bootstrap;
 mod builtins;
@@ -26,6 +27,7 @@ pub mod lone;
 mod no_daemon;
 pub mod program;
 mod references;
+mod repairs;
 mod saved_text;
 mod splitting;
 mod usage;

@@ -16,7 +16,7 @@ const SHOW: &str = r##"(module
     (drop (call $write (i32.const 1) (i32.const 0) (i32.const 2) (i32.const 32)))))"##;
 const GZIP: &[u8] = b"\x1f\x8b\x08\0\n\n\n";
 
-fn start() -> (Place, LoneDaemon) {
+pub fn start() -> (Place, LoneDaemon) {
     let place = Place::new();
     place.file("show.wasm", wat::parse_str(SHOW).expect("a module"));
     let daemon = LoneDaemon::start(&place);
@@ -105,6 +105,63 @@ fn a_doubtful_file_gets_a_warning_even_in_a_quiet_run() {
         ended.succeeds();
         assert_contains(&ended.stderr, "warning: t.csv");
         assert_contains(&ended.stderr, warning);
+    }
+}
+
+#[test]
+fn a_block_ends_at_a_line_or_with_a_header_at_a_record() {
+    let (place, _daemon) = start();
+    for form in [
+        "a\nb\nc\na long line\nd\n",
+        "\u{feff}a\r\nb\r\nc\r\na long line\r\nd",
+    ] {
+        let ended = show(&place, form, "--split block=4");
+        assert_eq!(ended.succeeds(), "a\nb\n#c\na long line\n#d\n#");
+    }
+    let table = "h,i\n1,\"two\nlines\"\n2,b\n3,c\n4,d\n";
+    let parts = "h,i\n1,\"two\nlines\"\n#h,i\n2,b\n3,c\n#h,i\n4,d\n#";
+    assert_eq!(
+        show(&place, table, "--split block=9 --header").succeeds(),
+        parts
+    );
+    let report = show(&place, table, "--split block=9 --header --json").json();
+    let lines = [0, 1, 2].map(|task| report["results"][task]["input"]["line"].as_u64());
+    assert_eq!(lines, [2, 4, 6].map(Some));
+}
+
+#[test]
+fn small_texts_share_a_task_but_never_a_line_or_the_header_of_other_columns() {
+    let (place, _daemon) = start();
+    for (name, text) in [
+        ("a", "h\r\n1"),
+        ("b", ""),
+        ("c", "\u{feff}h\n2\n"),
+        ("d", "x\n3\n"),
+    ] {
+        place.file(name, text);
+    }
+    let run = place.runner(&["run", "show.wasm", "-i", "[a-d]", "--split"]);
+    assert_eq!(run("files=2").succeeds(), "h\n1\nh\n2\n#x\n3\n#");
+    assert_eq!(run("files=9 --header").succeeds(), "h\n1\n2\n#x\n3\n#");
+    assert_contains(run("files=2 --tag").succeeds(), "a+1\t#\nd\tx\n");
+    run("files=2 -- {input.name}").fails(2, &["tar=N"]);
+}
+
+#[test]
+fn an_archive_has_the_paths_and_the_bytes_of_its_files() {
+    let (place, _daemon) = start();
+    let long = "n".repeat(200);
+    place.file(&long, GZIP);
+    place.file("empty", "");
+    place.ok(&typed(
+        "run show.wasm -i ./empty -i {} --split tar=2 -o out",
+        &[&long],
+    ));
+    let mut tar = std::process::Command::new("tar");
+    tar.current_dir(place.path("out")).args(["-xf", "stdout"]);
+    assert!(tar.status().unwrap().success());
+    for (name, bytes) in [(&*long, GZIP), ("empty", b"")] {
+        assert_eq!(fs::read(place.path("out").join(name)).unwrap(), bytes);
     }
 }
 

@@ -56,6 +56,33 @@ fn both_releases_work_for_each_other() {
     }
 }
 
+#[test]
+#[ignore = "needs the last release: `just mixed`"]
+fn an_old_worker_leaves_a_job_with_names_of_inputs_to_new_ones() {
+    let lab = lab_with_old(&["site1", "site2"]);
+    let _relay = relay(&lab);
+    let [_old, new] = [2, 3].map(|site| lab.start(&lab.server(site), &JOIN));
+    let input = lab.folder("7");
+    fs::write(&input, "x").expect("a file");
+    let input = input.to_str().expect("text");
+    let job = new.json(&[
+        "run",
+        &guest("textgen"),
+        "--mesh",
+        "--detach",
+        "-i",
+        input,
+        "--",
+        "{input.name}",
+    ]);
+    let explain = ["job", "explain", job["id"].as_str().expect("an id")];
+    poll(LIMIT, "the old worker says why it does not bid", || {
+        new.json(&explain).to_string().contains("other_profile")
+    });
+    let _worker = lab.start(&lab.server(4), &JOIN);
+    wait_for_all(&new, 1);
+}
+
 /// An old and a new client work for each other through the relay at site 1, and both pay it.
 fn relay_is_paid(old_hosts: &[&str]) {
     // In MiB, in each direction. Together they exceed the free share, so that the second job ends

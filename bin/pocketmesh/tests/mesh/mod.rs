@@ -3,6 +3,7 @@
 
 mod audits;
 mod backups;
+mod batch;
 mod blobs;
 mod checks;
 mod credit;

@@ -89,6 +89,19 @@ fn no_backup_brings_a_consent_back() {
 }
 
 #[test]
+fn a_command_gets_the_names_of_inputs_and_can_be_repaired() {
+    let (laptop, _server) = pair();
+    laptop.write("task", "#!/bin/sh\necho old $1");
+    laptop.write("a", "x");
+    let job = text_of(&laptop.json("run --native -i ./a -- ./task {input.name}")["job"]);
+    laptop.write("task", "#!/bin/sh\necho new $1");
+    assert_eq!(
+        laptop.ok("job rerun {} --changed --tag", &[&job]),
+        "./a\tnew a\n"
+    );
+}
+
+#[test]
 fn a_member_gets_files_and_inputs_and_returns_files() {
     let (laptop, server) = pair();
     // Each task finds the folder as it was sent, whatever the one before has done to it.

@@ -196,7 +196,7 @@ fn job(input: Input) -> SubmitJob {
             ..Limits::default()
         },
         mesh: true,
-        fleet_only: false,
+        fleet_only: None,
         deadline_ms: Some(7_200_000),
     }
 }

@@ -3,7 +3,7 @@
 //! The table of a job's inputs knows only blobs (specs/jobs.md §8). The names of the files are in a
 //! blob of their own, which never leaves this device.
 
-use crate::compute::parts::InputReader;
+use crate::compute::{input_paths::InputPaths, parts::InputReader};
 use pocketmesh_api::{InputPart, Split};
 use pocketmesh_blobs::{Store, store::PutError};
 use pocketmesh_types::{
@@ -152,6 +152,16 @@ impl InputParts {
             start: start + header,
             end: start + part.len,
         })
+    }
+
+    /// The files of all tasks. Call it instead of [`of`](Self::of).
+    pub fn into_paths(mut self, tasks: TaskIndex) -> Option<InputPaths> {
+        let mut paths = InputPaths::default();
+        for _ in 0..tasks {
+            self.step()?;
+            paths.push(self.names.files.get(self.file)?, self.parts == 1);
+        }
+        Some(paths)
     }
 
     /// Reads the next row, and finds its source.

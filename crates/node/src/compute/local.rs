@@ -205,6 +205,8 @@ pub fn repeat(repeated: RepeatedTask, options: Options<'_>) -> Result<LocalRun, 
     spec.check().map_err(Refusal::Bounds)?;
     let input = TaskInput::None;
     let run = Run::of_task(RunId(0), &spec, &repeated.job, repeated.task, input);
+    let run = super::input_paths::complete(run, &tree, |list| blobs.find(list.id))
+        .ok_or_else(|| Failure::Host("the paths of its inputs cannot be read".into()))?;
     let task = task_of(run, repeated.stdin.into(), Arc::new(tree));
     let ran = execute(task, blobs, options, Some(spec.profile))?;
     Ok(LocalRun {
@@ -237,7 +239,7 @@ pub(crate) fn execute(
         Arc::new(move |id| Ok(blobs.get(id)?.into())),
         None,
     )?;
-    if profile.is_some_and(|profile| profile != executor.profile()) {
+    if profile.is_some_and(|profile| !executor.profile().covers(profile)) {
         return Err(LocalError::OtherProfile(executor.profile()));
     }
     on_step(Step::Check);
@@ -285,7 +287,7 @@ pub(crate) fn execute(
     Ok(LocalRun {
         has_succeeded: executed.outcome.is_success(),
         outcome: executed.outcome,
-        profile: executor.profile(),
+        profile: profile.unwrap_or_else(|| executor.profile()),
         stdout: written.stdout,
         stderr: written.stderr,
         files: files.collect(),

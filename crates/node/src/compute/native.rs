@@ -1,12 +1,13 @@
 //! Joins the runner of native tasks with the store and the event loop. specs/native.md.
 
+use super::input_paths::Namer;
 use super::runner::{Finished, not_stored};
 use crate::blobs::trees;
 use pocketmesh_blobs::{Durability, Store};
 use pocketmesh_native::{self as native, Blobs, Ended, Lane, Runner, Setup, Task, consent};
 use pocketmesh_protocol::{Executed, Peer, RunId, compute::NativeRun};
 use pocketmesh_sandbox::{Failure, Tap};
-use pocketmesh_types::{BlobId, Output, PeerId, Tree};
+use pocketmesh_types::{BlobId, Output, PeerId, TaskIndex, Tree};
 use std::{
     collections::BTreeSet,
     io::{self, Read},
@@ -35,7 +36,7 @@ impl NativeRuns {
         Self {
             dir: dir.into(),
             me,
-            runner: Runner::new(dir, me, Stored(store), on_done),
+            runner: Runner::new(dir, me, Stored(store, Namer::default()), on_done),
         }
     }
 
@@ -72,6 +73,7 @@ impl NativeRuns {
                 files: run.files,
             },
             command: run.args,
+            named_input: run.named_input,
             stdin: run.stdin,
             input_name: run.input_name,
             limits: run.limits,
@@ -94,7 +96,7 @@ fn failure_of(error: io::Error) -> Failure {
     Failure::Host(error.to_string())
 }
 
-struct Stored(Store);
+struct Stored(Store, Namer);
 
 impl Blobs for Stored {
     fn open(&self, id: BlobId) -> io::Result<Box<dyn Read>> {
@@ -103,6 +105,16 @@ impl Blobs for Stored {
 
     fn tree(&self, list: Output) -> io::Result<Tree> {
         trees::read(&self.0, list).map_err(io::Error::other)
+    }
+
+    fn name_input(
+        &self,
+        command: &[String],
+        files: Output,
+        task: TaskIndex,
+    ) -> io::Result<Vec<String>> {
+        let named = self.1.fill(&self.0, command, files, task);
+        named.ok_or_else(|| io::Error::other("the paths of its inputs cannot be read"))
     }
 
     fn save(&self, mut bytes: &mut dyn Read, len: u64) -> io::Result<Output> {

@@ -408,13 +408,17 @@ impl FilteredResults {
 
 /// Reads the standard output of these results, one after the other.
 pub fn join(results: impl Iterator<Item = io::Result<FinalTask>>, store: Store) -> impl Read {
-    Joined {
-        current: Box::new(io::empty()),
-        rest: results.map(move |task| stdout_of(&task?, &store).map_err(io::Error::other)),
-    }
+    chain(results.map(move |task| stdout_of(&task?, &store).map_err(io::Error::other)))
 }
 
 /// Many readers as one. Each is opened when the one before has ended.
+pub fn chain(rest: impl Iterator<Item = io::Result<Box<dyn BufRead + Send>>>) -> impl Read {
+    Joined {
+        current: Box::new(io::empty()),
+        rest,
+    }
+}
+
 struct Joined<I> {
     current: Box<dyn BufRead + Send>,
     rest: I,

@@ -1,6 +1,9 @@
 //! Runs the protocol's tasks on the executor, and stores their outputs.
 
-use crate::{blobs::trees, compute::reduce};
+use crate::{
+    blobs::trees,
+    compute::{input_paths::Namer, reduce},
+};
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Store, store::PutError};
 use pocketmesh_protocol::{Executed, Run, RunId};
@@ -38,6 +41,7 @@ pub struct TaskRunner {
     /// The tasks that are still wanted. One whose input is being read has no ticket yet.
     tickets: Arc<Mutex<BTreeMap<RunId, Option<Ticket>>>>,
     last_tree: Arc<Mutex<Option<NamedTree>>>,
+    namer: Arc<Namer>,
 }
 
 impl TaskRunner {
@@ -51,6 +55,7 @@ impl TaskRunner {
                 finished,
                 tickets: Arc::default(),
                 last_tree: Arc::default(),
+                namer: Arc::default(),
             },
             receiver,
         )
@@ -66,7 +71,8 @@ impl TaskRunner {
         self.tickets.lock().insert(run.run, None);
         // A task that needs nothing from the disk starts at once. All others wait for it on another
         // thread.
-        match (&run.stdin, self.known_tree(run.files)) {
+        let files = self.known_tree(run.files);
+        match (&run.stdin, files.filter(|_| run.named_input.is_none())) {
             (TaskInput::Inline(bytes), Some(files)) => {
                 let stdin = bytes.to_vec().into();
                 self.submit(run, priority, tap, stdin, files);
@@ -81,7 +87,7 @@ impl TaskRunner {
         }
     }
 
-    fn read_and_submit(&self, run: Run, priority: Priority, tap: Option<Tap>) {
+    fn read_and_submit(&self, mut run: Run, priority: Priority, tap: Option<Tap>) {
         let stdin = match &run.stdin {
             TaskInput::None => Some(Stdin::default()),
             TaskInput::Inline(bytes) => Some(bytes.to_vec().into()),
@@ -90,6 +96,13 @@ impl TaskRunner {
             }
             &TaskInput::Blob(id, len) => Some(Stdin::Blob(Output { id, len })),
         };
+        if let Some(task) = run.named_input {
+            let Some(args) = self.namer.fill(&self.store, &run.args, run.files, task) else {
+                let why = "the paths of its inputs cannot be read";
+                return self.finish(run.run, Err(Failure::Host(why.into())));
+            };
+            run.args = args;
+        }
         match stdin.zip(self.read_tree(run.files)) {
             Some((stdin, files)) => self.submit(run, priority, tap, stdin, files),
             None => self.finish(run.run, Err(Failure::Host("its input is gone".into()))),

@@ -2,6 +2,7 @@
 //! copied only if tasks are to read other bytes than were uploaded. specs/jobs.md §8.
 
 mod blobs;
+mod bundles;
 mod lines;
 mod problem;
 mod quotes;
@@ -110,17 +111,23 @@ pub fn split(
     header: bool,
 ) -> Result<Described, SplitError> {
     let (item, per_part) = match how {
-        Split::File => return split_bytes(store, sources, None),
-        Split::Bytes(size) => return split_bytes(store, sources, Some(size.max(1))),
+        Split::File => return split_bytes(store, sources, None, Vec::new()),
+        Split::Bytes(size) => return split_bytes(store, sources, Some(size.max(1)), Vec::new()),
         // The client has formed these parts already, and a line less would shift all that follow.
         Split::Lines(count) if header => (Item::RawLine, count),
         Split::Lines(count) => (Item::Line, count),
         Split::Records(count) => (Item::Record, count),
         Split::RawLines(count) => (Item::RawLine, count),
+        Split::Block(_) | Split::Files(_) if header => (Item::Record, u64::MAX),
+        Split::Block(_) | Split::Files(_) | Split::Tar(_) => (Item::Line, u64::MAX),
     };
     let rule = Rule {
         item,
         per_part: per_part.max(1),
+        bytes: match how {
+            Split::Block(size) => size,
+            _ => u64::MAX,
+        },
         repeats_header: header && !matches!(how, Split::Lines(_)),
     };
     // The copy of one file must not evict the files that are still to be read.
@@ -129,7 +136,11 @@ pub fn split(
     for source in sources {
         store.pin(source.blob, owner);
     }
-    let described = split_lines(store, owner, sources, rule, header);
+    let described = match how {
+        Split::Files(count) => bundles::texts(store, owner, sources, rule, count),
+        Split::Tar(count) => bundles::archives(store, owner, sources, count),
+        _ => split_lines(store, owner, sources, rule, header),
+    };
     store.unpin_all(owner);
     described
 }
@@ -148,9 +159,7 @@ fn split_lines(
     let mut lens = Vec::new();
     let mut tasks = 0;
     let mut without_rows = None;
-    // If a client names no source, none of them continues another.
-    let has_names = sources.first().is_some_and(|first| !first.name.is_empty());
-    for file in sources.chunk_by(|_, next| has_names && next.name.is_empty()) {
+    for file in files(sources) {
         let layout = divide_file(store, owner, file, rule)?;
         if layout.lens.is_empty() && layout.header_len > 0 {
             without_rows = Some(SplitError::File(shown(&file[0]), Problem::OnlyHeader));
@@ -179,6 +188,13 @@ fn split_lines(
     describe(store, table, &names, notes)
 }
 
+/// The sources of each file.
+fn files(sources: &[Source]) -> impl Iterator<Item = &[Source]> {
+    // If a client names no source, none of them continues another.
+    let has_names = sources.first().is_some_and(|first| !first.name.is_empty());
+    sources.chunk_by(move |_, next| has_names && next.name.is_empty())
+}
+
 fn divide_file(
     store: &Store,
     owner: Hash,
@@ -197,6 +213,7 @@ fn split_bytes(
     store: &Store,
     sources: &[Source],
     size: Option<u64>,
+    mut notes: Vec<String>,
 ) -> Result<Described, SplitError> {
     let blobs = Sources::new(blobs_of(store, sources)?)?;
     if blobs.bytes() == 0 {
@@ -204,7 +221,6 @@ fn split_bytes(
     }
     let mut table = Table::new(store, blobs.clone())?;
     let mut names = Names::new(size.map_or(Split::File, Split::Bytes));
-    let mut notes = Vec::new();
     for (source, blob) in sources.iter().zip(blobs.blobs()) {
         names.add_file(&source.name, 1, None);
         match size {

@@ -15,7 +15,7 @@ use pocketmesh_blobs::Store;
 use pocketmesh_protocol::FinalTask;
 use pocketmesh_types::tree::{File, Tree};
 use pocketmesh_types::{JobId, Output, TaskIndex};
-use std::io;
+use std::{collections::BTreeSet, io};
 
 /// The number of lists that are read in one batch.
 const LISTS_AT_ONCE: usize = 256;
@@ -52,6 +52,23 @@ impl InputFiles {
             })
         });
         files.await.map_err(Failure::internal)?
+    }
+
+    /// The same for files that join those in an earlier `list`, or take their places.
+    pub async fn over(store: &Store, list: Output, mut files: Vec<InputFile>) -> Answer<Self> {
+        let reader = store.clone();
+        let earlier = super::on_disk(move || trees::read(&reader, list)).await?;
+        let replaced = BTreeSet::from_iter(files.iter().map(|file| file.path.clone()));
+        for File { path, content } in earlier.map_err(Failure::internal)?.files() {
+            if !replaced.contains(path) {
+                files.push(InputFile {
+                    path: path.clone(),
+                    blob: content.id,
+                    len: content.len,
+                });
+            }
+        }
+        Self::new(store, files).await
     }
 
     /// The memory that the files leave to a task with `memory` bytes, whose own input has

@@ -10,7 +10,10 @@ use pocketmesh_api::builtin::LIST_PROGRAMS;
 use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB, LIST_JOBS, STOP_JOB};
 use pocketmesh_api::quote::{QUOTE_JOB, TRY_JOB};
 use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS, SUBMIT_JOB};
-use pocketmesh_api::{Answer, Api, Failure, JobDetail, JobSummary, ResultScope, task::RERUN_JOB};
+use pocketmesh_api::{
+    Answer, Api, Failure, JobDetail, JobSummary, ResultScope,
+    task::{LIST_ORIGINS, RERUN_JOB},
+};
 use pocketmesh_protocol::compute::Command;
 use pocketmesh_types::JobId;
 use std::{sync::Arc, time::Duration};
@@ -27,6 +30,7 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(TRY_JOB, server, quote::trial);
     api.on(SUBMIT_JOB, server, submit::submit);
     api.on(RERUN_JOB, server, rerun::rerun);
+    api.on(LIST_ORIGINS, server, super::origins::list);
     api.on(LIST_JOBS, server, list);
     api.on(DESCRIBE_JOB, server, describe);
     api.on(FOLLOW_JOB, server, live::updates);

@@ -4,7 +4,7 @@ use super::ControlServer;
 use super::submit::{self, PreparedJob};
 use crate::{
     blobs::trees,
-    compute::{parts::InputReader, runner::task_of},
+    compute::{input_paths, parts::InputReader, runner::task_of},
     views::promise,
 };
 use pocketmesh_api::{Answer, Promise, Quote, SubmitJob, Trial};
@@ -37,6 +37,7 @@ pub async fn of(server: &ControlServer, prepared: &PreparedJob) -> Answer<Quote>
     Ok(Quote {
         tasks: job.tasks,
         starts_here: prepared.options.own_slots > 0,
+        fleet_only: prepared.options.fleet_only,
         promise,
         max_price: job.max_price,
         ceiling: if prepared.options.fleet_only {
@@ -84,10 +85,14 @@ async fn measure(server: &ControlServer, mut job: JobSpec) -> Option<(Work, Dura
     let index = (job.tasks - 1) / 2;
     let store = server.store.clone();
     let spec = job.clone();
-    let read = move || input_of(&store, &spec, index).zip(trees::read(&store, spec.files).ok());
-    let (input, files) = spawn_blocking(read).await.ok()??;
+    let read = move || {
+        let files = trees::read(&store, spec.files).ok()?;
+        let run = Run::of_task(RunId(0), &spec, &JobId::default(), index, TaskInput::None);
+        let run = input_paths::complete(run, &files, |list| store.get(list.id, list.len).ok())?;
+        Some((run, input_of(&store, &spec, index)?, files))
+    };
+    let (run, input, files) = spawn_blocking(read).await.ok()??;
     let input_len = input.len() as u64;
-    let run = Run::of_task(RunId(0), &job, &JobId::default(), index, TaskInput::None);
     let (done, ended) = oneshot::channel();
     let submission = Submission {
         task: task_of(run, input.into(), Arc::new(files)),

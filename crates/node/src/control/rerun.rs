@@ -1,7 +1,9 @@
 //! Submits a new job with the input of an old one: all of it, or only the tasks that failed.
 
 use super::{
-    damage, native,
+    damage,
+    files::InputFiles,
+    native, origins,
     server::ControlServer,
     submit::{self, PreparedJob},
 };
@@ -9,7 +11,7 @@ use crate::{
     blobs::trees,
     clock,
     compute::{
-        checks, parts,
+        parts,
         results::{FilteredResults, ResultFilter, has_outputs},
     },
     driver::Driver,
@@ -20,7 +22,7 @@ use pocketmesh_protocol::{
     FinalTask, Inputs, JobOptions, ReduceSpec, compute::jobs::reduction::Reduction,
 };
 use pocketmesh_types::{JobId, JobSpec, TaskIndex, job::TaskLimits, limits};
-use std::io;
+use std::{collections::BTreeSet, io};
 
 /// The most tasks of a job whose results a new job can take over. They pass through the event loop
 /// together, with up to 8 KiB of output each.
@@ -47,6 +49,9 @@ pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> 
         .await?
         .ok_or_else(|| Failure::no_job(&id))??;
     check_blobs(server, &id, &earlier.spec).await?;
+    let options = options(server, id, &request, &earlier).await?;
+    let files = InputFiles::over(&server.store, earlier.spec.files, request.files).await?;
+    files.check_input_name(&earlier.spec.input_name)?;
     let limits = request.limits.over(earlier.spec.limits);
     // A checking program knows the outputs of one program only.
     let check = earlier.spec.check.filter(|_| request.program.is_none());
@@ -54,7 +59,7 @@ pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> 
         program: request.program.unwrap_or(earlier.spec.program),
         reduce: earlier.reduce.as_ref().map(|reduce| reduce.program),
         check: check.map(|check| check.id),
-        limits: limits_for_program(server, &earlier, limits).await?,
+        limits: limits_for_program(&files, &earlier, limits)?,
     };
     let program_len = if earlier.spec.is_native() {
         native::prepare(server, earlier.options.own_slots > 0, programs.reduce).await?;
@@ -72,13 +77,18 @@ pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> 
     let mut env = earlier.spec.env.clone();
     env.retain(|(name, _)| request.env.iter().all(|(new, _)| new != name));
     env.extend(request.env);
+    let mut profile = server.executor.profile();
+    if earlier.spec.profile.has_input_names() {
+        profile = profile.with_input_names();
+    }
     let job = JobSpec {
         program: programs.program,
         program_len,
         check,
         env,
         limits,
-        profile: server.executor.profile(),
+        files: files.list,
+        profile,
         epoch: clock::wall(),
         nonce: submit::nonce()?,
         ..earlier.spec
@@ -88,10 +98,30 @@ pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> 
         job,
         inputs: earlier.inputs,
         reduce: earlier.reduce,
-        options: earlier.options,
+        options,
         results,
     };
     submit::hand_over(server, prepared).await
+}
+
+/// The options of the new job.
+async fn options(
+    server: &ControlServer,
+    id: JobId,
+    request: &RerunJob,
+    earlier: &Earlier,
+) -> Answer<JobOptions> {
+    let mut replaced = BTreeSet::from_iter(request.files.iter().map(|file| &*file.path));
+    replaced.extend(request.program.map(|_| ""));
+    let mut all = origins::list(server, id).await?;
+    all.retain(|origin| !replaced.contains(&*origin.place));
+    all.extend_from_slice(&request.origins);
+    let is_private = earlier.options.fleet_only || submit::is_private(server);
+    Ok(JobOptions {
+        fleet_only: earlier.spec.is_native() || request.fleet_only.unwrap_or(is_private),
+        origins: origins::put(server, all).await?,
+        ..earlier.options
+    })
 }
 
 impl Earlier {
@@ -116,6 +146,7 @@ impl Earlier {
                 fleet_only: job.is_fleet_only(),
                 // The deadline of the old job may have passed.
                 deadline: None,
+                ..JobOptions::default()
             },
             finals: ResultFilter::finals(job.finals()),
         }))
@@ -141,20 +172,10 @@ async fn check_blobs(server: &ControlServer, id: &JobId, job: &JobSpec) -> Answe
 }
 
 /// The limits with the memory that the job's files leave to its program.
-async fn limits_for_program(
-    server: &ControlServer,
-    earlier: &Earlier,
-    limits: TaskLimits,
-) -> Answer<Limits> {
-    let store = server.store.clone();
-    let files = earlier.spec.files;
-    let tree = tokio::task::spawn_blocking(move || trees::read(&store, files)).await;
-    let tree = tree
-        .map_err(Failure::internal)?
-        .map_err(Failure::internal)?;
+fn limits_for_program(files: &InputFiles, earlier: &Earlier, limits: TaskLimits) -> Answer<Limits> {
     let input_len = earlier.inputs.longest();
     let input_name = &earlier.spec.input_name;
-    let left = checks::memory_left(&tree, limits.memory, input_name, input_len)?;
+    let left = files.memory_left(limits.memory, input_name, input_len)?;
     Ok(Limits {
         fuel: Some(limits.fuel.0),
         memory: Some(left),

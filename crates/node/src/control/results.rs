@@ -8,7 +8,8 @@ use crate::{
 };
 use pocketmesh_api::endpoint::Items;
 use pocketmesh_api::result::{
-    FOLLOW_PROVISIONAL, FOLLOW_STDOUT, GET_RECEIPTS, GET_REPORT, GET_STDOUT, LIST_FILES,
+    FOLLOW_PROVISIONAL, FOLLOW_STDOUT, GET_OUTPUTS, GET_RECEIPTS, GET_REPORT, GET_STDOUT,
+    LIST_FILES,
 };
 use pocketmesh_api::{Answer, Api, Chunks, Code, Failure, Report, ResultScope, TaskFiles};
 use pocketmesh_blobs::Store;
@@ -19,6 +20,7 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(GET_STDOUT, server, stdout);
     api.on(FOLLOW_STDOUT, server, live::stdout);
     api.on(FOLLOW_PROVISIONAL, server, provisional::stdout);
+    api.on(GET_OUTPUTS, server, super::outputs::outputs);
     api.on(LIST_FILES, server, list_files);
     api.on(GET_REPORT, server, report);
     api.on(GET_RECEIPTS, server, receipts::receipts);
@@ -97,7 +99,7 @@ async fn read_report(server: &ControlServer, id: JobId, scope: ResultScope) -> A
     })
 }
 
-fn reduced_output(driver: &Driver, id: &JobId) -> Option<Output> {
+pub(super) fn reduced_output(driver: &Driver, id: &JobId) -> Option<Output> {
     match driver.peer().jobs().reduction(id)?.outcome() {
         Some(Ok(outcome)) => Some(outcome.stdout),
         _ => None,

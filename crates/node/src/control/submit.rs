@@ -3,7 +3,7 @@
 
 use super::{
     files::InputFiles,
-    native, programs, quote,
+    naming, native, origins, programs, quote,
     server::{ControlServer, put_failure},
 };
 use crate::{
@@ -47,7 +47,7 @@ pub async fn start(server: &ControlServer, request: RunJob) -> Answer<Start> {
             _ => return Ok(Start::NotCompiled),
         }
     }
-    let prepared = assemble_run(
+    let mut prepared = assemble_run(
         server,
         request.job,
         request.source,
@@ -58,6 +58,7 @@ pub async fn start(server: &ControlServer, request: RunJob) -> Answer<Start> {
     if quote.needs_consent() && !request.agreed {
         return Ok(Start::NotAgreed(quote));
     }
+    prepared.options.origins = origins::put(server, request.origins).await?;
     let job = Box::new(hand_over(server, prepared).await?);
     Ok(Start::Submitted { quote, job })
 }
@@ -138,20 +139,22 @@ async fn assemble_run(
         epoch: wall(),
         nonce: nonce()?,
     };
-    Ok(PreparedJob {
+    let prepared = PreparedJob {
         inputs: divided.inputs(),
         job,
         reduce,
         options: JobOptions {
             own_slots: own_slots(server, request.mesh),
-            fleet_only: request.fleet_only || is_native,
+            fleet_only: is_native || request.fleet_only.unwrap_or_else(|| is_private(server)),
             deadline: request
                 .deadline_ms
                 .map(|left| UnixTime(wall().0.saturating_add(left))),
+            ..JobOptions::default()
         },
         results: Vec::new(),
         notes: divided.notes,
-    })
+    };
+    naming::name_inputs(server, &request.input, prepared).await
 }
 
 /// A job whose programs, files and inputs are checked, and in the store.
@@ -214,6 +217,7 @@ pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<
     let id = JobId(envelope::id(&job.clone().into()));
     pins::pin_inputs(&server.store, &job, &id);
     server.store.pin(inputs.names().id, id.0);
+    server.store.pin(options.origins.id, id.0);
     pin_outputs(&server.store, &id, &results);
     if let Some(reduce) = &reduce {
         server.store.pin(reduce.program, pins::inputs_of(&id));
@@ -255,6 +259,11 @@ pub async fn require_disk(server: &ControlServer) -> Answer<()> {
             format!("no job can be accepted: {reason}"),
         ))
     })
+}
+
+/// The setting `jobs.fleet_only`.
+pub fn is_private(server: &ControlServer) -> bool {
+    server.home().config().jobs.fleet_only
 }
 
 fn own_slots(server: &ControlServer, mesh: bool) -> u16 {

@@ -267,11 +267,16 @@ impl<'a> Replay<'a> {
             self.job_notes.of_mut(*job).refute(*worker, *task, place);
         }
         if let Record::Submitted {
-            job, inputs, blobs, ..
+            origins,
+            job,
+            inputs,
+            blobs,
+            ..
         } = &*record
         {
             let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
             self.job_notes.of_mut(id).inputs = *inputs;
+            self.job_notes.of_mut(id).origins = *origins;
             self.blobs.push((id, blobs.clone()));
         }
         if let Err(error) = keep(record, &mut self.restorer, self.store) {
@@ -315,11 +320,13 @@ fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::
             job,
             inputs,
             reduce,
+            origins,
             ..
         } => {
             let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
             pins::pin_inputs(store, job, &id);
             store.pin(inputs.names().id, id.0);
+            store.pin(origins.id, id.0);
             if let Some(reduce) = reduce {
                 store.pin(reduce.program, pins::inputs_of(&id));
             }

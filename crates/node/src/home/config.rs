@@ -109,6 +109,8 @@ pub struct OwnJobs {
     pub cores: Option<u16>,
     /// Clients ask before they submit a job that may cost more than this, in nano-credits.
     pub ask_above: Option<u64>,
+    /// Whether a job stays in the fleet unless its request says otherwise.
+    pub fleet_only: bool,
 }
 
 /// The cores that this process may use. Asking the system takes some twenty system calls.

@@ -184,12 +184,14 @@ fn message_of(
             Some(Err(error)) => format!("the reduce program failed: {error}"),
             _ => "failed".into(),
         },
-        JobState::Stopped if view.spec().profile != pocketmesh_sandbox::profile_id() => format!(
-            "an upgrade has changed how programs run; `pocketmesh job rerun {} --failed` \
+        JobState::Stopped if !pocketmesh_sandbox::profile_id().covers(view.spec().profile) => {
+            format!(
+                "an upgrade has changed how programs run; `pocketmesh job rerun {} --failed` \
              continues a job of up to {} tasks",
-            view.id().short(),
-            pocketmesh_types::limits::SOURCES_PER_JOB_MAX
-        ),
+                view.id().short(),
+                pocketmesh_types::limits::SOURCES_PER_JOB_MAX
+            )
+        }
         JobState::Stopped => "stopped by its owner".into(),
     }
 }

@@ -6,7 +6,7 @@ use pocketmesh_protocol::{
     End, Inputs, ReduceError,
     compute::{Event, jobs::Jobs},
 };
-use pocketmesh_types::{JobId, PeerId, Price, TaskIndex, text::count};
+use pocketmesh_types::{JobId, Output, PeerId, Price, TaskIndex, text::count};
 use std::{
     collections::{BTreeMap, VecDeque},
     path::PathBuf,
@@ -28,6 +28,8 @@ pub struct NotesTable {
 pub struct JobNotes {
     /// The job's inputs, as they were submitted.
     pub inputs: Inputs,
+    /// The blob that says where the owner has its program and files.
+    pub origins: Output,
     /// Refuted claims, oldest first, up to a limit.
     pub refuted: Vec<Refuted>,
     /// The latest events, oldest first.

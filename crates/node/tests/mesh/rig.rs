@@ -50,7 +50,7 @@ pub fn job(program: BlobId, input: Input, args: &[&str]) -> SubmitJob {
         budget: None,
         limits: Limits::default(),
         mesh: true,
-        fleet_only: false,
+        fleet_only: None,
         deadline_ms: None,
     }
 }

@@ -24,6 +24,7 @@ fn request() -> RunJob {
         header: false,
     };
     RunJob {
+        origins: Vec::new(),
         job: rig::job(BlobId::of(&guest("wordcount")), input, &[]),
         source: Some(Attached(TEXT.into())),
         only_if_compiled: false,

@@ -92,6 +92,7 @@ impl Draft {
         let request = RunJob {
             job,
             source,
+            origins: Vec::new(),
             only_if_compiled: false,
             agreed,
             with_result: false,

@@ -116,7 +116,7 @@ impl Requests {
             return Err(invalid("all requests of a batch must name the same model"));
         }
         // Ignoring these could show strangers a request that was meant for the fleet.
-        if options != JobOptions::default() {
+        if options != JobOptions::default() && options != JobOptions::plain() {
             return Err(invalid(
                 "give `pocketmesh` when you create the batch, not in a line",
             ));

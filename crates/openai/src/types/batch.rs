@@ -29,6 +29,7 @@ pub(crate) struct CreateBatch {
     /// Notes of the caller: at most 16 KiB.
     pub metadata: Option<BTreeMap<String, String>>,
     #[serde(default)]
+    #[schemars(extend("default" = JobOptions::plain()))]
     pub pocketmesh: JobOptions,
     #[serde(flatten)]
     pub unsupported: Unsupported,

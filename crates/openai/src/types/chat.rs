@@ -26,6 +26,7 @@ pub struct ChatRequest {
     pub stream: Option<bool>,
     pub stream_options: Option<StreamOptions>,
     #[serde(default)]
+    #[schemars(extend("default" = JobOptions::plain()))]
     pub pocketmesh: JobOptions,
     #[serde(flatten)]
     pub unsupported: Unsupported,

@@ -17,6 +17,7 @@ pub(crate) struct EmbeddingRequest {
     input: Texts,
     pub encoding_format: Option<Encoding>,
     #[serde(default)]
+    #[schemars(extend("default" = JobOptions::plain()))]
     pub pocketmesh: JobOptions,
     #[serde(flatten)]
     unsupported: Unsupported,

@@ -55,6 +55,7 @@ fn serving(register: impl FnOnce(&mut Api)) -> Running {
         api.route(RUN_JOB, async |_| {
             let job = Box::new(submitted());
             let quote = Quote {
+                fleet_only: false,
                 tasks: job.tasks,
                 starts_here: true,
                 promise: job.promise,

@@ -328,7 +328,7 @@ impl Bidding {
             (NoBidReason::ProgramsRefused, None)
         } else if let Some(reason) = context.capacity.obstacle() {
             (reason, None)
-        } else if offer.profile != config.profile {
+        } else if !config.profile.covers(offer.profile) {
             (NoBidReason::OtherProfile, None)
         } else if offer.ceiling < ask {
             (NoBidReason::PriceTooLow, Some(ask.0))

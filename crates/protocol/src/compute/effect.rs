@@ -112,6 +112,9 @@ pub struct Run {
     /// The program's argument 0: the name of the job.
     pub name: String,
     pub args: Vec<String>,
+    /// The task whose input file still has to replace `{input.name}` and `{input.path}` in them.
+    /// The driver does that, because the paths are in one of the job's files.
+    pub named_input: Option<TaskIndex>,
     pub env: Vec<(String, String)>,
     /// Standard input. If it is a blob, it is already in our store.
     pub stdin: TaskInput,
@@ -151,6 +154,7 @@ impl Run {
             program,
             name: job.name.clone(),
             args: job.args_of(task),
+            named_input: job.profile.has_input_names().then_some(task),
             env: job.env.clone(),
             stdin,
             files: job.files,

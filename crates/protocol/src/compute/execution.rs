@@ -604,7 +604,7 @@ impl Execution {
 fn is_for_us(context: &Context, lease: &Lease) -> bool {
     let config = &context.config;
     let job = &lease.job;
-    let fits_sandbox = job.profile == config.profile && job.limits.memory <= config.memory_max;
+    let fits_sandbox = config.profile.covers(job.profile) && job.limits.memory <= config.memory_max;
     lease.worker == config.me && (job.is_native() || fits_sandbox)
 }
 

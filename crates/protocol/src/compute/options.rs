@@ -15,6 +15,8 @@ pub struct JobOptions {
     pub fleet_only: bool,
     /// When the job ends at the latest, with the results that it has by then.
     pub deadline: Option<UnixTime>,
+    /// Where the owner has its program and files: a blob that only the driver reads. May be empty.
+    pub origins: Output,
 }
 
 /// How the outputs of a job are to be merged.

@@ -10,8 +10,8 @@ use crate::{
 };
 use alloc::{string::String, vec::Vec};
 use pocketmesh_types::{
-    Bytes, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, PeerId, Price, TaskIndex,
-    UnixTime, bytes,
+    Bytes, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output, PeerId, Price,
+    TaskIndex, UnixTime, bytes,
 };
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +38,9 @@ pub enum Record {
         /// When the job ends at the latest.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         deadline: Option<UnixTime>,
+        /// The blob that says where the owner has its program and files.
+        #[serde(default, skip_serializing_if = "Output::is_empty")]
+        origins: Output,
         /// The wall-clock time of the submission.
         at: UnixTime,
         /// How its outputs are merged, if they are.

@@ -131,7 +131,7 @@ fn a_long_job_for_the_fleet_only_is_never_offered_even_after_a_restart() {
         let options = JobOptions {
             own_slots,
             fleet_only: true,
-            deadline: None,
+            ..JobOptions::default()
         };
         world.submit_with(devices.owner, &job, Inputs::None, None, options);
         world.run_for(seconds(30));

@@ -498,6 +498,7 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
                         own_slots: rng.below(3) as u16,
                         fleet_only: false,
                         deadline: (rng.below(8) == 0).then(|| UnixTime(rng.below(u64::MAX))),
+                        ..JobOptions::default()
                     },
                     results: Vec::new(),
                     blobs: Vec::new(),

@@ -116,6 +116,7 @@ pub fn submitted(job: &JobSpec, reduce: Option<ReduceSpec>, level_of: Option<Job
         inputs: Inputs::None,
         own_slots: 0,
         fleet_only: false,
+        origins: Output::default(),
         deadline: None,
         at: pocketmesh_types::UnixTime(0),
         reduce,

@@ -205,6 +205,7 @@ fn submit_for_half_a_minute(world: &mut World, requester: PeerId, job: &JobSpec)
         own_slots: 0,
         fleet_only: false,
         deadline: Some(world.wall() + seconds(30)),
+        ..JobOptions::default()
     };
     world.submit_with(requester, job, Inputs::None, None, options)
 }

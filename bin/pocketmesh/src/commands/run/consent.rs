@@ -63,7 +63,7 @@ async fn try_one_task(context: &Context, job: &SubmitJob) -> Result<(), Error> {
 
 /// The price, and who can read the data.
 pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
-    if job.fleet_only {
+    if quote.fleet_only {
         return row(
             "data",
             "stays on this device and its fleet, which work for free",

@@ -76,19 +76,21 @@ pub fn quality(promise: &Promise, refuted: u32, spending: &Spending) -> Vec<Stri
     lines
 }
 
-/// Says where the result is. `files` is the number of files that the tasks left.
-pub fn place(folder: &Path, files: u64) -> String {
+/// Says where the result is, at the end of a `line` or in one of its own. `files` is the number of
+/// files that the tasks left.
+pub fn place(line: Option<String>, folder: &Path, files: u64) -> String {
     // `./text/` reads as a folder, and `text` as a word.
     let folder: PathBuf = Path::new(".").join(folder).components().collect();
     let folder = one_line(&folder.to_string_lossy());
-    row(
-        "result",
-        match files {
-            0 => format!("in {folder}/"),
-            files => format!(
-                "in {folder}/, with {} under {folder}/tasks",
-                quantity::count(files, "file")
-            ),
-        },
+    let place = match files {
+        0 => format!("in {folder}/"),
+        files => format!(
+            "in {folder}/, with {} under {folder}/tasks",
+            quantity::count(files, "file")
+        ),
+    };
+    line.map_or_else(
+        || row("result", &place),
+        |line| format!("{line}; result {place}"),
     )
 }

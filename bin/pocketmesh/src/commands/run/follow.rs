@@ -17,14 +17,15 @@ const RETURN_WITHIN: Duration = Duration::from_secs(60);
 const RETRY: Duration = Duration::from_millis(300);
 
 /// Shows a job's progress until the job ends, or for `ResultScope::Provisional` until every task
-/// has a result. Returns the last snapshot, and what the person was told.
+/// has a result. Returns the last snapshot.
 pub async fn follow(
     context: &Context,
     client: &Client,
     id: &str,
     which: ResultScope,
+    forecast: &mut Forecast,
     running: &mut Option<Running>,
-) -> Result<(JobSummary, Forecast), Error> {
+) -> Result<JobSummary, Error> {
     let progress = Progress::new(context);
     let verbose = context.verbose > 0;
     let mut view = View {
@@ -32,7 +33,8 @@ pub async fn follow(
         verbose,
         which,
         last_shown: UnixTime(0),
-        forecast: Forecast::default(),
+        forecast,
+        began: Instant::now(),
     };
     let mut stopped_since: Option<Instant> = None;
     loop {
@@ -42,7 +44,7 @@ pub async fn follow(
             .watch(client, id, running.as_mut(), &mut stopped_since)
             .await
         {
-            Ok(last) => return Ok((last, view.forecast)),
+            Ok(last) => return Ok(last),
             Err(
                 error
                 @ (ClientError::NoDaemon(_) | ClientError::BrokeOff(_) | ClientError::Slow(_)),
@@ -73,16 +75,17 @@ pub async fn snapshot(client: &Client, id: &str) -> Result<JobSummary, ClientErr
     Err(ClientError::BrokeOff("it sent no progress".into()))
 }
 
-struct View {
+struct View<'a> {
     progress: Progress,
     verbose: bool,
     /// The time of the last event shown. A new stream repeats the old events.
     last_shown: UnixTime,
     which: ResultScope,
-    forecast: Forecast,
+    forecast: &'a mut Forecast,
+    began: Instant,
 }
 
-impl View {
+impl View<'_> {
     async fn watch(
         &mut self,
         client: &Client,
@@ -101,6 +104,9 @@ impl View {
             match update? {
                 Update::Progress(job) => {
                     self.progress.update(&job);
+                    for line in self.forecast.due_terms(&job, self.began.elapsed()) {
+                        self.progress.line(&line);
+                    }
                     if self.forecast.is_outdated(&job) {
                         let detail = client.call(DESCRIBE_JOB, id).await?;
                         let news = self

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 /// The time of a task has changed if it is this many times what was said, or this part of it.
 const CHANGE_MIN: u64 = 2;
+/// A job that takes longer is no small one. Strangers are asked only if it takes a minute. *Guess*.
+const BRIEF_FOR: Duration = Duration::from_secs(10);
 
 /// Names a job that begins.
 pub fn opening(id: &str, tasks: u32) -> String {
@@ -19,6 +21,10 @@ pub fn opening(id: &str, tasks: u32) -> String {
 /// What a person was told about a job. Later only changes are told, each in one line.
 #[derive(Debug, Default)]
 pub struct Forecast {
+    /// The price and who can read the data, while the job is too small for these to matter.
+    held: Option<String>,
+    /// Whether the job is known to stay in the fleet.
+    fleet_only: bool,
     /// How results are checked.
     checked_by: Option<CheckedBy>,
     /// The last line about errors, without the reason for a change.
@@ -28,12 +34,49 @@ pub struct Forecast {
 }
 
 impl Forecast {
+    /// Tells nothing, not even the `terms`, while the job is short and no stranger works for it.
+    pub fn brief(terms: String, fleet_only: bool) -> Self {
+        Self {
+            held: Some(terms),
+            fleet_only,
+            ..Self::default()
+        }
+    }
+
+    /// Whether that still holds.
+    pub fn is_brief(&self) -> bool {
+        self.held.is_some()
+    }
+
+    /// The lines of the terms, once, if that no longer holds after the person has `waited`.
+    pub fn due_terms(&mut self, job: &JobSummary, waited: Duration) -> Vec<String> {
+        let expected = job.estimate.map_or(0, |estimate| estimate.here_ms);
+        let is_short =
+            job.state.is_final() || waited.max(Duration::from_millis(expected)) < BRIEF_FOR;
+        // The first stranger brings a regime.
+        let is_at_home = job.regime == CheckedBy::Audits(Regime::Unknown) && job.owed.0 == 0;
+        if is_short && (self.fleet_only || is_at_home) {
+            return Vec::new();
+        }
+        self.release()
+    }
+
+    /// The lines of the terms, if they were held back until now.
+    pub fn release(&mut self) -> Vec<String> {
+        self.held
+            .take()
+            .unwrap_or_default()
+            .lines()
+            .map(Into::into)
+            .collect()
+    }
+
     /// Whether there is something new to tell.
     pub fn is_outdated(&self, job: &JobSummary) -> bool {
         let has_estimate = job.estimate.is_some_and(|estimate| self.is_new(estimate));
         // The pace of a job that waits says nothing about its tasks.
         let has_estimate = has_estimate && job.waits_for.is_none();
-        !job.state.is_final() && (has_estimate || self.has_other_checks(job))
+        !self.is_brief() && !job.state.is_final() && (has_estimate || self.has_other_checks(job))
     }
 
     /// Says what the person has not heard yet.

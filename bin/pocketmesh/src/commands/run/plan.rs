@@ -2,10 +2,11 @@
 
 use super::native;
 use crate::activity::{Activity, Preparing};
-use crate::cli::{Run, Task};
+use crate::cli::{Layout, Run, Task};
 use crate::exit::Error;
 use crate::input_files::InputFiles;
 use crate::inputs::{InputArgs, Inputs};
+use crate::origins;
 use crate::script::Script;
 use crate::sources::{self, Program, Source, checks};
 use crate::terminal::one_line;
@@ -17,17 +18,20 @@ use pocketmesh_api::{
 use pocketmesh_node::home::Size;
 use pocketmesh_types::job::{self, Invalid};
 use pocketmesh_types::limits::{OK_CODES_MAX, PER_GIB_MAX, TASKS_PER_JOB_MAX};
-use pocketmesh_types::{BlobId, Credits, Native, PerGib, Policy, Price};
+use pocketmesh_types::{BlobId, Credits, Native, PerGib, Policy, Price, placeholder};
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// A job whose arguments, program and inputs have been checked.
 #[derive(Debug)]
 pub struct Plan {
+    name: Option<String>,
     /// `None` if the job is native.
     program: Option<Program>,
     native: Option<Box<Native>>,
+    program_path: Option<PathBuf>,
     check: Option<Program>,
     reduce: Option<Program>,
     reduce_args: Vec<String>,
@@ -47,7 +51,7 @@ pub struct Plan {
     budget: Option<Credits>,
     limits: Limits,
     mesh: bool,
-    fleet_only: bool,
+    fleet_only: Option<bool>,
     deadline: Option<Duration>,
 }
 
@@ -62,6 +66,8 @@ impl Plan {
     /// Checks everything that can be checked without the daemon.
     pub fn check(args: &Run) -> Result<Self, Error> {
         args.check_bounds()?;
+        let is_detached = args.submitting.detach || args.submitting.id_only;
+        args.layout.check(args.output.as_deref(), is_detached)?;
         let input_args = input_args(args)?;
         let program = args
             .program
@@ -95,14 +101,17 @@ impl Plan {
         sources::check_not_empty(&streams)?;
         let split = args.split_of_daemon()?;
         checks::check(&streams, split)?;
+        args.check_names(&streams, split)?;
         let tasks = match &args.range {
             Some(range) => Tasks::Range(check_task_count(range)?),
             None if streams.is_empty() => Tasks::Once,
             None => Tasks::Split(streams, split),
         };
         Ok(Self {
+            name: args.name.clone(),
             program,
             native: native::of(args)?,
+            program_path: args.program.clone(),
             check,
             reduce,
             reduce_args: words(&args.reduce_args)?,
@@ -121,7 +130,7 @@ impl Plan {
             budget: args.budget,
             limits,
             mesh: args.mesh,
-            fleet_only: args.fleet_only || args.command.native,
+            fleet_only: args.privacy.choice(),
             deadline: args.deadline,
         })
     }
@@ -200,7 +209,7 @@ impl Plan {
                 let split = *split;
                 let sources = match &attached {
                     Some(Attached(bytes)) => vec![api::Source {
-                        name: sources[0].name(),
+                        name: sources[0].shown(),
                         blob: BlobId::of(bytes),
                         len: bytes.len() as u64,
                     }],
@@ -214,7 +223,11 @@ impl Plan {
             }
         };
         let files = self.files.upload(client, activity).await?;
+        // A script is one of the files.
+        let module = self.program.as_ref().filter(|it| it.script.is_none());
+        let module = self.program_path.as_deref().zip(module.map(|it| it.id));
         Ok(RunJob {
+            origins: origins::of(module, &self.files, &files),
             job: self.job(input, files),
             source: attached,
             only_if_compiled: fits,
@@ -242,8 +255,9 @@ impl Plan {
             fan_in: self.fan_in,
             partial: self.reduce_partial,
         });
+        let name = self.name.as_ref().or(program.map(|program| &program.name));
         SubmitJob {
-            name: program.map_or_else(|| native::name(&self.args), |program| program.name.clone()),
+            name: name.map_or_else(|| native::name(&self.args), Clone::clone),
             program: program.map(|program| program.id).unwrap_or_default(),
             native: self.native.clone(),
             args,
@@ -339,11 +353,12 @@ impl Run {
     /// Fails if the job would be out of bounds whatever its files hold. Reads none of them.
     pub fn check_bounds(&self) -> Result<(), Error> {
         let refused = |invalid| Error::usage(api::Refusal::Bounds(invalid));
-        let name_len = self
+        let stem_len = self
             .program
             .as_ref()
             .and_then(|path| path.file_stem())
             .map_or(0, |name| name.len());
+        let name_len = self.name.as_ref().map_or(stem_len, String::len);
         let env = self.task.variables();
         for args in [&self.args, &words(&self.reduce_args)?] {
             job::check_text(name_len, args, &env).map_err(refused)?;
@@ -362,12 +377,27 @@ impl Run {
         }
     }
 
+    /// Fails if the names of the input files are wanted, and cannot be had.
+    fn check_names(&self, streams: &[Source], split: Split) -> Result<(), Error> {
+        let Layout {
+            tag, named_outputs, ..
+        } = self.layout;
+        let has_names = self.args.iter().any(|arg| placeholder::has_names(arg));
+        if has_names && split.joins_files() {
+            return Err(Error::usage(api::Refusal::SeveralNames));
+        }
+        if (has_names || tag || named_outputs) && !sources::names_fit(streams) {
+            return Err(Error::usage(api::Refusal::LongPaths));
+        }
+        Ok(())
+    }
+
     /// The split that the daemon is asked for.
     fn split_of_daemon(&self) -> Result<Split, Error> {
         match self.split.unwrap_or(Split::File) {
             // A file with a header is a table, and half a cell is of no use to any task.
             Split::Lines(lines) if self.header => Ok(Split::Records(lines)),
-            Split::Bytes(_) | Split::File if self.header => Err(Error::usage(
+            Split::Bytes(_) | Split::File | Split::Tar(_) if self.header => Err(Error::usage(
                 "--header repeats the first row of a table: use it with --split records=N",
             )),
             split => Ok(split),
@@ -437,6 +467,11 @@ async fn upload(
     for source in sources {
         let blobs = source.upload(client, activity, split).await?;
         uploaded.extend(blobs);
+    }
+    if !sources::names_fit(sources) {
+        for source in &mut uploaded {
+            sources::shorten(&mut source.name);
+        }
     }
     // Whether standard input is empty is known only after it was read.
     if uploaded.iter().all(|source| source.len == 0) && !sources.iter().any(Source::is_blob) {

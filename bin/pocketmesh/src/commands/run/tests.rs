@@ -114,7 +114,7 @@ fn assert_after(
     };
     let mut lines = vec![ending::done(&ended, Duration::from_secs(75))];
     lines.extend(ending::quality(promise, voided.min(1), spending));
-    lines.push(ending::place(Path::new("out"), 0));
+    lines.push(ending::place(None, Path::new("out"), 0));
     assert_eq!(lines, expected);
     assert!(lines.len() <= AFTER_MAX);
     assert_fits(&lines);
@@ -340,4 +340,27 @@ fn a_cost_that_is_not_final_says_so() {
     ];
     assert_eq!(said(0, Some(nano(7_884))), late);
     assert_eq!(said(20, None)[1], "        not final: the job continues");
+}
+
+#[test]
+fn the_terms_are_held_back_only_while_a_job_is_short_and_at_home() {
+    let short = job(8, Regime::Unknown, ALONE);
+    let long = Estimate {
+        here_ms: 90_000,
+        ..ALONE
+    };
+    for (later, seconds) in [
+        (job(8, Regime::Unknown, long), 0),
+        (job(8, Regime::Small, ALONE), 0),
+        (short.clone(), 60),
+    ] {
+        let mut told = Forecast::brief("terms".into(), false);
+        assert!(told.due_terms(&short, Duration::ZERO).is_empty());
+        assert!(!told.is_outdated(&short));
+        assert_eq!(
+            told.due_terms(&later, Duration::from_secs(seconds)),
+            ["terms"]
+        );
+        assert!(told.is_outdated(&later) && !told.is_brief());
+    }
 }

@@ -206,6 +206,7 @@ impl Scene {
                     own_slots: rng.int_in_range(0..=2)?,
                     fleet_only: false,
                     deadline: *rng.choose(&[None, Some(UnixTime(WALL_AT_START))])?,
+                    ..JobOptions::default()
                 };
                 command(1, submit(job, (what == 1).then_some(reduce), options))
             }

@@ -3,6 +3,7 @@
 
 use crate::{
     compute::{
+        input_paths,
         local::{self, Blobs, LocalError, LocalRun},
         runner::task_of,
     },
@@ -60,6 +61,8 @@ pub(super) fn run(
     }
     let id = JobId(envelope::id(&job.clone().into()));
     let run = Run::of_task(RunId(0), job, &id, task, TaskInput::None);
+    let run =
+        input_paths::complete(run, &tree, |list| blobs.find(list.id)).ok_or(ReplayError::List)?;
     let task = task_of(run, stdin.into(), Arc::new(tree));
     Ok(local::execute(
         task,

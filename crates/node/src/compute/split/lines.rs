@@ -28,6 +28,8 @@ pub struct Rule {
     pub item: Item,
     /// The items of a part, without a repeated header. At least 1.
     pub per_part: u64,
+    /// A part also ends with the item in which it reaches this length.
+    pub bytes: u64,
     pub repeats_header: bool,
 }
 
@@ -226,7 +228,8 @@ impl<'a> Divider<'a> {
         }
         self.part.write(&mut self.output, piece)?;
         self.part.items += u64::from(ends_item);
-        if self.part.items == self.rule.per_part {
+        let is_full = ends_item && u64::from(self.part.len) >= self.rule.bytes;
+        if is_full || self.part.items == self.rule.per_part {
             self.end_part()?;
         }
         Ok(())

@@ -23,7 +23,7 @@ pub fn outdated(home: &Home) -> Result<BTreeSet<JobId>, ReadError> {
     let look = translating(|_, payload| {
         if let Entry::Protocol(record) = Entry::decode(payload)? {
             match record.as_compute() {
-                Some(Record::Submitted { job, .. }) if job.profile != profile => {
+                Some(Record::Submitted { job, .. }) if !profile.covers(job.profile) => {
                     jobs.insert(JobId(envelope::id(&job.clone().into())));
                 }
                 Some(Record::Closed { job, .. }) => _ = jobs.remove(job),

@@ -21,6 +21,7 @@ impl Jobs {
                 own_slots,
                 fleet_only,
                 deadline,
+                origins,
                 at,
                 reduce,
                 level_of,
@@ -31,6 +32,7 @@ impl Jobs {
                     own_slots: *own_slots,
                     fleet_only: *fleet_only,
                     deadline: *deadline,
+                    origins: *origins,
                 };
                 let mut job = Job::new(id, job.clone(), *inputs, options, *at);
                 job.restore();

@@ -132,6 +132,7 @@ impl Reduction {
             program: self.spec.program,
             name: format!("{}-reduce", job.name),
             args: args.map(|arg| fill(arg, value_of)).collect(),
+            named_input: None,
             env: job.env.clone(),
             stdin,
             files: job.files,

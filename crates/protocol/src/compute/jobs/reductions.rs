@@ -162,15 +162,20 @@ impl Reductions {
         let spend = |left: Credits, job| Credits(left.0.saturating_sub(cost_of(context, job).0));
         let left = budget.map(|budget| spenders().fold(budget, spend));
         reduction.set_busy();
+        let mut level = reduction.level_of(job.spec(), &id, &groups, left);
+        // Its tasks read outputs, which have no names.
+        if level.profile.has_input_names() {
+            level.profile = context.config.profile;
+        }
         Some(Submission {
-            job: reduction.level_of(job.spec(), &id, &groups, left),
+            job: level,
             inputs: groups.inputs,
             reduce: None,
             // The deadline of a job concerns its own tasks. Their outputs are merged after it.
             options: JobOptions {
                 own_slots: job.own_slots(),
                 fleet_only: job.is_fleet_only(),
-                deadline: None,
+                ..JobOptions::default()
             },
             results: Vec::new(),
             blobs: Vec::new(),

@@ -77,6 +77,7 @@ impl Submissions {
             own_slots: options.own_slots,
             fleet_only: options.fleet_only,
             deadline: options.deadline,
+            origins: options.origins,
             at,
             reduce,
             level_of: match origin {
@@ -114,7 +115,7 @@ fn refusal_of(context: &Context, job: &JobSpec, inputs: Inputs) -> Option<String
     if let Err(invalid) = job.check() {
         return Some(format!("{invalid}"));
     }
-    if job.profile != context.config.profile {
+    if !context.config.profile.covers(job.profile) {
         return Some("the job is for another profile".into());
     }
     let has_inputs = inputs != Inputs::None;

@@ -68,7 +68,11 @@ impl Table {
     pub fn begin(&mut self, context: &mut Context, id: JobId) {
         self.open.insert(id);
         self.change(context, id, |job, context| {
-            if JobView::of(job).spec().profile == context.config.profile {
+            if context
+                .config
+                .profile
+                .covers(JobView::of(job).spec().profile)
+            {
                 job.begin(context);
             } else {
                 // The job is from before an upgrade. Our own runs would refute its honest workers.

@@ -364,7 +364,7 @@ impl World {
         let options = JobOptions {
             own_slots,
             fleet_only: false,
-            deadline: None,
+            ..JobOptions::default()
         };
         self.submit_with(to, job, inputs, None, options)
     }

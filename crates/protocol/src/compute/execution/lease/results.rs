@@ -264,7 +264,7 @@ impl Results {
         let claim = Claim {
             job: terms.job_id(),
             lease: id,
-            profile: context.config.profile,
+            profile: terms.job().profile,
             results,
         }
         .into();

@@ -1,0 +1,27 @@
+//! Which results of a job a person wants, where, and in which form.
+
+use crate::cli::Layout;
+use crate::exit::Error;
+use crate::result_folder::ResultFolder;
+use pocketmesh_api::ResultScope;
+use std::path::Path;
+
+/// What a command fetches.
+pub struct Wanted {
+    pub which: ResultScope,
+    /// Without a folder, the standard output is printed.
+    pub folder: Option<ResultFolder>,
+    pub layout: Layout,
+}
+
+impl Wanted {
+    /// The final results. Fails at once if they could not be written.
+    pub fn new(dir: Option<&Path>, layout: Layout) -> Result<Self, Error> {
+        layout.check(dir, false)?;
+        Ok(Self {
+            which: ResultScope::Final,
+            folder: dir.map(ResultFolder::begin).transpose()?,
+            layout,
+        })
+    }
+}

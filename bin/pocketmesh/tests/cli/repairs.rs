@@ -1,0 +1,56 @@
+//! `job rerun` after its owner has repaired a program, a script or a shared file.
+
+use crate::lone::LoneDaemon;
+use crate::program::{Ended, Place, assert_contains, guest, text_of};
+use std::fs;
+
+/// Runs the command that a job with failed tasks has suggested.
+fn follow_hint(place: &Place, failed: &Ended) -> Ended {
+    let (_, hint) = failed
+        .stderr
+        .split_once("after a fix: `")
+        .expect(&failed.stderr);
+    let words = shlex::split(hint.trim_end().trim_end_matches('`')).expect("a command");
+    place.run(&Vec::from_iter(words[1..].iter().map(String::as_str)))
+}
+
+#[test]
+fn a_changed_file_is_noticed_after_a_restart_and_taken_only_on_request() {
+    let place = Place::new();
+    let daemon = LoneDaemon::start(&place);
+    place.file("list", "a\n");
+    let run = place.runner(&["--json", "run", &guest("filecopy")]);
+    let job = text_of(&run("-i list:shared -- /in/shared").json()["job"]);
+    drop(daemon);
+    let _daemon = LoneDaemon::start(&place);
+    let rerun = place.runner(&["job", "rerun", &job]);
+    assert_eq!(rerun("-q").stderr, "");
+    place.file("list", "a\nb\n");
+    let old = rerun("-q");
+    assert_eq!(old.succeeds(), "1\n");
+    assert_contains(&old.stderr, "/list; the old contents run again");
+    assert_eq!(rerun("--changed").succeeds(), "2\n");
+    place.file("other", "a\nb\nc\n");
+    let replaced = rerun("-q -i other:shared");
+    assert_eq!((replaced.succeeds(), &*replaced.stderr), ("3\n", ""));
+    rerun("-i other").fails(2, &["SRC:DST"]);
+    rerun(&format!(
+        "-i {}:shared",
+        place.home().join("config.toml").display()
+    ))
+    .fails(2, &["private data folder"]);
+}
+
+#[test]
+fn the_hint_after_a_failure_takes_a_rebuilt_program() {
+    let place = Place::new();
+    let _daemon = LoneDaemon::start(&place);
+    place.file("p.wasm", fs::read(guest("filecopy")).unwrap());
+    place.file("a", "x\n");
+    let failed =
+        place.runner(&["run", "p.wasm"])("--range 0..2 -i a:0 -o out --tag -- /in/{index}");
+    place.file("p.wasm", wat::parse_str(super::batch::ECHO).unwrap());
+    follow_hint(&place, &failed).succeeds();
+    let stdout = fs::read_to_string(place.path("out-2/stdout")).unwrap();
+    assert_eq!(stdout, "0\t1\n1\t/in/1\n");
+}

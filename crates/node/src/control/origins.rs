@@ -1,0 +1,34 @@
+//! Remembers where the owner has the program and the files of a job, for `job rerun`.
+
+use super::{ControlServer, on_disk, server::put_failure};
+use crate::driver::Driver;
+use pocketmesh_api::{Answer, Failure, Origin};
+use pocketmesh_types::{JobId, Output};
+
+/// Stores the list. The caller has to pin it. No result relies on it, so no job waits for a sync.
+pub(super) async fn put(server: &ControlServer, origins: Vec<Origin>) -> Answer<Output> {
+    if origins.is_empty() {
+        return Ok(Output::default());
+    }
+    let text = serde_json::to_vec(&origins).map_err(Failure::internal)?;
+    let list = Output::of(&text);
+    if !server.store.contains(list.id) {
+        let store = server.store.clone();
+        on_disk(move || store.put(&text))
+            .await?
+            .map_err(|error| put_failure(&error))?;
+    }
+    Ok(list)
+}
+
+/// Reads the list of a job. One that is lost counts as empty.
+pub(super) async fn list(server: &ControlServer, id: JobId) -> Answer<Vec<Origin>> {
+    let look = move |driver: &Driver| Some(driver.compute().notes(&id)?.origins);
+    let list = server
+        .with_driver(look)
+        .await?
+        .ok_or_else(|| Failure::no_job(&id))?;
+    let store = server.store.clone();
+    let read = move || serde_json::from_slice(&store.get(list.id, list.len).ok()?).ok();
+    Ok(on_disk(read).await?.unwrap_or_default())
+}

@@ -43,6 +43,22 @@ step("empty pages say how to fill them", async () => {
   }
 });
 
+step("the switch for one's own devices begins as the setting says, and overrides it", async () => {
+  await me.cli("config", "set", "jobs.fleet_only", "true");
+  await visit("Submit");
+  await see("The job stays with you");
+  await dropFile("noop.wasm", await readFile(guest("noop")));
+  await button("Show the price").click();
+  await see("No cost");
+  await inspect(page, "submit-fleet");
+  await page.getByRole("switch", { name: "Only on my devices", checked: true }).click();
+  await see("Workers see your job");
+  await button("Show the price").click();
+  await see("Wrong results");
+  await me.cli("config", "set", "jobs.fleet_only", "false");
+  await visit("Jobs");
+});
+
 step("a dropped program shows its price and promise before anything is offered", async () => {
   await visit("Submit");
   await dropFile("broken.wasm", "not a module");

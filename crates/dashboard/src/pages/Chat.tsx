@@ -15,7 +15,7 @@ const PLACES = {
   },
   mesh: {
     title: "Other peers",
-    options: { mesh: true },
+    options: { mesh: true, fleet_only: false },
     readers: "Strangers can read and keep the whole conversation. It costs credit.",
   },
 };

@@ -3,15 +3,27 @@
 import { useState } from "preact/hooks";
 import { answer, api } from "../api";
 import { count, credits, number, promised, span } from "../format";
-import { useAction } from "../hooks";
+import { useAction, usePoll } from "../hooks";
 import { Action } from "../ui/buttons";
-import { Card, Figure, Page } from "../ui/layout";
+import { Card, Figure, Loaded, Page } from "../ui/layout";
 import { Problem } from "../ui/text";
 import { Files } from "./submit/Files";
-import { EMPTY, filesFor, prepare, type Draft, type Quoted } from "./submit/request";
+import { filesFor, firstDraft, prepare, type Draft, type Quoted } from "./submit/request";
 
 export function Submit() {
-  const [draft, setDraft] = useState(EMPTY);
+  const first = usePoll(firstDraft, Infinity);
+  return (
+    <Page
+      title="Submit"
+      about="Nothing leaves this device until you have seen the price and said yes."
+    >
+      <Loaded from={first}>{(first) => <Form first={first} />}</Loaded>
+    </Page>
+  );
+}
+
+function Form({ first }: { first: Draft }) {
+  const [draft, setDraft] = useState(first);
   const [quoted, setQuoted] = useState<Quoted>();
   const { run, isBusy, error } = useAction();
   const edit = (change: Partial<Draft>) => setDraft((draft) => ({ ...draft, ...change }));
@@ -24,16 +36,20 @@ export function Submit() {
   }
 
   return (
-    <Page
-      title="Submit"
-      about="Nothing leaves this device until you have seen the price and said yes."
-    >
-      <form class="columns" onSubmit={onSubmit}>
-        <Card title="The job">
-          <Files files={draft.files} onChange={(files) => edit({ files })} />
-          <Options draft={draft} edit={edit} />
-        </Card>
-        <Card title="Before you say yes">
+    <form class="columns" onSubmit={onSubmit}>
+      <Card title="The job">
+        <Files files={draft.files} onChange={(files) => edit({ files })} />
+        <Options draft={draft} edit={edit} />
+      </Card>
+      <Card title="Before you say yes">
+        {draft.fleetOnly ? (
+          <p>
+            <strong>The job stays with you.</strong>
+            <small>
+              Only this device and your fleet get it. They work for free, however long it takes.
+            </small>
+          </p>
+        ) : (
           <p>
             <strong>Workers see your job.</strong>
             <small>
@@ -41,33 +57,38 @@ export function Submit() {
               output of their tasks. They can keep all of it. Submit nothing secret.
             </small>
           </p>
-          <p>
-            <strong>This device must stay online, or come back.</strong>
-            <small>
-              It hands out the tasks and checks the results. While it is away, the job waits. You
-              may close this page.
-            </small>
-          </p>
-          <button class={isQuoted ? "" : "primary"} aria-disabled={isBusy}>
-            {isBusy ? "Trying one task here…" : "Show the price"}
-          </button>
-          <Problem text={error?.message} />
-          <div class="stack" aria-live="polite">
-            {isQuoted && <Terms {...quoted} />}
-          </div>
-        </Card>
-      </form>
-    </Page>
+        )}
+        <p>
+          <strong>This device must stay online, or come back.</strong>
+          <small>
+            It hands out the tasks and checks the results. While it is away, the job waits. You may
+            close this page.
+          </small>
+        </p>
+        <button class={isQuoted ? "" : "primary"} aria-disabled={isBusy}>
+          {isBusy ? "Trying one task here…" : "Show the price"}
+        </button>
+        <Problem text={error?.message} />
+        <div class="stack" aria-live="polite">
+          {isQuoted && <Terms {...quoted} />}
+        </div>
+      </Card>
+    </form>
   );
 }
 
 function Options({ draft, edit }: { draft: Draft; edit: (change: Partial<Draft>) => void }) {
   const hasInput = filesFor(draft.files, "input").length > 0;
-  const bind = (name: Exclude<keyof Draft, "files" | "mesh">) => ({
+  const bind = (name: Exclude<keyof Draft, "files" | "mesh" | "fleetOnly">) => ({
     id: name,
     value: draft[name],
     onInput: (event: { currentTarget: HTMLInputElement }) =>
       edit({ [name]: event.currentTarget.value }),
+  });
+  const toggle = (name: "mesh" | "fleetOnly") => ({
+    id: name,
+    "aria-checked": draft[name],
+    onClick: () => edit({ [name]: !draft[name] }),
   });
   return (
     <ul class="list">
@@ -113,16 +134,21 @@ function Options({ draft, edit }: { draft: Draft; edit: (change: Partial<Draft>)
         <input {...bind("budget")} class="short" type="number" min={1} placeholder="none" />
       </li>
       <li>
-        <label for="mesh">
-          Only on other peers<small>This device just checks their results</small>
+        <label for="fleetOnly">
+          Only on my devices<small>No stranger sees the job</small>
         </label>
-        <button
-          id="mesh"
-          type="button"
-          role="switch"
-          aria-checked={draft.mesh}
-          onClick={() => edit({ mesh: !draft.mesh })}
-        />
+        <button type="button" role="switch" {...toggle("fleetOnly")} />
+      </li>
+      <li>
+        <label for="mesh">
+          Only on other peers
+          <small>
+            {draft.fleetOnly
+              ? "The other devices of your fleet"
+              : "This device just checks their results"}
+          </small>
+        </label>
+        <button type="button" role="switch" {...toggle("mesh")} />
       </li>
     </ul>
   );
@@ -132,6 +158,24 @@ function Terms({ job, quote, trial }: Quoted) {
   async function submit() {
     const { id } = await answer(api.POST("/v1/jobs", { body: job }));
     location.hash = `/jobs/${id}`;
+  }
+  const action = (
+    <Action isPrimary action={submit}>
+      Run {count(quote.tasks, "task")}
+    </Action>
+  );
+  if (job.fleet_only) {
+    return (
+      <>
+        <small>
+          No cost.{" "}
+          {trial
+            ? `One task took ${span(trial.task_ms)} here.`
+            : "A trial here failed or took too long."}
+        </small>
+        {action}
+      </>
+    );
   }
   return (
     <>
@@ -153,9 +197,7 @@ function Terms({ job, quote, trial }: Quoted) {
         {quote.starts_here &&
           " If your own devices can finish within a minute, they do so alone and for free."}
       </small>
-      <Action isPrimary action={submit}>
-        Run {count(quote.tasks, "task")}
-      </Action>
+      {action}
     </>
   );
 }

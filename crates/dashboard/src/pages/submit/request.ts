@@ -29,9 +29,10 @@ export interface Draft {
   maxPrice: string;
   budget: string;
   mesh: boolean;
+  fleetOnly: boolean;
 }
 
-export const EMPTY: Draft = {
+const EMPTY = {
   files: [],
   tasks: "1",
   lines: "",
@@ -40,6 +41,15 @@ export const EMPTY: Draft = {
   budget: "",
   mesh: false,
 };
+
+/** The form before anything is typed. */
+export async function firstDraft(): Promise<Draft> {
+  const { settings } = await answer(api.GET("/v1/config"));
+  const fleetOnly = settings.some(
+    ({ key, value }) => key === "jobs.fleet_only" && value === "true",
+  );
+  return { ...EMPTY, fleetOnly };
+}
 
 /** A job that is ready to be submitted, with the form from which it was made. */
 export interface Quoted {
@@ -81,6 +91,7 @@ export async function prepare(draft: Draft): Promise<Quoted> {
     max_price: draft.maxPrice ? Number(draft.maxPrice) : undefined,
     budget: draft.budget ? String(BigInt(Number(draft.budget)) * BigInt(ATTO_PER_NANO)) : undefined,
     mesh: draft.mesh,
+    fleet_only: draft.fleetOnly,
   };
   const quote = await answer(api.POST("/v1/quote", { body: job }));
   const trial = await answer(api.POST("/v1/quote/trial", { body: job }));

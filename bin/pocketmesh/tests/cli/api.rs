@@ -1,7 +1,7 @@
 //! The control API of a real daemon: its document, its guard, and requests that no command sends.
 
 use crate::lone::{LoneDaemon, assert_snapshot};
-use crate::program::{Place, guest};
+use crate::program::Place;
 use futures::{StreamExt, stream};
 use pocketmesh_api::config::{CHANGE_SETTING, LIST_SETTINGS};
 use pocketmesh_api::held::{COLLECT_BLOBS, DESCRIBE_BLOB, KEEP_BLOB, LIST_BLOBS, RELEASE_BLOB};
@@ -125,7 +125,7 @@ async fn every_request_about_an_unknown_job_says_so() {
 async fn a_job_needs_an_uploaded_program_and_a_task() {
     let daemon = Daemon::start();
     let client = &daemon.client;
-    let program = fs::read(guest("noop")).unwrap();
+    let program = wat::parse_str(r#"(module (func (export "_start")))"#).unwrap();
     let input = Input::Range { start: 9, end: 9 };
     let job = json!({ "name": "noop", "program": BlobId::of(&program), "input": input });
     let job: SubmitJob = serde_json::from_value(job).unwrap();

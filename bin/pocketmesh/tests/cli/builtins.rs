@@ -2,7 +2,7 @@
 
 use crate::lone::LoneDaemon;
 use crate::program::{Place, assert_contains, guest, list, names, text_of, typed};
-use pocketmesh_api::{Builtin, Client, builtin::LIST_PROGRAMS};
+use pocketmesh_api::{Builtin, Client, builtin::LIST_PROGRAMS, submit::COMPILE_PROGRAMS};
 use pocketmesh_node::Home;
 use pocketmesh_types::Output;
 use std::path::Path;
@@ -28,6 +28,11 @@ async fn command_and_daemon_list_every_guest() {
     let client = Client::new(Home::socket_of(&place.home()), place.home());
     let served = client.call(LIST_PROGRAMS, ()).await.unwrap();
     assert_eq!(serde_json::json!(served), listed);
+    let named = serde_json::from_value(serde_json::json!({ "program": Builtin::Noop.id() }));
+    client
+        .call(COMPILE_PROGRAMS, &named.unwrap())
+        .await
+        .expect("it needs no upload");
 
     let first = &list(&listed)[0];
     place.ok(&[

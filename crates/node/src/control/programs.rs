@@ -73,6 +73,13 @@ async fn check_one(
 }
 
 async fn compile_one(server: &ControlServer, id: BlobId, what: &'static str) -> Answer<()> {
+    if !server.store.contains(id)
+        && let Some(builtin) = Builtin::with_id(id)
+    {
+        let store = server.store.clone();
+        let unpacked = super::on_disk(move || builtins::unpack(builtin, &store)).await?;
+        unpacked.map_err(|error| put_failure(&error))?;
+    }
     let (done, compiled) = oneshot::channel();
     // The caller may have disconnected. Then nobody waits for the result.
     let on_prepared = Box::new(move |result| drop(done.send(result)));

@@ -22,11 +22,11 @@ use tokio::{sync::oneshot, task::JoinHandle};
 /// A safety net. No passing test waits this long.
 pub const LIMIT: Duration = Duration::from_secs(120);
 
-/// The bytes of one of our guest programs.
+/// One of our guest programs with an empty custom section. So it is not built in, and has to travel.
 pub fn guest(name: &str) -> Vec<u8> {
     let path =
         PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("../guests/wasm/{name}.wasm"));
-    std::fs::read(path).expect("a built guest")
+    [std::fs::read(path).expect("a built guest"), vec![0, 1, 0]].concat()
 }
 
 /// A job with two replicas.

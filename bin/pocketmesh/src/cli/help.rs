@@ -47,6 +47,9 @@ pub const EXAMPLES_FIRST: &str = "{about}{after-help}\n\n{usage-heading} {usage}
 /// A test runs each of these. They fit 80 columns, so that a terminal does not break them.
 pub const RUN_EXAMPLES: &str = "\
 \x1b[1;4mExamples:\x1b[0m
+  # A Python script, of which each task reads 50 lines
+  pocketmesh run task.py -i book.txt --split lines=50
+
   # Ten tasks, each of which gets its number for {index}
   pocketmesh run builtin:primes --range 0..10 -- '{index}' 0 1000 --text
 

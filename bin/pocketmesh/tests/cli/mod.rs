@@ -29,6 +29,7 @@ pub mod program;
 mod references;
 mod repairs;
 mod saved_text;
+pub mod scripts;
 mod splitting;
 mod usage;
 mod wrong_uses;

@@ -107,7 +107,8 @@ fn run_has_the_flags_that_scripts_rely_on() {
 
 #[test]
 fn the_help_of_run_begins_with_examples_that_work() {
-    let place = Place::new();
+    let place = super::scripts::place_with_python();
+    place.file("task.py", "print(input())");
     place.file("book.txt", "to be or\nnot to be\n".repeat(1000));
     fs::create_dir(place.path("letters")).unwrap();
     place.file("letters/first.txt", "dear reader");
@@ -120,7 +121,7 @@ fn the_help_of_run_begins_with_examples_that_work() {
             .lines()
             .filter_map(|line| line.strip_prefix("  pocketmesh ")),
     );
-    assert_eq!(examples.len(), 4, "{beginning}");
+    assert_eq!(examples.len(), 5, "{beginning}");
     for example in examples {
         let words = shlex::split(example).unwrap();
         place.ok(&Vec::from_iter(words.iter().map(String::as_str)));

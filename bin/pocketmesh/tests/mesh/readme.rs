@@ -1,7 +1,8 @@
 //! Every block of the README, the tutorial and the mesh by hand, and the first ones of the guides
 //! to programs and models, pasted as one piece into a fresh shell.
 
-use crate::lone::Detached;
+use crate::cli::scripts::place_with_python;
+use crate::lone::{Detached, LoneDaemon};
 use crate::rig::{Killed, Testnet, assert_succeeded};
 use std::{
     io::{BufRead, BufReader},
@@ -93,6 +94,19 @@ fn the_examples_of_the_readme_need_only_the_binary() {
         .expect("bash");
     assert_succeeded(&output);
     assert!(output.stdout.ends_with(b" 8751 mealpar\n"), "{output:?}");
+}
+
+#[test]
+fn the_script_of_the_guide_to_programs_runs() {
+    let place = place_with_python();
+    let _daemon = LoneDaemon::start(&place);
+    let (_, section) = PROGRAMS.split_once("## Python scripts").expect("a section");
+    let mut shell = shell(blocks(section)[0], &place.path(""));
+    let output = shell
+        .env("POCKETMESH_HOME", place.home())
+        .output()
+        .expect("bash");
+    assert!(output.stdout.ends_with(b"\n9\n10\n"), "{output:?}");
 }
 
 #[test]

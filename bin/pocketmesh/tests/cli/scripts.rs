@@ -1,0 +1,134 @@
+//! Python scripts as programs. Only the smallest runtime runs, and is compiled once for all tests.
+
+use crate::lone::LoneDaemon;
+use crate::program::{Place, assert_contains, text_of, typed};
+use pocketmesh_node::Home;
+use std::{fs, os::unix::fs::symlink, sync::Once};
+
+/// A place with this user's compiled programs, among which is Python.
+pub fn place_with_python() -> Place {
+    static COMPILED: Once = Once::new();
+    let place = Place::new();
+    let shared = Home::shared_cache().expect("a home folder");
+    fs::create_dir_all(&shared).expect("a folder");
+    fs::create_dir_all(place.path(".cache/pocketmesh")).expect("a folder");
+    symlink(shared, place.path(".cache/pocketmesh/compiled")).expect("a link");
+    COMPILED.call_once(|| drop(place.ok(&["exec", "builtin:python", "--", "-c", "pass"])));
+    place
+}
+
+fn write(place: &Place, files: &[(&str, &str)]) {
+    for (name, text) in files {
+        fs::create_dir_all(place.path(name).parent().expect("a folder")).expect("a folder");
+        place.file(name, text);
+    }
+}
+
+#[test]
+fn only_imported_modules_go_along_also_in_a_job_file_and_for_a_reduction() {
+    let place = place_with_python();
+    write(
+        &place,
+        &[
+            (
+                "src/task.py",
+                "import sys\nfrom kit import f\nprint(f(sys.argv[1]))",
+            ),
+            ("src/kit/__init__.py", "from .deep.square import f"),
+            (
+                "src/kit/deep/square.py",
+                "import kit, two\nf = lambda n: int(n) ** two.N",
+            ),
+            ("src/two.py", "N = 2  # import secret"),
+            (
+                "src/total.py",
+                "import sys, two\nprint(sum(map(int, sys.stdin)))",
+            ),
+            ("src/secret.py", ""),
+            ("src/kit/secret.py", ""),
+        ],
+    );
+    assert_eq!(
+        place.ok(&typed("exec src/task.py -i src: -- 7", &[])),
+        "49\n"
+    );
+
+    let line = "run src/task.py --range 0..4 --reduce src/total.py --dry-run -- {index}";
+    let job = place.ok(&typed(line, &[]));
+    assert_eq!(job.matches("# /in/").count(), 5, "{job}");
+    let _daemon = LoneDaemon::start(&place);
+    let ran = place.run(&["job", "submit", &place.file("job.toml", job)]);
+    assert_eq!(ran.succeeds(), "14\n");
+    assert_contains(&ran.stderr, "kit/deep/square.py");
+}
+
+#[test]
+fn a_failed_task_is_repeated_with_a_repaired_script() {
+    let place = place_with_python();
+    let _daemon = LoneDaemon::start(&place);
+    place.file("task.py", "1 / 0");
+    let failed = place.run(&["run", "task.py", "--", "word"]);
+    assert_contains(&failed.stderr, "ZeroDivisionError");
+    let job = text_of(&place.run(&["job", "list", "--json"]).json()[0]["id"]);
+    place.file("fixed.py", "import sys\nprint(sys.argv)");
+    let repeated = place.ok(&typed("exec fixed.py --job {} --task 0", &[&job]));
+    assert_eq!(repeated, "['/in/fixed.py', 'word']\n");
+}
+
+#[test]
+fn scripts_run_as_people_save_them() {
+    let place = place_with_python();
+    place.file("part.py", "");
+    let scripts: [(&str, &[u8]); 4] = [
+        (
+            "My {index}.PY",
+            "\u{feff}import \\\r\npart\r\nprint('é')".as_bytes(),
+        ),
+        ("mac.py", "# old\rimport part\rprint('é')\r".as_bytes()),
+        ("latin.py", b"# coding: latin-1\nimport part\nprint('\xe9')"),
+        (
+            "tool",
+            "#!/usr/bin/env python3\nimport part\nprint('é')".as_bytes(),
+        ),
+    ];
+    for (name, bytes) in scripts {
+        assert_eq!(place.ok(&["exec", &place.file(name, bytes)]), "é\n");
+    }
+    place.file("wide.py", b"\xff\xfe1\0");
+    place.refuses("exec wide.py", &["wide.py", "UTF-8"]);
+}
+
+#[test]
+fn imports_that_cannot_work_are_named_without_a_daemon() {
+    let place = Place::new();
+    write(
+        &place,
+        &[
+            ("task.py", "def later():\n  import part\nimport part"),
+            ("part.py", "\nimport torch.nn"),
+            (
+                "careful.py",
+                "try:\n  import part\nexcept ImportError: pass",
+            ),
+            ("site/torch/nn.py", ""),
+            ("dice.py", "import random"),
+            ("random.py", ""),
+        ],
+    );
+    place.refuses("run task.py", &["part.py:2", "`torch`", "run --native"]);
+    place.ok(&typed("run --dry-run careful.py", &[]));
+    place.ok(&typed("run --dry-run task.py -i site/torch:torch", &[]));
+    place.refuses("run dice.py", &["random.py", "rename"]);
+    place.refuses("run careful.py -i dice.py:part.py", &["/in/part.py"]);
+    place.refuses("run careful.py --check dice.py", &["WebAssembly"]);
+}
+
+#[test]
+fn the_smallest_runtime_with_the_imports_is_chosen() {
+    let place = Place::new();
+    place.file("part.py", "def f():\n  import numpy.fft");
+    for (text, runtime) in [("import json", "python"), ("import part", "python-numpy")] {
+        let job = place.ok(&["run", "--dry-run", &place.file("task.py", text)]);
+        assert_contains(&job, &format!("runs in builtin:{runtime}\n"));
+    }
+}

@@ -3,11 +3,9 @@
 use crate::{
     fleet::ask,
     members::{Devices, devices},
-    world::{World, job, model::Behaviour, reduce, seconds},
+    world::{World, job, model::Behaviour, seconds},
 };
-use pocketmesh_protocol::{
-    End, FanIn, FleetCommand, Input, Inputs, JobOptions, compute::status::WaitReason,
-};
+use pocketmesh_protocol::{End, FanIn, FleetCommand, Input, Inputs, compute::status::WaitReason};
 use pocketmesh_types::{BlobId, Credits, JobSpec, OfferId, PeerId, Price, limits};
 use pocketmesh_wire::message::{Lease, NativeConsent, NativeLease};
 
@@ -105,15 +103,8 @@ fn a_long_job_and_its_reduction_stay_in_the_fleet_after_a_restart() {
         },
     ) = devices(1, 1);
     allow(&mut world, members[0], &[owner]);
-    world.set_speed(&members, seconds(5));
-    let reduce = Some(reduce(FanIn::Count(2)));
-    let id = world.submit_with(
-        owner,
-        &native(100),
-        Inputs::None,
-        reduce,
-        JobOptions::default(),
-    );
+    world.set_speed(&members, seconds(20));
+    let id = world.submit_reduced(owner, &native(12), FanIn::Count(2));
     world.run_for(seconds(30));
     world.restart(owner, seconds(1));
     world.run_for(seconds(900));
@@ -149,7 +140,8 @@ fn a_few_long_tasks_use_every_core() {
         allow(&mut world, device, &[owner]);
         world.set_speed(&[device], seconds(100));
     }
-    for rounds in 1..=3 {
+    // This world reports every run as short, so after four of them a device would queue tasks.
+    for rounds in 1..=2 {
         let job = native(6 * rounds);
         world.submit_here(owner, &job, Inputs::None, 2);
         world.complete_right(owner, &job, rounds * seconds(100) + seconds(50));

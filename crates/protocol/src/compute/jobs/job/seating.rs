@@ -32,6 +32,9 @@ use pocketmesh_wire::message::{Assign, Assigned, Reveal};
 /// The number of half-seated tasks for each lease from which on they are preferred to new ones.
 /// They are the pool for the draw.
 const POOL_PER_LEASE: usize = 4;
+/// Native tasks that take longer do not wait at a worker, because another core may be free sooner.
+/// A round trip between them costs little. *Guess*.
+const QUEUED_NATIVE_MAX: Duration = Duration::from_secs(10);
 
 /// The part of a job that gives out tasks, to workers and to this device. It is borrowed for one
 /// step.
@@ -403,8 +406,12 @@ impl Seating<'_> {
         let here = usize::from(self.spec.is_native() && self.may_run_here(context));
         let share = (self.tally.seats_left(self.tasks.untouched()) + held)
             .div_ceil(self.roster.len().max(1) + here);
+        let may_queue = !self.spec.is_native()
+            || granted
+                .usual()
+                .is_some_and(|usual| usual < QUEUED_NATIVE_MAX);
         let room = granted
-            .quota_of(share)
+            .quota_of(if may_queue { share } else { 0 })
             .saturating_sub(granted.running().len());
         if room < granted.refill_min() {
             return 0;

@@ -28,7 +28,7 @@ use pocketmesh_api::result::{GET_REPORT, GET_STDOUT, MARK_FETCHED};
 use pocketmesh_api::{
     Attached, Client, JobState, Quote, Report, ResultScope, RunJob, Running, Start, Submitted,
 };
-use pocketmesh_types::{JobId, text::quoted};
+use pocketmesh_types::{BlobId, JobId, text::quoted};
 use std::fmt::Display;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -420,7 +420,10 @@ fn verdict(context: &Context, report: &Report, which: ResultScope) -> Exit {
     for line in failed::lines(&report.failed, FAILED_SHOWN) {
         context.note(line);
     }
-    if let Some(task) = report.failed.first() {
+    // A native job has no program, and its tasks cannot be replayed.
+    if let Some(task) = report.failed.first()
+        && report.program != BlobId::default()
+    {
         let exec = command(context, "exec --job", &report.job.to_string());
         context.note(format!(
             "to repeat one here: `{exec} --task {}`",

@@ -178,6 +178,7 @@ fn message_of(
             None => standing(view),
         },
         JobState::Reducing => reducing(facts.peer.jobs(), reduction, wait),
+        JobState::Complete if view.spec().is_native() => "every task has a result".into(),
         JobState::Complete => "every task has a verified result".into(),
         JobState::Partial => partial(view, reduction),
         JobState::Failed => match reduction.and_then(Reduction::outcome) {

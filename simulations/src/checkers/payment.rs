@@ -31,8 +31,7 @@ struct Account {
 }
 
 impl Payment {
-    fn on_granted(&mut self, truth: &Truth, lease: &Lease) {
-        let id = LeaseId(envelope::id(&lease.clone().into()));
+    fn on_granted(&mut self, truth: &Truth, id: LeaseId, lease: &Lease) {
         let job = id_of(&lease.job);
         let Some(facts) = truth.job(&job) else { return };
         let per_task = lease.tariff().cost(facts.work()).0;
@@ -118,9 +117,10 @@ impl Checker for Payment {
                 self.seats.retain(|(job, _), _| !jobs.contains(job));
             }
             Observation::Sent {
-                message: Message::Lease(lease) | Message::NativeLease(NativeLease(lease)),
+                message:
+                    message @ (Message::Lease(lease) | Message::NativeLease(NativeLease(lease))),
                 ..
-            } => self.on_granted(truth, lease),
+            } => self.on_granted(truth, LeaseId(envelope::id(message)), lease),
             Observation::Sent {
                 from,
                 to,

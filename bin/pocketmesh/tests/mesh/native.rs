@@ -120,6 +120,10 @@ fn a_member_gets_files_and_inputs_and_returns_files() {
     assert_contains(&server.ok("native log", &[]), "./task input 2");
     assert_eq!(laptop.json("native log"), json!([]));
 
+    assert_eq!(
+        laptop.ok("run --native -i lines -- echo {input.name}", &[]),
+        "lines\n"
+    );
     laptop.write("numbers", &numbers);
     assert!(laptop.ok("run --native -i numbers -- cat", &[]) == numbers);
     assert_eq!(laptop.ok("run --native -i numbers -- head -1", &[]), "1\n");

@@ -363,7 +363,7 @@ pub async fn fetch(
     }
     let exit = verdict(context, &report, which);
     if !report.failed.is_empty() && !report.provisional {
-        let rerun = super::job::rerun::hint(context, id, dir.as_deref(), layout).await;
+        let rerun = super::job::rerun::hint(context, &report, dir.as_deref(), layout).await;
         context.note(format!("after a fix: `{rerun}`"));
     }
     Ok(exit)

@@ -54,3 +54,22 @@ fn the_hint_after_a_failure_takes_a_rebuilt_program() {
     let stdout = fs::read_to_string(place.path("out-2/stdout")).unwrap();
     assert_eq!(stdout, "0\t1\n1\t/in/1\n");
 }
+
+#[test]
+fn a_repaired_script_runs_for_the_failed_tasks_with_the_modules_that_it_needs_now() {
+    let place = super::scripts::place_with_python();
+    let _daemon = LoneDaemon::start(&place);
+    let cli = place.runner(&[]);
+    place.file("task.py", "import sys\nprint(6 // int(sys.argv[1]))");
+    let failed = cli("run task.py --range 0..3 -- {index}");
+    let job = text_of(&cli("--json job list").json()[0]["id"]);
+    place.file("words.py", "A = 'copy'\nB = 'edited'");
+    place.file("fix.py", "import words\nprint(words.A)");
+    let copy = cli(&format!("job rerun {job} fix.py --failed"));
+    assert_eq!(copy.succeeds(), "copy\n6\n3\n");
+    place.file("task.py", "import words\nprint(words.B)");
+    assert_eq!(follow_hint(&place, &failed).succeeds(), "edited\n6\n3\n");
+
+    let other = text_of(&cli("--json run builtin:wordcount").json()["job"]);
+    cli(&format!("job rerun {other} fix.py")).fails(2, &["no Python script"]);
+}

@@ -9,11 +9,11 @@ use crate::context::Context;
 use crate::exit::{Error, Outcome};
 use crate::script::Script;
 use crate::{output, terminal::one_line};
-use pocketmesh_api::Origin;
 use pocketmesh_api::task::{LIST_ORIGINS, RERUN_JOB};
-use pocketmesh_types::text::quoted;
+use pocketmesh_api::{Origin, Report};
+use pocketmesh_types::{limits::SOURCES_PER_JOB_MAX, text::quoted};
 use repair::{Earlier, Repair};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// How many changed files a line names.
 const CHANGED_SHOWN: usize = 5;
@@ -32,15 +32,28 @@ pub async fn rerun(context: &Context, args: &Rerun) -> Outcome {
 }
 
 /// The command that repeats the failed tasks of a job, whose result went to `dir`.
-pub async fn hint(context: &Context, id: &str, dir: Option<&Path>, layout: Layout) -> String {
-    let mut line = run::command(context, "job rerun", id) + " --failed";
+pub async fn hint(
+    context: &Context,
+    report: &Report,
+    dir: Option<&Path>,
+    layout: Layout,
+) -> String {
+    let id = &report.job.to_string();
+    let mut line = run::command(context, "job rerun", id);
+    // The results of a larger job cannot be taken over.
+    if report.tasks as usize <= SOURCES_PER_JOB_MAX {
+        line += " --failed";
+    }
     let origins = context.client().call(LIST_ORIGINS, id).await;
     if origins.is_ok_and(|origins| !origins.is_empty()) {
         line += " --changed";
     }
     if let Some(dir) = dir {
         // That folder is no longer empty.
-        let dir = PathBuf::from_iter(dir.components());
+        let dir = match dir.file_name() {
+            Some(name) => dir.with_file_name(name),
+            None => dir.join("result"),
+        };
         let mut others = (2..=u16::MAX).map(|number| format!("{}-{number}", dir.display()));
         let free = others.find(|other| !Path::new(other).exists());
         line += &format!(" -o {}", quoted(&free.unwrap_or_default()));

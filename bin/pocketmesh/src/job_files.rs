@@ -188,6 +188,7 @@ mod tests {
              --check c --output-limit 77 --env 'A=\"\n' --env B= -- {index} '' -- -x 1",
             "p --range 0..9 --replicas 3 --provisional --fleet-only",
             "p -i a --split block=1MB --name n --tag --one-header --named-outputs --no-fleet-only",
+            "--native --python 3.10 --requirements r.txt -- python -V",
         ];
         let mut unused: Vec<_> = KEYS.iter().map(Key::name).collect();
         for line in lines {

@@ -463,14 +463,15 @@ mod tests {
     #[test]
     fn only_a_core_module_is_accepted() {
         assert_eq!(why_not_a_module(b"\0asm\x01\0\0\0rest"), None);
-        let others: [(&[u8], &str); 7] = [
+        let others: [(&[u8], &str); 8] = [
             (b"", "is empty"),
             (b"\0asm\x0d\0\x01\0", "component"),
             (b"\0asm\x02\0\0\0", "version"),
             (b"\0asm", "version"),
             (b"\x7fELF\x02", "native program"),
             (b"\n  (module)", "wat2wasm"),
-            (b"#!/bin/sh", "is not WebAssembly"),
+            (b"#!/bin/sh", "--native"),
+            (b"text", "is not WebAssembly"),
         ];
         for (bytes, expected) in others {
             assert!(

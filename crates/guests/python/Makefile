@@ -78,13 +78,13 @@ pandas.configured: | numpy.installed
 
 dateutil.installed: dateutil.unpacked
 	install -D dateutil/PKG-INFO site/dateutil/python_dateutil.dist-info/METADATA
-	cp -r dateutil/src/dateutil site/dateutil
+	cp -R dateutil/src/dateutil site/dateutil
 	touch $@
 
 # What we add to the standard library. `zoneinfo` needs tzdata.
 standard.installed: cpython.built tzdata.unpacked $(RECIPE)/src/_task.py
 	mkdir -p standard
-	cp -r cpython/build/lib.*/_sysconfigdata*.py tzdata/src/tzdata $(RECIPE)/src/_task.py standard
+	cp -R cpython/build/lib.*/_sysconfigdata*.py tzdata/src/tzdata $(RECIPE)/src/_task.py standard
 	touch $@
 
 # The runtimes
@@ -92,8 +92,8 @@ standard.installed: cpython.built tzdata.unpacked $(RECIPE)/src/_task.py
 python-numpy_PACKAGES := numpy
 python-pandas_PACKAGES := numpy pandas dateutil
 WRAPPED := open stat lstat opendir readdir closedir Py_FinalizeEx Py_Exit
-# With `STRIP=`, a trap names its functions.
-STRIP := -Wl,--strip-all,--compress-relocations
+# With `NO_NAMES=`, a trap names its functions.
+NO_NAMES := -Wl,--strip-all,--compress-relocations
 
 # The stack comes first, so that an overflow traps and overwrites nothing.
 %.wasm: standard.installed $$(addsuffix .installed,$$($$*_PACKAGES)) $(RECIPE)/tools/pack.py \
@@ -101,7 +101,7 @@ STRIP := -Wl,--strip-all,--compress-relocations
 	python $(RECIPE)/tools/pack.py $* $(addprefix site/,$($*_PACKAGES))
 	wasi-cc -std=gnu23 -O2 -DNDEBUG -I$(RECIPE)/src -Icpython -Icpython/Include -o $@ -nostartfiles \
 	  $(RECIPE)/src/*.c $*.c @$*.objects $(addprefix cpython/,$(CPYTHON)) -L. -lz -lbz2 -llzma \
-	  $(WRAPPED:%=-Wl,--wrap=%) -Wl,--stack-first,-z,stack-size=4194304,--fatal-warnings $(STRIP)
+	  $(WRAPPED:%=-Wl,--wrap=%) -Wl,--stack-first,-z,stack-size=4194304,--fatal-warnings $(NO_NAMES)
 
 # Unpacking takes as much memory as the dictionary.
 dist/%.wasm.xz: %.wasm

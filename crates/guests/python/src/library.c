@@ -29,17 +29,23 @@ static int fail(int error) {
     return -1;
 }
 
-// Opens a copy without a name, so that the functions on descriptors need no wrappers.
+static int unnamed_file(void) {
+    static const char path[] = "/tmp/.python-library";
+    int file = __real_open(path, O_RDWR | O_CREAT | O_EXCL);
+    if (file >= 0) unlink(path);
+    return file;
+}
+
+// Opens a copy, so that the functions on descriptors need no wrappers.
 int __wrap_open(const char *path, int flags, ...) {
-    static const char copy[] = "/tmp/.python-library";
+    if (strcmp(path, "/dev/null") == 0) return unnamed_file();
     const struct entry *entry = find(path);
     if (!entry) return __real_open(path, flags);
     if (entry->is_folder) return fail(EISDIR);
     if (flags & O_WRONLY) return fail(EROFS);
 
-    int file = __real_open(copy, O_RDWR | O_CREAT | O_EXCL);
+    int file = unnamed_file();
     if (file < 0) return -1;
-    unlink(copy);
     if (pwrite(file, entry->bytes, entry->len, 0) == (ssize_t)entry->len) return file;
     close(file);
     return fail(ENOMEM);

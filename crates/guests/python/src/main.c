@@ -12,6 +12,10 @@ int __main_void(void);
 // CPython's exit code if it cannot flush its streams.
 enum { EXIT_NOT_FLUSHED = 120 };
 
+// CPython must raise RecursionError before the host's stack of 1 MiB ends, because such a task has no
+// outcome. Measured on x86-64: one of its units of recursion in C takes up to 700 bytes.
+enum { C_RECURSION_UNITS = 1200 };
+
 // The module _task.py.
 static PyObject *task;
 static PyConfig config;
@@ -29,6 +33,7 @@ static bool call(const char *function) {
 __attribute__((export_name("pocketmesh_warm_up"))) void warm_up(void) {
     __wasi_init_tp();
     __wasm_call_ctors();
+    setenv("HOME", "/tmp", false);
     PyPreConfig encoding;
     PyPreConfig_InitPythonConfig(&encoding);
     encoding.utf8_mode = 1;
@@ -42,6 +47,7 @@ __attribute__((export_name("pocketmesh_warm_up"))) void warm_up(void) {
     config.user_site_directory = 0;
     check(PyConfig_SetString(&config, &config.home, L"/usr"));
     check(Py_InitializeFromConfig(&config));
+    PyThreadState_Get()->c_recursion_remaining = C_RECURSION_UNITS;
     task = PyImport_ImportModule("_task");
     if (!call("warm_up")) exit(1);
     if (_PyInterpreterState_GetConfigCopy(&config) < 0) check(PyStatus_NoMemory());

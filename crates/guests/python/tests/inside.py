@@ -9,6 +9,7 @@ import sys
 import types
 import unittest
 from pathlib import Path
+from unittest import mock
 
 suite, *parts = sys.argv[1:]
 done = {line.split("\t")[0] for line in Path("/in/log").read_text().splitlines()}
@@ -76,6 +77,7 @@ def run_unittest():
     # As in CPython's own runner: no tests that need a network, or much time or memory.
     support.use_resources = {}
     support.verbose = 0
+    support.get_c_recursion_limit = lambda: 1200
     result = Result()
     for part in parts:
         name = "test." + part.removesuffix(".py")
@@ -86,6 +88,8 @@ def run_unittest():
             outcome = "skipped" if isinstance(error, unittest.SkipTest) else "failed"
             result.note(types.SimpleNamespace(id=name.__str__), outcome, repr(error))
         else:
+            # Tests delete bytecode in every folder of the path, and this one is read-only.
+            sys.path[:] = [folder for folder in sys.path if folder != "/in"]
             unittest.TestSuite(test for test in tests if ascii(test.id()) not in done).run(result)
 
 
@@ -119,9 +123,21 @@ class Plugin:
         end()
 
 
+class Missing(types.ModuleType):
+    """Lets a file of tests import a module that WASI lacks. Tests that use it are skipped."""
+
+    def __getattr__(self, name):
+        if name.startswith("__"):
+            raise AttributeError(name)
+        if "PYTEST_CURRENT_TEST" in os.environ:
+            raise unittest.SkipTest(f"no {self.__name__}")
+        return mock.MagicMock if name in ("Structure", "Union") else mock.MagicMock()
+
+
 def run_pytest():
     import pytest
 
+    sys.modules.update({name: Missing(name) for name in ("ctypes", "mmap")})
     plugin = Plugin()
     sys.meta_path.append(plugin)
     options = "--assert=plain --capture=sys --tb=native --continue-on-collection-errors -qq"

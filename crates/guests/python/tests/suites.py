@@ -31,7 +31,7 @@ def prepare(suite, folder):
     if suite == "cpython":
         tests = shutil.copytree(WORK / "cpython/Lib/test", folder / "test")
         precompile(tests / "support")
-        files = tests.glob("test_*")
+        files = (file for file in tests.glob("test_*") if file.suffix in ("", ".py"))
     else:
         uv = [WORK / "tools/bin/uv", "pip", "install", "--quiet", "--python", sys.executable]
         subprocess.run([*uv, "--target", folder, *PYTEST], check=True)
@@ -58,7 +58,7 @@ def run(command, folder, arguments):
         )
         log = Path(out, "log")
         lines = log.read_text() if log.exists() else ""
-    crash = f"crashed\t{task.stderr[-400:]}\n"
+    crash = f"crashed\t{task.stderr[-700:]}\n"
     in_test = lines.endswith("\t")
     if task.returncode and not in_test:
         suite, *files = arguments

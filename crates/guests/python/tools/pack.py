@@ -21,9 +21,10 @@ PACKAGES = STANDARD / "site-packages"
 # Tests, files for compilers, and modules that need what the sandbox lacks.
 LEFT_OUT = re.compile(
     r"""
-    (test|idlelib|tkinter|turtle|turtledemo|ensurepip|venv|pydoc_data|curses|ctypes|sqlite3|ssl
-      |pty|tty|antigravity|site-packages|_(aix|android|apple|ios|osx)_support)[/.]
-    | _pyrepl/(?!__init__|pager) | numpy/(f2py|_pyinstaller|_core/(include|lib)|random/_examples)/
+    (test|idlelib|tkinter|turtle|turtledemo|ensurepip|venv|pydoc_data/topics|curses|ctypes
+      |sqlite3|ssl|pty|tty|antigravity|site-packages|_(aix|android|apple|ios|osx)_support)[/.]
+    | _pyrepl/(?!__init__|pager)
+    | numpy/(f2py/src|_pyinstaller|_core/(include|lib)|random/_examples)/
     | .*(/tests/|__pycache__|/conftest\.py|\.dist-info/(?!METADATA))
     | .*\.(so|a|h|pyi|pyx|pxd|pxi|in|rst|md|build|toml|lock)$
     """,

@@ -2,7 +2,11 @@
 
 import json
 import os
+import re
+import signal
 import subprocess
+import sys
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,34 +21,60 @@ GUESTS = PROJECT / "../guests/wasm"
 
 
 @contextmanager
-def running(*args: str | Path) -> Iterator[str]:
+def running(*args: str | Path, stop: int = signal.SIGTERM) -> Iterator[str]:
     """Runs a command that serves until it is stopped. Yields the line that says it is ready."""
     with subprocess.Popen([BINARY, "--json", *args], stdout=subprocess.PIPE, text=True) as process:
         try:
             assert process.stdout
             yield process.stdout.readline()
         finally:
-            process.terminate()
+            process.send_signal(stop)
 
 
 @contextmanager
-def lone_daemon(folder: Path) -> Iterator[Client]:
+def lone_daemon(folder: Path, stop: int = signal.SIGTERM) -> Iterator[Client]:
     """Runs a daemon that has no peers."""
     if not folder.exists():
         subprocess.run([BINARY, "--data-dir", folder, "init", "--network", "lone"], check=True)
-    with running("--data-dir", folder, "daemon", "--no-mdns", "--listen", "/ip4/127.0.0.1/tcp/0"):
+    listen = ["--no-mdns", "--listen", "/ip4/127.0.0.1/tcp/0"]
+    with running("--data-dir", folder, "daemon", *listen, stop=stop):
         yield Client(folder)
 
 
 @contextmanager
-def running_testnet(folder: Path) -> Iterator[Path]:
+def running_testnet(folder: Path, *args: str) -> Iterator[Path]:
     """Runs four peers. Yields the data folder of the first."""
-    with running("testnet", "--peers", "4", "--dir", folder) as line:
+    with running("testnet", "--peers", "4", "--dir", folder, *args) as line:
         yield Path(json.loads(line)["peers"][0]["data_dir"])
 
 
 def cli(folder: Path, *args: str | Path) -> str:
     return subprocess.check_output([BINARY, "--data-dir", folder, *args], text=True)
+
+
+def python(*args):
+    """Runs a user's script, which must succeed."""
+    ran = subprocess.run([sys.executable, "-B", *args], capture_output=True, text=True, timeout=600)
+    assert ran.returncode == 0, ran.stderr
+    return ran
+
+
+def examples(page, *, native):
+    """The blocks of Python on a page that need native tasks, or the others."""
+    text = (PROJECT / f"../../{page}.md").read_text()
+    blocks = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
+    blocks = [block for block in blocks if ("native=True" in block) == native]
+    assert blocks
+    return blocks
+
+
+def until(condition):
+    """Waits until it returns something, and returns that."""
+    deadline = time.monotonic() + 300
+    while not (found := condition()):
+        assert time.monotonic() < deadline, "it never happened"
+        time.sleep(0.05)
+    return found
 
 
 def add_models(folder: Path) -> None:

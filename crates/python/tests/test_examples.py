@@ -1,12 +1,11 @@
-"""The notebook and the examples of the guide run."""
+"""The notebook and the examples of README and the guides run."""
 
-import re
 from pathlib import Path
 
 import nbclient
 import nbformat
 import pytest
-from conftest import GUESTS, PROJECT
+from conftest import PROJECT, examples, python
 
 
 def test_the_notebook_ends_with_a_plot(data_dir: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -17,11 +16,9 @@ def test_the_notebook_ends_with_a_plot(data_dir: Path, monkeypatch: pytest.Monke
     assert "image/png" in outputs[-1]["data"]
 
 
-def test_the_guide_runs(data_dir: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("page", ["README", "specs/guides/python", "specs/guides/python-client"])
+def test_the_examples_of_a_page_run_in_an_empty_folder(data_dir, page, tmp_path, monkeypatch):
     monkeypatch.setenv("POCKETMESH_HOME", str(data_dir))
-    monkeypatch.chdir(GUESTS)
-    guide = (PROJECT / "../../specs/guides/python.md").read_text()
-    blocks = re.findall(r"```python\n(.*?)```", guide, re.DOTALL)
-    assert blocks
-    for block in blocks:
-        exec(block, {})
+    monkeypatch.chdir(tmp_path)
+    for block in examples(page, native=False):
+        assert python("-c", block).stdout

@@ -18,7 +18,11 @@ import pytest
 from conftest import PROJECT
 
 RELEASES = PROJECT / "tests/releases"
-SOURCES = {path.stem: path.read_text() for path in (PROJECT / "src/pocketmesh").glob("*.py")}
+PACKAGE = PROJECT / "src/pocketmesh"
+SOURCES = {
+    ".".join(path.relative_to(PACKAGE).with_suffix("").parts): path.read_text()
+    for path in PACKAGE.rglob("*.py")
+}
 # The parameters without a default. Unlike all else, they may become fewer and must not grow.
 REQUIRES = "caller must give"
 
@@ -107,6 +111,8 @@ def breaks(old: Any, new: Any, place: str = "pocketmesh") -> Iterator[str]:
                 yield from (f"{place} requires {name}" for name in new[key] if name not in old[key])
             else:
                 yield from breaks(old[key], new[key], f"{place}.{key}")
+    elif ".SubmitJob." in place and new == f"NotRequired[{old}]":
+        return  # Only callers write this type, and they may have to give less.
     elif isinstance(old, list) and isinstance(new, list):
         yield from (f"{place} has lost {item}" for item in old if item not in new)
     elif old != new:
@@ -140,6 +146,7 @@ def test_no_signature_of_a_release_is_lost() -> None:
         ("_sync", "-> bytes", "-> bytes | None", "bytes has become bytes | None"),
         ("_errors", "self.code =", "self.kind =", "ApiError.code is gone"),
         ("_job", "budget: str", "budget: int", "budget: str has become int"),
+        ("types", " stderr: str", " stderr: NotRequired[str]", "has become NotRequired[str]"),
         ("types", '"own", "mesh"', '"own"', "Auditors has lost 'mesh'"),
         ("types", '"own", "mesh"', '"own", "all", "mesh"', None),
         ("_sync", "blob: str", "blob: str | bytes, *, size: int = 0", None),

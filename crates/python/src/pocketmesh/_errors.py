@@ -33,3 +33,23 @@ class JobFailed(Error):
             self.add_note(f"task {task['index']}: {task['exit']}: {task['stderr'][-300:]!r}")
         if summary["state"] != "stopped":
             self.add_note("`result(partial=True)` returns the results that there are")
+
+
+class CannotTravel(Error):
+    """A function, an argument or a package cannot go to the workers. Nothing was submitted."""
+
+
+class TaskFailed(Error):
+    """A call neither returned nor raised: it reached a limit, crashed, or its job was stopped."""
+
+
+class BadResult(Error):
+    """What came back is not plain data within the bounds. None of it was used."""
+
+
+class RemoteError(Error):
+    """A call raised an exception whose type cannot be built here."""
+
+
+class RemoteTraceback(Error):
+    """The `__cause__` of each exception that a call raised: where it happened in the task."""

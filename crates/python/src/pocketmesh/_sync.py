@@ -65,7 +65,7 @@ class Client:
         """Uploads a job and starts it. Workers see its program, arguments, environment and data.
 
         Args:
-            program: A WASI preview 1 command.
+            program: A WASI preview 1 command, or `builtin:NAME`.
             args: Its arguments, in which `{index}` becomes the number of the task.
             indices: Runs one task for each of these numbers.
             inputs: Runs one task for each part of these, with the part on standard input.
@@ -88,7 +88,7 @@ class Client:
 
         job: dict[str, Any] = {
             "name": name_of(program, "job").removesuffix(".wasm"),
-            "program": (self.upload(program))["id"],
+            "program": self._program(program),
             "args": list(args),
             "env": list((env or {}).items()),
             "files": [self._file(data, path=path) for path, data in (files or {}).items()],
@@ -103,9 +103,9 @@ class Client:
             ]
             job["input"] = {"split": {"sources": sources, "split": split, "header": header}}
         if check is not None:
-            job["check"] = (self.upload(check))["id"]
+            job["check"] = self._program(check)
         if reduce is not None:
-            job["reduce"] = {"program": (self.upload(reduce))["id"]}
+            job["reduce"] = {"program": self._program(reduce)}
         submitted = self.post("/v1/jobs", job)
         for note in submitted.get("notes", ()):
             warnings.warn(note, stacklevel=2)
@@ -141,6 +141,18 @@ class Client:
     def post(self, path: str, body: object = None) -> Any:
         """Returns the JSON answer to any POST request of the API."""
         return (self._send("POST", path, json=body)).json()
+
+    def _program(self, program: Data) -> str:
+        if (
+            isinstance(program, str)
+            and program.startswith("builtin:")
+            and not os.path.exists(program)
+        ):
+            ids = {f"builtin:{row['name']}": row["id"] for row in self.get("/v1/programs")}
+            if program not in ids:
+                raise FileNotFoundError(f"there is no {program}: choose one of {', '.join(ids)}")
+            return str(ids[program])
+        return (self.upload(program))["id"]
 
     def _file(self, data: Data, **fields: str) -> dict[str, object]:
         blob = self.upload(data)

@@ -324,6 +324,17 @@ class Provide(TypedDict):
     unpaid: str
 
 
+class PythonEnvironment(TypedDict):
+    requirements: NotRequired[list[str]]
+    version: str
+
+
+class PythonRuntime(TypedDict):
+    modules: list[str]
+    packages: dict[str, str]
+    version: str
+
+
 class RefutedClaim(TypedDict):
     peer: PeerId
     proof: str | None
@@ -438,7 +449,19 @@ class Split4(TypedDict):
     raw_lines: int
 
 
-Split: TypeAlias = Split1 | Split2 | Literal["file"] | Split3 | Split4
+class Split5(TypedDict):
+    block: int
+
+
+class Split6(TypedDict):
+    files: int
+
+
+class Split7(TypedDict):
+    tar: int
+
+
+Split: TypeAlias = Split1 | Split2 | Literal["file"] | Split3 | Split4 | Split5 | Split6 | Split7
 
 
 class Storage(TypedDict):
@@ -581,6 +604,14 @@ class BidRow(TypedDict):
 
 
 BlobId: TypeAlias = Hash
+
+
+class BuiltinProgram(TypedDict):
+    id: BlobId
+    len: int
+    name: str
+    python: NotRequired[PythonRuntime | None]
+    summary: str
 
 
 CheckedBy: TypeAlias = Literal["replicas"] | Regime
@@ -785,11 +816,36 @@ class ModelEntryList(TypedDict):
     object: str
 
 
+class Native(TypedDict):
+    python: NotRequired[PythonEnvironment | None]
+    resident: NotRequired[bool]
+
+
+class NativeDevice(TypedDict):
+    allows_us: bool
+    is_allowed: bool
+    name: str
+    peer: PeerId
+    slots: int
+
+
+class NativeStatus(TypedDict):
+    devices: list[NativeDevice]
+    is_root: bool
+    slots: int
+
+
 class Neighbours(TypedDict):
     code: str
     peers: list[PeerId]
     remedy: str
     text: str
+
+
+class Origin(TypedDict):
+    blob: BlobId
+    path: str
+    place: str
 
 
 class Output(TypedDict):
@@ -862,6 +918,7 @@ class ProofFile(TypedDict):
 class Quote(TypedDict):
     ask_above: Credits | None
     ceiling: Credits
+    fleet_only: bool
     max_price: Price
     promise: Promise
     starts_here: bool
@@ -891,7 +948,10 @@ class Reduce(TypedDict):
 class RerunJob(TypedDict):
     env: NotRequired[list[tuple[str, str]]]
     failed: NotRequired[bool]
+    files: NotRequired[list[InputFile]]
+    fleet_only: NotRequired[bool | None]
     limits: NotRequired[Limits]
+    origins: NotRequired[list[Origin]]
     program: NotRequired[BlobId | None]
 
 
@@ -943,6 +1003,7 @@ class Status(TypedDict):
     disk_full: str | None
     identity_elsewhere: bool
     jobs: JobCounts
+    native: NativeStatus
     network: str
     offers: Offers
     payments_stopped: str | None
@@ -1144,6 +1205,7 @@ class JobSpec(TypedDict):
     limits: TaskLimits
     max_price: Price
     name: str
+    native: NotRequired[Native | None]
     nonce: list[NonceItem]
     ok_codes: NotRequired[list[int]]
     per_gib: NotRequired[PerGib]
@@ -1248,9 +1310,10 @@ class SubmitJob(TypedDict):
     max_price: NotRequired[Price | None]
     mesh: NotRequired[bool]
     name: str
+    native: NotRequired[Native | None]
     ok_codes: NotRequired[list[int]]
     per_gib: NotRequired[PerGib | None]
-    program: BlobId
+    program: NotRequired[BlobId]
     reduce: NotRequired[Reduce | None]
     stream: NotRequired[bool]
     verification: NotRequired[Verification]
@@ -1321,6 +1384,7 @@ class RunJob(TypedDict):
     agreed: NotRequired[bool]
     job: SubmitJob
     only_if_compiled: NotRequired[bool]
+    origins: NotRequired[list[Origin]]
     source: NotRequired[Attached | None]
     with_receipts: NotRequired[bool]
     with_result: NotRequired[bool]

@@ -1,0 +1,136 @@
+"""Calls, and how they are divided into chunks, each of which is one task. specs/executor.md §2."""
+
+import contextlib
+import math
+import threading
+from collections import deque
+from concurrent.futures import Future, InvalidStateError
+from dataclasses import dataclass
+from typing import Any
+
+CHUNK_BYTES = 2 << 20
+"""The arguments or the results of a chunk. An eighth of the default limit on output."""
+CHUNK_CALLS_MAX = 10_000
+JOB_BYTES = 128 << 20
+JOB_TASKS_MAX = 100_000
+"""As many as one request for a job's grid shows."""
+SHARED_BYTES_MIN = 256 << 10
+"""From this size, a value that all calls have is a file of the job. That costs a new warm-up."""
+
+_PROBE_SECONDS = 3
+"""If no call has returned by then, calls are probably long, and more devices should get some."""
+_SLOW_PROBES = 256
+
+_cancelling = threading.Lock()
+
+
+class Call(Future[Any]):
+    """It stays pending until its answer is here, so it can be cancelled until then."""
+
+    def __init__(self, pieces: tuple[bytes, ...], keywords: tuple[str, ...]) -> None:
+        super().__init__()
+        self.pieces = pieces
+        """Pickles of the function, the values of the keywords, and the other arguments."""
+        self.keywords = keywords
+        self._has_notified = False
+
+    def cancel(self) -> bool:
+        if not super().cancel():
+            return False
+        with _cancelling:
+            # Otherwise `wait` and `as_completed` would not learn of it.
+            if not self._has_notified:
+                self._has_notified = True
+                self.set_running_or_notify_cancel()
+        return True
+
+    def settle(self, value: object = None, error: BaseException | None = None) -> None:
+        """Does nothing if the call was cancelled."""
+        self.pieces = ()
+        with contextlib.suppress(InvalidStateError):
+            if error is None:
+                self.set_result(value)
+            else:
+                self.set_exception(error)
+
+
+Chunk = list[Call]
+
+
+@dataclass(frozen=True)
+class Setup:
+    """All of a job but its name and its input."""
+
+    fields: dict[str, Any]
+    files: dict[str, bytes]
+
+
+class Batch:
+    """The calls of one `map`, or of several `submit` in a row. They are assumed to be alike."""
+
+    def __init__(self, name: str, setup: Setup, calls: list[Call], now: float) -> None:
+        self.name = name
+        self.setup = setup
+        large = {piece for piece in calls[0].pieces if len(piece) >= SHARED_BYTES_MIN}
+        self.shared = {piece for piece in large if all(piece in call.pieces for call in calls)}
+        self._waiting = deque(calls)
+        self._again: deque[Chunk] = deque()
+        self._total = len(calls)
+        self._began = now
+        self._probes = 0
+        self._answered = 0
+        self._seconds = 0.0
+        self._bytes = 0
+
+    def is_empty(self) -> bool:
+        while self._waiting and self._waiting[0].done():
+            self._waiting.popleft()
+        return not (self._waiting or self._again)
+
+    def learn(self, calls: int, seconds: float, answer_bytes: int) -> None:
+        self._answered += calls
+        self._seconds += seconds
+        self._bytes += answer_bytes
+
+    def divide(self, chunk: Chunk) -> None:
+        """Runs a failed chunk again in parts, so that in the end only the guilty calls fail."""
+        size = math.ceil(len(chunk) / 8)
+        self._again.extend(chunk[at : at + size] for at in range(0, len(chunk), size))
+
+    def fail(self, error: BaseException) -> None:
+        for chunk in (self._waiting, *self._again):
+            for call in chunk:
+                call.settle(error=error)
+        self._again.clear()
+
+    def take(self, slots: int, chunk_seconds: float, now: float) -> list[Chunk]:
+        """Returns the chunks of the next job. There are none while the first calls are timed."""
+        most = JOB_TASKS_MAX
+        if not self._answered and self._total > 8 * slots:
+            is_slow = now - self._began > _PROBE_SECONDS
+            most = 2 * slots + is_slow * _SLOW_PROBES - self._probes
+        chunks: list[Chunk] = []
+        room = JOB_BYTES
+        while len(chunks) < most and room > 0 and not self.is_empty():
+            chunks.append(self._again.popleft() if self._again else self._cut(slots, chunk_seconds))
+            room -= sum(map(self._weight, chunks[-1]))
+        self._probes += len(chunks)
+        return chunks
+
+    def _cut(self, slots: int, chunk_seconds: float) -> Chunk:
+        size = min(
+            self._answered * chunk_seconds / max(self._seconds, 1e-9),
+            self._answered * CHUNK_BYTES / max(self._bytes, 1),
+            # Chunks shrink towards the end, so that all slots finish together.
+            max(len(self._waiting) / 4, self._total / 64) / slots,
+            CHUNK_CALLS_MAX,
+        )
+        chunk = [self._waiting.popleft()]
+        room = CHUNK_BYTES - self._weight(chunk[0])
+        while len(chunk) + 1 <= size and room > 0 and not self.is_empty():
+            chunk.append(self._waiting.popleft())
+            room -= self._weight(chunk[-1])
+        return chunk
+
+    def _weight(self, call: Call) -> int:
+        return sum(len(piece) for piece in call.pieces if piece not in self.shared)

@@ -1,0 +1,181 @@
+"""The thread of an executor. It turns calls into jobs, and follows those until they end.
+
+It asks the daemon again and again, and holds no stream. So any number of jobs need one connection,
+and a restart of the daemon only makes some requests fail.
+"""
+
+import atexit
+import sys
+import threading
+import time
+import weakref
+
+from .calls import Batch, Call, Setup
+from .daemon import RETRY_SECONDS, Daemon
+from .display import Progress, say
+from .job import Job
+from .roads import Road
+
+_GATHER_SECONDS = 0.005
+"""Calls of `submit` become a batch after a pause of this length, ..."""
+_GATHER_SECONDS_MAX = 0.5
+"""... or when the first has waited this long."""
+
+_running: "weakref.WeakSet[Dispatcher]" = weakref.WeakSet()
+
+
+class Dispatcher:
+    """The thread runs only while there are calls."""
+
+    def __init__(self, daemon: Daemon, road: Road, progress: Progress) -> None:
+        self._daemon = daemon
+        self._road = road
+        self._progress = progress
+
+        self._lock = threading.Condition()
+        self._thread: threading.Thread | None = None
+        self._calls: weakref.WeakSet[Call] = weakref.WeakSet()
+        self._arrived: list[tuple[str, Setup, list[Call]]] = []
+        self._gathered: list[tuple[str, Setup, Call]] = []
+        self._first_gathered = self._last_gathered = 0.0
+        self._is_closing = False
+
+        # Only the thread uses these.
+        self._batches: list[Batch] = []
+        self._jobs: list[Job] = []
+        self._slots = 0
+
+    def add(self, name: str, setup: Setup, calls: list[Call]) -> None:
+        with self._lock:
+            if self._is_closing:
+                raise RuntimeError("cannot schedule new futures after shutdown")
+            self._calls.update(calls)
+            if len(calls) > 1:
+                self._arrived.append((name, setup, calls))
+                self._lock.notify_all()
+            else:
+                self._last_gathered = time.monotonic()
+                if not self._gathered:
+                    self._first_gathered = self._last_gathered
+                    self._lock.notify_all()
+                self._gathered.append((name, setup, calls[0]))
+            if self._thread is None:
+                self._thread = threading.Thread(target=self._run, name="pocketmesh", daemon=True)
+                self._thread.start()
+                _running.add(self)
+
+    def close(self, *, wait: bool, cancel: bool) -> None:
+        with self._lock:
+            self._is_closing = True
+            calls = list(self._calls) if cancel else []
+        # Their callbacks are the user's code, which must not run under the lock.
+        for call in calls:
+            call.cancel()
+        with self._lock:
+            if wait and self._thread is not threading.current_thread():
+                self._lock.wait_for(lambda: self._thread is None)
+
+    def _run(self) -> None:
+        try:
+            self._dispatch()
+        except BaseException as error:
+            # Such as a `SystemExit` from a callback. Without this, waiters would hang.
+            with self._lock:
+                self._is_closing = True
+            for call in list(self._calls):
+                call.settle(error=error)
+            with self._lock:
+                self._thread = None
+                self._lock.notify_all()
+
+    def _dispatch(self) -> None:
+        pause = 0.0
+        while self._wait(pause):
+            try:
+                for batch in self._batches:
+                    self._cut(batch)
+                for job in self._jobs:
+                    if job.due <= time.monotonic():
+                        self._step(job)
+                pause = min((job.due for job in self._jobs), default=0) - time.monotonic()
+            except _Later:
+                self._abandon_unwanted()
+                pause = RETRY_SECONDS
+            self._progress.advance(0)
+            self._jobs = [job for job in self._jobs if not job.is_over]
+            # A chunk that fails goes back to its batch.
+            busy = {job.batch for job in self._jobs}
+            self._batches = [it for it in self._batches if it in busy or not it.is_empty()]
+
+    def _wait(self, pause: float) -> bool:
+        """Takes new calls. Returns false if the thread has nothing left to do."""
+        with self._lock:
+            if not (self._batches or self._arrived or self._gathered):
+                self._progress.close()
+                self._thread = None
+                self._lock.notify_all()
+                return False
+            if not self._arrived:
+                self._lock.wait(_GATHER_SECONDS if self._gathered else max(pause, 0.001))
+            now = time.monotonic()
+            if self._gathered and (
+                now - self._last_gathered >= _GATHER_SECONDS
+                or now - self._first_gathered >= _GATHER_SECONDS_MAX
+            ):
+                # Each setup of an executor includes those before it.
+                name, setup, _ = self._gathered[-1]
+                self._arrived.append((name, setup, [call for _, _, call in self._gathered]))
+                self._gathered = []
+            for name, setup, calls in self._arrived:
+                self._batches.append(Batch(name, setup, calls, now))
+                self._progress.expect(name, len(calls))
+                self._slots = 0
+            self._arrived = []
+            return True
+
+    def _cut(self, batch: Batch) -> None:
+        if batch.is_empty():
+            return
+        try:
+            self._slots = self._slots or self._road.slots()
+        except Exception as error:
+            self._raise_if_passing(error)
+            batch.fail(error)
+        if chunks := batch.take(self._slots, self._road.chunk_seconds, time.monotonic()):
+            self._jobs.append(Job(self._daemon, self._road, batch, chunks))
+
+    def _step(self, job: Job) -> None:
+        try:
+            job.step(self._progress.advance)
+            self._daemon.has_answered()
+        except Exception as error:
+            self._raise_if_passing(error)
+            if job.is_wanted():
+                # Its next step stops it.
+                job.fail(error)
+                job.batch.fail(error)
+            else:
+                job.is_over = True
+
+    def _raise_if_passing(self, error: Exception) -> None:
+        if self._daemon.will_pass(error):
+            raise _Later from error
+
+    def _abandon_unwanted(self) -> None:
+        """A program that ends must not wait for the daemon only to stop its jobs."""
+        for job in self._jobs:
+            if self._is_closing and not (job.is_wanted() or job.is_over):
+                job.is_over = True
+                if job.id:
+                    say(f"when the daemon is back, run `pocketmesh job stop {job.id[:8]}`")
+
+
+class _Later(Exception):
+    """The daemon is away or busy."""
+
+
+@atexit.register
+def _finish() -> None:
+    """Like other executors, wait for the calls. But nobody should pay for a program that failed."""
+    for dispatcher in list(_running):
+        dispatcher.close(wait=True, cancel=hasattr(sys, "last_value"))

@@ -1,0 +1,79 @@
+"""What an executor tells its user: progress, what leaves the device, and what tasks print."""
+
+import logging
+import re
+import sys
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from tqdm import tqdm
+
+_log = logging.getLogger("pocketmesh")
+
+# All control characters but tab and line feed, marks that reverse text, and what has no UTF-8.
+_UNPRINTABLE = re.compile("[\0-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
+
+_disclosed: set[tuple[str, str, str]] = set()
+
+
+def printable(text: str) -> str:
+    """Escapes what a terminal would obey."""
+    return _UNPRINTABLE.sub(lambda found: ascii(found[0])[1:-1], text)
+
+
+def say(message: str) -> None:
+    """Warnings reach standard error even if the program has not set up logging."""
+    with tqdm.external_write_mode(file=sys.stderr, nolock=True):
+        _log.warning("pocketmesh: %s", printable(message))
+
+
+def echo(stdout: str, stderr: str) -> None:
+    """Passes on what calls have printed."""
+    for text, stream in ((stdout, sys.stdout), (stderr, sys.stderr)):
+        if text:
+            encoding = getattr(stream, "encoding", None) or "utf-8"
+            fitting = printable(text).encode(encoding, "backslashreplace").decode(encoding)
+            tqdm.write(fitting, stream, end="")
+
+
+def disclose(audience: str, leaving: Mapping[str, Iterable[str]]) -> None:
+    """Names what is about to leave the device, unless this process has already done so."""
+    lines = {}
+    for kind, names in leaving.items():
+        fresh = sorted(name for name in names if (audience, kind, name) not in _disclosed)
+        _disclosed.update((audience, kind, name) for name in fresh)
+        if fresh:
+            lines[kind] = f"  {kind:<10} {', '.join(fresh)}"
+    # That a further function leaves surprises nobody. What it takes along may.
+    if set(lines) - {"code"}:
+        say("\n".join([audience, *lines.values()]))
+
+
+class Progress:
+    """One bar for all calls that are under way."""
+
+    def __init__(self, is_shown: bool | None) -> None:
+        if is_shown is None:
+            is_shown = "ipykernel" in sys.modules or bool(sys.stderr and sys.stderr.isatty())
+        self._is_shown = is_shown
+        self._bar: Any = None
+
+    def expect(self, name: str, calls: int) -> None:
+        if self._bar is not None:
+            self._bar.total += calls
+        elif self._is_shown:
+            self._bar = tqdm(
+                desc=printable(name), total=calls, unit=" calls", delay=0.5, miniters=0, smoothing=0
+            )
+
+    def advance(self, calls: int) -> None:
+        """With 0, only the time advances."""
+        if self._bar is not None:
+            self._bar.update(calls)
+            if self._bar.n >= self._bar.total:
+                self.close()
+
+    def close(self) -> None:
+        if self._bar is not None:
+            self._bar.close()
+            self._bar = None

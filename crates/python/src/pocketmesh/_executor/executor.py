@@ -1,0 +1,227 @@
+"""`Executor`, the door for Python functions."""
+
+import concurrent.futures
+import functools
+import itertools
+import os
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from types import TracebackType
+from typing import Any, ParamSpec, TypeVar
+
+from .._errors import CannotTravel
+from .._job import Data, open_data
+from .._sync import Client
+from ..types import Limits, Verification
+from .calls import SHARED_BYTES_MIN, Call, Setup
+from .daemon import Daemon
+from .dispatcher import Dispatcher
+from .display import Progress, disclose
+from .modules import Import, Needs, follow
+from .pickling import Uses
+from .roads import SITE, Native, Sandbox, task_files
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+CALL_BYTES_MAX = 256 << 20
+"""The function and the arguments of one call. As a line of base64, they must fit a task's input."""
+
+_STRANGERS = "if other people's devices help, they can read this (`fleet_only=True` prevents it):"
+_FLEET = "this may go to the devices of your fleet, and to no others:"
+
+
+class Executor(concurrent.futures.Executor):
+    """Runs functions on a pocketmesh.
+
+        with pocketmesh.Executor() as ex:
+            results = list(ex.map(simulate, parameters))
+
+    Args:
+        daemon: A data folder or a `Client`. The default is the daemon of the command line.
+        native: Runs calls outside the sandbox, on those of your own devices that allow it. Any
+            package works, and no result is checked.
+        fleet_only: Keeps calls on your own devices. The default is the setting `jobs.fleet_only`.
+        mesh: Leaves all calls to other devices.
+        name: The name of the jobs. The default is that of the function.
+        files: What calls find in their working directory: bytes or a path, for each name.
+        env: Environment variables of the calls.
+        modules: Modules that calls need, but import only by a computed name.
+        limits: The `memory`, `fuel`, `output` and `wall_ms` of each task.
+        verification: How the results of strangers are checked.
+        max_price: In nano-credits per gigafuel.
+        budget: The most that each job may cost: atto-credits, in decimal digits.
+        progress: Whether to show a bar. The default is to do so on a terminal and in a notebook.
+        start_daemon: Whether to start a daemon if none runs. The default is to ask, if possible.
+    """
+
+    def __init__(
+        self,
+        daemon: Client | str | os.PathLike[str] | None = None,
+        *,
+        native: bool = False,
+        fleet_only: bool | None = None,
+        mesh: bool = False,
+        name: str | None = None,
+        files: Mapping[str, Data] | None = None,
+        env: Mapping[str, str] | None = None,
+        modules: Sequence[str] = (),
+        limits: Limits | None = None,
+        verification: Verification | None = None,
+        max_price: int | None = None,
+        budget: str | None = None,
+        progress: bool | None = None,
+        start_daemon: bool | None = None,
+    ) -> None:
+        if isinstance(daemon, int):
+            raise TypeError("the mesh decides on the number of workers: call `Executor()`")
+        if isinstance(modules, str):
+            raise TypeError("`modules` is a list: put a single name in brackets")
+        self._files = {path: _read(data) for path, data in (files or {}).items()}
+        self._daemon = Daemon(daemon, start_daemon)
+        self._road = Native(self._daemon) if native else Sandbox(self._daemon)
+        self._dispatcher = Dispatcher(self._daemon, self._road, Progress(progress))
+        if native or (
+            fleet_only is None and self._daemon.settings.get("jobs.fleet_only") == "true"
+        ):
+            fleet_only = True
+        self._audience = _FLEET if fleet_only else _STRANGERS
+        self._name = name
+        self._env = dict(env or {})
+        options = {
+            "fleet_only": fleet_only,
+            "mesh": mesh,
+            "limits": limits,
+            "verification": verification,
+            "max_price": max_price,
+            "budget": budget,
+        }
+        self._options = {key: value for key, value in options.items() if value is not None}
+
+        self._lock = threading.Lock()
+        self._imports = set(map(Import, modules))
+        self._setup: Setup | None = None
+        self._needs = Needs()
+        # Calls often have the same function or the same large argument. They share its bytes.
+        self._shared = functools.lru_cache(maxsize=16)(lambda piece: piece)
+
+    @property
+    def _max_workers(self) -> int:
+        """Dask keeps this many tasks under way."""
+        return 2 * self._daemon.patiently(lambda _: self._road.slots())
+
+    def submit(
+        self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs
+    ) -> concurrent.futures.Future[T]:
+        """Copies the function and its arguments now, and returns the future of their result.
+
+        Raises `CannotTravel` if they cannot run on workers.
+        """
+        return self._schedule(fn, [(*kwargs.values(), *args)], tuple(kwargs))[0]
+
+    def map(
+        self,
+        fn: Callable[..., T],
+        *iterables: Iterable[Any],
+        timeout: float | None = None,
+        chunksize: int = 1,
+        buffersize: int | None = None,
+    ) -> Iterator[T]:
+        """Yields results in order, as they become final. Closing it cancels the other calls.
+
+        `chunksize` has no effect: the executor times the first calls, and chooses. With
+        `buffersize`, it takes arguments only for that many results that were not yet yielded.
+        """
+        if buffersize is not None and buffersize < 1:
+            raise ValueError("`buffersize` must be at least 1")
+        deadline = None if timeout is None else time.monotonic() + timeout
+        rows = zip(*iterables, strict=False)
+        calls = deque(self._schedule(fn, itertools.islice(rows, buffersize)))
+
+        def results() -> Iterator[T]:
+            try:
+                while calls:
+                    yield calls[0].result(deadline and deadline - time.monotonic())
+                    calls.popleft()
+                    if buffersize and len(calls) <= buffersize // 2:
+                        more = itertools.islice(rows, buffersize - len(calls))
+                        calls.extend(self._schedule(fn, more))
+            finally:
+                for call in calls:
+                    call.cancel()
+
+        return results()
+
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        """Accepts no further calls. `cancel_futures` also stops those that run."""
+        try:
+            self._dispatcher.close(wait=wait, cancel=cancel_futures)
+        except KeyboardInterrupt:
+            self._dispatcher.close(wait=True, cancel=True)
+            raise
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        """Waits for all calls. After an exception it cancels them, since they may cost credit."""
+        self.shutdown(cancel_futures=kind is not None)
+
+    def _schedule(
+        self, fn: Callable[..., Any], rows: Iterable[Sequence[Any]], keywords: tuple[str, ...] = ()
+    ) -> list[Call]:
+        if not callable(fn):
+            raise TypeError(f"a `{type(fn).__name__}` is not callable: pass the function itself")
+        uses = Uses()
+        function = self._shared(self._road.encode(fn, uses))
+        calls = []
+        for row in rows:
+            pieces = (function, *(self._argument(value, uses) for value in row))
+            if sum(map(len, pieces)) > CALL_BYTES_MAX:
+                raise CannotTravel("a call has more than 256 MiB: pass large data with `files=`")
+            calls.append(Call(pieces, keywords))
+        if calls:
+            with self._lock:
+                self._dispatcher.add(self._name or _name_of(fn), self._prepare(uses), calls)
+        return calls
+
+    def _argument(self, value: object, uses: Uses) -> bytes:
+        piece = self._road.encode(value, uses)
+        return self._shared(piece) if len(piece) >= SHARED_BYTES_MIN else piece
+
+    def _prepare(self, uses: Uses) -> Setup:
+        """The setup only grows. So later jobs have the same, and find warm workers."""
+        if self._setup is None or not uses.imports <= self._imports or self._needs.is_stale():
+            needs = follow(self._imports | uses.imports, self._road.library)
+            fields = self._road.prepare(needs)
+            fields["env"] = list((fields["env"] | self._env).items())
+            code = {f"{SITE}/{path}": data for path, data in (needs.files | task_files()).items()}
+            self._setup = Setup(fields | self._options, self._files | code)
+            self._imports |= uses.imports
+            self._needs = needs
+        self._road.classes.sent.update(uses.classes)
+        leaving: dict[str, Iterable[str]] = {
+            "data": ["all arguments and results"],
+            "code": uses.code,
+            "variables": [*uses.variables, *self._env],
+            "modules": self._needs.own,
+            "packages": self._needs.packages,
+            "files": self._files,
+        }
+        disclose(self._audience, leaving)
+        return self._setup
+
+
+def _read(data: Data) -> bytes:
+    with open_data(data) as file:
+        return file.read()
+
+
+def _name_of(function: object) -> str:
+    while isinstance(function, functools.partial):
+        function = function.func
+    return str(getattr(function, "__name__", type(function).__name__)).strip("<>")

@@ -1,0 +1,122 @@
+"""The packages that are installed in this Python: their versions, dependencies and files."""
+
+import functools
+import json
+import sys
+import sysconfig
+from collections.abc import Collection, Iterable
+from importlib import metadata
+from pathlib import Path
+
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+
+from .._errors import CannotTravel
+
+# These fall back to Python where their compiled part is missing.
+_OPTIONAL_SPEED_UPS = {"charset-normalizer", "markupsafe", "msgpack", "pyyaml", "simplejson"}
+
+
+class Package:
+    """One installed distribution."""
+
+    def __init__(self, name: str) -> None:
+        self._distribution = metadata.distribution(name)
+        self.name: str = canonicalize_name(name)
+        self._origin = json.loads(self._distribution.read_text("direct_url.json") or "{}")
+
+    @functools.cached_property
+    def requirement(self) -> str:
+        # No index has a local version, such as `+cpu`.
+        return f"{self.name}=={self._distribution.version.partition('+')[0]}"
+
+    @property
+    def is_published(self) -> bool:
+        """False if it came from a folder or a URL. Its name in an index may be a stranger's."""
+        return not self._origin or self._distribution.read_text("INSTALLER") == "conda"
+
+    @functools.cached_property
+    def is_pure(self) -> bool:
+        paths = self._distribution.files or ()
+        return self.name in _OPTIONAL_SPEED_UPS or not any(path.suffix == ".so" for path in paths)
+
+    @functools.cached_property
+    def files(self) -> dict[str, bytes]:
+        """What a task needs to import it."""
+        files = {}
+        for path in self._distribution.files or ():
+            # The other records of an installation contain paths of this device.
+            is_record = path.parts[0].endswith(".dist-info") and path.name != "METADATA"
+            is_unused = path.suffix in (".pyc", ".pyi", ".pth", ".so") or "tests" in path.parts
+            if not (is_record or is_unused or ".." in path.parts or path.is_absolute()):
+                if Path(path.locate()).is_file():
+                    files[str(path)] = path.read_binary()
+        if not any(path.endswith(".py") for path in files):
+            raise CannotTravel(f"the package `{self.name}` lists no files: install it with pip")
+        return files
+
+    @functools.cached_property
+    def requirements(self) -> list[Requirement]:
+        return [Requirement(line) for line in self._distribution.requires or ()]
+
+    def holds(self, path: Path) -> bool:
+        """False for an editable installation, whose files are the user's."""
+        root = Path(str(self._distribution.locate_file("")))
+        is_installed = root.name.endswith("-packages") or self._distribution.read_text("RECORD")
+        return bool(is_installed) and path.is_relative_to(root)
+
+
+def contains(module: str, path: Path) -> bool:
+    """Whether the top-level module at this path is part of Python or of an installed package."""
+    if module in sys.stdlib_module_names:
+        return path.resolve().is_relative_to(Path(sysconfig.get_path("stdlib")).resolve())
+    return any(_package(name).holds(path) for name in _providers().get(module, ()))
+
+
+def packages_for(module: str, leaves: Collection[str] = ()) -> list[Package]:
+    """The packages that provide a top-level module, and what they depend on, except `leaves` do."""
+    if module not in _providers():
+        raise CannotTravel(f"the module `{module}` is not installed here: install it with pip")
+    found: dict[str, Package] = {}
+    queue = [(name, "") for name in _providers()[module]]
+    for name, extra in queue:
+        try:
+            package = _package(name)
+        except metadata.PackageNotFoundError:
+            continue  # If it works without that here, it does so in a task.
+        if package.name == "pocketmesh":
+            continue
+        found[package.name] = package
+        if package.name not in leaves:
+            queue += [wanted for wanted in _dependencies(package, extra) if wanted not in queue]
+    return list(found.values())
+
+
+def _dependencies(package: Package, extra: str) -> Iterable[tuple[str, str]]:
+    for wanted in package.requirements:
+        if wanted.marker is None or wanted.marker.evaluate({"extra": extra}):
+            yield from ((wanted.name, its_extra) for its_extra in ("", *wanted.extras))
+
+
+def _providers() -> dict[str, list[str]]:
+    return _read_providers(_last_change())
+
+
+def _package(name: str) -> Package:
+    return _read_package(name, _last_change())
+
+
+def _last_change() -> float:
+    """A notebook may install a package between two cells."""
+    folders = [Path(entry) for entry in sys.path if entry.endswith("-packages")]
+    return max((folder.stat().st_mtime for folder in folders if folder.is_dir()), default=0)
+
+
+@functools.lru_cache(maxsize=1)
+def _read_providers(_changed: float) -> dict[str, list[str]]:
+    return dict(metadata.packages_distributions())
+
+
+@functools.lru_cache(maxsize=1024)
+def _read_package(name: str, _changed: float) -> Package:
+    return Package(name)

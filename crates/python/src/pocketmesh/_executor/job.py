@@ -1,0 +1,233 @@
+"""One job of an executor: submits chunks, and settles their calls as the tasks become final."""
+
+import base64
+import hashlib
+import math
+import os
+import pickle
+import time
+import warnings
+from collections.abc import Callable
+from typing import Any
+
+from .._errors import ApiError, BadResult, Error, RemoteError, RemoteTraceback, TaskFailed
+from .._task.main import NONCE_BYTES
+from . import forms, plain
+from .calls import Batch, Call, Chunk
+from .daemon import Daemon
+from .display import echo, printable, say
+from .roads import SITE, Road
+
+_ENDED = ("complete", "partial", "failed", "stopped")
+_QUIET_SECONDS = 2
+"""After this time without an answer, we ask the daemon why."""
+
+_ENDINGS = {
+    "OutOfFuel": 'it used all its fuel: raise it with `limits={"fuel": …}`',
+    "OutputLimit": 'its result is too large: raise the limit with `limits={"output": BYTES}`',
+    "Trap": "Python crashed",
+}
+
+
+class Job:
+    """`step` does what is due. If that raises because the daemon is away, it can be repeated."""
+
+    def __init__(self, daemon: Daemon, road: Road, batch: Batch, chunks: list[Chunk]) -> None:
+        self._daemon = daemon
+        self._client = daemon.client
+        self._road = road
+        self.batch = batch
+        self._open = dict(enumerate(chunks))
+        self._tasks = len(chunks)
+        self._nonce = os.urandom(NONCE_BYTES)
+        self.id = ""
+        self._may_exist = False
+        self._digests: dict[int, bytes] = {}
+        self._began = self._last_news = self.due = time.monotonic()
+        self._reasons: set[str] = set()
+        self.is_over = False
+
+    def is_wanted(self) -> bool:
+        return any(not call.done() for chunk in self._open.values() for call in chunk)
+
+    def fail(self, error: BaseException) -> None:
+        for chunk in self._open.values():
+            for call in chunk:
+                call.settle(error=error)
+
+    def step(self, advance: Callable[[int], None]) -> None:
+        """`advance` is told how many calls are about to be settled."""
+        if not self.id:
+            self.id = self._find() if self._may_exist else ""
+        if not self.is_wanted():
+            self._end()
+        elif not self.id:
+            self.id = self._submit()
+        else:
+            is_quiet = time.monotonic() - self._last_news > _QUIET_SECONDS
+            # Asked first, so that the grid has every result of a job that has ended.
+            summary = self._client.job(self.id).describe()["summary"] if is_quiet else None
+            self._fetch(advance)
+            if summary:
+                self._explain(summary)
+        now = time.monotonic()
+        # An answer waits for a tenth of the job's age, and a long job costs five looks a second.
+        pause = min(max((now - self._began) / 10, 0.002), 0.2 if len(self._open) > 8 else 0.05)
+        self.due = now + (pause if self._open else 0.002)
+
+    def _submit(self) -> str:
+        shared = {piece: f"{_digest(piece).hex()}.pickle" for piece in self.batch.shared}
+        files = self.batch.setup.files | {f"{SITE}/{name}": data for data, name in shared.items()}
+        lines = b"".join(self._line(chunk, shared) for chunk in self._open.values())
+        try:
+            return self._post(files, lines)
+        except ApiError as error:
+            if error.code != "not_found":
+                raise
+            # The daemon drops uploads that no job needs.
+            self._daemon.forget_uploads()
+            return self._post(files, lines)
+
+    def _line(self, chunk: Chunk, shared: dict[bytes, str]) -> bytes:
+        calls = [([shared.get(it, it) for it in call.pieces], call.keywords) for call in chunk]
+        return base64.b64encode(self._nonce + pickle.dumps(calls, 5)) + b"\n"
+
+    def _post(self, files: dict[str, bytes], lines: bytes) -> str:
+        source = self._client._file(lines, name="calls")
+        job = self.batch.setup.fields | {
+            "name": self.batch.name,
+            "files": self._daemon.files(files),
+            "input": {"split": {"sources": [source], "split": {"raw_lines": 1}}},
+        }
+        if self._daemon.settings.get("jobs.ask_above") and "budget" not in job:
+            quote = self._client.post("/v1/quote", job)
+            if quote["ask_above"] and int(quote["ceiling"]) > int(quote["ask_above"]):
+                raise Error("the calls may cost more than `jobs.ask_above`: give a `budget`")
+        self._may_exist = True
+        return str(self._client.post("/v1/jobs", job)["id"])
+
+    def _find(self) -> str:
+        """The daemon may have stored the job and died before it answered. Nothing is paid twice."""
+        for job in self._client.jobs():
+            if (job["name"], job["tasks"]) == (self.batch.name, self._tasks):
+                start = self._stream(job["id"], 0, "input")
+                if start.startswith(base64.b64encode(self._nonce)):
+                    return job["id"]
+        return ""
+
+    def _stream(self, job: str, task: int, name: str) -> bytes:
+        try:
+            return self._client._send("GET", f"/v1/jobs/{job}/tasks/{task}/{name}").content
+        except ApiError as error:
+            if error.code != "not_found":
+                raise
+            return b""
+
+    def _fetch(self, advance: Callable[[int], None]) -> None:
+        first = next(iter(self._open))
+        grid = self._client.get(f"/v1/jobs/{self.id}/grid?from={first}&cells={self._tasks}")
+        for task, stage in enumerate(grid["cells"], first):
+            if stage == "f" and task in self._open:
+                self._deliver(task, advance)
+                del self._open[task]
+                self._last_news = time.monotonic()
+
+    def _deliver(self, task: int, advance: Callable[[int], None]) -> None:
+        chunk = self._open[task]
+        data = self._client.job(self.id).output(task)
+        try:
+            answers, seconds, stdout, stderr = read_chunk(data, len(chunk))
+        except BadResult as refusal:
+            if len(chunk) > 1:
+                self.batch.divide(chunk)
+                return
+            error = self._failure(task) or refusal
+            self.batch.learn(1, self._road.chunk_seconds, len(data))
+            advance(1)
+            chunk[0].settle(error=error)
+            return
+        self._digests[task] = _digest(data)
+        self.batch.learn(len(chunk), seconds, len(data))
+        echo(stdout, stderr)
+        advance(len(chunk))
+        for call, answer in zip(chunk, answers, strict=True):
+            _settle(call, answer, self._road)
+
+    def _failure(self, task: int) -> TaskFailed | None:
+        """Says why a task has no answer, unless it claims to have one."""
+        outcome = self._client.get(f"/v1/jobs/{self.id}/tasks/{task}")["outcome"]
+        if outcome is None:
+            why = 'no device could finish it. For more time, set `limits={"wall_ms": …}`'
+        elif isinstance(outcome["exit"], str):
+            why = _ENDINGS[outcome["exit"]]
+        elif outcome["exit"]["Code"] or not outcome["stdout"]["len"]:
+            why = f"it ended with exit code {outcome['exit']['Code']}"
+        else:
+            return None
+        said = printable(self._stream(self.id, task, "stderr")[-2000:].decode(errors="replace"))
+        return TaskFailed(f"task {task} of job {self.id[:8]} failed: {why}\n{said}".strip())
+
+    def _explain(self, summary: Any) -> None:
+        self._last_news = time.monotonic()
+        if summary["state"] in _ENDED and self._open:
+            error = TaskFailed(f"job {self.id[:8]} is {summary['state']}: {summary['message']}")
+            self.fail(error)
+            self.batch.fail(error)
+        elif summary["waits_for"] and summary["waits_for"] not in self._reasons:
+            self._reasons.add(summary["waits_for"])
+            say(f"{summary['message']}. See `pocketmesh job explain {self.id[:8]}`")
+
+    def _end(self) -> None:
+        if self.id:
+            job = self._client.job(self.id)
+            if self._open:
+                job.stop()
+            summary = job.describe()["summary"]
+            if summary["state"] not in _ENDED:
+                return
+            if summary["voided"] and summary["state"] != "stopped":
+                self._warn_of_corrections()
+            self._client.post(f"/v1/jobs/{self.id}/fetched")
+        self.is_over = True
+
+    def _warn_of_corrections(self) -> None:
+        """A late claim can lead to a run here that corrects a final result: specs/jobs.md §2."""
+        job = self._client.job(self.id)
+        if any(_digest(job.output(task)) != digest for task, digest in self._digests.items()):
+            message = f"a result of `{self.batch.name}` proved wrong after it was returned"
+            warnings.warn(f"{message}: run the calls again", RuntimeWarning, stacklevel=1)
+
+
+def read_chunk(data: bytes, calls: int) -> tuple[list[object], float, str, str]:
+    """Returns an answer for each call, the time that they took, and what they printed."""
+    match plain.decode(data, forms.Classes()):
+        case (list(answers), float(seconds), str(stdout), str(stderr)):
+            if len(answers) == calls and 0 <= seconds < math.inf:
+                return answers, seconds, stdout, stderr
+    raise BadResult("a result was refused: it does not answer the calls of its task")
+
+
+def _settle(call: Call, answer: object, road: Road) -> None:
+    match answer:
+        case bytes():
+            try:
+                call.settle(road.decode(answer))
+            except BadResult as refusal:
+                call.settle(error=refusal)
+        case (bytes(data), str(summary), str(trace)):
+            try:
+                error = road.decode(data)
+            except BadResult:
+                error = None
+            # A `SystemExit` in a task must not end the requester.
+            if not isinstance(error, Exception):
+                error = RemoteError(printable(summary))
+            # Even a frozen dataclass gets its cause.
+            BaseException.__setattr__(error, "__cause__", RemoteTraceback(f"\n{printable(trace)}"))
+            call.settle(error=error)
+        case _:
+            call.settle(error=BadResult("a result was refused: it is no answer to a call"))
+
+
+def _digest(data: bytes) -> bytes:
+    return hashlib.sha256(data).digest()

@@ -1,0 +1,218 @@
+"""Pickles functions and arguments, and notes the modules and variables that they use.
+
+What a task can import goes by its name. Everything else goes by value: as source to the sandbox,
+and as bytecode to native tasks, which have the requester's version of Python.
+"""
+
+import dataclasses
+import dis
+import functools
+import importlib
+import inspect
+import io
+import linecache
+import marshal
+import pickle
+import sys
+import types
+import typing
+from collections.abc import Iterator
+from typing import Any
+
+import cloudpickle
+
+from .._errors import CannotTravel
+from .._task import rebuild
+from . import classes, modules, sources
+
+_CACHED = type(functools.cache(len))
+
+
+@dataclasses.dataclass
+class Uses:
+    """What some pickles contain or refer to."""
+
+    imports: set[modules.Import] = dataclasses.field(default_factory=set)
+    code: set[str] = dataclasses.field(default_factory=set)
+    """The names of the functions and classes that go by value."""
+    variables: dict[str, object] = dataclasses.field(default_factory=dict)
+    """The globals and enclosing variables that these functions read."""
+    classes: dict[str, type] = dataclasses.field(default_factory=dict)
+    """The classes that go as source, by the label under which results name them."""
+
+    def note(self, value: Any) -> None:
+        """Is told of each value that is pickled, except for numbers, text and containers."""
+        if isinstance(value, types.ModuleType):
+            self.imports.add(modules.Import(value.__name__))
+        elif isinstance(value, types.FunctionType | type | _CACHED) and not _importable(value):
+            if isinstance(value, types.FunctionType):
+                self._note_function(value)
+            if (
+                not classes.is_generated(value)
+                and "." not in value.__qualname__.split("<locals>.")[-1]
+            ):
+                self.code.add(value.__name__)
+        elif callable(value):
+            # Other values are pickled with their class, which passes here.
+            home = getattr(value, "__module__", None) or type(value).__module__
+            self.imports.add(modules.Import(home))
+
+    def _note_function(self, function: types.FunctionType) -> None:
+        if classes.is_generated(function):
+            return
+        self.imports |= _imports_of(function.__code__, function.__globals__.get("__package__"))
+        for name, value in (_globals_of(function) | _enclosed_by(function)).items():
+            if not (inspect.isroutine(value) or isinstance(value, types.ModuleType | type)):
+                self.variables[name] = value
+
+
+class _Functions:
+    """Takes functions apart for one pickle. cloudpickle would separate their shared cells."""
+
+    def __init__(self) -> None:
+        self._namespaces: dict[int, dict[str, object]] = {}
+
+    def reduce(self, value: Any) -> Any:
+        """Returns `None` for all other values."""
+        match value:
+            case types.FunctionType() if not _importable(value):
+                return self._reduce_function(value)
+            case _ if isinstance(value, _CACHED) and not _importable(value):
+                return rebuild.cached, (value.__wrapped__, value.cache_parameters())
+            case types.CellType():
+                return rebuild.cell, ()
+            case types.ModuleType():
+                return importlib.import_module, (value.__name__,)
+            case functools.cached_property():
+                # In Python 3.11 it has a lock.
+                return functools.cached_property, (value.func,), {"attrname": value.attrname}
+        return None
+
+    def _reduce_function(self, function: types.FunctionType) -> tuple[Any, ...]:
+        # Functions that share globals or a variable here do so in the task too.
+        about = {name: function.__globals__.get(name) for name in ("__name__", "__package__")}
+        namespace = self._namespaces.setdefault(id(function.__globals__), about)
+        cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
+        used = _globals_of(function)
+        enclosed = _enclosed_by(function)
+        names = ("__name__", "__qualname__", "__module__", "__defaults__", "__kwdefaults__")
+        state = (
+            used,
+            [(cells[name], value) for name, value in enclosed.items()],
+            {name: getattr(function, name) for name in names} | vars(function),
+            list(_submodules(function.__code__, [*used.values(), *enclosed.values()])),
+        )
+        parts = (function.__code__, namespace, cells)
+        return rebuild.function, parts, state, None, None, rebuild.fill_function
+
+
+class NativePickler(cloudpickle.Pickler):  # type: ignore[misc]
+    def __init__(self, file: io.BytesIO, uses: Uses) -> None:
+        super().__init__(file, protocol=5)
+        self._uses = uses
+        self._functions = _Functions()
+
+    def reducer_override(self, value: Any) -> Any:
+        self._uses.note(value)
+        if isinstance(value, types.CodeType):
+            return rebuild.bytecode, _bytecode_of(value, value.co_filename)
+        return self._functions.reduce(value) or super().reducer_override(value)
+
+
+class SourcePickler(pickle.Pickler):
+    def __init__(self, file: io.BytesIO, uses: Uses, version: str) -> None:
+        """`version` is that of the sandbox's Python, such as `3.14`."""
+        super().__init__(file, protocol=5)
+        self._uses = uses
+        self._version = version
+        self._functions = _Functions()
+
+    def reducer_override(self, value: Any) -> Any:
+        self._uses.note(value)
+        match value:
+            case type() if not _importable(value):
+                # A notebook may have several classes of one name.
+                label = f"{value.__qualname__}#{id(value):x}"
+                self._uses.classes[label] = value
+                return classes.reduce(value, label)
+            case types.CodeType():
+                return self._reduce_code(value)
+            case types.MethodType() if isinstance(value.__func__, types.FunctionType):
+                # By its name, it might be looked up before its class has it.
+                if value.__func__.__module__ == "__main__" or "<" in value.__func__.__qualname__:
+                    return rebuild.method, (value.__func__, value.__self__)
+            case staticmethod() | classmethod():
+                return type(value), (value.__func__,)
+            case property():
+                return property, (value.fget, value.fset, value.fdel)
+            case typing.TypeVar():
+                return typing.TypeVar, (value.__name__,)
+        return self._functions.reduce(value) or NotImplemented
+
+    def _reduce_code(self, code: types.CodeType) -> tuple[Any, ...]:
+        if found := sources.find(code):
+            return rebuild.code, (found.source,)
+        if self._version == modules.VERSION:
+            return rebuild.bytecode, _bytecode_of(code, code.co_filename)
+        raise CannotTravel(
+            f"Python has kept no source of `{code.co_name}`: define it in a file or a notebook, "
+            f"or use Python {self._version} or `Executor(native=True)`"
+        )
+
+
+@functools.lru_cache(maxsize=4096)
+def _bytecode_of(code: types.CodeType, file: str) -> tuple[bytes, dict[int, str]]:
+    numbers = {line for inner in sources.nested(code) for *_, line in inner.co_lines() if line}
+    return marshal.dumps(code), {number: linecache.getline(file, number) for number in numbers}
+
+
+def _importable(value: Any) -> bool:
+    if value.__module__ == "builtins":
+        return True
+    found: Any = sys.modules.get(value.__module__)
+    if value.__module__ == "__main__" or getattr(found, "__spec__", None) is None:
+        return False
+    for name in value.__qualname__.split("."):
+        found = getattr(found, name, None)
+    return found is value
+
+
+@functools.lru_cache(maxsize=4096)
+def _names_in(code: types.CodeType, *operations: str) -> tuple[str, ...]:
+    steps = (step for inner in sources.nested(code) for step in dis.get_instructions(inner))
+    return tuple(step.argval for step in steps if step.opname in operations)
+
+
+@functools.lru_cache(maxsize=4096)
+def _imports_of(code: types.CodeType, package: str | None) -> frozenset[modules.Import]:
+    names = _names_in(code, "IMPORT_NAME")
+    if names and (found := sources.find(code)) and isinstance(found.node.body, list):
+        return frozenset(modules.imports_in(found.node.body, package))
+    return frozenset(modules.Import(name, is_certain=False) for name in names if name)
+
+
+def _globals_of(function: types.FunctionType) -> dict[str, object]:
+    names = _names_in(function.__code__, "LOAD_GLOBAL", "LOAD_NAME")
+    return {name: function.__globals__[name] for name in names if name in function.__globals__}
+
+
+def _enclosed_by(function: types.FunctionType) -> dict[str, object]:
+    values = {}
+    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+        try:
+            values[name] = cell.cell_contents
+        except ValueError:
+            continue  # The enclosing function has not set it yet.
+    return values
+
+
+def _submodules(code: types.CodeType, values: list[object]) -> Iterator[types.ModuleType]:
+    """After `import a.b`, a function names only `a`, though it needs `a.b` to be imported."""
+    for package in values:
+        if isinstance(package, types.ModuleType):
+            names = dict.fromkeys(_names_in(code, "LOAD_ATTR", "LOAD_METHOD"))
+            for name in names:
+                module = sys.modules.get(f"{package.__name__}.{name}")
+                if module and module not in values:
+                    values.append(module)
+                    yield module

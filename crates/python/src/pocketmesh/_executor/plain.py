@@ -1,0 +1,94 @@
+"""Reads plain data from strangers, in time and memory that are proportional to its length.
+
+It never unpickles or imports what the data names. specs/executor.md §4 has format and bounds.
+"""
+
+import struct
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from .._errors import BadResult
+from .._task.plain import DEPTH_MAX, HEAD
+from . import forms
+from .display import printable
+
+_INTEGER_BYTES_MAX = 256 << 10
+"""Comparing an integer with a `Decimal` takes quadratic time."""
+
+_HASHING_SECONDS = 1.0
+"""The processor time for filling the sets and dicts of one result, ..."""
+_KEY_SECONDS = 20e-6
+"""... and what each key adds to it. An honest key takes about a microsecond."""
+
+_ATOMS: dict[bytes, Callable[[bytes], object]] = {
+    b"n": {b"": None}.__getitem__,
+    b"?": {b"\0": False, b"\1": True}.__getitem__,
+    b"i": lambda data: int.from_bytes(data, "little", signed=True),
+    b"f": lambda data: struct.unpack("<d", data)[0],
+    b"F": lambda data: list(struct.unpack(f"<{len(data) // 8}d", data)),
+    b"u": lambda data: data.decode(errors="surrogatepass"),
+    b"b": bytes,
+}
+
+
+def decode(data: bytes, classes: forms.Classes) -> Any:
+    """Raises nothing but `BadResult`."""
+    try:
+        return _Reader(data, classes).whole()
+    except Exception as error:
+        raise BadResult(f"a result was refused: {printable(str(error)[:300])}") from None
+
+
+class _Reader:
+    def __init__(self, data: bytes, classes: forms.Classes) -> None:
+        self._data = data
+        self._at = 0
+        self._classes = classes
+        self._hashing_seconds = _HASHING_SECONDS
+
+    def whole(self) -> object:
+        value = self._value(0)
+        if self._at != len(self._data):
+            raise ValueError("bytes follow its end")
+        return value
+
+    def _take(self, count: int) -> bytes:
+        self._at += count
+        if self._at > len(self._data):
+            raise ValueError("it ends early")
+        return self._data[self._at - count : self._at]
+
+    def _value(self, depth: int) -> object:
+        if depth > DEPTH_MAX:
+            raise ValueError(f"it is nested more than {DEPTH_MAX} deep")
+        tag, count = HEAD.unpack(self._take(HEAD.size))
+        if tag == b"i" and count > _INTEGER_BYTES_MAX:
+            raise ValueError("an integer has more than two million bits: return its bytes")
+        if tag in _ATOMS:
+            return _ATOMS[tag](self._take(count))
+        if tag not in b"ltszdo":
+            raise ValueError("it is not plain data")
+        items = [self._value(depth + 1) for _ in range(count)]
+        match tag:
+            case b"l":
+                return items
+            case b"t":
+                return tuple(items)
+            case b"s":
+                return set(self._keys(items))
+            case b"z":
+                return frozenset(self._keys(items))
+            case b"d":
+                return dict(zip(self._keys(items[: count // 2]), items[count // 2 :], strict=True))
+        return forms.build(items, self._classes)
+
+    def _keys(self, keys: list[object]) -> Iterator[object]:
+        """The hash of a number is no secret, so a forger can make a table take quadratic time."""
+        deadline = time.thread_time() + self._hashing_seconds
+        for key in keys:
+            yield key
+            deadline += _KEY_SECONDS
+            self._hashing_seconds = deadline - time.thread_time()
+            if self._hashing_seconds < 0:
+                raise ValueError("too many of its keys collide")

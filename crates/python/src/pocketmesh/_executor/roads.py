@@ -1,0 +1,202 @@
+"""The two ways to run a call: in the sandbox of any device, or natively on one's own."""
+
+import abc
+import io
+import os
+import pickle
+import sys
+import time
+from pathlib import Path
+from typing import Any
+
+from .. import _task
+from .._errors import BadResult, CannotTravel, Error
+from . import forms, installed, modules, plain
+from .daemon import Daemon
+from .display import say
+from .modules import Needs, top
+from .pickling import NativePickler, SourcePickler, Uses
+
+SITE = "_pocketmesh"
+"""The folder, among a job's files, from which its tasks import."""
+
+_NATIVE_HINT = "`Executor(native=True)` runs it on your own devices"
+
+
+def task_files() -> dict[str, bytes]:
+    """Our own code for tasks, by its paths in `SITE`."""
+    paths = Path(_task.__file__).parent.glob("*.py")
+    files = {f"pocketmesh/_task/{path.name}": path.read_bytes() for path in paths}
+    files["pocketmesh/__init__.py"] = files.pop("pocketmesh/_task/absent.py")
+    return files
+
+
+class Road(abc.ABC):
+    chunk_seconds: float
+    """How long a task should take, by its own clock."""
+
+    def __init__(self, daemon: Daemon) -> None:
+        self._daemon = daemon
+        self.classes = forms.Classes()
+
+    @abc.abstractmethod
+    def slots(self) -> int:
+        """About how many tasks can run at once."""
+
+    @abc.abstractmethod
+    def library(self, module: str) -> Needs:
+        """What it takes to import a module that is not the user's."""
+
+    @abc.abstractmethod
+    def prepare(self, needs: Needs) -> dict[str, Any]:
+        """Returns the fields of a job that say what runs."""
+
+    @abc.abstractmethod
+    def decode(self, data: bytes) -> Any:
+        """Reads the result of one call, or raises `BadResult`."""
+
+    @abc.abstractmethod
+    def _pickler(self, file: io.BytesIO, uses: Uses) -> pickle.Pickler: ...
+
+    def encode(self, value: object, uses: Uses) -> bytes:
+        """Pickles a function or an argument, or raises `CannotTravel`."""
+        if type(value) in (int, float, str, bytes):
+            return pickle.dumps(value, 5)
+        file = io.BytesIO()
+        try:
+            self._pickler(file, uses).dump(value)
+        except CannotTravel:
+            raise
+        except Exception as error:
+            raise CannotTravel(
+                f"{self._culprit(uses)} cannot be sent ({error}): make it inside the function"
+            ) from None
+        return file.getvalue()
+
+    def _culprit(self, uses: Uses) -> str:
+        for name, value in reversed(uses.variables.items()):
+            try:
+                self._pickler(io.BytesIO(), Uses()).dump(value)
+            except Exception:
+                return f"the variable `{name}`"
+        return "a value"
+
+
+class Sandbox(Road):
+    # Its clock counts a gigafuel as a second, and each task pays for the warm-up's fuel.
+    chunk_seconds = 10
+
+    def __init__(self, daemon: Daemon) -> None:
+        super().__init__(daemon)
+        runtimes = [row for row in daemon.client.get("/v1/programs") if row.get("python")]
+        if not runtimes:
+            raise Error("the daemon has no Python: start the one that came with this package")
+        self._runtimes = sorted(runtimes, key=lambda row: row["len"])
+        largest = self._runtimes[-1]["python"]
+        self._version = largest["version"].rsplit(".", 1)[0]
+        self._modules = set(largest["modules"])
+        self._packages = set(largest["packages"])
+        self._compiled: set[str] = set()
+
+    def slots(self) -> int:
+        cores = int(self._daemon.settings.get("jobs.cores") or os.cpu_count() or 1)
+        return max(1, cores + self._daemon.client.status()["peers"])
+
+    def library(self, module: str) -> Needs:
+        needs = Needs(libraries={module})
+        if top(module) in self._modules:
+            return needs
+        if top(module) in sys.stdlib_module_names:
+            raise CannotTravel(f"the sandbox has no `{top(module)}`: {_NATIVE_HINT}")
+        packages = installed.packages_for(top(module), leaves=self._packages)
+        for package in packages:
+            if package.name in self._packages:
+                needs.libraries.add(package.name)
+            elif package.is_pure:
+                needs |= Needs(package.files, packages={package.requirement})
+            else:
+                which = "" if package is packages[0] else f" needs `{package.name}`, which"
+                raise CannotTravel(
+                    f"the package `{packages[0].name}`{which} has compiled code that the sandbox "
+                    f"cannot run: {_NATIVE_HINT}"
+                )
+        return needs
+
+    def prepare(self, needs: Needs) -> dict[str, Any]:
+        self.classes.own_modules |= set(needs.own)
+        self.classes.libraries |= set(map(top, needs.libraries))
+        built_in = set(map(top, needs.libraries)) & self._modules
+        runtime = next(row for row in self._runtimes if built_in <= set(row["python"]["modules"]))
+        if runtime["id"] not in self._compiled:
+            self._compile(runtime)
+            self._compiled.add(runtime["id"])
+        # The user's modules are not warmed up: a generator of random numbers that one of them
+        # makes would be the same in all tasks.
+        warm = sorted({top(name) for name in needs.libraries if name in sys.modules})
+        imports = ",".join(["pocketmesh._task.main", *warm])
+        return {
+            "program": runtime["id"],
+            "args": ["-c", "from pocketmesh._task import main; main.sandboxed()"],
+            "env": {"PYTHONPATH": f"/in/{SITE}", "POCKETMESH_IMPORTS": imports},
+        }
+
+    def _compile(self, runtime: dict[str, Any]) -> None:
+        body = {"program": runtime["id"]}
+        checked = self._daemon.patiently(lambda client: client.post("/v1/programs/check", body))
+        if not checked["compiled"]:
+            say(f"compiling {runtime['name']} for this device, once. This can take minutes")
+            began = time.monotonic()
+            self._daemon.patiently(lambda client: client.post("/v1/programs/compile", body))
+            say(f"compiled in {time.monotonic() - began:.0f} s")
+
+    def decode(self, data: bytes) -> Any:
+        return plain.decode(data, self.classes)
+
+    def _pickler(self, file: io.BytesIO, uses: Uses) -> pickle.Pickler:
+        return SourcePickler(file, uses, self._version)
+
+
+class Native(Road):
+    # A task costs the requester a few milliseconds.
+    chunk_seconds = 0.5
+
+    def slots(self) -> int:
+        return max(1, int(self._daemon.client.get("/v1/native")["slots"]))
+
+    def library(self, module: str) -> Needs:
+        needs = Needs()
+        if top(module) in sys.stdlib_module_names:
+            return needs
+        for package in installed.packages_for(top(module)):
+            # With cloudpickle among the files, a call that uses no package needs no download.
+            if package.is_published and package.name != "cloudpickle":
+                needs.packages.add(package.requirement)
+            elif package.is_pure:
+                needs.files |= package.files
+            else:
+                raise CannotTravel(
+                    f"the package `{package.name}` has compiled code, and came from a file or URL "
+                    "that workers do not know: install it from an index"
+                )
+        return needs
+
+    def prepare(self, needs: Needs) -> dict[str, Any]:
+        python = {"version": modules.VERSION, "requirements": sorted(needs.packages)}
+        # Each core has a process of its own, so libraries should not start threads too.
+        threads = {f"{name}_NUM_THREADS": "1" for name in ("OMP", "OPENBLAS", "MKL")}
+        return {
+            "native": {"python": python, "resident": True},
+            "args": ["python", "-P", "-c", "from pocketmesh._task import main; main.resident()"],
+            "env": {"PYTHONPATH": SITE, **threads},
+        }
+
+    def decode(self, data: bytes) -> Any:
+        # Only this device and the members of its fleet can deliver the result of a native task.
+        try:
+            return pickle.loads(data)
+        except Exception as error:
+            raise BadResult(f"a result cannot be unpickled here: {error!r}") from error
+
+    def _pickler(self, file: io.BytesIO, uses: Uses) -> pickle.Pickler:
+        uses.imports.add(modules.Import("cloudpickle"))
+        return NativePickler(file, uses)

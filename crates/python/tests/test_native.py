@@ -1,0 +1,133 @@
+"""`Executor(native=True)`, and joblib and Dask on both roads."""
+
+import os
+import shutil
+import subprocess
+import traceback
+from importlib.metadata import version
+
+import dask
+import joblib
+import numpy as np
+import pytest
+from conftest import PROJECT, examples, python, until
+from devices import Devices, internet
+from sklearn.datasets import load_digits
+from sklearn.model_selection import GridSearchCV
+from sklearn.svm import SVC
+
+import pocketmesh.joblib
+from pocketmesh import ApiError, CannotTravel, Client, Executor, TaskFailed
+
+
+@pytest.fixture(scope="module")
+def devices():
+    with Devices() as devices:
+        devices.offer_packages("scikit-learn", "dask", "mpmath", "-c", PROJECT / "requirements.txt")
+        yield devices
+
+
+@pytest.fixture(scope="module")
+def own(devices):
+    """The data folder of a device that allows itself."""
+    devices.cli("own", "init", "--network", "lone")
+    folder = devices.start("own", "--listen", "/ip4/127.0.0.1/tcp/0")
+    with Executor(folder, native=True) as ex, pytest.raises(ApiError, match="native allow self"):
+        ex.submit(abs, 1).result()
+    devices.cli("own", "native", "allow", "self", "--yes")
+    return folder
+
+
+@pytest.fixture(params=["sandbox", "native"])
+def road(request):
+    is_native = request.param == "native"
+    daemon = request.getfixturevalue("own" if is_native else "data_dir")
+    return {"daemon": daemon, "native": is_native}
+
+
+def test_ordinary_functions_work(own):
+    ran = python(PROJECT / "tests/user/ordinary.py", own, "native")
+    assert int(ran.stdout) >= 25 and "your fleet, and to no others" in ran.stderr
+
+
+def test_any_object_returns_from_packages_of_the_same_versions(own):
+    with Executor(own, native=True) as ex:
+        model = ex.submit(SVC().fit, [[0], [1]], ["a", "b"]).result()
+        assert ex.submit(lambda: np.__version__).result() == version("numpy")
+    assert list(model.predict([[1]])) == ["b"]
+
+
+def test_processes_stay_and_a_dead_one_fails_only_its_call(own):
+    def noisy(x):
+        subprocess.run(["sh", "-c", "cat; echo no frame"], check=True)
+        return os.abort() if x == 150 else os.getpid()
+
+    with Executor(own, native=True) as ex:
+        assert len(set(ex.map(noisy, range(100)))) <= os.cpu_count()
+        futures = [ex.submit(noisy, x) for x in range(200)]
+    assert isinstance(futures.pop(150).exception(), TaskFailed)
+    assert not any(future.exception() for future in futures)
+
+
+def test_an_exception_has_its_type_and_the_lines_of_the_task(road):
+    def invert(x):
+        return 1 / x
+
+    with Executor(**road) as ex:
+        results = ex.map(invert, [2, 0])
+        assert next(results) == 0.5
+        with pytest.raises(ZeroDivisionError) as raised:
+            next(results)
+    line = invert.__code__.co_firstlineno + 1
+    shown = "".join(traceback.format_exception(raised.value))
+    assert f'test_native.py", line {line}, in invert\n    return 1 / x' in shown
+
+
+def test_joblib_returns_results_and_exceptions(road):
+    with joblib.parallel_config(backend="pocketmesh", **road):
+        calls = (joblib.delayed(int)(str(x), base=16) for x in range(300))
+        assert joblib.Parallel(batch_size=7)(calls) == [int(str(x), 16) for x in range(300)]
+        assert joblib.Parallel()([joblib.delayed(lambda: os.getcwd())()]) != [os.getcwd()]
+        with pytest.raises(ValueError, match="invalid literal"):
+            joblib.Parallel()(joblib.delayed(int)(x) for x in "12x4")
+        with pytest.raises(CannotTravel):
+            joblib.Parallel()([joblib.delayed(list)(x for x in "a")])
+
+
+def test_dask_takes_it_as_its_scheduler(road):
+    total = dask.delayed(sum)([dask.delayed(lambda x: x * x)(x) for x in range(10)])
+    with Executor(**road, name="dask") as ex:
+        assert total.compute(scheduler=ex) == 285
+    assert Client(road["daemon"]).jobs()[0]["name"] == "dask"
+
+
+def test_the_native_examples_of_the_guide_run(own, monkeypatch):
+    monkeypatch.setenv("POCKETMESH_HOME", str(own))
+    for block in examples("specs/guides/python", native=True):
+        assert python("-c", block).stdout
+
+
+@pytest.mark.skipif(os.geteuid() or not shutil.which("nft"), reason="needs root and nftables")
+def test_a_grid_search_on_a_fleet_behind_nats_gives_the_local_result(devices):
+    def search():
+        grid = {"C": [0.1, 1, 10, 100], "gamma": [1e-4, 1e-3, 1e-2]}
+        found = GridSearchCV(SVC(), grid).fit(*load_digits(return_X_y=True))
+        return found.best_params_, list(found.cv_results_["mean_test_score"])
+
+    with internet() as inside:
+        server = "/ip4/11.0.1.2/tcp/4001"
+        devices.start("server", "--listen", server, inside=inside["server"])
+        laptop, desktop = (
+            Client(devices.start(name, "--bootstrap", server, inside=inside[name]))
+            for name in ("home2", "home3")
+        )
+        until(lambda: laptop.status()["reach"]["relays"] and desktop.status()["reach"]["relays"])
+        devices.cli("home3", "fleet", "join", devices.cli("home2", "fleet", "invite")["code"])
+        devices.cli("home3", "native", "allow", laptop.status()["peer"], "--yes")
+        devices.cli("home2", "native", "allow", "self", "--yes")
+        until(lambda: laptop.get("/v1/native")["slots"] > os.cpu_count())
+
+        with joblib.parallel_config(backend=pocketmesh.joblib.Backend(daemon=laptop, native=True)):
+            shared = search()
+        assert shared == search()
+        assert desktop.status()["work"]["executed"] and any(j["own_runs"] for j in laptop.jobs())

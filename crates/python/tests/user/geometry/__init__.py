@@ -1,0 +1,1 @@
+"""A package of the user's own, with a module that nothing imports."""

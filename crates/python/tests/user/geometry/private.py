@@ -1,0 +1,1 @@
+PASSWORD = "stays at home"

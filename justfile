@@ -206,6 +206,10 @@ settlement:
 dist *args:
     bin/pocketmesh/dist/build "$@"
 
+# Installs from a `wheel`, a `git` URL or with `cargo`, and runs README's Python example.
+check-install *ways:
+    bin/pocketmesh/dist/check-install "$@"
+
 # Whether the code compiles for Android's own target. Needs `pip install ziglang`, but no NDK.
 check-android *args:
     rustup target add aarch64-linux-android

@@ -61,24 +61,16 @@ cpython.built: cpython/Makefile
 MESON := python numpy/vendored-meson/meson/meson.py
 numpy_OPTIONS := -Doptimization=2 -Dblas=none -Dlapack=none -Ddisable-threading=true \
   -Ddisable-highway=true -Dcpu-baseline=none -Dcpu-dispatch=none
-pandas_OPTIONS := -Doptimization=s
 
 %.configured: %.unpacked | cpython.built
 	$(MESON) setup $*/build $* --cross-file $(RECIPE)/tools/cross.ini --wrap-mode nodownload \
 	  --prefix / -Dpython.platlibdir=/ -Dpython.purelibdir=/ -Dpython.bytecompile=-1 $($*_OPTIONS)
 	touch $@
 
-pandas.configured: | numpy.installed
-
 %.installed: %.configured
-	ninja --quiet -k 0 -C $*/build -j $$(nproc)
+	ninja --quiet -C $*/build -j $$(nproc)
 	$(MESON) install --quiet --no-rebuild -C $*/build --destdir $(WORK)/site/$*
 	install -D $*/PKG-INFO site/$*/$*.dist-info/METADATA
-	touch $@
-
-dateutil.installed: dateutil.unpacked
-	install -D dateutil/PKG-INFO site/dateutil/python_dateutil.dist-info/METADATA
-	cp -R dateutil/src/dateutil site/dateutil
 	touch $@
 
 # What we add to the standard library. `zoneinfo` needs tzdata.
@@ -90,7 +82,6 @@ standard.installed: cpython.built tzdata.unpacked $(RECIPE)/src/_task.py
 # The runtimes
 
 python-numpy_PACKAGES := numpy
-python-pandas_PACKAGES := numpy pandas dateutil
 WRAPPED := open stat lstat opendir readdir closedir Py_FinalizeEx Py_Exit
 # With `NO_NAMES=`, a trap names its functions.
 NO_NAMES := -Wl,--strip-all,--compress-relocations
@@ -108,10 +99,10 @@ dist/%.wasm.xz: %.wasm
 	mkdir -p dist
 	xz --threads 1 --lzma2=dict=16MiB,pb=0 --stdout $< >$@
 
-RUNTIMES := python python-numpy python-pandas
-LICENCES := cpython/Doc/license.rst bzip2/LICENSE xz/COPYING.0BSD tzdata/LICENSE dateutil/LICENSE \
+RUNTIMES := python python-numpy
+LICENCES := cpython/Doc/license.rst bzip2/LICENSE xz/COPYING.0BSD tzdata/LICENSE \
   sysroot/usr/share/doc/wasi-libc/copyright sysroot/usr/share/doc/libc++-22-dev-wasm32/copyright \
-  numpy/LICENSE.txt pandas/LICENSE pandas/LICENSES/*
+  numpy/LICENSE.txt
 
 .PHONY: dist
 dist: $(RUNTIMES:%=dist/%.wasm.xz)

@@ -78,7 +78,7 @@ _Noreturn void __wrap_Py_Exit(int code) {
     exit(call("finish") ? code : EXIT_NOT_FLUSHED);
 }
 
-// Debian's libc++ has no exceptions. numpy and pandas throw one if they run out of memory.
+// Debian's libc++ has no exceptions. numpy throws one if it runs out of memory.
 _Noreturn void *__cxa_allocate_exception(size_t size) {
     Py_FatalError("a C++ exception, most likely for lack of memory: raise the task's limit");
 }

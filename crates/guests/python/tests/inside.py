@@ -109,6 +109,10 @@ class Plugin:
 
     def pytest_collection_modifyitems(self, items):
         items[:] = [item for item in items if ascii(item.nodeid) not in done]
+        for item in items:
+            # This fixture needs `dup`, and its failure would spoil all later tests.
+            if "capfd" in item.fixturenames:
+                item.add_marker("skip")
 
     def pytest_runtest_logstart(self, nodeid):
         begin(nodeid)
@@ -137,6 +141,8 @@ class Missing(types.ModuleType):
 def run_pytest():
     import pytest
 
+    # numpy itself must see that ctypes is missing.
+    importlib.import_module("numpy.ctypeslib")
     sys.modules.update({name: Missing(name) for name in ("ctypes", "mmap")})
     plugin = Plugin()
     sys.meta_path.append(plugin)

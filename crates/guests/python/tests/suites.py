@@ -1,4 +1,4 @@
-"""Runs the test suite of CPython, numpy or pandas on a shipped runtime, with `pocketmesh exec`.
+"""Runs the test suite of CPython or numpy on a shipped runtime, with `pocketmesh exec`.
 
 Start it with WORK/tools/bin/python, where WORK is the folder in which `build` has run. It prints
 the counts, and leaves a line for each test in WORK/suites/SUITE/log.
@@ -19,7 +19,7 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 WORK = Path(sys.prefix).parent
-RUNTIMES = {"cpython": "python", "numpy": "python-numpy", "pandas": "python-pandas"}
+RUNTIMES = {"cpython": "python", "numpy": "python-numpy"}
 PYTEST = ["pytest==8.4.2", "hypothesis==6.135.0"]
 # Starting pytest takes seconds, so files share a task.
 FILES_IN_TASK = 12

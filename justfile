@@ -58,6 +58,10 @@ guests:
     rustup target add wasm32-wasip1
     sh crates/guests/build.sh
 
+# Build the Python runtimes in the folder WORK, and compare them with those that we ship.
+runtimes *args:
+    crates/guests/python/build "$@"
+
 # Build the two examples of the guide into DIR. Needs `pip install ziglang`, or WASI_CC.
 examples dir:
     sh crates/guests/examples/build "$1"

@@ -22,7 +22,7 @@ ORDINARY = PROJECT / "tests/user/ordinary.py"
 def test_ordinary_functions_work_and_only_what_they_use_leaves(data_dir):
     ran = python(ORDINARY, data_dir)
     assert int(ran.stdout) >= 25
-    for name in ["other people's devices", "fibonacci", "TABLE", "geometry.units", "mpmath=="]:
+    for name in ["other people's devices", "defaults", "TABLE", "geometry.units", "mpmath=="]:
         assert name in ran.stderr
     client = Client(data_dir)
     spec = client.get(f"/v1/jobs/{client.jobs()[0]['id']}/tasks/0")["spec"]
@@ -141,6 +141,21 @@ def test_what_a_task_cannot_do_says_so(data_dir, function, kind, message):
         error = ex.submit(function).exception()
     assert type(error) is kind and message in traceback.format_exception_only(error)[0]
     assert message in GUIDE
+
+
+def test_state_that_tasks_do_not_share_is_warned_of(data_dir, tmp_path, monkeypatch, caplog):
+    monkeypatch.syspath_prepend(tmp_path)
+    caplog.set_level("INFO")
+    (tmp_path / "settings.py").write_text("RATE = 1\nSAME = 2\nSUM = 1\nSUM += 1\n")
+    import settings
+
+    settings.RATE = 5
+    rng = np.random.default_rng()
+    with Executor(data_dir) as ex:
+        assert ex.submit(lambda: (settings.RATE, rng.random())).result()[0] == 1
+        assert "files=" in ex.submit(open, "data.csv").exception().__notes__[0]
+    assert "generator `rng`" in caplog.text and "`settings.RATE` differs" in caplog.text
+    assert caplog.text.count("differs") == 1 and "/grid" not in caplog.text
 
 
 def test_an_edited_module_goes_anew_and_stale_source_is_refused(data_dir, tmp_path, monkeypatch):

@@ -31,6 +31,7 @@ import pocketmesh
 
 TABLE = {"a": 1, "é": 2}
 WORD = re.compile(r"\w+")
+MATRIX = np.eye(2) * 4
 T = typing.TypeVar("T")
 
 
@@ -64,6 +65,16 @@ def decorated(x):
     text = """two
   lines"""
     return text * x
+
+
+@functools.singledispatch
+def depth(_):
+    return 0
+
+
+@depth.register
+def _(items: list):
+    return 1 + max(map(depth, items))
 
 
 def counter():
@@ -203,6 +214,7 @@ CASES = {
     "mutual recursion": (is_even, 101),
     "cache": (fibonacci, 80),
     "decorator": (decorated, 2),
+    "single dispatch": (depth, [1, [[2]]]),
     "context manager": (uses_manager, 1),
     "partial": (functools.partial(defaults, y=10), 1),
     "built-in": (math.factorial, 30),
@@ -227,6 +239,7 @@ CASES = {
     "enums": (lambda colour: (colour.other(), Access.READ | Access.WRITE), Colour.RED),
     "typed dict": (lambda name: Row(name=name), "x"),
     "array": (lambda a: (a @ a).T[::-1], np.arange(9.0).reshape(3, 3)),
+    "global array": (lambda x: np.linalg.inv(MATRIX) * x, 2),
     "ufunc": (np.sqrt, np.float32([4, 9])),
     "numpy's scalars": (lambda a: (a.mean(), a.any(), a.astype("u1")[0]), np.ones(3)),
     "numpy's generator": (lambda rng: rng.integers(0, 99, 5), np.random.default_rng(1)),

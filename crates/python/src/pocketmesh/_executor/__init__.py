@@ -6,6 +6,7 @@
 | `roads` | what differs between the sandbox and native tasks |
 | `pickling`, `sources`, `classes` | turn functions and arguments into bytes |
 | `modules`, `installed` | find the code that these need |
+| `pitfalls` | warns of state that tasks will not share |
 | `calls` | futures, and their division into chunks |
 | `dispatcher`, `job` | submit chunks as jobs, and fetch their answers |
 | `plain`, `forms` | read answers without trusting them |

@@ -1,6 +1,7 @@
 """The executor's connection to its daemon, which it starts if the user wants that."""
 
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -94,7 +95,7 @@ def _start(folder: str | os.PathLike[str] | None) -> None:
     where = ["--data-dir", os.fspath(folder)] if folder else []
     command = [binary, *where, "daemon", "--detach", "--private"]
     ended = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True)
-    said = (ended.stdout + ended.stderr).strip()
     if ended.returncode:
-        raise DaemonUnavailable(f"cannot start a daemon: {said}")
-    say(said)
+        raise DaemonUnavailable(f"cannot start a daemon: {ended.stderr.strip()}")
+    stop = shlex.join(["pocketmesh", *where, "stop"])
+    say(f"started a daemon that works only for you and your fleet. `{stop}` ends it")

@@ -5,6 +5,7 @@ and a restart of the daemon only makes some requests fail.
 """
 
 import atexit
+import logging
 import sys
 import threading
 import time
@@ -20,6 +21,10 @@ _GATHER_SECONDS = 0.005
 """Calls of `submit` become a batch after a pause of this length, ..."""
 _GATHER_SECONDS_MAX = 0.5
 """... or when the first has waited this long."""
+
+_THREAD = "pocketmesh"
+# httpx logs each request as INFO, and this thread makes many each second.
+logging.getLogger("httpx").addFilter(lambda record: record.threadName != _THREAD)
 
 _running: "weakref.WeakSet[Dispatcher]" = weakref.WeakSet()
 
@@ -60,7 +65,7 @@ class Dispatcher:
                     self._lock.notify_all()
                 self._gathered.append((name, setup, calls[0]))
             if self._thread is None:
-                self._thread = threading.Thread(target=self._run, name="pocketmesh", daemon=True)
+                self._thread = threading.Thread(target=self._run, name=_THREAD, daemon=True)
                 self._thread.start()
                 _running.add(self)
 

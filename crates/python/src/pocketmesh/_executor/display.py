@@ -1,5 +1,6 @@
 """What an executor tells its user: progress, what leaves the device, and what tasks print."""
 
+import functools
 import logging
 import re
 import sys
@@ -25,6 +26,11 @@ def say(message: str) -> None:
     """Warnings reach standard error even if the program has not set up logging."""
     with tqdm.external_write_mode(file=sys.stderr, nolock=True):
         _log.warning("pocketmesh: %s", printable(message))
+
+
+@functools.cache
+def say_once(message: str) -> None:
+    say(message)
 
 
 def echo(stdout: str, stderr: str) -> None:

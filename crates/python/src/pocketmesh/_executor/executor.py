@@ -18,9 +18,10 @@ from ..types import Limits, Verification
 from .calls import SHARED_BYTES_MIN, Call, Setup
 from .daemon import Daemon
 from .dispatcher import Dispatcher
-from .display import Progress, disclose
+from .display import Progress, disclose, say_once
 from .modules import Import, Needs, follow
 from .pickling import Uses
+from .pitfalls import pitfalls
 from .roads import SITE, Native, Sandbox, task_files
 
 P = ParamSpec("P")
@@ -213,6 +214,8 @@ class Executor(concurrent.futures.Executor):
             "files": self._files,
         }
         disclose(self._audience, leaving)
+        for warning in pitfalls(uses, self._needs):
+            say_once(warning)
         return self._setup
 
 

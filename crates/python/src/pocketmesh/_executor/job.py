@@ -222,6 +222,8 @@ def _settle(call: Call, answer: object, road: Road) -> None:
             # A `SystemExit` in a task must not end the requester.
             if not isinstance(error, Exception):
                 error = RemoteError(printable(summary))
+            if type(error) is FileNotFoundError:
+                error.add_note("a data file travels only with `Executor(files={NAME: PATH})`")
             # Even a frozen dataclass gets its cause.
             BaseException.__setattr__(error, "__cause__", RemoteTraceback(f"\n{printable(trace)}"))
             call.settle(error=error)

@@ -58,7 +58,7 @@ class Uses:
             self.imports.add(modules.Import(home))
 
     def _note_function(self, function: types.FunctionType) -> None:
-        if classes.is_generated(function):
+        if classes.is_generated(function) or _is_generic(function):
             return
         self.imports |= _imports_of(function.__code__, function.__globals__.get("__package__"))
         for name, value in (_globals_of(function) | _enclosed_by(function)).items():
@@ -89,6 +89,9 @@ class _Functions:
         return None
 
     def _reduce_function(self, function: types.FunctionType) -> tuple[Any, ...]:
+        if _is_generic(function):
+            cases = dict(vars(function)["registry"])
+            return rebuild.generic, (function.__name__,), cases, None, None, rebuild.fill_generic
         # Functions that share globals or a variable here do so in the task too.
         about = {name: function.__globals__.get(name) for name in ("__name__", "__package__")}
         namespace = self._namespaces.setdefault(id(function.__globals__), about)
@@ -166,6 +169,11 @@ def _bytecode_of(code: types.CodeType, file: str) -> tuple[bytes, dict[int, str]
     return marshal.dumps(code), {number: linecache.getline(file, number) for number in numbers}
 
 
+def _is_generic(function: types.FunctionType) -> bool:
+    """Whether `functools.singledispatch` has made it. Its cache cannot be pickled."""
+    return function.__code__.co_qualname == "singledispatch.<locals>.wrapper"
+
+
 def _importable(value: Any) -> bool:
     if value.__module__ == "builtins":
         return True
@@ -208,11 +216,10 @@ def _enclosed_by(function: types.FunctionType) -> dict[str, object]:
 
 def _submodules(code: types.CodeType, values: list[object]) -> Iterator[types.ModuleType]:
     """After `import a.b`, a function names only `a`, though it needs `a.b` to be imported."""
-    for package in values:
-        if isinstance(package, types.ModuleType):
-            names = dict.fromkeys(_names_in(code, "LOAD_ATTR", "LOAD_METHOD"))
-            for name in names:
-                module = sys.modules.get(f"{package.__name__}.{name}")
-                if module and module not in values:
-                    values.append(module)
-                    yield module
+    packages = [value for value in values if isinstance(value, types.ModuleType)]
+    for package in packages:
+        for name in _names_in(code, "LOAD_ATTR", "LOAD_METHOD"):
+            module = sys.modules.get(f"{package.__name__}.{name}")
+            if module and module not in packages:
+                packages.append(module)
+                yield module

@@ -142,6 +142,6 @@ def _or_repr(value: object) -> object:
 
 def _not_plain(what: str) -> TypeError:
     return TypeError(
-        f"{what} cannot come back from the sandbox: return numbers, text, containers, arrays or "
-        "dataclasses, or use `Executor(native=True)`"
+        f"{what} cannot come back from the sandbox: return numbers, text, containers, `ndarray` "
+        "or dataclasses, or use `Executor(native=True)`"
     )

@@ -2,6 +2,7 @@
 
 import ast
 import builtins
+import functools
 import linecache
 import marshal
 import types
@@ -148,9 +149,19 @@ def set_fields(instance: Any, state: list[object] | dict[str, object]) -> None:
 
 
 def cached(wrapped: Any, parameters: dict[str, Any]) -> object:
-    import functools
-
     return functools.lru_cache(**parameters)(wrapped)
+
+
+def generic(name: str) -> object:
+    """It gets all its cases later, the default too, because they may call it."""
+    made: Any = functools.singledispatch(lambda _: None)
+    made.__name__ = name
+    return made
+
+
+def fill_generic(made: Any, cases: dict[type, object]) -> None:
+    for kind, case in cases.items():
+        made.register(kind, case)
 
 
 def method(unbound: types.FunctionType, owner: object) -> types.MethodType:

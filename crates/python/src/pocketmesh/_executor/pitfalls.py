@@ -1,0 +1,61 @@
+"""Finds what would make calls give other results on workers than here, without any error."""
+
+import ast
+import functools
+import random
+import sys
+from collections import Counter
+from collections.abc import Iterator
+
+from .modules import Needs
+from .pickling import Uses
+
+
+def pitfalls(uses: Uses, needs: Needs) -> Iterator[str]:
+    """Yields a warning for each."""
+    for name, value in uses.variables.items():
+        is_numpy = type(value).__module__.startswith("numpy.random")
+        if type(value) is random.Random or (is_numpy and hasattr(value, "random")):
+            yield (
+                f"each task gets a copy of the generator `{name}`, so its numbers will repeat: "
+                "make one inside the function"
+            )
+    for module in needs.own.keys() & sys.modules.keys():
+        path = module.replace(".", "/")
+        source = needs.files.get(f"{path}.py") or needs.files.get(f"{path}/__init__.py", b"")
+        for name, written in _settings_in(source).items():
+            if _differs(vars(sys.modules[module]).get(name, written), written):
+                yield (
+                    f"`{module}.{name}` differs from its file, which tasks import anew: if you "
+                    "have changed it, pass it as an argument"
+                )
+
+
+@functools.lru_cache(maxsize=1024)
+def _settings_in(source: bytes) -> dict[str, object]:
+    """The public names to which a module assigns a literal, and nothing else."""
+    found = {}
+    assigned: Counter[str] = Counter()
+    for node in ast.parse(source).body:
+        if not isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
+            names = (inner for inner in ast.walk(node) if isinstance(inner, ast.Name))
+            assigned.update(name.id for name in names if isinstance(name.ctx, ast.Store))
+        match node:
+            case ast.Assign([ast.Name(name)], value) | ast.AnnAssign(ast.Name(name), _, value):
+                try:
+                    found[name] = ast.literal_eval(value or node)
+                except (ValueError, TypeError):
+                    continue
+    # An empty container is a cache or a registry, which the task fills again.
+    return {
+        name: value
+        for name, value in found.items()
+        if assigned[name] == 1 and not name.startswith("_") and value not in ([], {}, set())
+    }
+
+
+def _differs(value: object, literal: object) -> bool:
+    try:
+        return type(value) is not type(literal) or value != literal
+    except ValueError:
+        return True  # It contains an array, which no literal does.

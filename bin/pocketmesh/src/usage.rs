@@ -86,6 +86,9 @@ fn line(error: &clap::Error, command: &str) -> String {
             format!("an argument is missing: add {arg}, or {help}")
         }
         ErrorKind::ArgumentConflict if arg == other => format!("`{arg}` is repeated: give it once"),
+        ErrorKind::ArgumentConflict if is_native_program(&arg, &other) => {
+            "`--native` takes its command after `--`: write `--native -- ./NAME`".into()
+        }
         ErrorKind::ArgumentConflict => {
             format!("`{arg}` cannot be used with `{other}`: remove one of them")
         }
@@ -115,4 +118,10 @@ pub fn why_invalid(error: &clap::Error) -> String {
         (None, Some(choices)) if !choices.is_empty() => format!("write one of {choices}"),
         (None, _) => "write a value that is not empty".into(),
     }
+}
+
+/// Whether two arguments that conflict are `--native` and a program, in either order.
+fn is_native_program(one: &str, other: &str) -> bool {
+    let both = [one, other];
+    both.contains(&"--native") && both.iter().any(|arg| arg.contains("PROGRAM"))
 }

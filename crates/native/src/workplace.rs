@@ -271,7 +271,12 @@ impl Workplace {
             group::find(name, folders.map(|folder| here.join(folder)))
         };
         let Some(program) = program else {
-            let why = format!("there is no command {name:?}: install it, or send it as ./NAME");
+            let remedy = if name.contains(' ') {
+                "for a line of the shell, put `sh -c` before it"
+            } else {
+                "install it, or send it as ./NAME"
+            };
+            let why = format!("there is no command {name:?}: {remedy}");
             return Err(Fault::Task(NOT_FOUND, why));
         };
         let mut command = Command::new(program);

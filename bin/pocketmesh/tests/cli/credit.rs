@@ -173,7 +173,7 @@ fn a_folder_of_a_later_version_is_refused() {
     ] {
         place.run(command).fails(
             2,
-            &["has version 7, and this release opens 1 to 5: use the release that made it"],
+            &["has version 7, and this release opens 1 to 6: use the release that made it"],
         );
     }
 }

@@ -220,7 +220,7 @@ mod tests {
         let error = Home::open(home.dir()).expect_err("later").to_string();
         assert!(
             error.contains(
-                "has version 7, and this release opens 1 to 5: use the release that made it"
+                "has version 7, and this release opens 1 to 6: use the release that made it"
             ),
             "{error}"
         );

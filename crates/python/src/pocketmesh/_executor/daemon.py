@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from .._errors import ApiError, DaemonUnavailable
 from .._sync import Client
-from .display import say
+from .display import is_notebook, say
 
 T = TypeVar("T")
 
@@ -77,7 +77,7 @@ def _user_agrees() -> bool:
     if answer := os.environ.get("POCKETMESH_AUTOSTART"):
         return answer == "1"
     on_terminal = all(stream and stream.isatty() for stream in (sys.stdin, sys.stdout))
-    if not (on_terminal or "ipykernel" in sys.modules):
+    if not (on_terminal or is_notebook()):
         return False
     try:
         answer = input("No pocketmesh daemon runs. Start one that works only for you? [Y/n] ")

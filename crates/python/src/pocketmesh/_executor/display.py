@@ -17,6 +17,12 @@ _UNPRINTABLE = re.compile("[\0-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\
 _disclosed: set[tuple[str, str, str]] = set()
 
 
+def is_notebook() -> bool:
+    """Other programs import IPython too, but only a notebook has a kernel."""
+    ipython = sys.modules.get("IPython")
+    return ipython is not None and hasattr(ipython.get_ipython(), "kernel")
+
+
 def printable(text: str) -> str:
     """Escapes what a terminal would obey."""
     return _UNPRINTABLE.sub(lambda found: ascii(found[0])[1:-1], text)
@@ -60,7 +66,7 @@ class Progress:
 
     def __init__(self, is_shown: bool | None) -> None:
         if is_shown is None:
-            is_shown = "ipykernel" in sys.modules or bool(sys.stderr and sys.stderr.isatty())
+            is_shown = is_notebook() or bool(sys.stderr and sys.stderr.isatty())
         self._is_shown = is_shown
         self._bar: Any = None
 

@@ -1,6 +1,7 @@
 //! Checks and compiles the programs of a job. A tool asks for both before it sends the job's input,
 //! so that a program that cannot run is refused at once.
 
+use super::on_disk;
 use super::server::{ControlServer, put_failure, stopping};
 use crate::{blobs::builtins, compute::checks::program_refusal};
 use pocketmesh_api::builtin::BuiltinProgram;
@@ -54,32 +55,31 @@ async fn check_one(
     limits: TaskLimits,
     what: &'static str,
 ) -> Answer<bool> {
+    require_blob(server, id).await?;
     let executor = Arc::clone(&server.executor);
+    let checked = on_disk(move || executor.check(id, &limits)).await?;
+    checked.map_err(|error| failure_of(id, what, error.into()))
+}
+
+/// Fails unless the store has the program. A built-in one is unpacked into it.
+async fn require_blob(server: &ControlServer, id: BlobId) -> Answer<()> {
+    // The compiled code may outlive the blob, which workers need. Opening the blob also finds
+    // damage, and makes it the last to be evicted.
     let store = server.store.clone();
-    let check = move || {
-        // The compiled code may outlive the blob, which workers need. Opening the blob also finds
-        // damage, and makes it the last to be evicted.
-        if store.open_file(id).is_err() {
-            let builtin = Builtin::with_id(id).ok_or(Refusal::NoBlob(id))?;
-            builtins::unpack(builtin, &store).map_err(|error| put_failure(&error))?;
-        }
-        executor
-            .check(id, &limits)
-            .map_err(|error| failure_of(id, what, error.into()))
-    };
-    tokio::task::spawn_blocking(check)
-        .await
-        .map_err(Failure::internal)?
+    if on_disk(move || store.open_file(id).is_ok()).await? {
+        return Ok(());
+    }
+    let builtin = Builtin::with_id(id).ok_or(Refusal::NoBlob(id))?;
+    // On a full disk, the store would blame its quota.
+    server.require_room().await?;
+    let store = server.store.clone();
+    let unpacked = on_disk(move || builtins::unpack(builtin, &store)).await?;
+    unpacked.map_err(|error| put_failure(&error))?;
+    Ok(())
 }
 
 async fn compile_one(server: &ControlServer, id: BlobId, what: &'static str) -> Answer<()> {
-    if !server.store.contains(id)
-        && let Some(builtin) = Builtin::with_id(id)
-    {
-        let store = server.store.clone();
-        let unpacked = super::on_disk(move || builtins::unpack(builtin, &store)).await?;
-        unpacked.map_err(|error| put_failure(&error))?;
-    }
+    require_blob(server, id).await?;
     let (done, compiled) = oneshot::channel();
     // The caller may have disconnected. Then nobody waits for the result.
     let on_prepared = Box::new(move |result| drop(done.send(result)));

@@ -23,6 +23,7 @@ import ray
 import pocketmesh
 
 CORES = len(os.sched_getaffinity(0))
+LONG_CALLS = int(os.environ.get("LONG_CALLS", 200))
 
 Work = Callable[[int], float]
 Map = Callable[[Work, range], list[float]]
@@ -114,8 +115,8 @@ WORKS: dict[str, Callable[[], dict[str, float]]] = {
     "commands": lambda: commands(5000),
     "short": lambda: compare(lasting(pure, 0.001), 20_000, "pool ray ray-batched native sandbox"),
     "short-numpy": lambda: compare(lasting(arrays, 0.001), 20_000, "pool sandbox"),
-    "long": lambda: compare(lasting(pure, 1), 200, "pool ray native sandbox"),
-    "long-numpy": lambda: compare(lasting(arrays, 1), 200, "pool sandbox"),
+    "long": lambda: compare(lasting(pure, 1), LONG_CALLS, "pool ray native sandbox"),
+    "long-numpy": lambda: compare(lasting(arrays, 1), LONG_CALLS, "pool sandbox"),
 }
 
 

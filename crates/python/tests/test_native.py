@@ -125,7 +125,7 @@ def test_a_grid_search_on_a_fleet_behind_nats_gives_the_local_result(devices):
         devices.cli("home3", "fleet", "join", devices.cli("home2", "fleet", "invite")["code"])
         devices.cli("home3", "native", "allow", laptop.status()["peer"], "--yes")
         devices.cli("home2", "native", "allow", "self", "--yes")
-        until(lambda: laptop.get("/v1/native")["slots"] > os.cpu_count())
+        until(lambda: laptop.get("/v1/native")["slots"] > len(os.sched_getaffinity(0)))
 
         with joblib.parallel_config(backend=pocketmesh.joblib.Backend(daemon=laptop, native=True)):
             shared = search()

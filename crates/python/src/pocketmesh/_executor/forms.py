@@ -75,6 +75,10 @@ def build(items: list[Any], classes: Classes) -> object:
             return _array(dtype, shape, data)
         case ["scalar", array] if type(array).__module__ == "numpy" and array.shape == ():
             return array[()]
+        case ["pandas", *parts]:
+            from . import frames
+
+            return frames.build(parts)
         case [str(form), str(text)] if form in _FROM_TEXT:
             return _FROM_TEXT[form](text)
         case ["builtins.bytearray", bytes(data)]:

@@ -150,6 +150,10 @@ class SourcePickler(pickle.Pickler):
                 return property, (value.fget, value.fset, value.fdel)
             case typing.TypeVar():
                 return typing.TypeVar, (value.__name__,)
+            case _ if type(value).__name__ == "ArrowStringArray":
+                # pandas keeps text in pyarrow if that is installed, and the sandbox has none.
+                texts = value.to_numpy(object, na_value=None)
+                return sys.modules["pandas"].array, (texts, value.dtype.name)
         return self._functions.reduce(value) or NotImplemented
 
     def _reduce_code(self, code: types.CodeType) -> tuple[Any, ...]:

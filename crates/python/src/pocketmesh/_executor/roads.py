@@ -22,6 +22,12 @@ SITE = "_pocketmesh"
 
 _NATIVE_HINT = "`Executor(native=True)` runs it on your own devices"
 
+# The largest runtime has these for its other packages. They are pure Python, so the user's own
+# copies travel, and code that needs no more than them keeps a small runtime.
+_TRAVELLING = {"cloudpickle", "dateutil", "joblib", "narwhals"}
+
+_MODULE_OF_PACKAGE = {"python-dateutil": "dateutil", "scikit-learn": "sklearn"}
+
 
 def task_files() -> dict[str, bytes]:
     """Our own code for tasks, by its paths in `SITE`."""
@@ -94,8 +100,9 @@ class Sandbox(Road):
         self._runtimes = sorted(runtimes, key=lambda row: row["len"])
         largest = self._runtimes[-1]["python"]
         self._version = largest["version"].rsplit(".", 1)[0]
-        self._modules = set(largest["modules"])
-        self._packages = set(largest["packages"])
+        self._modules = set(largest["modules"]) - _TRAVELLING
+        named = {name: _MODULE_OF_PACKAGE.get(name, name) for name in largest["packages"]}
+        self._packages = {name: module for name, module in named.items() if module in self._modules}
         self._compiled: set[str] = set()
 
     def slots(self) -> int:
@@ -111,7 +118,7 @@ class Sandbox(Road):
         packages = installed.packages_for(top(module), leaves=self._packages)
         for package in packages:
             if package.name in self._packages:
-                needs.libraries.add(package.name)
+                needs.libraries.add(self._packages[package.name])
             elif package.is_pure:
                 needs |= Needs(package.files, packages={package.requirement})
             else:
@@ -127,13 +134,18 @@ class Sandbox(Road):
         self.classes.libraries |= set(map(top, needs.libraries))
         built_in = set(map(top, needs.libraries)) & self._modules
         runtime = next(row for row in self._runtimes if built_in <= set(row["python"]["modules"]))
+        if "scipy" in runtime["python"]["packages"]:
+            # Its warm-up takes up to 14 gigafuel.
+            self.chunk_seconds = 60
         if runtime["id"] not in self._compiled:
             self._compile(runtime)
             self._compiled.add(runtime["id"])
         # The user's modules are not warmed up: a generator of random numbers that one of them
         # makes would be the same in all tasks.
-        warm = sorted({top(name) for name in needs.libraries if name in sys.modules})
-        imports = ",".join(["pocketmesh._task.main", *warm])
+        warm = {top(name) for name in needs.libraries if name in sys.modules}
+        # scipy and scikit-learn do not import their subpackages, which take seconds.
+        warm |= {name for name in needs.libraries if top(name) in ("scipy", "sklearn")}
+        imports = ",".join(["pocketmesh._task.main", *sorted(warm)])
         return {
             "program": runtime["id"],
             "args": ["-c", "from pocketmesh._task import main; main.sandboxed()"],

@@ -97,6 +97,11 @@ def _take_apart(value: Any) -> tuple[object, ...]:
         return "array", _dtype(value.dtype), value.shape, value.tobytes()
     if numpy and isinstance(value, numpy.generic):
         return "scalar", numpy.asarray(value)
+    if name.startswith("pandas."):
+        from . import frames
+
+        if parts := frames.take_apart(value):
+            return "pandas", *parts
     label = vars(kind).get("__pocketmesh__", f"{kind.__module__}:{kind.__qualname__}")
     if isinstance(value, enum.Enum):
         return "enum", label, value.value if isinstance(value, enum.Flag) else value.name
@@ -114,7 +119,7 @@ def _take_apart(value: Any) -> tuple[object, ...]:
         slots = [slot for base in kind.__mro__ for slot in vars(base).get("__slots__", ())]
         held = {key: getattr(value, key) for key in slots if key in kind.__dataclass_fields__}
         return "dataclass", label, held | getattr(value, "__dict__", {})
-    raise _not_plain(f"a value of the type `{kind.__name__}`")
+    raise not_plain(f"a value of the type `{kind.__name__}`")
 
 
 def _dtype(dtype: Any) -> object:
@@ -125,7 +130,7 @@ def _dtype(dtype: Any) -> object:
         return dtype.names, formats, [field[1] for field in fields], dtype.itemsize
     # The long double of WebAssembly is not that of x86-64.
     if dtype.kind not in "biufcSUmM" or dtype.char in "gG":
-        raise _not_plain(f"an array of `{dtype}`")
+        raise not_plain(f"an array of `{dtype}`")
     return dtype.str
 
 
@@ -140,8 +145,8 @@ def _or_repr(value: object) -> object:
     return value
 
 
-def _not_plain(what: str) -> TypeError:
+def not_plain(what: str) -> TypeError:
     return TypeError(
-        f"{what} cannot come back from the sandbox: return numbers, text, containers, `ndarray` "
-        "or dataclasses, or use `Executor(native=True)`"
+        f"{what} cannot come back from the sandbox: return numbers, text, containers, `ndarray`, "
+        "`DataFrame` or dataclasses, or use `Executor(native=True)`"
     )

@@ -12,6 +12,12 @@ DIR *__real_opendir(const char *path);
 struct dirent *__real_readdir(DIR *folder);
 int __real_closedir(DIR *folder);
 
+#ifdef SCIENCE
+ssize_t write_entry(int file, const void *frame, size_t len, off_t offset);
+#else
+#define write_entry pwrite
+#endif
+
 static int compare(const void *path, const void *entry) {
     return strcmp(path, ((const struct entry *)entry)->path);
 }
@@ -46,7 +52,7 @@ int __wrap_open(const char *path, int flags, ...) {
 
     int file = unnamed_file();
     if (file < 0) return -1;
-    if (pwrite(file, entry->bytes, entry->len, 0) == (ssize_t)entry->len) return file;
+    if (write_entry(file, entry->bytes, entry->len, 0) == (ssize_t)entry->len) return file;
     close(file);
     return fail(ENOMEM);
 }

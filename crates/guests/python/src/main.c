@@ -78,6 +78,7 @@ _Noreturn void __wrap_Py_Exit(int code) {
     exit(call("finish") ? code : EXIT_NOT_FLUSHED);
 }
 
+#ifndef SCIENCE
 // Debian's libc++ has no exceptions. numpy throws one if it runs out of memory.
 _Noreturn void *__cxa_allocate_exception(size_t size) {
     Py_FatalError("a C++ exception, most likely for lack of memory: raise the task's limit");
@@ -86,6 +87,7 @@ _Noreturn void *__cxa_allocate_exception(size_t size) {
 _Noreturn void __cxa_throw(void *exception, void *type, void *destructor) {
     Py_UNREACHABLE();
 }
+#endif
 
 // Clang's full version is so long that sys.version would be cut off.
 const char *Py_GetCompiler(void) {

@@ -3,9 +3,12 @@
 Each test adds a line to /out/log: its name before it runs, then its outcome and the reason.
 """
 
+import copy
 import importlib.machinery
 import os
+import random
 import sys
+import threading
 import types
 import unittest
 from pathlib import Path
@@ -123,6 +126,12 @@ class Plugin:
             reason = crash.message if crash else str(report.longrepr)[-200:]
             outcomes.append((report.outcome, reason))
 
+    def pytest_exception_interact(self, call):
+        places = [f"{Path(it.path).name}:{it.lineno + 1}" for it in call.excinfo.traceback[-3:]]
+        if outcomes:
+            outcome, reason = outcomes.pop()
+            outcomes.append((outcome, f"{reason[:120]} @ {' '.join(reversed(places))}"))
+
     def pytest_runtest_logfinish(self):
         end()
 
@@ -138,18 +147,48 @@ class Missing(types.ModuleType):
         return mock.MagicMock if name in ("Structure", "Union") else mock.MagicMock()
 
 
+def read_only(data, **_):
+    if isinstance(data, list | tuple):
+        return type(data)(map(read_only, data))
+    data = copy.deepcopy(data)
+    if hasattr(data, "setflags"):
+        data.setflags(write=False)
+    return data
+
+
 def run_pytest():
     import pytest
 
+    class Sample:
+        @pytest.hookimpl(trylast=True)
+        def pytest_generate_tests(self, metafunc):
+            # Deselecting them later would take longer than the tests.
+            cases = metafunc._calls
+            most = int(os.environ.get("CASES", len(cases)))
+            if len(cases) > most:
+                cases[:] = random.Random(metafunc.definition.nodeid).sample(cases, most)
+
     # numpy itself must see that ctypes is missing.
     importlib.import_module("numpy.ctypeslib")
-    sys.modules.update({name: Missing(name) for name in ("ctypes", "mmap")})
+    sys.modules.update({name: Missing(name) for name in ("ctypes", "ctypes.util", "mmap")})
+    if suite == "scipy":
+        # Its tests name files after threads, and `test_quadpack` imports what only a few use.
+        threading.get_native_id = threading.get_ident
+        importlib.import_module("scipy._lib._ccallback_c").sine_ctypes = None
+        sys.modules["scipy.integrate._test_multivariate"] = Missing("ctypes")
+    if suite == "sklearn":
+        # Its tests map files only to get read-only arrays.
+        importlib.import_module("sklearn.utils._testing").create_memmap_backed_data = read_only
     plugin = Plugin()
     sys.meta_path.append(plugin)
     options = "--assert=plain --capture=sys --tb=native --continue-on-collection-errors -qq"
     options += " -p no:faulthandler -p no:cacheprovider --log-file=/tmp/log --basetemp=/tmp/pytest"
+    if suite == "pandas":
+        # Its sources come without the data files of tests.
+        options += " --no-strict-data-files"
     paths = [f"/in/{suite}/{part}" for part in parts]
-    code = pytest.main([*options.split(), "-m", "not slow", "--rootdir=/in", *paths], [plugin])
+    arguments = [*options.split(), "-m", "not slow", "--rootdir=/in", *paths]
+    code = pytest.main(arguments, [plugin, Sample()])
     assert code in (code.OK, code.TESTS_FAILED, code.NO_TESTS_COLLECTED)
 
 

@@ -17,7 +17,6 @@ from pathlib import Path
 
 STANDARD = Path("/usr/lib/python3.13")
 PACKAGES = STANDARD / "site-packages"
-
 # Tests, files for compilers, and modules that need what the sandbox lacks.
 LEFT_OUT = re.compile(
     r"""
@@ -25,11 +24,25 @@ LEFT_OUT = re.compile(
       |sqlite3|ssl|pty|tty|antigravity|site-packages|_(aix|android|apple|ios|osx)_support)[/.]
     | _pyrepl/(?!__init__|pager)
     | numpy/(f2py/src|_pyinstaller|_core/(include|lib)|random/_examples)/
+    | sklearn/(_build_utils/|.*/src/|.*\.tp$) | joblib/(test|externals/loky)/
     | .*(/tests/|__pycache__|/conftest\.py|\.dist-info/(?!METADATA))
     | .*\.(so|a|h|pyi|pyx|pxd|pxi|in|rst|md|build|toml|lock)$
     """,
     re.VERBOSE,
 )
+
+# To fit into a module, this runtime is compressed. It also lacks what only the makers' builds and
+# tests use, and what needs a compiled package that it does not have.
+SCIENCE = "python-science"
+LEFT_OUT_OF_SCIENCE = re.compile(
+    r"""
+    numpy/(linalg/lapack_lite|_core/_(rational|umath)_tests) | scipy/special/_precompute/
+    | pandas/plotting/_matplotlib/ | sklearn/datasets/images/ | array_api_compat/(cupy|torch)/
+    | narwhals/_(dask|duckdb|ibis|polars|spark_like|sql)/
+    """,
+    re.VERBOSE,
+)
+DICTIONARY_BYTES = 2 << 20
 
 
 def read(folder: Path, target: Path) -> dict[Path, bytes]:
@@ -59,18 +72,46 @@ def listings(files: dict[Path, bytes]) -> dict[Path, bytes]:
     return {folder: "".join(sorted(names[folder])).encode() for folder in names}
 
 
+def compress(files: dict[Path, bytes]) -> dict[Path, bytes]:
+    """Also writes the dictionary for src/science/unpack.c."""
+    import zstandard  # type: ignore[import-not-found]
+
+    samples = [data for path, data in files.items() if path.suffix == ".pyc"]
+    shared = zstandard.train_dictionary(DICTIONARY_BYTES, samples, k=1000, d=8, f=23, split_point=1)
+    Path(f"{SCIENCE}.dictionary").write_bytes(zstandard.compress(shared.as_bytes(), 19))
+    compressor = zstandard.ZstdCompressor(19, shared, write_dict_id=False)
+    return {path: compressor.compress(data) for path, data in files.items()}
+
+
+def initialiser(index: int, module: str) -> str:
+    """Modules of several packages share a `PyInit_` name. This one is unique, and just as long."""
+    return f"Py{index:04}_{module.split('.')[-1]}"
+
+
+def write_objects(name: str, extensions: dict[str, Path]) -> None:
+    folder = Path(f"{name}.modules")
+    folder.mkdir(exist_ok=True)
+    for index, (module, path) in enumerate(extensions.items()):
+        old = f"PyInit_{module.split('.')[-1]}".encode()
+        new = initialiser(index, module).encode()
+        (folder / f"{module}.o").write_bytes(path.read_bytes().replace(old, new))
+    Path(f"{name}.objects").write_text("".join(f"{folder}/{module}.o\n" for module in extensions))
+
+
 def write_tables(name: str, files: dict[Path, bytes], extensions: list[str]) -> None:
     lines = ['#include "runtime.h"', "static const unsigned char bytes[] = {"]
     lines += [f'#embed "{name}.bin"', "};", "const struct entry library[] = {"]
     entries = files | listings(files)
+    compressed = compress(files) if name == SCIENCE else {}
     with open(f"{name}.bin", "wb") as library:
         for path in sorted(entries, key=str):
             offset = library.tell()
-            size = library.write(entries[path])
+            size = len(entries[path])
+            library.write(compressed.get(path, entries[path]))
             lines.append(f'{{"{path}", bytes + {offset}, {size}, {path not in files:d}}},')
     lines += ["};", f"const size_t library_len = {len(entries)};"]
 
-    functions = {module: "PyInit_" + module.split(".")[-1] for module in extensions}
+    functions = {module: initialiser(index, module) for index, module in enumerate(extensions)}
     lines += [f"PyObject *{function}(void);" for function in functions.values()]
     lines += ["struct _inittab extensions[] = {"]
     lines += [f'{{"{module}", {function}}},' for module, function in functions.items()]
@@ -92,9 +133,13 @@ def main(name: str, *folders: str) -> None:
     for folder in map(Path, folders):
         files |= read(folder, PACKAGES)
         for path in sorted(folder.rglob("*.so")):
-            extensions[str(path.relative_to(folder)).split(".")[0].replace("/", ".")] = str(path)
+            extensions[str(path.relative_to(folder)).split(".")[0].replace("/", ".")] = path
+    if name == SCIENCE:
+        is_left_out = LEFT_OUT_OF_SCIENCE.search
+        files = {path: data for path, data in files.items() if not is_left_out(str(path))}
+        extensions = {key: path for key, path in extensions.items() if not is_left_out(str(path))}
     write_tables(name, files, list(extensions))
-    Path(f"{name}.objects").write_text("\n".join(extensions.values()))
+    write_objects(name, extensions)
     packages = sorted((each.name, each.version) for each in distributions(path=list(folders)))
     description = {
         "python": platform.python_version(),

@@ -261,6 +261,7 @@ fn perform(model: &mut impl Model, at: u32, effect: Effect) {
         // The peer expects no answer to these. A model that cares intercepts them.
         Effect::ReportGossip { .. }
         | Effect::Relay(_)
+        | Effect::Storage(_)
         | Effect::Reply { .. }
         | Effect::Notify(_) => {}
     }

@@ -12,6 +12,7 @@ pub mod attack;
 pub mod backups;
 pub mod blobs;
 pub mod checkers;
+pub mod churn;
 pub mod compare;
 pub mod disk;
 pub mod engine;

@@ -65,6 +65,12 @@ enum Command {
         #[arg(long)]
         svg: Option<PathBuf>,
     },
+    /// Run years of storage while keepers come and go; the exit code is 1 at a violation
+    Churn {
+        /// The lockers for each row, which live five years; the rows of 6 of 18 get fewer
+        #[arg(long, default_value_t = 400)]
+        lockers: u64,
+    },
     /// Compare the reports of two runs
     Compare {
         /// The first report, written by `run --json`
@@ -119,6 +125,10 @@ fn main() -> anyhow::Result<ExitCode> {
                 grid::Size::FULL
             };
             run_grid(size, seed, json.as_deref(), svg.as_deref())
+        }
+        Command::Churn { lockers } => {
+            pocketmesh_sim::churn::tables(lockers, |line| println!("{line}"))?;
+            Ok(ExitCode::SUCCESS)
         }
         Command::Compare { before, after } => {
             let read = |path: &Path| -> anyhow::Result<Report> {

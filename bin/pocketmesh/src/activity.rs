@@ -27,6 +27,7 @@ pub struct Activity {
     is_logged: bool,
     /// Whether the current step stays out of a log, however long it takes.
     is_muted: AtomicBool,
+    is_counted: AtomicBool,
 }
 
 /// A program that is being made ready to run.
@@ -55,6 +56,7 @@ impl Activity {
             return Self {
                 line: ProgressBar::with_draw_target(None, ProgressDrawTarget::hidden()),
                 is_logged: !context.quiet && !io::stderr().is_terminal(),
+                is_counted: false.into(),
                 is_muted: false.into(),
             };
         }
@@ -63,6 +65,7 @@ impl Activity {
         Self {
             line,
             is_logged: false,
+            is_counted: false.into(),
             is_muted: false.into(),
         }
     }
@@ -72,6 +75,7 @@ impl Activity {
         self.line.set_style(ProgressStyle::default_spinner());
         self.line.set_message(step);
         self.is_muted.store(false, Relaxed);
+        self.is_counted.store(false, Relaxed);
     }
 
     /// Shows the next step on a terminal only.
@@ -112,7 +116,7 @@ impl Activity {
                 done = &mut step => return done,
                 _ = ticks.tick(), if self.is_logged => {
                     if !self.is_muted.load(Relaxed) {
-                        crate::output::note(self.line.message());
+                        crate::output::note(self.log_line());
                     }
                 }
             }
@@ -131,6 +135,25 @@ impl Activity {
             "  {wide_bar:.cyan/blue} {bytes} of {total_bytes} uploaded",
         ) {
             self.line.set_style(style.progress_chars("━╸─"));
+        }
+    }
+
+    /// Shows a step that moves `bytes` bytes. A log gets the count too.
+    pub fn show_transfer(&self, step: &'static str, bytes: u64) {
+        self.show(step);
+        self.line.set_length(bytes);
+        self.is_counted.store(true, Relaxed);
+        let template = "{msg} {wide_bar:.cyan/blue} {bytes} of {total_bytes}, {eta} left";
+        if let Ok(style) = ProgressStyle::with_template(template) {
+            self.line.set_style(style.progress_chars("━╸─"));
+        }
+    }
+
+    fn log_line(&self) -> String {
+        let step = self.line.message();
+        match self.line.length().filter(|_| self.is_counted.load(Relaxed)) {
+            Some(all) => format!("{step}: {} of {}", Size(self.line.position()), Size(all)),
+            None => step,
         }
     }
 

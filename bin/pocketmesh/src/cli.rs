@@ -15,6 +15,7 @@ mod model;
 mod native;
 mod provide;
 mod run;
+pub mod storage;
 mod testnet;
 
 pub use admission::Admission;
@@ -198,6 +199,12 @@ pub enum Command {
     /// order. With -o DIR, DIR/answers.jsonl also names the files. `-- --top N` sets the number of
     /// classes. If a file is no such picture, the exit code is 3.
     Classify(Infer),
+    /// Keep your files at other peers, encrypted; twelve words bring them back
+    #[command(subcommand)]
+    Storage(storage::Storage),
+    /// Give disk space to the encrypted files of others
+    #[command(subcommand)]
+    Keep(storage::Keep),
     /// Store and fetch blobs: data named by its hash
     #[command(subcommand)]
     Blob(Blob),

@@ -19,6 +19,7 @@ mod fleet;
 mod identity;
 mod infer;
 mod job;
+mod keep;
 mod ledger;
 mod model;
 mod native;
@@ -30,6 +31,7 @@ pub mod receipts;
 mod reputation;
 mod run;
 mod status;
+pub mod storage;
 mod testnet;
 mod upgrade;
 mod wallet;
@@ -79,6 +81,8 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Generate(args) => infer::run(&context, ModelKind::Generate, args).await,
         Command::Embed(args) => infer::run(&context, ModelKind::Embed, args).await,
         Command::Classify(args) => infer::run(&context, ModelKind::Classify, args).await,
+        Command::Storage(command) => storage::dispatch(&context, command).await,
+        Command::Keep(command) => keep::dispatch(&context, command).await,
         Command::Blob(command) => blob::dispatch(&context, command).await,
         Command::Wallet(command) => wallet::dispatch(&context, command).await,
         #[cfg(feature = "chain")]

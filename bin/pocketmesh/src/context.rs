@@ -2,7 +2,7 @@
 
 use crate::cli::Global;
 use crate::exit::Error;
-use pocketmesh_api::Client;
+use pocketmesh_api::{Client, FleetMember};
 use pocketmesh_node::Home;
 use pocketmesh_types::text::quoted;
 use rustix::fs::{FlockOperation, flock};
@@ -26,6 +26,8 @@ pub struct Context {
     pub verbose: u8,
     /// When this process started. A person who asks how long something took has waited since then.
     pub started: Instant,
+    /// The member to which the daemon passes all requests on.
+    pub custodian: Option<FleetMember>,
 }
 
 impl Context {
@@ -52,12 +54,14 @@ impl Context {
             quiet: global.quiet,
             verbose: global.verbose,
             started: Instant::now(),
+            custodian: None,
         })
     }
 
     /// A client for this folder's daemon, whether it runs or not.
     pub fn client(&self) -> Client {
-        Client::new(Home::socket_of(&self.dir), &self.dir)
+        let custodian = self.custodian.as_ref().map(|member| member.peer);
+        Client::new(Home::socket_of(&self.dir), &self.dir).at(custodian)
     }
 
     /// Opens the data folder, which must be initialised.

@@ -186,7 +186,7 @@ mod tests {
              --assume-saboteurs 0.3 --audit own --max-price 18446744073709551615 --per-gib 8 \
              --budget 0.5 --deadline 2h --memory 1025KiB --fuel 5G --timeout 9s \
              --check c --output-limit 77 --env 'A=\"\n' --env B= -- {index} '' -- -x 1",
-            "p --range 0..9 --replicas 3 --provisional --fleet-only",
+            "p --range 0..9 --replicas 3 --provisional --fleet-only --custodian nas",
             "p -i a --split block=1MB --name n --tag --one-header --named-outputs --no-fleet-only",
             "--native --python 3.10 --requirements r.txt -- python -V",
         ];

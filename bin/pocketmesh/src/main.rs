@@ -13,6 +13,7 @@ mod allocator;
 mod cli;
 mod commands;
 mod context;
+mod custody;
 mod exit;
 mod failed;
 mod fold;

@@ -4,6 +4,7 @@ pub mod checks;
 pub mod pattern;
 mod segments;
 
+use crate::commands::storage::jobs::unstaged;
 use crate::exit::Error;
 use crate::inputs::InputArgs;
 use crate::script::Script;
@@ -343,7 +344,11 @@ impl Source {
     pub fn shown(&self) -> String {
         match self {
             Self::Stdin => "-".into(),
-            Self::File(path) => path.display().to_string(),
+            Self::File(path) => unstaged(path)
+                .as_ref()
+                .unwrap_or(path)
+                .display()
+                .to_string(),
             Self::Blob(blob) => blob.to_string(),
         }
     }

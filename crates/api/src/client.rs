@@ -12,6 +12,7 @@ pub use transport::{ANSWER_BYTES_MAX, LineReader, decode};
 use crate::endpoint::{ClientInput, ClientOutput, Endpoint, Raw};
 use crate::{Blob, Failure, Model, ModelKind, blob::PUT_BLOB, model::LIST_MODELS};
 use futures::{FutureExt, future::BoxFuture};
+use pocketmesh_types::PeerId;
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
@@ -36,6 +37,7 @@ use std::time::Duration;
 pub struct Client {
     socket: PathBuf,
     home: PathBuf,
+    custodian: Option<PeerId>,
 }
 
 /// Why a request failed.
@@ -67,7 +69,14 @@ impl Client {
         Self {
             socket: socket.into(),
             home: home.into(),
+            custodian: None,
         }
+    }
+
+    /// Has the daemon pass all requests on to this member of its fleet. specs/custody.md.
+    #[must_use]
+    pub fn at(self, custodian: Option<PeerId>) -> Self {
+        Self { custodian, ..self }
     }
 
     /// Sends a request, and returns its answer.

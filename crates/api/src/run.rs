@@ -38,6 +38,9 @@ pub struct RunJob {
     /// of at most 100 tasks has one in its answer.
     #[serde(default)]
     pub with_receipts: bool,
+    /// For a custodian: a random number. A request that repeats it starts no second job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ticket: Option<pocketmesh_types::Hash>,
 }
 
 /// Whether a job was submitted.

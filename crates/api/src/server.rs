@@ -2,6 +2,7 @@
 
 mod api;
 mod dashboard;
+mod forward;
 mod guard;
 mod incoming;
 mod login;
@@ -11,6 +12,8 @@ mod openapi;
 mod passed;
 
 pub use api::{Api, Handler, Local};
+pub(crate) use forward::CUSTODIAN;
+pub use forward::{OpenTunnel, Tunnel, serve_tunnel};
 pub use guard::Tokens;
 pub use incoming::Incoming;
 pub use loopback::Loopback;
@@ -60,13 +63,14 @@ pub async fn serve(
 ) {
     login::register(&mut api, loopback.as_ref().map(Loopback::logins));
     metrics::register(&mut api);
+    let forward = middleware::from_fn_with_state(api.open_tunnel.take(), forward::redirect);
     let router = api.into_router();
     let Some(loopback) = loopback else {
-        return serve_socket(listener, router, shutdown).await;
+        return serve_socket(listener, router.layer(forward), shutdown).await;
     };
     let shutdown = shutdown.shared();
     tokio::join!(
-        serve_socket(listener, router.clone(), shutdown.clone()),
+        serve_socket(listener, router.clone().layer(forward), shutdown.clone()),
         loopback.serve(router, shutdown)
     );
 }

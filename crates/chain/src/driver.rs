@@ -316,6 +316,7 @@ impl Driver {
         };
         Backing {
             secured: Credits(if is_firm { secured.0 } else { 0 }),
+            reserved: Credits(if is_firm { from_peer.reserved.0 } else { 0 }),
             signed_by_us: Credits(self.book.signed(&peer).max(to_peer.paid).0),
             paid_to_us: Credits(from_peer.paid.0),
             paid_by_us: Credits(to_peer.paid.0),

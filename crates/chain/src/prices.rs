@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// The fuel that one core burns in an hour, at a third of a second for a gigafuel.
 const FUEL_PER_HOUR: f64 = 10_800e9;
+const HOURS_PER_MONTH: f64 = 730.0;
 const GIB: f64 = (1_u64 << 30) as f64;
 /// The ratios for which "5–20 × cheaper" is true.
 const CLAIMED: std::ops::RangeInclusive<f64> = 5.0..=20.0;
@@ -18,6 +19,8 @@ pub struct Usage {
     for_fuel: f64,
     bytes: f64,
     for_bytes: f64,
+    byte_hours: f64,
+    rent: f64,
 }
 
 /// The prices of the mesh and of the cloud.
@@ -68,6 +71,13 @@ impl Usage {
         self.for_bytes += bytes as f64 / GIB * per_gib as f64 * 1e9;
     }
 
+    /// Adds a receipt for storage, of `atto` atto-credits.
+    pub fn add_rent(&mut self, byte_hours: u64, atto: u128) {
+        self.receipts += 1;
+        self.byte_hours += byte_hours as f64;
+        self.rent += atto as f64;
+    }
+
     /// No market gives the token a price that we could look up. So without `token_usd`, there is no
     /// ratio and no claim.
     pub fn index(&self, token_usd: Option<f64>) -> Index {
@@ -97,8 +107,11 @@ impl Usage {
                 self.for_bytes / self.bytes * GIB,
                 cloud.gib_moved,
             ),
-            // The mesh does not sell storage yet.
-            row("GiB-month", f64::NAN, cloud.gib_month),
+            row(
+                "GiB-month",
+                self.rent / self.byte_hours * GIB * HOURS_PER_MONTH,
+                cloud.gib_month,
+            ),
         ];
         Index {
             receipts: self.receipts,
@@ -111,6 +124,16 @@ impl Usage {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_month_of_a_gib_costs_730_of_its_hours() {
+        let mut usage = Usage::default();
+        usage.add_rent(2 << 30, 100_000_000_000);
+        assert_eq!(
+            usage.index(None).rows[2].tokens,
+            Some(Tokens::of_units(36_500))
+        );
+    }
 
     #[test]
     fn the_claim_is_made_only_if_the_figures_say_so() {

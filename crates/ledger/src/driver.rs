@@ -79,6 +79,8 @@ pub struct Dealings {
 pub struct Backing {
     /// What we can rely on being paid.
     pub secured: Credits,
+    /// Its whole reserve for us, of which only the signed part is secured.
+    pub reserved: Credits,
     /// The highest total of our vouchers that the peer can cash, or has cashed.
     pub signed_by_us: Credits,
     /// Everything that the vault has paid from the peer to us, before fees.

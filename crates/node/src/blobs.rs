@@ -12,11 +12,12 @@ pub mod notes;
 mod queue;
 #[cfg(test)]
 mod room_tests;
-mod search;
+pub mod search;
 mod slots;
 mod streams;
 pub mod trees;
 
+pub use announcements::record_key;
 pub use holders::Holders;
 
 use crate::services::StreamHandler;

@@ -3,6 +3,7 @@
 mod blobs;
 mod chain;
 mod config;
+pub mod custody;
 mod damage;
 mod documents;
 mod files;
@@ -30,6 +31,8 @@ mod run;
 mod server;
 mod sources;
 mod status;
+mod storage;
+mod stored;
 mod submit;
 mod tasks;
 mod why;
@@ -38,6 +41,7 @@ pub use live::LIVE_STREAMS_MAX;
 pub use server::{ControlServer, ask};
 pub use submit::DEFAULT_CEILING;
 
+use crate::services::custody::Desk;
 use futures::{StreamExt, stream};
 use pocketmesh_api::{Answer, Api, Chunk, Chunks, Failure};
 use server::PIECE_BYTES;
@@ -45,7 +49,7 @@ use std::io::{self, Read};
 use std::sync::Arc;
 
 /// Gives every request its handler. A service adds one line here.
-pub fn api(server: ControlServer) -> Api {
+pub fn api(server: ControlServer, desk: &Desk) -> Api {
     let server = &Arc::new(server);
     let mut api = Api::default();
     blobs::register(&mut api, server);
@@ -61,9 +65,12 @@ pub fn api(server: ControlServer) -> Api {
     rules::register(&mut api, server);
     run::register(&mut api, server);
     status::register(&mut api, server);
+    storage::register(&mut api, server);
+    stored::register(&mut api, server);
     tasks::register(&mut api, server);
     why::register(&mut api, server);
-    // Last, because its handlers call those above.
+    // Last, because their handlers call those above.
+    custody::register(&mut api, server, desk);
     pocketmesh_openai::register(&mut api, Arc::new(documents::Folder(Arc::clone(server))));
     api
 }

@@ -215,6 +215,7 @@ impl Driver {
                     self.compute.perform(effect, &self.peer, self.home.config());
                 }
                 Effect::Relay(effect) => self.services.relay.perform(effect),
+                Effect::Storage(effect) => self.services.storage.perform(effect),
                 Effect::Store { id, record } => self.store(id, record),
                 Effect::Pay {
                     id,

@@ -14,6 +14,7 @@ mod folder;
 mod key;
 mod manual;
 mod profile;
+mod rentals;
 mod socket;
 
 pub use config::{

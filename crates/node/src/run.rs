@@ -155,7 +155,7 @@ pub async fn run(
     let served = tokio::spawn(pocketmesh_api::serve(
         listener,
         port,
-        crate::control::api(server),
+        crate::control::api(server, driver.custody()),
         serving_ends.map(drop),
     ));
     on_ready(&ready);

@@ -4,7 +4,10 @@
 //! [`Services`]. A new service is one line in each list of this file that concerns it.
 
 pub mod chain;
+pub mod custody;
 pub mod relay;
+mod slots;
+pub mod storage;
 
 use crate::{
     blobs::Exchange,
@@ -44,6 +47,8 @@ impl Protocols {
     pub fn new(chain: Option<Arc<dyn Plugin>>) -> Self {
         let mut protocols = Self(BTreeMap::new());
         protocols.register(|services| services.blobs.clone());
+        protocols.register(|services| services.storage.inbox());
+        protocols.register(|services| custody::Inbox::new(services.custody.clone()));
         if let Some(plugin) = chain {
             protocols.register(|_| Inbox::new(plugin));
         }
@@ -77,14 +82,24 @@ pub fn announced(protocols: &[&str]) -> ServiceSet {
 pub struct Services {
     pub blobs: Exchange,
     pub relay: Relay,
+    pub storage: storage::Storage,
+    pub custody: custody::Desk,
     handlers: BTreeMap<&'static str, Box<dyn StreamHandler>>,
 }
 
 impl Services {
-    pub fn new(protocols: Protocols, home: &Home, network: &Handle, blobs: Exchange) -> Self {
+    pub fn new(
+        protocols: Protocols,
+        home: &Home,
+        network: &Handle,
+        blobs: Exchange,
+        storage: storage::Storage,
+    ) -> Self {
         let mut services = Self {
             blobs,
             relay: Relay::new(network.clone(), home),
+            storage,
+            custody: custody::Desk::default(),
             handlers: BTreeMap::new(),
         };
         for (protocol, make) in protocols.0 {
@@ -105,6 +120,7 @@ impl Services {
     pub fn on_network(&mut self, event: &Event, config: &Config) -> Vec<Input> {
         let mut inputs = Vec::new();
         self.blobs.on_network(event);
+        self.storage.on_network(event);
         inputs.extend(self.relay.on_network(event, config));
         inputs
     }
@@ -145,8 +161,14 @@ mod tests {
     #[test]
     fn only_services_and_protocols_with_a_handler_are_announced() {
         let mut protocols = Protocols::new(None);
-        assert_eq!(protocols.names(), ["blobs/2", "relay"]);
+        assert_eq!(
+            protocols.names(),
+            ["blobs/2", "custody", "relay", "storage"]
+        );
         protocols.register(|_| Refuser);
-        assert_eq!(protocols.names(), ["blobs/2", "refuse/1", "relay"]);
+        assert_eq!(
+            protocols.names(),
+            ["blobs/2", "custody", "refuse/1", "relay", "storage"]
+        );
     }
 }

@@ -9,5 +9,6 @@ pub mod promise;
 pub mod reasons;
 pub mod report;
 pub mod reputation;
+pub mod storage;
 pub mod wallet;
 pub mod why;

@@ -22,10 +22,14 @@ pub struct List {
 }
 
 impl Admission {
+    /// Whether this device may do anything for this peer.
+    pub fn admits_client(&self, peer: &PeerId) -> bool {
+        passes(peer, &self.allow.requesters, &self.deny.requesters)
+    }
+
     /// Whether this device may run this program for this requester.
     pub fn admits(&self, requester: &PeerId, program: &BlobId) -> bool {
-        passes(requester, &self.allow.requesters, &self.deny.requesters)
-            && passes(program, &self.allow.programs, &self.deny.programs)
+        self.admits_client(requester) && passes(program, &self.allow.programs, &self.deny.programs)
     }
 
     /// The same for all programs of a job. Its offer has not named the checking program.

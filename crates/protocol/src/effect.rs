@@ -7,7 +7,7 @@ use crate::{
     compute,
     input::{CommandId, Item},
     record::{Record, RecordId},
-    services::relay,
+    services::{relay, storage},
     settlement::{self, StoreId},
 };
 use alloc::{string::String, vec::Vec};
@@ -115,6 +115,7 @@ pub enum Effect {
     Notify(Event),
     Compute(compute::Effect),
     Relay(relay::Effect),
+    Storage(storage::Effect),
 }
 
 impl From<settlement::Effect> for Effect {

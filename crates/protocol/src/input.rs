@@ -4,7 +4,12 @@
 //! counterpart.
 
 use crate::{
-    admission::Admission, compute, context::Terms, fleet, record::RecordId, services::relay,
+    admission::Admission,
+    compute,
+    context::Terms,
+    fleet,
+    record::RecordId,
+    services::{relay, storage},
     settlement::StoreId,
 };
 use alloc::{
@@ -153,6 +158,7 @@ pub enum Input {
     DeadlineReached,
     Compute(compute::Input),
     Relay(relay::Input),
+    Storage(storage::Input),
 }
 
 /// What the owner can ask for.

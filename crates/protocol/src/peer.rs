@@ -16,7 +16,7 @@ use crate::{
     fleet::{self, Fleet},
     input::{Command, CommandId, Input},
     record::{Owner, Record, RecordId},
-    services::Services,
+    services::{Services, storage},
     settlement::{Refusal, StoreId},
     timers::Timer,
 };
@@ -97,6 +97,7 @@ impl Peer {
     pub fn restore(&mut self, record: impl Into<Record>) {
         match record.into() {
             Record::Fleet(record) => self.fleet.restore(record),
+            Record::Storage(record) => self.services.storage.restore(record),
             Record::Compute(record) => self.compute.restore(&mut self.context, record),
         }
     }
@@ -136,6 +137,7 @@ impl Peer {
     pub fn carried(&self, record: Record, jobs: &BTreeSet<JobId>) -> Option<Record> {
         match record {
             Record::Fleet(record) => self.fleet.keeps(&record).then(|| record.into()),
+            Record::Storage(record) => self.services.storage.keeps(&record).then(|| record.into()),
             Record::Compute(record) => {
                 let carried = self.jobs().carried(record, jobs, &self.context.settlement);
                 carried.map(Record::Compute)
@@ -217,6 +219,7 @@ impl Peer {
             Input::DeadlineReached => {}
             Input::Compute(input) => self.compute.handle(&mut self.context, input),
             Input::Relay(input) => self.services.relay.handle(&mut self.context, input),
+            Input::Storage(input) => self.on_storage(input),
         }
         if self.fleet.take_change() {
             self.on_fleet_changed();
@@ -270,9 +273,15 @@ impl Peer {
         self.compute.on_fleet_changed(&mut self.context, is_member);
     }
 
+    fn on_storage(&mut self, input: storage::Input) {
+        let storage = &mut self.services.storage;
+        storage.handle(&mut self.context, &self.fleet, input);
+    }
+
     fn on_stored(&mut self, record: RecordId) {
         match record.owner() {
             Owner::Fleet => self.fleet.on_stored(&mut self.context, record),
+            Owner::Storage => self.services.storage.on_stored(&mut self.context, record),
             Owner::Compute => self.compute.on_stored(&mut self.context, record),
         }
     }
@@ -322,6 +331,7 @@ impl Peer {
         }
         self.compute.on_connected(&mut self.context, peer);
         self.fleet.on_connected(&mut self.context, peer);
+        self.services.storage.on_connected(&mut self.context, peer);
     }
 
     fn on_disconnected(&mut self, peer: PeerId) {
@@ -392,6 +402,7 @@ impl Peer {
             Timer::Compute(timer) => self.compute.on_timer(context, timer),
             Timer::Retransmit => self.retransmit(),
             Timer::Fleet(fleet::Timer::Join) => self.fleet.on_join_overdue(context),
+            Timer::Storage(timer) => self.services.storage.on_timer(context, timer),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! What goes into the journal: the facts that a restart must not lose, each with the machine that
 //! owns it. specs/journal.md.
 
-use crate::{compute, fleet};
+use crate::{compute, fleet, services::storage};
 use alloc::string::String;
 use core::fmt;
 use serde::{
@@ -67,6 +67,7 @@ macro_rules! owners {
 
 owners! {
     Fleet(fleet::Record),
+    Storage(storage::Record),
 }
 
 impl Record {

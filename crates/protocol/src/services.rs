@@ -2,6 +2,7 @@
 //! and knows credit only through the [meters](crate::settlement::Meters).
 
 pub mod relay;
+pub mod storage;
 
 use crate::{context::Context, settlement::Paid};
 use pocketmesh_types::{PeerId, Service, Usage};
@@ -22,12 +23,14 @@ trait Machine {
 #[derive(Debug, Default)]
 pub struct Services {
     pub relay: relay::State,
+    pub storage: storage::State,
 }
 
 impl Services {
     fn machine(&mut self, service: Service) -> &mut dyn Machine {
         match service {
             Service::Relay => &mut self.relay,
+            Service::Storage => &mut self.storage,
         }
     }
 

@@ -336,6 +336,11 @@ impl State {
         self.meters.buy(agreement, terms, next);
     }
 
+    /// What a client can pay without any trust: our debt to it, and its whole reserve in a vault.
+    pub fn cover(&self, client: &PeerId) -> Credits {
+        self.bookkeeper.cover(client)
+    }
+
     /// The meters, for reading.
     pub fn meters(&self) -> &Meters {
         &self.meters

@@ -1,7 +1,7 @@
 //! The timers of a peer. They live inside the state machine, and the driver learns only the next
 //! deadline. So no timer can fire after the state that it belonged to is gone.
 
-use crate::{compute, fleet};
+use crate::{compute, fleet, services::storage};
 use alloc::collections::{BTreeMap, BTreeSet};
 use pocketmesh_types::Instant;
 
@@ -13,6 +13,7 @@ pub enum Timer {
     /// Unacknowledged payments are to be sent again.
     Retransmit,
     Fleet(fleet::Timer),
+    Storage(storage::Timer),
 }
 
 /// All timers that are set.

@@ -54,6 +54,8 @@ const MODELS: &str = "pocketmesh-models";
 const SANDBOX: &str = "pocketmesh-sandbox";
 const BLOBS: &str = "pocketmesh-blobs";
 const STORE: &str = "pocketmesh-store";
+const STORAGE: &str = "pocketmesh-storage";
+const S3: &str = "pocketmesh-s3";
 const NATIVE: &str = "pocketmesh-native";
 const DEVICE: &str = "pocketmesh-device";
 const API: &str = "pocketmesh-api";
@@ -65,7 +67,7 @@ const NODE: &str = "pocketmesh-node";
 const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
 const DAEMON: &[&str] = &[
     TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, NATIVE, API, OPENAI, NN,
-    TEXT,
+    TEXT, STORAGE, S3,
 ];
 const WHY_IO: &str =
     "crates that do IO know only plain values, and `node` carries these between them";
@@ -131,6 +133,16 @@ const RULES: &[Rule] = &[
         package: STORE,
         may_import: NOUNS,
         why: WHY_IO,
+    },
+    Rule {
+        package: STORAGE,
+        may_import: NOUNS,
+        why: WHY_IO,
+    },
+    Rule {
+        package: S3,
+        may_import: &[TYPES, STORAGE],
+        why: "it reaches the mesh through a locker only",
     },
     Rule {
         package: NATIVE,

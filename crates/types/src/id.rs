@@ -152,6 +152,8 @@ ids! {
     /// An execution profile: the engine's version and configuration. Outcomes are compared only
     /// within one profile.
     ProfileId
+    /// The files under one set of words, by the public key that signs for them.
+    LockerId
     /// A network, by the hash of its name.
     NetworkId
 }

@@ -25,6 +25,7 @@ pub mod payment;
 pub mod peer;
 pub mod placeholder;
 pub mod range_set;
+pub mod rental;
 pub mod service;
 pub mod size;
 pub mod span;
@@ -38,8 +39,8 @@ pub use connection::{Direction, Nat, Prefix, Relayed, Via};
 pub use credits::{Credits, Fuel, PerGib, Price, Tariff, Work};
 pub use gossip::Acceptance;
 pub use id::{
-    AgreementId, BlobId, ClaimId, Hash, JobId, LeaseId, NetworkId, OfferId, ProfileId, ReceiptId,
-    VoucherId,
+    AgreementId, BlobId, ClaimId, Hash, JobId, LeaseId, LockerId, NetworkId, OfferId, ProfileId,
+    ReceiptId, VoucherId,
 };
 pub use job::{Auditors, JobSpec, Policy, Regime, Target, TaskIndex, TaskInput};
 pub use native::{Native, PythonEnvironment};

@@ -213,3 +213,20 @@ pub const TASK_WALL_MS_MAX: u64 = 86_400_000;
 pub const NATIVE_WALL_MS_MAX: u64 = 30 * 86_400_000;
 /// The requirements of a Python environment: a thousand packages. They travel in every lease.
 pub const REQUIREMENTS_BYTES_MAX: usize = 32 << 10;
+
+/// A shard, or a commit of ordinary size. Both ends hold a few of them in memory.
+pub const SHARD_BYTES_MAX: u64 = 4 << 20;
+/// A commit. One with a single file of [`STORED_FILE_BYTES_MAX`] in pieces of 1 MiB must fit.
+pub const COMMIT_BYTES_MAX: u64 = 32 << 20;
+/// A file in a locker.
+pub const STORED_FILE_BYTES_MAX: u64 = 1 << 40;
+/// The path of such a file: that of Linux.
+pub const STORED_PATH_BYTES_MAX: usize = 4096;
+/// The sets of a locker. Their roster travels with every visit.
+pub const SETS_MAX: usize = 32;
+/// The places of a set. The hash table has 20 records for a key, and each keeper needs one.
+pub const PLACES_MAX: usize = 18;
+/// The lockers at one keeper, or at one custodian: half of the keys that a peer can announce.
+pub const LOCKERS_MAX: usize = 128;
+/// What a keeper gives to the strangers behind one public prefix for nothing but promises.
+pub const GIFT_BYTES_MAX: u64 = 1 << 30;

@@ -38,6 +38,8 @@ macro_rules! services {
 services! {
     /// Carrying connections between peers that cannot dial each other.
     Relay, "relay", Bytes;
+    /// Keeping the shards of encrypted files.
+    Storage, "storage", ByteHours;
 }
 
 impl fmt::Display for Service {
@@ -74,6 +76,7 @@ impl FromIterator<Service> for ServiceSet {
 #[serde(rename_all = "snake_case")]
 pub enum Unit {
     Bytes,
+    ByteHours,
 }
 
 impl Unit {
@@ -81,6 +84,7 @@ impl Unit {
     pub fn show(self, units: u64) -> String {
         match self {
             Self::Bytes => Size(units).to_string(),
+            Self::ByteHours => Size(units).to_string() + "-hours",
         }
     }
 }

@@ -11,12 +11,16 @@ const GROUPS: &[(&str, &[&str])] = &[
         "Start and watch your peer",
         &["daemon", "status", "open", "stop", "config", "doctor"],
     ),
+    ("Store files at other peers", &["storage"]),
     ("Try a mesh on this machine", &["demo", "testnet", "bench"]),
     (
         "Use AI models",
         &["chat", "model", "generate", "embed", "classify", "api"],
     ),
-    ("Share this device", &["provide", "allow", "deny", "native"]),
+    (
+        "Share this device",
+        &["provide", "keep", "allow", "deny", "native"],
+    ),
     ("Connect to others", &["peers", "fleet", "bootstrap", "id"]),
     (
         "Check credit and trust",

@@ -34,6 +34,8 @@ pub struct Run {
     /// SRC:DST is a file, a folder or a blob of the daemon that every task finds as /in/DST. If DST
     /// is empty, the file (or the folder's contents) goes directly into /in. A colon belongs to a
     /// name if the whole value names or matches a file, or if you write `\:`.
+    ///
+    /// storage:PATH is a file or a folder of your storage, in the place of SRC.
     #[arg(short, long, value_name = "SRC[:DST]", value_parser = path())]
     pub input: Vec<PathBuf>,
     /// How to split the input into tasks: lines=N, records=N, block=SIZE, raw-lines=N, bytes=SIZE,
@@ -92,7 +94,7 @@ pub struct Run {
     ///
     /// The folder gets the standard output, the report, and under tasks/INDEX/ each task's files
     /// and what failed tasks wrote to standard error. Without this flag, standard output is printed
-    /// and the files stay with the daemon.
+    /// and the files stay with the daemon. storage:PATH is a new folder of your storage.
     #[arg(short, long, value_name = "DIR", conflicts_with_all = ["detach", "id_only"])]
     #[arg(value_parser = path())]
     pub output: Option<PathBuf>,
@@ -104,6 +106,11 @@ pub struct Run {
     /// a minute, and asks others for help with everything larger.
     #[arg(long)]
     pub mesh: bool,
+    /// Hand the job to this member of your fleet, so that this device may go offline
+    ///
+    /// The member hires, checks and pays. `job list`, `get` and `stop` ask it later.
+    #[arg(long, value_name = "MEMBER", conflicts_with = "native")]
+    pub custodian: Option<String>,
     #[command(flatten)]
     pub privacy: Privacy,
     #[command(flatten)]

@@ -249,6 +249,8 @@ fn log(context: &Context, home: &Home) -> Result<(), Error> {
     let chosen: Option<Targets> = chosen.and_then(|targets| targets.parse().ok());
     let shows_targets = context.verbose > 0 || chosen.is_some();
     let filter = chosen.unwrap_or_else(|| level.parse().expect("these are valid"));
+    // It logs each missing key as an error, and its details have names and signatures.
+    let filter = filter.with_target("s3s", None::<tracing::Level>);
     // If the log cannot be written, perhaps because its disk is full, the lines are dropped:
     // reporting that error would panic.
     let is_coloured = std::io::stderr().is_terminal()

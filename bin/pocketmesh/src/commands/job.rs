@@ -7,7 +7,9 @@ mod submit;
 
 use super::run::{self, Wanted, forecast, state_text};
 use crate::cli::{Job, Layout};
+use crate::commands::storage::jobs::with_output;
 use crate::context::Context;
+use crate::custody;
 use crate::exit::{Error, Exit, Outcome};
 use crate::table::Table;
 use crate::terminal::one_line;
@@ -26,6 +28,17 @@ const FAILED_SHOWN: usize = 20;
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Job) -> Outcome {
+    let context = &match &command {
+        Job::Watch { job, .. }
+        | Job::History { job }
+        | Job::Describe { job }
+        | Job::Get { job, .. }
+        | Job::Explain { job }
+        | Job::Stop { job } => custody::of_job(context, job).await?,
+        Job::Logs(args) => custody::of_job(context, &args.job).await?,
+        Job::Rerun(args) => custody::of_job(context, &args.job).await?,
+        Job::Submit(_) | Job::Schema | Job::List { .. } | Job::Rm { .. } => context.clone(),
+    };
     match command {
         Job::Submit(args) => submit::submit(context, &args).await,
         Job::Schema => output::json(&job_files::schema()).map(|()| Exit::Complete),
@@ -33,7 +46,12 @@ pub async fn dispatch(context: &Context, command: Job) -> Outcome {
             job,
             output,
             layout,
-        } => watch(context, &job, output.as_deref(), layout).await,
+        } => {
+            with_output(context, output, async |dir| {
+                watch(context, &job, dir.as_deref(), layout).await
+            })
+            .await
+        }
         Job::Logs(args) => logs::logs(context, &args).await,
         Job::History { job } => history(context, &job).await,
         Job::List { wide } => list(context, wide).await,
@@ -42,16 +60,53 @@ pub async fn dispatch(context: &Context, command: Job) -> Outcome {
             job,
             output,
             layout,
-        } => get(context, &job, output.as_deref(), layout).await,
+        } => {
+            with_output(context, output, async |dir| {
+                get(context, &job, dir.as_deref(), layout).await
+            })
+            .await
+        }
         Job::Explain { job } => super::explain::run(context, &job).await,
         Job::Stop { job } => stop(context, &job).await,
-        Job::Rerun(args) => rerun::rerun(context, &args).await,
+        Job::Rerun(_) if context.custodian.is_some() => Err(Error::usage(
+            "a custodian has this job: repeat your `run`, or use `job rerun` there",
+        )),
+        Job::Rerun(mut args) => {
+            with_output(context, args.output.take(), async |dir| {
+                args.output = dir;
+                rerun::rerun(context, &args).await
+            })
+            .await
+        }
         Job::Rm { jobs } => remove(context, &jobs).await,
     }
 }
 
+/// A row of `job list`.
+#[derive(serde::Serialize)]
+struct Listed {
+    #[serde(flatten)]
+    job: JobSummary,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    custodian: Option<String>,
+}
+
 async fn list(context: &Context, wide: bool) -> Outcome {
-    let jobs = context.client().call(LIST_JOBS, ()).await?;
+    let own = context.client().call(LIST_JOBS, ()).await?;
+    let mut jobs: Vec<_> = own
+        .into_iter()
+        .map(|job| Listed {
+            job,
+            custodian: None,
+        })
+        .collect();
+    for (member, theirs) in custody::jobs(context).await? {
+        jobs.extend(theirs.into_iter().map(|job| Listed {
+            job,
+            custodian: Some(member.name.clone()),
+        }));
+    }
+    jobs.sort_by_key(|listed| std::cmp::Reverse(listed.job.created));
     if context.json {
         output::json(&jobs)?;
     } else if jobs.is_empty() {
@@ -197,16 +252,18 @@ async fn stop(context: &Context, job: &str) -> Outcome {
 }
 
 async fn remove(context: &Context, jobs: &[String]) -> Outcome {
-    let client = context.client();
     // An abbreviated id could become ambiguous, or miss its job, once others are gone.
     let mut ids = Vec::new();
+    let mut clients = Vec::new();
     for job in jobs {
+        let client = custody::of_job(context, job).await?.client();
         ids.push(match set_aside::find(&client, job).await? {
             Found::Known(detail) => detail.summary.id,
             Found::SetAside(id) => id,
         });
+        clients.push(client);
     }
-    for id in &ids {
+    for (id, client) in ids.iter().zip(clients) {
         client.call(REMOVE_JOB, &id.to_string()).await?;
         if !context.json {
             output::text(format!("job {id} is removed"))?;
@@ -218,7 +275,7 @@ async fn remove(context: &Context, jobs: &[String]) -> Outcome {
     Ok(Exit::Complete)
 }
 
-fn jobs_table(jobs: &[JobSummary], wide: bool) -> Table {
+fn jobs_table(jobs: &[Listed], wide: bool) -> Table {
     let mut headings = vec![
         "job", "name", "state", ">final", ">held", ">tasks", ">voided", ">age",
     ];
@@ -227,7 +284,7 @@ fn jobs_table(jobs: &[JobSummary], wide: bool) -> Table {
     }
     headings.push("");
     let mut table = Table::new(&headings);
-    for job in jobs {
+    for Listed { job, custodian } in jobs {
         let mut row = vec![
             job.id.to_string()[..12].to_owned(),
             one_line(&job.name),
@@ -241,9 +298,9 @@ fn jobs_table(jobs: &[JobSummary], wide: bool) -> Table {
         if wide {
             row.push(disk(job));
         }
-        if job.state != JobState::Complete {
-            row.push(one_line(&job.message));
-        }
+        let place = custodian.iter().map(|name| format!("at {name}"));
+        let message = (job.state != JobState::Complete).then(|| one_line(&job.message));
+        row.push(Vec::from_iter(place.chain(message)).join("; "));
         table.row(row);
     }
     table

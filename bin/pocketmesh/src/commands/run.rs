@@ -13,7 +13,9 @@ mod wanted;
 
 use crate::activity::Activity;
 use crate::cli::{Cli, Layout, Run, Submitting};
+use crate::commands::storage::jobs as stored;
 use crate::context::Context;
+use crate::custody::{self, Ticket};
 use crate::exit::{Error, Exit, Outcome};
 use crate::layout::Outputs;
 use crate::result_folder::ResultFolder;
@@ -48,12 +50,25 @@ pub async fn run(context: &Context, args: Run) -> Outcome {
 }
 
 /// The same, but calls `tell` with the job once it is submitted.
-pub async fn run_and_tell(context: &Context, args: Run, tell: impl FnOnce(JobId)) -> Outcome {
+pub async fn run_and_tell(context: &Context, mut args: Run, tell: impl FnOnce(JobId)) -> Outcome {
+    let _stages = stored::fetch_inputs(context, &mut args.input).await?;
+    let context = &match args.custodian.as_ref().filter(|_| !args.submitting.dry_run) {
+        Some(name) => custody::at(context, name).await?,
+        None => context.clone(),
+    };
+    let output = args.output.take();
+    stored::with_output(context, output, async |output| {
+        run_on_files(context, Run { output, ..args }, tell).await
+    })
+    .await
+}
+
+async fn run_on_files(context: &Context, args: Run, tell: impl FnOnce(JobId)) -> Outcome {
     let activity = Activity::new(context, &args.input);
     activity.show("reading the program and its input");
     let plan = Plan::check(&args)?;
     drop(activity);
-    if !args.submitting.dry_run {
+    if !args.submitting.dry_run && context.custodian.is_none() {
         super::daemon::offer(context).await?;
     }
     let wanted = Wanted::new(args.output.as_deref(), args.layout)?;
@@ -85,20 +100,27 @@ pub async fn run_and_tell(context: &Context, args: Run, tell: impl FnOnce(JobId)
         context.note(row("files", note));
     }
     let with_result = matches!(then, Then::Attend(_)) && which == ResultScope::Final;
+    let mut ticket = None;
     let submitting = async {
         let activity = Activity::new(context, &args.input);
-        let request = RunJob {
+        let mut request = RunJob {
             agreed: yes,
             with_result,
             with_receipts: args.output.is_some(),
             ..plan.upload(&activity, &context.client()).await?
         };
         drop(activity);
+        let attached = Ticket::attach(context, &mut request)?;
         let begun = submit(context, &plan, request).await?;
+        ticket = attached;
         tell(begun.job.id);
         Ok(begun)
     };
-    launch(context, submitting, then).await
+    let ended = launch(context, submitting, then).await;
+    if let Some(ticket) = ticket {
+        ticket.redeem();
+    }
+    ended
 }
 
 /// What a command does once its job is submitted.
@@ -244,7 +266,10 @@ fn show_submitted(context: &Context, id_only: bool, submitted: &Submitted) -> Re
     if !id_only {
         let tasks = quantity::count(submitted.tasks.into(), "task");
         let watch = command(context, "job watch", &id);
-        context.note(format!("{tasks}; {}: `{watch}`", consent::COME_BACK));
+        context.note(format!(
+            "{tasks}; {}: `{watch}`",
+            consent::come_back(context)
+        ));
     }
     Ok(())
 }
@@ -344,7 +369,7 @@ pub async fn fetch(
     }
     match (&dir, context.json) {
         (_, true) => output::json(&report).map_err(way_back)?,
-        (Some(dir), false) => context.note(ending::place(done, dir, report.files)),
+        (Some(dir), false) => context.note(ending::place(done, &stored::shown(dir), report.files)),
         (None, false) => print(client, id, which, layout, stdout)
             .await
             .map_err(way_back)?,
@@ -362,8 +387,14 @@ pub async fn fetch(
         let _ = client.call(MARK_FETCHED, id).await;
     }
     let exit = verdict(context, &report, which);
-    if !report.failed.is_empty() && !report.provisional {
-        let rerun = super::job::rerun::hint(context, &report, dir.as_deref(), layout).await;
+    if !report.failed.is_empty() && !report.provisional && context.custodian.is_none() {
+        let rerun = super::job::rerun::hint(
+            context,
+            &report,
+            dir.as_deref().filter(|dir| stored::unstaged(dir).is_none()),
+            layout,
+        )
+        .await;
         context.note(format!("after a fix: `{rerun}`"));
     }
     Ok(exit)
@@ -423,6 +454,7 @@ fn verdict(context: &Context, report: &Report, which: ResultScope) -> Exit {
     // A native job has no program, and its tasks cannot be replayed.
     if let Some(task) = report.failed.first()
         && report.program != BlobId::default()
+        && context.custodian.is_none()
     {
         let exec = command(context, "exec --job", &report.job.to_string());
         context.note(format!(
@@ -450,11 +482,17 @@ fn so_far(report: &Report) -> String {
 fn interrupted_error(context: &Context, id: &str, wanted: &Wanted) -> Error {
     let mut watch = command(context, "job watch", id) + &wanted.layout.flags();
     if let Some(folder) = wanted.folder.as_ref().map(ResultFolder::dir) {
-        watch += &format!(" -o {}", quoted(&folder.to_string_lossy()));
+        watch += &format!(" -o {}", quoted(&stored::shown(folder).to_string_lossy()));
     }
     let stop = command(context, "job stop", id);
+    let place = context
+        .custodian
+        .as_ref()
+        .map_or("while your daemon runs".into(), |it| {
+            format!("at {}", it.name)
+        });
     Error::interrupted(format!(
-        "the job continues while your daemon runs: come back to it with `{watch}`, or end it with \
+        "the job continues {place}: come back to it with `{watch}`, or end it with \
          `{stop}`"
     ))
 }

@@ -29,6 +29,9 @@ impl Client {
             .await
             .map_err(|error| self.no_daemon(&error))?;
         let mut request = Request::builder();
+        if let Some(custodian) = self.custodian {
+            request = request.header(crate::server::CUSTODIAN, custodian.to_string());
+        }
         if let Some(file) = file {
             // A descriptor needs bytes to travel with. HTTP ignores an empty line before a request.
             stream.writable().await.map_err(broke_off)?;

@@ -27,6 +27,7 @@ pub struct Api {
     router: Router<Local>,
     declarations: Vec<Declaration>,
     handlers: Local,
+    pub(super) open_tunnel: Option<super::OpenTunnel>,
 }
 
 impl Api {
@@ -65,6 +66,11 @@ impl Api {
         };
         let method = MethodFilter::try_from(endpoint.method).expect("GET, POST or DELETE");
         self.router = std::mem::take(&mut self.router).route(endpoint.path, on(method, serve));
+    }
+
+    /// Passes on the requests of the socket that name a custodian.
+    pub fn forward(&mut self, open: super::OpenTunnel) {
+        self.open_tunnel = Some(open);
     }
 
     /// The handlers so far, for a further one that builds on them.

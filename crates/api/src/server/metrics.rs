@@ -5,6 +5,8 @@
 
 use super::{Api, Local, Operation};
 use crate::endpoint::{Endpoint, Output};
+use crate::keeping::{GET_KEEPING, Keeping};
+use crate::storage::{GET_STORAGE, Lockers};
 use crate::{Answer, Failure, Status, Wallet, status::GET_STATUS, wallet::GET_WALLET};
 use axum::{
     http::{HeaderMap, header},
@@ -39,6 +41,10 @@ async fn scrape(daemon: &Local, (): ()) -> Answer<Metrics> {
     metrics.daemon(&status);
     metrics.work(&status);
     metrics.credit(&daemon.call(GET_WALLET, ()).await?);
+    // Damaged storage must not hide the other figures.
+    let lockers = daemon.call(GET_STORAGE, ()).await.unwrap_or_default();
+    let keeping = daemon.call(GET_KEEPING, ()).await.unwrap_or_default();
+    metrics.storage(&lockers, &keeping);
     Ok(metrics)
 }
 
@@ -135,6 +141,55 @@ impl Metrics {
             .register("service_units", "Units of a service that were paid", units);
         self.0
             .register("service_credits", "What was paid for a service", credits);
+    }
+
+    fn storage(&mut self, lockers: &Lockers, keeping: &Keeping) {
+        if keeping.space > 0 || keeping.used > 0 {
+            self.gauge(
+                "keep_space_bytes",
+                "Space for the data of others",
+                keeping.space,
+            );
+            self.gauge("keep_used_bytes", "Data kept for others", keeping.used);
+            self.gauge(
+                "keep_lockers",
+                "Lockers kept for others",
+                keeping.rentals.len() as u64,
+            );
+        }
+        if let Some(own) = &lockers.own {
+            self.gauge("locker_files", "Stored files", own.files);
+            self.gauge("locker_bytes", "Length of all stored files", own.bytes);
+            self.gauge(
+                "locker_waiting_bytes",
+                "Not at the keepers yet",
+                own.waiting_bytes,
+            );
+        }
+        let healths = || {
+            lockers
+                .own
+                .iter()
+                .chain(&lockers.in_custody)
+                .filter_map(|it| it.health)
+        };
+        if let Some(spare) = healths()
+            .map(|it| i64::from(it.whole) - i64::from(it.needed))
+            .min()
+        {
+            self.0.register(
+                "locker_spare_keepers",
+                "Keepers that may still be lost",
+                ConstGauge::new(spare),
+            );
+        }
+        if let Some(until) = healths().filter_map(|it| it.kept_until).min() {
+            self.gauge(
+                "locker_kept_until_seconds",
+                "When unpaid data goes",
+                until.0 / 1000,
+            );
+        }
     }
 
     fn gauge(&mut self, name: &str, help: &str, value: impl Into<u64>) {

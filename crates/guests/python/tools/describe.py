@@ -4,7 +4,7 @@ import json
 import sys
 from pathlib import Path
 
-from blake3 import blake3  # type: ignore[import-not-found]
+from blake3 import blake3
 
 
 def describe(name: str) -> str:

@@ -19,12 +19,24 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 }
 
 async fn run(server: Arc<ControlServer>, request: RunJob) -> Answer<Items<RunLine>> {
+    run_with(Arc::clone(&server), request, |request| {
+        submit::start(&server, request)
+    })
+    .await
+}
+
+/// The same with another way to start the job.
+pub(super) async fn run_with<F: Future<Output = Answer<Start>>>(
+    server: Arc<ControlServer>,
+    request: RunJob,
+    start: impl FnOnce(RunJob) -> F,
+) -> Answer<Items<RunLine>> {
     let RunJob {
         with_result,
         with_receipts,
         ..
     } = request;
-    let start = submit::start(&server, request).await?;
+    let start = start(request).await?;
     let first = stream::iter([Ok(RunLine::Start(start.clone()))]);
     let Start::Submitted { job, .. } = start else {
         return Ok(first.boxed());

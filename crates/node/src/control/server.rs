@@ -10,7 +10,10 @@ use crate::{
     control::followed::Prefix,
     driver::{Driver, Request},
     home::Home,
-    services::chain::{Daemon, Plugin},
+    services::{
+        chain::{Daemon, Plugin},
+        storage,
+    },
     views::detail,
 };
 use futures::{StreamExt, stream};
@@ -55,6 +58,7 @@ pub struct ControlServer {
     pub live_streams: Arc<Semaphore>,
     /// What such a stream has hashed last. A report checks whether it is of its job.
     pub followed: Arc<Mutex<Prefix>>,
+    pub storage: Arc<storage::Host>,
 }
 
 /// The failure of a request that comes while the daemon stops.

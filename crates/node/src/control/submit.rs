@@ -40,6 +40,15 @@ pub async fn submit(server: &ControlServer, request: SubmitJob) -> Answer<Submit
 
 /// Quotes a job, and accepts it if the conditions of the request hold. The input is split once.
 pub async fn start(server: &ControlServer, request: RunJob) -> Answer<Start> {
+    start_with(server, request, |prepared| hand_over(server, prepared)).await
+}
+
+/// The same with another last step than [`hand_over`].
+pub async fn start_with<F: Future<Output = Answer<Submitted>>>(
+    server: &ControlServer,
+    request: RunJob,
+    accept: impl FnOnce(PreparedJob) -> F,
+) -> Answer<Start> {
     if request.only_if_compiled && request.job.native.is_none() {
         match programs::check(server, request.job.programs()).await {
             Ok(checked) if checked.compiled => {}
@@ -59,7 +68,7 @@ pub async fn start(server: &ControlServer, request: RunJob) -> Answer<Start> {
         return Ok(Start::NotAgreed(quote));
     }
     prepared.options.origins = origins::put(server, request.origins).await?;
-    let job = Box::new(hand_over(server, prepared).await?);
+    let job = Box::new(accept(prepared).await?);
     Ok(Start::Submitted { quote, job })
 }
 
@@ -170,6 +179,10 @@ pub struct PreparedJob {
 }
 
 impl PreparedJob {
+    pub fn id(&self) -> JobId {
+        JobId(envelope::id(&self.job.clone().into()))
+    }
+
     /// Checks the job, and that each level of its reduction can be a job too.
     pub fn check(&self) -> Result<(), Refusal> {
         self.job.check().map_err(Refusal::Bounds)?;
@@ -198,6 +211,7 @@ pub async fn prepare(server: &ControlServer, programs: &JobPrograms) -> Answer<u
 /// Passes a job to the protocol. When this returns, the job survives a restart.
 pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<Submitted> {
     prepared.check()?;
+    let id = prepared.id();
     let PreparedJob {
         job,
         inputs,
@@ -214,7 +228,6 @@ pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<
         .await
         .map_err(Failure::internal)?
         .map_err(Failure::internal)?;
-    let id = JobId(envelope::id(&job.clone().into()));
     pins::pin_inputs(&server.store, &job, &id);
     server.store.pin(inputs.names().id, id.0);
     server.store.pin(options.origins.id, id.0);
@@ -275,7 +288,7 @@ fn own_slots(server: &ControlServer, mesh: bool) -> u16 {
 }
 
 /// Describes a job that was just accepted.
-async fn submitted(
+pub async fn submitted(
     server: &ControlServer,
     id: JobId,
     tasks: u32,

@@ -129,7 +129,11 @@ fn round(home: &Home, results: &Results, ended: Vec<(JobId, RangeSet)>, archive_
         synced,
         records_bytes: space_of(
             home.dir(),
-            &[home.blobs(), home.dir().join(pocketmesh_native::FOLDER)],
+            &[
+                home.blobs(),
+                home.dir().join(pocketmesh_native::FOLDER),
+                home.dir().join(pocketmesh_storage::FOLDER),
+            ],
         ),
         documents: retention::documents(home),
     }

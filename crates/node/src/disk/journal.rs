@@ -35,6 +35,9 @@ const CREDIT_PREFIX: &[u8] = b"\xa1\x66Credit";
 /// The same for [`compute::Record::Compacted`].
 const COMPACTED_PREFIX: &[u8] = b"\xa1\x68Protocol\xa1\x69Compacted";
 
+/// The same for records about storage.
+const STORAGE_PREFIX: &[u8] = b"\xa1\x68Protocol\xa1\x67Storage";
+
 /// The first byte of a [`WithResults`]. No CBOR begins with it.
 const RESULTS_PREFIX: u8 = 0xff;
 
@@ -96,6 +99,11 @@ impl Entry {
     /// Whether these are the bytes of a credit entry. Only the first bytes are read.
     pub fn is_credit(bytes: &[u8]) -> bool {
         bytes.starts_with(CREDIT_PREFIX)
+    }
+
+    /// Whether a later entry will make this one needless. Only the first bytes are read.
+    pub fn is_passing(bytes: &[u8]) -> bool {
+        Self::is_credit(bytes) || bytes.starts_with(STORAGE_PREFIX)
     }
 
     /// The size of the results that this entry sums up, if it does. Other entries are not decoded.

@@ -58,6 +58,10 @@ static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
         change: "the journal may get new kinds of jobs, which older releases cannot read",
         run: |_, _| Ok(()),
     },
+    Step {
+        change: "the journal may get rentals of storage, which older releases cannot read",
+        run: |_, _| Ok(()),
+    },
 ];
 
 /// The steps that the next start takes in this folder, in their order.

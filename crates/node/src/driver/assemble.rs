@@ -13,7 +13,7 @@ use crate::{
     device::{Device, Enforcer, settings::Settings},
     disk::{Disk, recover::Recovered, space::DiskMonitor},
     home::{Home, Size},
-    services::{Protocols, Services, chain::Plugin},
+    services::{Protocols, Services, chain::Plugin, storage::Storage},
     views::{owner_log::OwnerLog, why::Observer},
 };
 use parking_lot::Mutex;
@@ -81,6 +81,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
     let proof_store = recovered.jobs.proof_store.clone();
     let (compute, prepared) = Compute::new(store.clone(), exchange.clone(), runs, recovered.jobs);
     let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
+    let storage = Storage::new(&home, network.clone(), Arc::clone(&key), requests.clone());
     let server = ControlServer {
         home: Arc::new(Mutex::new(home.clone())),
         requests,
@@ -95,9 +96,10 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         ends: compute.ends(),
         live_streams: Arc::new(Semaphore::new(LIVE_STREAMS_MAX)),
         followed: Arc::default(),
+        storage: Arc::clone(&storage.host),
     };
     let settings = Settings::new(Arc::clone(&server.home));
-    let services = Services::new(opened.protocols, &home, &network, exchange.clone());
+    let services = Services::new(opened.protocols, &home, &network, exchange.clone(), storage);
     let driver = Driver {
         home,
         clock: Clock::start(),

@@ -48,7 +48,11 @@ impl Driver {
 
     /// Passes the current verdict on. The caller has to carry out the returned effects.
     pub(super) fn enforce_rules(&mut self) -> Vec<Effect> {
-        let changes = self.rules.enforce(&self.peer, self.home.config());
+        let config = self.home.config();
+        let mut changes = self.rules.enforce(&self.peer, config);
+        let pause = self.rules.device().verdict().pause;
+        let terms = self.services.storage.enforce(&self.peer, config, pause);
+        changes.extend(terms.map(Input::Storage));
         self.owner_log.on_pause(self.rules.device().report().paused);
         let mut effects = Vec::new();
         for input in changes {
@@ -153,7 +157,9 @@ impl Driver {
         for input in self.services.report(self.home.config()) {
             self.tell(input).await;
         }
-        self.mesh.note_partners(&self.peer).await;
+        self.mesh
+            .note_partners(&self.peer, self.home.config().frugal)
+            .await;
         self.services.configure(self.home.config()).await;
         let mesh = self.mesh.report().await;
         self.tell(mesh).await;

@@ -92,12 +92,20 @@ impl Mesh {
     }
 
     /// Tells the network which peers matter.
-    pub async fn note_partners(&self, peer: &Peer) {
+    pub async fn note_partners(&self, peer: &Peer, is_frugal: bool) {
         let fleet = peer.fleet().list().into_iter();
         let members = fleet
             .flat_map(|list| &list.members)
             .map(|member| member.peer);
-        let partners = members.chain(peer.partners()).collect();
+        // A frugal device dials its keepers only when it needs them.
+        let clients = peer
+            .services()
+            .storage
+            .clients()
+            .values()
+            .filter(|_| !is_frugal);
+        let keepers = clients.flat_map(|client| client.contacts().keys().copied());
+        let partners = members.chain(peer.partners()).chain(keepers).collect();
         let _ = self.network.note_use(partners).await;
     }
 

@@ -11,12 +11,13 @@ use crate::{
     device::{Enforcer, RulesReply},
     disk::Disk,
     home::Config,
+    services::custody::Desk,
     views::{detail::JobFacts, why::Observer},
 };
 use pocketmesh_api::SetMode;
 use pocketmesh_ledger::driver::Backing;
 use pocketmesh_network::Handle;
-use pocketmesh_protocol::{Command, CommandId, Effect, Input, Peer, Reply};
+use pocketmesh_protocol::{Command, CommandId, Effect, Input, Peer, Reply, services::storage};
 use pocketmesh_types::{Instant, JobId, PeerId};
 use pocketmesh_wire::{
     Key,
@@ -53,6 +54,8 @@ pub enum Request {
     GoOnline,
     /// Reports what a chain says.
     Backings(BTreeMap<PeerId, Backing>),
+    /// Reports what has happened in storage.
+    Storage(Box<storage::Input>),
     /// Stops the daemon.
     Stop,
 }
@@ -124,6 +127,7 @@ impl Driver {
                 self.enforce_rules()
             }
             Request::Backings(backings) => self.handle(Input::Backings(backings)),
+            Request::Storage(input) => self.handle(Input::Storage(*input)),
             Request::Stop => {
                 self.stopping = true;
                 Vec::new()
@@ -164,6 +168,10 @@ impl Driver {
 
     pub fn rules(&self) -> &Enforcer {
         &self.rules
+    }
+
+    pub fn custody(&self) -> &Desk {
+        &self.services.custody
     }
 
     pub fn observer(&self) -> &Observer {

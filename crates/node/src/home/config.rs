@@ -2,6 +2,7 @@
 //! is also the manual.
 
 use super::address::{self, AddressError};
+use super::rentals::{Keep, Rent};
 use super::{Size, Span};
 use pocketmesh_device::Rules;
 use pocketmesh_ledger::priority::Unpaid;
@@ -76,6 +77,10 @@ pub struct Config {
     pub deny: List,
     #[serde(default)]
     pub storage: Storage,
+    #[serde(default)]
+    pub keep: Keep,
+    #[serde(default)]
+    pub rent: Rent,
     #[serde(default)]
     pub sandbox: Sandbox,
     #[serde(default)]
@@ -404,6 +409,9 @@ impl Config {
         }
         if !limits::RELAY_PRICES.contains(&self.provide.relay_price.0) {
             return Err(ConfigError::Range("provide.relay_price: use 1 to 12500"));
+        }
+        if !(1..=1_000_000).contains(&self.keep.price) {
+            return Err(ConfigError::Range("keep.price: use 1 to 1000000"));
         }
         if self.storage.quota.0 < 1 << 20 {
             return Err(ConfigError::Range("storage.quota: use at least 1 MiB"));

@@ -16,7 +16,7 @@ pub(super) const NETWORK: &str = "network";
 /// Holds the version of the folder's layout, on one line.
 pub(super) const VERSION: &str = "version";
 /// The version that this release writes.
-pub const LAYOUT: u32 = 6;
+pub const LAYOUT: u32 = 7;
 /// The oldest version that it opens. The daemon [upgrades](crate::disk::upgrade) older folders.
 pub const OLDEST_LAYOUT: u32 = 1;
 /// What every data folder has.
@@ -215,12 +215,12 @@ mod tests {
     fn a_folder_of_another_version_is_refused() {
         let (_root, home) = fresh();
         let version = home.dir().join(VERSION);
-        fs::write(&version, "7\n").expect("written");
+        fs::write(&version, "8\n").expect("written");
         fs::write(home.config_path(), "[what a later release may write]").expect("written");
         let error = Home::open(home.dir()).expect_err("later").to_string();
         assert!(
             error.contains(
-                "has version 7, and this release opens 1 to 6: use the release that made it"
+                "has version 8, and this release opens 1 to 7: use the release that made it"
             ),
             "{error}"
         );

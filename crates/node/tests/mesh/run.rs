@@ -30,6 +30,7 @@ fn request() -> RunJob {
         only_if_compiled: false,
         agreed: false,
         with_result: true,
+        ticket: None,
         with_receipts: false,
     }
 }

@@ -96,6 +96,7 @@ impl Draft {
             only_if_compiled: false,
             agreed,
             with_result: false,
+            ticket: None,
             with_receipts: false,
         };
         let mut lines = daemon.api.call(RUN_JOB, request).await?;

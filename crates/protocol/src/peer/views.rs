@@ -16,7 +16,10 @@ use crate::{
     settlement,
 };
 use alloc::collections::{BTreeMap, BTreeSet};
-use pocketmesh_types::{JobId, LeaseId, NoBidReason, PeerId};
+use pocketmesh_types::{
+    JobId, LeaseId, LockerId, NoBidReason, PeerId, Prefix,
+    rental::{Quote, Refusal},
+};
 
 impl Peer {
     /// The jobs that this peer submitted.
@@ -50,6 +53,17 @@ impl Peer {
     /// The services that are sold by the unit.
     pub fn services(&self) -> &Services {
         &self.services
+    }
+
+    /// What this device offers `client` for keeping a locker.
+    pub fn quote_rental(&self, locker: LockerId, client: PeerId) -> Result<Quote, Refusal> {
+        let keeper = self.services.storage.keeper();
+        keeper.quote(&self.context, &self.fleet, locker, client)
+    }
+
+    /// The prefix of a connected peer's address, if that is public.
+    pub fn prefix_of(&self, peer: &PeerId) -> Option<Prefix> {
+        self.context.mesh.prefix_of(peer)
     }
 
     /// What this peer has observed of others.

@@ -164,6 +164,13 @@ impl Bookkeeper {
         (standing, self.driver.credit(peer, &standing))
     }
 
+    pub(super) fn cover(&self, peer: &PeerId) -> Credits {
+        let (standing, _) = self.standing_and_credit(peer);
+        let reserved = self.driver.backings.get(peer).map_or(0, |it| it.reserved.0);
+        let assets = standing.owed_by_us.0.saturating_add(reserved);
+        Credits(assets.saturating_sub(standing.debt().0))
+    }
+
     /// The applicant, with what the accounts say about its history.
     pub(super) fn with_history(&self, applicant: Applicant) -> Applicant {
         let standing = self.accounts.standing(&applicant.peer);

@@ -7,6 +7,7 @@ use crate::table::Table;
 use crate::{quantity, wait};
 use pocketmesh_chain::prices::{Index, Usage};
 use pocketmesh_node::credit::history::{self, Row};
+use pocketmesh_types::Service;
 use std::time::Duration;
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -23,6 +24,11 @@ pub fn index(context: &Context, token_usd: Option<f64>) -> Outcome {
             && wait::since(row.at) < DAY
         {
             usage.add(fuel.0, price.0, bytes, per_gib.0);
+        }
+        if let (Some(Service::Storage), Some(units)) = (row.service, row.units)
+            && wait::since(row.at) < DAY
+        {
+            usage.add_rent(units, row.amount.0);
         }
     });
     show(context, read.map(|_| usage.index(token_usd)), |index| {
@@ -60,7 +66,7 @@ fn text(index: &Index, has_price: bool) -> String {
     };
     let receipts = quantity::count(index.receipts, "receipt");
     format!(
-        "{table}from {receipts} of this peer in the last day; the mesh sells no storage yet\n\
+        "{table}from {receipts} of this peer in the last day; a stored GiB takes three at keepers\n\
          a CPU hour is 10,800 gigafuel, executed once: audits and replicas add to it\n\
          {verdict}\n{sources}"
     )

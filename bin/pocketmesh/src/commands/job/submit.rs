@@ -2,6 +2,7 @@
 
 use crate::cli::Submit;
 use crate::commands::run::{self, Plan};
+use crate::commands::storage::jobs as stored;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::inputs::InputArgs;
@@ -23,9 +24,9 @@ pub async fn submit(context: &Context, args: &Submit) -> Outcome {
         )));
     }
     steps.drain(..first - 1);
-    apply_flags(args, &mut steps)?;
-    enter_folder_of(&args.file, &mut steps)?;
-    check(&steps)?;
+    apply_flags(context, args, &mut steps)?;
+    enter_folder_of(context, &args.file, &mut steps)?;
+    check(context, &steps)?;
     if args.submitting.dry_run {
         let steps = quantity::count(steps.len() as u64, "step");
         context.note(format!("{steps} checked; nothing was submitted"));
@@ -61,7 +62,7 @@ pub async fn submit(context: &Context, args: &Submit) -> Outcome {
     Ok(Exit::Complete)
 }
 
-fn apply_flags(args: &Submit, steps: &mut [Step]) -> Result<(), Error> {
+fn apply_flags(context: &Context, args: &Submit, steps: &mut [Step]) -> Result<(), Error> {
     let detaches = args.submitting.detach || args.submitting.id_only;
     if detaches && (steps.len() > 1 || steps.iter().any(|step| step.run.output.is_some())) {
         return Err(Error::usage(
@@ -73,14 +74,17 @@ fn apply_flags(args: &Submit, steps: &mut [Step]) -> Result<(), Error> {
         step.run.submitting = args.submitting;
     }
     if let (Some(output), Some(last)) = (&args.output, steps.last_mut()) {
-        last.run.output = Some(absolute(output).map_err(Error::usage)?);
+        last.run.output = Some(match stored::output(context, output) {
+            Some(_) => output.clone(),
+            None => absolute(output).map_err(Error::usage)?,
+        });
     }
     Ok(())
 }
 
 /// Makes paths relative to the job file. Joining them would not do: a `*` or `:` in the name of its
 /// folder would change what an input means.
-fn enter_folder_of(file: &Path, steps: &mut [Step]) -> Result<(), Error> {
+fn enter_folder_of(context: &Context, file: &Path, steps: &mut [Step]) -> Result<(), Error> {
     // A pipe is in no folder.
     let file = file.canonicalize().unwrap_or_default();
     let here = std::env::current_dir().unwrap_or_default();
@@ -89,14 +93,16 @@ fn enter_folder_of(file: &Path, steps: &mut [Step]) -> Result<(), Error> {
     };
     // Messages name these folders to a person who is somewhere else.
     for output in steps.iter_mut().flat_map(|step| &mut step.run.output) {
-        *output = folder.join(&*output);
+        if stored::output(context, output).is_none() {
+            *output = folder.join(&*output);
+        }
     }
     std::env::set_current_dir(folder)
         .map_err(|error| Error::unreadable("the folder", folder, &error))
 }
 
 /// Finds the mistakes in later steps before earlier ones have cost anything.
-fn check(steps: &[Step]) -> Result<(), Error> {
+fn check(context: &Context, steps: &[Step]) -> Result<(), Error> {
     let mut outputs = Vec::new();
     for (number, step) in (1..).zip(steps) {
         check_inputs(step, &outputs)?;
@@ -108,7 +114,9 @@ fn check(steps: &[Step]) -> Result<(), Error> {
             }
             continue;
         };
-        ResultFolder::begin(output).map_err(|error| error.at(place))?;
+        if stored::output(context, output).is_none() {
+            ResultFolder::begin(output).map_err(|error| error.at(place))?;
+        }
         let output = absolute(output).map_err(Error::usage)?;
         if outputs.contains(&output) {
             let message = "an earlier step has the same `output`: name another folder";
@@ -126,6 +134,7 @@ fn check_inputs(Step { run, places }: &Step, outputs: &[PathBuf]) -> Result<(), 
             .map_err(|error| error.at(places.of("check")))?;
     }
     let mut present = run.input.clone();
+    present.retain(|input| stored::input(input).is_none());
     present.retain(|input| {
         !outputs
             .iter()

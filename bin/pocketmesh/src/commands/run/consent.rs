@@ -12,8 +12,15 @@ use pocketmesh_types::Auditors;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 
-/// Nobody else stores a job, so a person has to know this before they leave.
-pub const COME_BACK: &str =
+/// What a person has to know before they leave.
+pub fn come_back(context: &Context) -> String {
+    match &context.custodian {
+        Some(member) => format!("{} has the job, and you can go offline", member.name),
+        None => COME_BACK.into(),
+    }
+}
+
+const COME_BACK: &str =
     "the job advances only while your daemon runs, and you have to come back for its result";
 
 /// Returns if the person agrees to a quote that is above their limit.
@@ -33,7 +40,9 @@ pub async fn obtain(context: &Context, job: &SubmitJob, quote: &Quote) -> Result
     output::note(terms(job, quote));
     output::note(promise(quote));
     try_one_task(context, job).await?;
-    output::note(row("note", COME_BACK));
+    if context.custodian.is_none() {
+        output::note(row("note", COME_BACK));
+    }
     output::note(row("limit", excess));
     match tokio::task::spawn_blocking(move || ask(&terminal, "submit it?")).await {
         Ok(Ok(true)) => Ok(()),

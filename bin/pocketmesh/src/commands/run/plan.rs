@@ -233,6 +233,7 @@ impl Plan {
             only_if_compiled: fits,
             agreed: false,
             with_result: false,
+            ticket: None,
             with_receipts: false,
         })
     }

@@ -66,7 +66,7 @@ impl Condense for Condenser {
     fn obsoletes(&self, payload: &[u8]) -> u64 {
         match Entry::compacted_bytes(payload) {
             Some(bytes) => bytes / RESULT_BYTES_PER_RECORD,
-            None => Entry::is_credit(payload).into(),
+            None => Entry::is_passing(payload).into(),
         }
     }
 

@@ -1,0 +1,145 @@
+//! `keep`: this device as a keeper of others' files.
+
+use super::storage::{self, status};
+use crate::{
+    cli::storage::Keep,
+    context::Context,
+    exit::{Error, Exit, Outcome},
+    output, quantity,
+    table::{self, Table},
+};
+use pocketmesh_api::{
+    ClientError,
+    keeping::{DROP_KEPT, GET_KEEPING, Keeping},
+    rules::CHECK_RULES,
+};
+use pocketmesh_types::size::Size;
+use serde_json::{Value, json};
+
+/// Runs one of the commands.
+pub async fn dispatch(context: &Context, command: Keep) -> Outcome {
+    let _lock = context.lock_settings();
+    let mut keep = context.home()?.config().keep.clone();
+    let program = &context.program;
+    match command {
+        Keep::List => return list(context).await,
+        Keep::Space { size } => {
+            set(context, json!({ "space": size.0, "leaving": false })).await?;
+            context.note(format!(
+                "This device keeps up to {size} of other people's files, and uses its line for them.\n\
+                 They are encrypted: you cannot know what they are. The rent is credit, not money.\n\
+                 Your fleet may use all of the space, and so may a friend after `keep allow PEER`.\n\
+                 Strangers get up to 1 GiB each as a gift, and a quarter of the space together.\n\
+                 Others will rely on this device, so end it with `{program} keep leave`."
+            ));
+        }
+        Keep::Allow { peer, rm } => {
+            let friend = match super::peers::named(&peer, keep.friends.clone()) {
+                Ok(friend) => friend,
+                Err(_) => storage::named(context, &[peer]).await?[0],
+            };
+            keep.friends.remove(&friend);
+            keep.friends.extend((!rm).then_some(friend));
+            set(context, json!({ "friends": keep.friends })).await?;
+            let may = match keep.space {
+                _ if rm => "is a stranger again; its data stays for now",
+                Some(_) => "may use all of the space",
+                None => "may use all of the space, once you give some with `keep space SIZE`",
+            };
+            context.note(format!("{} {may}", friend.short()));
+        }
+        Keep::Drop { locker } => {
+            let mut rentals = context.client().call(GET_KEEPING, ()).await?.rentals;
+            rentals.retain(|it| locker.len() >= 6 && it.locker.to_string().starts_with(&locker));
+            let [rental] = &rentals[..] else {
+                return Err(Error::usage(format!(
+                    "`{locker}` names no single locker: `{program} keep list` shows them"
+                )));
+            };
+            keep.refused.insert(rental.locker);
+            set(context, json!({ "refused": keep.refused })).await?;
+            context.client().call(DROP_KEPT, rental.locker).await?;
+            context.note(format!(
+                "{} deleted; the setting keep.refused keeps the locker away",
+                Size(rental.used)
+            ));
+        }
+        Keep::Leave => {
+            set(context, json!({ "leaving": true })).await?;
+            context.note(format!(
+                "Custodians learn of it within an hour, and copy their data elsewhere.\n\
+                 Keep the daemon running until `{program} keep list` is empty, or for 14 days."
+            ));
+        }
+    }
+    Ok(Exit::Complete)
+}
+
+/// Changes settings, and puts them in force. These values look the same in JSON and in TOML.
+async fn set(context: &Context, settings: Value) -> Result<(), Error> {
+    let mut home = context.home()?;
+    for (key, value) in settings.as_object().into_iter().flatten() {
+        home.change_setting(&format!("keep.{key}"), Some(&value.to_string()))?;
+    }
+    match context.client().call(CHECK_RULES, ()).await {
+        Ok(_) | Err(ClientError::NoDaemon(_)) if context.json => output::json(&settings),
+        Ok(_) | Err(ClientError::NoDaemon(_)) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub fn line(keeping: &Keeping) -> String {
+    let lockers = quantity::count(keeping.rentals.len() as u64, "locker");
+    format!(
+        "{} of {} used, by {lockers} of others",
+        Size(keeping.used),
+        Size(keeping.space)
+    )
+}
+
+async fn list(context: &Context) -> Outcome {
+    let keeping = context.client().call(GET_KEEPING, ()).await?;
+    if context.json {
+        return output::json(&keeping).map(|()| Exit::Complete);
+    }
+    let mut table = Table::new(&[
+        "locker",
+        "client",
+        "as",
+        ">size",
+        ">price",
+        "unpaid, until",
+        "",
+    ]);
+    for rental in &keeping.rentals {
+        let kind = match rental.price {
+            0 => "fleet",
+            _ if rental.is_welcome => "friend",
+            _ => "stranger",
+        };
+        table.row([
+            format!("{:.12}", rental.locker.to_string()),
+            table::peer(&rental.client),
+            kind.into(),
+            Size(rental.used).to_string(),
+            rental.price.to_string(),
+            rental.kept_until.map_or("no end".into(), status::day),
+            if rental.is_released {
+                "replaced; you may drop it".into()
+            } else {
+                String::new()
+            },
+        ]);
+    }
+    let table = if keeping.rentals.is_empty() {
+        String::new()
+    } else {
+        format!("\n{table}")
+    };
+    output::page(format!(
+        "{}\n{}{table}",
+        line(&keeping),
+        status::findings(&keeping.findings)
+    ))?;
+    Ok(Exit::Complete)
+}

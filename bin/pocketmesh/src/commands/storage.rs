@@ -1,0 +1,285 @@
+//! `storage`: the owner's files at other peers.
+
+mod export;
+mod get;
+pub mod jobs;
+mod paths;
+mod put;
+mod s3;
+pub mod status;
+mod words;
+
+use super::peers;
+use crate::{
+    activity::Activity,
+    cli::storage::{Patience, Storage},
+    context::Context,
+    exit::{Error, Exit, Outcome},
+    output, quantity,
+    table::Table,
+    terminal::one_line,
+};
+use futures::TryStreamExt;
+use pocketmesh_api::{
+    fleet::GET_FLEET,
+    peer::LIST_PEERS,
+    storage::{ARRANGE_STORAGE, ArrangeStorage, REMOVE_STORED, SYNC_STORAGE},
+};
+use pocketmesh_types::{PeerId, UnixTime, size::Size};
+use serde_json::json;
+use std::time::{Duration, Instant};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+/// So many of the longest paths fit into a request, even with escapes.
+const REMOVALS_AT_ONCE: usize = 150;
+/// The files that are sent or fetched at once. The daemon joins their syncs.
+const FILES_AT_ONCE: usize = 16;
+
+/// Runs one of the commands.
+pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
+    match command {
+        Storage::Init { with } => words::init(context, named(context, &with).await?).await,
+        Storage::Put(args) => put::run(context, &args).await,
+        Storage::Ls {
+            path,
+            recursive,
+            when,
+        } => list(context, &path.unwrap_or_default(), recursive, when.at).await,
+        Storage::Get(args) => get::run(context, &args).await,
+        Storage::Rm {
+            paths,
+            recursive,
+            patience,
+        } => rm(context, &paths, recursive, patience).await,
+        Storage::Sync(patience) => {
+            sync(context, patience).await?;
+            report(
+                context,
+                json!({ "is_safe": true }),
+                "the keepers have everything",
+            )
+        }
+        Storage::Status => status::show(context).await,
+        Storage::Check { all, replace } => status::check(context, all, replace).await,
+        Storage::Restore { from, at } => words::restore(context, from, at).await,
+        Storage::Export { dir } => export::run(context, &dir).await,
+        Storage::S3 { port, off } => s3::run(context, port, off).await,
+        Storage::Custodian { member } => {
+            let custodian = named(context, std::slice::from_ref(&member)).await?.pop();
+            let request = ArrangeStorage {
+                custodian,
+                chosen: None,
+            };
+            context.client().call(ARRANGE_STORAGE, &request).await?;
+            let who = if member == "self" {
+                "this device"
+            } else {
+                &member
+            };
+            report(
+                context,
+                json!({ "custodian": custodian }),
+                format!("{who} challenges, pays and repairs from now on"),
+            )
+        }
+        Storage::With { peers } => {
+            let request = ArrangeStorage {
+                custodian: None,
+                chosen: Some(named(context, &peers).await?),
+            };
+            context.client().call(ARRANGE_STORAGE, &request).await?;
+            let count = quantity::count(peers.len() as u64, "keeper");
+            report(
+                context,
+                json!({ "chosen": request.chosen }),
+                format!(
+                    "{count} chosen; `{} storage status` shows the move",
+                    context.program
+                ),
+            )
+        }
+        Storage::Words => words::show(context),
+    }
+}
+
+/// Says what a command has done.
+fn report(context: &Context, value: serde_json::Value, note: impl AsRef<str>) -> Outcome {
+    if context.json {
+        output::json(&value)?;
+    } else {
+        context.note(note);
+    }
+    Ok(Exit::Complete)
+}
+
+/// The peers that a person means by ids, short names, or names in the fleet.
+pub async fn named(context: &Context, names: &[String]) -> Result<Vec<PeerId>, Error> {
+    let members = context.client().call(GET_FLEET, ()).await?.members;
+    let connected = context.client().call(LIST_PEERS, ()).await?;
+    let find = |name: &String| match members.iter().find(|member| member.name == *name) {
+        _ if name == "self" => Ok(context.home()?.seed().map_err(Error::failed)?.peer()),
+        Some(member) => Ok(member.peer),
+        None => peers::named(name, connected.iter().map(|it| it.peer))
+            .map_err(|error| error.advise("`pocketmesh fleet list` shows the names of members")),
+    };
+    names.iter().map(find).collect()
+}
+
+/// Returns when the keepers have all that is stored so far.
+async fn sync(context: &Context, patience: Patience) -> Result<(), Error> {
+    let activity = Activity::new(context, &[]);
+    activity.show("sending to the keepers");
+    let follow = async {
+        let mut updates = context.client().call(SYNC_STORAGE, ()).await?;
+        let mut moved = Instant::now();
+        while let Some(update) = updates.try_next().await? {
+            let left = Size(update.waiting_bytes);
+            match update.obstacle {
+                _ if update.is_safe => return Ok(()),
+                None => {
+                    moved = Instant::now();
+                    activity.show(format!("sending to the keepers: {left} left"));
+                }
+                Some(it) if moved.elapsed() < patience.timeout.unwrap_or(PATIENCE) => {
+                    activity.show(one_line(&format!("waiting: {}", it.text)));
+                }
+                Some(it) => {
+                    let mut error = Error::failed(format!(
+                        "{left} are only on this device, and the daemon keeps trying, but {}: {}",
+                        it.text, it.remedy
+                    ));
+                    error.exit = Exit::Partial;
+                    return Err(error);
+                }
+            }
+        }
+        Err(Error::failed(
+            "the daemon has stopped before the keepers had everything: start it, and it goes on",
+        ))
+    };
+    activity.wait_for(follow).await
+}
+
+async fn list(context: &Context, path: &str, recursive: bool, at: Option<UnixTime>) -> Outcome {
+    let found = paths::find(&context.client(), path, recursive, at).await?;
+    let files: Vec<_> = found
+        .files
+        .iter()
+        .filter(|it| Some(&it.path) != found.folder.as_ref())
+        .collect();
+    if context.json {
+        output::json(&files)?;
+    } else if files.is_empty() {
+        context.note(format!(
+            "nothing is here: `{} storage put FILE` stores a file",
+            context.program
+        ));
+    } else {
+        let mut table = Table::new(&[">size", "stored (UTC)", "path"]);
+        for file in files {
+            let size = match paths::Kind::of(file) {
+                paths::Kind::File => Size(file.len).to_string(),
+                paths::Kind::Link => "link".into(),
+                paths::Kind::Folder => "folder".into(),
+            };
+            table.row([
+                size,
+                file.stored.map(quantity::utc).unwrap_or_default(),
+                one_line(&file.path),
+            ]);
+        }
+        output::text(table.to_string())?;
+    }
+    Ok(Exit::Complete)
+}
+
+async fn remove(context: &Context, paths: &[String]) -> Result<(), Error> {
+    for some in paths.chunks(REMOVALS_AT_ONCE) {
+        context.client().call(REMOVE_STORED, &some.to_vec()).await?;
+    }
+    Ok(())
+}
+
+async fn rm(context: &Context, named: &[String], recursive: bool, patience: Patience) -> Outcome {
+    let mut all = Vec::new();
+    for path in named {
+        // An unset variable of a shell must not empty the storage.
+        if path.is_empty() {
+            return Err(Error::usage("a path is empty: write / for everything"));
+        }
+        let found = paths::find(&context.client(), path, true, None).await?;
+        if found.folder.is_some() && !recursive {
+            return Err(Error::usage(format!(
+                "{path} is a folder: remove it with -r"
+            )));
+        }
+        all.extend(found.files.into_iter().map(|file| file.path));
+    }
+    remove(context, &all).await?;
+    sync(context, patience).await?;
+    let count = quantity::count(all.len() as u64, "path");
+    report(
+        context,
+        json!({ "removed": all.len() }),
+        format!("{count} removed; `storage get --at TIME` works for 7 days"),
+    )
+}
+
+/// What `put` or `get` has done with the files and links.
+#[derive(Default, serde::Serialize)]
+struct Tally {
+    files: u64,
+    bytes: u64,
+    unchanged: u64,
+    /// One sentence for each that was left out.
+    problems: Vec<String>,
+}
+
+impl Tally {
+    fn report(&self, context: &Context, done: &str) -> Outcome {
+        for problem in &self.problems {
+            output::note(format!("left out: {}", one_line(problem)));
+        }
+        let mut line = format!(
+            "{} ({}) {done}",
+            quantity::count(self.files, "file"),
+            Size(self.bytes)
+        );
+        if self.unchanged > 0 {
+            line += &format!("; {} unchanged", quantity::grouped(self.unchanged));
+        }
+        if !self.problems.is_empty() {
+            line += &format!("; {} left out", self.problems.len());
+        }
+        report(context, json!(self), line)?;
+        Ok(if self.problems.is_empty() {
+            Exit::Complete
+        } else {
+            Exit::Partial
+        })
+    }
+}
+
+/// Why one file was not moved.
+enum Trouble {
+    /// The others may still work.
+    File(String),
+    All(Error),
+}
+
+impl From<std::io::Error> for Trouble {
+    fn from(error: std::io::Error) -> Self {
+        match error.kind() {
+            std::io::ErrorKind::StorageFull => {
+                Self::All(Error::failed("the disk is full: free some space"))
+            }
+            _ => Self::File(error.to_string()),
+        }
+    }
+}
+
+impl From<pocketmesh_api::ClientError> for Trouble {
+    fn from(error: pocketmesh_api::ClientError) -> Self {
+        Self::All(error.into())
+    }
+}

@@ -1,0 +1,168 @@
+//! `-i storage:PATH` and `-o storage:PATH`. The files pass through a temporary folder, so a job
+//! reads and writes them as it does any others.
+
+use super::{get, paths, put};
+use crate::{
+    cli::storage::{Patience, Put},
+    context::Context,
+    exit::{Error, Outcome},
+    wait,
+};
+use std::{
+    fs::Permissions,
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+};
+use tempfile::TempDir;
+
+const SCHEME: &str = "storage:";
+const STAGE: &str = "pocketmesh-stored-";
+
+/// The stored path in a value of `-i`. `storage:DST` still places a local folder `storage`.
+pub fn input(value: &Path) -> Option<&str> {
+    let path = value.to_str()?.strip_prefix(SCHEME)?;
+    (path.starts_with("//") || !(value.exists() || Path::new("storage").exists())).then_some(path)
+}
+
+/// The stored path in a value of `-o`. On a device without a storage, `storage:x` still is a folder.
+pub fn output<'a>(context: &Context, value: &'a Path) -> Option<&'a str> {
+    let path = value.to_str()?.strip_prefix(SCHEME)?;
+    (path.starts_with("//") || pocketmesh_node::saved_words(&context.dir).is_ok()).then_some(path)
+}
+
+/// The stored path of a file in a temporary folder.
+pub fn unstaged(path: &Path) -> Option<PathBuf> {
+    let mut names = path.iter();
+    names.find(|name| name.as_encoded_bytes().starts_with(STAGE.as_bytes()))?;
+    Some(names.as_path().into())
+}
+
+/// The folder of a result, as the person has named it.
+pub fn shown(dir: &Path) -> PathBuf {
+    unstaged(dir).map_or(dir.into(), |path| {
+        format!("{SCHEME}{}", path.display()).into()
+    })
+}
+
+/// A temporary folder, and the place of a stored path in it.
+fn stage(path: &str) -> Result<(TempDir, PathBuf), Error> {
+    let inside = paths::local(paths::typed(path));
+    let inside = inside
+        .ok_or_else(|| Error::usage(format!("{path} is no plain path: leave out `.` and `..`")))?;
+    let made = tempfile::Builder::new()
+        .prefix(STAGE)
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir();
+    let made = made.and_then(|dir| {
+        let place = dir.path().join(inside);
+        place.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+        Ok((dir, place))
+    });
+    made.map_err(|error| {
+        Error::failed(format!(
+            "cannot make a temporary folder: {error}; set TMPDIR"
+        ))
+    })
+}
+
+/// Lets Ctrl-C end a transfer in a way that removes its folder.
+async fn interruptible<T>(
+    work: impl Future<Output = Result<T, Error>>,
+    message: &str,
+) -> Result<T, Error> {
+    tokio::select! {
+        done = work => done,
+        () = wait::interrupted().map_err(Error::failed)? => Err(Error::interrupted(message)),
+    }
+}
+
+/// Fetches the stored inputs, and names their copies instead. These last as long as the result.
+pub async fn fetch_inputs(
+    context: &Context,
+    values: &mut [PathBuf],
+) -> Result<Vec<TempDir>, Error> {
+    let mut stages = Vec::new();
+    for value in values {
+        let Some(whole) = input(value) else { continue };
+        let client = context.client();
+        let mut found = paths::find(&client, whole, true, None).await;
+        let (path, under) = whole.split_at(
+            whole
+                .rfind(':')
+                .filter(|_| found.is_err())
+                .unwrap_or(whole.len()),
+        );
+        if !under.is_empty() {
+            found = paths::find(&client, path, true, None).await;
+        }
+        let mut found = found?;
+        // A link might lead to any file of this machine, and a folder's mode keep it from going.
+        found
+            .files
+            .retain(|file| paths::Kind::of(file) == paths::Kind::File);
+        let (dir, place) = stage(path)?;
+        let tally = interruptible(
+            get::fetch(context, &found, &place, false),
+            "no job was submitted",
+        )
+        .await?;
+        if let Some(problem) = tally.problems.first() {
+            return Err(Error::failed(problem));
+        }
+        if tally.files == 0 {
+            return Err(Error::usage(format!(
+                "no file is stored under {path}: name another input"
+            )));
+        }
+        let mut staged = place.into_os_string();
+        staged.push(under);
+        *value = staged.into();
+        stages.push(dir);
+    }
+    Ok(stages)
+}
+
+/// Runs a command that writes a result to the folder `value`, which may be a stored one.
+pub async fn with_output(
+    context: &Context,
+    value: Option<PathBuf>,
+    command: impl AsyncFnOnce(Option<PathBuf>) -> Outcome,
+) -> Outcome {
+    let Some(path) = value.as_deref().and_then(|value| output(context, value)) else {
+        if value
+            .as_ref()
+            .is_some_and(|it| it.to_string_lossy().starts_with(SCHEME))
+        {
+            context.note("this device has no storage, so -o names a local folder: see `pocketmesh storage init`");
+        }
+        return command(value).await;
+    };
+    let here = &Context {
+        custodian: None,
+        json: false,
+        ..context.clone()
+    };
+    let findings = super::status::own(here).await?.findings;
+    if let Some(it) = findings.iter().find(|it| it.code == "read_only") {
+        return Err(Error::usage(format!("{}: {}", it.text, it.remedy)));
+    }
+    if paths::find(&here.client(), path, false, None).await.is_ok() {
+        return Err(Error::usage(format!(
+            "{SCHEME}{path} exists: name a new folder for the result"
+        )));
+    }
+    let (_dir, source) = stage(path)?;
+    let exit = command(Some(source.clone())).await?;
+    if source.exists() {
+        let args = Put {
+            source,
+            path: Some(path.into()),
+            delete: false,
+            patience: Patience::default(),
+        };
+        let stored = interruptible(put::run(here, &args), "the result is not stored yet").await;
+        stored
+            .map_err(|error| error.advise("`pocketmesh job get` has the result for another day"))?;
+    }
+    Ok(exit)
+}

@@ -1,0 +1,228 @@
+//! `storage status` and `storage check`.
+
+use crate::{
+    activity::Activity,
+    context::Context,
+    exit::{Error, Exit, Outcome},
+    output, quantity,
+    table::{self, Table},
+    terminal::one_line,
+};
+use pocketmesh_api::{
+    Finding,
+    storage::{
+        CHECK_STORAGE, CheckStorage, GET_STORAGE, KeeperState, Locker, LockerHealth, Lockers,
+    },
+};
+use pocketmesh_types::{UnixTime, size::Size};
+use serde_json::json;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// Longer than the daemon waits for a keeper that it has to dial.
+const ASK_WITHIN: Duration = Duration::from_secs(4);
+const PROGRESS_EVERY: Duration = Duration::from_secs(1);
+
+fn none(context: &Context) -> Error {
+    let program = &context.program;
+    Error::usage(format!(
+        "this device has no storage: begin with `{program} storage init`, or bring yours back with `storage restore`"
+    ))
+}
+
+pub async fn own(context: &Context) -> Result<Locker, Error> {
+    context
+        .client()
+        .call(GET_STORAGE, ())
+        .await?
+        .own
+        .ok_or_else(|| none(context))
+}
+
+fn all(lockers: &Lockers) -> impl Iterator<Item = &Locker> {
+    lockers.own.iter().chain(&lockers.in_custody)
+}
+
+async fn lockers(context: &Context) -> Result<Lockers, Error> {
+    let lockers = context.client().call(GET_STORAGE, ()).await?;
+    if all(&lockers).count() == 0 {
+        Err(none(context))
+    } else {
+        Ok(lockers)
+    }
+}
+
+/// Has the keepers asked now, since the daemon's last visit may be an hour old.
+pub async fn refresh(context: &Context) -> Result<(), Error> {
+    let activity = Activity::new(context, &[]);
+    activity.show_unlogged("asking the keepers");
+    let client = context.client();
+    timeout(
+        ASK_WITHIN,
+        client.call(CHECK_STORAGE, &CheckStorage::default()),
+    )
+    .await
+    .ok()
+    .transpose()?;
+    Ok(())
+}
+
+pub async fn show(context: &Context) -> Outcome {
+    refresh(context).await?;
+    let lockers = lockers(context).await?;
+    if context.json {
+        output::json(&lockers)?
+    } else {
+        output::page(page(&lockers))?
+    }
+    Ok(Exit::Complete)
+}
+
+pub async fn check(context: &Context, every_byte: bool, replace: bool) -> Outcome {
+    lockers(context).await?;
+    let client = context.client();
+    let activity = Activity::new(context, &[]);
+    activity.show(if every_byte {
+        "reading every byte from the keepers"
+    } else {
+        "challenging the keepers"
+    });
+    let request = CheckStorage {
+        challenge: true,
+        all: every_byte,
+        replace,
+    };
+    let progress = async {
+        loop {
+            sleep(PROGRESS_EVERY).await;
+            let now = lockers(context).await.unwrap_or_default();
+            if let lacking @ 1.. = all(&now)
+                .flat_map(|it| &it.keepers)
+                .map(|it| it.lacking)
+                .sum()
+            {
+                activity.show(format!("repairing: {} left", Size(lacking)));
+            }
+        }
+    };
+    let failed = tokio::select! {
+        failed = activity.wait_for(client.call(CHECK_STORAGE, &request)) => failed?,
+        never = progress => never,
+    };
+    drop(activity);
+    let lockers = lockers(context).await?;
+    if context.json {
+        output::json(
+            &json!({ "failed": failed, "own": lockers.own, "in_custody": lockers.in_custody }),
+        )?;
+    } else {
+        let lines = failed.iter().map(|it| {
+            format!(
+                "{} had lost data, and is not paid for it\n",
+                table::peer(it)
+            )
+        });
+        output::page(String::from_iter(lines) + &page(&lockers))?;
+    }
+    let is_whole = all(&lockers).all(|it| it.health.is_some_and(|it| it.whole == it.places));
+    Ok(if is_whole && failed.is_empty() {
+        Exit::Complete
+    } else {
+        Exit::Partial
+    })
+}
+
+pub fn day(time: UnixTime) -> String {
+    quantity::utc(time).split(' ').take(1).collect()
+}
+
+/// What loss the data survives, and until when it is kept.
+pub fn line(locker: &Locker) -> String {
+    let Some(LockerHealth {
+        places,
+        whole,
+        needed,
+        kept_until,
+    }) = locker.health
+    else {
+        return "no keepers are in use".into();
+    };
+    let count = format!("{whole} of {}", quantity::count(places.into(), "keeper"));
+    let kept = kept_until.map_or("kept without an end".into(), |it| {
+        format!("kept until {} if you vanish", day(it))
+    });
+    match whole.checked_sub(needed) {
+        None => format!("{count}; NOT READABLE with fewer than {needed}"),
+        Some(0) => format!("{count}; survives no further loss; {kept}"),
+        Some(spare) => format!("{count}; survives the loss of {spare}; {kept}"),
+    }
+}
+
+pub fn findings(findings: &[Finding]) -> String {
+    findings
+        .iter()
+        .map(|it| one_line(&format!("note  {}: {}", it.text, it.remedy)) + "\n")
+        .collect()
+}
+
+pub fn summary(locker: &Locker) -> String {
+    format!("{}\n{}", line(locker), findings(&locker.findings))
+}
+
+fn page(lockers: &Lockers) -> String {
+    let own = lockers.own.iter().map(|own| {
+        let mut about = format!(
+            "{}, {}",
+            quantity::count(own.files, "file"),
+            Size(own.bytes)
+        );
+        about.extend(
+            own.changed
+                .map(|at| format!("; last changed {} UTC", quantity::utc(at))),
+        );
+        if own.waiting_bytes > 0 {
+            about += &format!("; {} are only on this device", Size(own.waiting_bytes));
+        }
+        if own.custodian != own.writer {
+            about += &format!("; the custodian is {}", own.custodian.short());
+        }
+        section(own, &about)
+    });
+    let others = lockers
+        .in_custody
+        .iter()
+        .map(|it| section(it, &format!("in custody for {}", it.writer.short())));
+    Vec::from_iter(own.chain(others)).join("\n")
+}
+
+fn section(locker: &Locker, about: &str) -> String {
+    let mut table = Table::new(&["keeper", "state", ">holds", ">room", ">price", ""]);
+    for keeper in &locker.keepers {
+        let mut row = vec![
+            table::peer(&keeper.peer),
+            format!("{:?}", keeper.state).to_lowercase(),
+        ];
+        if !matches!(keeper.state, KeeperState::Silent | KeeperState::Unasked) {
+            row.extend([
+                Size(keeper.held).to_string(),
+                Size(keeper.room).to_string(),
+                keeper.price.to_string(),
+            ]);
+        }
+        row.resize(5, String::new());
+        row.extend(keeper.reason.as_deref().map(one_line));
+        row.extend((keeper.lacking > 0).then(|| format!("lacks {}", Size(keeper.lacking))));
+        table.row(row);
+    }
+    let table = if locker.keepers.is_empty() {
+        String::new()
+    } else {
+        table.to_string()
+    };
+    let parts = [
+        format!("{}\n{about}\n", line(locker)),
+        table,
+        findings(&locker.findings),
+    ];
+    Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("\n")
+}

@@ -1,0 +1,149 @@
+//! The commands in which the twelve words appear: `init`, `restore` and `words`.
+
+use super::status;
+use crate::{
+    activity::Activity,
+    commands::run::consent::terminal,
+    context::Context,
+    exit::{Error, Exit, Outcome},
+    output,
+};
+use pocketmesh_api::{
+    Connect,
+    peer::CONNECT,
+    storage::{INIT_STORAGE, InitStorage, RESTORE_STORAGE, RestoreStorage},
+};
+use pocketmesh_node::home::address;
+use pocketmesh_text::Limit;
+use pocketmesh_types::{PeerId, UnixTime};
+use serde_json::json;
+use std::{
+    fs::File,
+    io::{self, BufRead, BufReader, IsTerminal, Read, Write},
+};
+
+const WORDS: usize = 12;
+const NOTE: Limit = Limit {
+    bytes: 4096,
+    of: "the words",
+    remedy: "give only the twelve words",
+};
+
+fn print(context: &Context, words: &str) -> Result<(), Error> {
+    if context.json {
+        return output::json(&json!({ "words": words }));
+    }
+    if !io::stdout().is_terminal() {
+        return output::text(words);
+    }
+    let cells: Vec<_> = (1..)
+        .zip(words.split(' '))
+        .map(|(at, word)| format!("{at:>4} {word:<9}"))
+        .collect();
+    output::text(String::from_iter(
+        cells.chunks(3).map(|row| row.concat() + "\n"),
+    ))
+}
+
+pub fn show(context: &Context) -> Outcome {
+    let words = pocketmesh_node::saved_words(&context.dir).map_err(Error::usage)?;
+    print(context, &words.to_string()).map(|()| Exit::Complete)
+}
+
+pub async fn init(context: &Context, chosen: Vec<PeerId>) -> Outcome {
+    let words = context
+        .client()
+        .call(INIT_STORAGE, &InitStorage { chosen })
+        .await?
+        .words;
+    context.note(
+        "Write these twelve words on paper, and keep it away from this device.\n\
+         Only they bring your files back, and whoever has them can read and delete all.\n",
+    );
+    print(context, &words)?;
+    if context.json || context.quiet {
+        return Ok(Exit::Complete);
+    }
+    let is_attended = io::stdin().is_terminal() && io::stdout().is_terminal();
+    if let Some(terminal) = terminal().filter(|_| is_attended) {
+        quiz(&terminal, &words).map_err(|_| {
+            Error::failed(format!("the storage is made, but your note is not checked: compare it with `{} storage words`", context.program))
+        })?;
+    }
+    status::refresh(context).await?;
+    context.note(format!(
+        "\n{}",
+        status::summary(&status::own(context).await?).trim_end()
+    ));
+    Ok(Exit::Complete)
+}
+
+/// Asks for one word of each third, until it is right.
+fn quiz(mut terminal: &File, words: &str) -> io::Result<()> {
+    let mut answers = BufReader::new(terminal).lines();
+    writeln!(terminal)?;
+    for (number, word) in (1..).zip(words.split(' ')).skip(words.len() % 4).step_by(4) {
+        loop {
+            write!(terminal, "word {number}, from your paper: ")?;
+            let answer = answers.next().ok_or(io::ErrorKind::UnexpectedEof)??;
+            if answer.trim().eq_ignore_ascii_case(word) {
+                break;
+            }
+            writeln!(terminal, "that is another word: correct your paper")?;
+        }
+    }
+    Ok(())
+}
+
+fn read() -> Result<String, Error> {
+    let mut words = String::new();
+    if io::stdin().is_terminal() {
+        output::note("Type the twelve words:");
+        for line in io::stdin()
+            .lines()
+            .map_while(Result::ok)
+            .take_while(|line| !line.is_empty())
+        {
+            words += &(line + " ");
+            if words
+                .split(|it: char| !it.is_alphabetic())
+                .filter(|it| !it.is_empty())
+                .count()
+                >= WORDS
+            {
+                break;
+            }
+        }
+        return Ok(words);
+    }
+    let mut bytes = Vec::new();
+    io::stdin()
+        .take(NOTE.bytes + 1)
+        .read_to_end(&mut bytes)
+        .map_err(Error::usage)?;
+    crate::whole_file::check("the text on", "standard input", bytes.len() as u64, NOTE)?;
+    pocketmesh_text::clean(&bytes)
+        .map_err(|fault| Error::usage(format!("cannot read the words: {fault}")))
+}
+
+pub async fn restore(context: &Context, from: Option<String>, at: Option<UnixTime>) -> Outcome {
+    let client = context.client();
+    // Nobody should type twelve words only to hear that no daemon runs.
+    match from {
+        Some(from) => {
+            address::check(&from)?;
+            client.call(CONNECT, &Connect::to(&from)).await?;
+        }
+        None => drop(client.call(pocketmesh_api::peer::LIST_PEERS, ()).await?),
+    }
+    let request = RestoreStorage { words: read()?, at };
+    let activity = Activity::new(context, &[]);
+    activity.show("looking for the keepers, and fetching the index");
+    activity
+        .wait_for(client.call(RESTORE_STORAGE, &request))
+        .await?;
+    drop(activity);
+    let exit = status::show(context).await;
+    context.note(format!("\nKeepers could show an old state, so check the date above. `{} storage get / DIR` fetches all.", context.program));
+    exit
+}

@@ -1,0 +1,262 @@
+//! The owner's files at other peers. specs/storage.md.
+
+use crate::{
+    Finding,
+    endpoint::{Endpoint, Json, Lines, Query, Raw, Upload},
+};
+use pocketmesh_types::{Hash, LockerId, PeerId, UnixTime};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// These wait for keepers, each of which has its own time limit, or for a large index to be read.
+const LONG: Duration = Duration::MAX;
+const LINE_BYTES_MAX: usize = 256 << 10;
+/// The most rows of one [`LIST_STORED`].
+pub const ROWS_MAX: usize = 2000;
+/// Only a longer file can be continued after a break.
+pub const RESUMABLE_BYTES: u64 = 64 << 20;
+
+pub const GET_STORAGE: Endpoint<(), Lockers> =
+    Endpoint::get("/v1/storage", "Show the health of the storage").within(LONG);
+pub const INIT_STORAGE: Endpoint<Json<InitStorage>, NewStorage> =
+    Endpoint::post("/v1/storage/init", "Begin a storage, and get its words");
+pub const RESTORE_STORAGE: Endpoint<Json<RestoreStorage>, ()> =
+    Endpoint::post("/v1/storage/restore", "Bring a storage back from its words").within(LONG);
+pub const ARRANGE_STORAGE: Endpoint<Json<ArrangeStorage>, ()> = Endpoint::post(
+    "/v1/storage/arrange",
+    "Name the custodian, or chosen keepers",
+)
+.within(LONG);
+/// It answers when repairs have ended too, with the keepers that had lost data.
+pub const CHECK_STORAGE: Endpoint<Json<CheckStorage>, Vec<PeerId>> =
+    Endpoint::post("/v1/storage/check", "Visit all keepers now").within(LONG);
+pub const SYNC_STORAGE: Endpoint<(), Lines<SyncUpdate, LINE_BYTES_MAX>> = Endpoint::post(
+    "/v1/storage/sync",
+    "Wait until the keepers have all that is stored",
+)
+.within(LONG);
+pub const LIST_STORED: Endpoint<Json<ListStored>, Vec<StoredFile>> =
+    Endpoint::post("/v1/storage/list", "List stored files").within(LONG);
+/// It answers when the file is on this disk. [`SYNC_STORAGE`] waits for the keepers.
+pub const PUT_STORED: Endpoint<(Query<PutStored>, Upload), ()> =
+    Endpoint::post("/v1/storage/file", "Store a file").within(LONG);
+pub const GET_STORED_OFFSET: Endpoint<Query<PutStored>, u64> = Endpoint::get(
+    "/v1/storage/offset",
+    "Ask where a broken upload can continue",
+);
+pub const GET_STORED: Endpoint<Query<GetStored>, Raw> =
+    Endpoint::get("/v1/storage/file", "Read a stored file").within(LONG);
+pub const REMOVE_STORED: Endpoint<Json<Vec<String>>, ()> =
+    Endpoint::post("/v1/storage/remove", "Remove these paths").within(LONG);
+pub const EXPORT_STORAGE: Endpoint<(), Lines<Exported, LINE_BYTES_MAX>> =
+    Endpoint::get("/v1/storage/export", "List the files of an export").within(LONG);
+pub const GET_EXPORTED: Endpoint<Json<ExportedBlock>, Raw> =
+    Endpoint::post("/v1/storage/export", "Read a file of an export").within(LONG);
+pub const OPEN_S3: Endpoint<Json<OpenS3>, S3Settings> = Endpoint::post(
+    "/v1/storage/s3",
+    "Serve the storage as S3, and get the keys",
+);
+pub const CLOSE_S3: Endpoint<(), ()> =
+    Endpoint::delete("/v1/storage/s3", "Stop serving S3, and forget the keys");
+
+/// The lockers for which this device acts.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Lockers {
+    pub own: Option<Locker>,
+    /// Those of other members, whose custodian this device is. It cannot see their files.
+    pub in_custody: Vec<Locker>,
+}
+
+/// The files under one set of words, as the last visits have found their keepers.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct Locker {
+    pub id: LockerId,
+    pub writer: PeerId,
+    pub custodian: PeerId,
+    /// The keepers that the owner has named.
+    pub chosen: Vec<PeerId>,
+    pub files: u64,
+    pub bytes: u64,
+    /// The time of the newest change.
+    pub changed: Option<UnixTime>,
+    /// What is on this disk and not safe at the keepers yet.
+    pub waiting_bytes: u64,
+    /// Absent until there are keepers.
+    pub health: Option<LockerHealth>,
+    pub keepers: Vec<Keeper>,
+    /// What waits or is at risk, the most urgent first.
+    pub findings: Vec<Finding>,
+}
+
+/// The weakest set of keepers. Its data survives the loss of `whole` − `needed` more of them.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
+pub struct LockerHealth {
+    pub places: u32,
+    /// The keepers that answer, and have all their shards.
+    pub whole: u32,
+    pub needed: u32,
+    /// Until when enough of them keep the data if nobody pays any more. Absent without an end.
+    pub kept_until: Option<UnixTime>,
+}
+
+/// A peer that holds shards of a locker.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct Keeper {
+    pub peer: PeerId,
+    pub state: KeeperState,
+    /// Why the last visit has failed.
+    pub reason: Option<String>,
+    pub held: u64,
+    pub lacking: u64,
+    pub room: u64,
+    /// Nano-credits for a GiB and an hour.
+    pub price: u64,
+}
+
+/// What the last visit to a keeper has found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum KeeperState {
+    /// No visit has ended since the daemon started.
+    Unasked,
+    Whole,
+    /// It lacks shards, and gets them from the custodian.
+    Behind,
+    /// It does not answer, or refuses.
+    Silent,
+    /// It has failed a challenge.
+    Damaged,
+    Leaving,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct InitStorage {
+    /// Keepers that come before all others.
+    pub chosen: Vec<PeerId>,
+}
+
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+pub struct NewStorage {
+    /// No request gives them a second time.
+    pub words: String,
+}
+
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RestoreStorage {
+    pub words: String,
+    /// Only reads the storage, as the keepers had it at the start of this hour.
+    pub at: Option<UnixTime>,
+}
+
+/// What is absent stays as it is.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ArrangeStorage {
+    /// This device, or a member of its fleet.
+    pub custodian: Option<PeerId>,
+    pub chosen: Option<Vec<PeerId>>,
+}
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct CheckStorage {
+    /// Whether to read random pieces. Otherwise keepers are only asked what they have.
+    pub challenge: bool,
+    /// Whether to read every byte.
+    pub all: bool,
+    /// Whether keepers that do not answer are replaced now.
+    pub replace: bool,
+}
+
+/// A line of [`SYNC_STORAGE`]. One comes at least every second, until all is safe.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct SyncUpdate {
+    pub is_safe: bool,
+    pub waiting_bytes: u64,
+    pub obstacle: Option<Finding>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct ListStored {
+    /// How all listed paths begin, such as `photos/`.
+    pub prefix: String,
+    /// The last path of the page before. A page has at most 2,000 rows.
+    pub after: String,
+    /// Whether to list what is in further folders, instead of their names.
+    pub recursive: bool,
+    /// A time of the last 7 days. The default is the present.
+    pub at: Option<UnixTime>,
+}
+
+/// A file, a link, or, if its path ends with `/`, a folder.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct StoredFile {
+    pub path: String,
+    pub len: u64,
+    pub stored: Option<UnixTime>,
+    pub etag: String,
+    /// `st_mode`, with the kind of file. The bytes of a link are its target.
+    pub mode: Option<u32>,
+    /// Seconds since 1970, and nanoseconds.
+    pub modified: Option<(i64, u32)>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct PutStored {
+    /// `/` and the path.
+    pub path: String,
+    /// That of the whole file.
+    pub len: u64,
+    /// Where the body begins in the file.
+    #[serde(default)]
+    pub offset: u64,
+    pub mode: Option<u32>,
+    /// Seconds since 1970, a colon, and nanoseconds.
+    pub modified: Option<String>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct GetStored {
+    /// `/` and the path.
+    pub path: String,
+    #[serde(default)]
+    pub offset: u64,
+    /// With the time at which a file was stored, this reads that very version.
+    pub at: Option<UnixTime>,
+}
+
+/// A line of [`EXPORT_STORAGE`].
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Exported {
+    Block(ExportedBlock),
+    /// The bytes of the file `papers`. They come last.
+    Papers(Vec<u8>),
+}
+
+/// A file that is named by its hash.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
+pub struct ExportedBlock {
+    pub hash: Hash,
+    pub len: u64,
+    pub pack: Option<u64>,
+}
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct OpenS3 {
+    /// The default is the one that it had, or else the first free one from 9555 on.
+    pub port: Option<u16>,
+}
+
+/// What a client of S3 needs. It stays the same across restarts.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+pub struct S3Settings {
+    pub endpoint: String,
+    pub access_key: String,
+    pub secret_key: String,
+}

@@ -1,0 +1,167 @@
+//! The requests for stored files.
+
+use super::{
+    ControlServer,
+    server::in_pieces,
+    storage::{failure, locker},
+};
+use futures::{StreamExt, TryStreamExt, stream};
+use pocketmesh_api::{
+    Answer, Api, Chunks, Failure,
+    endpoint::Items,
+    storage::{self as api, Exported, ExportedBlock, GetStored, ListStored, PutStored, StoredFile},
+};
+use pocketmesh_storage::{
+    Entry, Error, File, Index, Listed, PART_BYTES, Query, Upload, check_path,
+};
+use std::{io, sync::Arc};
+
+const _: () = assert!(api::RESUMABLE_BYTES == PART_BYTES);
+
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(api::LIST_STORED, server, list);
+    api.on(api::PUT_STORED, server, put);
+    api.on(api::GET_STORED_OFFSET, server, offset);
+    api.on(api::GET_STORED, server, get);
+    api.on(api::REMOVE_STORED, server, remove);
+    api.on(api::EXPORT_STORAGE, server, export);
+    api.on(api::GET_EXPORTED, server, exported);
+}
+
+/// Without the slash, a query would take the name `007` for a number.
+fn path_of(text: &str) -> Answer<&str> {
+    let path = text
+        .strip_prefix('/')
+        .ok_or_else(|| Failure::malformed("path", "it must begin with /"))?;
+    check_path(path).map(|()| path).map_err(failure)
+}
+
+fn entry_of(request: &PutStored) -> Answer<Entry> {
+    let parse = |text: &String| {
+        let (seconds, nanos) = text.split_once(':')?;
+        Some((
+            seconds.parse().ok()?,
+            nanos.parse().ok().filter(|&it| it < 1_000_000_000)?,
+        ))
+    };
+    let modified = request
+        .modified
+        .as_ref()
+        .map(|text| parse(text).ok_or("write SECONDS:NANOSECONDS"));
+    let modified = modified
+        .transpose()
+        .map_err(|why| Failure::malformed("time", why))?;
+    Ok(Entry {
+        mode: request.mode,
+        modified,
+        ..Entry::default()
+    })
+}
+
+async fn list(server: &ControlServer, request: ListStored) -> Answer<Vec<StoredFile>> {
+    let ListStored {
+        prefix,
+        after,
+        recursive,
+        at,
+    } = &request;
+    let query = Query {
+        prefix,
+        after,
+        delimiter: (!recursive).then_some("/"),
+        at: *at,
+    };
+    let row = |listed| match listed {
+        Listed::Prefix(path) => StoredFile {
+            path,
+            ..StoredFile::default()
+        },
+        Listed::File(File {
+            path,
+            stored,
+            entry,
+        }) => StoredFile {
+            path,
+            len: entry.size(),
+            stored: Some(stored),
+            etag: entry.etag,
+            mode: entry.mode,
+            modified: entry.modified,
+        },
+    };
+    locker(server)
+        .await?
+        .view(|index| index.list(query).take(api::ROWS_MAX).map(row).collect())
+        .map_err(failure)
+}
+
+async fn put(server: &ControlServer, (request, body): (PutStored, Chunks)) -> Answer<()> {
+    let path = path_of(&request.path)?.to_owned();
+    locker(server)
+        .await?
+        .put(path, entry_of(&request)?, request.offset..request.len, body)
+        .await
+        .map_err(failure)
+}
+
+async fn offset(server: &ControlServer, request: PutStored) -> Answer<u64> {
+    let upload = Upload::of_file(path_of(&request.path)?, request.len, &entry_of(&request)?);
+    locker(server)
+        .await?
+        .view(|index| upload.offset(index))
+        .map_err(failure)
+}
+
+async fn get(server: &ControlServer, request: GetStored) -> Answer<Chunks> {
+    let locker = locker(server).await?;
+    let path = path_of(&request.path)?;
+    let file = locker
+        .view(|index| index.get(path, request.at))
+        .map_err(failure)?;
+    let file = file.ok_or_else(|| failure(Error::NotFound(path.escape_debug().to_string())))?;
+    let mut bytes = locker.read(file.entry.slice(request.offset..u64::MAX));
+    // Once the answer has begun, a failure can only cut it.
+    let first = bytes.try_next().await.map_err(failure)?;
+    Ok(stream::iter(first.map(Ok))
+        .chain(bytes)
+        .map_err(io::Error::other)
+        .boxed())
+}
+
+async fn remove(server: &ControlServer, paths: Vec<String>) -> Answer<()> {
+    let remove = |index: &Index| {
+        paths.iter().try_for_each(|path| check_path(path))?;
+        let present = paths
+            .into_iter()
+            .filter(|path| index.get(path, None).is_some());
+        Ok(present.map(|path| index.change(path, None)).collect())
+    };
+    locker(server)
+        .await?
+        .change(None, remove)
+        .await
+        .map(drop)
+        .map_err(failure)
+}
+
+async fn export(server: &ControlServer, (): ()) -> Answer<Items<Exported>> {
+    let (papers, blocks) = locker(server).await?.tenancy().export().map_err(failure)?;
+    let blocks = blocks.into_iter().map(|it| {
+        Exported::Block(ExportedBlock {
+            hash: it.hash,
+            len: it.file_len,
+            pack: it.pack,
+        })
+    });
+    Ok(stream::iter(blocks.chain([Exported::Papers(papers)]).map(Ok)).boxed())
+}
+
+async fn exported(server: &ControlServer, block: ExportedBlock) -> Answer<Chunks> {
+    locker(server)
+        .await?
+        .tenancy()
+        .export_block(block.hash, block.pack)
+        .await
+        .map(in_pieces)
+        .map_err(failure)
+}

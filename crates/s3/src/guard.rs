@@ -1,0 +1,194 @@
+//! Refuses what `s3s` would buffer without a bound, or what would be ignored to a user's harm.
+
+use futures::TryStreamExt;
+use http_body_util::{BodyExt, StreamBody};
+use hyper::{
+    HeaderMap, Request,
+    body::{Body as _, Frame, Incoming},
+    header::{CONNECTION, CONTENT_TYPE, EXPECT, HOST, HeaderValue},
+};
+use s3s::{Body, HttpError, HttpResponse, S3Result, s3_error, service::S3Service};
+use std::io;
+
+/// A single upload or a part, as in S3.
+pub const BODY_BYTES_MAX: u64 = 5 << 30;
+/// `s3s` holds a chunk until it has checked its signature. Clients send 64 KiB to 8 MiB.
+const CHUNK_BYTES_MAX: u64 = 16 << 20;
+/// Headers that begin so ask for a protection or an effect that we lack.
+const UNSUPPORTED: [&str; 6] = [
+    "x-amz-bucket-object-lock-enabled",
+    "x-amz-if-match-",
+    "x-amz-object-lock-",
+    "x-amz-server-side-encryption-customer-",
+    "x-amz-tagging",
+    "x-amz-write-offset-bytes",
+];
+
+pub fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    str::from_utf8(headers.get(name)?.as_bytes()).ok()
+}
+
+pub async fn call(
+    s3: S3Service,
+    port: u16,
+    request: Request<Incoming>,
+) -> Result<HttpResponse, HttpError> {
+    // botocore mistakes the next answer on a connection on which it got no "100 Continue".
+    let is_last = request.headers().contains_key(EXPECT) && request.body().is_end_stream();
+    let has_body = !request.body().is_end_stream();
+    let is_chunked = text(request.headers(), "x-amz-content-sha256")
+        .is_some_and(|it| it.starts_with("STREAMING"));
+    let mut response = match check(&request, port) {
+        Ok(()) => {
+            s3.call(request.map(if is_chunked { bounded } else { Body::from }))
+                .await?
+        }
+        Err(error) => error
+            .to_http_response()
+            .map_err(|error| HttpError::new(error.into()))?,
+    };
+    if is_last || (has_body && !response.status().is_success()) {
+        response
+            .headers_mut()
+            .insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    // A presigned link may open a stored page in a browser.
+    response.headers_mut().insert(
+        "content-security-policy",
+        HeaderValue::from_static("sandbox"),
+    );
+    Ok(response)
+}
+
+fn check(request: &Request<Incoming>, port: u16) -> S3Result<()> {
+    let headers = request.headers();
+    // After DNS rebinding, only the name gives a foreign page away.
+    let hosts: Vec<_> = headers.get_all(HOST).iter().collect();
+    let is_ours = |host: &HeaderValue| {
+        ["127.0.0.1", "localhost"]
+            .iter()
+            .any(|it| *host == format!("{it}:{port}"))
+    };
+    if !matches!(hosts[..], [host] if is_ours(host)) || request.uri().authority().is_some() {
+        return Err(s3_error!(
+            AccessDenied,
+            "wrong host: use http://127.0.0.1:{}, with the bucket in the path",
+            port
+        ));
+    }
+    for (name, value) in headers {
+        let is_harmless = value == "false"
+            || value == "False"
+            || value.is_empty()
+            || name == "x-amz-tagging-directive";
+        if !is_harmless && UNSUPPORTED.iter().any(|it| name.as_str().starts_with(it)) {
+            return Err(s3_error!(
+                NotImplemented,
+                "{} is not supported: leave it out",
+                name
+            ));
+        }
+        // Otherwise we might check another value than `s3s` does.
+        if name.as_str().starts_with("x-amz-") && headers.get_all(name).iter().nth(1).is_some() {
+            return Err(s3_error!(
+                InvalidRequest,
+                "{} is repeated: send it once",
+                name
+            ));
+        }
+    }
+    let is_form = |it: &HeaderValue| {
+        it.as_bytes()
+            .to_ascii_lowercase()
+            .starts_with(b"multipart/form-data")
+    };
+    if request.method() == "POST" && headers.get_all(CONTENT_TYPE).iter().any(is_form) {
+        return Err(s3_error!(
+            NotImplemented,
+            "uploads by a form are not supported: use PUT"
+        ));
+    }
+    let decoded = text(headers, "x-amz-decoded-content-length").and_then(|it| it.parse().ok());
+    if decoded.unwrap_or(request.body().size_hint().lower()) > BODY_BYTES_MAX {
+        return Err(s3_error!(
+            EntityTooLarge,
+            "a request has at most 5 GiB: upload in parts"
+        ));
+    }
+    Ok(())
+}
+
+fn bounded(body: Incoming) -> Body {
+    let mut chunks = Chunks::Size(0);
+    let frames = body
+        .into_data_stream()
+        .map_err(io::Error::other)
+        .and_then(move |bytes| {
+            std::future::ready(chunks.follow(&bytes).map(|()| Frame::data(bytes)))
+        });
+    Body::http_body(StreamBody::new(frames))
+}
+
+/// The place in a body of `aws-chunked`. `s3s` checks all of its form but the sizes.
+enum Chunks {
+    Size(u64),
+    RestOfLine(u64),
+    Data(u64),
+    Trailers,
+}
+
+impl Chunks {
+    fn follow(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        while let [byte, ..] = *bytes {
+            let mut taken = 1;
+            *self = match (&*self, char::from(byte).to_digit(16)) {
+                (Self::Trailers, _) => break,
+                (&Self::Size(size), Some(digit)) => Self::Size(size * 16 + u64::from(digit)),
+                (Self::Size(0) | Self::RestOfLine(0), _) if byte == b'\n' => Self::Trailers,
+                (&(Self::Size(size) | Self::RestOfLine(size)), _) if byte == b'\n' => {
+                    Self::Data(size + 2)
+                }
+                (&(Self::Size(size) | Self::RestOfLine(size)), _) => Self::RestOfLine(size),
+                (&Self::Data(left), _) => {
+                    taken = left.min(bytes.len() as u64);
+                    if taken == left {
+                        Self::Size(0)
+                    } else {
+                        Self::Data(left - taken)
+                    }
+                }
+            };
+            if matches!(*self, Self::Size(size) if size > CHUNK_BYTES_MAX) {
+                return Err(io::Error::other("a chunk has at most 16 MiB"));
+            }
+            bytes = &bytes[taken as usize..];
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_chunk_is_refused_by_its_size_wherever_the_body_is_cut() {
+        let start = "a;chunk-signature=ffffffffff\r\nffffffffff\r\n";
+        for (end, is_fine) in [
+            ("0\r\nffffffffff:1\r\n", true),
+            ("1000000\r\n", true),
+            ("1000001", false),
+        ] {
+            for step in 1..60 {
+                let mut chunks = Chunks::Size(0);
+                let body = format!("{start}{end}");
+                assert_eq!(
+                    body.as_bytes()
+                        .chunks(step)
+                        .all(|it| chunks.follow(it).is_ok()),
+                    is_fine
+                );
+            }
+        }
+    }
+}

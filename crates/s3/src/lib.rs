@@ -1,0 +1,131 @@
+//! The S3 API of a locker, on loopback. specs/s3.md.
+//!
+//! `s3s` parses requests and checks their signatures. `guard` stands in front of it, and the other
+//! modules turn operations into changes of the locker. Buckets are its top folders.
+
+mod body;
+mod conditions;
+mod guard;
+mod listing;
+mod multipart;
+mod objects;
+mod operations;
+
+use hyper::{server::conn::http1, service::service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use pocketmesh_storage::{Error, Index, Storage};
+use pocketmesh_types::UnixTime;
+use s3s::{
+    S3Error, S3ErrorCode, S3Result,
+    auth::{S3Auth, SecretKey},
+    dto::Timestamp,
+    s3_error,
+    service::S3ServiceBuilder,
+};
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
+use tokio::{net::TcpListener, task::JoinSet};
+
+/// Further connections wait in the kernel's queue. Each may hold a few MiB.
+const CONNECTIONS_MAX: usize = 128;
+/// The time for the head of a request, and so for an idle connection.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(120);
+const HEAD_BYTES_MAX: usize = 32 << 10;
+/// The pause after a failed accept, which almost always means "too many open files".
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Answers requests that are signed with these keys, until it is dropped.
+pub async fn serve(
+    listener: TcpListener,
+    storage: Arc<Storage>,
+    access_key: String,
+    secret_key: String,
+) {
+    let port = listener.local_addr().map_or(0, |address| address.port());
+    let mut builder = S3ServiceBuilder::new(operations::Door(storage));
+    builder.set_auth(KeyPair(access_key, secret_key.into()));
+    let s3 = builder.build();
+    let mut connections = JoinSet::new();
+    loop {
+        let accepted = tokio::select! {
+            Some(_) = connections.join_next() => continue,
+            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => accepted,
+        };
+        match accepted.and_then(|(stream, _)| stream.set_nodelay(true).map(|()| stream)) {
+            Ok(stream) => {
+                let s3 = s3.clone();
+                let service = service_fn(move |request| guard::call(s3.clone(), port, request));
+                let mut http = http1::Builder::new();
+                http.timer(TokioTimer::new())
+                    .header_read_timeout(HEAD_TIMEOUT)
+                    .max_header_size(HEAD_BYTES_MAX);
+                connections.spawn(http.serve_connection(TokioIo::new(stream), service));
+            }
+            Err(error) => {
+                tracing::warn!(%error, "failed to accept a connection for S3");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+struct KeyPair(String, SecretKey);
+
+#[async_trait::async_trait]
+impl S3Auth for KeyPair {
+    async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
+        let unknown = || {
+            s3_error!(
+                InvalidAccessKeyId,
+                "`pocketmesh storage s3` prints the keys"
+            )
+        };
+        (access_key == self.0)
+            .then(|| self.1.clone())
+            .ok_or_else(unknown)
+    }
+}
+
+/// An error of S3, which may come from the locker.
+struct Failure(S3Error);
+
+type Result<T, E = Failure> = std::result::Result<T, E>;
+
+impl From<S3Error> for Failure {
+    fn from(error: S3Error) -> Self {
+        Self(error)
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let code = match error {
+            Error::NotFound(_) => S3ErrorCode::NoSuchKey,
+            Error::Invalid(_) => S3ErrorCode::InvalidArgument,
+            Error::ReadOnly => S3ErrorCode::AccessDenied,
+            Error::Disk(_) => S3ErrorCode::InternalError,
+            _ => S3ErrorCode::ServiceUnavailable,
+        };
+        Self(S3Error::with_message(code, error.to_string()))
+    }
+}
+
+fn path_of(bucket: &str, key: &str) -> Result<String> {
+    let path = format!("{bucket}/{key}");
+    pocketmesh_storage::check_path(&path)?;
+    Ok(path)
+}
+
+/// Fails unless the bucket of this path exists.
+fn check_bucket(index: &Index, path: &str) -> Result<()> {
+    let folder = path.split_inclusive('/').next().unwrap_or(path);
+    index.under(folder).next().ok_or(s3_error!(NoSuchBucket))?;
+    Ok(())
+}
+
+/// HTTP has whole seconds, and listings must agree with it.
+fn timestamp(time: UnixTime) -> Timestamp {
+    (SystemTime::UNIX_EPOCH + Duration::from_secs(time.0 / 1000)).into()
+}

@@ -1,0 +1,81 @@
+//! Why files cannot be stored or read. Each message ends with the next step.
+
+use std::io;
+
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error(
+        "this device has no storage: begin with `pocketmesh storage init`, or bring yours back with `pocketmesh storage restore`"
+    )]
+    NoLocker,
+    #[error("nothing is stored as {0}: `pocketmesh storage ls` shows what is")]
+    NotFound(String),
+    /// The request can never succeed as it is.
+    #[error("{0}")]
+    Invalid(String),
+    #[error(
+        "this device only reads the storage: make it the writer with `pocketmesh storage restore`"
+    )]
+    ReadOnly,
+    #[error(
+        "the storage has no keepers yet: it needs three peers that have run `pocketmesh keep space SIZE`, or all that you name with `pocketmesh storage with`"
+    )]
+    NoKeepers,
+    #[error(
+        "only {able} of the {needed} keepers that are needed take the data ({reason}): wait for them, or replace them with `pocketmesh storage check --replace`"
+    )]
+    NoQuorum {
+        able: usize,
+        needed: usize,
+        reason: String,
+    },
+    #[error(
+        "too few keepers give the data ({0}): `pocketmesh storage status` shows which must come back"
+    )]
+    Unreadable(String),
+    #[error(
+        "no peer in reach keeps anything for these words: check them and the network, or name a keeper with --from"
+    )]
+    NotKept,
+    #[error(
+        "the custodian has not taken the storage ({0}): check `pocketmesh fleet list` on both devices"
+    )]
+    NoCustodian(String),
+    #[error("the disk of this device is full: free some space")]
+    DiskFull,
+    #[error(
+        "the disk of this device has failed ({0}): check the folder `storage` in the data folder, and restart the daemon"
+    )]
+    Disk(String),
+}
+
+impl Error {
+    /// The name that scripts rely on.
+    pub fn code(&self) -> &'static str {
+        match self {
+            Self::NoLocker => "no_storage",
+            Self::NotFound(_) => "not_found",
+            Self::Invalid(_) => "invalid",
+            Self::ReadOnly => "read_only",
+            Self::NoKeepers => "no_keepers",
+            Self::NoQuorum { .. } => "no_quorum",
+            Self::Unreadable(_) => "unreadable",
+            Self::NotKept => "not_kept",
+            Self::NoCustodian(_) => "custodian_silent",
+            Self::DiskFull => "disk_full",
+            Self::Disk(_) => "disk_failed",
+        }
+    }
+}
+
+impl From<io::Error> for Error {
+    fn from(error: io::Error) -> Self {
+        use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+        match error.kind() {
+            StorageFull | QuotaExceeded | FileTooLarge => Self::DiskFull,
+            _ => Self::Disk(error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! Packs and their shards.
+//!
+//! An encrypted pack is cut into as many *runs* as shards are needed. The first shards are these
+//! runs, and the others their parity. Each shard is then masked, so that keepers cannot compute it
+//! from others: every byte that is paid for has to be stored.
+
+use super::{
+    block,
+    keys::{Keys, Secret},
+};
+use pocketmesh_types::{Hash, UnixTime, rental::EXPANSION};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The coder treats each 64 bytes alone. So any whole groups can be decoded without the rest.
+const RUN_STEP: u64 = 64;
+
+/// Random, so that a device needs nobody to choose one.
+pub type PackId = u64;
+
+/// All that keepers and custodians know of a pack.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pack {
+    pub id: PackId,
+    pub salt: Hash,
+    pub len: u32,
+    pub set: usize,
+    pub shards: Vec<Hash>,
+    /// That of the head which added it.
+    pub serial: u64,
+    /// Since when no file needs it.
+    pub dropped: Option<UnixTime>,
+}
+
+impl Pack {
+    /// Encrypts and codes a pack that is not empty. Returns it with its shards.
+    pub fn seal(
+        keys: &Keys,
+        id: PackId,
+        set: usize,
+        needed: usize,
+        mut bytes: Vec<u8>,
+    ) -> (Self, Vec<Vec<u8>>) {
+        let mut pack = Self {
+            id,
+            salt: keys.content.seal(id, &mut bytes),
+            len: bytes.len() as u32,
+            set,
+            shards: vec![Hash::default(); needed * EXPANSION],
+            serial: 0,
+            dropped: None,
+        };
+        let run = pack.shard_len() as usize;
+        bytes.resize(needed * run, 0);
+        let mut shards: Vec<_> = (1..needed)
+            .rev()
+            .map(|at| bytes.split_off(at * run))
+            .collect();
+        bytes.shrink_to_fit();
+        shards.push(bytes);
+        shards.reverse();
+        shards.extend(parity(&shards));
+        for (place, shard) in shards.iter_mut().enumerate() {
+            pack.mask(&keys.mask, place, 0, shard);
+            pack.shards[place] = block::hash(shard);
+        }
+        (pack, shards)
+    }
+
+    pub fn needed(&self) -> usize {
+        (self.shards.len() / EXPANSION).max(1)
+    }
+
+    pub fn shard_len(&self) -> u64 {
+        u64::from(self.len)
+            .div_ceil(self.needed() as u64)
+            .max(1)
+            .next_multiple_of(RUN_STEP)
+    }
+
+    /// The space that each of its shards counts for.
+    pub fn cost(&self) -> u64 {
+        block::cost(self.shard_len())
+    }
+
+    /// Masks or unmasks the bytes at `offset` of a shard.
+    pub fn mask(&self, mask: &Secret, place: usize, offset: u64, bytes: &mut [u8]) {
+        mask.apply(self.salt, place, offset, bytes);
+    }
+
+    /// Computes groups of one shard from the same groups of enough others, all without masks.
+    pub fn rebuild(&self, place: usize, mut known: BTreeMap<usize, Vec<u8>>) -> Option<Vec<u8>> {
+        let needed = self.needed();
+        if needed == 1 {
+            return known.into_values().next();
+        }
+        let spare = known
+            .split_off(&needed)
+            .into_iter()
+            .map(|(at, bytes)| (at - needed, bytes));
+        let runs = known.iter().map(|(&at, bytes)| (at, bytes));
+        let missing = reed_solomon_simd::decode(needed, needed * (EXPANSION - 1), runs, spare);
+        known.extend(missing.ok()?);
+        match place.checked_sub(needed) {
+            None => known.remove(&place),
+            Some(at) => parity(&Vec::from_iter(known.into_values()))
+                .into_iter()
+                .nth(at),
+        }
+    }
+}
+
+fn parity(runs: &[Vec<u8>]) -> Vec<Vec<u8>> {
+    let count = runs.len() * (EXPANSION - 1);
+    match runs {
+        [only] => vec![only.clone(); count],
+        _ => reed_solomon_simd::encode(runs.len(), count, runs).expect("runs have one even length"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Words;
+
+    fn sealed(needed: usize) -> (Keys, Pack, Vec<Vec<u8>>) {
+        let keys = ("abandon ".repeat(11) + "about")
+            .parse::<Words>()
+            .unwrap()
+            .keys();
+        let bytes = (0..200_001_u32).map(|at| (at % 251) as u8).collect();
+        let (pack, shards) = Pack::seal(&keys, 7, 0, needed, bytes);
+        (keys, pack, shards)
+    }
+
+    /// If this fails, stored data can no longer be repaired. Never change these hashes.
+    #[test]
+    fn shards_have_their_golden_bytes() {
+        let found = [1, 2, 6].map(|needed| Hash::of(&sealed(needed).2.concat()).to_string());
+        assert_eq!(
+            found,
+            [
+                "98d6550da83c5628bce2224fb820a18ed61510b4024cf8b41aad6942007ae24c",
+                "9232af4c67f32ca95f750e750d5cea0a7177d84787297f6da0c910a9a0d24910",
+                "7a059b122cfe1579185c649d086fe218a1b16a49e91234310a38e31f596f3b82"
+            ]
+        );
+    }
+
+    #[test]
+    fn the_end_of_each_shard_follows_from_that_of_enough_others() {
+        for needed in [1, 2, 6] {
+            let (keys, pack, shards) = sealed(needed);
+            let end = |place: usize| {
+                let mut bytes = shards[place][16_384..].to_vec();
+                pack.mask(&keys.mask, place, 16_384, &mut bytes);
+                bytes
+            };
+            for place in 0..shards.len() {
+                for step in [1, 2] {
+                    let others = (1..=needed).map(|at| (place + at * step) % shards.len());
+                    let known = others.map(|other| (other, end(other))).collect();
+                    assert!(
+                        pack.rebuild(place, known) == Some(end(place)),
+                        "{place} of {needed}"
+                    );
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,372 @@
+//! A keeper's answers. specs/storage.md §3.
+
+mod shelf;
+
+use crate::{
+    Event, Host, Offer, blocking,
+    disk::{Folder, unless_absent},
+    format::{
+        block::{self, GROUP_BYTES},
+        papers::{Papers, Pass, Signed},
+    },
+    now,
+    request::{Answer, Ask, GROUPS_MAX, Line},
+};
+use parking_lot::Mutex;
+use pocketmesh_types::{
+    Hash, LockerId, PeerId, limits,
+    rental::{GRACE_MIN, Refusal},
+};
+use pocketmesh_wire::Signer;
+use shelf::{Shelf, places_in};
+use std::{
+    collections::{BTreeMap, btree_map},
+    io::{self, Write},
+    ops::Range,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// In a month, a stranger may read twice what it keeps here, and this much more.
+const READS_SPARE: u64 = 256 << 20;
+/// Beyond that it gets a group in this time, which is 512 KiB a second.
+const SLOW_GROUP: Duration = Duration::from_micros(31_250);
+
+/// The lockers of others.
+pub struct Keeper {
+    host: Arc<dyn Host>,
+    folder: Folder,
+    kept: Mutex<BTreeMap<LockerId, Arc<Kept>>>,
+    /// A head may take seconds to read. Strangers share one core for that.
+    strangers_turn: tokio::sync::Mutex<()>,
+}
+
+struct Kept {
+    id: LockerId,
+    folder: Folder,
+    shelf: Arc<tokio::sync::Mutex<Shelf>>,
+    /// When its month began, and the bytes that were read in it.
+    reads: tokio::sync::Mutex<(Instant, u64)>,
+    /// The room that blocks on their way will take.
+    arriving: Mutex<u64>,
+}
+
+impl Kept {
+    fn new(id: LockerId, folder: Folder, shelf: Shelf) -> Arc<Self> {
+        Arc::new(Self {
+            id,
+            folder,
+            shelf: Arc::new(shelf.into()),
+            reads: (Instant::now(), 0).into(),
+            arriving: Mutex::default(),
+        })
+    }
+
+    async fn with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Shelf) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let mut shelf = Arc::clone(&self.shelf).lock_owned().await;
+        blocking(move || work(&mut shelf)).await.map_err(refusal)
+    }
+
+    /// Waits if a stranger has read more than its rent includes.
+    async fn pace(&self, groups: u32) {
+        let used = self.shelf.lock().await.holding().map_or(0, |it| it.used);
+        let (began, read) = &mut *self.reads.lock().await;
+        if began.elapsed() > GRACE_MIN {
+            *began = Instant::now();
+            *read = 0;
+        }
+        *read += u64::from(groups) * GROUP_BYTES;
+        if *read > 2 * used + READS_SPARE {
+            tokio::time::sleep(SLOW_GROUP * groups).await;
+        }
+    }
+}
+
+fn refusal(error: io::Error) -> Refusal {
+    if error.kind() == io::ErrorKind::InvalidData {
+        return Refusal::Invalid;
+    }
+    match crate::Error::from(error) {
+        crate::Error::DiskFull => Refusal::NoRoom,
+        error => {
+            tracing::warn!("failed to keep data for another peer: {error}");
+            Refusal::Disk
+        }
+    }
+}
+
+impl Keeper {
+    /// Reads what is on the disk, and reports it.
+    pub async fn open(host: Arc<dyn Host>, folder: Folder) -> io::Result<Self> {
+        let keeper = Self {
+            host,
+            folder,
+            kept: Mutex::default(),
+            strangers_turn: ().into(),
+        };
+        for id in keeper.folder.list::<LockerId>()? {
+            let me = keeper.host.key().peer();
+            let folder = keeper.folder.child(id);
+            match blocking(move || Shelf::open(me, id, folder)).await {
+                Ok(shelf) => {
+                    let kept = Kept::new(id, keeper.folder.child(id), shelf);
+                    keeper.report(&kept).await;
+                    keeper.kept.lock().insert(id, kept);
+                }
+                Err(error) => tracing::warn!(locker = %id, %error, "failed to open a kept locker"),
+            }
+        }
+        Ok(keeper)
+    }
+
+    async fn report(&self, kept: &Kept) {
+        // Under the lock, so that reports keep their order.
+        let shelf = kept.shelf.lock().await;
+        if let Some(holding) = shelf.holding() {
+            self.host.notify(Event::Held(kept.id, holding)).await;
+        }
+    }
+
+    pub async fn drop_locker(&self, id: LockerId) -> io::Result<()> {
+        let kept = self.kept.lock().remove(&id);
+        if let Some(kept) = kept {
+            kept.shelf.lock().await.close();
+        }
+        let folder = self.folder.child(id);
+        blocking(move || folder.remove_all()).await?;
+        self.host.notify(Event::Dropped(id)).await;
+        Ok(())
+    }
+
+    pub async fn sweep(&self, age: u64) {
+        let all: Vec<_> = self.kept.lock().values().cloned().collect();
+        for kept in all {
+            // A failure is logged, and the next sweep tries again.
+            let _ = kept.with(move |shelf| shelf.sweep(age)).await;
+            self.report(&kept).await;
+        }
+    }
+
+    /// Returns the answer to a request, and its bulk.
+    pub async fn answer(
+        &self,
+        from: PeerId,
+        id: LockerId,
+        ask: Ask,
+        line: &mut Line,
+    ) -> Result<(Answer, Vec<u8>), Refusal> {
+        let offer = self.host.quote(id, from).await?;
+        let standing = |papers: Option<Papers>, bulk: Vec<u8>| {
+            let papers = papers.map(Box::new);
+            Ok((
+                Answer::Standing {
+                    papers,
+                    quote: offer.quote,
+                    bulk: bulk.len(),
+                },
+                bulk,
+            ))
+        };
+        let kept = self.kept.lock().get(&id).cloned();
+        match (ask, kept) {
+            (Ask::Show(papers), _) => {
+                standing(self.show(from, id, *papers, offer).await?, Vec::new())
+            }
+            (Ask::Look { .. }, None) => standing(None, Vec::new()),
+            (Ask::Look { at }, Some(kept)) => {
+                let look = move |shelf: &mut Shelf| {
+                    at.map_or(Ok(shelf.papers()), |at| shelf.papers_at(at))
+                };
+                standing(kept.with(look).await?, Vec::new())
+            }
+            (_, None) => Err(Refusal::Missing),
+            (
+                Ask::Read {
+                    block,
+                    groups,
+                    pass,
+                },
+                Some(kept),
+            ) => {
+                authorise(&kept, from, pass).await?;
+                read(&kept, block, groups, offer).await
+            }
+            (Ask::Lacks { pass }, Some(kept)) => {
+                authorise(&kept, from, pass).await?;
+                let (papers, lacking) = kept
+                    .with(|shelf| Ok((shelf.papers(), shelf.lacking())))
+                    .await?;
+                self.report(&kept).await;
+                self.host.notify(Event::Asked(id, from)).await;
+                standing(
+                    papers,
+                    lacking
+                        .iter()
+                        .flat_map(|hash| hash.to_u64().to_be_bytes())
+                        .collect(),
+                )
+            }
+            (Ask::Put { block, len, spare }, Some(kept)) => {
+                authorise(&kept, from, None).await?;
+                self.put(
+                    &kept,
+                    block,
+                    len,
+                    offer.quote.room.saturating_sub(spare),
+                    line,
+                )
+                .await?;
+                Ok((Answer::Done, Vec::new()))
+            }
+            (Ask::Verify { block }, Some(kept)) => {
+                authorise(&kept, from, None).await?;
+                let _turn = self.turn(offer).await;
+                kept.with(move |shelf| shelf.verify(block)).await?;
+                Ok((Answer::Done, Vec::new()))
+            }
+            (Ask::Appoint { .. }, _) => Err(Refusal::Invalid),
+        }
+    }
+
+    async fn turn(&self, offer: Offer) -> Option<tokio::sync::MutexGuard<'_, ()>> {
+        if offer.is_welcome {
+            None
+        } else {
+            Some(self.strangers_turn.lock().await)
+        }
+    }
+
+    async fn show(
+        &self,
+        from: PeerId,
+        id: LockerId,
+        papers: Papers,
+        offer: Offer,
+    ) -> Result<Option<Papers>, Refusal> {
+        let _turn = self.turn(offer).await;
+        if !papers.are_of(id) {
+            return Err(Refusal::Invalid);
+        }
+        // Others may have been admitted while this one waited for its turn.
+        let room = self.host.quote(id, from).await?.quote.room;
+        let me = self.host.key().peer();
+        let kept = match self.kept.lock().entry(id) {
+            btree_map::Entry::Occupied(known) => Arc::clone(known.get()),
+            _ if !papers.empowers(from) || places_in(&papers, me).is_empty() => {
+                return Err(Refusal::Missing);
+            }
+            _ if room == 0 => return Err(Refusal::NoRoom),
+            btree_map::Entry::Vacant(new) => {
+                let folder = self.folder.child(id);
+                let shelf = Shelf::open(me, id, folder.clone()).map_err(refusal)?;
+                Arc::clone(new.insert(Kept::new(id, folder, shelf)))
+            }
+        };
+        let show = move |shelf: &mut Shelf| {
+            shelf
+                .show(from, &papers, room, now())
+                .map(|()| shelf.papers())
+        };
+        let papers = kept.with(show).await?;
+        self.report(&kept).await;
+        Ok(papers)
+    }
+
+    async fn put(
+        &self,
+        kept: &Kept,
+        hash: Hash,
+        len: u64,
+        room: u64,
+        line: &mut Line,
+    ) -> Result<(), Refusal> {
+        if len > limits::COMMIT_BYTES_MAX {
+            return Err(Refusal::Invalid);
+        }
+        if kept.with(move |shelf| shelf.renew(hash)).await? {
+            return Ok(());
+        }
+        let cost = block::cost(len);
+        {
+            let mut arriving = kept.arriving.lock();
+            if *arriving + cost > room {
+                return Err(Refusal::NoRoom);
+            }
+            *arriving += cost;
+        }
+        let received = receive(&kept.folder, hash, len, line).await;
+        if received.is_ok() {
+            kept.shelf.lock().await.on_stored(hash, len);
+            self.report(kept).await;
+        }
+        *kept.arriving.lock() -= cost;
+        received
+    }
+}
+
+async fn authorise(kept: &Kept, from: PeerId, pass: Option<Signed<Pass>>) -> Result<(), Refusal> {
+    let is_allowed = kept.shelf.lock().await.empowers(from)
+        || pass.is_some_and(|pass| pass.body == Pass(from) && pass.is_of(kept.id));
+    is_allowed.then_some(()).ok_or(Refusal::NotAdmitted)
+}
+
+async fn read(
+    kept: &Kept,
+    hash: Hash,
+    groups: Range<u32>,
+    offer: Offer,
+) -> Result<(Answer, Vec<u8>), Refusal> {
+    if groups.len() > GROUPS_MAX as usize {
+        return Err(Refusal::Invalid);
+    }
+    let folder = kept.folder.clone();
+    let read = blocking(move || unless_absent(folder.read(hash, groups))).await;
+    let Some((len, bulk)) = read.map_err(refusal)? else {
+        kept.with(move |shelf| shelf.verify(hash)).await?;
+        return Err(Refusal::Missing);
+    };
+    if !offer.is_welcome {
+        kept.pace(bulk.len().div_ceil(GROUP_BYTES as usize) as u32)
+            .await;
+    }
+    Ok((
+        Answer::Groups {
+            len,
+            bulk: bulk.len(),
+        },
+        bulk,
+    ))
+}
+
+/// Writes a block to the disk as it arrives. It reads all of it even if the disk fails, so that the
+/// client gets to hear the refusal.
+async fn receive(folder: &Folder, hash: Hash, len: u64, line: &mut Line) -> Result<(), Refusal> {
+    const PIECE_BYTES: usize = GROUPS_MAX as usize * GROUP_BYTES as usize;
+    line.send(&Answer::Send)
+        .await
+        .map_err(|_| Refusal::Invalid)?;
+    let mut written = folder.begin().map(|file| (file, Vec::new()));
+    for at in (0..len as usize).step_by(PIECE_BYTES) {
+        let piece = line
+            .read(PIECE_BYTES.min(len as usize - at), PIECE_BYTES)
+            .await;
+        let piece = piece.map_err(|_| Refusal::Invalid)?;
+        let append = move || {
+            let (mut file, mut list) = written?;
+            list.extend(block::list(&piece));
+            file.write_all(&piece).map(|()| (file, list))
+        };
+        written = blocking(append).await;
+    }
+    let (file, list) = written.map_err(refusal)?;
+    if Hash::of(&list) != hash {
+        return Err(Refusal::Invalid);
+    }
+    let folder = folder.clone();
+    blocking(move || folder.finish(file, &list, hash))
+        .await
+        .map_err(refusal)
+}

@@ -1,0 +1,351 @@
+//! What a keeper has of one locker. All calls block.
+
+use crate::{
+    disk::Folder,
+    format::{
+        block,
+        commit::Commit,
+        pack::PackId,
+        papers::{PAPERS, Papers},
+    },
+};
+use pocketmesh_types::{
+    Hash, LockerId, PeerId, UnixTime,
+    rental::{HOUR, Head, Holding, RETENTION},
+};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
+    io,
+};
+
+const NOTES: &str = "notes";
+/// The folder with the papers as they were at the start of each hour in which they changed.
+const EARLIER: &str = "earlier";
+/// A chain may name this many packs, and one more for each [`BYTES_PER_PACK`] of its room. That
+/// bounds the memory which a client can take.
+const PACKS_FREE: u64 = 16_384;
+const BYTES_PER_PACK: u64 = 64 << 10;
+
+pub struct Shelf {
+    me: PeerId,
+    folder: Folder,
+    papers: Option<Papers>,
+    notes: Notes,
+    /// The length of each block on the disk, and what they count for together.
+    blocks: HashMap<Hash, u64>,
+    used: u64,
+    /// The part of that which costs rent, as of the last visit.
+    rented: u64,
+    named: Named,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Notes {
+    visitor: PeerId,
+    /// Each set and place that this keeper has ever had. So no roster can have a shard deleted.
+    places: BTreeSet<(usize, usize)>,
+    /// The blocks that the head does not name, and the keeper's age when that was first seen.
+    unnamed: BTreeMap<Hash, u64>,
+}
+
+/// What a chain names for the places of this keeper.
+#[derive(Default)]
+struct Named {
+    head: Option<Head>,
+    commits: Vec<Hash>,
+    /// By pack and place, with the set. `None` for a pack that was dropped.
+    shards: HashMap<(PackId, usize), Option<(usize, Hash)>>,
+}
+
+impl Shelf {
+    /// Damaged papers count as absent: the next visit brings them, and nothing goes until then.
+    pub fn open(me: PeerId, locker: LockerId, folder: Folder) -> io::Result<Self> {
+        folder.tidy()?;
+        let blocks = folder.blocks()?;
+        let papers = folder
+            .load::<Papers>(PAPERS)
+            .ok()
+            .flatten()
+            .filter(|it| it.are_of(locker));
+        let mut notes = folder.load(NOTES).ok().flatten().unwrap_or(Notes {
+            visitor: PeerId(*locker.as_bytes()),
+            places: BTreeSet::new(),
+            unnamed: BTreeMap::new(),
+        });
+        notes
+            .places
+            .extend(papers.iter().flat_map(|papers| places_in(papers, me)));
+        let mut shelf = Self {
+            me,
+            folder,
+            notes,
+            used: blocks.values().copied().map(block::cost).sum(),
+            rented: 0,
+            blocks,
+            named: Named::default(),
+            papers,
+        };
+        let head = shelf.papers.as_ref().and_then(Papers::head);
+        if let Some(named) = shelf.walk(head, u64::MAX)? {
+            shelf.named = named.0;
+        }
+        shelf.lacking();
+        Ok(shelf)
+    }
+
+    /// Reads the commits from `head` back. Also returns whether they continue those that are known.
+    /// `None` if one is missing.
+    fn walk(&mut self, head: Option<Head>, room: u64) -> io::Result<Option<(Named, bool)>> {
+        let most = PACKS_FREE + self.used.saturating_add(room) / BYTES_PER_PACK;
+        let places: BTreeSet<_> = self.notes.places.iter().map(|&(_, place)| place).collect();
+        let known = self.named.head.map(|head| head.commit);
+        let mut named = Named {
+            head,
+            ..Named::default()
+        };
+        let mut next = head.map(|head| head.commit);
+        while let Some(hash) = next.filter(|_| next != known) {
+            let Some((commit, _)) = Commit::read(&self.folder, hash)? else {
+                self.on_gone(hash);
+                return Ok(None);
+            };
+            for (pack, &place) in commit
+                .packs
+                .iter()
+                .rev()
+                .flat_map(|pack| places.iter().map(move |at| (pack, at)))
+            {
+                let is_ours =
+                    pack.dropped.is_none() && self.notes.places.contains(&(pack.set, place));
+                let shard = pack.shards.get(place).filter(|_| is_ours);
+                named
+                    .shards
+                    .entry((pack.id, place))
+                    .or_insert(shard.map(|&hash| (pack.set, hash)));
+                if named.shards.len() as u64 > most {
+                    return Err(io::ErrorKind::QuotaExceeded.into());
+                }
+            }
+            named.commits.push(hash);
+            next = commit.previous;
+        }
+        if next.is_some() && (named.shards.len() + self.named.shards.len()) as u64 > 2 * most {
+            return Err(io::ErrorKind::QuotaExceeded.into());
+        }
+        Ok(Some((named, next.is_some())))
+    }
+
+    /// Whether the chain of its head is read.
+    fn is_sure(&self) -> bool {
+        self.papers
+            .as_ref()
+            .is_some_and(|papers| papers.head() == self.named.head)
+    }
+
+    /// They have no head while a commit is missing, so that the next visitor sends all.
+    pub fn papers(&self) -> Option<Papers> {
+        let mut papers = self.papers.clone()?;
+        papers.head.take_if(|_| !self.is_sure());
+        Some(papers)
+    }
+
+    /// The papers at the start of an hour. They outlast whatever a thief of the words signs.
+    pub fn papers_at(&self, at: UnixTime) -> io::Result<Option<Papers>> {
+        let earlier = self.folder.child(EARLIER);
+        match earlier
+            .list::<u64>()?
+            .into_iter()
+            .find(|&hour| hour >= hour_of(at))
+        {
+            Some(hour) => earlier.load(hour),
+            None => Ok(self.papers()),
+        }
+    }
+
+    pub fn empowers(&self, peer: PeerId) -> bool {
+        self.papers
+            .as_ref()
+            .is_some_and(|papers| papers.empowers(peer))
+    }
+
+    /// Takes what is newer in checked papers, if they come from the writer or the custodian.
+    pub fn show(
+        &mut self,
+        from: PeerId,
+        shown: &Papers,
+        room: u64,
+        now: UnixTime,
+    ) -> io::Result<()> {
+        let mut papers = self.papers.as_ref().unwrap_or(shown).merged(shown);
+        if !papers.empowers(from) {
+            return Ok(());
+        }
+        self.notes.visitor = from;
+        if !places_in(&papers, self.me).is_subset(&self.notes.places) {
+            let mut notes = self.notes.clone();
+            notes.places.extend(places_in(&papers, self.me));
+            self.folder.create()?;
+            self.folder.save(NOTES, &notes)?;
+            self.notes = notes;
+            self.named = Named::default();
+        }
+        let walked = self.walk(papers.head(), room)?;
+        if walked.is_none() {
+            papers.head = self.papers.as_ref().and_then(|own| own.head.clone());
+        }
+        if self.papers.as_ref() != Some(&papers) {
+            self.set_aside(now)?;
+            self.folder.save(PAPERS, &papers)?;
+            self.papers = Some(papers);
+        }
+        if let Some((named, continues)) = walked {
+            // What is named again gets a whole retention when it is dropped again.
+            for hash in named.blocks() {
+                self.notes.unnamed.remove(&hash);
+            }
+            if continues {
+                self.named.head = named.head;
+                self.named.commits.extend(named.commits);
+                self.named.shards.extend(named.shards);
+            } else {
+                self.named = named;
+            }
+        }
+        Ok(())
+    }
+
+    fn set_aside(&self, now: UnixTime) -> io::Result<()> {
+        let earlier = self.folder.child(EARLIER);
+        let Some(papers) = self
+            .papers
+            .as_ref()
+            .filter(|_| !earlier.path(hour_of(now)).exists())
+        else {
+            return Ok(());
+        };
+        earlier.create()?;
+        let kept = (RETENTION.as_secs() / HOUR.as_secs()) as usize;
+        for hour in earlier.list::<u64>()?.into_iter().rev().skip(kept) {
+            earlier.remove(hour)?;
+        }
+        earlier.save(hour_of(now), papers)
+    }
+
+    /// The shards of its present places that it does not have. Counts the others.
+    pub fn lacking(&mut self) -> Vec<Hash> {
+        let places = self
+            .papers
+            .as_ref()
+            .map(|it| places_in(it, self.me))
+            .unwrap_or_default();
+        let mut lacking = Vec::new();
+        let mut held = HashMap::new();
+        for (&(_, place), shard) in &self.named.shards {
+            if let Some((_, hash)) = shard.filter(|&(set, _)| places.contains(&(set, place))) {
+                match self.blocks.get(&hash) {
+                    Some(&len) => drop(held.insert(hash, block::cost(len))),
+                    None => lacking.push(hash),
+                }
+            }
+        }
+        self.rented = held.values().sum();
+        lacking
+    }
+
+    pub fn holding(&self) -> Option<Holding> {
+        let papers = self.papers.as_ref()?;
+        Some(Holding {
+            visitor: self.notes.visitor,
+            custodian: papers.deed.body.custodian,
+            rented: self.rented,
+            used: self.used,
+            is_released: places_in(papers, self.me).is_empty(),
+        })
+    }
+
+    /// Whether it has a block that is offered. If so, that counts as just received.
+    pub fn renew(&mut self, hash: Hash) -> io::Result<bool> {
+        if self.notes.unnamed.remove(&hash).is_some() {
+            self.folder.save(NOTES, &self.notes)?;
+        }
+        Ok(self.blocks.contains_key(&hash) && self.folder.path(hash).exists())
+    }
+
+    pub fn on_stored(&mut self, hash: Hash, len: u64) {
+        self.used -= self.blocks.insert(hash, len).map_or(0, block::cost);
+        self.used += block::cost(len);
+    }
+
+    /// Forgets a block if it is gone or damaged.
+    pub fn verify(&mut self, hash: Hash) -> io::Result<()> {
+        if self.folder.get(hash)?.is_none() {
+            self.on_gone(hash);
+        }
+        Ok(())
+    }
+
+    fn on_gone(&mut self, hash: Hash) {
+        self.used -= self.blocks.remove(&hash).map_or(0, block::cost);
+        if self.named.commits.contains(&hash) {
+            self.named = Named::default();
+        }
+    }
+
+    /// Deletes the blocks that no head has named for the time of retention.
+    pub fn sweep(&mut self, age: u64) -> io::Result<()> {
+        if !self.is_sure() {
+            return Ok(());
+        }
+        let named: HashSet<_> = self.named.blocks().collect();
+        let mut unnamed = BTreeMap::new();
+        for hash in Vec::from_iter(
+            self.blocks
+                .keys()
+                .copied()
+                .filter(|hash| !named.contains(hash)),
+        ) {
+            let since = self
+                .notes
+                .unnamed
+                .get(&hash)
+                .map_or(age, |&since| since.min(age));
+            if age - since < RETENTION.as_secs() {
+                unnamed.insert(hash, since);
+            } else {
+                self.folder.remove(hash)?;
+                self.on_gone(hash);
+            }
+        }
+        if std::mem::replace(&mut self.notes.unnamed, unnamed) != self.notes.unnamed {
+            self.folder.save(NOTES, &self.notes)?;
+        }
+        Ok(())
+    }
+
+    /// Its folder is about to be deleted. It then reports nothing, and empowers nobody.
+    pub fn close(&mut self) {
+        self.papers = None;
+    }
+}
+
+impl Named {
+    fn blocks(&self) -> impl Iterator<Item = Hash> {
+        let shards = self.shards.values().flatten().map(|&(_, hash)| hash);
+        shards.chain(self.commits.iter().copied())
+    }
+}
+
+/// The sets and places of a keeper.
+pub fn places_in(papers: &Papers, keeper: PeerId) -> BTreeSet<(usize, usize)> {
+    let sets = papers.sets().iter().enumerate();
+    sets.filter_map(|(at, set)| Some((at, set.place_of(keeper)?)))
+        .collect()
+}
+
+fn hour_of(time: UnixTime) -> u64 {
+    time.0 / HOUR.as_millis() as u64
+}
+
+#[cfg(test)]
+mod tests;

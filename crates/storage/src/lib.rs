@@ -1,0 +1,107 @@
+//! Files at other peers. specs/storage.md.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | `format` | the bytes that must stay readable: keys, packs, shards, commits and papers |
+//! | `keeper` | the disk of a keeper, and its answers |
+//! | `client` | what a writer and a custodian do at keepers, without the key to read |
+//! | `locker` | the files themselves: their index, and their way from this disk to the keepers |
+//!
+//! This crate moves and verifies bytes. `pocketmesh-protocol` decides who keeps them, who is paid
+//! and what is safe, and the daemon carries both ways through a [`Host`].
+
+mod client;
+mod disk;
+mod error;
+mod format;
+mod keeper;
+mod locker;
+mod request;
+mod service;
+
+pub use client::{Tenancy, export::Block};
+pub use error::{Error, Result};
+pub use format::{
+    commit::{Change, Entry, Extent},
+    keys::Words,
+};
+pub use locker::{
+    Backlog, Locker, check_path,
+    draft::Draft,
+    index::{File, Index, Listed, Query},
+    uploads::{PART_BYTES, Upload},
+};
+pub use service::{Storage, saved_words};
+
+use futures::{AsyncRead, AsyncWrite};
+use pocketmesh_types::{
+    LockerId, PeerId, UnixTime,
+    rental::{Holding, Outline, Quote, Refusal},
+};
+use pocketmesh_wire::Key;
+use std::{io, time::SystemTime};
+
+/// The folder of this crate in a data folder.
+pub const FOLDER: &str = "storage";
+
+/// A stream to another peer.
+pub trait Pipe: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Pipe for T {}
+
+/// The daemon around this crate.
+#[async_trait::async_trait]
+pub trait Host: Send + Sync + 'static {
+    /// This peer's key.
+    fn key(&self) -> &Key;
+
+    fn is_connected(&self, peer: PeerId) -> bool;
+
+    /// Opens a stream that [`Storage::serve`] answers, at another peer or at this one.
+    async fn open(&self, peer: PeerId) -> io::Result<Box<dyn Pipe>>;
+
+    /// Peers that keep a locker, or might.
+    async fn search(&self, locker: LockerId) -> Vec<PeerId>;
+
+    /// What this device offers `client` for keeping a locker.
+    async fn quote(&self, locker: LockerId, client: PeerId) -> Result<Offer, Refusal>;
+
+    async fn is_member(&self, peer: PeerId) -> bool;
+
+    /// Whether the disk has less free space than its owner wants.
+    fn is_disk_full(&self) -> bool;
+
+    async fn notify(&self, event: Event);
+}
+
+/// The answer of [`Host::quote`].
+#[derive(Debug, Clone, Copy)]
+pub struct Offer {
+    pub quote: Quote,
+    /// Whether the locker is that of a friend or of the fleet.
+    pub is_welcome: bool,
+}
+
+/// What the protocol has to know.
+#[derive(Debug)]
+pub enum Event {
+    Held(LockerId, Holding),
+    Asked(LockerId, PeerId),
+    Dropped(LockerId),
+    Outlined(LockerId, Outline),
+}
+
+fn now() -> UnixTime {
+    let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    UnixTime(since.as_millis() as u64)
+}
+
+/// Does work that blocks on another thread.
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(done) => done,
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        // The daemon is stopping.
+        Err(_) => std::future::pending().await,
+    }
+}

@@ -1,0 +1,294 @@
+//! The files of a locker, at a device that has its words.
+
+mod compact;
+pub mod draft;
+mod flush;
+pub mod index;
+mod spool;
+pub mod uploads;
+
+use crate::{
+    Error, Result, Tenancy, blocking,
+    client::fetch,
+    format::{
+        block::{self, GROUP_BYTES},
+        commit::{Change, Extent},
+        keys::Keys,
+    },
+};
+use bytes::Bytes;
+use draft::Draft;
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
+use index::{HIDDEN, Index};
+use parking_lot::Mutex;
+use pocketmesh_types::{limits, rental::Head, size::Size};
+use spool::Spool;
+use std::{
+    fs::File,
+    ops::Range,
+    os::unix::fs::FileExt,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use tokio::{
+    sync::{Notify, watch},
+    time::timeout,
+};
+
+/// With this much on their way to the keepers, writers wait.
+const SPOOL_BYTES_MAX: u64 = 256 << 20;
+/// They give up if the keepers still fail after this time.
+const ROOM_PATIENCE: Duration = Duration::from_secs(60);
+/// A file is read in pieces of this size, so many at once.
+const PIECE_BYTES: u32 = 1 << 20;
+const READS_AHEAD: usize = 6;
+/// More would not fit into a commit.
+const EXTENTS_MAX: usize = 1_400_000;
+
+/// A change is durable on this device when [`change`](Self::change) returns, and visible at once.
+/// [`run`](Self::run) brings changes to the keepers in their order.
+pub struct Locker {
+    tenancy: Arc<Tenancy>,
+    pub(crate) keys: Keys,
+    /// Whether it shows an earlier time, and follows no newer papers.
+    is_frozen: bool,
+    /// Always locked before the state of the tenancy.
+    spool: Mutex<Spool>,
+    backlog: watch::Sender<Backlog>,
+    hurry: Notify,
+    safe: watch::Sender<Option<Head>>,
+    /// After a failed sync, the system may have thrown away what it reports as written.
+    broken: OnceLock<Error>,
+}
+
+/// What is not safe at the keepers yet.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Backlog {
+    pub bytes: u64,
+    /// The numbers of the batches. All that was stored before is safe once they begin at this end.
+    pub batches: Range<u64>,
+    has_closed: bool,
+    /// Why the last attempt has failed.
+    pub obstacle: Option<Error>,
+}
+
+/// Fails for what cannot be the path of a file.
+pub fn check_path(path: &str) -> Result<()> {
+    let max = limits::STORED_PATH_BYTES_MAX;
+    if (1..=max).contains(&path.len()) && !path.contains(HIDDEN) {
+        return Ok(());
+    }
+    Err(Error::Invalid(format!(
+        "a path has 1 to {max} bytes, and none is zero: choose another"
+    )))
+}
+
+fn too_large() -> Error {
+    let max = Size(limits::STORED_FILE_BYTES_MAX);
+    Error::Invalid(format!("a stored file has at most {max}: split it"))
+}
+
+impl Locker {
+    pub(crate) async fn open(tenancy: Arc<Tenancy>, keys: Keys, is_frozen: bool) -> Result<Self> {
+        let folder = tenancy.folder.child("spool");
+        let (spool, pending) = blocking(move || Spool::open(folder)).await?;
+        {
+            let index = &mut tenancy.state().index;
+            index.pending = pending.into();
+            index.apply_pending();
+        }
+        let locker = Self {
+            tenancy,
+            keys,
+            is_frozen,
+            spool: Mutex::new(spool),
+            backlog: watch::Sender::default(),
+            hurry: Notify::new(),
+            safe: watch::Sender::default(),
+            broken: OnceLock::new(),
+        };
+        locker.on_spooled(&locker.spool.lock());
+        Ok(locker)
+    }
+
+    /// Sends batches and compacts packs, without an end.
+    pub(crate) async fn run(self: Arc<Self>) {
+        tokio::join!(flush::run(&self), compact::run(&self));
+    }
+
+    pub fn tenancy(&self) -> &Tenancy {
+        &self.tenancy
+    }
+
+    pub fn is_frozen(&self) -> bool {
+        self.is_frozen
+    }
+
+    pub fn backlog(&self) -> watch::Receiver<Backlog> {
+        self.backlog.subscribe()
+    }
+
+    /// Sends what waits without the usual pause.
+    pub fn hurry(&self) {
+        self.hurry.notify_one();
+    }
+
+    /// The protocol has found a head safe.
+    pub fn on_safe(&self, head: Head) {
+        self.safe.send_replace(Some(head));
+    }
+
+    fn on_spooled(&self, spool: &Spool) {
+        self.backlog.send_modify(|backlog| {
+            backlog.bytes = spool.bytes();
+            backlog.batches = spool.numbers();
+            backlog.has_closed = spool.has_closed();
+        });
+    }
+
+    /// Fails unless this device is the writer.
+    pub fn check_writer(&self) -> Result<()> {
+        if self.is_frozen || self.tenancy.state().papers.deed.body.writer != self.tenancy.me() {
+            return Err(Error::ReadOnly);
+        }
+        self.broken.get().cloned().map_or(Ok(()), Err)
+    }
+
+    fn sync_file(&self, file: &File) -> Result<()> {
+        let broken =
+            |error: std::io::Error| self.broken.get_or_init(|| Error::Disk(error.to_string()));
+        file.sync_data().map_err(|error| broken(error).clone())
+    }
+
+    async fn wait_for_room(&self) -> Result<()> {
+        self.check_writer()?;
+        let mut backlog = self.backlog();
+        // On a full disk, what waits makes room when it has gone.
+        let has_room =
+            |it: &Backlog| it.bytes < SPOOL_BYTES_MAX && (it.bytes == 0 || !self.is_disk_full());
+        while timeout(ROOM_PATIENCE, backlog.wait_for(has_room))
+            .await
+            .is_err()
+        {
+            if let Some(obstacle) = backlog.borrow().obstacle.clone() {
+                return Err(obstacle);
+            }
+        }
+        Ok(())
+    }
+
+    fn is_disk_full(&self) -> bool {
+        self.tenancy.links.host.is_disk_full()
+    }
+
+    /// Reads the index.
+    pub fn view<T>(&self, look: impl FnOnce(&Index) -> T) -> Result<T> {
+        let state = self.tenancy.state();
+        state.check().map(|()| look(&state.index))
+    }
+
+    /// Makes the changes that `decide` derives from the index, all or none, and with no other change
+    /// in between. `draft` has the new bytes that they use. Returns the changes.
+    pub async fn change<E: From<Error> + Send + 'static>(
+        self: &Arc<Self>,
+        draft: Option<Draft>,
+        decide: impl FnOnce(&Index) -> Result<Vec<Change>, E> + Send + 'static,
+    ) -> Result<Vec<Change>, E> {
+        let this = Arc::clone(self);
+        let change = move || {
+            let _draft = draft;
+            this.check_writer()?;
+            let mut spool = this.spool.lock();
+            let changes = this.view(decide)??;
+            let mut entries = changes.iter().flat_map(|change| &change.entry);
+            if entries.any(|it| {
+                it.extents.len() > EXTENTS_MAX || it.size() > limits::STORED_FILE_BYTES_MAX
+            }) {
+                return Err(too_large().into());
+            }
+            if changes.is_empty() {
+                return Ok(changes);
+            }
+            let log = spool.log(&changes).map_err(Error::from)?;
+            let mut state = this.tenancy.state();
+            for change in &changes {
+                state.index.apply(change.clone());
+                state.index.pending.push_back(change.clone());
+            }
+            drop(state);
+            this.on_spooled(&spool);
+            // Writers sync side by side, and the system joins their syncs.
+            drop(spool);
+            this.sync_file(&log)?;
+            Ok(changes)
+        };
+        blocking(change).await
+    }
+
+    /// The bytes of these extents, in order.
+    pub fn read(self: &Arc<Self>, extents: Vec<Extent>) -> BoxStream<'static, Result<Bytes>> {
+        let pieces = extents.into_iter().flat_map(|Extent(pack, start, len)| {
+            let end = start + len;
+            // Cut at multiples, so that no group is read twice.
+            (start / PIECE_BYTES..end.div_ceil(PIECE_BYTES)).map(move |piece| {
+                let from = start.max(piece * PIECE_BYTES);
+                Extent(pack, from, end.min((piece + 1) * PIECE_BYTES) - from)
+            })
+        });
+        let this = Arc::clone(self);
+        // As tasks, reads end and free their streams even if the reader stalls.
+        let reads = stream::iter(pieces)
+            .map(move |piece| tokio::spawn(Arc::clone(&this).read_piece(piece)));
+        reads
+            .buffered(READS_AHEAD)
+            .map(|read| read.map_err(std::io::Error::other)?)
+            .boxed()
+    }
+
+    async fn read_piece(self: Arc<Self>, extent: Extent) -> Result<Bytes> {
+        let Extent(id, start, len) = extent;
+        let this = Arc::clone(&self);
+        let read_here = move || {
+            let Some(file) = this.spool.lock().files(&[extent])?.pop() else {
+                return Ok(None);
+            };
+            let mut bytes = vec![0; len as usize];
+            file.read_exact_at(&mut bytes, start.into())
+                .map(|()| Some(bytes))
+        };
+        if let Some(bytes) = blocking(read_here).await? {
+            return Ok(bytes.into());
+        }
+        let pack = self
+            .tenancy
+            .state()
+            .packs
+            .get(&id)
+            .filter(|it| start + len <= it.len)
+            .cloned();
+        let pack = pack.ok_or_else(|| Error::Unreadable("it was deleted too long ago".into()))?;
+        let run = pack.shard_len();
+        let mut bytes = Vec::new();
+        while bytes.len() < len as usize {
+            let at = u64::from(start) + bytes.len() as u64;
+            let range = at % run..run.min(at % run + u64::from(len) - bytes.len() as u64);
+            let groups = block::groups_of(&range);
+            let mut more =
+                fetch::groups(&self.tenancy, &pack, (at / run) as usize, groups, None).await?;
+            more.drain(..(range.start % GROUP_BYTES) as usize);
+            more.truncate((range.end - range.start) as usize);
+            if bytes.is_empty() {
+                bytes = more;
+            } else {
+                bytes.extend(more);
+            }
+        }
+        self.keys
+            .content
+            .apply(pack.salt, 0, start.into(), &mut bytes);
+        Ok(bytes.into())
+    }
+}

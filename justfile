@@ -18,6 +18,11 @@ python *args:
     cargo build --locked --bin pocketmesh --example made
     crates/python/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" "$@"
 
+# boto3, the AWS CLI, rclone and restic against real daemons. crates/s3/check names two long forms.
+s3 *args:
+    cargo build --locked --bin pocketmesh
+    crates/s3/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" "$@"
+
 # Architecture and style alone.
 tidy:
     cargo test --locked --test tidy
@@ -189,6 +194,10 @@ rules:
 # Daemons killed two hundred times while they work and are paid: some minutes.
 kills:
     POCKETMESH_KILLS=200 cargo test --release --locked --test processes -- killed_again
+
+# A writer and a keeper killed at every record of a put, a repair and a compaction: ten minutes.
+storage:
+    cargo test --locked --test processes -- --ignored --nocapture storage::kills
 
 # Compile the contracts into their artifacts, and let Slither read them. Needs Node.js and Python.
 contracts:

@@ -3,6 +3,7 @@
 mod figures;
 mod grid;
 mod planted;
+mod rentals;
 mod repeats;
 mod restores;
 

@@ -7,6 +7,7 @@ mod batch;
 mod blobs;
 mod checks;
 mod credit;
+mod custody;
 mod disk;
 mod executors;
 mod fleet;
@@ -33,6 +34,8 @@ pub mod rig;
 mod rules;
 mod sharing;
 mod soak;
+mod storage;
+mod trap;
 mod why;
 mod words;
 

@@ -1,0 +1,136 @@
+"""Whole trees through rclone, the AWS CLI, restic and an export, and what survives a loss."""
+
+import os
+import shutil
+import sys
+from functools import partial
+from pathlib import Path
+
+import pytest
+from conftest import MIB, content, run, survey
+
+ROOT = Path(__file__).parents[3]
+
+
+def read_export(export, target, words, code=0):
+    script = ROOT / "crates/storage/read_export.py"
+    return run(sys.executable, script, export, target, input=words, code=code)
+
+
+def test_rclone_syncs_and_checks(owner, tree, tmp_path):
+    rclone = partial(run, "rclone", "--retries=1", "--low-level-retries=1", env=owner.env)
+    rclone("sync", tree, "mesh:rclone", "--s3-upload-cutoff=5M")
+    (tree / "a b").unlink()
+    (tree / "a+b").write_bytes(bytes(1000))
+    assert "2 differences found" in rclone("check", tree, "mesh:rclone", code=1)
+    # rclone stores a new time by copying the object onto itself.
+    os.utime(tree / "100%", (1, 1))
+    rclone("sync", tree, "mesh:rclone")
+    owner.sync()
+    rclone("check", tree, "mesh:rclone")
+    rclone("sync", "mesh:rclone", tmp_path / "back")
+    assert survey(tmp_path / "back", content) == survey(tree, content)
+    assert (tmp_path / "back/100%").stat().st_mtime == 1
+
+
+def test_the_aws_cli_syncs_moves_and_removes(owner, tree, tmp_path):
+    aws = partial(run, "aws", "s3", env=owner.env)
+    aws("mb", "s3://aws")
+    aws("sync", tree, "s3://aws/first")
+    aws("mv", "--recursive", "s3://aws/first", "s3://aws/second")
+    aws("sync", "s3://aws/second", tmp_path / "back")
+    assert survey(tmp_path / "back", content) == survey(tree, content)
+    aws("rb", "--force", "s3://aws")
+    assert "aws" not in aws("ls").split()
+
+
+@pytest.mark.parametrize("keepers_down", [0, 3])
+def test_address_keys_and_an_answered_put_survive_a_kill(mesh, keepers_down):
+    owner = mesh.owner(keepers=3)
+    s3 = owner.boto3()
+    s3.create_bucket(Bucket="kept")
+    owner.sync()
+    for keeper in mesh.keepers[:keepers_down]:
+        keeper.kill()
+    data = os.urandom(MIB)
+    s3.put_object(Bucket="kept", Key="key", Body=data)
+    owner.kill()
+    owner.start()
+    assert s3.get_object(Bucket="kept", Key="key")["Body"].read() == data
+
+    for keeper in mesh.keepers[:keepers_down]:
+        keeper.start()
+    owner.sync()
+    owner.kill()
+    s3 = mesh.heir(owner.words, mesh.keepers[0]).boto3()
+    assert s3.get_object(Bucket="kept", Key="key")["Body"].read() == data
+
+
+def test_restic_restores_after_the_loss_of_the_owner_and_four_of_six_keepers(mesh, tmp_path):
+    def restic(peer, *args):
+        return run("restic", *args, env=peer.env | {"RESTIC_PASSWORD": "test"}, cwd=tree)
+
+    tree = Path(os.getenv("BACKUP_TREE", ROOT / "specs"))
+    original = survey(tree)
+    files = sum(bool(content) for content, _, _ in original.values())
+    assert files >= (10_000 if "BACKUP_TREE" in os.environ else 1)
+    owner = mesh.owner(keepers=9)
+    restic(owner, "init")
+    print(restic(owner, "backup", "."))
+    owner.sync()
+    # Two of six are only enough when all six have their shards, and `sync` waits for four.
+    owner.cli("storage", "check")
+    holders = [it["peer"] for it in owner.cli("storage", "status")["own"]["keepers"]]
+    assert len(holders) == 6
+
+    owner.kill()
+    shutil.rmtree(owner.home)
+    for keeper in mesh.keepers:
+        if keeper.id in holders[:4]:
+            keeper.kill()
+    heir = mesh.heir(owner.words, next(it for it in mesh.keepers if it.id not in holders))
+    assert "no errors were found" in restic(heir, "check", "--read-data")
+    print(restic(heir, "restore", "latest", "--target", tmp_path))
+    assert survey(tmp_path) == original
+
+
+@pytest.mark.parametrize(("keepers", "needed"), [(3, 1), (7, 2)])
+def test_the_words_alone_open_an_export(mesh, tree, tmp_path, keepers, needed):
+    owner = mesh.owner(keepers)
+    owner.cli("storage", "put", tree)
+    (tree / "a b").unlink()
+    (tree / "hollow").mkdir(0o500)
+    (tree / "link").symlink_to("../nowhere")
+    (tree / os.fsdecode(b"latin \xe4")).write_text("not UTF-8")
+    (tree / "a+b").write_text("changed")
+    (tree / "a+b").chmod(0o4750)
+    owner.cli("storage", "put", "--delete", tree)
+    owner.boto3().create_multipart_upload(Bucket="tree", Key="unfinished")
+    owner.sync()
+    assert owner.cli("storage", "status")["own"]["health"]["needed"] == needed
+    export = tmp_path / "export"
+    owner.cli("storage", "export", export)
+    read_export(export, tmp_path / "back", owner.words)
+    (tree / "a+b").chmod(0o750)
+    assert survey(tmp_path / "back/tree") == survey(tree)
+
+    assert "not empty" in read_export(export, tmp_path / "back", owner.words, code=1)
+    assert "did not sign" in read_export(export, tmp_path / "no", "abandon " * 11 + "about", code=1)
+    shard = max(export.iterdir(), key=os.path.getsize)
+    shard.write_bytes(bytes(16) + shard.read_bytes()[16:])
+    assert "is damaged" in read_export(export, tmp_path / "rest", owner.words, code=1)
+    assert not (tmp_path / "rest/tree/large").exists()
+    assert (tmp_path / "rest/tree/a+b").read_text() == "changed"
+
+
+def test_no_key_leads_the_reader_of_an_export_out_of_its_target(mesh, tree, tmp_path):
+    owner = mesh.owner(keepers=3)
+    (tree / "link").symlink_to(tmp_path)
+    owner.cli("storage", "put", tree)
+    for key in ("../../escaped", f"{tmp_path}/escaped", "link/escaped"):
+        owner.boto3().put_object(Bucket="tree", Key=key)
+    owner.sync()
+    owner.cli("storage", "export", tmp_path / "export")
+    errors = read_export(tmp_path / "export", tmp_path / "back", owner.words, code=1)
+    assert errors.count("failed to restore") == 3
+    assert not (tmp_path / "escaped").exists()

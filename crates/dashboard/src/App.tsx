@@ -7,9 +7,11 @@ import { Daemon, OFTEN_MS, SELDOM_MS, usePoll, useRoute } from "./hooks";
 import { Chat } from "./pages/Chat";
 import { Credit } from "./pages/Credit";
 import { Device } from "./pages/Device";
+import { Files } from "./pages/Files";
 import { Investing } from "./pages/Investing";
 import { Job } from "./pages/Job";
 import { Jobs } from "./pages/Jobs";
+import { Keeping } from "./pages/Keeping";
 import { Market } from "./pages/Market";
 import { Mesh } from "./pages/Mesh";
 import { Positions } from "./pages/Positions";
@@ -30,6 +32,8 @@ const PAGES = [
   { path: "trust", title: "Trust", View: Trust },
   { path: "submit", title: "Submit", View: Submit },
   { path: "chat", title: "Chat", View: Chat },
+  { path: "files", title: "Files", View: Files },
+  { path: "keeping", title: "Keeping", View: Keeping },
 ] as const;
 
 /** Only for a peer that has joined a chain. */

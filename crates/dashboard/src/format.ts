@@ -8,9 +8,11 @@ export const ATTO_PER_NANO = 1e9;
 const grouped = new Intl.NumberFormat("en", { maximumFractionDigits: 0, roundingMode: "trunc" });
 const threeDigits = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 
-/** A number with at least three significant digits: `0.125`, `12,345`. */
+/** A number with at least three significant digits: `0.125`, `12,345`, `5.58e-7`. */
 export const number = (value: number) =>
-  (Math.abs(value) < 100 ? threeDigits : grouped).format(value);
+  value !== 0 && Math.abs(value) < 1e-4
+    ? value.toExponential(2)
+    : (Math.abs(value) < 100 ? threeDigits : grouped).format(value);
 
 /** The same, or a dash if there is no value. */
 export const optional = (value?: number | null) => (value == null ? "–" : number(value));
@@ -60,6 +62,9 @@ export function clock(time: number, fractionalSecondDigits?: 3): string {
     fractionalSecondDigits,
   });
 }
+
+/** The date in UTC, as the command line writes it. A peer may state a time that has none. */
+export const day = (time: number) => new Date(time).toJSON()?.split("T")[0] ?? "–";
 
 export const shortPeer = (peer: string) => peer.slice(-8);
 export const shortId = (id: string) => id.slice(0, 12);

@@ -36,6 +36,8 @@ step("empty pages say how to fill them", async () => {
     Credit: "You earn credit",
     Trust: "the proof appears here",
     Chat: "pocketmesh model add",
+    Files: "pocketmesh storage init",
+    Keeping: "pocketmesh keep space",
   };
   for (const [name, hint] of Object.entries(hints)) {
     await visit(name);
@@ -248,6 +250,40 @@ step("a chat shows who can read it, and how each answer was checked", async () =
   await see("Seen by", there);
 });
 
+step("stored files are paged and saved, and their names stay text", async () => {
+  await me.cli("storage", "init");
+  await visit("Files");
+  await see("Nothing is here");
+  await see("keep space", card("Health"));
+  for (const peer of others.slice(0, 3)) await peer.cli("keep", "space", "1GiB");
+  const hostile = `<img src=x onerror=alert(1)> +%2F#&\u202e${"W".repeat(60)}`;
+  const folder = join(testnet.dir, hostile);
+  await mkdir(folder);
+  for (const name of [...Array(21).keys(), hostile])
+    await writeFile(`${folder}/${name}`, `${name}`);
+  await me.cli("storage", "put", folder);
+  await button("Check now").click();
+  await see("3 of 3 keepers; survives the loss of 2; kept until", card("Health"));
+  await see(neighbour.name, card("Keepers"));
+  await button("<img").click();
+  await button("Next").click();
+  const row = page.getByRole("listitem").filter({ hasText: hostile.replace("\u202e", "\ufffd") });
+  assert.equal(await readFile(await download(row.getByRole("button")), "utf8"), hostile);
+  await inspect(page, "files");
+  await button("Previous").click();
+  await row.waitFor({ state: "detached" });
+});
+
+step("a keeper sees whose files it keeps", async () => {
+  await me.cli("keep", "space", "1GiB");
+  await visit("Keeping");
+  await see("No lockers yet");
+  await neighbour.cli("storage", "init");
+  await neighbour.cli("storage", "put", guest("primes"));
+  await see(`${neighbour.name} stranger`, card("Lockers"));
+  await inspect(page, "keeping");
+});
+
 step("a job of 100,000 tasks keeps the page small, and can be zoomed into", async (context) => {
   const id = await me.offer(100_000, 100);
   await openJob(id);
@@ -270,6 +306,16 @@ step("the map and the list of jobs fit every screen", async () => {
   await inspect(page, "mesh");
   await visit("Jobs");
   await inspect(page, "jobs");
+});
+
+step("a check finds a keeper that has stopped, and pays the others", async () => {
+  await neighbour.cli("stop");
+  await visit("Files");
+  await button("Check now").click();
+  await see("2 of 3 keepers; survives the loss of 1", card("Health"));
+  await see(`${neighbour.name} silent`, card("Keepers"));
+  await visit("Credit");
+  await see("B-hours", card("Services"));
 });
 
 step("a damaged file is named on every page", async () => {

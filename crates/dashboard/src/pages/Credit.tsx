@@ -108,7 +108,10 @@ function Payments({ items }: { items: PaymentSum[] }) {
   );
 }
 
-const UNITS: Record<ServiceTurnover["unit"], (units: number) => string> = { bytes };
+const UNITS: Record<ServiceTurnover["unit"], (units: number) => string> = {
+  bytes,
+  byte_hours: (units) => `${bytes(units)}-hours`,
+};
 
 function Services({ services }: { services: ServiceTurnover[] }) {
   if (services.length === 0) return null;

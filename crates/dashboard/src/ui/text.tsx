@@ -42,6 +42,18 @@ export function Reason({ finding }: { finding: Finding }) {
   );
 }
 
+export function Reasons({ findings }: { findings: Finding[] }) {
+  return (
+    <ul class="list">
+      {findings.map((finding) => (
+        <li>
+          <Reason finding={finding} />
+        </li>
+      ))}
+    </ul>
+  );
+}
+
 export function Badge({ tone, children }: { tone: Tone; children: ComponentChildren }) {
   return <span class={`badge ${tone}`}>{children}</span>;
 }

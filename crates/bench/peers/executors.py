@@ -136,7 +136,7 @@ def main() -> None:
             for name, work in works.items():
                 print(json.dumps({"work": name, "seconds": work()}), flush=True)
         finally:
-            pocketmesh.Client().post("/v1/stop")
+            subprocess.check_output(["pocketmesh", "stop"])
 
 
 if __name__ == "__main__":

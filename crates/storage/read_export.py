@@ -9,6 +9,7 @@ exits with 1. It holds the index and one pack in memory. specs/storage.md §1-2 
 
 import getpass
 import os
+import re
 import stat
 import sys
 from collections import defaultdict
@@ -17,12 +18,15 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import cbor2
-from blake3 import blake3
-from cryptography.exceptions import InvalidSignature
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.ciphers import Cipher, algorithms
-from mnemonic import Mnemonic
+try:
+    import cbor2
+    from blake3 import blake3
+    from cryptography.exceptions import InvalidSignature
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+    from cryptography.hazmat.primitives.ciphers import Cipher, algorithms
+    from mnemonic import Mnemonic
+except ImportError:
+    sys.exit("first run: pip install blake3 cbor2 cryptography mnemonic")
 
 GROUP_BYTES = 16 * 1024
 HASH_BYTES = 32
@@ -167,11 +171,20 @@ def restore(export: Export, target: Path) -> set[str]:
     return failed
 
 
+def read_words() -> str:
+    """Only letters count, so numbers, marks and the zeros of UTF-16 do no harm."""
+    if sys.stdin.isatty():
+        text = getpass.getpass("The twelve words: ")
+    else:
+        text = sys.stdin.buffer.read().replace(b"\0", b"").decode("ascii", "replace")
+    return " ".join(re.findall("[a-z]+", text.lower()))
+
+
 def main() -> None:
     if len(sys.argv) != 3:
         sys.exit(__doc__)
     target = Path(sys.argv[2])
-    words = getpass.getpass("The twelve words: ") if sys.stdin.isatty() else sys.stdin.read()
+    words = read_words()
     try:
         export = Export(Path(sys.argv[1]), words)
         target.mkdir(parents=True, exist_ok=True)

@@ -83,6 +83,13 @@ impl Ticket {
 
 /// The jobs at each custodian that this device has used. Says which of them do not answer.
 pub async fn jobs(context: &Context) -> Result<Vec<(FleetMember, Vec<JobSummary>)>, Error> {
+    let answers = ask_all(context).await?.into_iter();
+    Ok(answers
+        .filter_map(|(member, jobs)| Some((member, jobs?)))
+        .collect())
+}
+
+async fn ask_all(context: &Context) -> Result<Vec<(FleetMember, Option<Vec<JobSummary>>)>, Error> {
     let folder = context.dir.join(FOLDER);
     if !folder.exists() {
         return Ok(Vec::new());
@@ -101,7 +108,7 @@ pub async fn jobs(context: &Context) -> Result<Vec<(FleetMember, Vec<JobSummary>
                 member.name
             )));
         }
-        (member, jobs.unwrap_or_default())
+        (member, jobs.ok())
     };
     Ok(join_all(members.into_iter().map(ask)).await)
 }
@@ -115,8 +122,19 @@ pub async fn of_job(context: &Context, job: &str) -> Result<Context, Error> {
     if !context.dir.join(FOLDER).exists() || has(&context.client().call(LIST_JOBS, ()).await?) {
         return Ok(context.clone());
     }
-    let mut all = jobs(context).await?.into_iter();
-    let custodian = all.find(|(_, jobs)| has(jobs)).map(|(member, _)| member);
+    let all = ask_all(context).await?;
+    let custodian = all
+        .iter()
+        .find(|(_, jobs)| jobs.as_deref().is_some_and(has))
+        .map(|(member, _)| member.clone());
+    if custodian.is_none()
+        && let Some((silent, _)) = all.iter().find(|(_, jobs)| jobs.is_none())
+    {
+        return Err(Error::failed(format!(
+            "job {job} may be at {}: try again when that is online",
+            silent.name
+        )));
+    }
     Ok(Context {
         custodian,
         ..context.clone()

@@ -188,6 +188,8 @@ pub struct ListStored {
     pub after: String,
     /// Whether to list what is in further folders, instead of their names.
     pub recursive: bool,
+    /// Lists up to 2,000 versions of each path instead, also removed ones. A page ends with a path.
+    pub versions: bool,
     /// A time of the last 7 days. The default is the present.
     pub at: Option<UnixTime>,
 }

@@ -21,6 +21,7 @@ use s3s::{
     dto::Timestamp,
     s3_error,
     service::S3ServiceBuilder,
+    validation::NameValidation,
 };
 use std::{
     sync::Arc,
@@ -46,6 +47,7 @@ pub async fn serve(
     let port = listener.local_addr().map_or(0, |address| address.port());
     let mut builder = S3ServiceBuilder::new(operations::Door(storage));
     builder.set_auth(KeyPair(access_key, secret_key.into()));
+    builder.set_validation(Folders);
     let s3 = builder.build();
     let mut connections = JoinSet::new();
     loop {
@@ -69,6 +71,23 @@ pub async fn serve(
             }
         }
     }
+}
+
+/// Takes the names that boto3 sends, which are more than AWS gives to new buckets.
+struct Folders;
+
+impl NameValidation for Folders {
+    fn validate_bucket_name(&self, name: &str) -> bool {
+        is_bucket(name)
+    }
+}
+
+fn is_bucket(name: &str) -> bool {
+    !matches!(name, "" | "." | "..")
+        && name.len() <= 255
+        && name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
 }
 
 struct KeyPair(String, SecretKey);

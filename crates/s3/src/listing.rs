@@ -48,7 +48,7 @@ pub fn buckets(index: &Index, input: dto::ListBucketsInput) -> Result<dto::ListB
         let name = listed
             .name()
             .strip_suffix('/')
-            .filter(|name| s3s::path::check_bucket_name(name))?;
+            .filter(|name| crate::is_bucket(name))?;
         let first = index.under(listed.name()).next()?;
         Some(dto::Bucket {
             name: Some(name.into()),

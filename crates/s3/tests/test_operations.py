@@ -219,3 +219,10 @@ def test_unsupported_and_oversized_requests_change_nothing(s3, at, operation, op
     with refused(code):
         getattr(s3, operation)(**at | options)
     assert read(s3, at) == b"old"
+
+
+def test_a_bucket_may_be_named_like_a_folder(s3):
+    s3.create_bucket(Bucket="My_Photos")
+    s3.put_object(Bucket="My_Photos", Key="a", Body=b"x")
+    assert "My_Photos" in [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]]
+    assert s3.get_object(Bucket="My_Photos", Key="a")["Body"].read() == b"x"

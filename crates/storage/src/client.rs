@@ -163,6 +163,10 @@ impl Tenancy {
         if !is_ahead && papers.merged(shown) == papers {
             return Ok(());
         }
+        // A former custodian may no longer read commits, but has to learn that it is relieved.
+        if self.content.is_none() && !papers.merged(shown).empowers(self.me()) {
+            return Ok(self.adopt(self.turn().await, shown.clone()).await?);
+        }
         let mut next = shown.head().map(|head| head.commit).filter(|_| is_ahead);
         while let Some(hash) = next.filter(|&hash| Some(hash) != known.map(|head| head.commit)) {
             let folder = self.folder.clone();

@@ -27,6 +27,9 @@ pub enum Storage {
         /// List what is in further folders too
         #[arg(short, long)]
         recursive: bool,
+        /// List all versions of the last 7 days, also removed ones; `get --at` takes their times
+        #[arg(long, conflicts_with = "at")]
+        versions: bool,
         #[command(flatten)]
         when: When,
     },

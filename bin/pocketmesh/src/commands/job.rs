@@ -300,6 +300,14 @@ fn jobs_table(jobs: &[Listed], wide: bool) -> Table {
         }
         let place = custodian.iter().map(|name| format!("at {name}"));
         let message = (job.state != JobState::Complete).then(|| one_line(&job.message));
+        // The custodian has written it.
+        let message = message.map(|it| {
+            if custodian.is_some() {
+                it.replace("this device", "it")
+            } else {
+                it
+            }
+        });
         row.push(Vec::from_iter(place.chain(message)).join("; "));
         table.row(row);
     }

@@ -24,6 +24,11 @@ pub async fn dispatch(context: &Context, command: Keep) -> Outcome {
     match command {
         Keep::List => return list(context).await,
         Keep::Space { size } => {
+            if (1..1 << 20).contains(&size.0) {
+                return Err(Error::usage(format!(
+                    "{size} hold nothing: add a unit, as in 200GiB"
+                )));
+            }
             set(context, json!({ "space": size.0, "leaving": false })).await?;
             context.note(format!(
                 "This device keeps up to {size} of other people's files, and uses its line for them.\n\
@@ -32,12 +37,31 @@ pub async fn dispatch(context: &Context, command: Keep) -> Outcome {
                  Strangers get up to 1 GiB each as a gift, and a quarter of the space together.\n\
                  Others will rely on this device, so end it with `{program} keep leave`."
             ));
+            let used = context
+                .client()
+                .call(GET_KEEPING, ())
+                .await
+                .map_or(0, |it| it.used);
+            let disk = rustix::fs::statvfs(&context.dir)
+                .map_or(u64::MAX, |it| it.f_bavail.saturating_mul(it.f_frsize));
+            if size.0 < used {
+                context.note(format!(
+                    "It holds {} already. They stay, and it takes no more.",
+                    Size(used)
+                ));
+            } else if size.0 - used > disk {
+                context.note(format!(
+                    "The disk has only {} free, so it will take less.",
+                    Size(disk)
+                ));
+            }
         }
         Keep::Allow { peer, rm } => {
             let friend = match super::peers::named(&peer, keep.friends.clone()) {
                 Ok(friend) => friend,
                 Err(_) => storage::named(context, &[peer]).await?[0],
             };
+            storage::refuse_self(context, friend)?;
             keep.friends.remove(&friend);
             keep.friends.extend((!rm).then_some(friend));
             set(context, json!({ "friends": keep.friends })).await?;
@@ -104,7 +128,7 @@ async fn list(context: &Context) -> Outcome {
     }
     let mut table = Table::new(&[
         "locker",
-        "client",
+        "paid by",
         "as",
         ">size",
         ">price",

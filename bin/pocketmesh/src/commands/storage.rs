@@ -29,6 +29,8 @@ use pocketmesh_types::{PeerId, UnixTime, size::Size};
 use serde_json::json;
 use std::time::{Duration, Instant};
 
+const CONTINUES: &str = "the same command continues";
+const PROBLEMS_SHOWN: usize = 20;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// So many of the longest paths fit into a request, even with escapes.
 const REMOVALS_AT_ONCE: usize = 150;
@@ -38,14 +40,27 @@ const FILES_AT_ONCE: usize = 16;
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
     match command {
-        Storage::Init { with } => words::init(context, named(context, &with).await?).await,
-        Storage::Put(args) => put::run(context, &args).await,
+        Storage::Init { with } => words::init(context, others(context, &with).await?).await,
+        Storage::Put(args) => jobs::interruptible(put::run(context, &args), CONTINUES).await,
         Storage::Ls {
             path,
             recursive,
+            versions,
             when,
-        } => list(context, &path.unwrap_or_default(), recursive, when.at).await,
-        Storage::Get(args) => get::run(context, &args).await,
+        } => {
+            before_reading(context, when.at).await?;
+            let path = path.unwrap_or_default();
+            let found = if versions {
+                paths::versions(&context.client(), &path).await
+            } else {
+                paths::find(&context.client(), &path, recursive, when.at).await
+            };
+            list(context, &found?)
+        }
+        Storage::Get(args) => {
+            before_reading(context, args.when.at).await?;
+            jobs::interruptible(get::run(context, &args), CONTINUES).await
+        }
         Storage::Rm {
             paths,
             recursive,
@@ -62,7 +77,7 @@ pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
         Storage::Status => status::show(context).await,
         Storage::Check { all, replace } => status::check(context, all, replace).await,
         Storage::Restore { from, at } => words::restore(context, from, at).await,
-        Storage::Export { dir } => export::run(context, &dir).await,
+        Storage::Export { dir } => jobs::interruptible(export::run(context, &dir), CONTINUES).await,
         Storage::S3 { port, off } => s3::run(context, port, off).await,
         Storage::Custodian { member } => {
             let custodian = named(context, std::slice::from_ref(&member)).await?.pop();
@@ -82,22 +97,7 @@ pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
                 format!("{who} challenges, pays and repairs from now on"),
             )
         }
-        Storage::With { peers } => {
-            let request = ArrangeStorage {
-                custodian: None,
-                chosen: Some(named(context, &peers).await?),
-            };
-            context.client().call(ARRANGE_STORAGE, &request).await?;
-            let count = quantity::count(peers.len() as u64, "keeper");
-            report(
-                context,
-                json!({ "chosen": request.chosen }),
-                format!(
-                    "{count} chosen; `{} storage status` shows the move",
-                    context.program
-                ),
-            )
-        }
+        Storage::With { peers } => choose(context, &peers).await,
         Storage::Words => words::show(context),
     }
 }
@@ -125,6 +125,50 @@ pub async fn named(context: &Context, names: &[String]) -> Result<Vec<PeerId>, E
     names.iter().map(find).collect()
 }
 
+/// The same where this device makes no sense.
+async fn others(context: &Context, names: &[String]) -> Result<Vec<PeerId>, Error> {
+    let peers = named(context, names).await?;
+    peers
+        .iter()
+        .try_for_each(|&peer| refuse_self(context, peer))?;
+    Ok(peers)
+}
+
+pub fn refuse_self(context: &Context, peer: PeerId) -> Result<(), Error> {
+    if context.home()?.seed().is_ok_and(|seed| seed.peer() == peer) {
+        return Err(Error::usage(
+            "that is this device: run `pocketmesh id` on the other one",
+        ));
+    }
+    Ok(())
+}
+
+async fn choose(context: &Context, names: &[String]) -> Outcome {
+    let chosen = others(context, names).await?;
+    let mut note = format!("{} chosen", quantity::count(chosen.len() as u64, "keeper"));
+    for former in status::own(context)
+        .await?
+        .chosen
+        .iter()
+        .filter(|it| !chosen.contains(it))
+    {
+        note += &format!(", no longer {}", former.short());
+    }
+    let request = ArrangeStorage {
+        custodian: None,
+        chosen: Some(chosen),
+    };
+    context.client().call(ARRANGE_STORAGE, &request).await?;
+    report(
+        context,
+        json!({ "chosen": request.chosen }),
+        format!(
+            "{note}; `{} storage status` shows the move",
+            context.program
+        ),
+    )
+}
+
 /// Returns when the keepers have all that is stored so far.
 async fn sync(context: &Context, patience: Patience) -> Result<(), Error> {
     let activity = Activity::new(context, &[]);
@@ -141,7 +185,7 @@ async fn sync(context: &Context, patience: Patience) -> Result<(), Error> {
                     activity.show(format!("sending to the keepers: {left} left"));
                 }
                 Some(it) if moved.elapsed() < patience.timeout.unwrap_or(PATIENCE) => {
-                    activity.show(one_line(&format!("waiting: {}", it.text)));
+                    activity.show(one_line(&format!("waiting: {}: {}", it.text, it.remedy)));
                 }
                 Some(it) => {
                     let mut error = Error::failed(format!(
@@ -160,8 +204,25 @@ async fn sync(context: &Context, patience: Patience) -> Result<(), Error> {
     activity.wait_for(follow).await
 }
 
-async fn list(context: &Context, path: &str, recursive: bool, at: Option<UnixTime>) -> Outcome {
-    let found = paths::find(&context.client(), path, recursive, at).await?;
+/// A device that only reads would otherwise learn of changes once an hour.
+async fn before_reading(context: &Context, at: Option<UnixTime>) -> Result<(), Error> {
+    if at.is_some_and(|at| {
+        u128::from(at.0) > (crate::wait::since(UnixTime(0)) + PATIENCE).as_millis()
+    }) {
+        context.note("that time is still to come: --at is in UTC");
+    }
+    if status::own(context)
+        .await?
+        .findings
+        .iter()
+        .any(|it| it.code == "read_only")
+    {
+        status::refresh(context).await?;
+    }
+    Ok(())
+}
+
+fn list(context: &Context, found: &paths::Found) -> Outcome {
     let files: Vec<_> = found
         .files
         .iter()
@@ -185,7 +246,7 @@ async fn list(context: &Context, path: &str, recursive: bool, at: Option<UnixTim
             table.row([
                 size,
                 file.stored.map(quantity::utc).unwrap_or_default(),
-                one_line(&file.path),
+                one_line(&file.path.replace('\n', "\\n").replace('\t', "\\t")),
             ]);
         }
         output::text(table.to_string())?;
@@ -221,7 +282,7 @@ async fn rm(context: &Context, named: &[String], recursive: bool, patience: Pati
     report(
         context,
         json!({ "removed": all.len() }),
-        format!("{count} removed; `storage get --at TIME` works for 7 days"),
+        format!("{count} removed; `storage ls --versions` has the last 7 days"),
     )
 }
 
@@ -237,7 +298,11 @@ struct Tally {
 
 impl Tally {
     fn report(&self, context: &Context, done: &str) -> Outcome {
-        for problem in &self.problems {
+        for problem in self.problems.iter().take(if context.verbose > 0 {
+            usize::MAX
+        } else {
+            PROBLEMS_SHOWN
+        }) {
             output::note(format!("left out: {}", one_line(problem)));
         }
         let mut line = format!(
@@ -250,6 +315,9 @@ impl Tally {
         }
         if !self.problems.is_empty() {
             line += &format!("; {} left out", self.problems.len());
+        }
+        if self.problems.len() > PROBLEMS_SHOWN {
+            line += ", of which -v names all";
         }
         report(context, json!(self), line)?;
         Ok(if self.problems.is_empty() {

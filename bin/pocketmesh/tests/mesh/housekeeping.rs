@@ -298,7 +298,10 @@ pub fn assert_includes(now: &Value, then: &Value, path: &str) {
                 assert_includes(&now[key], then, &format!("{path}/{key}"));
             }
         }
-        (Value::Array(now), Value::Array(then)) if now.len() == then.len() => {
+        // Each new service adds a row.
+        (Value::Array(now), Value::Array(then))
+            if now.len() == then.len() || path.ends_with("/services") && now.len() > then.len() =>
+        {
             for (at, (now, then)) in now.iter().zip(then).enumerate() {
                 assert_includes(now, then, &format!("{path}/{at}"));
             }

@@ -63,6 +63,7 @@ async fn list(server: &ControlServer, request: ListStored) -> Answer<Vec<StoredF
         prefix,
         after,
         recursive,
+        versions,
         at,
     } = &request;
     let query = Query {
@@ -91,7 +92,19 @@ async fn list(server: &ControlServer, request: ListStored) -> Answer<Vec<StoredF
     };
     locker(server)
         .await?
-        .view(|index| index.list(query).take(api::ROWS_MAX).map(row).collect())
+        .view(|index| {
+            if !versions {
+                return index.list(query).take(api::ROWS_MAX).map(row).collect();
+            }
+            let mut rows = Vec::new();
+            let mut paths = index.versions(prefix, after);
+            while rows.len() < api::ROWS_MAX
+                && let Some(files) = paths.next()
+            {
+                rows.extend(files.take(api::ROWS_MAX).map(Listed::File).map(row));
+            }
+            rows
+        })
         .map_err(failure)
 }
 

@@ -92,7 +92,16 @@ fn add_keepers(driver: &Driver, client: &Client, locker: &mut Locker) {
     }
     let Some(health) = client.health() else {
         let mut finding = finding(&Error::NoKeepers);
-        finding.text += &format!(", and {} would be one", client.candidates());
+        if client.is_busy() {
+            finding.remedy =
+                "the daemon is asking for room; `pocketmesh storage status` shows the outcome"
+                    .into();
+        } else {
+            finding.text += &format!(
+                ", and has found room at {}",
+                pocketmesh_types::text::count(client.candidates() as u64, "peer")
+            );
+        }
         return locker.findings.push(finding);
     };
     locker.health = Some(LockerHealth {
@@ -188,7 +197,9 @@ fn risks(driver: &Driver, client: &Client, health: Health, keepers: &[Keeper]) -
             "if it is gone, run `pocketmesh storage check --replace`",
         ),
         (
-            any(KeeperState::Behind),
+            keepers
+                .iter()
+                .any(|it| it.state == KeeperState::Behind && it.lacking <= it.room),
             "keeper_behind",
             "a keeper lacks shards, which the custodian sends",
             "keep the custodian online",

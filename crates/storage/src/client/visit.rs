@@ -54,11 +54,15 @@ pub async fn run(tenancy: &Tenancy, visit: Visit) -> Result<Report, Fault> {
 
 async fn survey(tenancy: &Tenancy, visit: Visit) -> Result<(Report, Vec<Shard>), Fault> {
     for _ in 0..ATTEMPTS {
-        tenancy.greet(visit.keeper).await?;
+        // Without room for our commits, it is still challenged and paid for what it has.
+        let is_full = match tenancy.greet(visit.keeper).await {
+            Err(Fault::Refused(Refusal::NoRoom)) => true,
+            greeted => greeted.map(|()| false)?,
+        };
         let ask = Ask::Lacks {
             pass: tenancy.links.pass.clone(),
         };
-        let least = tenancy.state().head;
+        let least = tenancy.state().head.filter(|_| !is_full);
         let standing = tenancy.links.ask(visit.keeper, ask).await?;
         let theirs = standing.papers.ok_or(Fault::Wrong)?;
         let head = theirs.head();
@@ -77,7 +81,7 @@ async fn survey(tenancy: &Tenancy, visit: Visit) -> Result<(Report, Vec<Shard>),
         let packs = state
             .packs
             .values()
-            .filter(|it| it.dropped.is_none() && it.serial <= serial);
+            .filter(|it| it.dropped.is_none() && (is_full || it.serial <= serial));
         let shards = Vec::from_iter(packs.filter_map(|pack| {
             let place = (*places.get(pack.set)?)?;
             let hash = *pack.shards.get(place)?;
@@ -86,7 +90,7 @@ async fn survey(tenancy: &Tenancy, visit: Visit) -> Result<(Report, Vec<Shard>),
                 place,
                 hash,
                 len: pack.shard_len(),
-                is_lacking: lacking.contains(&hash.to_u64().to_be_bytes()),
+                is_lacking: pack.serial > serial || lacking.contains(&hash.to_u64().to_be_bytes()),
                 is_new: pack.serial > visit.whole_at,
             })
         }));

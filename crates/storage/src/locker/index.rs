@@ -137,6 +137,30 @@ impl Index {
         })
     }
 
+    /// For each later path with this prefix, its entries of the time of retention, the newest first.
+    pub fn versions<'a>(
+        &'a self,
+        prefix: &'a str,
+        after: &'a str,
+    ) -> impl Iterator<Item = impl Iterator<Item = File>> {
+        let now = crate::now();
+        let paths = self
+            .paths
+            .range::<str, _>((Bound::Included(prefix.max(after)), Bound::Unbounded));
+        let paths = paths.take_while(move |(path, _)| path.starts_with(prefix));
+        paths
+            .filter(move |(path, _)| *path != after && !path.starts_with(HIDDEN))
+            .map(move |(path, versions)| {
+                let oldest = versions
+                    .iter()
+                    .rposition(|it| it.at + RETENTION < now)
+                    .unwrap_or(0);
+                versions[oldest..]
+                    .rchunks(1)
+                    .filter_map(|one| file(path, one, None))
+            })
+    }
+
     /// All present entries whose paths begin with `prefix`.
     pub fn under<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = File> {
         self.list(Query {

@@ -80,7 +80,13 @@ pub fn quality(promise: &Promise, refuted: u32, spending: &Spending) -> Vec<Stri
 /// files that the tasks left.
 pub fn place(line: Option<String>, folder: &Path, files: u64) -> String {
     // `./text/` reads as a folder, and `text` as a word.
-    let folder: PathBuf = Path::new(".").join(folder).components().collect();
+    let is_stored = folder
+        .to_string_lossy()
+        .starts_with(crate::commands::storage::jobs::SCHEME);
+    let folder: PathBuf = Path::new(if is_stored { "" } else { "." })
+        .join(folder)
+        .components()
+        .collect();
     let folder = one_line(&folder.to_string_lossy());
     let place = match files {
         0 => format!("in {folder}/"),

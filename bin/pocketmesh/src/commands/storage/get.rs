@@ -154,10 +154,14 @@ impl Fetcher<'_> {
             }
             place.push(inside);
         }
-        place
-            .ancestors()
-            .nth(usize::from(!is_folder))
-            .map_or(Ok(()), fs::create_dir_all)?;
+        if let Some(folder) = place.ancestors().nth(usize::from(!is_folder)) {
+            fs::create_dir_all(folder).map_err(|error| {
+                folder
+                    .ancestors()
+                    .find(|it| it.is_file())
+                    .map_or(error, in_the_way)
+            })?;
+        }
         Ok(place)
     }
 
@@ -172,7 +176,10 @@ impl Fetcher<'_> {
                 self.bar.inc(file.len);
                 return Ok(None);
             }
-            if !self.force || !(there.is_file() || there.is_symlink()) {
+            if !(there.is_file() || there.is_symlink()) {
+                return Err(in_the_way(&place).into());
+            }
+            if !self.force {
                 let place = place.display();
                 return Err(Trouble::File(format!(
                     "{place} exists and differs; name another target, or replace files with --force"
@@ -226,6 +233,14 @@ impl Fetcher<'_> {
         out.sync_data().await?;
         Ok(file.len - offset)
     }
+}
+
+/// Not even `--force` turns a folder into a file, or a file into a folder.
+fn in_the_way(place: &Path) -> io::Error {
+    io::Error::other(format!(
+        "{} is in the way; move it, or name another target",
+        place.display()
+    ))
 }
 
 /// An object of S3 has only the time at which it was stored.

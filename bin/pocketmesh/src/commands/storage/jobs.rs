@@ -15,7 +15,7 @@ use std::{
 };
 use tempfile::TempDir;
 
-const SCHEME: &str = "storage:";
+pub const SCHEME: &str = "storage:";
 const STAGE: &str = "pocketmesh-stored-";
 
 /// The stored path in a value of `-i`. `storage:DST` still places a local folder `storage`.
@@ -66,7 +66,7 @@ fn stage(path: &str) -> Result<(TempDir, PathBuf), Error> {
 }
 
 /// Lets Ctrl-C end a transfer in a way that removes its folder.
-async fn interruptible<T>(
+pub(super) async fn interruptible<T>(
     work: impl Future<Output = Result<T, Error>>,
     message: &str,
 ) -> Result<T, Error> {
@@ -133,7 +133,7 @@ pub async fn with_output(
             .as_ref()
             .is_some_and(|it| it.to_string_lossy().starts_with(SCHEME))
         {
-            context.note("this device has no storage, so -o names a local folder: see `pocketmesh storage init`");
+            context.note("-o names a local folder: this device has had no `storage init`");
         }
         return command(value).await;
     };
@@ -156,7 +156,7 @@ pub async fn with_output(
     if source.exists() {
         let args = Put {
             source,
-            path: Some(path.into()),
+            path: Some(format!("{SCHEME}{path}")),
             delete: false,
             patience: Patience::default(),
         };

@@ -94,23 +94,47 @@ pub async fn list(
     recursive: bool,
     at: Option<UnixTime>,
 ) -> Result<Vec<StoredFile>, Error> {
+    pages(
+        client,
+        ListStored {
+            prefix: prefix.into(),
+            recursive,
+            at,
+            ..ListStored::default()
+        },
+    )
+    .await
+}
+
+/// The versions of a file, or of all files in a folder.
+pub async fn versions(client: &Client, path: &str) -> Result<Found, Error> {
+    let path = typed(path);
+    let mut files = pages(
+        client,
+        ListStored {
+            prefix: path.into(),
+            versions: true,
+            ..ListStored::default()
+        },
+    )
+    .await?;
+    files.retain(|it| {
+        Kind::of(it) != Kind::Folder && (it.path == path || it.path.starts_with(&folder(path)))
+    });
+    Ok(Found {
+        folder: None,
+        files,
+    })
+}
+
+async fn pages(client: &Client, mut request: ListStored) -> Result<Vec<StoredFile>, Error> {
     let mut files: Vec<StoredFile> = Vec::new();
     loop {
-        let after = files
+        request.after = files
             .last()
             .map(|last| last.path.clone())
             .unwrap_or_default();
-        let page = client
-            .call(
-                LIST_STORED,
-                &ListStored {
-                    prefix: prefix.into(),
-                    after,
-                    recursive,
-                    at,
-                },
-            )
-            .await?;
+        let page = client.call(LIST_STORED, &request).await?;
         let is_last = page.len() < ROWS_MAX;
         files.extend(page);
         if is_last {
@@ -168,7 +192,8 @@ pub async fn find(
             "is"
         };
         return Err(Error::usage(format!(
-            "nothing {when} stored as {path}: see `pocketmesh storage ls`, with --at for the last 7 days"
+            "nothing {when} stored as {path}: `pocketmesh storage ls --versions` shows the times \
+             for --at"
         )));
     }
     Ok(Found {

@@ -70,20 +70,13 @@ pub async fn run(context: &Context, args: &Put) -> Outcome {
         top.clone()
     };
     let walking = spawn_blocking(move || walk(&root, &top));
+    let mut tree = activity.wait_for(walking).await.map_err(Error::failed)?;
+    let gone = gone(&mut tree, &stored, args.delete)?;
     let Tree {
         mut sources,
         problems,
         notes,
-    } = activity.wait_for(walking).await.map_err(Error::failed)?;
-    // What could not be read may still be there.
-    let deletes = args.delete && problems.is_empty();
-    let is_gone =
-        |path: &String| !sources.contains_key(path) && (deletes || is_in_the_way(path, &sources));
-    let gone: Vec<_> = stored
-        .iter()
-        .map(|file| file.path.clone())
-        .filter(is_gone)
-        .collect();
+    } = tree;
     let mut tally = Tally {
         problems,
         ..Tally::default()
@@ -130,12 +123,36 @@ pub async fn run(context: &Context, args: &Put) -> Outcome {
     let removed = if gone.is_empty() {
         String::new()
     } else {
-        format!("; {} removed", gone.len())
+        format!("; {} removed, see `storage ls --versions`", gone.len())
     };
     tally.report(
         context,
         &format!("safe at the keepers, as {shown}{removed}"),
     )
+}
+
+/// The stored paths to remove.
+fn gone(tree: &mut Tree, stored: &[StoredFile], delete: bool) -> Result<Vec<String>, Error> {
+    // What could not be read may still be there.
+    let deletes = delete && tree.problems.is_empty();
+    if delete && !deletes {
+        tree.notes
+            .push("--delete is skipped, because some files are left out".into());
+    }
+    let sources = &tree.sources;
+    let is_gone =
+        |path: &String| !sources.contains_key(path) && (deletes || is_in_the_way(path, sources));
+    let gone = Vec::from_iter(stored.iter().map(|file| file.path.clone()).filter(is_gone));
+    if deletes
+        && !gone.is_empty()
+        && sources.len() <= 1
+        && sources.values().all(|it| it.about.is_dir())
+    {
+        return Err(Error::usage(
+            "the folder is empty: mount its disk, or use `storage rm -r`",
+        ));
+    }
+    Ok(gone)
 }
 
 /// The stored path of the source, and what is stored there.
@@ -160,6 +177,16 @@ async fn destination(
         let source = args.source.display();
         return Err(Error::usage(format!(
             "{source} is a peer's data, or neither a file nor a folder: name another"
+        )));
+    }
+    // A pattern such as `*.txt` may have become two names.
+    let second = args
+        .path
+        .as_ref()
+        .and_then(|it| Path::new(it).canonicalize().ok());
+    if second.is_some_and(|it| it.is_file() && it != root) {
+        return Err(Error::usage(format!(
+            "{path} is another file here: put each by itself, or write storage:{path}"
         )));
     }
     let folder = paths::folder(path);

@@ -26,7 +26,8 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 fn none(context: &Context) -> Error {
     let program = &context.program;
     Error::usage(format!(
-        "this device has no storage: begin with `{program} storage init`, or bring yours back with `storage restore`"
+        "this device has no storage: begin with `{program} storage init`, or bring yours back \
+         with `storage restore`"
     ))
 }
 
@@ -200,7 +201,16 @@ fn section(locker: &Locker, about: &str) -> String {
     for keeper in &locker.keepers {
         let mut row = vec![
             table::peer(&keeper.peer),
-            format!("{:?}", keeper.state).to_lowercase(),
+            format!(
+                "{:?}{}",
+                keeper.state,
+                if locker.chosen.contains(&keeper.peer) {
+                    ", chosen"
+                } else {
+                    ""
+                }
+            )
+            .to_lowercase(),
         ];
         if !matches!(keeper.state, KeeperState::Silent | KeeperState::Unasked) {
             row.extend([
@@ -217,7 +227,7 @@ fn section(locker: &Locker, about: &str) -> String {
     let table = if locker.keepers.is_empty() {
         String::new()
     } else {
-        table.to_string()
+        format!("{table}prices are nano-credits for a GiB and an hour\n")
     };
     let parts = [
         format!("{}\n{about}\n", line(locker)),

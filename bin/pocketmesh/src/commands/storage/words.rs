@@ -67,7 +67,11 @@ pub async fn init(context: &Context, chosen: Vec<PeerId>) -> Outcome {
     let is_attended = io::stdin().is_terminal() && io::stdout().is_terminal();
     if let Some(terminal) = terminal().filter(|_| is_attended) {
         quiz(&terminal, &words).map_err(|_| {
-            Error::failed(format!("the storage is made, but your note is not checked: compare it with `{} storage words`", context.program))
+            Error::failed(format!(
+                "the storage is made, but your note is not checked: compare it with \
+                 `{} storage words`",
+                context.program
+            ))
         })?;
     }
     status::refresh(context).await?;
@@ -144,6 +148,10 @@ pub async fn restore(context: &Context, from: Option<String>, at: Option<UnixTim
         .await?;
     drop(activity);
     let exit = status::show(context).await;
-    context.note(format!("\nKeepers could show an old state, so check the date above. `{} storage get / DIR` fetches all.", context.program));
+    context.note(format!(
+        "\nKeepers could show an old state, so check the date above. `{} storage get / DIR` \
+         fetches all.",
+        context.program
+    ));
     exit
 }

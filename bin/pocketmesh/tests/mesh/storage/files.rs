@@ -82,7 +82,21 @@ fn a_second_put_sends_what_changed_and_earlier_versions_stay() {
     scene.assert_has(OWNER, "docs");
 
     scene.fails(OWNER, "storage rm docs", 2, "-r");
+    fs::create_dir(scene.path("unmounted")).unwrap();
+    scene.fails(OWNER, "storage put unmounted docs --delete", 2, "empty");
+    scene.fails(
+        OWNER,
+        "storage put docs/same docs/edited",
+        2,
+        "another file",
+    );
     scene.ok(OWNER, "storage rm -r docs");
+    assert!(
+        list(&scene.json(OWNER, "storage ls --versions docs/edited"))
+            .iter()
+            .map(|it| &it["len"])
+            .eq([6, 5])
+    );
     scene.ok(scene.newcomer, "storage restore");
     scene.fails(scene.newcomer, "storage get docs", 2, "--at");
     scene.fails(
@@ -106,6 +120,8 @@ fn a_second_put_sends_what_changed_and_earlier_versions_stay() {
     scene.wait_until_whole(OWNER);
     scene.assert_has(OWNER, "docs");
     scene.fails(OWNER, "storage put words", 2, "only reads");
+    scene.ok(scene.newcomer, "storage put words");
+    scene.ok(OWNER, "storage get words -");
 }
 
 #[test]
@@ -133,7 +149,8 @@ fn a_job_reads_and_writes_stored_files() {
     let scene = Scene::new(3);
     scene.write("texts/a.txt", b"one\n");
     scene.ok(OWNER, "storage put texts");
-    let run = "run builtin:filecopy -i storage:texts -i storage:texts/a.txt:b.txt -o storage:out/1 --tag -- /in/b.txt";
+    let run = "run builtin:filecopy -i storage:texts -i storage:texts/a.txt:b.txt \
+               -o storage:out/1 --tag -- /in/b.txt";
     scene.ok(OWNER, run);
     assert_eq!(
         scene.ok(OWNER, "storage get out/1/tasks/0/b.txt -"),

@@ -123,3 +123,27 @@ fn full_disks_and_full_keepers_lose_nothing_and_say_why() {
     scene.assert_has(scene.newcomer, "new");
     assert!(scene.shards(3).is_empty() && list(&scene.json(3, "keep list")["rentals"]).is_empty());
 }
+
+#[test]
+fn a_keeper_without_room_for_commits_is_still_paid_and_a_former_custodian_lets_go() {
+    let scene = Scene::new(3);
+    scene.write("data/old", &noise(1, 2 << 20));
+    scene.ok(OWNER, "storage put data");
+    scene.ok(2, "keep space 1MiB");
+    scene.ok(OWNER, "storage put words");
+    scene.fails(OWNER, "storage check", 3, "ask its owner");
+    assert!(!scene.ok(OWNER, "storage status").contains("silent"));
+    scene
+        .mesh
+        .wait_until("it is paid", || has_earned(&scene, 2));
+
+    let code = text_of(&scene.json(OWNER, "fleet invite")["code"]);
+    scene.ok(1, &format!("fleet join {code} --name nas"));
+    scene.ok(OWNER, "storage custodian nas");
+    scene.ok(1, "storage status");
+    scene.ok(scene.newcomer, "storage restore");
+    scene.ok(scene.newcomer, "storage put words again");
+    scene.mesh.wait_until("it has no locker", || {
+        scene.run(1, "storage status").status.code() == Some(2)
+    });
+}

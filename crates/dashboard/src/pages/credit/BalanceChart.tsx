@@ -8,6 +8,11 @@ import { usePalette, useWidth } from "../../hooks";
 import type { Balance } from "../../schema";
 
 const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+
+/** Rent can be so little that its zeros would not fit beside the chart. */
+function amount(value: number) {
+  return value !== 0 && Math.abs(value) < 0.01 ? value.toExponential(1) : compact.format(value);
+}
 const DAY_MS = 86_400_000;
 
 function tick(time: number, stepMs: number, spanMs: number): string {
@@ -51,7 +56,7 @@ export function BalanceChart({ balances }: { balances: Balance[] }) {
         {
           ...axis,
           grid: { stroke: palette("line"), width: 1 },
-          values: (_, ticks) => ticks.map((value) => compact.format(value)),
+          values: (_, ticks) => ticks.map(amount),
         },
       ],
       series: [

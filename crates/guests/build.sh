@@ -18,11 +18,11 @@ paths="$paths --remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=/cargo"
 # Enable SIMD, which the profile has (specs/execution.md). Unroll loops with several exits too,
 # because each round checks the fuel.
 export RUSTFLAGS="-C target-feature=+simd128 -C llvm-args=-unroll-runtime-multi-exit $paths"
-for package in guests guests/classify; do
+for package in guests guests/classify guests/generate; do
     cargo build --release --locked --target wasm32-wasip1 --bins \
         --manifest-path $fixed/root/crates/$package/Cargo.toml
 done
-for source in src/bin/*.rs classify; do
+for source in src/bin/*.rs classify generate/src/bin/*.rs; do
     cp "$CARGO_TARGET_DIR/wasm32-wasip1/release/$(basename "$source" .rs).wasm" wasm/
 done
 cd wasm && sha256sum -- *.wasm > SHA256SUMS && cat SHA256SUMS

@@ -182,17 +182,30 @@ pub enum Command {
     /// Answer many prompts with a language model
     ///
     /// Each line of the input is a request in JSON, such as {"prompt": "Hello", "max_tokens": 50}.
-    /// Further keys are messages, chat, temperature, top_p, seed, stop and id. Such an object after
-    /// `--` holds for all lines. The result has a line of JSON for each token and each answer. With
+    /// Further keys are messages, chat, temperature, top_p, seed, stop, frequency_penalty,
+    /// presence_penalty, logprobs, schema and id. Such an object after `--` holds for all lines.
+    ///
+    /// The result has a line of JSON for each token and each answer. With
     /// -o DIR, the answers alone are in DIR/answers.jsonl. Blank lines get no answer. If a request
     /// fails, the exit code is 3.
     Generate(Infer),
     /// Turn texts into vectors, for search and clustering
     ///
     /// Each line of the input that is not blank is a text. The result has a row of little-endian
-    /// 32-bit floats for each. With `-- --json`, texts and vectors are lines of JSON. If a text is
-    /// cut to fit the model, the exit code is 3.
+    /// 32-bit floats for each, and `-o FILE.npy` saves them for numpy. On a terminal, and for texts
+    /// on the command line, it has lines of JSON. With `-- --json`, the input has JSON strings too.
+    /// If a text is cut to fit the model, the exit code is 3.
     Embed(Infer),
+    /// Score how well texts answer a query
+    ///
+    /// Each line of the input that is not blank is a text. The result has a line of JSON for each,
+    /// in the same order, with a score from 0 to 1. If a text is cut, the exit code is 3.
+    Rerank {
+        /// The question, or the words of a search
+        query: String,
+        #[command(flatten)]
+        texts: Infer,
+    },
     /// Say what pictures show
     ///
     /// Each file of the input is a PNG or JPEG. The result has a line of JSON for each, in the same

@@ -78,9 +78,12 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Job(command) => job::dispatch(&context, command).await,
         Command::Model(command) => model::dispatch(&context, command).await,
         Command::Chat(args) => chat::run(&context, args).await,
-        Command::Generate(args) => infer::run(&context, ModelKind::Generate, args).await,
-        Command::Embed(args) => infer::run(&context, ModelKind::Embed, args).await,
-        Command::Classify(args) => infer::run(&context, ModelKind::Classify, args).await,
+        Command::Generate(args) => infer::run(&context, ModelKind::Generate, args, None).await,
+        Command::Embed(args) => infer::run(&context, ModelKind::Embed, args, None).await,
+        Command::Rerank { query, texts } => {
+            infer::run(&context, ModelKind::Rerank, texts, Some(query)).await
+        }
+        Command::Classify(args) => infer::run(&context, ModelKind::Classify, args, None).await,
         Command::Storage(command) => storage::dispatch(&context, command).await,
         Command::Keep(command) => keep::dispatch(&context, command).await,
         Command::Blob(command) => blob::dispatch(&context, command).await,

@@ -22,6 +22,10 @@ pub const ADD_MODEL: Endpoint<Json<AddModel>, Model> =
 pub const REMOVE_MODEL: Endpoint<Json<RemoveModel>, ()> =
     Endpoint::post("/v1/named-models/rm", "Remove a model");
 
+/// It then answers the requests of its kind that name no model.
+pub const PREFER_MODEL: Endpoint<Json<PreferModel>, Model> =
+    Endpoint::post("/v1/named-models/default", "Make a model the default");
+
 /// The name under which tasks find the model in `/in`.
 pub const MODEL_PATH: &str = "model";
 const NAME_BYTES_MAX: usize = 64;
@@ -48,6 +52,9 @@ pub struct Model {
     /// Why the model cannot be used, if the disk has lost its weights.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost: Option<String>,
+    /// Whether the owner has made it the default of its kind.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_default: bool,
 }
 
 /// What the client found in a model's file. The daemon never parses that file.
@@ -78,6 +85,8 @@ pub enum ModelKind {
     Generate,
     /// Says what pictures show.
     Classify,
+    /// Says how well texts answer a query.
+    Rerank,
 }
 
 /// A request to keep an uploaded blob as a model.
@@ -98,11 +107,19 @@ pub struct RemoveModel {
     pub name: String,
 }
 
+/// A request to make a model the default of its kind.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PreferModel {
+    /// Its name, or a part of it.
+    pub name: String,
+}
+
 impl ModelKind {
     /// The program that runs such models.
     pub fn program(self) -> Builtin {
         match self {
-            Self::Embed => Builtin::Embed,
+            Self::Embed | Self::Rerank => Builtin::Embed,
             Self::Generate => Builtin::Generate,
             Self::Classify => Builtin::Classify,
         }
@@ -115,7 +132,19 @@ impl ModelKind {
 
     /// The name of the command for this work.
     pub fn name(self) -> &'static str {
-        self.program().name()
+        match self {
+            Self::Rerank => "rerank",
+            _ => self.program().name(),
+        }
+    }
+
+    /// The argument with which its program reads and writes JSON, if it needs one.
+    pub fn json_flag(self) -> Option<&'static str> {
+        match self {
+            Self::Embed => Some("--json"),
+            Self::Rerank => Some("--pairs"),
+            Self::Generate | Self::Classify => None,
+        }
     }
 }
 
@@ -137,11 +166,19 @@ impl Model {
         Err(Failure::new(Code::Invalid, message))
     }
 
-    /// Finds the model with this name, or else the only one of this kind whose name contains it. So
-    /// the empty name finds the only model of a kind.
+    /// Finds the model with this name, or else the only one of this kind whose name contains it. A
+    /// hub's `OWNER/NAME` stands for `NAME`. The empty name and `default` find the owner's choice,
+    /// or else the oldest model of the kind.
     pub fn find<'a>(models: &'a [Self], name: &str, kind: Option<ModelKind>) -> Answer<&'a Self> {
         let name = name.to_lowercase();
-        let mut found: Vec<_> = models.iter().filter(|model| model.name == name).collect();
+        let whole = name.split('/').nth(1).unwrap_or(&name);
+        let mut found: Vec<_> = models.iter().filter(|model| model.name == whole).collect();
+        if found.is_empty() && matches!(&*name, "" | "default") {
+            let able = models
+                .iter()
+                .filter(|model| Some(model.description.kind) == kind);
+            found.extend(able.min_by_key(|model| (!model.is_default, model.added)));
+        }
         if found.is_empty() {
             found.extend(models.iter().filter(|model| model.name.contains(&name)));
         }
@@ -189,7 +226,9 @@ impl Model {
     /// How an input of this many items is split into tasks.
     pub fn split(&self, items: u64) -> Split {
         match self.description.kind {
-            ModelKind::Embed => Split::Lines((items / TASKS_ENOUGH).clamp(1, TEXTS_PER_TASK_MAX)),
+            ModelKind::Embed | ModelKind::Rerank => {
+                Split::Lines((items / TASKS_ENOUGH).clamp(1, TEXTS_PER_TASK_MAX))
+            }
             // One answer takes seconds.
             ModelKind::Generate => Split::Lines(1),
             ModelKind::Classify => Split::File,

@@ -1,9 +1,9 @@
 //! Does the work of the guests without WebAssembly, for the scripts in `peers`.
 
 use pocketmesh_models::embed::{self, Lines};
-use pocketmesh_models::generate::{self, Request};
+use pocketmesh_models::generate::{self, LanguageModel, Request};
 use pocketmesh_models::hub;
-use pocketmesh_nn::{bert::Bert, bpe::Tokenizer, gguf::Gguf, inference::Generator};
+use pocketmesh_nn::{bert::Bert, bpe::Tokenizer, gguf::Gguf};
 use std::io::{read_to_string, stdin, stdout};
 use std::{env, error::Error, fs};
 
@@ -18,7 +18,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             stdout(),
         )?,
         ["generate", model] => {
-            let model = Generator::load(&open(model)?)?;
+            let model = LanguageModel::load(&open(model)?)?;
             let input = read_to_string(stdin())?;
             generate::run(&model, &Request::default(), input.as_bytes(), &mut stdout())?;
         }

@@ -7,7 +7,6 @@
 pub mod arguments;
 pub mod check;
 pub mod factors;
-pub mod generator;
 pub mod mandelbrot;
 pub mod model;
 pub mod primes;

@@ -1,17 +1,19 @@
 //! Checks a model before any task runs it, and says what it needs.
 
-use crate::onnx;
+mod known;
+
+use crate::{generate::LanguageModel, onnx};
 use pocketmesh_nn::bert::Bert;
 use pocketmesh_nn::gguf::Gguf;
-use pocketmesh_nn::inference::Generator;
 use pocketmesh_nn::{Error, printable};
 
-/// The guest that runs a model.
+/// The work that a model does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Embed,
     Generate,
     Classify,
+    Rerank,
 }
 
 /// The facts about a model. Its texts are safe to print.
@@ -37,6 +39,7 @@ pub fn describe(bytes: &[u8]) -> Result<Description, Error> {
     }
     let file = Gguf::parse(bytes)?;
     let architecture = file.text("general.architecture")?;
+    known::check(&file, architecture)?;
     let description = |kind, context: usize, width: usize, working_memory| Description {
         kind,
         architecture: architecture.into(),
@@ -49,13 +52,17 @@ pub fn describe(bytes: &[u8]) -> Result<Description, Error> {
     if architecture == "bert" {
         let model = Bert::load(&file)?;
         Ok(description(
-            Kind::Embed,
+            if model.ranks() {
+                Kind::Rerank
+            } else {
+                Kind::Embed
+            },
             model.context(),
             model.width(),
             model.working_memory(),
         ))
     } else {
-        let model = Generator::load(&file)?;
+        let model = LanguageModel::load(&file)?.generator;
         Ok(description(
             Kind::Generate,
             model.context(),

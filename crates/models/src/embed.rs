@@ -100,7 +100,14 @@ fn answer(
 }
 
 /// The tokens that the `tokenizers` library gives, with truncation to the model's context.
-pub fn tokenize(model: &Bert, mut text: &str) -> Tokens {
+pub fn tokenize(model: &Bert, text: &str) -> Tokens {
+    match model.tokenizer.prompt {
+        "" => enclosed(model, text),
+        prompt => enclosed(model, &[prompt, text].concat()),
+    }
+}
+
+pub(crate) fn enclosed(model: &Bert, mut text: &str) -> Tokens {
     let mut ids = vec![model.tokenizer.first];
     while let Some((before, special, after)) = model.tokenizer.split_at_special(text) {
         encode_words(model, before, &mut ids);
@@ -119,12 +126,13 @@ fn encode_words(model: &Bert, text: &str, ids: &mut Vec<u32>) {
     let visible = text.chars().filter(|&c| {
         matches!(c, '\t' | '\n' | '\r') || !c.is_other() && c != char::REPLACEMENT_CHARACTER
     });
-    let characters: Box<dyn Iterator<Item = char>> = if model.tokenizer.is_lower_case {
-        let plain = visible.nfd().filter(|c| !c.is_mark_nonspacing());
-        Box::new(plain.flat_map(char::to_lowercase))
-    } else {
-        Box::new(visible)
-    };
+    let mut characters: Box<dyn Iterator<Item = char>> = Box::new(visible);
+    if model.tokenizer.strips_accents {
+        characters = Box::new(characters.nfd().filter(|c| !c.is_mark_nonspacing()));
+    }
+    if model.tokenizer.is_lower_case {
+        characters = Box::new(characters.flat_map(char::to_lowercase));
+    }
     let mut word = String::new();
     for c in characters.chain([' ']) {
         let is_boundary = c.is_whitespace() || stands_alone(c) || word.ends_with(stands_alone);

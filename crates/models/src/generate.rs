@@ -1,34 +1,76 @@
 //! The lines that `generate.wasm` reads and writes, and their check. specs/inference.md §7.
 
-use pocketmesh_nn::Error;
-use pocketmesh_nn::inference::{Answer, Finish, Generator, Message, Options, Prompt};
-use serde::{Deserialize, Serialize};
+mod request;
+mod template;
+
+pub use request::{Call, Form, Request};
+
+use pocketmesh_nn::inference::{Answer, Finish, Generator, Guide};
+use pocketmesh_nn::{Error, bpe::Tokenizer, gguf::Gguf};
+use serde::Serialize;
 use serde_json::Value;
 use std::io::{self, Write};
+use template::Template;
 
-const DEFAULT_MAX_TOKENS: u64 = 256;
-/// A parsed line can take many times its size. No prompt that fits a context needs more.
-const LINE_BYTES_MAX: usize = 256 << 10;
+/// These enclose the call of a function.
+pub const CALL_START: &str = "<tool_call>";
+pub const CALL_END: &str = "</tool_call>";
 
-/// One line of the input, or the job's defaults for the options of all lines.
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Request {
-    id: Option<Value>,
-    prompt: Option<String>,
-    messages: Option<Vec<Turn>>,
-    chat: Option<bool>,
-    max_tokens: Option<u64>,
-    temperature: Option<f32>,
-    top_p: Option<f32>,
-    seed: Option<u64>,
-    stop: Option<Vec<String>>,
+/// Makes the guide that keeps an answer in a form.
+pub type Guides = fn(&Generator, Form) -> Result<Box<dyn Guide>, Error>;
+
+/// A generator with its chat template.
+pub struct LanguageModel<'a> {
+    pub generator: Generator<'a>,
+    template: Option<Template<'a>>,
+    /// The guests set this. Their library for schemas would change how the binary orders all JSON.
+    pub guides: Guides,
 }
 
-#[derive(Deserialize)]
-struct Turn {
-    role: String,
-    content: String,
+impl<'a> LanguageModel<'a> {
+    /// Checks the weights and the tokenizer. The template is a program, and runs only for a chat.
+    pub fn load(file: &Gguf<'a>) -> Result<Self, Error> {
+        let mut generator = Generator::load(file)?;
+        let template = Template::of(file, &generator.tokenizer);
+        generator
+            .ends
+            .extend(template.as_ref().and_then(|it| it.end));
+        let guides =
+            |_: &Generator, _: Form| Err(Error::new("only the guests can follow a schema"));
+        Ok(Self {
+            generator,
+            template,
+            guides,
+        })
+    }
+}
+
+#[derive(Serialize)]
+struct Logprob {
+    token: String,
+    logprob: f32,
+    bytes: Vec<u8>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    top_logprobs: Option<Vec<Logprob>>,
+}
+
+impl Logprob {
+    fn of(tokenizer: &Tokenizer, logprobs: Vec<(u32, f32)>) -> Option<Self> {
+        let mut all = logprobs.into_iter().map(|(token, logprob)| {
+            let bytes = tokenizer.decode(token);
+            Self {
+                token: String::from_utf8_lossy(&bytes).into(),
+                logprob,
+                bytes,
+                top_logprobs: None,
+            }
+        });
+        let chosen = all.next().filter(|chosen| !chosen.bytes.is_empty())?;
+        Some(Self {
+            top_logprobs: Some(all.collect()),
+            ..chosen
+        })
+    }
 }
 
 #[derive(Serialize)]
@@ -45,6 +87,8 @@ enum Line<'a> {
         finish_reason: &'a str,
         prompt_tokens: usize,
         completion_tokens: usize,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        logprobs: &'a Vec<Logprob>,
     },
     Error {
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -55,22 +99,21 @@ enum Line<'a> {
 
 /// Answers each line of `input`. Each token is flushed as soon as it is chosen.
 pub fn run(
-    generator: &Generator,
+    model: &LanguageModel,
     defaults: &Request,
     input: &[u8],
     output: &mut impl Write,
 ) -> io::Result<()> {
-    items(input).try_for_each(|item| answer(generator, defaults, item, &[], output))
+    items(input).try_for_each(|item| answer(model, defaults, item, &[], output))
 }
 
 /// Whether [`run`] writes exactly `claimed`.
 ///
 /// It runs the same code, and stops at the first line that differs. The claimed tokens are only a
 /// draft, which makes the model faster but cannot change its answer.
-pub fn check(generator: &Generator, defaults: &Request, input: &[u8], claimed: &[u8]) -> bool {
+pub fn check(model: &LanguageModel, defaults: &Request, input: &[u8], claimed: &[u8]) -> bool {
     let mut rest = Expected(claimed);
-    let agrees =
-        items(input).all(|item| answer(generator, defaults, item, rest.0, &mut rest).is_ok());
+    let agrees = items(input).all(|item| answer(model, defaults, item, rest.0, &mut rest).is_ok());
     agrees && rest.0.is_empty()
 }
 
@@ -79,7 +122,7 @@ fn items(input: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 fn answer(
-    generator: &Generator,
+    model: &LanguageModel,
     defaults: &Request,
     item: &[u8],
     claimed: &[u8],
@@ -90,16 +133,18 @@ fn answer(
         .as_ref()
         .ok()
         .and_then(|request| request.id.as_ref());
-    let answer = request.as_ref().map_err(Error::clone).and_then(|request| {
-        let prompt = request.prompt(defaults, generator)?;
-        generator.answer(
-            &prompt,
-            request.options(defaults),
-            items(claimed).map_while(token_of),
-        )
-    });
+    let draft = items(claimed).map_while(token_of);
+    let answer = request
+        .as_ref()
+        .map_err(Error::clone)
+        .and_then(|request| request.answer(defaults, model, draft));
     match answer {
-        Ok(answer) => write_answer(id, answer, output),
+        Ok(answer) => {
+            let may_call = request
+                .as_ref()
+                .is_ok_and(|it| it.form(defaults).is_some_and(|form| !form.calls.is_empty()));
+            write_answer(id, &model.generator.tokenizer, may_call, answer, output)
+        }
         Err(error) => Line::Error {
             id,
             error: error.to_string(),
@@ -108,10 +153,28 @@ fn answer(
     }
 }
 
-fn write_answer(id: Option<&Value>, answer: Answer, output: &mut dyn Write) -> io::Result<()> {
+fn write_answer(
+    id: Option<&Value>,
+    tokenizer: &Tokenizer,
+    may_call: bool,
+    answer: Answer,
+    output: &mut dyn Write,
+) -> io::Result<()> {
     let prompt_tokens = answer.prompt_tokens();
     let mut text = String::new();
+    let mut logprobs = Vec::new();
     for (step, completion_tokens) in answer.zip(1..) {
+        let step = match step {
+            Ok(step) => step,
+            Err(error) => {
+                return Line::Error {
+                    id,
+                    error: error.to_string(),
+                }
+                .write(output);
+            }
+        };
+        logprobs.extend(Logprob::of(tokenizer, step.logprobs));
         Line::Token {
             token: step.token,
             text: &step.text,
@@ -119,6 +182,11 @@ fn write_answer(id: Option<&Value>, answer: Answer, output: &mut dyn Write) -> i
         .write(output)?;
         text += &step.text;
         let finish_reason = match step.finish {
+            Some(Finish::Stop)
+                if may_call && text.starts_with(CALL_START) && text.ends_with(CALL_END) =>
+            {
+                "tool_calls"
+            }
             Some(Finish::Stop) => "stop",
             Some(Finish::Length) => "length",
             None => continue,
@@ -129,6 +197,7 @@ fn write_answer(id: Option<&Value>, answer: Answer, output: &mut dyn Write) -> i
             finish_reason,
             prompt_tokens,
             completion_tokens,
+            logprobs: &logprobs,
         }
         .write(output)?;
     }
@@ -138,57 +207,6 @@ fn write_answer(id: Option<&Value>, answer: Answer, output: &mut dyn Write) -> i
 fn token_of(line: &[u8]) -> Option<u32> {
     let rest = str::from_utf8(line).ok()?.strip_prefix(r#"{"token":"#)?;
     rest.split_once(',')?.0.parse().ok()
-}
-
-impl Request {
-    /// Reads a JSON object. It refuses unknown keys, because a misspelt limit would be expensive.
-    pub fn parse(json: &[u8]) -> Result<Self, Error> {
-        if json.len() > LINE_BYTES_MAX {
-            return Err(Error::new(
-                "the request is too long for the model's context",
-            ));
-        }
-        if !json.trim_ascii_start().starts_with(b"{") {
-            return Err(Error::new(
-                r#"write a request in JSON, such as {"prompt": "Hello"}"#,
-            ));
-        }
-        serde_json::from_slice(json)
-            .map_err(|error| Error::new(format!("the request is invalid: {error}")))
-    }
-
-    fn prompt(&self, defaults: &Self, generator: &Generator) -> Result<Prompt<'_>, Error> {
-        let is_chat = self.chat.or(defaults.chat) != Some(false) && generator.has_chat_template();
-        match (&self.prompt, &self.messages) {
-            (Some(content), None) if is_chat => Ok(Prompt::Chat(vec![Message {
-                role: "user",
-                content,
-            }])),
-            (Some(text), None) => Ok(Prompt::Text(text)),
-            (None, Some(turns)) => {
-                let messages = turns
-                    .iter()
-                    .map(|Turn { role, content }| Message { role, content });
-                Ok(Prompt::Chat(messages.collect()))
-            }
-            _ => Err(Error::new("a request needs either `prompt` or `messages`")),
-        }
-    }
-
-    fn options(&self, defaults: &Self) -> Options {
-        let max_tokens = self
-            .max_tokens
-            .or(defaults.max_tokens)
-            .unwrap_or(DEFAULT_MAX_TOKENS);
-        let stop = self.stop.as_ref().or(defaults.stop.as_ref());
-        Options {
-            max_tokens: max_tokens.try_into().unwrap_or(usize::MAX),
-            temperature: self.temperature.or(defaults.temperature).unwrap_or(0.0),
-            top_p: self.top_p.or(defaults.top_p).unwrap_or(1.0),
-            seed: self.seed.or(defaults.seed).unwrap_or(0),
-            stop: stop.cloned().unwrap_or_default(),
-        }
-    }
 }
 
 impl Line<'_> {

@@ -8,10 +8,14 @@ mod architecture;
 // The guests read no folders, and so their bytes do not depend on the reader of texts.
 #[cfg(not(target_family = "wasm"))]
 mod folder;
+#[cfg(not(target_family = "wasm"))]
+mod known;
 mod settings;
 mod tokenizer;
 
 pub(crate) use architecture::assemble;
 #[cfg(not(target_family = "wasm"))]
-pub use folder::{FILES, OPTIONAL_FILES, convert};
+pub use folder::{
+    CONFIG, INDEX, OPTIONAL_FILES, TOKENIZER, WEIGHTS, check, check_config, convert, weight_files,
+};
 pub(crate) use settings::Settings;

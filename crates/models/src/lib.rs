@@ -9,6 +9,7 @@ pub mod generate;
 pub mod hub;
 pub mod made;
 mod onnx;
+pub mod rerank;
 #[cfg(not(target_family = "wasm"))]
 mod safetensors;
 mod writer;

@@ -58,9 +58,19 @@ fn llama_in(format: Format, seed: u64) -> Vec<u8> {
 /// A BERT of nearly a million parameters, with vectors of 128 values and a context of 512 tokens.
 /// It knows syllables, and the characters of ASCII.
 pub fn bert(seed: u64) -> Vec<u8> {
+    bert_as("BertModel", seed)
+}
+
+/// The same with a head that scores pairs of texts.
+pub fn reranker(seed: u64) -> Vec<u8> {
+    bert_as("BertForSequenceClassification", seed)
+}
+
+fn bert_as(class: &str, seed: u64) -> Vec<u8> {
     let pieces = ('!'..='~').map(String::from).chain(syllables());
     let pieces = pieces.flat_map(|piece| [format!("##{piece}"), piece]);
     let mut settings = settings("bert", &["[PAD]", "[UNK]", "[CLS]", "[SEP]"], pieces);
+    settings.config["architectures"] = json!([class]);
     settings.tokenizer["normalizer"] = json!({"lowercase": true});
     let mut random = Random(seed);
     let file = assemble(&settings, Format::Q8_0, &mut |name, shape| {

@@ -48,14 +48,22 @@ impl Safetensors {
         })
     }
 
+    /// What the header says of a tensor, under any of the names that transformers accepts.
+    pub fn entry(&self, name: &str) -> Option<&Value> {
+        let old = name
+            .replace("LayerNorm.weight", "LayerNorm.gamma")
+            .replace("LayerNorm.bias", "LayerNorm.beta");
+        // A model with a head for a task keeps its other tensors under a prefix.
+        let prefixes = ["", "model.", "transformer.", "bert."].iter();
+        prefixes
+            .flat_map(|prefix| [name, &old].map(|name| format!("{prefix}{name}")))
+            .find_map(|name| self.header.get(name))
+    }
+
     /// The values of a tensor, which must have this shape. Each tensor may be taken once.
     pub fn take(&mut self, name: &str, shape: &[usize]) -> io::Result<Vec<f32>> {
         let fault = |what: &str| io::Error::other(format!("the tensor `{name}` {what}"));
-        // A model with a head for a task keeps its other tensors under a prefix.
-        let entry = ["", "model.", "transformer.", "bert."]
-            .iter()
-            .find_map(|prefix| self.header.get(format!("{prefix}{name}")));
-        let entry = Entry::deserialize(entry.ok_or_else(|| fault("is missing"))?)?;
+        let entry = Entry::deserialize(self.entry(name).ok_or_else(|| fault("is missing"))?)?;
         let [start, end] = entry.data_offsets;
         let len = end.saturating_sub(start);
         self.unread_bytes = self

@@ -1,4 +1,4 @@
-//! BERT (Devlin et al., 2018), which turns the tokens of a text into one vector.
+//! BERT (Devlin et al., 2018), which gives a text a vector, or a pair of texts a score.
 
 use crate::gguf::{Gguf, invalid};
 use crate::layers::{HEAD_STEP, Linear, Norm, attend};
@@ -20,11 +20,13 @@ pub struct Bert<'a> {
     sizes: Sizes,
     tokens: Matrix<'a>,
     positions: Matrix<'a>,
-    /// BERT can read a pair of texts. This marks the tokens of the first.
-    segment: Vec<f32>,
+    /// BERT can read a pair of texts. Its rows mark the tokens of each.
+    segments: Matrix<'a>,
     norm: Norm,
     blocks: Vec<Block<'a>>,
     pooling: Pooling,
+    /// The two layers with which a cross-encoder scores the first token's vector.
+    head: Option<[Linear<'a>; 2]>,
 }
 
 #[derive(Clone, Copy)]
@@ -68,6 +70,14 @@ impl<'a> Bert<'a> {
         };
         let epsilon = file.float("bert.attention.layer_norm_epsilon")?;
         let segments = file.size_or("tokenizer.ggml.token_type_count", 2)?;
+        let head = if file.has_tensor("cls.output.weight") || file.has_tensor("cls.weight") {
+            Some([
+                Linear::load(file, "cls", width, width)?,
+                Linear::load(file, "cls.output", 1, width)?,
+            ])
+        } else {
+            None
+        };
         let blocks = (0..file.size("bert.block_count")?)
             .map(|index| Block::load(file, index, sizes, epsilon));
         Ok(Self {
@@ -77,17 +87,24 @@ impl<'a> Bert<'a> {
                 width,
             )?,
             positions: file.matrix("position_embd.weight", context, width)?,
-            segment: file.matrix("token_types.weight", segments, width)?.row(0),
+            segments: file.matrix("token_types.weight", segments, width)?,
             norm: Norm::layer(file, "token_embd_norm", width, epsilon)?,
             blocks: blocks.collect::<Result<_, _>>()?,
             pooling: match file.size_or("bert.pooling_type", 1)? {
                 1 => Pooling::Mean,
                 2 => Pooling::First,
+                4 if head.is_some() => Pooling::First,
                 _ => return Err(invalid("bert.pooling_type")),
             },
             tokenizer,
             sizes,
+            head,
         })
+    }
+
+    /// Whether it is a cross-encoder, which has [`Self::score`].
+    pub fn ranks(&self) -> bool {
+        self.head.is_some()
     }
 
     /// The length of a vector.
@@ -110,13 +127,35 @@ impl<'a> Bert<'a> {
     /// A vector of length 1 for each text, which has 1 to [`Self::context`] tokens from the model's
     /// tokenizer. The texts share one pass over the weights, and that changes no bit.
     pub fn embed(&self, texts: &[&[u32]]) -> Vec<Vec<f32>> {
+        let (mut vectors, spans) = self.read(texts, usize::MAX);
+        Vec::from_iter(spans.into_iter().map(|span| self.pool(&mut vectors[span])))
+    }
+
+    /// The logit of a pair of texts, whose second begins at that position.
+    pub fn score(&self, tokens: &[u32], second: usize) -> Option<f32> {
+        let [pooler, classifier] = self.head.as_ref()?;
+        let width = self.width();
+        let (vectors, _) = self.read(&[tokens], second);
+        let mut pooled = pooler.apply(&Batch::new(&vectors[..width], width));
+        pooled
+            .iter_mut()
+            .for_each(|value| *value = math::tanh(*value));
+        Some(math::clamp(
+            classifier.apply(&Batch::new(&pooled, width))[0],
+            f32::MAX,
+        ))
+    }
+
+    /// The last layer's vectors, and the span of each text in them.
+    fn read(&self, texts: &[&[u32]], second: usize) -> (Vec<f32>, Vec<Range<usize>>) {
+        let segments = [0, 1].map(|at| self.segments.row(at.min(self.segments.rows() - 1)));
         let mut vectors = Vec::new();
         let mut spans = Vec::new();
         for tokens in texts {
             let start = vectors.len();
             for (position, &token) in tokens.iter().enumerate() {
                 let mut vector = self.tokens.row(token as usize);
-                math::add(&mut vector, &self.segment);
+                math::add(&mut vector, &segments[usize::from(position >= second)]);
                 math::add(&mut vector, &self.positions.row(position));
                 vectors.extend(self.norm.apply(&vector));
             }
@@ -126,7 +165,7 @@ impl<'a> Bert<'a> {
             let attended = block.attention(&vectors, &spans, self.sizes);
             vectors = block.feed_forward(&attended, self.sizes);
         }
-        Vec::from_iter(spans.into_iter().map(|span| self.pool(&mut vectors[span])))
+        (vectors, spans)
     }
 
     fn pool(&self, vectors: &mut [f32]) -> Vec<f32> {

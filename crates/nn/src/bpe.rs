@@ -71,33 +71,42 @@ impl<'a> Tokenizer<'a> {
     }
 
     /// The control token or added token with this name.
-    pub(crate) fn special(&self, name: &str) -> Option<u32> {
+    pub fn special(&self, name: &str) -> Option<u32> {
         self.tokens
             .id(name)
             .filter(|&id| matches!(self.types[id as usize], CONTROL | ADDED))
     }
 
     /// The tokens of a text. Names such as `<|endoftext|>` become their special tokens.
-    pub fn encode(&self, text: &str) -> Vec<u32> {
+    pub fn encode(&self, mut text: &str) -> Vec<u32> {
         let mut tokens = Vec::new();
-        let mut start = 0;
-        for (at, byte) in text.bytes().enumerate() {
-            let mut longest_first = self.special.range((byte, 0)..(byte, usize::MAX)).rev();
-            if at >= start
-                && let Some(token) =
-                    longest_first.find_map(|(_, len)| self.special(text.get(at..at + len)?))
-            {
-                self.encode_plain(&text[start..at], &mut tokens);
-                tokens.push(token);
-                start = at + self.tokens.texts()[token as usize].len();
-            }
+        while let Some((before, token, after)) = self.split_at_special(text) {
+            self.encode_plain(before, &mut tokens);
+            tokens.push(token);
+            text = after;
         }
-        self.encode_plain(&text[start..], &mut tokens);
+        self.encode_plain(text, &mut tokens);
         tokens
     }
 
+    /// The first special token that a text spells out, between the text before and after it.
+    pub fn split_at_special<'t>(&self, text: &'t str) -> Option<(&'t str, u32, &'t str)> {
+        text.bytes().enumerate().find_map(|(at, byte)| {
+            let mut longest_first = self.special.range((byte, 0)..(byte, usize::MAX)).rev();
+            longest_first.find_map(|(_, len)| {
+                let token = self.special(text.get(at..at + len)?)?;
+                Some((&text[..at], token, &text[at + len..]))
+            })
+        })
+    }
+
+    /// How the vocabulary spells a token.
+    pub fn name(&self, token: usize) -> Option<&'a str> {
+        self.tokens.texts().get(token).copied()
+    }
+
     /// Appends the tokens of a text in which nothing is special.
-    pub(crate) fn encode_plain(&self, mut text: &str, tokens: &mut Vec<u32>) {
+    pub fn encode_plain(&self, mut text: &str, tokens: &mut Vec<u32>) {
         while !text.is_empty() {
             let (word, rest) = text.split_at(words::first_len(text, self.splits_digits));
             self.encode_word(&word.bytes().map(spell).collect::<String>(), tokens);
@@ -145,10 +154,7 @@ impl<'a> Tokenizer<'a> {
         match self.types[token as usize] {
             CONTROL => Vec::new(),
             ADDED => text.into(),
-            _ => text
-                .chars()
-                .filter_map(|c| (0..=u8::MAX).find(|&byte| spell(byte) == c))
-                .collect(),
+            _ => text.chars().filter_map(unspell).collect(),
         }
     }
 }
@@ -162,4 +168,9 @@ pub fn spell(byte: u8) -> char {
         _ => return char::from(byte),
     };
     char::from_u32(0x100 + u32::from(invisible)).expect("these are Latin letters")
+}
+
+fn unspell(c: char) -> Option<u8> {
+    let mut likeliest_first = [c as u8].into_iter().chain(0..=u8::MAX);
+    likeliest_first.find(|&byte| spell(byte) == c)
 }

@@ -177,17 +177,27 @@ impl<'a> Positions<'a> {
         if file.has_tensor("rope_freqs.weight")
             || file
                 .text("llama.rope.scaling.type")
-                .is_ok_and(|kind| kind != "none")
+                .is_ok_and(|kind| kind != "none" && kind != "linear")
             || file.size_or("llama.rope.dimension_count", shape.head)? != shape.head
         {
             return Err(Error::new(
-                "scaled or partial rotary positions are not supported",
+                "only whole rotary positions with linear scaling are supported: see `rope_freqs`, \
+                 `rope.scaling.type` and `rope.dimension_count`",
             ));
         }
         let base = math::ln(file.float("llama.rope.freq_base").unwrap_or(10_000.0));
         let pairs = shape.head / 2;
         let angles = (0..pairs).map(|pair| math::exp(-base * pair as f32 / pairs as f32));
-        Ok(Self::Rotary(angles.collect()))
+        // As in llama.cpp, a factor without a type is linear.
+        let is_scaled = file.text("llama.rope.scaling.type") != Ok("none");
+        let factor = file
+            .float("llama.rope.scaling.factor")
+            .or_else(|_| file.float("llama.rope.scale_linear"));
+        let factor = factor
+            .ok()
+            .filter(|&factor| is_scaled && factor > 0.0)
+            .unwrap_or(1.0);
+        Ok(Self::Rotary(angles.map(|angle| angle / factor).collect()))
     }
 
     /// Adds a learned position to the state, or returns the cosine and sine for each pair.

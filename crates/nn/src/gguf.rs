@@ -145,6 +145,16 @@ impl<'a> Gguf<'a> {
         Ok(items)
     }
 
+    /// The names of all values.
+    pub fn keys(&self) -> impl Iterator<Item = &'a str> {
+        self.values.keys().copied()
+    }
+
+    /// The names of all tensors.
+    pub fn tensors(&self) -> impl Iterator<Item = &'a str> {
+        self.tensors.keys().copied()
+    }
+
     /// Whether the file has a tensor of this name.
     pub fn has_tensor(&self, name: &str) -> bool {
         self.tensors.contains_key(name)

@@ -1,17 +1,13 @@
-//! Generates text: from a prompt or a chat to tokens and their text. specs/inference.md §6.
+//! Generates text: from the tokens of a prompt to those of its answer. specs/inference.md §6.
 
-mod chat;
 mod sampling;
 mod text;
-
-pub use chat::Message;
 
 use crate::Error;
 use crate::bpe::Tokenizer;
 use crate::decoder::{Cache, Decoder, Shape};
 use crate::gguf::{Gguf, Value, invalid};
-use alloc::{format, string::String, vec::Vec};
-use chat::Template;
+use alloc::{boxed::Box, format, string::String, vec, vec::Vec};
 use sampling::Sampler;
 use text::Text;
 
@@ -19,29 +15,32 @@ use text::Text;
 const BATCH: usize = 64;
 /// Bounds the tokenizer's work on a prompt. Guess: four times what English needs.
 const PROMPT_BYTES_PER_TOKEN: usize = 16;
+/// The key for further tokens that end an answer.
+pub const ENDS_KEY: &str = "tokenizer.ggml.eos_token_ids";
+/// These two limits are OpenAI's.
+const PENALTY_MAX: f32 = 2.0;
+const ALTERNATIVES_MAX: usize = 20;
 const STOP_WORDS_MAX: usize = 16;
 const STOP_WORD_BYTES_MAX: usize = 256;
 
 /// A language model with its tokenizer. It keeps nothing from one answer to the next.
 pub struct Generator<'a> {
     decoder: Decoder<'a>,
-    tokenizer: Tokenizer<'a>,
-    template: Template,
+    pub tokenizer: Tokenizer<'a>,
     /// The token before every prompt, if the model wants one.
     begin: Option<u32>,
-    end: u32,
+    /// The tokens that end an answer; at least one.
+    pub ends: Vec<u32>,
 }
 
-/// What the model is to answer.
-pub enum Prompt<'a> {
-    /// A text to continue.
-    Text(&'a str),
-    /// A conversation, to which the model adds the assistant's turn.
-    Chat(Vec<Message<'a>>),
+/// Keeps an answer within a grammar.
+pub trait Guide {
+    /// Takes the last token of the answer, and gives −∞ to each token that may not follow it.
+    fn restrict(&mut self, last: Option<u32>, scores: &mut [f32]) -> Result<(), Error>;
 }
 
 /// How an answer is chosen, and when it ends.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Options {
     /// At least 1. The end of the context also ends an answer.
     pub max_tokens: usize,
@@ -52,16 +51,24 @@ pub struct Options {
     pub seed: u64,
     /// The answer ends before the first of these.
     pub stop: Vec<String>,
+    /// Taken from a token's score for each time that it is in the answer so far.
+    pub frequency_penalty: f32,
+    /// The same, but only once.
+    pub presence_penalty: f32,
+    /// Asks for [`Step::logprobs`], with so many of the likeliest tokens.
+    pub logprobs: Option<usize>,
 }
 
 /// One token of an answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Step {
     pub token: u32,
     /// Text that is now certain. Parts of characters and of stop words wait for later steps.
     pub text: String,
     /// Set in the last step.
     pub finish: Option<Finish>,
+    /// This token and then the likeliest ones, each with the logarithm of its probability.
+    pub logprobs: Vec<(u32, f32)>,
 }
 
 /// Why an answer ended.
@@ -77,6 +84,8 @@ pub enum Finish {
 pub struct Answer<'a> {
     generator: &'a Generator<'a>,
     sampler: Sampler,
+    guide: Option<Box<dyn Guide>>,
+    logprobs: Option<usize>,
     text: Text,
     cache: Cache,
     /// The prompt, the answer so far, and the rest of the draft.
@@ -99,14 +108,23 @@ impl<'a> Generator<'a> {
             id if id < tokenizer.count() => Ok(id as u32),
             _ => Err(invalid(key)),
         };
+        let mut ends = vec![token("tokenizer.ggml.eos_token_id")?];
+        ends.extend(token("tokenizer.ggml.eot_token_id"));
+        ends.extend(token("tokenizer.ggml.eom_token_id"));
+        let further = file.integers(ENDS_KEY).unwrap_or_default().into_iter();
+        ends.extend(
+            further
+                .filter(|id| (0..tokenizer.count() as i64).contains(id))
+                .map(|id| id as u32),
+        );
         let has_begin = file.get("tokenizer.ggml.add_bos_token") == Some(Value::Bool(true));
         Ok(Self {
             decoder: Decoder::load(file, shape, tokenizer.count())?,
-            template: Template::recognise(file.text("tokenizer.chat_template").ok(), &tokenizer),
+
             begin: has_begin
                 .then(|| token("tokenizer.ggml.bos_token_id"))
                 .transpose()?,
-            end: token("tokenizer.ggml.eos_token_id")?,
+            ends,
             tokenizer,
         })
     }
@@ -119,11 +137,6 @@ impl<'a> Generator<'a> {
     /// The length of the vector that stands for a token.
     pub fn width(&self) -> usize {
         self.decoder.shape.width
-    }
-
-    /// Whether the model was trained for chats.
-    pub fn has_chat_template(&self) -> bool {
-        !matches!(self.template, Template::Transcript)
     }
 
     /// The bytes that a guest needs for a full context, besides the model's file and its input.
@@ -141,15 +154,22 @@ impl<'a> Generator<'a> {
     /// the model reads many tokens in one pass, which is faster.
     pub fn answer(
         &self,
-        prompt: &Prompt,
-        mut options: Options,
+        mut tokens: Vec<u32>,
+        options: Options,
+        guide: Option<Box<dyn Guide>>,
         draft: impl IntoIterator<Item = u32>,
     ) -> Result<Answer<'_>, Error> {
         options.check()?;
-        if matches!(prompt, Prompt::Chat(_)) {
-            options.stop.extend(self.template.stop_word());
+        if tokens.is_empty() {
+            return Err(Error::new("the prompt is empty"));
         }
-        let mut tokens = self.encode(prompt)?;
+        // A chat template may have written it already.
+        if tokens.first() != self.begin.as_ref() {
+            tokens.splice(..0, self.begin);
+        }
+        if tokens.len() >= self.context() {
+            return Err(self.too_long());
+        }
         let prompt_len = tokens.len();
         let room = options.max_tokens.min(self.context() - prompt_len);
         let sampler = Sampler::new(&options, &tokens);
@@ -163,6 +183,8 @@ impl<'a> Generator<'a> {
         Ok(Answer {
             generator: self,
             sampler,
+            guide,
+            logprobs: options.logprobs,
             text: Text::new(options.stop),
             cache: self.decoder.cache(prompt_len + room),
             tokens,
@@ -173,33 +195,12 @@ impl<'a> Generator<'a> {
         })
     }
 
-    /// The tokens of a prompt. Fails if there are none, or if they leave no room for an answer.
-    pub fn encode(&self, prompt: &Prompt) -> Result<Vec<u32>, Error> {
-        let bytes = match prompt {
-            Prompt::Text(text) => text.len(),
-            Prompt::Chat(messages) => messages
-                .iter()
-                .map(|message| message.role.len() + message.content.len() + 1)
-                .sum(),
-        };
-        if bytes > PROMPT_BYTES_PER_TOKEN * self.context() {
+    /// Refuses a prompt that cannot fit, before the tokenizer spends time on it.
+    pub fn check_len(&self, prompt: &str) -> Result<(), Error> {
+        if prompt.len() > PROMPT_BYTES_PER_TOKEN * self.context() {
             return Err(self.too_long());
         }
-        let mut tokens = Vec::from_iter(self.begin);
-        match prompt {
-            Prompt::Text(text) => tokens.extend(self.tokenizer.encode(text)),
-            Prompt::Chat(messages) => {
-                self.template
-                    .encode(messages, &self.tokenizer, &mut tokens)?
-            }
-        }
-        if bytes == 0 || tokens.is_empty() {
-            return Err(Error::new("the prompt is empty"));
-        }
-        if tokens.len() >= self.context() {
-            return Err(self.too_long());
-        }
-        Ok(tokens)
+        Ok(())
     }
 
     fn too_long(&self) -> Error {
@@ -210,7 +211,7 @@ impl<'a> Generator<'a> {
     }
 
     fn is_end(&self, token: u32) -> bool {
-        token == self.end || matches!(self.template, Template::ChatMl { end, .. } if end == token)
+        self.ends.contains(&token)
     }
 }
 
@@ -223,6 +224,19 @@ impl Options {
             Err(Error::new("`temperature` must be 0 or more"))
         } else if !(0.0..=1.0).contains(&self.top_p) {
             Err(Error::new("`top_p` must be between 0 and 1"))
+        } else if self
+            .frequency_penalty
+            .abs()
+            .max(self.presence_penalty.abs())
+            > PENALTY_MAX
+        {
+            Err(Error::new(format!(
+                "`frequency_penalty` and `presence_penalty` must be within ±{PENALTY_MAX}"
+            )))
+        } else if self.logprobs > Some(ALTERNATIVES_MAX) {
+            Err(Error::new(format!(
+                "`logprobs` can list at most {ALTERNATIVES_MAX} tokens"
+            )))
         } else if lengths.len() > STOP_WORDS_MAX
             || lengths.any(|len| len == 0 || len > STOP_WORD_BYTES_MAX)
         {
@@ -241,7 +255,8 @@ impl Answer<'_> {
         self.prompt_len
     }
 
-    fn choose(&mut self) -> u32 {
+    /// The model's scores for the next token.
+    fn scores(&mut self) -> Vec<f32> {
         while self.cache.len < self.position {
             let unread = &self.tokens[self.cache.len..];
             let batch = &unread[..unread.len().min(BATCH)];
@@ -250,19 +265,19 @@ impl Answer<'_> {
         }
         let mut scores = self.scores.rchunks(self.generator.tokenizer.count());
         let scores = scores.nth(self.cache.len - self.position);
-        self.sampler
-            .choose(scores.expect("the last batch contains the previous token"))
+        scores
+            .expect("the last batch contains the previous token")
+            .to_vec()
     }
-}
 
-impl Iterator for Answer<'_> {
-    type Item = Step;
-
-    fn next(&mut self) -> Option<Step> {
-        if self.position == self.limit {
-            return None;
+    fn step(&mut self) -> Result<Step, Error> {
+        let mut scores = self.scores();
+        let unchanged = self.logprobs.map(|count| (scores.clone(), count));
+        if let Some(guide) = &mut self.guide {
+            let last = self.tokens[self.prompt_len..self.position].last();
+            guide.restrict(last.copied(), &mut scores)?;
         }
-        let token = self.choose();
+        let token = self.sampler.choose(&mut scores);
         if self.tokens.get(self.position) != Some(&token) {
             // The draft has ended, or is wrong from here on.
             self.tokens.truncate(self.position);
@@ -283,10 +298,23 @@ impl Iterator for Answer<'_> {
             (self.position == self.limit).then_some(Finish::Length)
         };
         let text = self.text.take(finish.is_some());
-        Some(Step {
+        Ok(Step {
             token,
             text,
             finish,
+            logprobs: unchanged.map_or(Vec::new(), |(scores, count)| {
+                sampling::logprobs(&scores, token, count)
+            }),
         })
+    }
+}
+
+impl Iterator for Answer<'_> {
+    /// Only a guide can fail, and that ends the answer.
+    type Item = Result<Step, Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let step = (self.position < self.limit).then(|| self.step())?;
+        Some(step.inspect_err(|_| self.limit = self.position))
     }
 }

@@ -12,6 +12,10 @@ pub const WORD_START: char = '▁';
 pub const WORD_CHARACTERS_MAX: usize = 100;
 /// The key for [`WordPiece::is_lower_case`], which holds unless the key is false.
 pub const LOWER_CASE_KEY: &str = "tokenizer.ggml.normalizer.lowercase";
+/// The key for [`WordPiece::strips_accents`], which otherwise follows the case.
+pub const STRIP_ACCENTS_KEY: &str = "tokenizer.ggml.normalizer.strip_accents";
+/// The key for [`WordPiece::prompt`].
+pub const PROMPT_KEY: &str = "pocketmesh.prompt";
 const SPECIAL: [&str; 5] = ["[CLS]", "[SEP]", "[UNK]", "[PAD]", "[MASK]"];
 
 /// The vocabulary of a BERT.
@@ -22,8 +26,11 @@ pub struct WordPiece<'a> {
     /// The token after each text.
     pub last: u32,
     unknown: u32,
-    /// Whether words must be in lower case and without accents.
+    /// Whether words must be in lower case.
     pub is_lower_case: bool,
+    pub strips_accents: bool,
+    /// What the model wants before each text, such as `query: `.
+    pub prompt: &'a str,
 }
 
 impl<'a> WordPiece<'a> {
@@ -40,6 +47,9 @@ impl<'a> WordPiece<'a> {
                 last,
                 unknown,
                 is_lower_case: file.get(LOWER_CASE_KEY) != Some(Value::Bool(false)),
+                strips_accents: file.get(STRIP_ACCENTS_KEY).or(file.get(LOWER_CASE_KEY))
+                    != Some(Value::Bool(false)),
+                prompt: file.text(PROMPT_KEY).unwrap_or_default(),
             }),
             _ => Err(Error::new("the model's tokenizer is not WordPiece")),
         }

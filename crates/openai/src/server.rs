@@ -2,11 +2,15 @@
 
 mod batches;
 pub(crate) mod chat;
+mod completions;
 mod embeddings;
 mod files;
 mod form;
 mod job;
 mod lines;
+mod reply;
+mod rerank;
+mod responses;
 mod stored;
 
 use crate::Documents;
@@ -35,6 +39,9 @@ pub fn register(api: &mut Api, documents: Arc<dyn Documents>) {
     api.on(DESCRIBE, daemon, describe);
     api.on(chat::COMPLETE_CHAT, daemon, chat::answer);
     api.on(embeddings::EMBED, daemon, embeddings::answer);
+    api.on(completions::COMPLETE, daemon, completions::answer);
+    api.on(responses::RESPOND, daemon, responses::answer);
+    api.on(rerank::RERANK, daemon, rerank::answer);
     files::register(api, daemon);
     batches::register(api, daemon);
 }
@@ -47,7 +54,9 @@ struct Daemon {
 }
 
 async fn list(daemon: &Daemon, (): ()) -> Answer<List<ModelEntry>> {
-    let models = daemon.api.call(LIST_MODELS, ()).await?;
+    let mut models = daemon.api.call(LIST_MODELS, ()).await?;
+    // Many tools offer the first one.
+    models.sort_by_key(|model| !model.is_default);
     let entries = models.iter().map(ModelEntry::of).collect();
     Ok(List::new(entries, false))
 }

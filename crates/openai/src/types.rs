@@ -6,16 +6,18 @@
 pub(crate) mod batch;
 mod chat;
 pub(crate) mod embedding;
+pub(crate) mod form;
+mod line;
 
 pub use chat::{
     ChatChunk, ChatRequest, Delta, DeltaChoice, FinishReason, Message, Role, StreamOptions,
 };
-pub(crate) use chat::{ChatCompletion, Choice};
+pub(crate) use chat::{ChatCompletion, Choice, Logprobs, TokenLogprob, text_or_parts};
 
 use pocketmesh_api::{Answer, Code, Failure, Promise, WorkerRow};
 use pocketmesh_types::{BlobId, Credits, JobId, Price};
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -25,6 +27,7 @@ use std::collections::BTreeMap;
 #[serde(default, deny_unknown_fields)]
 pub struct JobOptions {
     /// Whether other peers do all the work.
+    #[serde(deserialize_with = "or_default")]
     pub mesh: bool,
     /// Whether only the owner's devices may see the request. If it is left out, the setting
     /// `jobs.fleet_only` decides.
@@ -36,6 +39,7 @@ pub struct JobOptions {
     /// The most that the request may cost, in atto-credits.
     pub budget: Option<Credits>,
     /// Whether the owner agrees to a ceiling above `jobs.ask_above`.
+    #[serde(deserialize_with = "or_default")]
     pub agreed: bool,
 }
 
@@ -109,7 +113,8 @@ impl Usage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     untagged,
-    expecting = "expected a text or a list of texts; token ids are not supported"
+    expecting = "expected a text or a list of texts; token ids are not supported: give LangChain's \
+                 OpenAIEmbeddings `check_embedding_ctx_length=False`"
 )]
 pub enum Texts {
     One(String),
@@ -151,16 +156,34 @@ impl Unsupported {
 fn changes_nothing(name: &str, value: &Value) -> bool {
     match name {
         _ if value.is_null() => true,
-        "user" | "metadata" | "parallel_tool_calls" => true,
-        "n" => value == 1,
+        "user" | "safety_identifier" | "metadata" | "name" | "store" | "service_tier" => true,
+        // These only save time, or allow what never happens.
+        "prediction" | "parallel_tool_calls" | "max_tool_calls" | "stream_options" => true,
+        _ if name.starts_with("prompt_cache_") => true,
+        // OpenAI's client adds this to a message that it has parsed.
+        "parsed" => true,
+        "n" | "best_of" => value == 1,
+        "top_logprobs" => value == 0,
         "frequency_penalty" | "presence_penalty" => value == 0.0,
-        "logprobs" | "store" => value == false,
-        "logit_bias" => *value == json!({}),
-        "tools" | "tool_calls" | "annotations" => *value == json!([]),
-        "tool_choice" => value == "none" || value == "auto",
+        "logprobs" | "echo" | "background" => value == false,
+        "logit_bias" | "reasoning" => *value == json!({}),
+        "tools" | "tool_calls" | "functions" | "annotations" | "include" => *value == json!([]),
+        "tool_choice" | "function_call" => value == "none" || value == "auto",
         "response_format" => *value == json!({ "type": "text" }),
+        "modalities" => *value == json!(["text"]),
+        "reasoning_effort" => value == "none",
+        "verbosity" => value == "medium",
+        "truncation" => value == "disabled",
+        "suffix" => value == "",
         _ => false,
     }
+}
+
+/// Reads `null` as if the field were absent.
+pub(crate) fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
 pub(crate) fn invalid(message: impl Into<String>) -> Failure {

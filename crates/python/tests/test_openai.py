@@ -137,7 +137,7 @@ def test_errors_have_their_class_and_say_what_is_wrong(client: openai.OpenAI) ->
     for name, value in {"n": 2, "tools": [{}], "temperature": 3, "messages": []}.items():
         with pytest.raises(openai.BadRequestError, match=f"`{name}`"):
             say(client, **{name: value})
-    with pytest.raises(openai.BadRequestError, match="token ids"):
+    with pytest.raises(openai.BadRequestError, match="check_embedding_ctx_length=False"):
         client.embeddings.create(model="vectors", input=[[1, 2]])
     with pytest.raises(openai.BadRequestError, match="line 2: give `pocketmesh`"):
         start_batch(client, "/v1/chat/completions", [CHAT, CHAT | MESH])
@@ -189,8 +189,12 @@ def test_a_batch_survives_a_restart_and_the_loss_of_its_input(tmp_path: Path) ->
         client = connect(folder)
         batch = start_batch(client, "/v1/embeddings", bodies, metadata={"for": "search"})
         client.files.delete(batch.input_file_id)
+        client.get("/status", cast_to=object)
     with lone_daemon(folder):
-        client = connect(folder)
+        # Address and key still hold, but only for models.
+        for path in ["/status", "/named-models", "/modelsx"]:
+            with pytest.raises(openai.PermissionDeniedError):
+                client.get(path, cast_to=object)
         batch = ended(client, batch)
         assert batch.metadata == {"for": "search"}
         assert [file.id for file in client.files.list()] == [batch.output_file_id]

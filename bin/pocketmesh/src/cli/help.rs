@@ -15,7 +15,9 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Try a mesh on this machine", &["demo", "testnet", "bench"]),
     (
         "Use AI models",
-        &["chat", "model", "generate", "embed", "classify", "api"],
+        &[
+            "chat", "model", "generate", "embed", "rerank", "classify", "api",
+        ],
     ),
     (
         "Share this device",

@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use pocketmesh_api::peer::LIST_PEERS;
-use pocketmesh_node::loopback::{API_TOKEN, URL};
+use pocketmesh_node::loopback::{API_TOKEN, MODELS_TOKEN, TOLD_PORT, URL};
 use pocketmesh_types::text::quoted;
 use serde_json::json;
 use std::fs;
@@ -14,8 +14,19 @@ use std::io::{IsTerminal, stdout};
 pub async fn run(context: &Context) -> Outcome {
     // A daemon that was killed leaves its files behind, and anybody may have its port by now.
     context.client().call(LIST_PEERS, ()).await?;
-    let base_url = read(context, URL)? + "/v1";
-    let api_key = read(context, API_TOKEN)?;
+    let url = read(context, URL)?;
+    if let Err(error) = fs::write(
+        context.dir.join(TOLD_PORT),
+        url.rsplit(':').next().unwrap_or_default(),
+    ) {
+        context.note(format!(
+            "the next start may take another port ({error}): set api.port"
+        ));
+    }
+    let base_url = url + "/v1";
+    // A daemon of an earlier release has no lasting token.
+    let lasting = read(context, MODELS_TOKEN).map_or(String::new(), |token| token + ".");
+    let api_key = lasting + &read(context, API_TOKEN)?;
     if context.json {
         output::json(&json!({ "base_url": base_url, "api_key": api_key }))?;
         return Ok(Exit::Complete);
@@ -24,7 +35,8 @@ pub async fn run(context: &Context) -> Outcome {
     output::text(format!("export OPENAI_API_KEY={}", quoted(&api_key)))?;
     if stdout().is_terminal() {
         context.note(format!("to set both: eval \"$({} api)\"", context.program));
-        context.note("the key gives full control of the daemon, until the daemon stops");
+        context.note("both keep working for models when the daemon restarts");
+        context.note("until then, the key also gives full control of the daemon");
         context.note("other peers that run a request can read it, and its answer");
     }
     Ok(Exit::Complete)

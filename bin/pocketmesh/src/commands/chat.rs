@@ -14,8 +14,11 @@ use pocketmesh_openai::{ChatChunk, ChatRequest, FinishReason, JobOptions, Messag
 use pocketmesh_text::Items;
 use pocketmesh_types::text::quoted;
 use serde_json::json;
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
+
+const HELP: &str = "Each line is a message. /clear forgets them all; /bye or Ctrl-D ends the chat.";
 
 /// Answers one message, or each line of standard input.
 pub async fn run(context: &Context, args: Chat) -> Outcome {
@@ -31,12 +34,14 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
         Some(choice) => choice,
         None => is_private(context).await?,
     };
+    let fresh = || (args.temperature > 0.0).then(|| RandomState::new().hash_one(()) as u32);
+    let seed = args.seed.or_else(fresh).unwrap_or(0);
     let request = ChatRequest {
         model: model.name.clone(),
         messages: system.into_iter().collect(),
         max_tokens: Some(args.max_tokens),
         temperature: Some(args.temperature),
-        seed: Some(args.seed.into()),
+        seed: Some(seed.into()),
         pocketmesh: JobOptions {
             mesh: args.mesh,
             fleet_only: Some(fleet_only),
@@ -51,8 +56,6 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
         model,
         request,
         privacy: args.privacy,
-        // The command holds the whole conversation, and would bury the answers.
-        shows_run: args.message.is_some() || context.verbose > 0,
     };
     match args.message {
         Some(message) => conversation.answer(message).await?,
@@ -60,12 +63,23 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
             if io::stdin().is_terminal() {
                 context.note(row(
                     "model",
-                    format!("{}; Ctrl-D ends the chat", conversation.model.name),
+                    format!(
+                        "{}; /bye ends the chat, and /help says more",
+                        conversation.model.name
+                    ),
                 ));
             }
             let mut lines = infer::lines_of(&Source::Stdin, io::stdin());
             while let Some(message) = next_message(&mut lines)? {
-                conversation.answer(message).await?;
+                match message.trim() {
+                    "/bye" => break,
+                    "/help" | "/?" => output::note(HELP),
+                    "/clear" => conversation
+                        .request
+                        .messages
+                        .retain(|it| it.role == Role::System),
+                    _ => conversation.answer(message).await?,
+                }
             }
         }
     }
@@ -104,7 +118,6 @@ struct Conversation<'a> {
     /// It holds all turns so far, and only checked answers.
     request: ChatRequest,
     privacy: Privacy,
-    shows_run: bool,
 }
 
 impl Conversation<'_> {
@@ -112,7 +125,7 @@ impl Conversation<'_> {
         self.request
             .messages
             .push(Message::new(Role::User, message));
-        if self.shows_run {
+        if self.context.verbose > 0 {
             self.show_run()?;
         }
         // A script could not take back a text that turns out to be wrong.
@@ -126,6 +139,7 @@ impl Conversation<'_> {
                 "text": text,
                 "finish_reason": finish_reason(&last),
                 "usage": last.usage,
+                "seed": self.request.seed,
                 "job": last.pocketmesh.job,
                 "checked": last.pocketmesh.checked,
             }))?;
@@ -198,6 +212,13 @@ impl Conversation<'_> {
             quantity::span(took),
             last.pocketmesh.job.short()
         );
+        if let Some(seed) = self
+            .request
+            .seed
+            .filter(|_| self.request.temperature > Some(0.0))
+        {
+            done += &format!(", --seed {seed}");
+        }
         if finish_reason(last) == Some(FinishReason::Length) {
             done += "; cut by --max-tokens or the context";
         }

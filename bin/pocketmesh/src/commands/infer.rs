@@ -1,14 +1,16 @@
-//! `embed`, `generate` and `classify`: each writes a command line for `run`, shows it, and runs
-//! exactly that. Then it counts the items that failed or were cut.
+//! `embed`, `generate`, `rerank` and `classify`: each writes a command line for `run`, shows it,
+//! and runs exactly that. Then it counts the items that failed or were cut.
 
 mod answers;
 mod items;
 mod lines;
+mod npy;
 mod tally;
 
 pub use lines::lines_of;
 
 use super::run::{self, Plan, row};
+use super::storage::jobs as stored;
 use crate::activity::Activity;
 use crate::cli::{Infer, Run, RunOptions};
 use crate::context::Context;
@@ -22,51 +24,118 @@ use items::{Items, Reading};
 use pocketmesh_api::result::GET_STDOUT;
 use pocketmesh_api::{Model, ModelKind, ResultScope, Split, model::MODEL_PATH};
 use pocketmesh_types::{JobId, text::quoted};
+use serde_json::json;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, IsTerminal};
 use std::path::{Path, PathBuf};
 
-/// Runs a model of this kind on an input.
-pub async fn run(context: &Context, kind: ModelKind, args: Infer) -> Outcome {
+/// Runs a model of this kind on an input. Only `rerank` has a query.
+pub async fn run(
+    context: &Context,
+    kind: ModelKind,
+    mut args: Infer,
+    query: Option<String>,
+) -> Outcome {
+    if kind == ModelKind::Classify {
+        args.input.extend(args.items.drain(..).map(PathBuf::from));
+    }
     let sources = sources::inputs(&args.input)?;
-    super::daemon::offer(context).await?;
-    let client = context.client();
-    let name = args.model.unwrap_or_default();
-    let model = client.model(&name, Some(kind)).await?;
-    let options = &args.options;
-    let is_dry = options.has("--dry-run");
-    let is_detached = options.has("--detach") || options.has("--id-only");
-    let is_binary = kind == ModelKind::Embed && args.args.is_empty();
-    let is_printed = !(options.has("--output") || is_detached || is_dry || context.json);
-    if is_binary && is_printed && io::stdout().is_terminal() {
+    let is_dry = args.options.has("--dry-run");
+    if is_dry && (query.is_some() || !args.items.is_empty()) {
         return Err(Error::usage(
-            "vectors are binary: name a folder for them with -o",
+            "a job file cannot hold these texts: leave out --dry-run",
         ));
     }
+    if let Some(file) = args.items.iter().find(|item| Path::new(item).is_file()) {
+        output::note(row(
+            "note",
+            format!("{file:?} is taken as a text; -i reads that file"),
+        ));
+    }
+    super::daemon::offer(context).await?;
+    let client = context.client();
+    let model = client
+        .model(args.model.as_deref().unwrap_or_default(), Some(kind))
+        .await?;
+    let is_printed =
+        !(args.options.has("--output") || is_detached(&args.options) || is_dry || context.json);
+    let is_typed = !args.items.is_empty();
+    let is_for_people = is_printed && (is_typed || io::stdout().is_terminal());
+    let adds_flag =
+        args.args.is_empty() && (query.is_some() || kind == ModelKind::Embed && is_for_people);
+    args.args
+        .extend(kind.json_flag().filter(|_| adds_flag).map(Into::into));
+    let is_binary = is_binary(kind, &args.args);
+    let wrap = |text: &str| match (kind, &query) {
+        (ModelKind::Generate, _) => json!({"prompt": text}).to_string(),
+        (_, Some(query)) => json!([query, text]).to_string(),
+        _ => json!(text).to_string(),
+    };
+    let reading = Reading {
+        client: &client,
+        model: &model,
+        measures: is_binary,
+        is_dry,
+        wrap: (adds_flag || is_typed && !is_binary).then_some(&wrap),
+    };
     let items = if kind == ModelKind::Classify {
         Items::pictures(sources, args.input)
+    } else if is_typed {
+        Items::typed(&args.items, reading).await?
     } else {
         let activity = Activity::new(context, &args.input);
         activity.show("reading the input");
-        let reading = Reading {
-            client: &client,
-            model: &model,
-            measures: is_binary,
-            is_dry,
-        };
         Items::lines(sources, args.input, reading).await?
     };
-    let words = run_words(&model, items.count, &items.input, options, &args.args);
+    run_items(context, &model, items, &args.options, &args.args).await
+}
+
+fn is_detached(options: &RunOptions) -> bool {
+    options.has("--detach") || options.has("--id-only")
+}
+
+fn is_binary(kind: ModelKind, args: &[String]) -> bool {
+    kind == ModelKind::Embed && args.is_empty()
+}
+
+async fn run_items(
+    context: &Context,
+    model: &Model,
+    items: Items,
+    options: &RunOptions,
+    args: &[String],
+) -> Outcome {
+    let kind = model.description.kind;
+    let is_binary = is_binary(kind, args);
+    let is_detached = is_detached(options);
+    let words = run_words(model, items.count, &items.input, options, args);
     let matches = job_files::parser()
         .try_get_matches_from(&words)
         .map_err(Error::usage)?;
-    let run = Run::from_arg_matches(&matches).map_err(Error::usage)?;
-    if is_dry {
+    let mut run = Run::from_arg_matches(&matches).map_err(Error::usage)?;
+    if options.has("--dry-run") {
         return run::print_job_file(&matches, &Plan::check(&run)?);
     }
     show_run(context, "", &words);
-    let folder = run.output.clone();
+    // A result in the storage is not on this disk.
+    let mut folder = run
+        .output
+        .clone()
+        .filter(|it| stored::output(context, it).is_none());
+    let array = folder
+        .clone()
+        .filter(|it| is_binary && it.to_string_lossy().ends_with(".npy") && !it.is_dir());
+    if let Some(array) = &array {
+        if array.exists() {
+            return Err(Error::usage(format!(
+                "{} exists: remove it, or choose another name",
+                array.display()
+            )));
+        }
+        folder = Some(array.with_added_extension("part"));
+        run.output.clone_from(&folder);
+    }
     let mut job = None;
     let exit = run::run_and_tell(context, run, |id| job = Some(id)).await?;
     let is_complete = exit == Exit::Complete;
@@ -84,7 +153,17 @@ pub async fn run(context: &Context, kind: ModelKind, args: Infer) -> Outcome {
     if let Some(folder) = folder.filter(|_| is_binary && is_complete) {
         let stdout = folder.join("stdout");
         let width = model.description.dimensions;
-        let code = format!("numpy.fromfile({stdout:?}, \"<f4\").reshape(-1, {width})");
+        let code = match array {
+            Some(array) => {
+                npy::replace(&folder, width, &array)?;
+                context.note(row(
+                    "saved",
+                    format!("as {array:?}, in the place of that folder"),
+                ));
+                format!("numpy.load({array:?})")
+            }
+            None => format!("numpy.fromfile({stdout:?}, \"<f4\").reshape(-1, {width})"),
+        };
         context.note(row("load", code));
     }
     if blank_lines > 0 {
@@ -92,7 +171,7 @@ pub async fn run(context: &Context, kind: ModelKind, args: Infer) -> Outcome {
         let lines = quantity::count(blank_lines, "blank line");
         output::note(row("skipped", format!("{lines}, without an answer")));
     }
-    show_flaws(context, &model, &flaws);
+    show_flaws(context, model, &flaws);
     let is_flawed = flaws.failed.count > 0 || flaws.cut.count > 0;
     // The exit code of a detached command says only that the job was submitted.
     Ok(if is_flawed && !is_detached {

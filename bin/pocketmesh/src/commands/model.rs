@@ -2,6 +2,7 @@
 
 mod download;
 mod file;
+mod hub;
 
 use crate::activity::Activity;
 use crate::cli::{self, AddModel};
@@ -10,12 +11,36 @@ use crate::exit::{Error, Exit, Outcome};
 use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{output, quantity, sources, wait};
-use download::Download;
-use pocketmesh_api::model::{ADD_MODEL, LIST_MODELS, REMOVE_MODEL};
+use download::{Download, Fetched};
+use pocketmesh_api::model::{ADD_MODEL, LIST_MODELS, PREFER_MODEL, PreferModel, REMOVE_MODEL};
 use pocketmesh_api::{self as api, Model, ModelKind, RemoveModel, blob::PUT_BLOB};
 use pocketmesh_node::home::Size;
 use std::io::Cursor;
 use std::path::Path;
+
+/// Models that `crates/models/peers/reference.py` compares with transformers: the name at the hub,
+/// the work, and the MiB of the download.
+const AVAILABLE: [(&str, ModelKind, u64); 7] = [
+    (
+        "HuggingFaceTB/SmolLM2-135M-Instruct",
+        ModelKind::Generate,
+        259,
+    ),
+    ("distilbert/distilgpt2", ModelKind::Generate, 338),
+    (
+        "sentence-transformers/all-MiniLM-L6-v2",
+        ModelKind::Embed,
+        87,
+    ),
+    (
+        "sentence-transformers/all-MiniLM-L12-v2",
+        ModelKind::Embed,
+        128,
+    ),
+    ("intfloat/e5-small-v2", ModelKind::Embed, 128),
+    ("google-bert/bert-base-cased", ModelKind::Embed, 416),
+    ("cross-encoder/ms-marco-MiniLM-L6-v2", ModelKind::Rerank, 87),
+];
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: cli::Model) -> Outcome {
@@ -23,7 +48,6 @@ pub async fn dispatch(context: &Context, command: cli::Model) -> Outcome {
     match command {
         cli::Model::Add(args) => {
             super::daemon::offer(context).await?;
-            // Dropping the work removes what it has downloaded.
             let interrupted = wait::interrupted().map_err(Error::failed)?;
             let model = tokio::select! {
                 added = add(context, args) => added?,
@@ -32,7 +56,12 @@ pub async fn dispatch(context: &Context, command: cli::Model) -> Outcome {
             show(context, &model)?;
             context.note(next_step(context, &model));
         }
-        cli::Model::List => list(context, &client.call(LIST_MODELS, ()).await?)?,
+        cli::Model::List { available: true } => list_available(context)?,
+        cli::Model::Default { name } => show(
+            context,
+            &client.call(PREFER_MODEL, &PreferModel { name }).await?,
+        )?,
+        cli::Model::List { .. } => list(context, &client.call(LIST_MODELS, ()).await?)?,
         cli::Model::Show { name } => show(context, &client.model(&name, None).await?)?,
         cli::Model::Rm { name } => {
             client.call(REMOVE_MODEL, &RemoveModel { name }).await?;
@@ -67,7 +96,8 @@ async fn add(context: &Context, args: AddModel) -> Result<Model, Error> {
     let path = fetched.as_ref().map_or(path, |folder| folder.path().into());
     activity.show("checking the model");
     let loading = tokio::task::spawn_blocking(move || file::load(&path, &shown));
-    let (bytes, description) = activity.wait_for(loading).await.map_err(Error::failed)??;
+    let loaded = activity.wait_for(loading).await.map_err(Error::failed)?;
+    let (bytes, description) = loaded.inspect_err(|_| fetched.iter().for_each(Fetched::discard))?;
     activity.show("storing the model");
     let blob = client
         .call(PUT_BLOB, sources::chunks(Cursor::new(bytes)))
@@ -78,7 +108,9 @@ async fn add(context: &Context, args: AddModel) -> Result<Model, Error> {
         blob,
         description,
     };
-    Ok(client.call(ADD_MODEL, &request).await?)
+    let model = client.call(ADD_MODEL, &request).await?;
+    fetched.iter().for_each(Fetched::discard);
+    Ok(model)
 }
 
 fn default_name(source: &Path) -> String {
@@ -91,6 +123,24 @@ fn default_name(source: &Path) -> String {
     name.unwrap_or(source.as_os_str())
         .to_string_lossy()
         .to_lowercase()
+}
+
+fn list_available(context: &Context) -> Result<(), Error> {
+    if context.json {
+        return output::json(&AVAILABLE.map(
+            |(hub, kind, mib)| serde_json::json!({"hub": hub, "kind": kind, "download": mib << 20}),
+        ));
+    }
+    let mut table = Table::new(&["name at the hub", "can", ">download"]);
+    for (hub, kind, mib) in AVAILABLE {
+        table.row([hub.into(), kind.name().into(), Size(mib << 20).to_string()]);
+    }
+    output::text(table.to_string())?;
+    context.note(format!(
+        "add one with `{} model add --from-hub NAME`",
+        context.program
+    ));
+    Ok(())
 }
 
 fn list(context: &Context, models: &[Model]) -> Result<(), Error> {
@@ -106,9 +156,18 @@ fn list(context: &Context, models: &[Model]) -> Result<(), Error> {
     }
     let mut table = Table::new(&["name", "can", ">size", ">memory", "licence", "hash"]);
     for model in models {
+        let kind = model.description.kind;
+        let has_rival = models
+            .iter()
+            .any(|it| it != model && it.description.kind == kind);
+        let is_default = has_rival && Model::find(models, "", Some(kind)) == Ok(model);
         table.row([
             model.name.clone(),
-            model.description.kind.name().into(),
+            format!(
+                "{}{}",
+                kind.name(),
+                if is_default { " (default)" } else { "" }
+            ),
             Size(model.len).to_string(),
             Size(model.memory()).to_string(),
             licence(model),
@@ -131,6 +190,7 @@ fn show(context: &Context, model: &Model) -> Result<(), Error> {
     let work = match about.kind {
         ModelKind::Embed => format!("embed the first {tokens} tokens of a text in {width} numbers"),
         ModelKind::Generate => format!("generate and chat, within {tokens} tokens"),
+        ModelKind::Rerank => format!("score a query and a text, within {tokens} tokens"),
         ModelKind::Classify => format!("classify pictures into {width} classes"),
     };
     let architecture = one_line(&about.architecture);
@@ -162,7 +222,8 @@ fn licence(model: &Model) -> String {
 
 fn next_step(context: &Context, model: &Model) -> String {
     let command = match model.description.kind {
-        ModelKind::Embed => "embed -i texts.txt -o vectors",
+        ModelKind::Embed => "embed -i texts.txt -o vectors.npy",
+        ModelKind::Rerank => "rerank 'a question' -i texts.txt",
         ModelKind::Generate => "chat",
         ModelKind::Classify => "classify -i pictures",
     };

@@ -4,9 +4,9 @@
 
 use crate::program::{Place, guest};
 use pocketmesh_models::embed::{self, Lines};
-use pocketmesh_models::generate::{self, Request};
+use pocketmesh_models::generate::{self, LanguageModel, Request};
 use pocketmesh_models::{describe, made};
-use pocketmesh_nn::{bert::Bert, gguf::Gguf, inference::Generator};
+use pocketmesh_nn::{bert::Bert, gguf::Gguf};
 use serde_json::Value;
 
 fn hash(bytes: &[u8]) -> String {
@@ -62,7 +62,7 @@ fn sampled_text_is_the_same_on_every_engine() {
     let file = made::llama(1);
     let input =
         r#"{"prompt":"The sea is","chat":false,"max_tokens":24,"temperature":0.8,"seed":7}"#;
-    let model = Generator::load(&Gguf::parse(&file).unwrap()).unwrap();
+    let model = LanguageModel::load(&Gguf::parse(&file).unwrap()).unwrap();
     let mut native = Vec::new();
     generate::run(&model, &Request::default(), input.as_bytes(), &mut native).unwrap();
     assert_eq!(

@@ -148,3 +148,63 @@ fn a_batch_file_is_read_in_every_form() {
         assert_contains(&start(file).to_string(), cause);
     }
 }
+
+#[test]
+fn texts_may_be_typed_and_vectors_saved_for_numpy() {
+    let (_daemon, place) = with_model("bert.gguf", &made::bert(1));
+    let floats = run(&place, "embed -i in", "a b\nc\n").stdout;
+    // The first model stays the default.
+    place.ok(&["model", "add", &place.file("a.gguf", made::bert(2))]);
+    place.ok(&["embed", "a\nb", "c", "-o", "v.npy"]);
+    let array = fs::read(place.path("v.npy")).unwrap();
+    assert_contains(&String::from_utf8_lossy(&array[..128]), "(2, 128)");
+    assert!(array[128..] == floats && !place.path("v.npy.part").exists());
+    place.refuses("-q embed c -o v.npy", &["exists"]);
+    let first = || {
+        (place.run(&["embed", "a\nb"]).json()["embedding"][0]
+            .as_f64()
+            .unwrap() as f32)
+            .to_le_bytes()
+    };
+    assert_eq!(first(), floats[..4]);
+    place.ok(&["model", "default", "a"]);
+    assert_ne!(first(), floats[..4]);
+
+    place.ok(&["model", "add", &place.file("ranks.gguf", made::reranker(1))]);
+    let typed = place.ok(&["rerank", "why", "\"a\"", "b"]);
+    assert_eq!(typed.matches("\"score\":0.").count(), 2);
+    assert_eq!(
+        run(&place, "rerank why -i in", "\"a\"\r\n\r\nb").stdout,
+        typed.as_bytes()
+    );
+    assert_partial(
+        &run(&place, "rerank why -i in", "a ".repeat(600)),
+        "in:1",
+        "1 text cut",
+    );
+}
+
+#[test]
+fn a_chat_records_a_fresh_seed_and_knows_its_commands() {
+    let (_daemon, place) = with_model("llama.gguf", &made::llama(1));
+    let chat = |more: &str, input| {
+        let ended = Ended::from(run(
+            &place,
+            &format!("--json chat --max-tokens 9 --temperature 1{more}"),
+            input,
+        ));
+        Vec::from_iter(
+            ended
+                .succeeds()
+                .lines()
+                .map(|line| line.parse::<Value>().unwrap()),
+        )
+    };
+    let answers = chat("", "/help\nHi\n/clear\nHi\n/bye\nHi\n");
+    assert!(answers.len() == 2 && answers[0]["text"] == answers[1]["text"]);
+    assert_ne!(chat("", "Hi")[0]["seed"], answers[0]["seed"]);
+    assert_eq!(
+        chat(&format!(" --seed {}", answers[0]["seed"]), "Hi")[0]["text"],
+        answers[0]["text"]
+    );
+}

@@ -15,6 +15,7 @@ mod doctor;
 mod endings;
 mod exec;
 mod files;
+mod hub;
 mod identity;
 mod inference;
 mod input;

@@ -18,6 +18,18 @@ use std::sync::Arc;
 /// The largest body that is read from a caller without a token.
 const LOGIN_BYTES_MAX: u64 = 256;
 
+/// The names after `/v1/` with which the requests of OpenAI's clients begin.
+const FOR_MODELS: [&str; 8] = [
+    "models",
+    "chat",
+    "completions",
+    "responses",
+    "embeddings",
+    "rerank",
+    "files",
+    "batches",
+];
+
 /// The headers of every response that has none of the same name. A job's output is hostile, so a
 /// browser must never run it, embed it or keep it.
 const HEADERS: [(&str, &str); 5] = [
@@ -38,6 +50,8 @@ pub struct Tokens {
     pub api: Secret,
     /// Allows only `/metrics`.
     pub metrics: Secret,
+    /// Allows only the requests of OpenAI's clients.
+    pub models: Secret,
 }
 
 /// The checks of one port.
@@ -81,8 +95,15 @@ impl Guard {
     /// Refuses a request whose token does not allow it.
     pub(super) fn check_token(&self, request: &Request) -> Answer<()> {
         let path = request.uri().path();
-        let allowed = match bearer(request) {
-            Some(token) if token == self.tokens.api => true,
+        let [first, second] = bearer(request);
+        let allowed = match first {
+            _ if [first, second].contains(&Some(self.tokens.api)) => true,
+            Some(token) if token == self.tokens.models => {
+                let name = path
+                    .strip_prefix("/v1/")
+                    .and_then(|rest| rest.split('/').next());
+                name.is_some_and(|name| FOR_MODELS.contains(&name))
+            }
             Some(token) if token == self.tokens.metrics => path == metrics::PATH,
             // With a link of its own, the thief of a login would survive being logged out.
             Some(token) if self.logins.accepts(token) => path != CREATE_LOGIN_LINK.path,
@@ -106,12 +127,15 @@ pub(super) fn is_login(request: &Request) -> bool {
     request.uri().path() == LOG_IN.path && len.is_some_and(|len| len <= LOGIN_BYTES_MAX)
 }
 
-fn bearer(request: &Request) -> Option<Secret> {
-    let (scheme, token) = only_header(request.headers(), header::AUTHORIZATION)?.split_once(' ')?;
-    token
-        .parse()
-        .ok()
-        .filter(|_| scheme.eq_ignore_ascii_case("bearer"))
+/// The key that `pocketmesh api` prints has two tokens, with a dot between them.
+fn bearer(request: &Request) -> [Option<Secret>; 2] {
+    let value = only_header(request.headers(), header::AUTHORIZATION).unwrap_or_default();
+    let (_, key) = value
+        .split_once(' ')
+        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
+        .unwrap_or_default();
+    let (first, second) = key.split_once('.').unwrap_or((key, ""));
+    [first, second].map(|token| token.parse().ok())
 }
 
 /// Adds the headers that restrict what a browser does with a response.

@@ -20,6 +20,9 @@ async fn a_model_is_found_by_its_name_or_by_a_part_that_only_it_has() {
         ("smollm2", None, Ok("smollm2")),
         ("MiniLM", None, Ok("all-minilm")),
         ("", Some(ModelKind::Embed), Ok("all-minilm")),
+        ("Owner/SmolLM2", None, Ok("smollm2")),
+        ("owner/large", None, Err(Code::NotFound)),
+        ("default", Some(ModelKind::Generate), Ok("smollm2")),
         ("smol", None, Err(Code::Ambiguous)),
         ("smollm2", Some(ModelKind::Embed), Err(Code::NotFound)),
     ] {

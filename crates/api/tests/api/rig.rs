@@ -98,6 +98,7 @@ impl Running {
         let listener = Listener::bind(&socket).expect("bound");
         let tokens = Tokens {
             api: Secret::generate().expect("random numbers"),
+            models: Secret::generate().expect("random numbers"),
             metrics: Secret::generate().expect("random numbers"),
         };
         let loopback = Loopback::bind(0, tokens).expect("bound");

@@ -403,6 +403,7 @@ pub fn model(name: &str, kind: ModelKind) -> Model {
         len: 1 << 20,
         added: UnixTime(0),
         lost: None,
+        is_default: false,
         description: ModelDescription {
             kind,
             architecture: "made".into(),

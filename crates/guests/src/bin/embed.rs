@@ -1,7 +1,9 @@
 //! `embed [--json]`: turns each line of standard input into a vector, with the BERT in `/in/model`.
+//! With `--pairs`, it scores pairs of texts instead.
 
 use pocketmesh_guests::{arguments, model};
 use pocketmesh_models::embed::{self, Lines};
+use pocketmesh_models::rerank;
 use pocketmesh_nn::{bert::Bert, gguf::Gguf};
 use std::error::Error;
 use std::io::{self, BufWriter};
@@ -19,17 +21,15 @@ pub extern "C" fn pocketmesh_warm_up() {
 
 fn main() -> ExitCode {
     let lines = match &Vec::from_iter(std::env::args().skip(1))[..] {
-        [] => Lines::Plain,
-        [flag] if flag == "--json" => Lines::Json,
-        _ => return arguments::usage("embed [--json]"),
+        [] => Some(Lines::Plain),
+        [flag] if flag == "--json" => Some(Lines::Json),
+        [flag] if flag == "--pairs" => None,
+        _ => return arguments::usage("embed [--json|--pairs]"),
     };
-    arguments::finish(match &*MODEL {
-        Ok(model) => embed::run(
-            model,
-            lines,
-            io::stdin().lock(),
-            BufWriter::new(io::stdout()),
-        ),
-        Err(error) => Err(io::Error::other(error.to_string())),
+    let output = BufWriter::new(io::stdout());
+    arguments::finish(match (&*MODEL, lines) {
+        (Ok(model), Some(lines)) => embed::run(model, lines, io::stdin().lock(), output),
+        (Ok(model), None) => rerank::run(model, io::stdin().lock(), output),
+        (Err(error), _) => Err(io::Error::other(error.to_string())),
     })
 }

@@ -1,11 +1,11 @@
 //! For each architecture, which setting and tensor of the hub becomes which of GGUF.
 
-use super::settings::{Settings, items, require, size};
+use super::settings::{Settings, size};
 use super::tokenizer;
 use crate::writer::Writer;
-use pocketmesh_nn::bert::Pooling;
+use pocketmesh_nn::wordpiece::PROMPT_KEY;
 use pocketmesh_nn::{Error, Format};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// Gives the values of the tensor with this name and shape.
 type Weights<'a> = &'a mut dyn FnMut(&str, &[usize]) -> Result<Vec<f32>, Error>;
@@ -30,14 +30,17 @@ pub fn assemble(settings: &Settings, format: Format, weights: Weights) -> Result
         "bert" => model.bert(settings)?,
         "gpt2" => model.gpt2(settings)?,
         "llama" => model.llama(settings)?,
-        _ => {
-            return Err(Error::new(format!(
-                "the architecture `{architecture}` is not supported: use bert, gpt2 or llama, or \
-                 an ONNX file for pictures"
-            )));
-        }
+        _ => return Err(unknown(architecture)),
     }
     Ok(model.out.finish())
+}
+
+/// The error for any other architecture.
+pub fn unknown(architecture: &str) -> Error {
+    Error::new(format!(
+        "the architecture `{architecture}` is not supported: use bert, gpt2 or llama, or an ONNX \
+         file for pictures"
+    ))
 }
 
 /// Its methods take GGUF's name first, and then the hub's.
@@ -53,10 +56,6 @@ struct Conversion<'a> {
 
 impl Conversion<'_> {
     fn bert(&mut self, settings: &Settings) -> Result<(), Error> {
-        require(
-            self.config,
-            json!({"hidden_act": "gelu", "position_embedding_type": "absolute"}),
-        )?;
         tokenizer::wordpiece(settings, &mut self.out)?;
         let width = self.size("embedding_length", "hidden_size", None)?;
         let inner = self.size("feed_forward_length", "intermediate_size", None)?;
@@ -67,11 +66,22 @@ impl Conversion<'_> {
             1e-12,
         );
         self.out.set("bert.attention.causal", false);
-        self.out.set("bert.pooling_type", pooling(settings)? as u32);
+        self.out.set("bert.pooling_type", settings.pooling() as u32);
 
         // A model for sentences may be meant for fewer positions than it has.
         let positions = size(self.config, "max_position_embeddings", None)?;
-        let context = size(&settings.sentences, "max_seq_length", Some(positions))?.min(positions);
+        // A tokenizer without a limit states 10³⁰.
+        let limit = size(&settings.tokenizer_config, "model_max_length", None).unwrap_or(positions);
+        let context = size(&settings.sentences, "max_seq_length", Some(limit))?.min(positions);
+        match settings.prompt() {
+            "" => {}
+            prompt if prompt.len() <= context / 2 => self.out.set(PROMPT_KEY, prompt),
+            _ => {
+                return Err(Error::new(
+                    "the prompt of `default_prompt_name` is too long",
+                ));
+            }
+        }
         self.out.set("bert.context_length", context as u32);
         let table = self.read("embeddings.position_embeddings", &[positions, width])?;
         self.write(
@@ -108,17 +118,14 @@ impl Conversion<'_> {
                 )?;
             }
         }
+        if settings.ranks() {
+            self.with_bias("cls", "pooler.dense", &[width, width])?;
+            self.with_bias("cls.output", "classifier", &[1, width])?;
+        }
         Ok(())
     }
 
     fn gpt2(&mut self, settings: &Settings) -> Result<(), Error> {
-        require(
-            self.config,
-            json!({
-                "activation_function": "gelu_new", "scale_attn_weights": true,
-                "scale_attn_by_inverse_layer_idx": false, "tie_word_embeddings": true,
-            }),
-        )?;
         tokenizer::byte_pairs(settings, &mut self.out)?;
         let width = self.size("embedding_length", "n_embd", None)?;
         let inner = self.size("feed_forward_length", "n_inner", Some(4 * width))?;
@@ -145,15 +152,9 @@ impl Conversion<'_> {
     }
 
     fn llama(&mut self, settings: &Settings) -> Result<(), Error> {
-        require(
-            self.config,
-            json!({
-                "hidden_act": "silu", "attention_bias": false, "mlp_bias": false,
-                "rope_scaling": null,
-            }),
-        )?;
-        let rope = self.config.get("rope_parameters").unwrap_or(self.config);
-        require(rope, json!({"rope_type": "default"}))?;
+        let rope = Some(&self.config["rope_parameters"])
+            .filter(|rope| !rope["rope_theta"].is_null())
+            .unwrap_or(self.config);
         tokenizer::byte_pairs(settings, &mut self.out)?;
         let width = self.size("embedding_length", "hidden_size", None)?;
         let inner = self.size("feed_forward_length", "intermediate_size", None)?;
@@ -280,25 +281,4 @@ impl Conversion<'_> {
     fn name(&self, layer: &str, part: &str) -> String {
         format!("{}.{part}", layer.replace('#', &self.block.to_string()))
     }
-}
-
-/// The pooling of sentence-transformers. Only a normalisation may follow it.
-fn pooling(settings: &Settings) -> Result<Pooling, Error> {
-    for module in items(&settings.modules).iter().skip(2) {
-        require(module, json!({"path": "2_Normalize"}))?;
-    }
-    let modes = &settings.pooling;
-    let is_first = modes["pooling_mode_cls_token"] == true || modes["pooling_mode"] == "cls";
-    require(
-        modes,
-        json!({
-            "pooling_mode": if is_first { "cls" } else { "mean" },
-            "pooling_mode_mean_tokens": !is_first, "pooling_mode_max_tokens": false,
-        }),
-    )?;
-    Ok(if is_first {
-        Pooling::First
-    } else {
-        Pooling::Mean
-    })
 }

@@ -1,27 +1,30 @@
 //! Reads the files of a hub folder.
 
-use super::{Settings, assemble};
+use super::{Settings, assemble, known};
 use crate::safetensors::Safetensors;
 use pocketmesh_nn::{Error, Format};
 use pocketmesh_text::Limit;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::fs::File;
 use std::path::Path;
 
-const CONFIG: &str = "config.json";
-const TOKENIZER: &str = "tokenizer.json";
-const WEIGHTS: &str = "model.safetensors";
+pub const CONFIG: &str = "config.json";
+pub const TOKENIZER: &str = "tokenizer.json";
+pub const WEIGHTS: &str = "model.safetensors";
 const CARD: &str = "README.md";
-const TOKENIZER_CONFIG: &str = "tokenizer_config.json";
+pub const TOKENIZER_CONFIG: &str = "tokenizer_config.json";
 const TEMPLATE: &str = "chat_template.jinja";
-const SENTENCES: &str = "sentence_bert_config.json";
-const MODULES: &str = "modules.json";
-const POOLING: &str = "1_Pooling/config.json";
+pub const SENTENCES: &str = "sentence_bert_config.json";
+pub const MODULES: &str = "modules.json";
+pub const POOLING: &str = "1_Pooling/config.json";
+pub const USAGE: &str = "config_sentence_transformers.json";
+const GENERATION: &str = "generation_config.json";
+/// Names the files of weights, if there are several.
+pub const INDEX: &str = "model.safetensors.index.json";
 
-/// The files that a folder must have.
-pub const FILES: &[&str] = &[CONFIG, TOKENIZER, WEIGHTS];
-/// The other files that affect the result.
+/// The files that affect the result if a folder has them.
 pub const OPTIONAL_FILES: &[&str] = &[
     CARD,
     TOKENIZER_CONFIG,
@@ -29,6 +32,9 @@ pub const OPTIONAL_FILES: &[&str] = &[
     SENTENCES,
     MODULES,
     POOLING,
+    USAGE,
+    GENERATION,
+    INDEX,
 ];
 /// Guess: the largest tokenizers have half as much.
 const TEXT: Limit = Limit {
@@ -37,32 +43,84 @@ const TEXT: Limit = Limit {
     remedy: "download it again, or choose another model",
 };
 
+/// Checks `config.json` alone. Returns the bytes that the converted model has at least.
+pub fn check_config(folder: &Path) -> Result<u64, Error> {
+    known::check_config(&json(folder, CONFIG)?)
+}
+
+/// Checks all files but the weights, which need not be there yet.
+pub fn check(folder: &Path) -> Result<(), Error> {
+    let at_weights = Error::new("");
+    match assemble(&settings(folder)?, Format::Q8_0, &mut |_, _| {
+        Err(at_weights.clone())
+    }) {
+        Err(error) if error != at_weights => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// The names of the files with the weights. None leads out of the folder.
+pub fn weight_files(folder: &Path) -> Result<BTreeSet<String>, Error> {
+    let index = json(folder, INDEX)?;
+    let Some(places) = index["weight_map"]
+        .as_object()
+        .filter(|_| !folder.join(WEIGHTS).exists())
+    else {
+        return Ok([WEIGHTS.into()].into());
+    };
+    let is_plain = |name: &&str| {
+        name.ends_with(".safetensors")
+            && name
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
+    };
+    let names = places
+        .values()
+        .map(|name| name.as_str().filter(is_plain).map(String::from));
+    Option::from_iter(names).ok_or_else(|| unreadable(INDEX, "it names a file that is no shard"))
+}
+
 /// A BERT, llama or GPT-2 with its tokenizer and licence, and with its matrices in Q8_0.
 pub fn convert(folder: &Path) -> Result<Vec<u8>, Error> {
+    let settings = settings(folder)?;
+    let mut files = Vec::new();
+    for name in weight_files(folder)? {
+        let file = File::open(folder.join(&name)).and_then(Safetensors::new);
+        files.push((file.map_err(|error| unreadable(&name, error))?, name));
+    }
+    assemble(&settings, Format::Q8_0, &mut |tensor, shape| {
+        let found = files
+            .iter_mut()
+            .find(|(file, _)| file.entry(tensor).is_some());
+        let (file, name) =
+            found.ok_or_else(|| Error::new(format!("the tensor `{tensor}` is missing")))?;
+        file.take(tensor, shape)
+            .map_err(|error| unreadable(name, error))
+    })
+}
+
+fn settings(folder: &Path) -> Result<Settings, Error> {
+    check_config(folder)?;
     let settings = Settings {
         config: json(folder, CONFIG)?,
         tokenizer: json(folder, TOKENIZER)?,
         tokenizer_config: json(folder, TOKENIZER_CONFIG)?,
         template: text(folder, TEMPLATE)?,
         sentences: json(folder, SENTENCES)?,
-        modules: json(folder, MODULES)?,
         pooling: json(folder, POOLING)?,
+        usage: json(folder, USAGE)?,
+        generation: json(folder, GENERATION)?,
         licence: text(folder, CARD)?.as_deref().and_then(licence),
     };
-    let weights = File::open(folder.join(WEIGHTS)).and_then(Safetensors::new);
-    let mut weights = weights.map_err(|error| unreadable(WEIGHTS, error))?;
-    assemble(&settings, Format::Q8_0, &mut |name, shape| {
-        weights
-            .take(name, shape)
-            .map_err(|error| unreadable(WEIGHTS, error))
-    })
+    known::check(&settings, &json(folder, MODULES)?)?;
+    Ok(settings)
 }
 
 /// `None` if an optional file is missing.
 fn text(folder: &Path, name: &str) -> Result<Option<String>, Error> {
     match pocketmesh_text::read_file(&folder.join(name), TEXT) {
         Ok(text) => Ok(Some(text)),
-        Err(error) if error.is_not_found() && !FILES.contains(&name) => Ok(None),
+        Err(error) if error.is_not_found() && OPTIONAL_FILES.contains(&name) => Ok(None),
         Err(error) => Err(unreadable(name, error.problem)),
     }
 }

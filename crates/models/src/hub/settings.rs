@@ -1,6 +1,6 @@
 //! Everything in a hub folder but the weights.
 
-use pocketmesh_nn::Error;
+use pocketmesh_nn::{Error, bert::Pooling};
 use serde_json::Value;
 
 /// The largest size that `nn` reads.
@@ -14,9 +14,50 @@ pub struct Settings {
     pub tokenizer_config: Value,
     pub template: Option<String>,
     pub sentences: Value,
-    pub modules: Value,
     pub pooling: Value,
+    /// `config_sentence_transformers.json`.
+    pub usage: Value,
+    pub generation: Value,
     pub licence: Option<String>,
+}
+
+impl Settings {
+    pub fn pooling(&self) -> Pooling {
+        let modes = &self.pooling;
+        if modes["pooling_mode_cls_token"] == true || modes["pooling_mode"] == "cls" {
+            Pooling::First
+        } else {
+            Pooling::Mean
+        }
+    }
+
+    /// Whether the model is a cross-encoder. sentence-transformers drops the head of one that it pools.
+    pub fn ranks(&self) -> bool {
+        self.config["architectures"][0] == "BertForSequenceClassification" && self.pooling.is_null()
+    }
+
+    /// What sentence-transformers puts before each text.
+    pub fn prompt(&self) -> &str {
+        let name = self.usage["default_prompt_name"].as_str();
+        name.and_then(|name| self.usage["prompts"][name].as_str())
+            .unwrap_or_default()
+    }
+
+    /// The template for chats without tools.
+    pub fn template(&self) -> Result<Option<&str>, Error> {
+        let inline = &self.tokenizer_config["chat_template"];
+        let named = items(inline).iter().find(|it| it["name"] == "default");
+        match self
+            .template
+            .as_deref()
+            .or(named.map_or(inline, |it| &it["template"]).as_str())
+        {
+            None if !inline.is_null() => {
+                Err(Error::new("no `chat_template` has the name `default`"))
+            }
+            template => Ok(template),
+        }
+    }
 }
 
 /// A positive integer. It is required unless it has a default.
@@ -26,16 +67,6 @@ pub fn size(object: &Value, key: &str, default: Option<usize>) -> Result<usize, 
         _ => default.filter(|_| object[key].is_null()),
     };
     size.ok_or_else(|| unsupported(object, key))
-}
-
-/// Fails if `object` sets one of the keys of `supported` to another value.
-pub fn require(object: &Value, supported: Value) -> Result<(), Error> {
-    for (key, value) in supported.as_object().into_iter().flatten() {
-        if !object[key].is_null() && object[key] != *value {
-            return Err(unsupported(object, key));
-        }
-    }
-    Ok(())
 }
 
 /// The items of a list, or none for any other value.

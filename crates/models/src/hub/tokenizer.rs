@@ -1,10 +1,10 @@
 //! Writes a hub's tokenizer as keys of GGUF.
 
-use super::settings::{Settings, items, require, size, unsupported};
+use super::settings::{Settings, items, size, unsupported};
 use crate::writer::Writer;
-use pocketmesh_nn::Error;
-use pocketmesh_nn::wordpiece::{LOWER_CASE_KEY, WORD_CHARACTERS_MAX, WORD_START};
-use serde_json::{Value, json};
+use pocketmesh_nn::wordpiece::{LOWER_CASE_KEY, STRIP_ACCENTS_KEY, WORD_START};
+use pocketmesh_nn::{Error, inference::ENDS_KEY};
+use serde_json::Value;
 
 // GGUF's types of tokens.
 const NORMAL: i32 = 1;
@@ -14,29 +14,25 @@ const UNUSED: i32 = 5;
 
 /// Writes BERT's tokenizer.
 pub fn wordpiece(settings: &Settings, out: &mut Writer) -> Result<(), Error> {
-    let tokenizer = &settings.tokenizer;
-    let normalizer = &tokenizer["normalizer"];
-    let is_lower_case = normalizer["lowercase"] == true;
-    require(
-        normalizer,
-        json!({
-            "type": "BertNormalizer", "clean_text": true, "handle_chinese_chars": true,
-            "strip_accents": is_lower_case,
-        }),
-    )?;
-    require(
-        &tokenizer["pre_tokenizer"],
-        json!({"type": "BertPreTokenizer"}),
-    )?;
-    require(
-        &tokenizer["model"],
-        json!({
-            "type": "WordPiece", "unk_token": "[UNK]", "continuing_subword_prefix": "##",
-            "max_input_chars_per_word": WORD_CHARACTERS_MAX,
-        }),
-    )?;
-    for added in items(&tokenizer["added_tokens"]) {
-        require(added, json!({"special": true}))?;
+    // transformers builds BERT's normalizer anew from its own settings, unless the class is generic.
+    let config = &settings.tokenizer_config;
+    let normalizer = &settings.tokenizer["normalizer"];
+    let is_generic = config["tokenizer_class"]
+        .as_str()
+        .is_some_and(|class| !class.contains("Bert"));
+    let (lowers, strips) = if is_generic || config.is_null() {
+        (
+            normalizer["lowercase"] == true,
+            &normalizer["strip_accents"],
+        )
+    } else {
+        (config["do_lower_case"] != false, &config["strip_accents"])
+    };
+    let strips = strips.as_bool().unwrap_or(lowers);
+    // sentence-transformers then lowers the case, but leaves the accents.
+    let is_lower_case = lowers || settings.sentences["do_lower_case"] == true;
+    if strips != is_lower_case {
+        out.set(STRIP_ACCENTS_KEY, strips);
     }
     out.set("tokenizer.ggml.model", "bert");
     out.set(LOWER_CASE_KEY, is_lower_case);
@@ -51,12 +47,6 @@ pub fn wordpiece(settings: &Settings, out: &mut Writer) -> Result<(), Error> {
 pub fn byte_pairs(settings: &Settings, out: &mut Writer) -> Result<(), Error> {
     let tokenizer = &settings.tokenizer;
     let model = &tokenizer["model"];
-    require(tokenizer, json!({"normalizer": null}))?;
-    require(&tokenizer["post_processor"], json!({"type": "ByteLevel"}))?;
-    require(
-        model,
-        json!({"type": "BPE", "byte_fallback": false, "ignore_merges": false}),
-    )?;
     out.set("tokenizer.ggml.model", "gpt2");
     out.set("tokenizer.ggml.pre", pre_tokenizer(tokenizer)?);
     tokens(settings, out, str::to_owned)?;
@@ -74,14 +64,35 @@ pub fn byte_pairs(settings: &Settings, out: &mut Writer) -> Result<(), Error> {
         "tokenizer.ggml.merges",
         Vec::from_iter(merges.iter().map(String::as_str)),
     );
-    for key in ["bos_token_id", "eos_token_id"] {
-        if let Some(Ok(id)) = settings.config[key].as_u64().map(u32::try_from) {
-            out.set(&format!("tokenizer.ggml.{key}"), id);
-        }
+    let id = |id: &Value| u32::try_from(id.as_u64()?).ok();
+    if let Some(begin) = id(&settings.config["bos_token_id"]) {
+        out.set("tokenizer.ggml.bos_token_id", begin);
     }
-    let inline = settings.tokenizer_config["chat_template"].as_str();
-    if let Some(template) = settings.template.as_deref().or(inline) {
-        out.set("tokenizer.chat_template", template);
+    let ends = [&settings.config, &settings.generation].map(|file| &file["eos_token_id"]);
+    let mut ends = Vec::from_iter(
+        ends.into_iter()
+            .flat_map(|one| items(one).iter().chain([one]))
+            .filter_map(id),
+    );
+    ends.dedup();
+    let end = ends
+        .first()
+        .ok_or_else(|| unsupported(&settings.config, "eos_token_id"))?;
+    out.set("tokenizer.ggml.eos_token_id", *end);
+    if ends.len() > 1 {
+        out.set(ENDS_KEY, ends.clone());
+    }
+    if let Some(template) = settings.template()? {
+        // For a template, these two are the tokenizer's, which may differ from the model's.
+        let mut prelude = String::new();
+        for name in ["bos_token", "eos_token"] {
+            let token = &settings.tokenizer_config[name];
+            let token = token.get("content").unwrap_or(token);
+            if token.is_string() && template.contains(name) {
+                prelude += &format!("{{% set {name} = {token} %}}\n");
+            }
+        }
+        out.set("tokenizer.chat_template", (prelude + template).as_str());
     }
     Ok(())
 }
@@ -89,16 +100,11 @@ pub fn byte_pairs(settings: &Settings, out: &mut Writer) -> Result<(), Error> {
 /// GGUF's name for the rule that splits a text into words.
 fn pre_tokenizer(tokenizer: &Value) -> Result<&'static str, Error> {
     let rule = &tokenizer["pre_tokenizer"];
-    let (name, last) = match items(&rule["pretokenizers"]) {
-        [] if !rule.is_null() => ("gpt-2", rule),
-        [digits, last] if digits["individual_digits"] == true => ("smollm", last),
-        _ => return Err(unsupported(tokenizer, "pre_tokenizer")),
-    };
-    require(
-        last,
-        json!({"type": "ByteLevel", "add_prefix_space": false, "use_regex": true}),
-    )?;
-    Ok(name)
+    match items(&rule["pretokenizers"]) {
+        [] if !rule.is_null() => Ok("gpt-2"),
+        [digits, _] if digits["individual_digits"] == true => Ok("smollm"),
+        _ => Err(unsupported(tokenizer, "pre_tokenizer")),
+    }
 }
 
 /// Writes a token for each row of the model's embeddings, which may have spare rows.

@@ -1,9 +1,9 @@
 //! `describe` accepts what a guest can run, and says why it refuses the rest.
 
 use pocketmesh_models::embed::{self, Lines};
-use pocketmesh_models::generate::{self, Request};
+use pocketmesh_models::generate::{self, LanguageModel, Request};
 use pocketmesh_models::{Kind, describe, made};
-use pocketmesh_nn::{bert::Bert, gguf::Gguf, inference::Generator};
+use pocketmesh_nn::{bert::Bert, gguf::Gguf};
 use std::io::sink;
 
 /// Why a file is refused once the first `old` in it has become `new`.
@@ -74,7 +74,7 @@ fn a_damaged_model_is_refused_or_runs() {
                     let model = Bert::load(&file).unwrap();
                     embed::run(&model, Lines::Plain, &b"a"[..], sink()).unwrap();
                 } else {
-                    let model = Generator::load(&file).unwrap();
+                    let model = LanguageModel::load(&file).unwrap();
                     generate::run(&model, &Request::default(), request, &mut sink()).unwrap();
                 }
                 ran += 1;
@@ -83,4 +83,47 @@ fn a_damaged_model_is_refused_or_runs() {
         }
         assert!((500..3_000).contains(&ran), "{ran}");
     }
+}
+
+/// A made llama with one more key, whose value is a float.
+fn llama_with(key: &str, value: f32) -> Vec<u8> {
+    let entry = |key: &str| {
+        [
+            &(key.len() as u64).to_le_bytes()[..],
+            key.as_bytes(),
+            &[6, 0, 0, 0],
+            &value.to_le_bytes(),
+        ]
+        .concat()
+    };
+    let mut file = made::llama(1);
+    file[16] += 2;
+    // The second key keeps the tensors aligned.
+    file.splice(
+        24..24,
+        [entry(key), entry(&"x".repeat(64 - key.len()))].concat(),
+    );
+    file
+}
+
+#[test]
+fn a_key_of_the_architecture_is_honoured_or_refused() {
+    let answer = |file: Vec<u8>| {
+        describe(&file).unwrap();
+        let model = LanguageModel::load(&Gguf::parse(&file).unwrap()).unwrap();
+        let mut output = Vec::new();
+        let request = br#"{"prompt":"a","max_tokens":1,"logprobs":0}"#;
+        generate::run(&model, &Request::default(), request, &mut output).unwrap();
+        output
+    };
+    let scaled = answer(llama_with("llama.rope.scale_linear", 4.0));
+    assert_eq!(scaled, answer(llama_with("llama.rope.scaling.factor", 4.0)));
+    assert_ne!(scaled, answer(made::llama(1)));
+    assert_eq!(
+        answer(llama_with("llama.rope.scale_linear", 1.0)),
+        answer(made::llama(1))
+    );
+    let error = describe(&llama_with("llama.logit_scale", 2.0)).unwrap_err();
+    assert!(error.to_string().contains("`llama.logit_scale`"), "{error}");
+    assert!(refusal(made::bert(1), b"ffn_up.bias", b"ffn_up.lora").contains("ffn_up.lora"));
 }

@@ -4,3 +4,4 @@ mod description;
 mod embed;
 mod generate;
 mod hub;
+mod sentences;

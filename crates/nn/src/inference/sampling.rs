@@ -2,16 +2,23 @@
 
 use super::Options;
 use crate::math;
-use alloc::vec::Vec;
+use alloc::{collections::BTreeMap, vec::Vec};
 use core::cmp::Reverse;
 
 /// The weight of the likeliest token. Weights are integers, so their sums are exact.
 const WEIGHT_MAX: f32 = (1 << 30) as f32;
 
+/// OpenAI gives its negative to tokens that are very unlikely.
+const LOGPROB_LIMIT: f32 = 9999.0;
+
 pub(super) struct Sampler {
     temperature: f32,
     top_p: f32,
     state: u64,
+    frequency_penalty: f32,
+    presence_penalty: f32,
+    /// How often each token was chosen.
+    counts: BTreeMap<u32, f32>,
 }
 
 impl Sampler {
@@ -20,13 +27,25 @@ impl Sampler {
         Self {
             temperature: options.temperature,
             top_p: options.top_p,
+            frequency_penalty: options.frequency_penalty,
+            presence_penalty: options.presence_penalty,
+            counts: BTreeMap::new(),
             state: prompt
                 .iter()
                 .fold(options.seed, |state, &token| mix(state) ^ u64::from(token)),
         }
     }
 
-    pub fn choose(&mut self, scores: &[f32]) -> u32 {
+    pub fn choose(&mut self, scores: &mut [f32]) -> u32 {
+        for (&token, count) in &self.counts {
+            scores[token as usize] -= count * self.frequency_penalty + self.presence_penalty;
+        }
+        let token = self.draw(scores);
+        *self.counts.entry(token).or_default() += 1.0;
+        token
+    }
+
+    fn draw(&mut self, scores: &[f32]) -> u32 {
         let top = math::largest(scores, |score| score);
         if self.temperature == 0.0 || !top.is_finite() {
             return scores.iter().position(|&score| score == top).unwrap_or(0) as u32;
@@ -48,6 +67,27 @@ impl Sampler {
         self.state = mix(self.state);
         reach(&candidates, self.state % total + 1).0
     }
+}
+
+/// The logarithms of the probabilities of `chosen`, and of the `count` likeliest tokens.
+pub(super) fn logprobs(scores: &[f32], chosen: u32, count: usize) -> Vec<(u32, f32)> {
+    let top = math::largest(scores, |score| score);
+    let weights = Vec::from_iter(scores.iter().map(|score| math::exp(score - top)));
+    let total = math::ln(math::sum(&weights));
+    // The clamp removes NaNs, whose bits differ between processors.
+    let of = |token: u32| {
+        (
+            token,
+            math::clamp(scores[token as usize] - top - total, LOGPROB_LIMIT),
+        )
+    };
+    let mut best: Vec<(u32, f32)> = Vec::new();
+    for next in (0..scores.len() as u32).map(of) {
+        best.insert(best.partition_point(|other| other.1 >= next.1), next);
+        best.truncate(count);
+    }
+    best.insert(0, of(chosen));
+    best
 }
 
 /// The token with which the sum of the weights reaches `wanted`, and that sum.

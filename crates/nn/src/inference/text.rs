@@ -26,16 +26,16 @@ impl Text {
         ControlFlow::Break(())
     }
 
-    /// Takes the text, except for an end that may still become a stop word or a character.
+    /// Takes the text, except for half a character, or an end that may still become a stop word.
     pub fn take(&mut self, is_last: bool) -> String {
         let mut len = self.pending.len();
         if !is_last {
             len = self
                 .find(|rest, word| word.starts_with(rest))
                 .unwrap_or(len);
-            let last = self.pending[..len].utf8_chunks().last();
-            len -= last.map_or(0, |chunk| chunk.invalid().len());
         }
+        let last = self.pending[..len].utf8_chunks().last();
+        len -= last.map_or(0, |chunk| chunk.invalid().len());
         String::from_utf8_lossy(self.pending.drain(..len).as_slice()).into()
     }
 

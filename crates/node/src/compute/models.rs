@@ -85,10 +85,15 @@ impl Models {
             return Err(Failure::new(Code::Invalid, message));
         }
         let model = Model {
+            is_default: list.iter().any(|old| old.name == name && old.is_default),
+            added: list
+                .iter()
+                .find(|old| old.name == name)
+                .map_or_else(wall, |old| old.added),
             name,
             blob,
             len: self.store.len(blob).ok_or(Refusal::NoBlob(blob))?,
-            added: wall(),
+
             description,
             lost: None,
         };
@@ -104,6 +109,23 @@ impl Models {
             self.store.unpin_all(owner(&model.name));
         }
         saved.map(|()| model)
+    }
+
+    /// Makes a model the default of its kind.
+    pub fn prefer(&self, name: &str) -> Answer<Model> {
+        let _editing = self.editing.lock();
+        let mut list = self.read()?;
+        let chosen = Model {
+            is_default: true,
+            ..Model::find(&list, name, None)?.clone()
+        };
+        for model in list
+            .iter_mut()
+            .filter(|it| it.description.kind == chosen.description.kind)
+        {
+            model.is_default = model.name == chosen.name;
+        }
+        self.save(&list).map(|()| chosen)
     }
 
     /// Removes a model. Its blob stays until its space is needed.

@@ -10,6 +10,10 @@ use std::{fs, io};
 pub const URL: &str = "api.url";
 /// The name of the file with the token that allows every request.
 pub const API_TOKEN: &str = "api.token";
+/// The name of the file with the token for OpenAI's clients.
+pub const MODELS_TOKEN: &str = "models.token";
+/// The name of the file with the port that those clients were told.
+pub const TOLD_PORT: &str = "models.port";
 const METRICS_TOKEN: &str = "metrics.token";
 
 /// Opens the port, unless the owner has switched it off. A failure does not stop the daemon, or
@@ -43,19 +47,27 @@ fn bind(home: &Home, port: u16) -> io::Result<Loopback> {
         // While no daemon runs, another user can take its port and collect the tokens that clients
         // send. So this one is new at each start.
         api: create_token(home, API_TOKEN)?,
-        metrics: metrics_token(home)?,
+        metrics: lasting_token(home, METRICS_TOKEN)?,
+        models: lasting_token(home, MODELS_TOKEN)?,
     };
-    let loopback = Loopback::bind(port, tokens)?;
+    let told = fs::read_to_string(home.dir().join(TOLD_PORT)).unwrap_or_default();
+    let loopback = match told.trim().parse() {
+        Ok(told) if port == 0 => Loopback::bind(told, tokens).or_else(|error| {
+            tracing::warn!(
+                "the API has left port {told} ({error}): `pocketmesh api` shows its address"
+            );
+            Loopback::bind(0, tokens)
+        })?,
+        _ => Loopback::bind(port, tokens)?,
+    };
     write(home, URL, loopback.url())?;
     Ok(loopback)
 }
 
-/// This token outlives the daemon, because Prometheus has a copy of it.
-fn metrics_token(home: &Home) -> io::Result<Secret> {
-    let text = fs::read_to_string(home.dir().join(METRICS_TOKEN)).unwrap_or_default();
-    text.trim()
-        .parse()
-        .or_else(|_| create_token(home, METRICS_TOKEN))
+/// This token outlives the daemon, because other programs have it in their settings.
+fn lasting_token(home: &Home, name: &str) -> io::Result<Secret> {
+    let text = fs::read_to_string(home.dir().join(name)).unwrap_or_default();
+    text.trim().parse().or_else(|_| create_token(home, name))
 }
 
 fn create_token(home: &Home, name: &str) -> io::Result<Secret> {

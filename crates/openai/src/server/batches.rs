@@ -88,6 +88,7 @@ async fn create(daemon: &Daemon, request: CreateBatch) -> Answer<Batch> {
         &requests.model.ok_or(Refusal::EmptyInput)?,
         Some(kind),
     )?;
+    crate::types::embedding::check_dimensions(model, requests.dimensions)?;
     let draft = Draft {
         model: model.clone(),
         lines: requests.tasks,

@@ -4,18 +4,18 @@ use super::{
     Daemon,
     job::{ANSWER_WITHIN, Draft, Item, Pending, Results},
     now,
+    reply::{Chunk, Reply},
 };
 use crate::types::{
-    ChatChunk, ChatCompletion, ChatRequest, Choice, Delta, DeltaChoice, FinishReason, Message,
-    Provenance, Role, Usage,
+    ChatChunk, ChatCompletion, ChatRequest, Choice, Delta, DeltaChoice, FinishReason, Logprobs,
+    Message, Provenance, Role, TokenLogprob, Usage,
+    form::{CALL_START, ToolCall},
 };
-use axum::http::HeaderMap;
-use axum::response::{IntoResponse, Response, Sse, sse::Event};
+
 use futures::{AsyncBufReadExt, StreamExt, TryStreamExt, stream};
-use pocketmesh_api::endpoint::{EVENTS, Endpoint, Json, Output, SUBMIT};
-use pocketmesh_api::server::Operation;
+use pocketmesh_api::endpoint::{Endpoint, Json, SUBMIT};
 use pocketmesh_api::{Answer, Code, Failure, Model, ModelKind};
-use pocketmesh_api::{failure::Problem, model::LIST_MODELS, result::FOLLOW_PROVISIONAL};
+use pocketmesh_api::{model::LIST_MODELS, result::FOLLOW_PROVISIONAL};
 use pocketmesh_types::JobId;
 use serde::Deserialize;
 use tokio::sync::mpsc;
@@ -42,6 +42,7 @@ struct Generated {
     finish_reason: FinishReason,
     prompt_tokens: u32,
     completion_tokens: u32,
+    logprobs: Option<Vec<TokenLogprob>>,
 }
 
 pub(super) async fn answer(daemon: &Daemon, request: ChatRequest) -> Answer<Completion> {
@@ -68,11 +69,12 @@ pub(super) async fn answer(daemon: &Daemon, request: ChatRequest) -> Answer<Comp
         answer.pocketmesh = Some(provenance);
         return Ok(Completion::Whole(Box::new(answer)));
     }
-    let (chunks, receiver) = mpsc::channel(1);
+    let (chunks, mut receiver) = mpsc::channel(1);
     let include_usage = request.stream_options.unwrap_or_default().include_usage;
     let streamer = Streamer {
         head,
         include_usage,
+        has_tools: request.tools.is_some_and(|tools| !tools.is_empty()),
         chunks,
     };
     let daemon = daemon.clone();
@@ -85,7 +87,9 @@ pub(super) async fn answer(daemon: &Daemon, request: ChatRequest) -> Answer<Comp
             }
         }
     });
-    Ok(Completion::Streamed(receiver))
+    Ok(Completion::Streamed(
+        stream::poll_fn(move |context| receiver.poll_recv(context)).boxed(),
+    ))
 }
 
 /// The facts that an answer and each of its chunks repeat.
@@ -107,6 +111,14 @@ impl Head {
             .get(self.task)
             .ok_or_else(|| Failure::internal("a task is missing"))?;
         let line: Generated = item.decode()?;
+        let mut message = Message::new(Role::Assistant, line.text);
+        if line.finish_reason == FinishReason::ToolCalls {
+            let id = format!("call_{}_{}", self.job.short(), self.task);
+            message.tool_calls = Some(vec![ToolCall::parse(
+                id,
+                &std::mem::take(&mut message.content),
+            )?]);
+        }
         Ok(ChatCompletion {
             id: self.id(),
             object: "chat.completion",
@@ -114,7 +126,8 @@ impl Head {
             model: self.model.clone(),
             choices: [Choice {
                 index: 0,
-                message: Message::new(Role::Assistant, line.text),
+                message,
+                logprobs: line.logprobs.map(|content| Logprobs { content }),
                 finish_reason: line.finish_reason,
             }],
             usage: Usage::new(line.prompt_tokens.into(), line.completion_tokens.into()),
@@ -133,8 +146,10 @@ impl Head {
                 delta: Delta {
                     role,
                     content: text.into(),
+                    tool_calls: None,
                 },
                 finish_reason: None,
+                logprobs: None,
             }],
             usage: None,
             pocketmesh: Provenance::provisional(self.job),
@@ -146,6 +161,7 @@ impl Head {
 struct Streamer {
     head: Head,
     include_usage: bool,
+    has_tools: bool,
     chunks: mpsc::Sender<Answer<ChatChunk>>,
 }
 
@@ -173,6 +189,8 @@ impl Streamer {
             return Err(Failure::new(Code::Retracted, message));
         };
         last.choices[0].delta.content = rest.into();
+        last.choices[0].delta.tool_calls = choice.message.tool_calls;
+        last.choices[0].logprobs = choice.logprobs;
         last.choices[0].finish_reason = Some(choice.finish_reason);
         if self.include_usage {
             self.send(Ok(ChatChunk {
@@ -196,11 +214,17 @@ impl Streamer {
             .into_async_read()
             .lines();
         let mut sent = String::new();
+        let mut held = String::new();
         while let Some(Ok(line)) = lines.next().await
             && let Ok(Token { text, .. }) = serde_json::from_str(&line)
         {
-            self.send(Ok(self.head.chunk(None, &text))).await;
-            sent += &text;
+            held += &text;
+            // Nobody should act on a call before it is checked.
+            let may_be_call = held.starts_with(CALL_START) || CALL_START.starts_with(&held);
+            if !(self.has_tools && sent.is_empty() && may_be_call) {
+                self.send(Ok(self.head.chunk(None, &held))).await;
+                sent += &std::mem::take(&mut held);
+            }
         }
         sent
     }
@@ -211,31 +235,6 @@ impl Streamer {
     }
 }
 
-/// An answer in the form that its request asks for.
-pub(crate) enum Completion {
-    Whole(Box<ChatCompletion>),
-    Streamed(mpsc::Receiver<Answer<ChatChunk>>),
-}
+pub(crate) type Completion = Reply<ChatCompletion, ChatChunk>;
 
-impl Output for Completion {
-    type Served = Self;
-
-    fn describe(operation: &mut Operation<'_>) {
-        ChatCompletion::describe(operation);
-        operation.stream::<ChatChunk>(EVENTS);
-    }
-
-    fn respond(completion: Self, headers: &HeaderMap) -> Response {
-        let mut chunks = match completion {
-            Self::Whole(answer) => return ChatCompletion::respond(*answer, headers),
-            Self::Streamed(chunks) => chunks,
-        };
-        let events =
-            stream::poll_fn(move |context| chunks.poll_recv(context)).map(|chunk| match chunk {
-                Ok(chunk) => Event::default().json_data(chunk),
-                Err(failure) => Event::default().json_data(Problem::from(failure)),
-            });
-        let done = stream::iter([Ok(Event::default().data("[DONE]"))]);
-        Sse::new(events.chain(done)).into_response()
-    }
-}
+impl Chunk for ChatChunk {}

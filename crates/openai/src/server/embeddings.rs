@@ -6,7 +6,7 @@ use super::{
 };
 use crate::types::{
     Usage,
-    embedding::{Embedding, EmbeddingRequest, Embeddings, Encoding},
+    embedding::{Embedding, EmbeddingRequest, Embeddings, Encoding, check_dimensions},
 };
 use pocketmesh_api::endpoint::{Endpoint, Json};
 use pocketmesh_api::{Answer, Model, ModelKind, model::LIST_MODELS};
@@ -32,6 +32,7 @@ pub(super) async fn answer(daemon: &Daemon, request: EmbeddingRequest) -> Answer
         deadline: ANSWER_WITHIN,
         stream: false,
     };
+    check_dimensions(&draft.model, request.dimensions)?;
     let model = draft.model.name.clone();
     let encoding = request.encoding_format.unwrap_or_default();
     let Results { items, provenance } = draft.submit(daemon).await?.finish().await?;

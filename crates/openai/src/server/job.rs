@@ -7,9 +7,8 @@ use pocketmesh_api::job::{FOLLOW_JOB, STOP_JOB};
 use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, MARK_FETCHED};
 use pocketmesh_api::run::{RUN_JOB, RunLine};
 use pocketmesh_api::{
-    ATTACHED_BYTES_MAX, Answer, Attached, CheckedBy, Code, Failure, Fleet, Input, Model, ModelKind,
-    Report, ResultScope, RunJob, Source, Split, Start, SubmitJob, TaskResult, TaskState,
-    WorkerState,
+    ATTACHED_BYTES_MAX, Answer, Attached, CheckedBy, Code, Failure, Fleet, Input, Model, Report,
+    ResultScope, RunJob, Source, Split, Start, SubmitJob, TaskResult, TaskState, WorkerState,
 };
 use pocketmesh_api::{blob::PUT_BLOB, fleet::GET_FLEET};
 use pocketmesh_types::{Credits, JobId, Output, Regime, text::count};
@@ -86,9 +85,8 @@ impl Draft {
             deadline_ms: Some(self.deadline.as_secs() * 1000),
             ..self.model.job(input)
         };
-        if self.model.description.kind == ModelKind::Embed {
-            job.args.push("--json".into());
-        }
+        job.args
+            .extend(self.model.description.kind.json_flag().map(Into::into));
         let request = RunJob {
             job,
             source,

@@ -52,6 +52,8 @@ pub(super) struct Requests {
     pub entries: Vec<Entry>,
     /// The input of each task.
     pub tasks: Vec<String>,
+    /// The lengths of vectors for which any request asks.
+    pub dimensions: BTreeSet<u32>,
     ids: BTreeSet<String>,
 }
 
@@ -90,6 +92,7 @@ impl Requests {
             }
             Endpoint::Embeddings => {
                 let body: EmbeddingRequest = Line::parse(line)?.body;
+                self.dimensions.extend(body.dimensions);
                 self.check_same_job(&body.model, body.pocketmesh)?;
                 (
                     body.lines()?,

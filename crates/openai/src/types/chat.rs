@@ -1,19 +1,20 @@
 //! A chat's request, and its answer in one piece or in chunks.
 
-use super::{JobOptions, Provenance, Texts, Unsupported, Usage, invalid};
-use pocketmesh_api::{Answer, Failure};
+use super::form::{ResponseFormat, Tool, ToolCall, ToolChoice};
+use super::{JobOptions, Provenance, Texts, Unsupported, Usage, or_default};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::json;
 
 /// A request for the next message of a conversation.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ChatRequest {
     pub model: String,
     pub messages: Vec<Message>,
-    /// The most tokens of the answer: 256 by default. Also read as `max_completion_tokens`.
-    #[serde(alias = "max_completion_tokens")]
+    /// The most tokens of the answer: 256 by default.
     pub max_tokens: Option<u32>,
+    /// The same, and it wins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_completion_tokens: Option<u32>,
     /// From 0 to 2. The default is 0, which always takes the most likely token.
     pub temperature: Option<f64>,
     /// From 0 to 1, which is the default.
@@ -22,58 +23,28 @@ pub struct ChatRequest {
     pub seed: Option<i64>,
     /// The answer ends before the first of these texts.
     pub stop: Option<Texts>,
+    /// From -2 to 2: taken from a token's score for each time that the answer has it.
+    pub frequency_penalty: Option<f64>,
+    /// The same, but only once.
+    pub presence_penalty: Option<f64>,
+    /// Whether the answer says how likely each of its tokens was.
+    pub logprobs: Option<bool>,
+    /// With that, up to 20 of the likeliest tokens for each place.
+    pub top_logprobs: Option<u32>,
+    pub response_format: Option<ResponseFormat>,
+    pub tools: Option<Vec<Tool>>,
+    pub tool_choice: Option<ToolChoice>,
+    /// A text to continue, in the place of `messages`.
+    #[serde(skip)]
+    pub prompt: Option<String>,
     /// Whether the answer comes as server-sent events.
     pub stream: Option<bool>,
     pub stream_options: Option<StreamOptions>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     #[schemars(extend("default" = JobOptions::plain()))]
     pub pocketmesh: JobOptions,
     #[serde(flatten)]
     pub unsupported: Unsupported,
-}
-
-impl ChatRequest {
-    /// Checks the request, and returns the line that `generate.wasm` reads for it. If the request
-    /// needs a seed and has none, each call draws one.
-    pub fn line(&self) -> Answer<String> {
-        self.unsupported.check()?;
-        let mut messages = Vec::new();
-        for Message {
-            role,
-            content,
-            unsupported,
-        } in &self.messages
-        {
-            unsupported.check()?;
-            messages.push(json!({ "role": role, "content": content }));
-        }
-        if messages.is_empty() {
-            return Err(invalid("`messages` is empty: send at least one"));
-        }
-        for (name, value, max) in [
-            ("temperature", self.temperature, 2.0),
-            ("top_p", self.top_p, 1.0),
-        ] {
-            if value.is_some_and(|value| !(0.0..=max).contains(&value)) {
-                return Err(invalid(format!("`{name}` must be between 0 and {max}")));
-            }
-        }
-        let seed = match self.seed {
-            None if self.temperature > Some(0.0) => {
-                Some(getrandom::u64().map_err(Failure::internal)?)
-            }
-            seed => seed.map(i64::cast_unsigned),
-        };
-        let line = json!({
-            "messages": messages,
-            "max_tokens": self.max_tokens,
-            "temperature": self.temperature,
-            "top_p": self.top_p,
-            "seed": seed,
-            "stop": self.stop.as_ref().map(Texts::as_slice),
-        });
-        Ok(format!("{line}\n"))
-    }
 }
 
 /// How a streamed answer ends.
@@ -81,6 +52,7 @@ impl ChatRequest {
 #[serde(default)]
 pub struct StreamOptions {
     /// Whether the usage comes in a further chunk, which has no choices.
+    #[serde(deserialize_with = "or_default")]
     pub include_usage: bool,
 }
 
@@ -89,10 +61,16 @@ pub struct StreamOptions {
 pub struct Message {
     pub role: Role,
     /// A request may also give a list of `{ "type": "text", "text": … }`.
-    #[serde(deserialize_with = "text_or_parts")]
+    #[serde(default, deserialize_with = "text_or_parts")]
+    #[schemars(!default)]
     pub content: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tool_calls: Option<Vec<ToolCall>>,
+    /// The call that a message of a tool answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tool_call_id: Option<String>,
     #[serde(flatten)]
-    unsupported: Unsupported,
+    pub(super) unsupported: Unsupported,
 }
 
 impl Message {
@@ -100,17 +78,22 @@ impl Message {
         Self {
             role,
             content: content.into(),
+            tool_calls: None,
+            tool_call_id: None,
             unsupported: Unsupported::default(),
         }
     }
 }
 
-fn text_or_parts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+pub(crate) fn text_or_parts<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<String, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged, expecting = "the `content` of a message must be text")]
     enum Content {
         Text(String),
         Parts(Vec<Part>),
+        Null,
     }
     #[derive(Deserialize)]
     struct Part {
@@ -118,6 +101,7 @@ fn text_or_parts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D
     }
     Ok(match Content::deserialize(deserializer)? {
         Content::Text(text) => text,
+        Content::Null => String::new(),
         Content::Parts(parts) => parts.into_iter().map(|part| part.text).collect(),
     })
 }
@@ -130,6 +114,7 @@ pub enum Role {
     System,
     User,
     Assistant,
+    Tool,
 }
 
 /// Why an answer ends.
@@ -140,6 +125,8 @@ pub enum FinishReason {
     Stop,
     /// The answer has reached `max_tokens`, or the end of the model's context.
     Length,
+    /// The answer is the call of a tool.
+    ToolCalls,
 }
 
 /// A whole answer, which is final.
@@ -161,6 +148,30 @@ pub(crate) struct Choice {
     pub index: u32,
     pub message: Message,
     pub finish_reason: FinishReason,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub logprobs: Option<Logprobs>,
+}
+
+/// How likely the tokens of an answer were, before temperature, penalties and schemas.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Logprobs {
+    pub content: Vec<TokenLogprob>,
+}
+
+/// A chosen token, and the likeliest ones for its place.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct TokenLogprob {
+    #[serde(flatten)]
+    pub chosen: Logprob,
+    pub top_logprobs: Vec<Logprob>,
+}
+
+/// A token, and the natural logarithm of its probability.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Logprob {
+    pub token: String,
+    pub logprob: f32,
+    pub bytes: Vec<u8>,
 }
 
 /// One event of a streamed answer.
@@ -187,12 +198,15 @@ impl ChatChunk {
 }
 
 /// The progress of a streamed answer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct DeltaChoice {
     pub index: u32,
     pub delta: Delta,
     /// Set once the streamed text is complete, and known to be right.
     pub finish_reason: Option<FinishReason>,
+    /// Those of the whole answer come with `finish_reason`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub logprobs: Option<Logprobs>,
 }
 
 /// The next piece of a message.
@@ -202,4 +216,7 @@ pub struct Delta {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
     pub content: String,
+    /// A call comes in one piece, when it is checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tool_calls: Option<Vec<ToolCall>>,
 }

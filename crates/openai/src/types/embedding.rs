@@ -1,14 +1,14 @@
 //! A request for the vectors of texts, and its answer.
 
-use super::{JobOptions, Provenance, Texts, Unsupported, Usage, invalid};
+use super::{JobOptions, Provenance, Texts, Unsupported, Usage, invalid, or_default};
 use base64::{Engine, prelude::BASE64_STANDARD};
-use pocketmesh_api::Answer;
+use pocketmesh_api::{Answer, Model};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 /// As at OpenAI, so that tools split their requests to fit.
-const TEXTS_MAX: usize = 2048;
+pub(crate) const TEXTS_MAX: usize = 2048;
 
 /// A request for one vector for each of up to 2,048 texts.
 #[derive(Deserialize, JsonSchema)]
@@ -16,7 +16,9 @@ pub(crate) struct EmbeddingRequest {
     pub model: String,
     input: Texts,
     pub encoding_format: Option<Encoding>,
-    #[serde(default)]
+    /// Only the model's own number is possible.
+    pub dimensions: Option<u32>,
+    #[serde(default, deserialize_with = "or_default")]
     #[schemars(extend("default" = JobOptions::plain()))]
     pub pocketmesh: JobOptions,
     #[serde(flatten)]
@@ -38,6 +40,17 @@ impl EmbeddingRequest {
             .map(|text| format!("{}\n", json!(text)))
             .collect())
     }
+}
+
+/// Fails unless a model's vectors have the wanted length.
+pub(crate) fn check_dimensions(model: &Model, wanted: impl IntoIterator<Item = u32>) -> Answer<()> {
+    let own = model.description.dimensions;
+    if wanted.into_iter().any(|wanted| wanted != own) {
+        return Err(invalid(format!(
+            "`dimensions` is always {own} for this model: leave it out"
+        )));
+    }
+    Ok(())
 }
 
 /// The form of vectors in an answer. The default is `float`.

@@ -54,6 +54,12 @@ class ChangeSetting(TypedDict):
     value: NotRequired[str | None]
 
 
+class CheckStorage(TypedDict):
+    all: NotRequired[bool]
+    challenge: NotRequired[bool]
+    replace: NotRequired[bool]
+
+
 class CheckedPrograms(TypedDict):
     compiled: bool
 
@@ -127,6 +133,10 @@ class Exit1(TypedDict):
 Exit: TypeAlias = Exit1 | Literal["Trap"] | Literal["OutOfFuel"] | Literal["OutputLimit"]
 
 
+class Exported2(TypedDict):
+    papers: list[int]
+
+
 class Failure(TypedDict):
     code: Code
     message: str
@@ -157,7 +167,7 @@ class Finding(TypedDict):
     text: str
 
 
-FinishReason: TypeAlias = Literal["stop", "length"]
+FinishReason: TypeAlias = Literal["stop", "length", "tool_calls"]
 
 
 class Join(TypedDict):
@@ -176,7 +186,15 @@ class FleetChange2(TypedDict):
 FleetChange: TypeAlias = FleetChange1 | FleetChange2 | Literal["leave"]
 
 
+FormatKind: TypeAlias = Literal["text", "json_object", "json_schema"]
+
+
 Fuel: TypeAlias = int
+
+
+class FunctionCall(TypedDict):
+    arguments: str
+    name: str
 
 
 Grid = TypedDict(
@@ -202,6 +220,10 @@ class Range(TypedDict):
 
 class Input1(TypedDict):
     range: Range
+
+
+class InputItem2(TypedDict):
+    output: str
 
 
 class InputPart(TypedDict):
@@ -243,6 +265,15 @@ JobState: TypeAlias = (
 )
 
 
+KeeperState: TypeAlias = (
+    Literal["whole", "leaving"]
+    | Literal["unasked"]
+    | Literal["behind"]
+    | Literal["silent"]
+    | Literal["damaged"]
+)
+
+
 class Limits(TypedDict):
     fuel: NotRequired[int | None]
     memory: NotRequired[int | None]
@@ -250,18 +281,35 @@ class Limits(TypedDict):
     wall_ms: NotRequired[int | None]
 
 
+LockerId: TypeAlias = Hash
+
+
 class LoginLink(TypedDict):
     url: str
     valid_ms: int
 
 
+class Logprob(TypedDict):
+    bytes: list[int]
+    logprob: float
+    token: str
+
+
 Mode: TypeAlias = Literal["always", "auto", "never", "finish"]
 
 
-ModelKind: TypeAlias = Literal["embed", "generate", "classify"]
+ModelKind: TypeAlias = Literal["embed", "generate", "classify", "rerank"]
+
+
+class NamedSchema(TypedDict):
+    schema: dict[str, Any]
 
 
 Nat: TypeAlias = Literal["unknown", "open", "firewall", "cone", "symmetric"]
+
+
+class NewStorage(TypedDict):
+    words: str
 
 
 OfferId: TypeAlias = Hash
@@ -281,6 +329,17 @@ class Offers(TypedDict):
     won: int
 
 
+class OpenS3(TypedDict):
+    port: NotRequired[int | None]
+
+
+class Passage1(TypedDict):
+    text: str
+
+
+Passage: TypeAlias = str | Passage1
+
+
 PeerId: TypeAlias = str
 
 
@@ -298,6 +357,10 @@ class Policy1(TypedDict):
 class Pong(TypedDict):
     peer: PeerId
     rtt_ms: float
+
+
+class PreferModel(TypedDict):
+    name: str
 
 
 Price: TypeAlias = int
@@ -333,6 +396,14 @@ class PythonRuntime(TypedDict):
     modules: list[str]
     packages: dict[str, str]
     version: str
+
+
+class Ranked(TypedDict):
+    document: NotRequired[Passage | None]
+    index: int
+    logit: float
+    relevance_score: float
+    truncated: bool
 
 
 class RefutedClaim(TypedDict):
@@ -380,6 +451,17 @@ class RequestCounts(TypedDict):
     total: int
 
 
+class ResponseEvent(TypedDict):
+    sequence_number: int
+    type: str
+
+
+class ResponseFormat(TypedDict):
+    json_schema: NotRequired[NamedSchema | None]
+    schema: NotRequired[dict[str, Any] | None]
+    type: FormatKind
+
+
 class ResultRow(TypedDict):
     is_final: bool
     task: int
@@ -389,7 +471,7 @@ class ResultRow(TypedDict):
 ResultScope: TypeAlias = Literal["final", "provisional", "so-far"]
 
 
-Role: TypeAlias = Literal["system", "user", "assistant"]
+Role: TypeAlias = Literal["system", "user", "assistant", "tool"]
 
 
 class RuleCheck(TypedDict):
@@ -399,13 +481,19 @@ class RuleCheck(TypedDict):
     setting: str
 
 
+class S3Settings(TypedDict):
+    access_key: str
+    endpoint: str
+    secret_key: str
+
+
 SeatVerdict: TypeAlias = Literal["running", "left", "pending", "agreed", "refuted", "void"]
 
 
 Secret: TypeAlias = Hash
 
 
-Service: TypeAlias = Literal["relay"]
+Service: TypeAlias = Literal["relay", "storage"]
 
 
 class SetMode(TypedDict):
@@ -471,8 +559,17 @@ class Storage(TypedDict):
     used: int
 
 
+ModifiedItem: TypeAlias = int
+
+
 class StreamOptions(TypedDict):
     include_usage: NotRequired[bool]
+
+
+class SyncUpdate(TypedDict):
+    is_safe: bool
+    obstacle: Finding | None
+    waiting_bytes: int
 
 
 class Target(TypedDict):
@@ -505,7 +602,30 @@ TaskState: TypeAlias = Literal["final", "held", "failed", "missing"]
 TaskStream: TypeAlias = Literal["stdout"] | Literal["input"] | Literal["stderr"]
 
 
+class TextLogprobs(TypedDict):
+    token_logprobs: list[float]
+    tokens: list[str]
+    top_logprobs: list[dict[str, float]]
+
+
+class TextOptions(TypedDict):
+    format: NotRequired[ResponseFormat | None]
+
+
 Texts: TypeAlias = str | list[str]
+
+
+class TokenLogprob(TypedDict):
+    bytes: list[int]
+    logprob: float
+    token: str
+    top_logprobs: list[Logprob]
+
+
+ToolChoice: TypeAlias = Any
+
+
+ToolKind: TypeAlias = Literal["function"]
 
 
 class Trial(TypedDict):
@@ -513,7 +633,7 @@ class Trial(TypedDict):
     task_ms: int
 
 
-Unit: TypeAlias = Literal["bytes"]
+Unit: TypeAlias = Literal["bytes", "byte_hours"]
 
 
 UnixTime: TypeAlias = int
@@ -586,6 +706,11 @@ class Account(TypedDict):
     settled: Credits
 
 
+class ArrangeStorage(TypedDict):
+    chosen: NotRequired[list[PeerId] | None]
+    custodian: NotRequired[PeerId | None]
+
+
 class Balance(TypedDict):
     owed_by_us: Credits
     owed_to_us: Credits
@@ -651,22 +776,17 @@ class Cost(TypedDict):
     workers: int
 
 
-class Delta(TypedDict):
-    content: str
-    role: NotRequired[Role | None]
-
-
-class DeltaChoice(TypedDict):
-    delta: Delta
-    finish_reason: FinishReason | None
-    index: int
-
-
 class Embedding(TypedDict):
     embedding: Vector
     index: int
     object: str
     truncated: bool
+
+
+class ExportedBlock(TypedDict):
+    hash: Hash
+    len: int
+    pack: NotRequired[int | None]
 
 
 class FailedTask(TypedDict):
@@ -690,6 +810,13 @@ class FleetMember(TypedDict):
     is_owner: bool
     name: str
     peer: PeerId
+
+
+class Function(TypedDict):
+    description: NotRequired[str | None]
+    name: NotRequired[str]
+    parameters: NotRequired[dict[str, Any] | None]
+    type: NotRequired[ToolKind | None]
 
 
 class HeardAuction(TypedDict):
@@ -725,10 +852,22 @@ class HeldBlob(TypedDict):
     role: NotRequired[str | None]
 
 
+class InitStorage(TypedDict):
+    chosen: NotRequired[list[PeerId]]
+
+
 class InputFile(TypedDict):
     blob: BlobId
     len: int
     path: str
+
+
+class InputItem1(TypedDict):
+    content: str
+    role: Role
+
+
+InputItem: TypeAlias = InputItem1 | FunctionCall | InputItem2
 
 
 class JobEvent(TypedDict):
@@ -774,6 +913,30 @@ class JobSummary(TypedDict):
     waits_for: str | None
 
 
+class Keeper(TypedDict):
+    held: int
+    lacking: int
+    peer: PeerId
+    price: int
+    reason: str | None
+    room: int
+    state: KeeperState
+
+
+class ListStored(TypedDict):
+    after: NotRequired[str]
+    at: NotRequired[UnixTime | None]
+    prefix: NotRequired[str]
+    recursive: NotRequired[bool]
+
+
+class LockerHealth(TypedDict):
+    kept_until: UnixTime | None
+    needed: int
+    places: int
+    whole: int
+
+
 class LogIn(TypedDict):
     code: Secret
 
@@ -782,14 +945,13 @@ class LoggedIn(TypedDict):
     token: Secret
 
 
+class Logprobs(TypedDict):
+    content: list[TokenLogprob]
+
+
 class Market(TypedDict):
     heard: list[HeardAuction]
     held: list[HeldAuction]
-
-
-class Message(TypedDict):
-    content: str
-    role: Role
 
 
 class ModelDescription(TypedDict):
@@ -945,6 +1107,25 @@ class Reduce(TypedDict):
     program: BlobId
 
 
+class Rental(TypedDict):
+    client: PeerId
+    is_released: bool
+    is_welcome: bool
+    kept_until: UnixTime | None
+    locker: LockerId
+    price: int
+    used: int
+
+
+class RerankRequest(TypedDict):
+    documents: list[Passage]
+    model: NotRequired[str | None]
+    pocketmesh: NotRequired[JobOptions | None]
+    query: str
+    return_documents: NotRequired[bool | None]
+    top_n: NotRequired[int | None]
+
+
 class RerunJob(TypedDict):
     env: NotRequired[list[tuple[str, str]]]
     failed: NotRequired[bool]
@@ -953,6 +1134,30 @@ class RerunJob(TypedDict):
     limits: NotRequired[Limits]
     origins: NotRequired[list[Origin]]
     program: NotRequired[BlobId | None]
+
+
+ResponseInput: TypeAlias = str | list[InputItem]
+
+
+class ResponseRequest(TypedDict):
+    input: ResponseInput
+    instructions: NotRequired[str | None]
+    max_output_tokens: NotRequired[int | None]
+    model: NotRequired[str | None]
+    pocketmesh: NotRequired[JobOptions | None]
+    previous_response_id: NotRequired[str | None]
+    seed: NotRequired[int | None]
+    stream: NotRequired[bool | None]
+    temperature: NotRequired[float | None]
+    text: NotRequired[TextOptions | None]
+    tool_choice: NotRequired[ToolChoice | None]
+    tools: NotRequired[list[Function] | None]
+    top_p: NotRequired[float | None]
+
+
+class RestoreStorage(TypedDict):
+    at: NotRequired[UnixTime | None]
+    words: str
 
 
 class Rules(TypedDict):
@@ -1021,6 +1226,15 @@ class Status(TypedDict):
     work: Work
 
 
+class StoredFile(TypedDict):
+    etag: str
+    len: int
+    mode: int | None
+    modified: tuple[int, ModifiedItem] | None
+    path: str
+    stored: UnixTime | None
+
+
 class Submitted(TypedDict):
     id: JobId
     notes: NotRequired[list[str]]
@@ -1046,6 +1260,40 @@ class TaskSeats(TypedDict):
     digest: Hash | None
     seats: list[SeatRow]
     stage: TaskStage
+
+
+class TextChoice(TypedDict):
+    finish_reason: FinishReason | None
+    index: int
+    logprobs: TextLogprobs | None
+    text: str
+
+
+class TextRequest(TypedDict):
+    frequency_penalty: NotRequired[float | None]
+    logprobs: NotRequired[int | None]
+    max_tokens: NotRequired[int | None]
+    model: str
+    pocketmesh: NotRequired[JobOptions | None]
+    presence_penalty: NotRequired[float | None]
+    prompt: Texts
+    seed: NotRequired[int | None]
+    stop: NotRequired[Texts | None]
+    stream: NotRequired[bool | None]
+    stream_options: NotRequired[StreamOptions | None]
+    temperature: NotRequired[float | None]
+    top_p: NotRequired[float | None]
+
+
+class Tool(TypedDict):
+    function: NotRequired[Function | None]
+
+
+class ToolCall(TypedDict):
+    function: FunctionCall
+    id: str
+    index: NotRequired[int | None]
+    type: ToolKind
 
 
 class Update1(TypedDict):
@@ -1094,31 +1342,12 @@ class Blob(TypedDict):
     len: int
 
 
-class ChatRequest(TypedDict):
-    max_tokens: NotRequired[int | None]
-    messages: list[Message]
-    model: str
-    pocketmesh: NotRequired[JobOptions]
-    seed: NotRequired[int | None]
-    stop: NotRequired[Texts | None]
-    stream: NotRequired[bool | None]
-    stream_options: NotRequired[StreamOptions | None]
-    temperature: NotRequired[float | None]
-    top_p: NotRequired[float | None]
-
-
 class Checked(TypedDict):
     cost: Credits
     promise: Promise
     receipts: BlobId | None
     summary: str
     workers: list[WorkerRow]
-
-
-class Choice(TypedDict):
-    finish_reason: FinishReason
-    index: int
-    message: Message
 
 
 class CreateBatch(TypedDict):
@@ -1129,7 +1358,21 @@ class CreateBatch(TypedDict):
     pocketmesh: NotRequired[JobOptions]
 
 
+class Delta(TypedDict):
+    content: str
+    role: NotRequired[Role | None]
+    tool_calls: NotRequired[list[ToolCall] | None]
+
+
+class DeltaChoice(TypedDict):
+    delta: Delta
+    finish_reason: FinishReason | None
+    index: int
+    logprobs: NotRequired[Logprobs | None]
+
+
 class EmbeddingRequest(TypedDict):
+    dimensions: NotRequired[int | None]
     encoding_format: NotRequired[Encoding | None]
     input: Texts
     model: str
@@ -1140,6 +1383,13 @@ class Explanation(TypedDict):
     message: str
     neighbours: list[Neighbours]
     waits_for: Finding | None
+
+
+class Exported1(TypedDict):
+    block: ExportedBlock
+
+
+Exported: TypeAlias = Exported1 | Exported2
 
 
 Done = TypedDict("Done", {"blob": HeldBlob, "from": list[PeerBytes], "liars": list[PeerId]})
@@ -1217,10 +1467,45 @@ class JobSpec(TypedDict):
     tasks: int
 
 
+class Keeping(TypedDict):
+    findings: list[Finding]
+    friends: list[PeerId]
+    rentals: list[Rental]
+    space: int
+    used: int
+
+
+class Locker(TypedDict):
+    bytes: int
+    changed: UnixTime | None
+    chosen: list[PeerId]
+    custodian: PeerId
+    files: int
+    findings: list[Finding]
+    health: LockerHealth | None
+    id: LockerId
+    keepers: list[Keeper]
+    waiting_bytes: int
+    writer: PeerId
+
+
+class Lockers(TypedDict):
+    in_custody: list[Locker]
+    own: Locker | None
+
+
+class Message(TypedDict):
+    content: str
+    role: Role
+    tool_call_id: NotRequired[str | None]
+    tool_calls: NotRequired[list[ToolCall] | None]
+
+
 class Model(TypedDict):
     added: UnixTime
     blob: BlobId
     description: ModelDescription
+    is_default: NotRequired[bool]
     len: int
     lost: NotRequired[str | None]
     name: str
@@ -1240,6 +1525,13 @@ class Provenance(TypedDict):
     correction: NotRequired[str | None]
     job: JobId
     provisional: bool
+
+
+class Ranking(TypedDict):
+    model: str
+    pocketmesh: Provenance
+    results: list[Ranked]
+    usage: Usage
 
 
 class Report(TypedDict):
@@ -1319,6 +1611,16 @@ class SubmitJob(TypedDict):
     verification: NotRequired[Verification]
 
 
+class TextCompletion(TypedDict):
+    choices: list[TextChoice]
+    created: int
+    id: str
+    model: str
+    object: str
+    pocketmesh: Provenance | None
+    usage: Usage | None
+
+
 class Batch(TypedDict):
     completed_at: int | None
     completion_window: CompletionWindow
@@ -1354,14 +1656,32 @@ class ChatChunk(TypedDict):
     usage: Usage | None
 
 
-class ChatCompletion(TypedDict):
-    choices: list[Choice]
-    created: int
-    id: str
+class ChatRequest(TypedDict):
+    frequency_penalty: NotRequired[float | None]
+    logprobs: NotRequired[bool | None]
+    max_completion_tokens: NotRequired[int | None]
+    max_tokens: NotRequired[int | None]
+    messages: list[Message]
     model: str
-    object: str
-    pocketmesh: NotRequired[Provenance | None]
-    usage: Usage
+    pocketmesh: NotRequired[JobOptions]
+    presence_penalty: NotRequired[float | None]
+    response_format: NotRequired[ResponseFormat | None]
+    seed: NotRequired[int | None]
+    stop: NotRequired[Texts | None]
+    stream: NotRequired[bool | None]
+    stream_options: NotRequired[StreamOptions | None]
+    temperature: NotRequired[float | None]
+    tool_choice: NotRequired[ToolChoice | None]
+    tools: NotRequired[list[Tool] | None]
+    top_logprobs: NotRequired[int | None]
+    top_p: NotRequired[float | None]
+
+
+class Choice(TypedDict):
+    finish_reason: FinishReason
+    index: int
+    logprobs: NotRequired[Logprobs | None]
+    message: Message
 
 
 class Embeddings(TypedDict):
@@ -1380,12 +1700,29 @@ class JobTask(TypedDict):
     task: int
 
 
+class ModelResponse(TypedDict):
+    created_at: int
+    error: None
+    id: str
+    incomplete_details: Any
+    model: str
+    object: str
+    output: list[Any]
+    parallel_tool_calls: bool
+    pocketmesh: Provenance | None
+    status: str
+    tool_choice: Any
+    tools: list[Any]
+    usage: Any
+
+
 class RunJob(TypedDict):
     agreed: NotRequired[bool]
     job: SubmitJob
     only_if_compiled: NotRequired[bool]
     origins: NotRequired[list[Origin]]
     source: NotRequired[Attached | None]
+    ticket: NotRequired[Hash | None]
     with_receipts: NotRequired[bool]
     with_result: NotRequired[bool]
 
@@ -1399,3 +1736,13 @@ class RunLine3(TypedDict):
 
 
 RunLine: TypeAlias = RunLine1 | RunLine2 | RunLine3
+
+
+class ChatCompletion(TypedDict):
+    choices: list[Choice]
+    created: int
+    id: str
+    model: str
+    object: str
+    pocketmesh: NotRequired[Provenance | None]
+    usage: Usage

@@ -13,6 +13,7 @@ use pocketmesh_models::embed;
 use pocketmesh_nn::{bert::Bert, gguf::Gguf};
 use pocketmesh_text::Item;
 use pocketmesh_types::limits::TASKS_PER_JOB_MAX;
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 /// Clean text is measured and uploaded in pieces of about this size. *Guess*.
@@ -48,9 +49,34 @@ pub struct Reading<'a> {
     pub measures: bool,
     /// If so, pipes stay unread and nothing is uploaded.
     pub is_dry: bool,
+    /// Turns a text into its line, unless it is one.
+    pub wrap: Option<&'a dyn Fn(&str) -> String>,
+}
+
+impl Reading<'_> {
+    fn line(&self, text: &str) -> String {
+        self.wrap
+            .map_or_else(|| text.replace(['\n', '\r'], " "), |wrap| wrap(text))
+            + "\n"
+    }
 }
 
 impl Items {
+    /// Uploads texts from the command line.
+    pub async fn typed(texts: &[OsString], reading: Reading<'_>) -> Result<Self, Error> {
+        let lines = texts
+            .iter()
+            .map(|text| text.to_str().map(|text| reading.line(text)));
+        let piece = Option::<String>::from_iter(lines)
+            .ok_or_else(|| Error::usage("a text is not UTF-8: check the locale"))?;
+        let mut items = Self {
+            count: texts.len() as u64,
+            ..Self::pictures(Vec::new(), Vec::new())
+        };
+        items.take(piece, reading, true).await?;
+        Ok(items)
+    }
+
     /// One item for each of the `sources`, which `input` names.
     pub fn pictures(sources: Vec<Source>, input: Vec<PathBuf>) -> Self {
         Self {
@@ -69,7 +95,8 @@ impl Items {
         input: Vec<PathBuf>,
         reading: Reading<'_>,
     ) -> Result<Self, Error> {
-        let uploads = !reading.is_dry && !sources.iter().all(is_clean_file);
+        let uploads =
+            !reading.is_dry && (reading.wrap.is_some() || !sources.iter().all(is_clean_file));
         let mut items = Self {
             count: 0,
             ..Self::pictures(sources.clone(), input)
@@ -89,7 +116,7 @@ impl Items {
                 let Item { line, text } = item.map_err(Error::usage)?;
                 items.add(index, line, last_line);
                 last_line = line;
-                piece.extend([text.as_str(), "\n"]);
+                piece += &reading.line(&text);
                 if piece.len() >= PIECE_BYTES {
                     let piece = std::mem::take(&mut piece);
                     items.take(piece, reading, uploads).await?;
@@ -152,8 +179,10 @@ impl Items {
 
     /// Runs the tokenizer of the tasks, but fetches it only if a text may be too long.
     async fn find_cut(&mut self, piece: &str, reading: Reading<'_>) -> Result<(), Error> {
-        // A token has at least one byte, and two more tokens enclose the text.
-        let may_be_cut = |text: &str| text.len() + 2 > reading.model.description.context as usize;
+        // A token has at least one byte, and two more enclose the text. The model's own prompt
+        // takes at most half of the context.
+        let may_be_cut =
+            |text: &str| text.len() + 2 > reading.model.description.context as usize / 2;
         if !piece.lines().any(may_be_cut) {
             return Ok(());
         }

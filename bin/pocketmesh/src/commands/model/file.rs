@@ -33,10 +33,11 @@ pub fn load(path: &Path, shown: &str) -> Result<(Vec<u8>, ModelDescription), Err
     sources::require_local(path)?;
     let path = locate(path, shown)?;
     let bytes = if path.is_dir() {
-        for name in hub::FILES {
-            let len = Source::File(path.join(name)).len().unwrap_or(0);
+        for name in hub::weight_files(&path).map_err(|error| unusable(shown, error))? {
+            let len = Source::File(path.join(&name)).len().unwrap_or(0);
             whole_file::check(&format!("{name} of"), shown, len, HUB_FILE)?;
         }
+        check_config(&path, shown)?;
         hub::convert(&path).map_err(|error| unusable(shown, error))?
     } else {
         let len = Source::File(path.clone()).len().unwrap_or(0);
@@ -52,6 +53,7 @@ pub fn load(path: &Path, shown: &str) -> Result<(Vec<u8>, ModelDescription), Err
             Kind::Embed => ModelKind::Embed,
             Kind::Generate => ModelKind::Generate,
             Kind::Classify => ModelKind::Classify,
+            Kind::Rerank => ModelKind::Rerank,
         },
         architecture: found.architecture,
         licence: found.licence,
@@ -65,7 +67,10 @@ pub fn load(path: &Path, shown: &str) -> Result<(Vec<u8>, ModelDescription), Err
 
 /// Finds the file or the hub's folder, which a package may have at any depth.
 fn locate(path: &Path, shown: &str) -> Result<PathBuf, Error> {
-    let is_of_hub = |folder: &Path| hub::FILES.iter().all(|name| folder.join(name).exists());
+    let is_of_hub = |folder: &Path| {
+        let has = |name| folder.join(name).exists();
+        has(hub::CONFIG) && has(hub::TOKENIZER) && (has(hub::WEIGHTS) || has(hub::INDEX))
+    };
     if !path.is_dir() || is_of_hub(path) {
         return Ok(path.into());
     }
@@ -74,7 +79,7 @@ fn locate(path: &Path, shown: &str) -> Result<PathBuf, Error> {
         let Source::File(file) = source else { continue };
         if is_model_file(&file) {
             found.push(file);
-        } else if file.ends_with(hub::FILES[0]) {
+        } else if file.ends_with(hub::CONFIG) {
             found.extend(
                 file.parent()
                     .filter(|folder| is_of_hub(folder))
@@ -86,7 +91,7 @@ fn locate(path: &Path, shown: &str) -> Result<PathBuf, Error> {
         [only] => Ok(only.clone()),
         [] => Err(Error::usage(format!(
             "{shown} holds no model: name a GGUF or ONNX file, or a folder with {}",
-            hub::FILES.join(", ")
+            [hub::CONFIG, hub::TOKENIZER, hub::WEIGHTS].join(", ")
         ))),
         [first, ..] => Err(Error::usage(format!(
             "{shown} holds {} models, such as {}: add one of them by its path",
@@ -96,7 +101,13 @@ fn locate(path: &Path, shown: &str) -> Result<PathBuf, Error> {
     }
 }
 
-fn unusable(shown: &str, why: impl Display) -> Error {
+/// Refuses what `config.json` shows to be unsupported, or too large.
+pub fn check_config(folder: &Path, shown: &str) -> Result<(), Error> {
+    let least = hub::check_config(folder).map_err(|error| unusable(shown, error))?;
+    whole_file::check("the model", shown, least, MODEL)
+}
+
+pub fn unusable(shown: &str, why: impl Display) -> Error {
     Error::usage(format!("cannot use {shown} as a model: {why}"))
-        .advise("`pocketmesh model add --help` suggests others")
+        .advise("`pocketmesh model list --available` suggests others")
 }

@@ -1,7 +1,8 @@
 //! `generate`: answers the requests on standard input with the language model `/in/model`.
 //! specs/inference.md §7.
 
-use pocketmesh_guests::{arguments, generator};
+use pocketmesh_generate as generator;
+use pocketmesh_guests::arguments;
 use pocketmesh_models::generate;
 use std::io;
 use std::process::ExitCode;

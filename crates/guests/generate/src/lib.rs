@@ -1,14 +1,18 @@
 //! What `generate` and `generate-check` must have in common: the model, and the arguments.
 
-use crate::{arguments, model};
-use pocketmesh_models::generate::Request;
-use pocketmesh_nn::{Error, gguf::Gguf, inference::Generator};
+mod grammar;
+
+use pocketmesh_guests::{arguments, model};
+use pocketmesh_models::generate::{LanguageModel, Request};
+use pocketmesh_nn::{Error, gguf::Gguf};
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
-static GENERATOR: LazyLock<Result<Generator, Error>> = LazyLock::new(|| {
+static GENERATOR: LazyLock<Result<LanguageModel, Error>> = LazyLock::new(|| {
     let bytes = model::bytes().map_err(|error| Error::new(format!("/in/model: {error}")))?;
-    Generator::load(&Gguf::parse(bytes)?)
+    let mut model = LanguageModel::load(&Gguf::parse(bytes)?)?;
+    model.guides = grammar::guide;
+    Ok(model)
 });
 
 /// Loads the model. If that fails, [`run`] reports it.
@@ -17,7 +21,7 @@ pub fn warm_up() {
 }
 
 /// Calls `program` with the model and the job's defaults.
-pub fn run(program: impl FnOnce(&Generator, &Request) -> ExitCode) -> ExitCode {
+pub fn run(program: impl FnOnce(&LanguageModel, &Request) -> ExitCode) -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let defaults = match args.as_slice() {
         [] => Ok(Request::default()),

@@ -1,6 +1,7 @@
 //! `generate-check`: the checking program of `generate`. specs/inference.md §7.
 
-use pocketmesh_guests::{check, generator};
+use pocketmesh_generate as generator;
+use pocketmesh_guests::check;
 use pocketmesh_models::generate;
 use std::process::ExitCode;
 

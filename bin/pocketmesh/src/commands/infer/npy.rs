@@ -1,0 +1,34 @@
+//! Writes rows of floats in numpy's format, version 1.0.
+
+use crate::exit::Error;
+use std::fs::{self, File, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+/// With the 10 bytes before it, the data begins at a multiple of 64.
+const HEADER_BYTES: u16 = 118;
+
+/// Turns the result in `folder` into the new file `target`, and removes the folder.
+pub fn replace(folder: &Path, width: u32, target: &Path) -> Result<(), Error> {
+    let write = || {
+        let mut floats = File::open(folder.join("stdout"))?;
+        let rows = floats.metadata()?.len() / (4 * u64::from(width.max(1)));
+        let header =
+            format!("{{'descr': '<f4', 'fortran_order': False, 'shape': ({rows}, {width})}}");
+        let mut file = tempfile::Builder::new()
+            .permissions(Permissions::from_mode(0o666))
+            .tempfile_in(folder)?;
+        file.write_all(b"\x93NUMPY\x01\x00")?;
+        file.write_all(&HEADER_BYTES.to_le_bytes())?;
+        writeln!(file, "{header:<0$}", usize::from(HEADER_BYTES) - 1)?;
+        io::copy(&mut floats, &mut file)?;
+        file.as_file().sync_all()?;
+        file.persist_noclobber(target)?;
+        fs::remove_dir_all(folder)
+    };
+    write().map_err(|error| {
+        Error::failed(format!("cannot write {}: {error}", target.display()))
+            .advise(format!("the rows are in {}/stdout", folder.display()))
+    })
+}

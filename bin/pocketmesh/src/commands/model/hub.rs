@@ -1,0 +1,242 @@
+//! Downloads files of a model hub. A download continues after a break, also in a later run.
+
+use crate::exit::Error;
+use pocketmesh_node::home::Size;
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use ureq::config::RedirectAuthHeaders;
+use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::{Agent, Body, http::Response};
+
+const DEFAULT_HUB: &str = "https://huggingface.co";
+const CONNECT_WITHIN: Duration = Duration::from_secs(20);
+const SILENCE_MAX: Duration = Duration::from_secs(120);
+/// The seconds between attempts that bring no further byte.
+const PAUSES: [u64; 4] = [0, 1, 2, 4];
+/// The hub counts requests in windows of five minutes.
+const WAIT_SECONDS_MAX: u64 = 600;
+
+/// One repository, and the folder for its files. All calls block.
+pub struct Repository {
+    agent: Agent,
+    url: String,
+    token: Option<String>,
+    pub folder: PathBuf,
+    /// What to show a person.
+    progress: watch::Sender<String>,
+}
+
+enum Setback {
+    Final(Error),
+    /// Worth another attempt, perhaps after the seconds that the hub has named.
+    Passing(String, Option<u64>),
+}
+
+impl From<io::Error> for Setback {
+    fn from(error: io::Error) -> Self {
+        Self::Final(
+            Error::failed(error).advise("make room, or name another place with XDG_CACHE_HOME"),
+        )
+    }
+}
+
+fn passing(error: impl ToString) -> Setback {
+    Setback::Passing(error.to_string(), None)
+}
+
+impl Repository {
+    pub fn new(name: &str, folder: PathBuf, progress: watch::Sender<String>) -> Self {
+        let roots = rustls_native_certs::load_native_certs().certs;
+        let roots = Vec::from_iter(
+            roots
+                .iter()
+                .map(|der| Certificate::from_der(der).to_owned()),
+        );
+        let tls = TlsConfig::builder()
+            .unversioned_rustls_crypto_provider(Arc::new(
+                rustls::crypto::aws_lc_rs::default_provider(),
+            ))
+            .root_certs(if roots.is_empty() {
+                RootCerts::WebPki
+            } else {
+                RootCerts::new_with_certs(&roots)
+            });
+        let config = Agent::config_builder()
+            .tls_config(tls.build())
+            .http_status_as_error(false)
+            .redirect_auth_headers(RedirectAuthHeaders::SameHost)
+            .timeout_connect(Some(CONNECT_WITHIN))
+            .timeout_per_read(Some(SILENCE_MAX));
+        let hub = variable("HF_ENDPOINT").unwrap_or_else(|| DEFAULT_HUB.into());
+        Self {
+            agent: config.build().into(),
+            url: format!("{}/{name}/resolve/main", hub.trim_end_matches('/')),
+            token: token(),
+            folder,
+            progress,
+        }
+    }
+
+    /// Brings a file of at most `max` bytes up to date. Returns its length, if the hub has it.
+    pub fn fetch(&self, name: &str, max: u64) -> Result<Option<u64>, Error> {
+        let path = self.folder.join(name);
+        let mut best = 0;
+        let mut pauses = PAUSES.into_iter();
+        loop {
+            let (why, wish) = match self.attempt(name, &path, max) {
+                Ok(len) => return Ok(len),
+                Err(Setback::Final(error)) => return Err(error),
+                Err(Setback::Passing(why, wish)) => (why, wish),
+            };
+            if len_of(&path) > best {
+                best = len_of(&path);
+                pauses = PAUSES.into_iter();
+            }
+            let pause = pauses.next().map(|pause| wish.unwrap_or(pause));
+            let Some(pause) = pause.filter(|&pause| pause <= WAIT_SECONDS_MAX) else {
+                let error = Error::failed(format!("{name}: {why}"));
+                return Err(
+                    error.advise("check the network and HF_ENDPOINT; the same command continues")
+                );
+            };
+            self.progress
+                .send_replace(format!("{name}: {why}; waiting {pause} s"));
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "a download has a thread of its own"
+            )]
+            std::thread::sleep(Duration::from_secs(pause));
+        }
+    }
+
+    fn attempt(&self, name: &str, path: &Path, max: u64) -> Result<Option<u64>, Setback> {
+        let tag_file = path.with_added_extension("etag");
+        let tag = fs::read_to_string(&tag_file).unwrap_or_default();
+        // With its last byte, the range exists even if the file is whole.
+        let start = if tag.is_empty() {
+            0
+        } else {
+            len_of(path).saturating_sub(1)
+        };
+        let response = self.get(name, start)?;
+        let continues = header(&response, "etag") == tag
+            && header(&response, "content-range").starts_with(&format!("bytes {start}-"));
+        let mut len = match response.status().as_u16() {
+            200 => 0,
+            206 if continues => start,
+            206 | 416 => {
+                fs::write(tag_file, "")?;
+                return Err(passing("it has changed"));
+            }
+            404 if path.exists() => return Ok(fs::remove_file(path).map(|()| None)?),
+            404 => return Ok(None),
+            _ => return Err(refusal(name, &response)),
+        };
+        let too_large = || {
+            Setback::Final(Error::usage(format!(
+                "{name} has more than {}: choose a smaller model",
+                Size(max)
+            )))
+        };
+        let total = len.saturating_add(response.body().content_length().unwrap_or(0));
+        if total > max {
+            return Err(too_large());
+        }
+        fs::create_dir_all(path.parent().unwrap_or(path))?;
+        let mut file = File::options().create(true).append(true).open(path)?;
+        // No tag may ever stand beside the bytes of another version.
+        file.set_len(len)?;
+        file.sync_all()?;
+        fs::write(tag_file, header(&response, "etag"))?;
+        let mut body = response.into_body().into_reader();
+        let mut buffer = vec![0; 1 << 20];
+        while len <= max {
+            self.progress.send_replace(format!(
+                "downloading {name}: {} of {}",
+                Size(len),
+                Size(total.max(len))
+            ));
+            let read = body.read(&mut buffer).map_err(passing)?;
+            if read == 0 {
+                return Ok(Some(len));
+            }
+            file.write_all(&buffer[..read])?;
+            len += read as u64;
+        }
+        Err(too_large())
+    }
+
+    fn get(&self, name: &str, start: u64) -> Result<Response<Body>, Setback> {
+        let mut request = self.agent.get(format!("{}/{name}", self.url));
+        if let Some(token) = &self.token {
+            request = request.header("authorization", format!("Bearer {token}"));
+        }
+        if start > 0 {
+            request = request.header("range", format!("bytes={start}-"));
+        }
+        request.call().map_err(passing)
+    }
+}
+
+fn refusal(name: &str, response: &Response<Body>) -> Setback {
+    let status = response.status();
+    if matches!(status.as_u16(), 401 | 403) {
+        return Setback::Final(Error::usage(format!(
+            "the hub refuses {name}: check the name; for a gated or private model, run `hf auth \
+             login` or set HF_TOKEN"
+        )));
+    }
+    // Every answer says when the window ends: `"resolvers";r=0;t=55`.
+    let mut limit = header(response, "ratelimit")
+        .split(';')
+        .filter(|_| status == 429);
+    let reset = limit.find_map(|part| part.trim().strip_prefix("t="));
+    let wish = reset
+        .unwrap_or(header(response, "retry-after"))
+        .parse::<u64>();
+    Setback::Passing(
+        format!("the hub answers {status}"),
+        wish.ok().map(|seconds| seconds.saturating_add(1)),
+    )
+}
+
+fn header<'a>(response: &'a Response<Body>, name: &str) -> &'a str {
+    let value = response.headers().get(name);
+    value
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default()
+}
+
+fn len_of(path: &Path) -> u64 {
+    fs::metadata(path).map_or(0, |about| about.len())
+}
+
+/// The token that the hub's own client would use.
+fn token() -> Option<String> {
+    let places = [
+        ("HF_TOKEN_PATH", ""),
+        ("HF_HOME", "/token"),
+        ("XDG_CACHE_HOME", "/huggingface/token"),
+        ("HOME", "/.cache/huggingface/token"),
+    ];
+    let path = places
+        .iter()
+        .find_map(|(name, rest)| Some(variable(name)? + rest));
+    let stored = || {
+        Some(
+            pocketmesh_text::clean(&fs::read(path?).ok()?)
+                .ok()?
+                .to_string(),
+        )
+    };
+    let token = variable("HF_TOKEN").or_else(stored)?;
+    token.split_whitespace().next().map(String::from)
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}

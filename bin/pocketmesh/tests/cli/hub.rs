@@ -1,0 +1,122 @@
+//! Downloads from a hub that fails in the ways which `huggingface_hub` 2.8 handles.
+
+use crate::lone::LoneDaemon;
+use crate::program::{Ended, Place, assert_contains, names};
+use pocketmesh_models::made;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+fn answer(head: &str, len: usize, body: &[u8]) -> Vec<u8> {
+    let head = format!("HTTP/1.1 {head}\r\nContent-Length: {len}\r\nConnection: close\r\n\r\n");
+    [head.as_bytes(), body].concat()
+}
+
+/// Promises a file from `start` on, and hangs up at `end`.
+fn part(file: &[u8], start: usize, end: usize) -> Vec<u8> {
+    let len = file.len();
+    let status = match start {
+        0 => "200 OK".into(),
+        _ => format!(
+            "206 Partial Content\r\nContent-Range: bytes {start}-{}/{len}",
+            len - 1
+        ),
+    };
+    answer(
+        &format!("{status}\r\nETag: \"{}\"", blake3::hash(file)),
+        len - start,
+        &file[start..end],
+    )
+}
+
+/// Adds a model from a hub that gives these answers, and then 404. Also returns the requests.
+fn add(place: &Place, name: &str, answers: Vec<Vec<u8>>) -> (Ended, Vec<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    let (sender, requests) = mpsc::sync_channel(100);
+    std::thread::spawn(move || {
+        let answers = answers
+            .into_iter()
+            .chain(vec![answer("404 Not Found", 0, b""); 20]);
+        for (answer, mut stream) in answers.zip(listener.incoming().flatten()) {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let _ = sender.send(lines.take_while(|line| !line.is_empty()).collect());
+            let _ = stream.write_all(&answer);
+        }
+    });
+    let ended = place.run_with(
+        ("HF_ENDPOINT", &url),
+        &["-q", "--json", "model", "add", "--from-hub", name],
+    );
+    (ended, requests.try_iter().collect())
+}
+
+#[test]
+fn a_download_waits_continues_and_never_joins_two_versions() {
+    let place = Place::new();
+    let _daemon = LoneDaemon::start(&place);
+    std::fs::create_dir_all(place.path(".cache/huggingface")).unwrap();
+    place.file(".cache/huggingface/token", "hf_made_up\r\n");
+    let [old, new] = [1, 2].map(made::bert);
+    let limit = |seconds| {
+        answer(
+            &format!("429 Too Many\r\nRateLimit: \"resolvers\";r=0;t={seconds}"),
+            0,
+            b"",
+        )
+    };
+
+    let began = Instant::now();
+    let (ended, requests) = add(
+        &place,
+        "a/b/c.gguf",
+        vec![limit(2), part(&old, 0, 90_001), limit(9999)],
+    );
+    ended.fails(1, &["429", "continues"]);
+    assert!(began.elapsed() > Duration::from_secs(2));
+    assert_contains(&requests[0], "Bearer hf_made_up");
+
+    let answers = vec![
+        part(&new, 90_000, new.len()),
+        part(&new, 0, 501),
+        part(&new, 500, new.len()),
+    ];
+    let (ended, requests) = add(&place, "a/b/c.gguf", answers);
+    assert_eq!(
+        ended.json()["blob"],
+        pocketmesh_types::BlobId::of(&new).to_string()
+    );
+    assert_contains(&requests[0], "bytes=90000-");
+    assert_contains(&requests[2], "bytes=500-");
+    assert!(names(&place.path(".cache/pocketmesh/downloads")).is_empty());
+}
+
+#[test]
+fn a_model_is_refused_before_its_weights_are_downloaded() {
+    let place = Place::new();
+    let _daemon = LoneDaemon::start(&place);
+    let gpt2 = |blocks| {
+        format!(
+            r#"{{"model_type":"gpt2","n_embd":32,"n_head":2,"n_layer":{blocks},"vocab_size":9}}"#
+        )
+    };
+    for (files, reason) in [
+        (&[r#"{"model_type":"resnet"}"#][..], "ONNX"),
+        (&[&gpt2(1_000_000)], "smaller"),
+        (
+            &[&gpt2(1), r#"{"model":{"byte_fallback":true}}"#],
+            "`model.byte_fallback`",
+        ),
+    ] {
+        let answers = files
+            .iter()
+            .map(|file| part(file.as_bytes(), 0, file.len()));
+        let (ended, requests) = add(&place, "a/b", answers.collect());
+        ended.fails(2, &[reason]);
+        assert!(!requests.concat().contains(".safetensors "));
+    }
+    add(&place, "a/b/c.gguf", vec![answer("200 OK", 1 << 40, b"")])
+        .0
+        .fails(2, &["smaller"]);
+}

@@ -1,0 +1,112 @@
+"""Compares each model of `model list --available`, and changed folders, with its own library.
+
+It needs `pocketmesh` on the path, a running daemon without models, and sentence-transformers.
+Folders are added by their paths, so the daemon needs no network.
+"""
+
+import json
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+from typing import Any
+
+import torch  # type: ignore[import-not-found]
+from huggingface_hub import snapshot_download  # type: ignore[import-not-found]
+from sentence_transformers import CrossEncoder, SentenceTransformer  # type: ignore[import-not-found]
+from transformers import AutoModelForCausalLM, AutoTokenizer  # type: ignore[import-not-found]
+
+QUESTION = "Which river flows through Köln?"
+TEXTS = [
+    "The RHINE flows through Köln.",
+    "Crème Brûlée in İstanbul, 東京 and São Paulo",
+    " ".join((Path(__file__).parents[3] / "LICENSE-APACHE").read_text().split()[:600]),
+]
+# For some models, a file with changed settings. `None` removes a key.
+CHANGES: dict[str, list[tuple[str, dict[str, object]]]] = {
+    "sentence-transformers/all-MiniLM-L6-v2": [
+        ("config_sentence_transformers", {"prompts": {"q": "Query: "}, "default_prompt_name": "q"}),
+        ("tokenizer_config", {"do_lower_case": False}),
+        ("sentence_bert_config", {"do_lower_case": True}),
+    ],
+    "google-bert/bert-base-cased": [("tokenizer_config", {"do_lower_case": None})],
+}
+
+
+def pocketmesh(*args: str | Path, text: str = "") -> str:
+    command = ["pocketmesh", "-q", *map(str, args)]
+    ended = subprocess.run(command, input=text, capture_output=True, text=True)
+    # A text that is cut gives 3.
+    assert ended.returncode in (0, 3), ended.stderr
+    return ended.stdout
+
+
+def answers(*args: str, text: str = "") -> list[Any]:
+    return [json.loads(line) for line in pocketmesh(*args, text=text).splitlines()]
+
+
+def embed(folder: str) -> tuple[Any, str]:
+    model = SentenceTransformer(folder)
+    ours = torch.tensor([line["embedding"] for line in answers("embed", *TEXTS)])
+    least = torch.cosine_similarity(ours, model.encode(TEXTS, convert_to_tensor=True)).min()
+    assert least >= 0.99, least
+    return [model], f"least cosine {least:.4f}"
+
+
+def rerank(folder: str) -> tuple[Any, str]:
+    model = CrossEncoder(folder, activation_fn=torch.nn.Identity())
+    ours = torch.tensor([line["logit"] for line in answers("rerank", QUESTION, *TEXTS)])
+    theirs = model.predict([(QUESTION, text) for text in TEXTS], convert_to_tensor=True)
+    most = (ours - theirs).abs().max()
+    assert most < 0.2, (ours, theirs)
+    return [model], f"logits differ by {most:.3f}"
+
+
+def generate(folder: str) -> tuple[Any, str]:
+    model = AutoModelForCausalLM.from_pretrained(folder, dtype=torch.float32)
+    tokenizer = AutoTokenizer.from_pretrained(folder)
+    prompt = tokenizer(QUESTION)["input_ids"]
+    if tokenizer.chat_template:
+        chat = [{"role": "user", "content": QUESTION}]
+        prompt = tokenizer.apply_chat_template(chat, add_generation_prompt=True)["input_ids"]
+    request = json.dumps({"prompt": QUESTION, "max_tokens": 24, "logprobs": 0})
+    *steps, last = answers("generate", "-i", "-", text=request)
+    assert last["prompt_tokens"] == len(prompt)
+    ours = torch.tensor([token["logprob"] for token in last["logprobs"]])
+    tokens = [step["token"] for step in steps[: len(ours)]]
+    logits = model(torch.tensor([prompt + tokens])).logits[0, len(prompt) - 1 : -1]
+    mean = (ours - logits.log_softmax(-1)[range(len(tokens)), tokens]).abs().mean()
+    assert mean < 0.1, mean
+    return [model, tokenizer], f"logprobs differ by {mean:.3f} on average"
+
+
+def compare(kind: str, folder: str, label: str) -> Any:
+    """Returns the parts of the library's model."""
+    pocketmesh("model", "add", folder, "--name", "compared")
+    try:
+        parts, result = {"embed": embed, "rerank": rerank, "generate": generate}[kind](folder)
+    finally:
+        pocketmesh("model", "rm", "compared")
+    print(f"{label}: {result}", flush=True)
+    return parts
+
+
+def main() -> None:
+    for model in json.loads(pocketmesh("--json", "model", "list", "--available")):
+        name, kind = model["hub"], model["kind"]
+        files = ["*.json", "model.safetensors"]
+        folder = snapshot_download(name, allow_patterns=files, ignore_patterns="coreml/*")
+        with tempfile.TemporaryDirectory() as saved, tempfile.TemporaryDirectory() as changed:
+            for part in compare(kind, folder, name):
+                part.save_pretrained(saved)
+            compare(kind, saved, "  saved again")
+            shutil.copytree(folder, changed, dirs_exist_ok=True)
+            for file, changes in CHANGES.get(name, []):
+                path = Path(changed, f"{file}.json")
+                settings = (json.loads(path.read_text()) | changes).items()
+                path.write_text(json.dumps({key: it for key, it in settings if it is not None}))
+                compare(kind, changed, f"  then with {changes} in {path.name}")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,153 @@
+//! What a line of the input asks for.
+
+use super::{
+    LanguageModel,
+    template::{self, Turn},
+};
+use pocketmesh_nn::Error;
+use pocketmesh_nn::inference::{Answer, Options};
+use serde::Deserialize;
+use serde_json::{Value, value::RawValue};
+
+const DEFAULT_MAX_TOKENS: u64 = 256;
+/// A parsed line can take many times its size. No prompt that fits a context needs more.
+const LINE_BYTES_MAX: usize = 256 << 10;
+
+/// One line of the input, or the job's defaults for the options of all lines.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Request {
+    pub(super) id: Option<Value>,
+    prompt: Option<String>,
+    messages: Option<Vec<Turn>>,
+    chat: Option<bool>,
+    max_tokens: Option<u64>,
+    temperature: Option<f32>,
+    top_p: Option<f32>,
+    seed: Option<u64>,
+    stop: Option<Vec<String>>,
+    frequency_penalty: Option<f32>,
+    presence_penalty: Option<f32>,
+    logprobs: Option<u32>,
+    schema: Option<Box<RawValue>>,
+    calls: Option<Vec<Call>>,
+    must_call: Option<bool>,
+}
+
+/// A function that the model may call.
+#[derive(Deserialize)]
+pub struct Call {
+    pub name: String,
+    /// The JSON schema of its arguments, if it has any.
+    pub parameters: Option<Box<RawValue>>,
+}
+
+/// What an answer has to look like.
+pub struct Form<'a> {
+    /// That of an answer which is no call.
+    pub schema: Option<&'a RawValue>,
+    pub calls: &'a [Call],
+    pub must_call: bool,
+}
+
+impl Request {
+    /// Reads a JSON object. It refuses unknown keys, because a misspelt limit would be expensive.
+    pub fn parse(json: &[u8]) -> Result<Self, Error> {
+        if json.len() > LINE_BYTES_MAX {
+            return Err(Error::new(
+                "the request is too long for the model's context",
+            ));
+        }
+        if !json.trim_ascii_start().starts_with(b"{") {
+            return Err(Error::new(
+                r#"write a request in JSON, such as {"prompt": "Hello"}"#,
+            ));
+        }
+        serde_json::from_slice(json)
+            .map_err(|error| Error::new(format!("the request is invalid: {error}")))
+    }
+
+    pub(super) fn answer<'a>(
+        &self,
+        defaults: &Self,
+        model: &'a LanguageModel,
+        draft: impl Iterator<Item = u32>,
+    ) -> Result<Answer<'a>, Error> {
+        let tokens = self.tokens(defaults, model)?;
+        let mut options = self.options(defaults);
+        if self.messages.is_some() && model.template.is_none() {
+            options.stop.push(template::TRANSCRIPT_STOP.into());
+        }
+        let guide = self
+            .form(defaults)
+            .map(|form| (model.guides)(&model.generator, form));
+        model
+            .generator
+            .answer(tokens, options, guide.transpose()?, draft)
+    }
+
+    /// The tokens of the prompt or the chat.
+    pub fn tokens(&self, defaults: &Self, model: &LanguageModel) -> Result<Vec<u32>, Error> {
+        let generator = &model.generator;
+        match (&self.prompt, self.messages.as_deref(), &model.template) {
+            (Some(text), None, Some(template)) if self.chat.or(defaults.chat) != Some(false) => {
+                template.encode(
+                    generator,
+                    &[Turn {
+                        role: "user".into(),
+                        content: text.clone(),
+                    }],
+                )
+            }
+            (Some(text), None, _) => generator
+                .check_len(text)
+                .map(|()| generator.tokenizer.encode(text)),
+            (None, Some([]), _) => Ok(Vec::new()),
+            (None, Some(turns), Some(template)) => template.encode(generator, turns),
+            (None, Some(turns), None) => template::transcript(generator, turns),
+            _ => Err(Error::new("a request needs either `prompt` or `messages`")),
+        }
+    }
+
+    pub(super) fn form<'a>(&'a self, defaults: &'a Self) -> Option<Form<'a>> {
+        let schema = self.schema.as_deref().or(defaults.schema.as_deref());
+        let calls = self
+            .calls
+            .as_deref()
+            .or(defaults.calls.as_deref())
+            .unwrap_or_default();
+        let must_call = self.must_call.or(defaults.must_call) == Some(true) && !calls.is_empty();
+        (schema.is_some() || !calls.is_empty()).then_some(Form {
+            schema,
+            calls,
+            must_call,
+        })
+    }
+
+    fn options(&self, defaults: &Self) -> Options {
+        let max_tokens = self
+            .max_tokens
+            .or(defaults.max_tokens)
+            .unwrap_or(DEFAULT_MAX_TOKENS);
+        let stop = self.stop.as_ref().or(defaults.stop.as_ref());
+        Options {
+            max_tokens: max_tokens.try_into().unwrap_or(usize::MAX),
+            temperature: self.temperature.or(defaults.temperature).unwrap_or(0.0),
+            top_p: self.top_p.or(defaults.top_p).unwrap_or(1.0),
+            seed: self.seed.or(defaults.seed).unwrap_or(0),
+            stop: stop.cloned().unwrap_or_default(),
+            frequency_penalty: self
+                .frequency_penalty
+                .or(defaults.frequency_penalty)
+                .unwrap_or(0.0),
+            presence_penalty: self
+                .presence_penalty
+                .or(defaults.presence_penalty)
+                .unwrap_or(0.0),
+            logprobs: self
+                .logprobs
+                .or(defaults.logprobs)
+                .map(|count| count as usize),
+        }
+    }
+}

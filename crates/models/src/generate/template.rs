@@ -1,0 +1,153 @@
+//! Turns a chat into tokens, with the model's own Jinja template. specs/inference.md §4.
+
+use minijinja::{Environment, ErrorKind, Value, context, syntax::SyntaxConfig};
+use pocketmesh_nn::{Error, bpe::Tokenizer, gguf::Gguf, inference::Generator};
+use serde::Deserialize;
+
+/// Ends the assistant's turn in a [`transcript`].
+pub const TRANSCRIPT_STOP: &str = "\nuser:";
+/// Many files of ChatML models do not list this among their end tokens.
+const CHATML_END: &str = "<|im_end|>";
+/// While a template runs, two of these enclose the number of a special token that a message has
+/// spelt out. Unicode reserves the character for such a use.
+const MARK: char = '\u{fdd0}';
+/// The instructions of one run. *Guess*: a hundred times what a long chat takes.
+const STEPS_MAX: u64 = 1_000_000;
+
+/// One turn of a chat.
+#[derive(Deserialize)]
+pub struct Turn {
+    pub role: String,
+    pub content: String,
+}
+
+pub struct Template<'a> {
+    source: &'a str,
+    bos_token: &'a str,
+    eos_token: &'a str,
+    /// A further token that ends a turn.
+    pub end: Option<u32>,
+}
+
+impl<'a> Template<'a> {
+    pub fn of(file: &Gguf<'a>, tokenizer: &Tokenizer<'a>) -> Option<Self> {
+        let source = file.text("tokenizer.chat_template").ok()?;
+        let name = |key| {
+            file.size(key)
+                .ok()
+                .and_then(|id| tokenizer.name(id))
+                .unwrap_or_default()
+        };
+        Some(Self {
+            source,
+            bos_token: name("tokenizer.ggml.bos_token_id"),
+            eos_token: name("tokenizer.ggml.eos_token_id"),
+            end: tokenizer
+                .special(CHATML_END)
+                .filter(|_| source.contains(CHATML_END)),
+        })
+    }
+
+    /// Only the template can write a control token, so no message can speak in another role.
+    pub fn encode(&self, generator: &Generator, turns: &[Turn]) -> Result<Vec<u32>, Error> {
+        let tokenizer = &generator.tokenizer;
+        let messages = turns.iter().map(|turn| {
+            let [role, content] =
+                [&turn.role, &turn.content].map(|text| self.hide(tokenizer, text));
+            context! { role, content }
+        });
+        let text = self.render(messages.collect());
+        let text =
+            text.map_err(|error| Error::new(format!("the model's chat template fails: {error}")))?;
+        generator.check_len(&text)?;
+        let mut tokens = Vec::new();
+        let mut rest = text.as_str();
+        while let Some((before, token, after)) = tokenizer.split_at_special(rest) {
+            tokenizer.encode_plain(&reveal(tokenizer, before), &mut tokens);
+            tokens.push(token);
+            rest = after;
+        }
+        tokenizer.encode_plain(&reveal(tokenizer, rest), &mut tokens);
+        Ok(tokens)
+    }
+
+    /// Runs the template as transformers does, but without a clock.
+    fn render(&self, messages: Value) -> Result<String, minijinja::Error> {
+        // These tags only mark the text to be trained on.
+        let mut source = self.source.to_owned();
+        for end in [" %}", " -%}"] {
+            source = source.replace(&format!(" endgeneration{end}"), &format!(" endif{end}"));
+            for start in ["{% ", "{%- "] {
+                source = source.replace(
+                    &format!("{start}generation{end}"),
+                    &format!("{start}if true{end}"),
+                );
+            }
+        }
+        let mut jinja = Environment::new();
+        jinja.set_syntax(
+            SyntaxConfig::builder()
+                .trim_blocks(true)
+                .lstrip_blocks(true)
+                .build()?,
+        );
+        jinja.set_fuel(Some(STEPS_MAX));
+        jinja.set_unknown_method_callback(minijinja_contrib::pycompat::unknown_method_callback);
+        jinja.add_function("raise_exception", |why: String| {
+            Err::<Value, _>(minijinja::Error::new(ErrorKind::InvalidOperation, why))
+        });
+        let variables = context! {
+            messages,
+            add_generation_prompt => true,
+            bos_token => self.bos_token,
+            eos_token => self.eos_token,
+            tools => (),
+            documents => (),
+        };
+        jinja.render_str(&source, variables)
+    }
+
+    fn hide(&self, tokenizer: &Tokenizer, text: &str) -> String {
+        let text = text.replace(MARK, "\u{fffd}");
+        let mut rest = text.as_str();
+        let mut hidden = String::new();
+        while let Some((before, token, after)) = tokenizer.split_at_special(rest) {
+            let name = &rest[before.len()..rest.len() - after.len()];
+            // Others are words, or runs of spaces, that were added to the vocabulary.
+            let is_markup = !name.trim().is_empty() && self.source.contains(name);
+            if is_markup || tokenizer.decode(token).is_empty() {
+                hidden += &format!("{before}{MARK}{token}{MARK}");
+            } else {
+                hidden.extend([before, name]);
+            }
+            rest = after;
+        }
+        hidden + rest
+    }
+}
+
+fn reveal(tokenizer: &Tokenizer, text: &str) -> String {
+    let parts = text.split(MARK).enumerate().map(|(at, part)| {
+        let token = part.parse().ok().filter(|_| at % 2 == 1);
+        token
+            .and_then(|token| tokenizer.name(token))
+            .unwrap_or(part)
+    });
+    parts.collect()
+}
+
+/// Lines of `role: content`, for a model without a template.
+pub fn transcript(generator: &Generator, turns: &[Turn]) -> Result<Vec<u32>, Error> {
+    let mut lines = Vec::from_iter(
+        turns
+            .iter()
+            .map(|Turn { role, content }| format!("{role}: {content}\n")),
+    );
+    lines.push("assistant:".into());
+    generator.check_len(&lines.concat())?;
+    let mut tokens = Vec::new();
+    for line in lines {
+        generator.tokenizer.encode_plain(&line, &mut tokens);
+    }
+    Ok(tokens)
+}

@@ -1,0 +1,49 @@
+//! An answer in the form that its request asks for: in one piece, or as server-sent events.
+
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse, Response, Sse, sse::Event};
+use futures::{StreamExt, stream, stream::BoxStream};
+use pocketmesh_api::endpoint::{EVENTS, Output};
+use pocketmesh_api::{Answer, failure::Problem, server::Operation};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+pub(crate) enum Reply<W, C> {
+    Whole(Box<W>),
+    Streamed(BoxStream<'static, Answer<C>>),
+}
+
+/// The data of an event.
+pub(crate) trait Chunk: Serialize + JsonSchema + Send + 'static {
+    /// Whether `[DONE]` ends a stream. Otherwise events have names, which say so.
+    const ENDS_WITH_DONE: bool = true;
+
+    fn event(&self) -> Event {
+        Event::default()
+    }
+}
+
+impl<W: Serialize + JsonSchema + Send + 'static, C: Chunk> Output for Reply<W, C> {
+    type Served = Self;
+
+    fn describe(operation: &mut Operation<'_>) {
+        W::describe(operation);
+        operation.stream::<C>(EVENTS);
+    }
+
+    fn respond(reply: Self, headers: &HeaderMap) -> Response {
+        let chunks = match reply {
+            Self::Whole(answer) => return W::respond(*answer, headers),
+            Self::Streamed(chunks) => chunks,
+        };
+        let events = chunks.map(|chunk| match chunk {
+            Ok(chunk) => chunk.event().json_data(chunk),
+            Err(failure) if C::ENDS_WITH_DONE => Event::default().json_data(Problem::from(failure)),
+            Err(failure) => Event::default()
+                .event("error")
+                .json_data(Problem::from(failure)),
+        });
+        let done = C::ENDS_WITH_DONE.then(|| Ok(Event::default().data("[DONE]")));
+        Sse::new(events.chain(stream::iter(done))).into_response()
+    }
+}

@@ -1,0 +1,125 @@
+//! Sorts texts by how well they answer a query. OpenAI has no such request, so it is Cohere's.
+
+use super::{
+    Daemon,
+    job::{ANSWER_WITHIN, Draft, Results},
+};
+use crate::types::{JobOptions, Provenance, Unsupported, Usage, embedding::TEXTS_MAX, invalid};
+use pocketmesh_api::endpoint::{Endpoint, Json};
+use pocketmesh_api::{Answer, Model, ModelKind, model::LIST_MODELS};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+/// Each task gets a copy of the query. No cross-encoder reads more of it.
+const QUERY_BYTES_MAX: usize = 8 << 10;
+
+pub(super) const RERANK: Endpoint<Json<RerankRequest>, Ranking> =
+    Endpoint::post("/v1/rerank", "Sort texts by how well they answer a query");
+
+/// A query, and up to 2,048 texts.
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct RerankRequest {
+    model: Option<String>,
+    query: String,
+    documents: Vec<Passage>,
+    /// How many of the best to list. The default is all.
+    top_n: Option<usize>,
+    return_documents: Option<bool>,
+    pocketmesh: Option<JobOptions>,
+    #[serde(flatten)]
+    unsupported: Unsupported,
+}
+
+/// A text to be ranked.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(untagged, expecting = "a document must be a text, or have a `text`")]
+enum Passage {
+    Plain(String),
+    Object { text: String },
+}
+
+/// The texts, the best first. The scores are final.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Ranking {
+    model: String,
+    results: Vec<Ranked>,
+    usage: Usage,
+    pocketmesh: Provenance,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Ranked {
+    /// Its place in the request.
+    index: usize,
+    /// From 0 to 1: the logistic function of `logit`.
+    relevance_score: f32,
+    logit: f32,
+    /// Whether query and text were cut to fit the model's context.
+    truncated: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    document: Option<Passage>,
+}
+
+/// A line that `embed.wasm --pairs` writes.
+#[derive(Deserialize)]
+struct Scored {
+    score: f32,
+    logit: f32,
+    tokens: u32,
+    truncated: bool,
+}
+
+pub(super) async fn answer(daemon: &Daemon, request: RerankRequest) -> Answer<Ranking> {
+    request.unsupported.check()?;
+    if !(1..=TEXTS_MAX).contains(&request.documents.len()) || request.query.len() > QUERY_BYTES_MAX
+    {
+        return Err(invalid(format!(
+            "send 1 to {TEXTS_MAX} `documents`, and a `query` of at most {QUERY_BYTES_MAX} bytes"
+        )));
+    }
+    let texts = Vec::from_iter(
+        request
+            .documents
+            .into_iter()
+            .map(|(Passage::Plain(text) | Passage::Object { text })| text),
+    );
+    let models = daemon.api.call(LIST_MODELS, ()).await?;
+    let model = Model::find(
+        &models,
+        &request.model.unwrap_or_default(),
+        Some(ModelKind::Rerank),
+    )?;
+    let draft = Draft {
+        model: model.clone(),
+        lines: texts
+            .iter()
+            .map(|text| format!("{}\n", json!([request.query, text])))
+            .collect(),
+        options: request.pocketmesh.unwrap_or_default(),
+        deadline: ANSWER_WITHIN,
+        stream: false,
+    };
+    let Results { items, provenance } = draft.submit(daemon).await?.finish().await?;
+    let mut results = Vec::new();
+    let mut tokens = 0;
+    for (index, (item, text)) in items.iter().zip(texts).enumerate() {
+        let line: Scored = item.decode()?;
+        tokens += u64::from(line.tokens);
+        results.push(Ranked {
+            index,
+            relevance_score: line.score,
+            logit: line.logit,
+            truncated: line.truncated,
+            document: (request.return_documents == Some(true)).then_some(Passage::Object { text }),
+        });
+    }
+    results.sort_by(|a, b| b.logit.total_cmp(&a.logit));
+    results.truncate(request.top_n.unwrap_or(usize::MAX));
+    Ok(Ranking {
+        model: model.name.clone(),
+        results,
+        usage: Usage::new(tokens, 0),
+        pocketmesh: provenance,
+    })
+}

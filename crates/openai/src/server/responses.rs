@@ -1,0 +1,144 @@
+//! A chat in the form of `/v1/responses`. The daemon keeps no conversations.
+
+mod output;
+
+use super::{Daemon, chat, reply::Reply};
+use crate::types::form::{Function, FunctionCall, ResponseFormat, Tool, ToolCall, ToolChoice};
+use crate::types::{ChatRequest, JobOptions, Message, Role, Unsupported, invalid, text_or_parts};
+use futures::{StreamExt, TryStreamExt, stream};
+use output::{Events, ModelResponse, ResponseEvent};
+use pocketmesh_api::Answer;
+use pocketmesh_api::endpoint::{Endpoint, Json, SUBMIT};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::json;
+
+pub(super) const RESPOND: Endpoint<Json<ResponseRequest>, Reply<ModelResponse, ResponseEvent>> =
+    Endpoint::post("/v1/responses", "Get a model's response to an input").within(SUBMIT);
+
+/// A request for a response. Its other fields are as in a chat.
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct ResponseRequest {
+    model: Option<String>,
+    input: ResponseInput,
+    /// A system message before the input.
+    instructions: Option<String>,
+    /// Not supported: `input` must have the whole conversation.
+    previous_response_id: Option<String>,
+    max_output_tokens: Option<u32>,
+    temperature: Option<f64>,
+    top_p: Option<f64>,
+    seed: Option<i64>,
+    text: Option<TextOptions>,
+    tools: Option<Vec<Function>>,
+    tool_choice: Option<ToolChoice>,
+    stream: Option<bool>,
+    pocketmesh: Option<JobOptions>,
+    #[serde(flatten)]
+    unsupported: Unsupported,
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+struct TextOptions {
+    format: Option<ResponseFormat>,
+    #[serde(flatten)]
+    unsupported: Unsupported,
+}
+
+/// A user's message, or a conversation.
+#[derive(Deserialize, JsonSchema)]
+#[serde(
+    untagged,
+    expecting = "`input` may have only text, calls of functions, and their outputs"
+)]
+enum ResponseInput {
+    Text(String),
+    Items(Vec<InputItem>),
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(untagged)]
+enum InputItem {
+    Message {
+        role: Role,
+        #[serde(deserialize_with = "text_or_parts")]
+        content: String,
+    },
+    Call(FunctionCall),
+    Output {
+        #[serde(deserialize_with = "text_or_parts")]
+        output: String,
+    },
+}
+
+impl InputItem {
+    fn message(self) -> Message {
+        match self {
+            Self::Message { role, content } => Message::new(role, content),
+            Self::Output { output } => Message::new(Role::Tool, output),
+            Self::Call(call) => {
+                let mut message = Message::new(Role::Assistant, "");
+                message.tool_calls = Some(vec![ToolCall::new(String::new(), call)]);
+                message
+            }
+        }
+    }
+}
+
+pub(super) async fn answer(
+    daemon: &Daemon,
+    request: ResponseRequest,
+) -> Answer<Reply<ModelResponse, ResponseEvent>> {
+    if request.previous_response_id.is_some() {
+        return Err(invalid(
+            "`previous_response_id` is not supported: send the whole conversation as `input`",
+        ));
+    }
+    let mut messages = Vec::from_iter(
+        request
+            .instructions
+            .map(|text| Message::new(Role::System, text)),
+    );
+    match request.input {
+        ResponseInput::Text(text) => messages.push(Message::new(Role::User, text)),
+        ResponseInput::Items(items) => messages.extend(items.into_iter().map(InputItem::message)),
+    }
+    let text = request.text.unwrap_or_default();
+    text.unsupported.check()?;
+    let functions = request.tools.unwrap_or_default();
+    let response = ModelResponse::new(
+        &functions,
+        request
+            .tool_choice
+            .as_ref()
+            .map_or(json!("auto"), |it| json!(it)),
+    )?;
+    let request = ChatRequest {
+        model: request.model.unwrap_or_default(),
+        messages,
+        max_tokens: request.max_output_tokens,
+        temperature: request.temperature,
+        top_p: request.top_p,
+        seed: request.seed,
+        response_format: text.format,
+        tools: Some(
+            functions
+                .into_iter()
+                .map(|it| Tool { function: Some(it) })
+                .collect(),
+        ),
+        tool_choice: request.tool_choice,
+        stream: request.stream,
+        pocketmesh: request.pocketmesh.unwrap_or_default(),
+        unsupported: request.unsupported,
+        ..ChatRequest::default()
+    };
+    Ok(match chat::answer(daemon, request).await? {
+        Reply::Whole(answer) => Reply::Whole(Box::new(response.with(*answer))),
+        Reply::Streamed(chunks) => {
+            let mut events = Events::new(response);
+            let events = chunks.map_ok(move |chunk| stream::iter(events.of(chunk)).map(Ok));
+            Reply::Streamed(events.try_flatten().boxed())
+        }
+    })
+}

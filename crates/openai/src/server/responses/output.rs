@@ -1,0 +1,222 @@
+//! Gives the answer of a chat, or its chunks, the form of a response.
+
+use crate::server::reply::Chunk;
+use crate::types::form::{Function, ToolCall};
+use crate::types::{ChatChunk, ChatCompletion, FinishReason, Provenance, Usage};
+use axum::response::sse::Event;
+use pocketmesh_api::{Answer, Failure};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+
+/// A response, in OpenAI's form.
+#[derive(Default, Serialize, JsonSchema)]
+pub(crate) struct ModelResponse {
+    id: String,
+    object: &'static str,
+    created_at: u64,
+    model: String,
+    /// `in_progress`, `completed`, or `incomplete` at the limit of tokens.
+    status: &'static str,
+    error: (),
+    incomplete_details: Value,
+    /// One `message`, or one `function_call`.
+    output: Vec<Value>,
+    parallel_tool_calls: bool,
+    tool_choice: Value,
+    tools: Vec<Value>,
+    usage: Value,
+    pocketmesh: Option<Provenance>,
+}
+
+impl ModelResponse {
+    pub fn new(functions: &[Function], tool_choice: Value) -> Answer<Self> {
+        let mut tools = Vec::new();
+        for function in functions {
+            let mut tool = serde_json::to_value(function)
+                .map_err(|error| Failure::malformed("tool", error))?;
+            tool["type"] = "function".into();
+            tools.push(tool);
+        }
+        Ok(Self {
+            object: "response",
+            status: "in_progress",
+            tool_choice,
+            tools,
+            ..Self::default()
+        })
+    }
+
+    pub fn with(mut self, answer: ChatCompletion) -> Self {
+        let [choice] = answer.choices;
+        self.begin(&answer.id, answer.created, answer.model);
+        self.pocketmesh = answer.pocketmesh;
+        self.end(choice.finish_reason, answer.usage);
+        self.output
+            .push(match choice.message.tool_calls.as_deref() {
+                Some([call]) => self.call(call, &call.function.arguments),
+                _ => self.message(Some(&choice.message.content)),
+            });
+        self
+    }
+
+    fn begin(&mut self, chat: &str, created: u64, model: String) {
+        self.id = chat.replace("chatcmpl-", "resp_");
+        self.created_at = created;
+        self.model = model;
+    }
+
+    fn end(&mut self, reason: FinishReason, usage: Usage) {
+        self.status = "completed";
+        if reason == FinishReason::Length {
+            self.status = "incomplete";
+            self.incomplete_details = json!({"reason": "max_output_tokens"});
+        }
+        self.usage = json!({
+            "input_tokens": usage.prompt_tokens,
+            "input_tokens_details": {"cached_tokens": 0, "cache_write_tokens": 0},
+            "output_tokens": usage.completion_tokens,
+            "output_tokens_details": {"reasoning_tokens": 0},
+            "total_tokens": usage.total_tokens,
+        });
+    }
+
+    fn item_id(&self) -> String {
+        self.id.replace("resp_", "msg_")
+    }
+
+    fn message(&self, text: Option<&str>) -> Value {
+        json!({
+            "type": "message", "id": self.item_id(), "status": self.status, "role": "assistant",
+            "content": Vec::from_iter(text.map(part)),
+        })
+    }
+
+    fn call(&self, call: &ToolCall, arguments: &str) -> Value {
+        json!({
+            "type": "function_call", "id": self.item_id(), "status": self.status,
+            "call_id": call.id, "name": call.function.name, "arguments": arguments,
+        })
+    }
+}
+
+fn part(text: &str) -> Value {
+    json!({"type": "output_text", "text": text, "annotations": []})
+}
+
+/// One event of a streamed response. Its further fields are OpenAI's, and depend on its type.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ResponseEvent {
+    r#type: String,
+    sequence_number: u64,
+    #[serde(flatten)]
+    fields: Map<String, Value>,
+}
+
+impl Chunk for ResponseEvent {
+    const ENDS_WITH_DONE: bool = false;
+
+    fn event(&self) -> Event {
+        Event::default().event(&self.r#type)
+    }
+}
+
+/// Follows the chunks of one answer.
+#[derive(Default)]
+pub(super) struct Events {
+    response: ModelResponse,
+    /// `None` until the answer is known to be a message.
+    text: Option<String>,
+    count: u64,
+    due: Vec<ResponseEvent>,
+}
+
+impl Events {
+    pub fn new(response: ModelResponse) -> Self {
+        Self {
+            response,
+            ..Self::default()
+        }
+    }
+
+    pub fn of(&mut self, mut chunk: ChatChunk) -> Vec<ResponseEvent> {
+        let is_corrected = chunk.pocketmesh.correction.is_some();
+        self.response.pocketmesh = Some(chunk.pocketmesh);
+        if self.count == 0 {
+            self.response.begin(&chunk.id, chunk.created, chunk.model);
+            self.tell("created");
+        }
+        if self.count == 1 || is_corrected {
+            self.tell("in_progress");
+        }
+        if let Some(choice) = chunk.choices.pop() {
+            let ending = choice.finish_reason.zip(chunk.usage);
+            match (choice.delta.tool_calls.as_deref(), ending) {
+                (Some([call]), Some(ending)) => self.call(call, ending),
+                _ if choice.delta.content.is_empty() && ending.is_none() => {}
+                _ => self.text(&choice.delta.content, ending),
+            }
+        }
+        std::mem::take(&mut self.due)
+    }
+
+    fn text(&mut self, delta: &str, ending: Option<(FinishReason, Usage)>) {
+        if self.text.is_none() {
+            self.on_item(
+                "output_item.added",
+                json!({"item": self.response.message(None)}),
+            );
+            self.on_item("content_part.added", json!({"part": part("")}));
+        }
+        self.text.get_or_insert_default().push_str(delta);
+        self.on_item("output_text.delta", json!({"delta": delta, "logprobs": []}));
+        if let Some((reason, usage)) = ending {
+            let text = self.text.take().unwrap_or_default();
+            self.on_item("output_text.done", json!({"text": text, "logprobs": []}));
+            self.on_item("content_part.done", json!({"part": part(&text)}));
+            self.response.end(reason, usage);
+            self.finish(self.response.message(Some(&text)));
+        }
+    }
+
+    fn call(&mut self, call: &ToolCall, (reason, usage): (FinishReason, Usage)) {
+        let arguments = &call.function.arguments;
+        self.on_item(
+            "output_item.added",
+            json!({"item": self.response.call(call, "")}),
+        );
+        self.on_item("function_call_arguments.delta", json!({"delta": arguments}));
+        self.on_item("function_call_arguments.done", json!(call.function));
+        self.response.end(reason, usage);
+        self.finish(self.response.call(call, arguments));
+    }
+
+    fn finish(&mut self, item: Value) {
+        self.on_item("output_item.done", json!({"item": item}));
+        self.response.output.push(item);
+        self.tell(self.response.status);
+    }
+
+    fn tell(&mut self, kind: &str) {
+        self.push(kind, json!({"response": self.response}));
+    }
+
+    fn on_item(&mut self, kind: &str, mut fields: Value) {
+        fields["item_id"] = self.response.item_id().into();
+        fields["output_index"] = 0.into();
+        fields["content_index"] = 0.into();
+        self.push(kind, fields);
+    }
+
+    fn push(&mut self, kind: &str, mut fields: Value) {
+        self.due.push(ResponseEvent {
+            r#type: format!("response.{kind}"),
+            sequence_number: self.count,
+            fields: fields
+                .as_object_mut()
+                .map(std::mem::take)
+                .unwrap_or_default(),
+        });
+        self.count += 1;
+    }
+}

@@ -1,0 +1,119 @@
+//! Turns a request into the line that `generate.wasm` reads. specs/inference.md §7.
+
+use super::form::{self, Function, ResponseFormat, ToolCall};
+use super::{ChatRequest, Role, Texts, invalid};
+use pocketmesh_api::{Answer, Failure};
+use serde::Serialize;
+use serde_json::{Map, Value, json, value::RawValue};
+
+#[derive(Serialize)]
+struct Line<'a> {
+    #[serde(flatten)]
+    options: Map<String, Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema: Option<&'a RawValue>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    calls: Vec<&'a Function>,
+}
+
+#[derive(Serialize)]
+struct Turn {
+    role: Role,
+    content: String,
+}
+
+impl ChatRequest {
+    /// Checks the request, and returns its line. If the request needs a seed and has none, each
+    /// call draws one.
+    pub fn line(&self) -> Answer<String> {
+        self.unsupported.check()?;
+        for (name, value, min, max) in [
+            ("temperature", self.temperature, 0.0, 2.0),
+            ("top_p", self.top_p, 0.0, 1.0),
+            ("frequency_penalty", self.frequency_penalty, -2.0, 2.0),
+            ("presence_penalty", self.presence_penalty, -2.0, 2.0),
+            ("top_logprobs", self.top_logprobs.map(f64::from), 0.0, 20.0),
+        ] {
+            if value.is_some_and(|value| !(min..=max).contains(&value)) {
+                return Err(invalid(format!("`{name}` must be between {min} and {max}")));
+            }
+        }
+        let seed = match self.seed {
+            None if self.temperature > Some(0.0) => {
+                Some(getrandom::u64().map_err(Failure::internal)?)
+            }
+            seed => seed.map(i64::cast_unsigned),
+        };
+        let (calls, must_call) = form::callable(
+            self.tools.as_deref().unwrap_or_default(),
+            self.tool_choice.as_ref(),
+        )?;
+        let messages = self
+            .prompt
+            .is_none()
+            .then(|| self.turns(&calls))
+            .transpose()?;
+        let has_logprobs = self.logprobs == Some(true) || self.top_logprobs > Some(0);
+        let options = json!({
+            "messages": messages,
+            "prompt": self.prompt,
+            "chat": self.prompt.is_some().then_some(false),
+            "max_tokens": self.max_completion_tokens.or(self.max_tokens),
+            "temperature": self.temperature,
+            "top_p": self.top_p,
+            "seed": seed,
+            "stop": self.stop.as_ref().map(Texts::as_slice),
+            "frequency_penalty": self.frequency_penalty,
+            "presence_penalty": self.presence_penalty,
+            "logprobs": has_logprobs.then_some(self.top_logprobs.unwrap_or(0)),
+            "must_call": must_call.then_some(true),
+        });
+        let mut options: Map<_, _> = serde_json::from_value(options).map_err(Failure::internal)?;
+        options.retain(|_, value| !value.is_null());
+        let schema = self
+            .response_format
+            .as_ref()
+            .map_or(Ok(None), ResponseFormat::schema)?;
+        let line = serde_json::to_string(&Line {
+            options,
+            schema,
+            calls,
+        })
+        .map_err(Failure::internal)?;
+        // A schema keeps its layout. In JSON, a line can end only between two tokens.
+        Ok(line.replace(['\n', '\r'], " ") + "\n")
+    }
+
+    /// The messages, with all that concerns tools as text, which every chat template can show.
+    fn turns(&self, functions: &[&Function]) -> Answer<Vec<Turn>> {
+        let mut turns = Vec::new();
+        for message in &self.messages {
+            message.unsupported.check()?;
+            let mut content = message.content.clone();
+            content.extend(message.tool_calls.iter().flatten().map(ToolCall::text));
+            turns.push(match message.role {
+                Role::Tool => Turn {
+                    role: Role::User,
+                    content: format!("<tool_response>\n{content}\n</tool_response>"),
+                },
+                role => Turn { role, content },
+            });
+        }
+        match turns.first_mut() {
+            None => return Err(invalid("`messages` is empty: send at least one")),
+            _ if functions.is_empty() => {}
+            Some(Turn {
+                role: Role::System,
+                content,
+            }) => content.extend(["\n\n", &form::instructions(functions)?]),
+            Some(_) => turns.insert(
+                0,
+                Turn {
+                    role: Role::System,
+                    content: form::instructions(functions)?,
+                },
+            ),
+        }
+        Ok(turns)
+    }
+}

@@ -322,6 +322,10 @@ fn sentences(settings: &Settings, modules: &Value) -> Result<(), Error> {
     if items(modules).len() < 3 {
         usage.choose("similarity_fn_name", &["cosine"])?;
     }
+    pooling(settings)
+}
+
+fn pooling(settings: &Settings) -> Result<(), Error> {
     let is_first = settings.pooling() == Pooling::First;
     let fixed = json!({
         "pooling_mode": if is_first { "cls" } else { "mean" }, "pooling_mode_cls_token": is_first,

@@ -47,9 +47,12 @@ fn kill_at_records(work: Work, kills_writer: bool, step: usize) {
     mesh.kill(victim);
     let mut daemon = trap.start(mesh, victim, scene.newcomer, 5);
     for record in (step / 2..).step_by(step) {
-        scene.write(&format!("safe/{record}"), &noise(record, 1000));
-        scene.write("safe/large", &noise(record, 1 << 20));
-        scene.ok(OWNER, "storage put safe");
+        // With more data in each round, a repair would outgrow the count.
+        if work != Work::Repair || record < step {
+            scene.write(&format!("safe/{record}"), &noise(record, 1000));
+            scene.write("safe/large", &noise(record, 1 << 20));
+            scene.ok(OWNER, "storage put safe");
+        }
         scene.wait_until_whole(OWNER);
         if work == Work::Repair && !kills_writer {
             leave(&scene, victim);

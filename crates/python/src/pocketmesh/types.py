@@ -928,6 +928,7 @@ class ListStored(TypedDict):
     at: NotRequired[UnixTime | None]
     prefix: NotRequired[str]
     recursive: NotRequired[bool]
+    versions: NotRequired[bool]
 
 
 class LockerHealth(TypedDict):

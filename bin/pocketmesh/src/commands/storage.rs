@@ -55,7 +55,7 @@ pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
             } else {
                 paths::find(&context.client(), &path, recursive, when.at).await
             };
-            list(context, &found?)
+            list(context, &found?, versions)
         }
         Storage::Get(args) => {
             before_reading(context, args.when.at).await?;
@@ -222,7 +222,15 @@ async fn before_reading(context: &Context, at: Option<UnixTime>) -> Result<(), E
     Ok(())
 }
 
-fn list(context: &Context, found: &paths::Found) -> Outcome {
+fn list(context: &Context, found: &paths::Found, versions: bool) -> Outcome {
+    // Two versions may be of the same second.
+    let time = |at: UnixTime| {
+        if versions {
+            format!("{}.{:03}", quantity::utc(at), at.0 % 1000)
+        } else {
+            quantity::utc(at)
+        }
+    };
     let files: Vec<_> = found
         .files
         .iter()
@@ -245,7 +253,7 @@ fn list(context: &Context, found: &paths::Found) -> Outcome {
             };
             table.row([
                 size,
-                file.stored.map(quantity::utc).unwrap_or_default(),
+                file.stored.map(time).unwrap_or_default(),
                 one_line(&file.path.replace('\n', "\\n").replace('\t', "\\t")),
             ]);
         }

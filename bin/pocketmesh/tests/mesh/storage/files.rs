@@ -97,6 +97,15 @@ fn a_second_put_sends_what_changed_and_earlier_versions_stay() {
             .map(|it| &it["len"])
             .eq([6, 5])
     );
+    let listed = scene.ok(OWNER, "storage ls --versions docs/edited");
+    let last = Vec::from_iter(listed.split_whitespace().rev());
+    assert_eq!(
+        scene.ok(
+            OWNER,
+            &format!("storage get docs/edited - --at {}T{}", last[2], last[1])
+        ),
+        "first"
+    );
     scene.ok(scene.newcomer, "storage restore");
     scene.fails(scene.newcomer, "storage get docs", 2, "--at");
     scene.fails(

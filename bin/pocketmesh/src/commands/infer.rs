@@ -77,7 +77,7 @@ pub async fn run(
         model: &model,
         measures: is_binary,
         is_dry,
-        wrap: (adds_flag || is_typed && !is_binary).then_some(&wrap),
+        wrap: (query.is_some() || adds_flag || is_typed && !is_binary).then_some(&wrap),
     };
     let items = if kind == ModelKind::Classify {
         Items::pictures(sources, args.input)

@@ -177,6 +177,10 @@ fn texts_may_be_typed_and_vectors_saved_for_numpy() {
         run(&place, "rerank why -i in", "\"a\"\r\n\r\nb").stdout,
         typed.as_bytes()
     );
+    assert_eq!(
+        run(&place, "rerank why -i in -- --pairs", "\"a\"\nb").stdout,
+        typed.as_bytes()
+    );
     assert_partial(
         &run(&place, "rerank why -i in", "a ".repeat(600)),
         "in:1",

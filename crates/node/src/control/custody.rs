@@ -58,11 +58,14 @@ async fn is_listed(server: &ControlServer, peer: PeerId) -> Answer<bool> {
         .await
 }
 
+pub(super) fn no_member() -> Failure {
+    let message = "a custodian must be a member of your fleet: `pocketmesh fleet list` shows them";
+    Failure::new(Code::Invalid, message)
+}
+
 async fn open(server: Arc<ControlServer>, custodian: PeerId) -> Answer<Box<dyn Tunnel>> {
     if !is_listed(&server, custodian).await? {
-        let message =
-            "a custodian must be a member of your fleet: `pocketmesh fleet list` shows them";
-        return Err(Failure::new(Code::Invalid, message));
+        return Err(no_member());
     }
     server.go_online().await?;
     server.storage.reach(custodian).await;

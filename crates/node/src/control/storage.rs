@@ -102,9 +102,7 @@ async fn arrange(
             .with_driver(move |driver| driver.peer().is_member(&peer))
             .await?
     {
-        let message =
-            "a custodian must be a member of your fleet: `pocketmesh fleet list` shows them";
-        return Err(Failure::new(Code::Invalid, message));
+        return Err(super::custody::no_member());
     }
     storage(server)
         .await?

@@ -44,8 +44,10 @@ fn blank(id: LockerId, outline: Outline) -> Locker {
 pub fn own(locker: &pocketmesh_storage::Locker) -> Locker {
     let mut shown = blank(locker.tenancy().id(), locker.tenancy().outline());
     let counted = locker.view(|index| {
-        shown.files = index.sizes().count() as u64;
-        shown.bytes = index.sizes().sum();
+        for size in index.sizes() {
+            shown.files += 1;
+            shown.bytes += size;
+        }
         shown.changed = index.changed();
     });
     let backlog = locker.backlog().borrow().clone();

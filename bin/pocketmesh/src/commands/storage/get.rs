@@ -256,7 +256,7 @@ fn is_time_of(file: &StoredFile, time: (i64, u32)) -> bool {
 }
 
 fn stamp(place: &Path, file: &StoredFile) -> io::Result<()> {
-    // Owners are not kept, so a program must not gain the rights of whoever restores it.
+    // We do not store owners. With set-id bits, a program would run as the restoring user.
     let bits = if Kind::of(file) == Kind::Folder {
         0o7777
     } else {

@@ -58,7 +58,7 @@ pub async fn init(context: &Context, chosen: Vec<PeerId>) -> Outcome {
         .words;
     context.note(
         "Write these twelve words on paper, and keep it away from this device.\n\
-         Only they bring your files back, and whoever has them can read and delete all.\n",
+         You need them to restore your files. Anyone with them can read and delete those.\n",
     );
     print(context, &words)?;
     if context.json || context.quiet {

@@ -101,12 +101,12 @@ floats-speed model:
             crates/bench/examples/floats/guest.rs -o target/floats/guest$simd.wasm; done
     cargo run --release --locked --features measure --example floats -- "$1" target/floats/*.wasm
 
-# Real models beside other programs: `embed`, `generate` or `classify`; or `exact`. See specs/inference.md.
+# Real models beside other programs: a script of crates/models/peers. See specs/inference.md.
 models script *args:
-    cargo build --release --locked --features measure --bin pocketmesh --example native
+    cargo build --release --locked --features measure --bin pocketmesh --example native --example forms
     python3 -m venv target/peers
     target/peers/bin/pip install -q -r crates/models/peers/requirements.txt
-    shift; target/peers/bin/python crates/models/peers/{{script}}.py "$@"
+    shift; PATH="$PWD/target/release:$PATH" target/peers/bin/python crates/models/peers/{{script}}.py "$@"
 
 # What a model of 98 MB costs each task.
 model-speed:

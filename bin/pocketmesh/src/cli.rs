@@ -208,9 +208,10 @@ pub enum Command {
     },
     /// Say what pictures show
     ///
-    /// Each file of the input is a PNG or JPEG. The result has a line of JSON for each, in the same
-    /// order. With -o DIR, DIR/answers.jsonl also names the files. `-- --top N` sets the number of
-    /// classes. If a file is no such picture, the exit code is 3.
+    /// Each file of the input is a PNG or JPEG of up to 24 megapixels. The result has a line of
+    /// JSON for each, in the same order, with its name if there are several; with -o DIR, in
+    /// DIR/answers.jsonl. `-- --top N` sets the number of classes. If a file is no such picture,
+    /// the exit code is 3.
     Classify(Infer),
     /// Keep your files at other peers, encrypted; twelve words bring them back
     #[command(subcommand)]

@@ -8,7 +8,7 @@ use crate::exit::Error;
 use crate::{sources, whole_file};
 use pocketmesh_node::home::Size;
 use pocketmesh_text::Limit;
-use pocketmesh_types::limits::BLOB_BYTES_MAX;
+use pocketmesh_types::limits::SHARED_FILE_BYTES_MAX;
 use pocketmesh_types::tree::{self, Tree, TreeError};
 use pocketmesh_types::{BlobId, Output};
 use std::ffi::OsStr;
@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 pub use upload::hash;
 
 const FILE: Limit = Limit {
-    bytes: BLOB_BYTES_MAX,
+    bytes: SHARED_FILE_BYTES_MAX,
     of: "a file under /in",
     remedy: "cut it into several files",
 };

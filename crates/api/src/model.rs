@@ -36,8 +36,13 @@ const TASKS_ENOUGH: u64 = 10_000;
 const TEXTS_PER_TASK_MAX: u64 = 64;
 /// Memory for a task's input and output. *Guess*.
 const SPARE_BYTES: u64 = 16 << 20;
-/// The fuel limit for each weight and token. *Guess*: twice what generating takes.
-const FUEL_PER_WEIGHT: u64 = 8;
+/// What a guest maps of a GGUF file: up to a sixteenth, and then this much if the header is longer.
+const HEADER_BYTES: u64 = 32 << 20;
+/// The fuel limit for each weight and token. *Guess*: twice what generating with floats takes.
+const FUEL_PER_WEIGHT: u64 = 2;
+/// A model of this size fills its context within the default time limit. *Guess*. Strangers refuse
+/// a longer one by default.
+const BYTES_PER_DEFAULT_TIME: u64 = 2 << 30;
 /// Fuel for the warm-up and for reading the input. *Guess*.
 const SPARE_FUEL: u64 = 10_000_000_000;
 
@@ -235,10 +240,14 @@ impl Model {
         }
     }
 
-    /// The memory limit of a task in bytes. The file counts twice, once in `/in` and once in the
-    /// program's memory, although a device holds it only once.
+    /// The memory limit of a task in bytes. What the program maps of the file counts a second time,
+    /// although a device holds it only once.
     pub fn memory(&self) -> u64 {
-        let parts = [self.len, self.len, self.description.working_memory];
+        let mapped = match &*self.description.architecture {
+            "onnx" => self.len,
+            _ => self.len.min(HEADER_BYTES) + (self.len / 16).min(HEADER_BYTES / 2),
+        };
+        let parts = [self.len, mapped, self.description.working_memory];
         let bytes = parts.into_iter().fold(SPARE_BYTES, u64::saturating_add);
         bytes
             .min(limits::TASK_MEMORY_BYTES_MAX)
@@ -264,6 +273,15 @@ impl Model {
             .fold(FUEL_PER_WEIGHT, u64::saturating_mul);
         let fuel = fuel.min(limits::TASK_FUEL_MAX / 2);
         fuel.next_multiple_of(SPARE_FUEL) + SPARE_FUEL
+    }
+
+    /// The time limit of a task in milliseconds, unless the default suffices.
+    pub fn time_ms(&self) -> Option<u64> {
+        let times = self
+            .len
+            .min(limits::SHARED_FILE_BYTES_MAX)
+            .div_ceil(BYTES_PER_DEFAULT_TIME);
+        (times > 1).then_some(times * limits::DEFAULT_TASK_WALL_MS)
     }
 
     /// The job that runs this model on an input, with the default for everything else.
@@ -297,6 +315,7 @@ impl Model {
             limits: Limits {
                 fuel: Some(self.fuel(split)),
                 memory: Some(self.memory()),
+                wall_ms: self.time_ms(),
                 ..Limits::default()
             },
             mesh: false,

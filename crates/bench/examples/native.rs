@@ -3,7 +3,7 @@
 use pocketmesh_models::embed::{self, Lines};
 use pocketmesh_models::generate::{self, LanguageModel, Request};
 use pocketmesh_models::hub;
-use pocketmesh_nn::{bert::Bert, bpe::Tokenizer, gguf::Gguf};
+use pocketmesh_nn::{bert::Bert, gguf::Gguf, tokenizer::Tokenizer};
 use std::io::{read_to_string, stdin, stdout};
 use std::{env, error::Error, fs};
 
@@ -22,21 +22,25 @@ fn main() -> Result<(), Box<dyn Error>> {
             let input = read_to_string(stdin())?;
             generate::run(&model, &Request::default(), input.as_bytes(), &mut stdout())?;
         }
-        ["wordpiece", model] => {
+        ["encoder-tokens", model] => {
             let model = Bert::load(&open(model)?)?;
             for line in stdin().lines() {
                 let text: String = serde_json::from_str(&line?)?;
                 println!("{:?}", embed::tokenize(&model, &text).ids);
             }
         }
-        ["bpe", model] => {
+        ["decoder-tokens", model] => {
             let tokenizer = Tokenizer::load(&open(model)?)?;
             for line in stdin().lines() {
                 let text: String = serde_json::from_str(&line?)?;
                 println!("{:?}", tokenizer.encode(&text));
             }
         }
-        _ => return Err("usage: native (convert DIR|embed|generate|wordpiece|bpe) MODEL".into()),
+        _ => {
+            return Err(
+                "usage: native (convert DIR|embed|generate|(en|de)coder-tokens) MODEL".into(),
+            );
+        }
     }
     Ok(())
 }

@@ -1,13 +1,12 @@
-"""Compares MiniLM in embed.wasm with `tokenizers` and onnxruntime: tokens, vectors and speed."""
+"""Compares MiniLM in embed.wasm with onnxruntime, alone and on a mesh."""
 
 import json
-import statistics
 import time
 
 import numpy as np
 import rig
 from rig import ODD, lines, prose
-from tokenizers import Tokenizer, Truncation
+from tokenizers import Tokenizer
 
 CONTEXT = 256
 
@@ -23,10 +22,6 @@ def embed(peer, text):
     return vector / np.linalg.norm(vector)
 
 
-def compare_tokens():
-    rig.compare_tokens([args.native, "wordpiece", model], tokens)
-
-
 def compare_vectors():
     texts = ODD + prose(3, 20) + prose(25, 20) + prose(400, 1)
     answers = rig.run([*command, "--", "--json"], lines(texts)).splitlines()
@@ -37,26 +32,6 @@ def compare_vectors():
         cosines = products.sum(axis=1)
         print(f"cosine of {name}: least {cosines.min():.4f}, mean {cosines.mean():.4f}")
     assert pairs["ours, f32"].sum(axis=1).min() >= 0.99
-
-
-def our_seconds(texts):
-    return rig.seconds(command, "\n".join(texts).encode())
-
-
-def their_seconds(texts):
-    before = time.process_time()
-    for text in texts:
-        embed(int8, text)
-    return time.process_time() - before
-
-
-def compare_speed():
-    """Both tokenize, and loading counts for neither. onnxruntime gets one text at a time."""
-    for texts in prose(8, 80) * 3, prose(25, 80), prose(100, 20):
-        rounds = [(our_seconds(texts) - our_seconds([]), their_seconds(texts)) for _ in range(9)]
-        length = statistics.mean(len(tokens(text)) for text in texts)
-        rates = [(len(texts) / ours, len(texts) / theirs) for ours, theirs in rounds]
-        rig.print_ratio(f"{length:.0f} tokens, texts/s", rates)
 
 
 def compare_mesh():
@@ -84,9 +59,7 @@ def compare_mesh():
 
 
 PARTS = {
-    "tokens": compare_tokens,
     "vectors": compare_vectors,
-    "speed": compare_speed,
     "mesh": compare_mesh,
 }
 parser = rig.options(__doc__)
@@ -95,10 +68,9 @@ args = parser.parse_args()
 folder = rig.download(args, rig.MINILM)
 model = rig.convert(args, folder)
 command = [args.binary, *rig.guest("embed", model)]
-settings = Tokenizer.from_file(folder / "tokenizer.json")
-settings.padding = None
-settings.truncation = Truncation(max_length=CONTEXT)
-tokenizer = settings.compile()
+tokenizer = Tokenizer.from_file(str(folder / "tokenizer.json"))
+tokenizer.no_padding()
+tokenizer.enable_truncation(CONTEXT)
 files = ["onnx/model.onnx", "onnx/model_quantized.onnx"]
 exports = rig.download(args, "Xenova/all-MiniLM-L6-v2", files)
 f32, int8 = (rig.peer(exports / file) for file in files)

@@ -1,4 +1,4 @@
-"""Runs MiniLM and SmolLM2 on every kind of engine, and fails unless the answers are the same."""
+"""Runs three models in every form and engine, and fails unless the answers are the same."""
 
 import hashlib
 import json
@@ -6,17 +6,19 @@ import json
 import rig
 
 TEXTS = "A mesh of phones computes the same bits.\nCrème brûlée in 東京!\n"
-# Sampling makes the tokens depend on more of the scores than the largest.
-PROMPT = {"prompt": "The sea is", "chat": False, "max_tokens": 12, "temperature": 0.8, "seed": 7}
+# `logprobs` depend on every score.
+PROMPT = {"prompt": "The sea is", "chat": False, "max_tokens": 4, "temperature": 0.8, "logprobs": 5}
 TASKS = [
     ("embed", rig.MINILM, TEXTS),
     ("generate", rig.SMOLLM2, json.dumps(PROMPT)),
+    ("embed", "sentence-transformers/all-mpnet-base-v2", "A mesh."),
 ]
 ARM = rig.TARGET / "aarch64-unknown-linux-musl/release"
 
 parser = rig.options(__doc__)
 parser.add_argument("--arm-binary", default=ARM / "pocketmesh")
-parser.add_argument("--arm-native", default=ARM / "examples/native")
+parser.add_argument("--forms", default=rig.TARGET / "release/examples/forms")
+parser.add_argument("--arm-forms", default=ARM / "examples/forms")
 parser.add_argument("--qemu", default="qemu-aarch64-static")
 args = parser.parse_args()
 
@@ -29,7 +31,6 @@ for name, repository, stdin in TASKS:
         "x86-64, native": [args.native, name, model],
         # qemu cannot seal a process.
         "aarch64, WebAssembly": [args.qemu, args.arm_binary, *guest, "--in-process"],
-        "aarch64, native": [args.qemu, args.arm_native, name, model],
         "interpreter": [args.binary, *guest, "--interpreted"],
     }
     answers = set()
@@ -39,3 +40,10 @@ for name, repository, stdin in TASKS:
         answers.add(answer)
         print(f"  {engine:22}{hashlib.sha256(answer).hexdigest()[:16]}", flush=True)
     assert len(answers) == 1, "the answers differ"
+    outcomes = set()
+    for command in [args.forms], [args.qemu, args.arm_forms]:
+        for line in rig.run([*command, guest[2], model], stdin.encode()).decode().splitlines():
+            digest, fuel, form = line.split(" ", 2)
+            outcomes.add((digest, fuel))
+            print(f"  {digest[:16]} {fuel} {form}", flush=True)
+    assert len(outcomes) == 1, "the forms differ"

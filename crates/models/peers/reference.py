@@ -1,20 +1,24 @@
 """Compares each model of `model list --available`, and changed folders, with its own library.
 
 It needs `pocketmesh` on the path, a running daemon without models, and sentence-transformers.
-Folders are added by their paths, so the daemon needs no network.
+Folders are added by their paths, so the daemon needs no network. An argument selects models.
 """
 
 import json
 import shutil
 import subprocess
+import sys
 import tempfile
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import tokens
 import torch  # type: ignore[import-not-found]
 from huggingface_hub import snapshot_download  # type: ignore[import-not-found]
 from sentence_transformers import CrossEncoder, SentenceTransformer  # type: ignore[import-not-found]
-from transformers import AutoModelForCausalLM, AutoTokenizer  # type: ignore[import-not-found]
+from skimage import data  # type: ignore[import-not-found]
+from transformers import AutoModelForCausalLM, AutoTokenizer, pipeline  # type: ignore[import-not-found]
 
 QUESTION = "Which river flows through Köln?"
 TEXTS = [
@@ -35,7 +39,7 @@ CHANGES: dict[str, list[tuple[str, dict[str, object]]]] = {
 
 def pocketmesh(*args: str | Path, text: str = "") -> str:
     command = ["pocketmesh", "-q", *map(str, args)]
-    ended = subprocess.run(command, input=text, capture_output=True, text=True)
+    ended = subprocess.run(command, input=text, capture_output=True, errors="replace")
     # A text that is cut gives 3.
     assert ended.returncode in (0, 3), ended.stderr
     return ended.stdout
@@ -62,29 +66,53 @@ def rerank(folder: str) -> tuple[Any, str]:
     return [model], f"logits differ by {most:.3f}"
 
 
+def distance(
+    request: dict[str, Any], prompt: list[int], logits: Callable[[list[int]], Any]
+) -> float:
+    """How far our logprobs of an answer are from theirs, on average."""
+    line = json.dumps(request | {"max_tokens": 24, "logprobs": 0})
+    *steps, last = answers("generate", "-i", "-", text=line)
+    assert last.get("prompt_tokens") == len(prompt), (last, len(prompt))
+    ours = torch.tensor([token["logprob"] for token in last["logprobs"]])
+    chosen = [step["token"] for step in steps[: len(ours)]]
+    theirs = logits(prompt + chosen)[len(prompt) - 1 : -1].log_softmax(-1)
+    mean = float((ours - theirs[range(len(chosen)), chosen]).abs().mean().item())
+    assert mean < 0.1, mean
+    return mean
+
+
 def generate(folder: str) -> tuple[Any, str]:
     model = AutoModelForCausalLM.from_pretrained(folder, dtype=torch.float32)
     tokenizer = AutoTokenizer.from_pretrained(folder)
-    prompt = tokenizer(QUESTION)["input_ids"]
+    request: dict[str, Any] = {"prompt": TEXTS[2]}
+    prompt = tokenizer(TEXTS[2])["input_ids"]
     if tokenizer.chat_template:
-        chat = [{"role": "user", "content": QUESTION}]
+        turns = ("user", TEXTS[2]), ("assistant", "<think>Hm.</think>Yes."), ("user", QUESTION)
+        chat = [{"role": role, "content": content} for role, content in turns]
+        request = {"messages": chat}
         prompt = tokenizer.apply_chat_template(chat, add_generation_prompt=True)["input_ids"]
-    request = json.dumps({"prompt": QUESTION, "max_tokens": 24, "logprobs": 0})
-    *steps, last = answers("generate", "-i", "-", text=request)
-    assert last["prompt_tokens"] == len(prompt)
-    ours = torch.tensor([token["logprob"] for token in last["logprobs"]])
-    tokens = [step["token"] for step in steps[: len(ours)]]
-    logits = model(torch.tensor([prompt + tokens])).logits[0, len(prompt) - 1 : -1]
-    mean = (ours - logits.log_softmax(-1)[range(len(tokens)), tokens]).abs().mean()
-    assert mean < 0.1, mean
+    mean = distance(request, prompt, lambda ids: model(torch.tensor([ids])).logits[0])
     return [model, tokenizer], f"logprobs differ by {mean:.3f} on average"
+
+
+def classify(folder: str) -> tuple[Any, str]:
+    model = pipeline("image-classification", folder)
+    photos = [f"{data.data_dir}/{name}" for name in ("chelsea.png", "coffee.png", "rocket.jpg")]
+    most = 0.0
+    for photo, ours in zip(photos, answers("classify", *photos), strict=True):
+        theirs = {it["label"]: it["score"] for it in model(photo, top_k=50)}
+        assert (ours["file"], ours["classes"][0]["label"]) == (photo, next(iter(theirs))), ours
+        most = max(most, *(abs(it["score"] - theirs[it["label"]]) for it in ours["classes"]))
+    assert most < 0.1, most
+    return [model], f"probabilities differ by {most:.3f}"
 
 
 def compare(kind: str, folder: str, label: str) -> Any:
     """Returns the parts of the library's model."""
     pocketmesh("model", "add", folder, "--name", "compared")
     try:
-        parts, result = {"embed": embed, "rerank": rerank, "generate": generate}[kind](folder)
+        works = {"embed": embed, "rerank": rerank, "generate": generate, "classify": classify}
+        parts, result = works[kind](folder)
     finally:
         pocketmesh("model", "rm", "compared")
     print(f"{label}: {result}", flush=True)
@@ -94,11 +122,15 @@ def compare(kind: str, folder: str, label: str) -> Any:
 def main() -> None:
     for model in json.loads(pocketmesh("--json", "model", "list", "--available")):
         name, kind = model["hub"], model["kind"]
+        if model["tested_weights"] != "real" or not all(word in name for word in sys.argv[1:]):
+            continue
         files = ["*.json", "model.safetensors"]
         folder = snapshot_download(name, allow_patterns=files, ignore_patterns="coreml/*")
         with tempfile.TemporaryDirectory() as saved, tempfile.TemporaryDirectory() as changed:
             for part in compare(kind, folder, name):
                 part.save_pretrained(saved)
+            if kind != "classify":
+                tokens.compare_folder(folder, kind)
             compare(kind, saved, "  saved again")
             shutil.copytree(folder, changed, dirs_exist_ok=True)
             for file, changes in CHANGES.get(name, []):

@@ -4,12 +4,8 @@ import argparse
 import contextlib
 import json
 import os
-import random
-import resource
-import statistics
 import subprocess
 import tempfile
-import unicodedata
 from pathlib import Path
 
 import onnxruntime
@@ -19,7 +15,6 @@ ROOT = Path(__file__).resolve().parents[3]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
 MINILM = "sentence-transformers/all-MiniLM-L6-v2"
 SMOLLM2 = "HuggingFaceTB/SmolLM2-135M-Instruct"
-GPT2 = "distilbert/distilgpt2"
 ODD = [
     "",
     "Crème brûlée in İstanbul, STRAßE, ΟΔΟΣ, Việt Nam",
@@ -79,36 +74,6 @@ def peer(model):
     settings = onnxruntime.SessionOptions()
     settings.intra_op_num_threads = 1
     return onnxruntime.InferenceSession(model, settings)
-
-
-def seconds(command, stdin):
-    """The processor time of an `exec`. In one process, none of it can escape the count."""
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    run([*command, "--in-process"], stdin)
-    after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
-
-
-def print_ratio(name, pairs):
-    """The speed of a machine drifts, so each ratio is taken within a pair."""
-    ours, theirs = map(statistics.median, zip(*pairs))
-    least, *_, most = ratios = sorted(a / b for a, b in pairs)
-    print(f"{name}: {ours:.3g} and {theirs:.3g};", end=" ")
-    print(f"ratio {statistics.median(ratios):.2f} ({least:.2f} to {most:.2f})")
-
-
-def compare_tokens(command, tokens):
-    """Fails unless a command prints the same tokens for each text as a function returns."""
-    rng = random.Random(1)
-    # Libraries learn of the newest characters at different times, so unassigned ones are left out.
-    codes = [n for n in range(0x110000) if unicodedata.category(chr(n)) not in ("Cn", "Cs")]
-    letters = [f"a{chr(code)}b" for code in codes]
-    texts = ODD + [" ".join(letters[at : at + 32]) for at in range(0, len(letters), 32)]
-    texts += ["".join(rng.choices("".join(ODD), k=40)) for _ in range(5000)]
-    ours = run(command, lines(texts)).splitlines()
-    wrong = [text for text, ids in zip(texts, ours, strict=True) if json.loads(ids) != tokens(text)]
-    print(f"tokens: {len(wrong)} of {len(texts)} texts differ")
-    assert not wrong, ascii([text[:40] for text in wrong[:20]])
 
 
 @contextlib.contextmanager

@@ -5,7 +5,8 @@ mod known;
 use crate::{generate::LanguageModel, onnx};
 use pocketmesh_nn::bert::Bert;
 use pocketmesh_nn::gguf::Gguf;
-use pocketmesh_nn::{Error, printable};
+use pocketmesh_nn::{Error, ModelFile, printable, vision::Vision};
+use std::path::Path;
 
 /// The work that a model does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +29,7 @@ pub struct Description {
     pub context: u32,
     /// The length of the model's vectors, or the number of its classes if it states that.
     pub dimensions: u32,
-    /// The bytes that a task needs besides the file and its mapping.
+    /// The bytes that a task needs besides the file, and the part of it that a guest maps.
     pub working_memory: u64,
 }
 
@@ -37,7 +38,16 @@ pub fn describe(bytes: &[u8]) -> Result<Description, Error> {
     if !bytes.starts_with(b"GGUF") {
         return onnx::describe(bytes);
     }
-    let file = Gguf::parse(bytes)?;
+    describe_gguf(Gguf::parse(bytes)?)
+}
+
+/// The same for a GGUF file on a disk, whose weights stay there. `None` for any other file.
+pub fn describe_file(path: &Path) -> Option<Result<Description, Error>> {
+    let file = ModelFile::new(path);
+    (path.is_file() && file.is_gguf()).then(|| describe_gguf(file.parse()?))
+}
+
+fn describe_gguf(file: Gguf) -> Result<Description, Error> {
     let architecture = file.text("general.architecture")?;
     known::check(&file, architecture)?;
     let description = |kind, context: usize, width: usize, working_memory| Description {
@@ -49,7 +59,15 @@ pub fn describe(bytes: &[u8]) -> Result<Description, Error> {
         dimensions: width as u32,
         working_memory,
     };
-    if architecture == "bert" {
+    if matches!(architecture, "resnet" | "vit") {
+        let model = Vision::load(&file)?;
+        Ok(description(
+            Kind::Classify,
+            0,
+            model.labels.len(),
+            model.working_memory() + onnx::PICTURE_BYTES,
+        ))
+    } else if architecture == "bert" {
         let model = Bert::load(&file)?;
         Ok(description(
             if model.ranks() {

@@ -4,13 +4,12 @@ use pocketmesh_nn::bert::Bert;
 use serde::Serialize;
 use std::io::{self, BufRead, Write};
 use std::mem;
-use unicode_categories::UnicodeCategories;
-use unicode_normalization::UnicodeNormalization;
-use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory};
 
 /// Short texts share a pass over the weights, up to this many tokens. Longer batches would not fit
 /// the processor's first cache. *Guess*.
 const BATCH_TOKENS: usize = 160;
+/// Cutting a text changes at most so many of its last tokens: those of a long word.
+const UNSURE_TOKENS: usize = 128;
 
 /// The format of a task's input and output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,60 +100,24 @@ fn answer(
 
 /// The tokens that the `tokenizers` library gives, with truncation to the model's context.
 pub fn tokenize(model: &Bert, text: &str) -> Tokens {
-    match model.tokenizer.prompt {
+    match model.prompt {
         "" => enclosed(model, text),
         prompt => enclosed(model, &[prompt, text].concat()),
     }
 }
 
-pub(crate) fn enclosed(model: &Bert, mut text: &str) -> Tokens {
-    let mut ids = vec![model.tokenizer.first];
-    while let Some((before, special, after)) = model.tokenizer.split_at_special(text) {
-        encode_words(model, before, &mut ids);
-        ids.push(special);
-        text = after;
+pub(crate) fn enclosed(model: &Bert, text: &str) -> Tokens {
+    let enough = model.context() + UNSURE_TOKENS;
+    let mut tokens = Vec::new();
+    // Ever longer beginnings, so that the rest of a long text costs little.
+    let mut len = 0;
+    while len < text.len() && tokens.len() < enough {
+        len = text.floor_char_boundary(4 * len + 8 * enough);
+        tokens = model.encode(&text[..len]);
     }
-    encode_words(model, text, &mut ids);
-    let is_truncated = ids.len() >= model.context();
-    ids.truncate(model.context() - 1);
-    ids.push(model.tokenizer.last);
-    Tokens { ids, is_truncated }
-}
-
-/// Stops when the context is full, so that the rest of a long text costs little.
-fn encode_words(model: &Bert, text: &str, ids: &mut Vec<u32>) {
-    let visible = text.chars().filter(|&c| {
-        matches!(c, '\t' | '\n' | '\r') || !c.is_other() && c != char::REPLACEMENT_CHARACTER
-    });
-    let mut characters: Box<dyn Iterator<Item = char>> = Box::new(visible);
-    if model.tokenizer.strips_accents {
-        characters = Box::new(characters.nfd().filter(|c| !c.is_mark_nonspacing()));
-    }
-    if model.tokenizer.is_lower_case {
-        characters = Box::new(characters.flat_map(char::to_lowercase));
-    }
-    let mut word = String::new();
-    for c in characters.chain([' ']) {
-        let is_boundary = c.is_whitespace() || stands_alone(c) || word.ends_with(stands_alone);
-        if is_boundary && !word.is_empty() {
-            model.tokenizer.encode(&word, ids);
-            word.clear();
-        }
-        if ids.len() >= model.context() {
-            return;
-        }
-        if !c.is_whitespace() {
-            word.push(c);
-        }
-    }
-}
-
-/// Each punctuation mark and each Chinese character is a word.
-fn stands_alone(c: char) -> bool {
-    match u32::from(c) {
-        0..0x80 => c.is_ascii_punctuation(),
-        0x3400..0x4dc0 | 0x4e00..0xa000 | 0xf900..0xfb00 => true,
-        0x20000..0x2a6e0 | 0x2a700..0x2b820 | 0x2b920..0x2ceb0 | 0x2f800..0x2fa20 => true,
-        _ => c.general_category_group() == GeneralCategoryGroup::Punctuation,
+    let kept = tokens.len().min(model.context() - 2);
+    Tokens {
+        ids: [&model.ends[..1], &tokens[..kept], &model.ends[1..]].concat(),
+        is_truncated: kept < tokens.len(),
     }
 }

@@ -6,7 +6,7 @@ mod template;
 pub use request::{Call, Form, Request};
 
 use pocketmesh_nn::inference::{Answer, Finish, Generator, Guide};
-use pocketmesh_nn::{Error, bpe::Tokenizer, gguf::Gguf};
+use pocketmesh_nn::{Error, gguf::Gguf, tokenizer::Tokenizer};
 use serde::Serialize;
 use serde_json::Value;
 use std::io::{self, Write};
@@ -105,6 +105,14 @@ pub fn run(
     output: &mut impl Write,
 ) -> io::Result<()> {
     items(input).try_for_each(|item| answer(model, defaults, item, &[], output))
+}
+
+/// Lets the model read the messages in the beginning of an input. The next turn of a chat begins
+/// the same. Returns whether it has read any.
+pub fn read_ahead(model: &LanguageModel, beginning: &[u8]) -> bool {
+    let chat = Request::so_far(items(beginning).next().unwrap_or_default());
+    chat.tokens(&chat, model)
+        .is_ok_and(|tokens| model.generator.read_ahead(tokens))
 }
 
 /// Whether [`run`] writes exactly `claimed`.

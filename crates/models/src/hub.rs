@@ -16,6 +16,7 @@ mod tokenizer;
 pub(crate) use architecture::assemble;
 #[cfg(not(target_family = "wasm"))]
 pub use folder::{
-    CONFIG, INDEX, OPTIONAL_FILES, TOKENIZER, WEIGHTS, check, check_config, convert, weight_files,
+    CONFIG, INDEX, OPTIONAL_FILES, TOKENIZER, WEIGHTS, check, check_config, convert, input_file,
+    weight_files,
 };
 pub(crate) use settings::Settings;

@@ -1,4 +1,4 @@
-//! What models need beyond the arithmetic of `nn`: files, JSON and Unicode. specs/inference.md.
+//! What models need beyond the arithmetic of `nn`: files and JSON. specs/inference.md.
 //!
 //! The command line converts and describes models with this crate. The guests run their tasks with
 //! it, and tests run the same code natively. The daemon never parses a model.
@@ -14,5 +14,5 @@ pub mod rerank;
 mod safetensors;
 mod writer;
 
-pub use description::{Description, Kind, describe};
+pub use description::{Description, Kind, describe, describe_file};
 pub use pocketmesh_nn::Error;

@@ -79,6 +79,35 @@ fn bert_as(class: &str, seed: u64) -> Vec<u8> {
     file.expect("the settings are supported")
 }
 
+/// A model with these settings of `config.json`, and otherwise as small as can be. It knows the
+/// letters up to `f`, or two classes of pictures of 18 × 18 pixels.
+pub fn tiny(config: &Value) -> Vec<u8> {
+    let mut settings = settings("", &["<s>", "</s>"], "abcdefĠ".chars().map(String::from));
+    let sizes = json!({
+        "hidden_size": 32, "intermediate_size": 32, "num_hidden_layers": 2, "eos_token_id": 1,
+        "max_position_embeddings": 32, "id2label": {"0": "cat", "1": "dog"},
+    });
+    for (key, value) in [&sizes, config]
+        .into_iter()
+        .filter_map(Value::as_object)
+        .flatten()
+    {
+        settings.config[key] = value.clone();
+    }
+    settings.tokenizer["model"]["merges"] = json!([]);
+    settings.tokenizer["pre_tokenizer"] = json!({"type": "ByteLevel"});
+    settings.processor = json!({"size": 18, "image_mean": [0.4, 0.5, 0.6], "image_std": [1, 2, 3]});
+    let mut random = Random(1);
+    let file = assemble(&settings, Format::Q8_0, &mut |name, shape| {
+        let mut values = random.tensor(name, shape);
+        if name == "lm_head.weight" {
+            values[..2 * shape[1]].fill(0.0);
+        }
+        Ok(values)
+    });
+    file.expect("the settings are supported")
+}
+
 /// One residual block in ONNX, for pictures of 32 × 32 pixels, with the labels `class 0` to
 /// `class 9`.
 pub fn resnet(seed: u64) -> Vec<u8> {

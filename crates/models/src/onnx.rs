@@ -14,7 +14,7 @@ macro_rules! names {
 const OPERATORS: &[&str] = operators::with_operators!(names);
 /// Three copies of the largest picture, which a progressive JPEG needs, and the outputs of layers.
 /// *Measured*: ResNet-50 and 24 megapixels need between 300 and 340 MiB.
-const PICTURE_BYTES: u64 = 352 << 20;
+pub const PICTURE_BYTES: u64 = 352 << 20;
 
 // The tags are those of `onnx.proto`.
 

@@ -34,8 +34,11 @@ fn score(model: &Bert, line: &[u8]) -> Result<Answer, &'static str> {
         serde_json::from_slice(line).map_err(|_| "the line is no JSON list of two strings")?;
     let mut first = tokenize(model, &query).ids;
     let mut second = enclosed(model, &text).ids;
-    // The second text loses its `[CLS]`.
-    let excess = (first.len() + second.len() - 1).saturating_sub(model.context());
+    // The second text begins with another separator, or with nothing.
+    second[0] = model.ends[1];
+    let dropped = usize::from(!model.separates_twice);
+
+    let excess = (first.len() + second.len() - dropped).saturating_sub(model.context());
     for _ in 0..excess {
         let longer = if second.len() > first.len() {
             &mut second
@@ -44,7 +47,7 @@ fn score(model: &Bert, line: &[u8]) -> Result<Answer, &'static str> {
         };
         longer.remove(longer.len() - 2);
     }
-    let tokens = [&first, &second[1..]].concat();
+    let tokens = [&first, &second[dropped..]].concat();
     let logit = model
         .score(&tokens, first.len())
         .ok_or("the model is no cross-encoder")?;

@@ -2,7 +2,7 @@
 //!
 //! The file is hostile. Only one tensor is in memory at a time.
 
-use pocketmesh_nn::math;
+use pocketmesh_nn::Format;
 use serde::Deserialize;
 use serde_json::Value;
 use std::fs::File;
@@ -10,6 +10,9 @@ use std::io::{self, Read, Seek, SeekFrom};
 
 /// Guess: enough for 10,000 tensors.
 const HEADER_BYTES_MAX: u64 = 2 << 20;
+/// A model with a head for a task keeps its other tensors under one of these.
+const PREFIXES: &str = "model. transformer. bert. mpnet. roberta. resnet. vit. \
+    language_model. language_model.model. model.language_model.";
 
 /// An open file, and its header.
 pub struct Safetensors {
@@ -53,8 +56,8 @@ impl Safetensors {
         let old = name
             .replace("LayerNorm.weight", "LayerNorm.gamma")
             .replace("LayerNorm.bias", "LayerNorm.beta");
-        // A model with a head for a task keeps its other tensors under a prefix.
-        let prefixes = ["", "model.", "transformer.", "bert."].iter();
+
+        let prefixes = PREFIXES.split(' ').chain([""]);
         prefixes
             .flat_map(|prefix| [name, &old].map(|name| format!("{prefix}{name}")))
             .find_map(|name| self.header.get(name))
@@ -75,21 +78,13 @@ impl Safetensors {
             .seek(SeekFrom::Start(self.data_start.saturating_add(start)))?;
         self.file.read_exact(&mut bytes)?;
 
-        let halves = bytes.as_chunks().0.iter().copied().map(u16::from_le_bytes);
-        let values: Vec<f32> = match entry.dtype.as_str() {
-            "F32" => bytes
-                .as_chunks()
-                .0
-                .iter()
-                .copied()
-                .map(f32::from_le_bytes)
-                .collect(),
-            "F16" => halves.map(math::half).collect(),
-            "BF16" => halves
-                .map(|high| f32::from_bits(u32::from(high) << 16))
-                .collect(),
+        let format = match entry.dtype.as_str() {
+            "F32" => Format::F32,
+            "F16" => Format::F16,
+            "BF16" => Format::Bf16,
             _ => return Err(fault("is not in F32, F16 or BF16")),
         };
+        let values = format.decode(&bytes);
         if entry.shape != shape
             || values.len() != shape.iter().copied().fold(1, usize::saturating_mul)
         {

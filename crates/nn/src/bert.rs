@@ -1,11 +1,18 @@
-//! BERT (Devlin et al., 2018), which gives a text a vector, or a pair of texts a score.
+//! BERT (Devlin et al., 2018) and its relatives, which give a text a vector, or a pair of texts a
+//! score. RoBERTa and XLM-R differ only in their tokenizers.
 
+pub use crate::encoder::BUCKETS;
+
+use crate::encoder::Encoder;
 use crate::gguf::{Gguf, invalid};
-use crate::layers::{HEAD_STEP, Linear, Norm, attend};
-use crate::wordpiece::WordPiece;
-use crate::{Batch, Error, Matrix, math};
-use alloc::{format, vec, vec::Vec};
-use core::ops::Range;
+use crate::layers::{Linear, Norm};
+use crate::tokenizer::Tokenizer;
+use crate::{Error, Matrix, math};
+
+/// The key for [`Bert::prompt`].
+pub const PROMPT_KEY: &str = "pocketmesh.prompt";
+/// Unless this key is false, the space before `<mask>` belongs to it.
+pub const MASK_TAKES_SPACE_KEY: &str = "pocketmesh.mask_takes_space";
 
 /// How the vectors of the tokens become one. The numbers are those of GGUF.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,35 +23,24 @@ pub enum Pooling {
 
 /// A model with its tokenizer.
 pub struct Bert<'a> {
-    pub tokenizer: WordPiece<'a>,
-    sizes: Sizes,
+    pub tokenizer: Tokenizer<'a>,
+    /// The tokens before and after each text.
+    pub ends: [u32; 2],
+    /// Whether the second text of a pair begins with another separator, as in RoBERTa. Otherwise
+    /// its tokens are marked.
+    pub separates_twice: bool,
+    /// What the model wants before each text, such as `query: `.
+    pub prompt: &'a str,
+    mask: Option<u32>,
     tokens: Matrix<'a>,
     positions: Matrix<'a>,
-    /// BERT can read a pair of texts. Its rows mark the tokens of each.
+    /// Its rows mark the tokens of each text of a pair.
     segments: Matrix<'a>,
     norm: Norm,
-    blocks: Vec<Block<'a>>,
+    encoder: Encoder<'a>,
     pooling: Pooling,
     /// The two layers with which a cross-encoder scores the first token's vector.
     head: Option<[Linear<'a>; 2]>,
-}
-
-#[derive(Clone, Copy)]
-struct Sizes {
-    width: usize,
-    head: usize,
-    inner: usize,
-}
-
-struct Block<'a> {
-    query: Linear<'a>,
-    key: Linear<'a>,
-    value: Linear<'a>,
-    output: Linear<'a>,
-    attention_norm: Norm,
-    up: Linear<'a>,
-    down: Linear<'a>,
-    norm: Norm,
 }
 
 impl<'a> Bert<'a> {
@@ -53,22 +49,19 @@ impl<'a> Bert<'a> {
         if file.text("general.architecture")? != "bert" {
             return Err(Error::new("the model is no BERT, so it cannot embed texts"));
         }
-        let tokenizer = WordPiece::load(file)?;
-        let width = file.size("bert.embedding_length")?;
-        let heads = file.size("bert.attention.head_count")?;
-        if heads == 0 || !width.is_multiple_of(heads * HEAD_STEP) {
-            return Err(invalid("bert.attention.head_count"));
-        }
+        let tokenizer = Tokenizer::load(file)?;
+        let (ends, separates_twice) =
+            match ["[CLS]", "[SEP]", "<s>", "</s>"].map(|name| tokenizer.special(name)) {
+                [Some(first), Some(last), ..] => ([first, last], false),
+                [.., Some(first), Some(last)] => ([first, last], true),
+                _ => return Err(Error::new("the model has no tokens that enclose a text")),
+            };
         let context = file.size("bert.context_length")?;
-        if context <= 2 {
+        if context <= 2 + usize::from(separates_twice) {
             return Err(invalid("bert.context_length"));
         }
-        let sizes = Sizes {
-            width,
-            head: width / heads,
-            inner: file.size("bert.feed_forward_length")?,
-        };
-        let epsilon = file.float("bert.attention.layer_norm_epsilon")?;
+        let encoder = Encoder::load(file, "bert", context)?;
+        let width = encoder.width;
         let segments = file.size_or("tokenizer.ggml.token_type_count", 2)?;
         let head = if file.has_tensor("cls.output.weight") || file.has_tensor("cls.weight") {
             Some([
@@ -78,18 +71,15 @@ impl<'a> Bert<'a> {
         } else {
             None
         };
-        let blocks = (0..file.size("bert.block_count")?)
-            .map(|index| Block::load(file, index, sizes, epsilon));
         Ok(Self {
-            tokens: file.matrix(
-                "token_embd.weight",
-                tokenizer.vocabulary.texts().len(),
-                width,
-            )?,
+            mask: tokenizer
+                .special("<mask>")
+                .filter(|_| file.flag(MASK_TAKES_SPACE_KEY, true)),
+            prompt: file.text(PROMPT_KEY).unwrap_or_default(),
+            tokens: file.matrix("token_embd.weight", tokenizer.count(), width)?,
             positions: file.matrix("position_embd.weight", context, width)?,
             segments: file.matrix("token_types.weight", segments, width)?,
-            norm: Norm::layer(file, "token_embd_norm", width, epsilon)?,
-            blocks: blocks.collect::<Result<_, _>>()?,
+            norm: Norm::layer(file, "token_embd_norm", width, encoder.epsilon)?,
             pooling: match file.size_or("bert.pooling_type", 1)? {
                 1 => Pooling::Mean,
                 2 => Pooling::First,
@@ -97,9 +87,28 @@ impl<'a> Bert<'a> {
                 _ => return Err(invalid("bert.pooling_type")),
             },
             tokenizer,
-            sizes,
+            ends,
+            separates_twice,
+            encoder,
             head,
         })
+    }
+
+    /// The tokens of a text, without those that enclose it.
+    pub fn encode(&self, mut text: &str) -> Vec<u32> {
+        let mut tokens = Vec::new();
+        while let Some((before, special, after)) = self.tokenizer.split_at_special(text) {
+            let before = if Some(special) == self.mask {
+                before.trim_end()
+            } else {
+                before
+            };
+            self.tokenizer.encode_plain(before, &mut tokens);
+            tokens.push(special);
+            text = after;
+        }
+        self.tokenizer.encode_plain(text, &mut tokens);
+        tokens
     }
 
     /// Whether it is a cross-encoder, which has [`Self::score`].
@@ -109,130 +118,66 @@ impl<'a> Bert<'a> {
 
     /// The length of a vector.
     pub fn width(&self) -> usize {
-        self.sizes.width
+        self.encoder.width
     }
 
-    /// The most tokens of a text. It is more than 2.
+    /// The most tokens of a text. A pair of empty texts fits.
     pub fn context(&self) -> usize {
         self.positions.rows()
     }
 
     /// The bytes that the model and its longest text need besides the file, generously.
     pub fn working_memory(&self) -> u64 {
-        let vectors = (self.context() + self.blocks.len()) as u64;
-        let floats = vectors * (16 * self.sizes.width + 4 * self.sizes.inner) as u64;
-        4 * floats + 64 * self.tokens.rows() as u64
+        self.encoder.working_memory() + 64 * self.tokenizer.entries() as u64
     }
 
     /// A vector of length 1 for each text, which has 1 to [`Self::context`] tokens from the model's
     /// tokenizer. The texts share one pass over the weights, and that changes no bit.
     pub fn embed(&self, texts: &[&[u32]]) -> Vec<Vec<f32>> {
-        let (mut vectors, spans) = self.read(texts, usize::MAX);
-        Vec::from_iter(spans.into_iter().map(|span| self.pool(&mut vectors[span])))
+        let vectors = self.read(texts, usize::MAX);
+        let mut vectors = vectors.chunks(self.width());
+        Vec::from_iter(
+            texts
+                .iter()
+                .map(|text| self.pool(vectors.by_ref().take(text.len()))),
+        )
     }
 
     /// The logit of a pair of texts, whose second begins at that position.
     pub fn score(&self, tokens: &[u32], second: usize) -> Option<f32> {
         let [pooler, classifier] = self.head.as_ref()?;
-        let width = self.width();
-        let (vectors, _) = self.read(&[tokens], second);
-        let mut pooled = pooler.apply(&Batch::new(&vectors[..width], width));
-        pooled
-            .iter_mut()
-            .for_each(|value| *value = math::tanh(*value));
-        Some(math::clamp(
-            classifier.apply(&Batch::new(&pooled, width))[0],
-            f32::MAX,
-        ))
+        let pooled = pooler.apply(&self.read(&[tokens], second)[..self.width()]);
+        let pooled = Vec::from_iter(pooled.into_iter().map(math::tanh));
+        Some(math::clamp(classifier.apply(&pooled)[0], f32::MAX))
     }
 
-    /// The last layer's vectors, and the span of each text in them.
-    fn read(&self, texts: &[&[u32]], second: usize) -> (Vec<f32>, Vec<Range<usize>>) {
-        let segments = [0, 1].map(|at| self.segments.row(at.min(self.segments.rows() - 1)));
-        let mut vectors = Vec::new();
-        let mut spans = Vec::new();
-        for tokens in texts {
-            let start = vectors.len();
-            for (position, &token) in tokens.iter().enumerate() {
-                let mut vector = self.tokens.row(token as usize);
-                math::add(&mut vector, &segments[usize::from(position >= second)]);
-                math::add(&mut vector, &self.positions.row(position));
-                vectors.extend(self.norm.apply(&vector));
-            }
-            spans.push(start..vectors.len());
+    /// The last layer's vectors.
+    fn read(&self, texts: &[&[u32]], second: usize) -> Vec<f32> {
+        let is_marked = !self.separates_twice && self.segments.rows() > 1;
+        let segments = [0, is_marked.into()].map(|at| self.segments.row(at));
+        let lens = Vec::from_iter(texts.iter().map(|text| text.len()));
+        let mut vectors = Vec::with_capacity(lens.iter().sum::<usize>() * self.width());
+        for (position, &token) in texts.iter().flat_map(|text| text.iter().enumerate()) {
+            let mut vector = self.tokens.row(token as usize);
+            math::add(&mut vector, &segments[usize::from(position >= second)]);
+            math::add(&mut vector, &self.positions.row(position));
+            vectors.extend(vector);
         }
-        for block in &self.blocks {
-            let attended = block.attention(&vectors, &spans, self.sizes);
-            vectors = block.feed_forward(&attended, self.sizes);
-        }
-        (vectors, spans)
+        self.norm.apply(&mut vectors);
+        self.encoder.apply(&mut vectors, &lens);
+        vectors
     }
 
-    fn pool(&self, vectors: &mut [f32]) -> Vec<f32> {
-        let width = self.width();
+    fn pool<'v>(&self, vectors: impl Iterator<Item = &'v [f32]>) -> Vec<f32> {
         // The sum has the direction of the mean.
-        let (pooled, others) = vectors.split_at_mut(width);
-        if self.pooling == Pooling::Mean {
-            others
-                .chunks(width)
-                .for_each(|other| math::add(pooled, other));
-        }
-        let len = math::sqrt(math::dot(pooled, pooled));
-        // The clamp removes NaNs, whose bits differ between processors.
-        pooled
-            .iter()
-            .map(|value| math::clamp(value / len, 1.0))
-            .collect()
-    }
-}
-
-impl<'a> Block<'a> {
-    fn load(file: &Gguf<'a>, index: usize, sizes: Sizes, epsilon: f32) -> Result<Self, Error> {
-        let Sizes { width, inner, .. } = sizes;
-        let name = |layer| format!("blk.{index}.{layer}");
-        Ok(Self {
-            query: Linear::load(file, &name("attn_q"), width, width)?,
-            key: Linear::load(file, &name("attn_k"), width, width)?,
-            value: Linear::load(file, &name("attn_v"), width, width)?,
-            output: Linear::load(file, &name("attn_output"), width, width)?,
-            attention_norm: Norm::layer(file, &name("attn_output_norm"), width, epsilon)?,
-            up: Linear::load(file, &name("ffn_up"), inner, width)?,
-            down: Linear::load(file, &name("ffn_down"), width, inner)?,
-            norm: Norm::layer(file, &name("layer_output_norm"), width, epsilon)?,
-        })
-    }
-
-    /// A token attends only within its own text's span of `vectors`.
-    fn attention(&self, vectors: &[f32], spans: &[Range<usize>], sizes: Sizes) -> Vec<f32> {
-        let Sizes { width, head, .. } = sizes;
-        let batch = Batch::new(vectors, width);
-        let queries = self.query.apply(&batch);
-        let keys = self.key.apply(&batch);
-        let values = self.value.apply(&batch);
-        let mut mixed = vec![0.0; vectors.len()];
-        for span in spans {
-            // One head at a time keeps its keys and values in the cache.
-            for start in (span.start..span.start + width).step_by(head) {
-                let keys = &keys[start..span.end];
-                let values = &values[start..span.end];
-                for at in (start..span.end).step_by(width) {
-                    let output = &mut mixed[at..][..head];
-                    attend(&queries[at..][..head], keys, values, width, output);
-                }
+        let mut pooled = vec![0.0; self.width()];
+        for (position, vector) in vectors.enumerate() {
+            if position == 0 || self.pooling == Pooling::Mean {
+                math::add(&mut pooled, vector);
             }
         }
-        let mut outputs = self.output.apply(&Batch::new(&mixed, width));
-        math::add(&mut outputs, vectors);
-        self.attention_norm.apply(&outputs)
-    }
-
-    fn feed_forward(&self, vectors: &[f32], Sizes { width, inner, .. }: Sizes) -> Vec<f32> {
-        let mut hidden = self.up.apply(&Batch::new(vectors, width));
-        hidden
-            .iter_mut()
-            .for_each(|value| *value = math::gelu(*value));
-        let mut outputs = self.down.apply(&Batch::new(&hidden, inner));
-        math::add(&mut outputs, vectors);
-        self.norm.apply(&outputs)
+        let len = math::sqrt(math::sum(&pooled, |value| value * value));
+        // The clamp removes NaNs, whose bits differ between processors.
+        Vec::from_iter(pooled.iter().map(|value| math::clamp(value / len, 1.0)))
     }
 }

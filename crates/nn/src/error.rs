@@ -1,7 +1,6 @@
 //! The error for models and their inputs. Callers only show it, so it is a sentence.
 
-use alloc::string::String;
-use core::fmt;
+use std::fmt;
 
 const CHARACTERS_MAX: usize = 300;
 
@@ -22,7 +21,7 @@ impl fmt::Display for Error {
     }
 }
 
-impl core::error::Error for Error {}
+impl std::error::Error for Error {}
 
 /// Makes text from a file safe for a terminal.
 pub fn printable(text: &str) -> String {

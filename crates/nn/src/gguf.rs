@@ -2,9 +2,9 @@
 //!
 //! The file is hostile. Time and memory are at most proportional to its length.
 
+use crate::matrix::Place;
 use crate::{Error, Format, Matrix};
-use alloc::collections::BTreeMap;
-use alloc::{format, vec::Vec};
+use std::collections::BTreeMap;
 
 /// Keys, and tensors. Guess: a llama of 405 billion parameters has about 1,100 tensors.
 const ENTRIES_MAX: usize = 1 << 13;
@@ -38,6 +38,11 @@ pub enum Value<'a> {
 impl<'a> Gguf<'a> {
     /// Fails if the file is damaged, or has a tensor in an unknown [`Format`].
     pub fn parse(bytes: &'a [u8]) -> Result<Self, Error> {
+        Self::parse_header(bytes, Place::Memory(bytes), bytes.len() as u64)
+    }
+
+    /// Parses the first `bytes` of a file that has `len`.
+    pub(crate) fn parse_header(bytes: &'a [u8], place: Place<'a>, len: u64) -> Result<Self, Error> {
         let mut reader = Reader(bytes);
         if reader.array() != Ok(*b"GGUF") || !matches!(reader.u32()?, 2 | 3) {
             return Err(Error::new("the model is no GGUF file of version 2 or 3"));
@@ -56,22 +61,21 @@ impl<'a> Gguf<'a> {
         let mut headers = headers.collect::<Result<Vec<_>, _>>()?;
         let alignment = file.size_or("general.alignment", DEFAULT_ALIGNMENT)?;
         let start = (bytes.len() - reader.0.len()).next_multiple_of(alignment);
-        let mut data = Reader(bytes.get(start..).unwrap_or_default());
 
         // If tensors could overlap, a small file could describe a huge model.
         headers.sort_by_key(|header| header.offset);
         let mut end = 0;
         for header in headers {
-            let gap = header.offset.checked_sub(end);
-            data.take(gap.ok_or_else(|| damaged("tensors overlap"))?)?;
-            let len = header
-                .format
-                .bytes(header.columns)
-                .and_then(|row| row.checked_mul(header.rows));
-            let bytes =
-                data.take(len.ok_or_else(|| damaged("a tensor has an impossible shape"))?)?;
-            end = header.offset + bytes.len();
-            let matrix = Matrix::new(header.format, header.rows, header.columns, bytes)?;
+            let at = header.offset.saturating_add(start as u64).min(len);
+            if at < end {
+                return Err(damaged("tensors overlap"));
+            }
+            let matrix = Matrix::new(header.format, header.rows, header.columns, place.skip(at));
+            let matrix = matrix.ok_or_else(|| damaged("a tensor has an impossible shape"))?;
+            end = at + matrix.bytes();
+            if end > len {
+                return Err(damaged("it ends too early"));
+            }
             insert(&mut file.tensors, header.name, matrix)?;
         }
         Ok(file)
@@ -109,6 +113,14 @@ impl<'a> Gguf<'a> {
         }
     }
 
+    /// A truth value, or `default` if the key has none.
+    pub fn flag(&self, key: &str, default: bool) -> bool {
+        match self.get(key) {
+            Some(Value::Bool(flag)) => flag,
+            _ => default,
+        }
+    }
+
     /// A string.
     pub fn text(&self, key: &str) -> Result<&'a str, Error> {
         match self.get(key) {
@@ -129,6 +141,14 @@ impl<'a> Gguf<'a> {
     pub fn integers(&self, key: &str) -> Result<Vec<i64>, Error> {
         self.list(key, |value| match value {
             Value::Integer(integer) => Some(integer),
+            _ => None,
+        })
+    }
+
+    /// A list of floats, none of which is a NaN.
+    pub fn floats(&self, key: &str) -> Result<Vec<f32>, Error> {
+        self.list(key, |value| match value {
+            Value::Float(float) if !float.is_nan() => Some(float),
             _ => None,
         })
     }
@@ -160,6 +180,10 @@ impl<'a> Gguf<'a> {
         self.tensors.contains_key(name)
     }
 
+    pub(crate) fn tensor(&self, name: &str) -> Option<&Matrix<'a>> {
+        self.tensors.get(name)
+    }
+
     /// A tensor, which must have this shape.
     pub fn matrix(&self, name: &str, rows: usize, columns: usize) -> Result<Matrix<'a>, Error> {
         match self.tensors.get(name) {
@@ -172,7 +196,7 @@ impl<'a> Gguf<'a> {
 
     /// A copy of a tensor with one row.
     pub fn vector(&self, name: &str, len: usize) -> Result<Vec<f32>, Error> {
-        Ok(self.matrix(name, 1, len)?.row(0))
+        self.matrix(name, 1, len)?.first_row()
     }
 
     /// The number of weights in all tensors.
@@ -205,7 +229,7 @@ struct TensorHeader<'a> {
     /// The product of all dimensions but the first.
     rows: usize,
     columns: usize,
-    offset: usize,
+    offset: u64,
 }
 
 /// The bytes that remain.
@@ -284,10 +308,10 @@ impl<'a> Reader<'a> {
         let format = Format::from_id(id).ok_or_else(|| {
             Error::new(format!(
                 "the tensor `{name}` has the unsupported format {id}: use a model in Q4_0, Q4_1, \
-                 Q5_0, Q8_0, Q4_K or Q6_K"
+                 Q5_0, Q5_1, Q8_0, Q4_K, Q5_K or Q6_K"
             ))
         })?;
-        let offset = self.size(usize::MAX)?;
+        let offset = u64::from_le_bytes(self.array()?);
         Ok(TensorHeader {
             name,
             format,

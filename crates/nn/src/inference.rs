@@ -4,15 +4,17 @@ mod sampling;
 mod text;
 
 use crate::Error;
-use crate::bpe::Tokenizer;
 use crate::decoder::{Cache, Decoder, Shape};
-use crate::gguf::{Gguf, Value, invalid};
-use alloc::{boxed::Box, format, string::String, vec, vec::Vec};
+use crate::gguf::{Gguf, invalid};
+use crate::tokenizer::Tokenizer;
 use sampling::Sampler;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use text::Text;
 
 /// The tokens that share one pass over the weights. It changes no result.
 const BATCH: usize = 64;
+/// Fewer tokens are not worth a snapshot. *Guess*.
+const AHEAD_MIN: usize = 160;
 /// Bounds the tokenizer's work on a prompt. Guess: four times what English needs.
 const PROMPT_BYTES_PER_TOKEN: usize = 16;
 /// The key for further tokens that end an answer.
@@ -31,6 +33,8 @@ pub struct Generator<'a> {
     begin: Option<u32>,
     /// The tokens that end an answer; at least one.
     pub ends: Vec<u32>,
+    /// What it has read ahead of the next prompt.
+    ahead: Mutex<Option<Cache>>,
 }
 
 /// Keeps an answer within a grammar.
@@ -117,7 +121,7 @@ impl<'a> Generator<'a> {
                 .filter(|id| (0..tokenizer.count() as i64).contains(id))
                 .map(|id| id as u32),
         );
-        let has_begin = file.get("tokenizer.ggml.add_bos_token") == Some(Value::Bool(true));
+        let has_begin = file.flag("tokenizer.ggml.add_bos_token", tokenizer.marks_beginning());
         Ok(Self {
             decoder: Decoder::load(file, shape, tokenizer.count())?,
 
@@ -126,6 +130,7 @@ impl<'a> Generator<'a> {
                 .transpose()?,
             ends,
             tokenizer,
+            ahead: Mutex::default(),
         })
     }
 
@@ -142,9 +147,11 @@ impl<'a> Generator<'a> {
     /// The bytes that a guest needs for a full context, besides the model's file and its input.
     pub fn working_memory(&self) -> u64 {
         let shape = &self.decoder.shape;
-        let cache = 2 * (shape.blocks * shape.context) as u64 * shape.key_width as u64;
+        let cache = 2 * (shape.blocks * shape.context) as u64 * shape.key_width() as u64;
         let batch = BATCH as u64
-            * (2 * self.tokenizer.count() + 4 * shape.hidden + 12 * shape.width) as u64;
+            * (2 * self.tokenizer.count()
+                + 4 * shape.hidden
+                + 12 * shape.width.max(shape.query_width())) as u64;
         4 * (cache + batch) + 64 * self.tokenizer.entries() as u64 + (8 << 20)
     }
 
@@ -160,16 +167,7 @@ impl<'a> Generator<'a> {
         draft: impl IntoIterator<Item = u32>,
     ) -> Result<Answer<'_>, Error> {
         options.check()?;
-        if tokens.is_empty() {
-            return Err(Error::new("the prompt is empty"));
-        }
-        // A chat template may have written it already.
-        if tokens.first() != self.begin.as_ref() {
-            tokens.splice(..0, self.begin);
-        }
-        if tokens.len() >= self.context() {
-            return Err(self.too_long());
-        }
+        self.complete(&mut tokens)?;
         let prompt_len = tokens.len();
         let room = options.max_tokens.min(self.context() - prompt_len);
         let sampler = Sampler::new(&options, &tokens);
@@ -186,13 +184,61 @@ impl<'a> Generator<'a> {
             guide,
             logprobs: options.logprobs,
             text: Text::new(options.stop),
-            cache: self.decoder.cache(prompt_len + room),
+            // The last token of the prompt has to be read for its scores.
+            cache: self.cache_for(&tokens[..prompt_len - 1], prompt_len + room),
             tokens,
             prompt_len,
             position: prompt_len,
             limit: prompt_len + room,
             scores: Vec::new(),
         })
+    }
+
+    /// Reads a guess of how the next prompt begins. That changes no answer, but saves it time.
+    /// Returns whether enough of it was new.
+    pub fn read_ahead(&self, mut tokens: Vec<u32>) -> bool {
+        if self.complete(&mut tokens).is_err() {
+            return false;
+        }
+        let mut cache = self.cache_for(&tokens, self.context());
+        let unread = Some(&tokens[cache.tokens.len()..])
+            .filter(|it| it.len() >= AHEAD_MIN)
+            .unwrap_or_default();
+        for batch in unread.chunks(BATCH) {
+            self.decoder.read(&mut cache, batch, batch.len());
+        }
+        *self.ahead() = Some(cache);
+        !unread.is_empty()
+    }
+
+    /// A cache that has a beginning of these tokens.
+    fn cache_for(&self, tokens: &[u32], room: usize) -> Cache {
+        let mut cache = self
+            .ahead()
+            .take()
+            .unwrap_or_else(|| self.decoder.cache(room));
+        let same = cache.tokens.iter().zip(tokens).take_while(|(a, b)| a == b);
+        cache.tokens.truncate(same.count());
+        cache
+    }
+
+    fn ahead(&self) -> MutexGuard<'_, Option<Cache>> {
+        self.ahead.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Gives a prompt its first token, and checks its length.
+    fn complete(&self, tokens: &mut Vec<u32>) -> Result<(), Error> {
+        if tokens.is_empty() {
+            return Err(Error::new("the prompt is empty"));
+        }
+        // A chat template may have written it already.
+        if tokens.first() != self.begin.as_ref() {
+            tokens.splice(..0, self.begin);
+        }
+        if tokens.len() >= self.context() {
+            return Err(self.too_long());
+        }
+        Ok(())
     }
 
     /// Refuses a prompt that cannot fit, before the tokenizer spends time on it.
@@ -205,7 +251,8 @@ impl<'a> Generator<'a> {
 
     fn too_long(&self) -> Error {
         Error::new(format!(
-            "the prompt is too long for the model's context of {} tokens",
+            "the prompt is too long for the model's context of {} tokens: shorten it, or begin a \
+             new chat",
             self.context()
         ))
     }
@@ -257,14 +304,14 @@ impl Answer<'_> {
 
     /// The model's scores for the next token.
     fn scores(&mut self) -> Vec<f32> {
-        while self.cache.len < self.position {
-            let unread = &self.tokens[self.cache.len..];
+        while self.cache.tokens.len() < self.position {
+            let unread = &self.tokens[self.cache.tokens.len()..];
             let batch = &unread[..unread.len().min(BATCH)];
-            let skip = batch.len().min(self.position - 1 - self.cache.len);
+            let skip = batch.len().min(self.position - 1 - self.cache.tokens.len());
             self.scores = self.generator.decoder.read(&mut self.cache, batch, skip);
         }
         let mut scores = self.scores.rchunks(self.generator.tokenizer.count());
-        let scores = scores.nth(self.cache.len - self.position);
+        let scores = scores.nth(self.cache.tokens.len() - self.position);
         scores
             .expect("the last batch contains the previous token")
             .to_vec()
@@ -282,7 +329,7 @@ impl Answer<'_> {
             // The draft has ended, or is wrong from here on.
             self.tokens.truncate(self.position);
             self.tokens.push(token);
-            self.cache.len = self.position;
+            self.cache.tokens.truncate(self.position);
         }
         self.position += 1;
 

@@ -1,11 +1,12 @@
 //! The layers that all transformers share. Each treats the vectors of a batch independently.
 
-use crate::gguf::Gguf;
-use crate::{Batch, Error, Matrix, math};
-use alloc::{format, vec, vec::Vec};
+use crate::gguf::{Gguf, invalid};
+use crate::{Error, Matrix, math};
+use pocketmesh_kernels::{Activation, Attention};
+use std::ops::Range;
 
 /// The size of a head must be a multiple of this.
-pub const HEAD_STEP: usize = 16;
+pub const HEAD_STEP: usize = 8;
 
 /// A matrix, and perhaps a bias.
 pub struct Linear<'a> {
@@ -23,12 +24,20 @@ impl<'a> Linear<'a> {
     }
 
     /// The output for each vector, one after the other.
-    pub fn apply(&self, batch: &Batch) -> Vec<f32> {
-        let mut outputs = self.weights.multiply(batch);
-        for output in outputs.chunks_exact_mut(self.weights.rows()) {
-            math::add(output, &self.bias);
+    pub fn apply(&self, vectors: &[f32]) -> Vec<f32> {
+        self.activate(vectors, Activation::None)
+    }
+
+    pub(crate) fn activate(&self, vectors: &[f32], activation: Activation) -> Vec<f32> {
+        self.weights.multiply(vectors, &self.bias, activation)
+    }
+
+    /// The layer that gives only these outputs.
+    pub(crate) fn part(&self, rows: Range<usize>) -> Self {
+        Self {
+            bias: self.bias.get(rows.clone()).unwrap_or_default().into(),
+            weights: self.weights.part(rows),
         }
-        outputs
     }
 }
 
@@ -60,21 +69,29 @@ impl Norm {
     }
 
     /// The output for each vector, one after the other.
-    pub fn apply(&self, vectors: &[f32]) -> Vec<f32> {
-        let width = self.weights.len();
+    pub fn of(&self, vectors: &[f32]) -> Vec<f32> {
         let mut outputs = vectors.to_vec();
-        for vector in outputs.chunks_exact_mut(width) {
-            if self.subtracts_mean {
-                let mean = math::sum(vector) / width as f32;
-                vector.iter_mut().for_each(|value| *value -= mean);
-            }
-            let factor = 1.0 / math::sqrt(math::dot(vector, vector) / width as f32 + self.epsilon);
-            for (value, weight) in vector.iter_mut().zip(&self.weights) {
-                *value = *value * factor * weight;
-            }
+        self.apply(&mut outputs);
+        outputs
+    }
+
+    /// Replaces each vector by its output.
+    pub fn apply(&self, vectors: &mut [f32]) {
+        let width = self.weights.len() as f32;
+        for vector in vectors.chunks_exact_mut(self.weights.len()) {
+            let mean = if self.subtracts_mean {
+                math::sum(vector, |value| value) / width
+            } else {
+                0.0
+            };
+            let squares = math::sum(vector, |value| (value - mean) * (value - mean));
+            // Otherwise Cranelift moves the square root into the loop.
+            let factor = std::hint::black_box(1.0 / math::sqrt(squares / width + self.epsilon));
+            math::combine(vector, &self.weights, |value, weight| {
+                (value - mean) * factor * weight
+            });
             math::add(vector, &self.bias);
         }
-        outputs
     }
 }
 
@@ -88,36 +105,27 @@ fn bias(file: &Gguf, name: &str, len: usize) -> Result<Vec<f32>, Error> {
     }
 }
 
-/// The attention of one head for one query, whose length is a multiple of [`HEAD_STEP`].
-///
-/// `keys` and `values` begin with this head's first position. Further positions follow every
-/// `stride` values, up to the end of the slices.
-#[inline(never)]
-pub fn attend(query: &[f32], keys: &[f32], values: &[f32], stride: usize, output: &mut [f32]) {
-    // The usual sizes get code of their own, without a loop for each dot product.
-    let mut scores = match query.len() {
-        32 => scores(&query[..32], keys, stride),
-        64 => scores(&query[..64], keys, stride),
-        _ => scores(query, keys, stride),
+/// The attention of the architecture `name` over a full context, if the kernel accepts it.
+pub(crate) fn heads(file: &Gguf, name: &str, context: usize) -> Result<Attention, Error> {
+    let key = |key| format!("{name}.attention.{key}");
+    let heads = file.size_or(&key("head_count"), 1)?;
+    let width = file.size(&format!("{name}.embedding_length"))?;
+    let head = file.size_or(&key("key_length"), width / heads)?;
+    let shape = Attention {
+        queries: 1,
+        keys: 1,
+        heads,
+        key_heads: file.size_or(&key("head_count_kv"), heads)?,
+        head,
+        window: 0,
+        scale: 1.0 / math::sqrt(head as f32),
     };
-    math::softmax(&mut scores);
-    for (part, output) in output.as_chunks_mut().0.iter_mut().enumerate() {
-        let mut sums = math::Partials::new();
-        for (position, &score) in scores.iter().enumerate() {
-            let values = values[position * stride + part * HEAD_STEP..].first_chunk();
-            sums.add_scaled(values.expect("each key has a value"), score);
-        }
-        sums.write(output);
-    }
-}
-
-#[inline(always)]
-fn scores(query: &[f32], keys: &[f32], stride: usize) -> Vec<f32> {
-    // Otherwise Cranelift moves the square root into the loop.
-    let scale = core::hint::black_box(1.0 / math::sqrt(query.len() as f32));
-    let mut scores = vec![0.0; keys.len().div_ceil(stride)];
-    for (position, score) in scores.iter_mut().enumerate() {
-        *score = math::dot(query, &keys[position * stride..][..query.len()]) * scale;
-    }
-    scores
+    shape.lens().ok_or_else(|| invalid(&key("head_count")))?;
+    let full = Attention {
+        keys: context,
+        ..shape
+    };
+    full.lens()
+        .ok_or_else(|| invalid(&format!("{name}.context_length")))?;
+    Ok(full)
 }

@@ -1,33 +1,27 @@
 //! Neural networks that compute the same bits on every machine. specs/inference.md.
 //!
-//! Matrix products add integers, which is exact in any order. Every sum of floats has a fixed
-//! order, and [`math`] replaces the system's library. So a result depends neither on the
-//! processor's [`Form`] of the kernels, nor on the size of a [`Batch`].
+//! Products and attention are kernels of the host. Every other sum has a fixed order too, and
+//! [`math`] replaces the system's library. So a result does not depend on the size of a batch.
 //!
-//! Model files are hostile input. Weights stay in the file's bytes, so that runners can share them.
-
-#![no_std]
-
-extern crate alloc;
+//! Model files are hostile input. Weights stay in the file, so that runners can share them.
 
 pub mod bert;
-pub mod bpe;
 mod decoder;
+mod encoder;
 mod error;
-mod format;
+mod file;
 pub mod gguf;
 pub mod inference;
-mod kernel;
+#[cfg_attr(target_family = "wasm", path = "kernels/imported.rs")]
+mod kernels;
 pub mod layers;
 pub mod math;
 mod matrix;
-mod simd;
-mod unpack;
+pub mod tokenizer;
+pub mod vision;
 mod vocabulary;
-pub mod wordpiece;
 
 pub use error::{Error, printable};
-pub use format::Format;
-pub use matrix::{Batch, Matrix};
-pub use simd::Form;
-pub use vocabulary::Vocabulary;
+pub use file::ModelFile;
+pub use matrix::Matrix;
+pub use pocketmesh_kernels::Format;

@@ -3,61 +3,13 @@
 //! They use only operations that IEEE 754 defines exactly, and Rust neither fuses nor reorders
 //! these. No result depends on the bits of a NaN.
 
-use crate::simd::{Quad, Simd, from_quad, to_quads};
-use core::f32::consts::LOG2_E;
-use core::f64::consts::{FRAC_PI_2, LN_2, TAU};
+pub use pocketmesh_kernels::functions::{HALF_BIAS, clamp, exp, half, round};
+
+use pocketmesh_kernels::functions::max;
+use std::f64::consts::{FRAC_PI_2, LN_2, TAU};
 
 /// The number of partial sums.
 const PARTIALS: usize = 16;
-/// 2¹¹²: the difference between the exponent biases of `f32` and `f16`.
-pub const HALF_BIAS: f32 = f32::from_bits((127 + 112) << 23);
-
-/// The value of an `f16`. Infinities and NaNs count as numbers from 65,536 up.
-#[inline]
-pub fn half(bits: u16) -> f32 {
-    let bits = u32::from(bits);
-    f32::from_bits((bits & 0x8000) << 16 | (bits & 0x7fff) << 13) * HALF_BIAS
-}
-
-/// Limits the magnitude. A NaN becomes `-limit`.
-#[inline]
-pub(crate) fn clamp(x: f32, limit: f32) -> f32 {
-    let x = max(-limit, x);
-    if x < limit { x } else { limit }
-}
-
-/// Unlike `f32::max`, this defines the result for zeros of different signs.
-#[inline]
-fn max(a: f32, b: f32) -> f32 {
-    if a < b { b } else { a }
-}
-
-/// The nearest integer, or the even one of two. The magnitude must be below 2²².
-#[inline]
-pub fn round(x: f32) -> i32 {
-    // Floats of this size have no bits left for a fraction.
-    const SHIFT: f32 = (3 << 22) as f32;
-    (x + SHIFT)
-        .to_bits()
-        .wrapping_sub(SHIFT.to_bits())
-        .cast_signed()
-}
-
-/// eˣ, with `x` limited to ±60. So products with the result are rarely subnormal, which is slow.
-#[inline]
-pub fn exp(x: f32) -> f32 {
-    // The first part of ln 2 has few bits, so that its multiples are exact.
-    const LN_2_HIGH: f32 = 355.0 / 512.0;
-    const LN_2_LOW: f32 = (LN_2 - LN_2_HIGH as f64) as f32;
-    let x = clamp(x, 60.0);
-    let power = round(x * LOG2_E);
-    let rest = x - power as f32 * LN_2_HIGH - power as f32 * LN_2_LOW;
-    let mut series = 1.0 / 720.0;
-    for factorial in [120.0, 24.0, 6.0, 2.0, 1.0, 1.0] {
-        series = series * rest + 1.0 / factorial;
-    }
-    series * f32::from_bits(power.wrapping_add(127).cast_unsigned() << 23)
-}
 
 /// The natural logarithm of a positive number.
 pub fn ln(x: f32) -> f32 {
@@ -71,10 +23,7 @@ pub fn ln(x: f32) -> f32 {
 
 /// The square root of a finite number. It is 0 for all that are not positive.
 pub fn sqrt(x: f32) -> f32 {
-    let x = f64::from(max(0.0, x));
-    // Halving the exponent is right within 7 %. Each of Newton's steps squares the error.
-    let guess = f64::from_bits((x.to_bits() >> 1) + (1023 << 51));
-    (0..4).fold(guess, |root, _| 0.5 * (root + x / root)) as f32
+    max(0.0, x).sqrt()
 }
 
 /// The sine of an angle in radians.
@@ -95,52 +44,16 @@ fn sine(x: f64) -> f32 {
     (x * series) as f32
 }
 
-/// The hyperbolic tangent.
-#[inline]
-pub fn tanh(x: f32) -> f32 {
-    1.0 - 2.0 / (exp(2.0 * x) + 1.0)
-}
-
-/// The Gaussian error linear unit, in its approximation by [`tanh`] (Hendrycks and Gimpel, 2016).
-#[inline]
-pub fn gelu(x: f32) -> f32 {
-    0.5 * x * (1.0 + tanh(0.797_884_6 * (x + 0.044_715 * x * x * x)))
-}
-
-/// The sigmoid linear unit.
-#[inline]
-pub fn silu(x: f32) -> f32 {
-    x / (1.0 + exp(-x))
-}
-
 /// Adds `other` to `values`, element by element.
 pub fn add(values: &mut [f32], other: &[f32]) {
-    for (value, other) in values.iter_mut().zip(other) {
-        *value += other;
-    }
+    combine(values, other, |a, b| a + b);
 }
 
-/// The dot product of two vectors of the same length.
-#[inline(always)]
-pub fn dot(a: &[f32], b: &[f32]) -> f32 {
-    let (a, a_rest) = a.as_chunks();
-    let (b, b_rest) = b.as_chunks();
-    let mut partials = Partials::new();
-    for (a, b) in a.iter().zip(b) {
-        partials.add_products(a, b);
+/// Replaces each value by a function of it and its counterpart.
+pub(crate) fn combine(values: &mut [f32], other: &[f32], function: impl Fn(f32, f32) -> f32) {
+    for (value, &other) in values.iter_mut().zip(other) {
+        *value = function(*value, other);
     }
-    let rest = a_rest.iter().zip(b_rest);
-    rest.fold(partials.total(), |sum, (a, b)| sum + a * b)
-}
-
-/// The sum, in the order of [`dot`].
-pub fn sum(values: &[f32]) -> f32 {
-    let (chunks, rest) = values.as_chunks();
-    let mut partials = Partials::new();
-    for chunk in chunks {
-        partials.add_scaled(chunk, 1.0);
-    }
-    rest.iter().fold(partials.total(), |sum, value| sum + value)
 }
 
 /// The largest `measure` of the values. It ignores NaNs.
@@ -153,58 +66,26 @@ pub(crate) fn largest(values: &[f32], measure: impl Fn(f32) -> f32) -> f32 {
         }
     }
     // With the tops in memory, LLVM vectorises the loop.
-    let top = core::hint::black_box(tops)
+    let top = std::hint::black_box(tops)
         .into_iter()
         .fold(f32::NEG_INFINITY, max);
     rest.iter().copied().map(measure).fold(top, max)
 }
 
-/// Sixteen independent sums.
-pub(crate) struct Partials([Quad; 4]);
-
-impl Partials {
-    #[inline(always)]
-    pub fn new() -> Self {
-        Self([Quad::splat(0); 4])
-    }
-
-    #[inline(always)]
-    fn add_products(&mut self, a: &[f32; PARTIALS], b: &[f32; PARTIALS]) {
-        self.add(to_quads(a), to_quads(b));
-    }
-
-    #[inline(always)]
-    pub fn add_scaled(&mut self, values: &[f32; PARTIALS], factor: f32) {
-        self.add(to_quads(values), [Quad::splat(factor.to_bits()); 4]);
-    }
-
-    #[inline(always)]
-    fn add(&mut self, a: [Quad; 4], b: [Quad; 4]) {
-        for at in 0..4 {
-            self.0[at] = self.0[at].add_float(a[at].mul_float(b[at]));
-        }
-    }
-
-    #[inline(always)]
-    pub fn write(self, sums: &mut [f32; PARTIALS]) {
-        sums.copy_from_slice(self.0.map(from_quad).as_flattened());
-    }
-
-    /// Adds the second half of the sums to the first, until one is left.
-    #[inline(always)]
-    fn total(self) -> f32 {
-        let [a, b, c, d] = self.0;
-        let [a, b, c, d] = from_quad(a.add_float(c).add_float(b.add_float(d)));
-        (a + c) + (b + d)
-    }
+/// The hyperbolic tangent.
+pub fn tanh(x: f32) -> f32 {
+    1.0 - 2.0 / (exp(2.0 * x) + 1.0)
 }
 
-/// Turns scores into probabilities.
-pub fn softmax(scores: &mut [f32]) {
-    let top = largest(scores, |score| score);
-    scores
-        .iter_mut()
-        .for_each(|score| *score = exp(*score - top));
-    let factor = 1.0 / sum(scores);
-    scores.iter_mut().for_each(|score| *score *= factor);
+/// The sum of a `measure` of the values.
+pub fn sum(values: &[f32], measure: impl Fn(f32) -> f32) -> f32 {
+    let (chunks, rest) = values.as_chunks::<PARTIALS>();
+    let mut partials = [0.0; PARTIALS];
+    for chunk in chunks {
+        for (partial, &value) in partials.iter_mut().zip(chunk) {
+            *partial += measure(value);
+        }
+    }
+    let total = std::hint::black_box(partials).iter().sum();
+    rest.iter().fold(total, |sum, &value| sum + measure(value))
 }

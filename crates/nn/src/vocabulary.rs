@@ -1,7 +1,5 @@
 //! Finds the number of a token. Every task pays for building this, so it copies no text.
 
-use alloc::vec::Vec;
-
 /// Texts that are numbered from 0.
 pub struct Vocabulary<'a> {
     texts: Vec<&'a str>,

@@ -567,7 +567,7 @@ impl Exchange {
         if let Some(builtin) = builtins::find(blob) {
             return builtins::supply(builtin, self.store.clone()).await;
         }
-        let wanted = Wanted::new(blob.id, Some(blob.len), limits::BLOB_BYTES_MAX);
+        let wanted = Wanted::new(blob.id, Some(blob.len), limits::SHARED_FILE_BYTES_MAX);
         match self.fetch_from(wanted, from.clone(), Arc::default()).await {
             Ok(fetched) => {
                 let gave = |peer: &PeerId| fetched.from.contains_key(peer);

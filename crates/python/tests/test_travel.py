@@ -170,3 +170,15 @@ def test_an_edited_module_goes_anew_and_stale_source_is_refused(data_dir, tmp_pa
         assert ex.submit(edited.named).result() == 2
         with pytest.raises(CannotTravel, match="has changed"):
             ex.submit(edited.unnamed)
+
+
+@pytest.mark.parametrize("dtype", ["f4", "f8"])
+def test_a_matrix_product_adds_its_terms_in_order(data_dir, dtype):
+    def pairs(m):
+        return (m, m.T), (m[::2, ::3], m[:30]), (m[::-1], m)
+
+    matrix = np.random.default_rng(1).normal(size=(90, 90)).astype(dtype)
+    with Executor(data_dir) as ex:
+        products = ex.submit(lambda m: [(a @ b, a.dot(b)) for a, b in pairs(m)], matrix).result()
+    for (a, b), both in zip(pairs(matrix), products, strict=True):
+        assert (np.array(both) == sum(map(np.outer, a.T, b))).all()

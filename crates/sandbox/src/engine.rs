@@ -6,10 +6,12 @@ use crate::deadline::{StopFlag, Watchdog};
 use crate::profile::{self, Backend};
 use crate::program::{self, Program, ProgramError};
 use crate::run::Run;
+use crate::run::Snapshots;
 use crate::shape;
-use crate::snapshot::{self, Snapshot};
 use crate::task::{Ended, Executed, Failure, Task};
+use crate::wasi::Means;
 use crate::wasi::{self, Host};
+use pocketmesh_kernels::{Crew, Form};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, ProfileId};
 use std::io;
@@ -95,14 +97,14 @@ pub enum LoadError {
 /// [`run`](Self::run) takes one task to its end on the calling thread. To run many tasks, use an
 /// [`Executor`](crate::Executor).
 #[derive(Clone)]
-pub struct Engine(Arc<Inner>);
+pub struct Engine(Arc<Inner>, Means);
 
 struct Inner {
     wasm: wasmtime::Engine,
     linker: Linker<Host>,
     profile: ProfileId,
     programs: MemoryCache<Program>,
-    snapshots: MemoryCache<Snapshot>,
+    snapshots: Snapshots,
     fingerprint: Fingerprint,
     disk: Option<DiskCache>,
     watchdog: Option<Watchdog>,
@@ -128,16 +130,42 @@ impl Engine {
         let profile = profile::id();
         let fingerprint = Fingerprint::of(&wasm, profile);
         let programs = MemoryCache::new(config.programs, config.program_bytes);
-        Ok(Self(Arc::new(Inner {
-            wasm,
-            linker,
-            profile,
-            programs,
-            snapshots: MemoryCache::new(snapshot::KEPT_MAX, snapshot::KEPT_BYTES_MAX),
-            fingerprint,
-            disk,
-            watchdog,
-        })))
+        Ok(Self(
+            Arc::new(Inner {
+                wasm,
+                linker,
+                profile,
+                programs,
+                snapshots: Snapshots::default(),
+                fingerprint,
+                disk,
+                watchdog,
+            }),
+            Means::default(),
+        ))
+    }
+
+    /// A clone whose kernels run in this form.
+    #[must_use]
+    pub fn with_form(&self, form: Form) -> Self {
+        Self(
+            Arc::clone(&self.0),
+            Means {
+                form,
+                ..self.1.clone()
+            },
+        )
+    }
+
+    /// A clone whose kernels have a [`Crew`], if the system lets it start.
+    #[must_use]
+    pub fn with_threads(
+        &self,
+        threads: usize,
+        allowed: impl Fn() -> usize + Send + Sync + 'static,
+    ) -> Self {
+        let crew = Crew::start(threads, allowed).ok().map(Arc::new);
+        Self(Arc::clone(&self.0), Means { crew, ..self.1 })
     }
 
     /// The profile under which this engine's outcomes can be compared.
@@ -218,7 +246,8 @@ impl Engine {
         program
             .check_limits(&task.limits)
             .map_err(LoadError::Program)?;
-        Run::begin(program, &files, self.0.watchdog.as_ref(), stop).task(task, &self.0.snapshots)
+        Run::begin(program, &files, self.0.watchdog.as_ref(), stop, &self.1)
+            .task(task, &self.0.snapshots)
     }
 
     /// Makes all running tasks check their flags and deadlines now.

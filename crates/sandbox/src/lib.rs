@@ -49,6 +49,7 @@ pub use engine::{Config, Deadline, Engine, EngineError, LoadError};
 pub use executor::{
     Executor, Loader, OnDone, OnPrepared, OutputStore, Priority, QueueFull, Submission, Ticket,
 };
+pub use pocketmesh_kernels::Form;
 pub use pool::{Pool, PoolConfig};
 pub use profile::{Backend, ENGINE_VERSION, id as profile_id};
 pub use program::{Program, ProgramError};

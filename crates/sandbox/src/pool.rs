@@ -20,7 +20,7 @@ use pocketmesh_types::{BlobId, ProfileId};
 use std::collections::VecDeque;
 use std::io;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread::JoinHandle;
 
 /// Stack of a thread: the program's, plus room for the compiler.
@@ -67,6 +67,14 @@ struct Queue {
 }
 
 impl Queue {
+    /// The threads for a kernel. There is one crew, so it helps only a task that runs alone.
+    fn threads(&self) -> usize {
+        match self.running[..] {
+            [(priority, _)] => self.cores[priority as usize].map_or(usize::MAX, NonZeroUsize::get),
+            _ => 1,
+        }
+    }
+
     fn may_begin(&self, work: &Work) -> bool {
         let Work::Run(submission, _) = work else {
             return true;
@@ -84,8 +92,12 @@ enum Work {
 
 impl Pool {
     pub fn start(config: PoolConfig, engine: Engine, loader: Loader) -> io::Result<Self> {
-        let shared = Arc::new(Shared {
-            engine,
+        let threads = config.threads.get();
+        let allowed = |shared: Weak<Shared>| {
+            move || shared.upgrade().map_or(1, |shared| shared.lock().threads())
+        };
+        let shared = Arc::new_cyclic(|shared| Shared {
+            engine: engine.with_threads(threads, allowed(shared.clone())),
             loader,
             trees: MemoryCache::new(TREES_MAX, TREE_BYTES_MAX),
             queue: Mutex::default(),
@@ -120,6 +132,10 @@ impl Pool {
 impl Executor for Pool {
     fn profile(&self) -> ProfileId {
         self.shared.engine.profile()
+    }
+
+    fn has_kernels(&self, program: BlobId) -> Result<bool, LoadError> {
+        Ok(self.shared.load(program)?.needs().kernels)
     }
 
     fn check(&self, program: BlobId, limits: &TaskLimits) -> Result<bool, LoadError> {

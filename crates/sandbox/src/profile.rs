@@ -6,6 +6,8 @@
 //! The backend is not part of the profile. Cranelift and Pulley share the front end that counts
 //! fuel, and both follow the WebAssembly specification to the bit (`tests/sandbox` compares them).
 //! Pooling, caches and deadlines are not part of it either.
+//!
+//! `det-3` adds kernels, and [its id](ProfileId::with_kernels) follows from this one.
 
 use crate::engine::Config;
 use crate::{limiter, shape, snapshot, trap, wasi};
@@ -260,7 +262,7 @@ fn pooling(slots: u32) -> PoolingAllocationConfig {
         .max_memories_per_module(1)
         .max_tables_per_module(limiter::TABLES_MAX)
         .table_elements(limiter::TABLE_ELEMENTS_MAX)
-        .max_memory_size(usize::try_from(limits::TASK_MEMORY_BYTES_MAX).unwrap_or(usize::MAX))
+        .max_memory_size(usize::try_from(limits::WASM_MEMORY_BYTES_MAX).unwrap_or(usize::MAX))
         // Checked, but not allocated: far more than the largest allowed program can need.
         .max_core_instance_size(64 << 20)
         .max_unused_warm_slots(slots);

@@ -3,8 +3,10 @@
 use crate::cache::{Cacheable, Needs};
 use crate::limiter;
 use crate::proposal::{self, Proposal};
+use crate::snapshot::READ_AHEAD;
 use crate::snapshot::WARM_UP;
 use crate::wasi::Host;
+use crate::wasi::KERNELS;
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, limits};
 use std::sync::Arc;
@@ -19,6 +21,7 @@ struct Inner {
     ready: InstancePre<Host>,
     needs: Needs,
     has_warm_up: bool,
+    reads_ahead: bool,
     compiled_bytes: usize,
 }
 
@@ -52,8 +55,8 @@ pub enum ProgramError {
         printable(module)
     )]
     Import { module: String, name: String },
-    /// A function of WASI preview 1, imported with the wrong type.
-    #[error("the program imports a WASI function with the wrong type: {}", printable(.0))]
+    /// A function of the host, imported with the wrong type.
+    #[error("the program imports a function with the wrong type: {}", printable(.0))]
     ImportType(String),
     #[error(
         "the program has no `_start` function: build it for wasm32-wasip1, as a command and not \
@@ -136,7 +139,8 @@ impl Program {
             .max_initial_memory_size
             .unwrap_or(0)
             .saturating_mul(limits::WASM_PAGE_BYTES);
-        let needs = Needs { memory };
+        let kernels = module.imports().any(|import| import.module() == KERNELS);
+        let needs = Needs { memory, kernels };
         let range = module.image_range();
         let compiled_bytes = range.end as usize - range.start as usize;
         Ok(Self(Arc::new(Inner {
@@ -144,6 +148,7 @@ impl Program {
             ready,
             needs,
             has_warm_up: module.get_export(WARM_UP).is_some(),
+            reads_ahead: kernels && reads_ahead(module)?,
             compiled_bytes,
         })))
     }
@@ -169,6 +174,10 @@ impl Program {
 
     pub(crate) fn has_warm_up(&self) -> bool {
         self.0.has_warm_up
+    }
+
+    pub(crate) fn reads_ahead(&self) -> bool {
+        self.0.reads_ahead
     }
 
     pub(crate) fn ready(&self) -> &InstancePre<Host> {
@@ -199,6 +208,21 @@ impl std::fmt::Debug for Program {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Program({})", self.0.id.short())
     }
+}
+
+fn reads_ahead(module: &Module) -> Result<bool, ProgramError> {
+    let Some(export) = module.get_export(READ_AHEAD) else {
+        return Ok(false);
+    };
+    let fits = export.func().is_some_and(|function| {
+        function.params().len() == 0 && function.results().map(|result| result.is_i32()).eq([true])
+    });
+    if fits && module.get_export(WARM_UP).is_some() {
+        return Ok(true);
+    }
+    Err(ProgramError::Invalid(format!(
+        "`{READ_AHEAD}` needs `{WARM_UP}`, no parameters and one `i32` as its result"
+    )))
 }
 
 /// Rejects bytes that are not a WebAssembly module, with a hint at what they are instead.
@@ -248,7 +272,12 @@ fn import_error(error: &wasmtime::Error) -> ProgramError {
             module: unknown.module().into(),
             name: unknown.name().into(),
         },
-        None => ProgramError::ImportType(format!("{error:#}")),
+        // The engine speaks from the side of the program.
+        None => ProgramError::ImportType(
+            format!("{error:#}")
+                .replace("expected type", "it declares")
+                .replace("found type", "and the mesh has"),
+        ),
     }
 }
 

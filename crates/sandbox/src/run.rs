@@ -1,13 +1,17 @@
 //! One execution: from a fresh store to the outcome.
 
-use crate::cache::MemoryCache;
+mod preparation;
+
+pub(crate) use preparation::Snapshots;
+
 use crate::contents::Contents;
 use crate::deadline::{StopFlag, Watchdog, is_time_up};
 use crate::engine::LoadError;
 use crate::program::{Program, ProgramError};
-use crate::snapshot::{self, Snapshot};
+use crate::snapshot::Snapshot;
 use crate::task::{Ended, Failure, Task};
 use crate::trap;
+use crate::wasi::Means;
 use crate::wasi::{self, Host};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{Exit, Fuel};
@@ -46,6 +50,7 @@ pub(crate) struct Run<'a> {
     files: &'a Contents,
     watchdog: Option<&'a Watchdog>,
     stop: &'a StopFlag,
+    means: &'a Means,
     begun: Instant,
     /// The thread's processor time at the beginning.
     started: Duration,
@@ -57,44 +62,38 @@ impl<'a> Run<'a> {
         files: &'a Contents,
         watchdog: Option<&'a Watchdog>,
         stop: &'a StopFlag,
+        means: &'a Means,
     ) -> Self {
         Self {
             program,
             files,
             watchdog,
             stop,
+            means,
             begun: Instant::now(),
             started: processor_time(),
         }
     }
 
     /// Runs `task` to its end.
-    pub(crate) fn task(
-        &self,
-        task: Task,
-        snapshots: &MemoryCache<Snapshot>,
-    ) -> Result<Ended, Failure> {
-        if !self.program.has_warm_up() {
-            return self.start(task, None);
-        }
-        let key = snapshot::key(self.program.id(), &task);
-        // The warm-up runs outside the cache's lock: a task that waited there could not be stopped.
-        if let Ok(snapshot) = snapshots.get_or(key, || Err(())) {
-            return self.start(task, Some(&snapshot));
-        }
-        let mut store = self.store(snapshot::warm_up_task(&task), task.limits.fuel)?;
-        let taken = self.call(&mut store, &task.limits, |store, instance| {
-            Snapshot::take(store, instance, self.files)
-        })?;
-        match taken {
-            Ok(snapshot) => {
-                // A runner has only one slot for instances.
-                drop(store);
-                let snapshot = snapshots.get_or(key, || Ok::<_, Failure>(snapshot))?;
-                self.start(task, Some(&snapshot))
-            }
-            Err(end) => finish(store, Err(end), &task.limits, self.started),
-        }
+    pub(crate) fn task(&self, task: Task, snapshots: &Snapshots) -> Result<Ended, Failure> {
+        let crew = self
+            .means
+            .crew
+            .as_ref()
+            .filter(|_| self.program.needs().kernels);
+        let helped = || crew.map_or(Duration::ZERO, |crew| crew.busy());
+        let helped_before = helped();
+        let prepared = self
+            .program
+            .has_warm_up()
+            .then(|| self.prepare(&task, snapshots));
+        let mut ended = match prepared.transpose() {
+            Ok(snapshot) => self.start(task, snapshot.as_ref())?,
+            Err(result) => (*result)?,
+        };
+        ended.took += helped() - helped_before;
+        Ok(ended)
     }
 
     fn start(&self, task: Task, snapshot: Option<&Snapshot>) -> Result<Ended, Failure> {
@@ -114,6 +113,7 @@ impl<'a> Run<'a> {
     fn store(&self, task: Task, fuel: Fuel) -> Result<Store<Host>, Failure> {
         let limits = task.limits;
         let mut host = Host::new(task, self.files, self.program.needs().memory)?;
+        host.kernels = self.program.needs().kernels.then(|| self.means.clone());
         check_memory(self.program, &limits, host.limiter().left())?;
         let mut store = Store::new(self.program.ready().module().engine(), host);
         store.limiter(|host| host.limiter());
@@ -138,11 +138,17 @@ impl<'a> Run<'a> {
             .map(|(watchdog, first_check)| {
                 // Set the epoch deadline first, or a wake-up of the watchdog could be missed.
                 store.set_epoch_deadline(EPOCHS_BETWEEN_CHECKS);
-                let stop = self.stop.clone();
+                let limit = TimeLimit {
+                    span: time_limit,
+                    begun,
+                    started,
+                    stop: self.stop.clone(),
+                };
+                store.data_mut().time_limit = Some(limit.clone());
                 // The engine calls this on the thread of the task, whose processor time it reads.
-                store.epoch_deadline_callback(move |_| {
-                    let received = processor_time().saturating_sub(started);
-                    check_time(is_time_up(time_limit, begun.elapsed(), received), &stop)
+                store.epoch_deadline_callback(move |_| match limit.end() {
+                    Some(end) => Err(end.into()),
+                    None => Ok(UpdateDeadline::Continue(EPOCHS_BETWEEN_CHECKS)),
                 });
                 watchdog.watch(first_check)
             });
@@ -265,13 +271,26 @@ fn instantiate(program: &Program, store: &mut Store<Host>) -> wasmtime::Result<I
     Ok(instance)
 }
 
-fn check_time(is_up: bool, stop: &StopFlag) -> wasmtime::Result<UpdateDeadline> {
-    if stop.is_raised() {
-        Err(Termination::Stopped.into())
-    } else if is_up {
-        Err(Termination::WallClock.into())
-    } else {
-        Ok(UpdateDeadline::Continue(EPOCHS_BETWEEN_CHECKS))
+/// Ends a task from within its own thread.
+#[derive(Clone)]
+pub(crate) struct TimeLimit {
+    span: Duration,
+    begun: Instant,
+    started: Duration,
+    stop: StopFlag,
+}
+
+impl TimeLimit {
+    /// Why the task must end now.
+    pub(crate) fn end(&self) -> Option<Termination> {
+        if self.stop.is_raised() {
+            return Some(Termination::Stopped);
+        }
+        // Kernels ask often, and the wall clock is cheaper to read.
+        let lasted = self.begun.elapsed();
+        let received = || processor_time().saturating_sub(self.started);
+        (lasted >= self.span && is_time_up(self.span, lasted, received()))
+            .then_some(Termination::WallClock)
     }
 }
 

@@ -27,6 +27,7 @@ use crate::executor::{
     Executor, Loader, OnPrepared, OutputStore, Priority, QueueFull, Submission, Ticket,
 };
 use crate::profile::{self, Backend};
+use parent::cores::Cores;
 use parent::group::Group;
 use parent::launch::{Launch, START_WAIT};
 use parent::link::Wait;
@@ -123,6 +124,7 @@ pub enum SealedError {
 pub struct Sealed {
     normal: Group,
     idle: Group,
+    cores: Arc<Cores>,
 }
 
 impl Sealed {
@@ -136,12 +138,14 @@ impl Sealed {
         let disk = config.cache_dir.as_deref().and_then(DiskCache::open);
         let disk = disk.map(Arc::new);
         let trees = Arc::default();
+        let cores = Arc::new(Cores::new(config.executors.get()));
         let group = |priority| {
             Group::start(
                 &config,
                 launch(&config, priority),
                 disk.clone(),
                 Arc::clone(&trees),
+                &cores,
                 Arc::clone(&loader),
                 outputs.clone(),
             )
@@ -149,6 +153,7 @@ impl Sealed {
         Ok(Self {
             normal: group(Priority::Normal)?,
             idle: group(Priority::Idle)?,
+            cores,
         })
     }
 
@@ -179,6 +184,7 @@ fn launch(config: &SealedConfig, priority: Priority) -> Launch {
         backend: config.backend,
         scarce_address_space: config.scarce_address_space,
         priority,
+        threads: config.executors.get(),
         // The task, a snapshot that is too large for a file, and everything else.
         runner_bytes: config
             .memory
@@ -192,6 +198,10 @@ fn launch(config: &SealedConfig, priority: Priority) -> Launch {
 impl Executor for Sealed {
     fn profile(&self) -> ProfileId {
         profile::id()
+    }
+
+    fn has_kernels(&self, program: BlobId) -> Result<bool, LoadError> {
+        Ok(self.normal.shared().check(program)?.needs.kernels)
     }
 
     fn check(&self, program: BlobId, limits: &TaskLimits) -> Result<bool, LoadError> {
@@ -210,10 +220,12 @@ impl Executor for Sealed {
 
     fn set_cpu_share(&self, percent: u8) {
         self.idle.shared().set_cpu_share(percent);
+        self.cores.throttle(percent < 100);
     }
 
     fn set_cores(&self, priority: Priority, cores: NonZeroUsize) {
         self.group(priority).shared().set_cores(cores.get());
+        self.cores.allow(priority, cores.get());
     }
 
     fn submit(&self, submission: Submission) -> Result<Ticket, Box<Submission>> {

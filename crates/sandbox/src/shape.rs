@@ -14,6 +14,7 @@ use crate::limiter;
 use crate::program::ProgramError;
 use crate::proposal::{self, Proposal};
 use crate::snapshot::WARM_UP;
+use crate::wasi::KERNELS;
 use module_parser::{
     BinaryReaderError, BlockType, ConstExpr, CustomSectionReader, DataKind, DataSectionReader,
     ElementItems, ElementKind, ElementSectionReader, Export, ExternalKind, FunctionBody,
@@ -121,6 +122,7 @@ struct Shape {
     /// Whether the module exports a function without parameters and results under the right name.
     has_start: bool,
     has_warm_up: bool,
+    has_kernels: bool,
     exports_memory: bool,
     has_start_section: bool,
     /// The initial number of elements of each table.
@@ -145,7 +147,9 @@ impl Shape {
                 Payload::TypeSection(types) => self.on_types(types)?,
                 Payload::ImportSection(imports) => {
                     for import in imports.into_imports() {
-                        if let TypeRef::Func(ty) = import?.ty {
+                        let import = import?;
+                        self.has_kernels |= import.module == KERNELS;
+                        if let TypeRef::Func(ty) = import.ty {
                             self.functions.push(ty);
                         }
                     }
@@ -195,8 +199,10 @@ impl Shape {
             )));
         }
         if self.has_start {
-            let memory = self.memory;
-            Ok(Needs { memory })
+            Ok(Needs {
+                memory: self.memory,
+                kernels: self.has_kernels,
+            })
         } else {
             Err(ProgramError::NoStart)
         }

@@ -15,6 +15,8 @@ use wasmtime::{AsContextMut, Instance, Store};
 
 /// The function with which a program declares a warm-up.
 pub(crate) const WARM_UP: &str = "pocketmesh_warm_up";
+/// The function with which it prepares for the beginning of its input.
+pub(crate) const READ_AHEAD: &str = "pocketmesh_read_ahead";
 /// How many snapshots an engine keeps: those of the jobs that take turns on one core. Guess.
 pub(crate) const KEPT_MAX: usize = 4;
 /// Their size together. The newest is kept even if it is larger.
@@ -82,25 +84,18 @@ enum Source {
 }
 
 impl Snapshot {
-    /// Runs the warm-up in a fresh instance.
+    /// `fresh` has the [`page_hashes`] of the instance from before it ran.
     pub(crate) fn take(
         store: &mut Store<Host>,
         instance: Instance,
+        fresh: &[blake3::Hash],
         files: &Contents,
     ) -> wasmtime::Result<Self> {
         let memory = Host::memory_of(store, instance)?;
-        let fresh: Vec<_> = memory
-            .data(&*store)
-            .chunks(PAGE)
-            .map(blake3::hash)
-            .collect();
-        instance
-            .get_typed_func::<(), ()>(&mut *store, WARM_UP)?
-            .call(&mut *store, ())?;
         wasi::charge(store.as_context_mut(), 0)?;
 
         let (bytes, host) = memory.data_and_store_mut(&mut *store);
-        let extents = changes(bytes, &fresh, host.mappings(), files);
+        let extents = changes(bytes, fresh, host.mappings(), files);
         let own = || extents.iter().filter(|extent| extent.source == Source::Own);
         let own = SharedBytes::new(own().map(|extent| extent.len).sum(), &|to| {
             own().try_for_each(|extent| to.write_all(&bytes[extent.at..][..extent.len]))
@@ -110,6 +105,15 @@ impl Snapshot {
             pages: memory.size(store),
             extents: extents.into(),
             own,
+        })
+    }
+
+    /// The same memory, with the fuel that a later instance has left.
+    pub(crate) fn with_fuel_of(&self, store: &mut Store<Host>) -> wasmtime::Result<Self> {
+        wasi::charge(store.as_context_mut(), 0)?;
+        Ok(Self {
+            fuel_left: Fuel(store.get_fuel()?),
+            ..self.clone()
         })
     }
 
@@ -155,6 +159,18 @@ impl Cacheable for Snapshot {
     }
 }
 
+pub(crate) fn page_hashes(
+    store: &mut Store<Host>,
+    instance: Instance,
+) -> wasmtime::Result<Vec<blake3::Hash>> {
+    let memory = Host::memory_of(store, instance)?;
+    Ok(memory
+        .data(&*store)
+        .chunks(PAGE)
+        .map(blake3::hash)
+        .collect())
+}
+
 /// Finds the pages that have changed. `fresh` has the hashes of the initial ones.
 fn changes(
     memory: &[u8],
@@ -168,7 +184,9 @@ fn changes(
         let at = number * PAGE;
         let (source, offset) = match (fresh.get(number), mappings.offset_of(at)) {
             (Some(hash), _) if blake3::hash(page) == *hash => continue,
-            (None, Some(offset)) if files.0[offset..].starts_with(page) => (Source::Files, offset),
+            (None, Some(offset)) if files.0.get(offset..offset + PAGE) == Some(page) => {
+                (Source::Files, offset)
+            }
             (None, _) if page == ZEROS => continue,
             _ => {
                 own_len += PAGE;

@@ -12,6 +12,7 @@ mod errno;
 mod files;
 mod guest;
 mod host;
+mod kernels;
 mod paths;
 mod poll;
 mod process;
@@ -24,6 +25,7 @@ mod vectors;
 
 pub(crate) use guest::charge;
 pub(crate) use host::Host;
+pub(crate) use kernels::{KERNELS, Means};
 pub use tree::input_bytes;
 
 use pocketmesh_types::limits;
@@ -40,6 +42,7 @@ pub(crate) fn linker(engine: &Engine) -> wasmtime::Result<Linker<Host>> {
     descriptors::link(&mut linker)?;
     directory::link(&mut linker)?;
     files::link(&mut linker)?;
+    kernels::link(&mut linker)?;
     paths::link(&mut linker)?;
     poll::link(&mut linker)?;
     process::link(&mut linker)?;

@@ -49,6 +49,7 @@ const LEDGER: &str = "pocketmesh-ledger";
 const PROTOCOL: &str = "pocketmesh-protocol";
 const NETWORK: &str = "pocketmesh-network";
 const FLOATS: &str = "pocketmesh-floats";
+const KERNELS: &str = "pocketmesh-kernels";
 const NN: &str = "pocketmesh-nn";
 const MODELS: &str = "pocketmesh-models";
 const SANDBOX: &str = "pocketmesh-sandbox";
@@ -110,8 +111,13 @@ const RULES: &[Rule] = &[
         why: "it knows only WebAssembly",
     },
     Rule {
-        package: NN,
+        package: KERNELS,
         may_import: &[],
+        why: "it knows only numbers",
+    },
+    Rule {
+        package: NN,
+        may_import: &[KERNELS],
         why: "the guests compile it to WebAssembly",
     },
     Rule {
@@ -121,7 +127,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: SANDBOX,
-        may_import: &[TYPES, WIRE, LEDGER, FLOATS],
+        may_import: &[TYPES, WIRE, LEDGER, FLOATS, KERNELS],
         why: WHY_IO,
     },
     Rule {

@@ -161,6 +161,8 @@ ids! {
 impl ProfileId {
     /// How the id of a profile ends if workers fill in the names of inputs.
     const INPUT_NAMES: &[u8; 8] = b"+names.1";
+    /// What comes before that end in `det-3`.
+    const KERNELS: &[u8; 8] = b"+det-3.1";
 
     /// The profile that also replaces `{input.name}` and `{input.path}`. That changes outcomes, so
     /// a release that would leave them as they are must see another id. specs/jobs.md §8.
@@ -176,9 +178,24 @@ impl ProfileId {
         self.as_bytes().ends_with(Self::INPUT_NAMES)
     }
 
+    /// The profile `det-3`, which adds kernels, larger files and more memory. specs/kernels.md.
+    #[must_use]
+    pub fn with_kernels(self) -> Self {
+        let mut bytes = *self.as_bytes();
+        bytes[16..24].copy_from_slice(Self::KERNELS);
+        Self(Hash(bytes))
+    }
+
+    /// Whether this comes from [`with_kernels`](Self::with_kernels).
+    pub fn has_kernels(self) -> bool {
+        self == self.with_kernels()
+    }
+
     /// Whether a sandbox with this profile can run a job with that one.
     pub fn covers(self, job: Self) -> bool {
-        job == self || job == self.with_input_names()
+        [self, self.with_kernels()]
+            .iter()
+            .any(|own| job == *own || job == own.with_input_names())
     }
 }
 

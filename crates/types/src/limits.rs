@@ -24,6 +24,9 @@ pub const PROGRAM_BYTES_MAX: u64 = 64 << 20;
 /// The size of a blob. A blob is checked as a whole before it becomes visible, so this limits a
 /// temporary file.
 pub const BLOB_BYTES_MAX: u64 = 1 << 30;
+/// The size of a blob that all tasks of a job read as a file, such as a model. Beyond
+/// [`BLOB_BYTES_MAX`], the job needs the profile `det-3`.
+pub const SHARED_FILE_BYTES_MAX: u64 = 8 << 30;
 /// The nesting depth of CBOR. Our deepest message has 7 levels.
 pub const CBOR_DEPTH_MAX: usize = 16;
 /// Tasks of one job. Sets of them are bitmaps, not single rows.
@@ -200,8 +203,10 @@ pub const DEFAULT_TASK_OUTPUT_BYTES: u64 = 16 << 20;
 pub const DEFAULT_TASK_WALL_MS: u64 = 600_000;
 /// The highest fuel limit: about a day of one core.
 pub const TASK_FUEL_MAX: u64 = 1 << 50;
-/// The highest memory limit: everything that 32-bit WebAssembly can address.
-pub const TASK_MEMORY_BYTES_MAX: u64 = 4 << 30;
+/// Everything that 32-bit WebAssembly can address. It is the highest memory limit under `det-2`.
+pub const WASM_MEMORY_BYTES_MAX: u64 = 4 << 30;
+/// The highest memory limit. Files count towards it.
+pub const TASK_MEMORY_BYTES_MAX: u64 = WASM_MEMORY_BYTES_MAX + SHARED_FILE_BYTES_MAX;
 /// The highest output limit.
 pub const TASK_OUTPUT_BYTES_MAX: u64 = 1 << 30;
 /// The most data that one task can move and be paid for: its input, which is a blob, its streams

@@ -58,7 +58,7 @@ impl Native {
     /// The limits of a job that names none. Memory bounds only the job's files.
     pub fn default_limits() -> TaskLimits {
         TaskLimits {
-            memory: limits::TASK_MEMORY_BYTES_MAX,
+            memory: limits::WASM_MEMORY_BYTES_MAX,
             output: limits::TASK_OUTPUT_BYTES_MAX,
             wall_ms: limits::NATIVE_WALL_MS_MAX,
             ..TaskLimits::default()

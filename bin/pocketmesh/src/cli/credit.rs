@@ -77,6 +77,11 @@ pub struct Replay {
     /// A large input that the file names only by its hash, such as a model; can be repeated
     #[arg(long, value_name = "FILE", value_parser = path())]
     pub with: Vec<PathBuf>,
+    /// Run the task in this process instead of a sealed child process
+    ///
+    /// For emulators, and only for files that you trust: their program is a stranger's.
+    #[arg(long)]
+    pub in_process: bool,
 }
 
 /// `ledger`

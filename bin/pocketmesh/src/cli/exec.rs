@@ -42,6 +42,9 @@ pub struct Exec {
     pub index: u64,
     #[command(flatten)]
     pub task: Task,
+    /// The cores for the program's matrix products; the outcome is the same with any number
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=16))]
+    pub cores: u8,
     /// Run the task in this process instead of a sealed child process
     ///
     /// For systems that allow no child processes, and only for programs you trust: a flaw in the

@@ -69,7 +69,7 @@ pub enum Model {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("source").required(true))]
 pub struct AddModel {
-    /// A GGUF or ONNX file, or a folder with config.json, tokenizer.json and model.safetensors
+    /// A GGUF or ONNX file, or a folder that transformers has saved, with model.safetensors
     #[arg(value_name = "FILE|DIR", group = "source", value_parser = path())]
     pub path: Option<PathBuf>,
     /// Download a model from Hugging Face, or with /FILE one GGUF or ONNX file of it
@@ -164,6 +164,7 @@ impl Args for RunOptions {
             match arg.get_id().as_str() {
                 "memory" => arg.help("Memory for a task [default: what the model needs]"),
                 "fuel" => arg.help("Fuel for a task [default: what the model needs]"),
+                "timeout" => arg.help("Processor time for a task [default: what the model needs]"),
                 _ => arg,
             }
         }))

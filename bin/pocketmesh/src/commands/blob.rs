@@ -19,12 +19,12 @@ use pocketmesh_node::home::Size;
 use pocketmesh_node::reasons;
 use pocketmesh_text::Limit;
 use pocketmesh_types::BlobId;
-use pocketmesh_types::limits::BLOB_BYTES_MAX;
+use pocketmesh_types::limits::SHARED_FILE_BYTES_MAX;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
 const BLOB: Limit = Limit {
-    bytes: BLOB_BYTES_MAX,
+    bytes: SHARED_FILE_BYTES_MAX,
     of: "a blob",
     remedy: "cut it into several files, for example with `split -b 1G`",
 };

@@ -21,6 +21,7 @@ use pocketmesh_node::local::{
 };
 use pocketmesh_types::{job::TaskLimits, placeholder};
 use std::io::{self, IsTerminal};
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 /// What to run.
@@ -47,10 +48,11 @@ pub async fn run(context: &Context, args: Exec) -> Outcome {
         _ => (Work::New(Box::new(task(&args).await?)), None),
     };
     let sandbox = sandbox(&args);
+    let cores = NonZeroUsize::new(args.cores.into()).unwrap_or(NonZeroUsize::MIN);
     let limits = task.limits();
     let is_python = matches!(task.preparing(), Preparing::Runtime(_));
     let shown = Arc::clone(&activity);
-    let running = tokio::task::spawn_blocking(move || execute(task, sandbox, &shown));
+    let running = tokio::task::spawn_blocking(move || execute(task, sandbox, cores, &shown));
     // Standard error belongs to the task, so only the minutes that a runtime takes are logged.
     let ran = if is_python {
         activity.wait_for(running).await
@@ -102,10 +104,16 @@ impl Work {
 }
 
 /// Runs the task. Keeps the compiled program for the next time, and for this user's daemons.
-fn execute(task: Work, sandbox: Sandbox, activity: &Activity) -> Result<LocalRun, LocalError> {
+fn execute(
+    task: Work,
+    sandbox: Sandbox,
+    cores: NonZeroUsize,
+    activity: &Activity,
+) -> Result<LocalRun, LocalError> {
     let program = task.preparing();
     let options = Options {
         sandbox,
+        cores,
         cache_dir: Home::shared_cache(),
         on_step: &|step| match step {
             Step::Check => activity.show_checking(program),

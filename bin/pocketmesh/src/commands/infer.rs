@@ -66,6 +66,10 @@ pub async fn run(
         args.args.is_empty() && (query.is_some() || kind == ModelKind::Embed && is_for_people);
     args.args
         .extend(kind.json_flag().filter(|_| adds_flag).map(Into::into));
+    // Elsewhere, the names are added here, so that no worker learns them.
+    if kind == ModelKind::Classify && is_printed && sources.len() > 1 {
+        args.args.extend(["--name", "{input.path}"].map(Into::into));
+    }
     let is_binary = is_binary(kind, &args.args);
     let wrap = |text: &str| match (kind, &query) {
         (ModelKind::Generate, _) => json!({"prompt": text}).to_string(),
@@ -261,6 +265,9 @@ pub fn run_words(
     }
     if !options.has("--fuel") {
         own.push(format!("--fuel={}G", model.fuel(split) / 1_000_000_000));
+    }
+    if let Some(ms) = model.time_ms().filter(|_| !options.has("--timeout")) {
+        own.push(format!("--timeout={}s", ms / 1000));
     }
     if let Split::Lines(lines) = split {
         own.push(format!("--split=lines={lines}"));

@@ -1,5 +1,6 @@
 //! `model`: the files of weights that the daemon keeps under names. specs/models.md §1.
 
+mod available;
 mod download;
 mod file;
 mod hub;
@@ -18,30 +19,6 @@ use pocketmesh_node::home::Size;
 use std::io::Cursor;
 use std::path::Path;
 
-/// Models that `crates/models/peers/reference.py` compares with transformers: the name at the hub,
-/// the work, and the MiB of the download.
-const AVAILABLE: [(&str, ModelKind, u64); 7] = [
-    (
-        "HuggingFaceTB/SmolLM2-135M-Instruct",
-        ModelKind::Generate,
-        259,
-    ),
-    ("distilbert/distilgpt2", ModelKind::Generate, 338),
-    (
-        "sentence-transformers/all-MiniLM-L6-v2",
-        ModelKind::Embed,
-        87,
-    ),
-    (
-        "sentence-transformers/all-MiniLM-L12-v2",
-        ModelKind::Embed,
-        128,
-    ),
-    ("intfloat/e5-small-v2", ModelKind::Embed, 128),
-    ("google-bert/bert-base-cased", ModelKind::Embed, 416),
-    ("cross-encoder/ms-marco-MiniLM-L6-v2", ModelKind::Rerank, 87),
-];
-
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: cli::Model) -> Outcome {
     let client = context.client();
@@ -56,7 +33,7 @@ pub async fn dispatch(context: &Context, command: cli::Model) -> Outcome {
             show(context, &model)?;
             context.note(next_step(context, &model));
         }
-        cli::Model::List { available: true } => list_available(context)?,
+        cli::Model::List { available: true } => available::list(context)?,
         cli::Model::Default { name } => show(
             context,
             &client.call(PREFER_MODEL, &PreferModel { name }).await?,
@@ -97,12 +74,14 @@ async fn add(context: &Context, args: AddModel) -> Result<Model, Error> {
     activity.show("checking the model");
     let loading = tokio::task::spawn_blocking(move || file::load(&path, &shown));
     let loaded = activity.wait_for(loading).await.map_err(Error::failed)?;
-    let (bytes, description) = loaded.inspect_err(|_| fetched.iter().for_each(Fetched::discard))?;
+    let (weights, description) =
+        loaded.inspect_err(|_| fetched.iter().for_each(Fetched::discard))?;
     activity.show("storing the model");
-    let blob = client
-        .call(PUT_BLOB, sources::chunks(Cursor::new(bytes)))
-        .await?
-        .id;
+    let chunks = match weights {
+        file::Weights::Bytes(bytes) => sources::chunks(Cursor::new(bytes)),
+        file::Weights::File(file) => file.open().await?,
+    };
+    let blob = activity.wait_for(client.call(PUT_BLOB, chunks)).await?.id;
     let request = api::AddModel {
         name,
         blob,
@@ -123,24 +102,6 @@ fn default_name(source: &Path) -> String {
     name.unwrap_or(source.as_os_str())
         .to_string_lossy()
         .to_lowercase()
-}
-
-fn list_available(context: &Context) -> Result<(), Error> {
-    if context.json {
-        return output::json(&AVAILABLE.map(
-            |(hub, kind, mib)| serde_json::json!({"hub": hub, "kind": kind, "download": mib << 20}),
-        ));
-    }
-    let mut table = Table::new(&["name at the hub", "can", ">download"]);
-    for (hub, kind, mib) in AVAILABLE {
-        table.row([hub.into(), kind.name().into(), Size(mib << 20).to_string()]);
-    }
-    output::text(table.to_string())?;
-    context.note(format!(
-        "add one with `{} model add --from-hub NAME`",
-        context.program
-    ));
-    Ok(())
 }
 
 fn list(context: &Context, models: &[Model]) -> Result<(), Error> {

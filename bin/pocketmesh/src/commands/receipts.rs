@@ -10,10 +10,10 @@ use crate::output;
 use crate::table::{self, Table};
 use crate::whole_file;
 use pocketmesh_node::Home;
-use pocketmesh_node::home::Sandbox;
+use pocketmesh_node::home::{Sandbox, SandboxExecutor};
 use pocketmesh_node::proofs::{self, Evidence, PROOF_BYTES_MAX, ProofStore, Verdict};
 use pocketmesh_text::Limit;
-use pocketmesh_types::{JobId, limits::BLOB_BYTES_MAX};
+use pocketmesh_types::{JobId, limits::SHARED_FILE_BYTES_MAX};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::Write;
@@ -25,7 +25,7 @@ const EVIDENCE: Limit = Limit {
     remedy: "name the file that a daemon wrote",
 };
 const SUPPLIED: Limit = Limit {
-    bytes: BLOB_BYTES_MAX,
+    bytes: SHARED_FILE_BYTES_MAX,
     of: "a file that a task reads",
     remedy: "name the files of the job after --with",
 };
@@ -68,6 +68,14 @@ fn supplied(args: &Replay) -> Result<Vec<Vec<u8>>, Error> {
         .collect()
 }
 
+fn sandbox(args: &Replay) -> Sandbox {
+    let mut sandbox = Sandbox::default();
+    if args.in_process {
+        sandbox.executor = SandboxExecutor::InProcess;
+    }
+    sandbox
+}
+
 /// Writes a new file about a job, and names the command that checks it.
 fn export(context: &Context, job: JobId, bytes: &[u8], path: &Path, command: &str) -> Outcome {
     File::create_new(path)
@@ -86,7 +94,7 @@ fn export(context: &Context, job: JobId, bytes: &[u8], path: &Path, command: &st
 
 fn verify_fraud(context: &Context, args: &Replay) -> Outcome {
     let account = read(&args.file)?;
-    let verdict = proofs::verify(&account, supplied(args)?, Sandbox::default());
+    let verdict = proofs::verify(&account, supplied(args)?, sandbox(args));
     let (name, exit, text) = match &verdict {
         Verdict::Fraud {
             requester_agrees, ..

@@ -5,7 +5,7 @@ use crate::activity::Activity;
 use crate::exit::Error;
 use crate::sources::Source;
 use pocketmesh_api::{self as api, Client, held::DESCRIBE_BLOB};
-use pocketmesh_types::limits::BLOB_BYTES_MAX;
+use pocketmesh_types::limits::SHARED_FILE_BYTES_MAX;
 use pocketmesh_types::{BlobId, Hash, Output};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -75,7 +75,7 @@ async fn identify(path: &Path, len: u64) -> Result<Output, Error> {
 pub fn hash(path: &Path) -> io::Result<Output> {
     let mut hasher = blake3::Hasher::new();
     let mut len = 0;
-    let mut file = File::open(path)?.take(BLOB_BYTES_MAX + 1);
+    let mut file = File::open(path)?.take(SHARED_FILE_BYTES_MAX + 1);
     let mut chunk = vec![0; CHUNK_BYTES];
     loop {
         match file.read(&mut chunk)? {

@@ -121,8 +121,8 @@ fn files_larger_than_the_memory_limit_are_refused_unread() {
     let run = place.runner(&["run", &program]);
     run("-i large:x").fails(2, &["300 MiB together", "may use 256 MiB", "--memory"]);
     run("-i large:x --memory 512MiB").fails(4, &["no daemon is running"]);
-    large.set_len(1025 << 20).unwrap();
-    run("-i large:x --memory 2GiB").fails(2, &["large: it is larger than 1 GiB"]);
+    large.set_len(8193 << 20).unwrap();
+    run("-i large:x --memory 9GiB").fails(2, &["large: it is larger than 8 GiB"]);
 }
 
 #[test]

@@ -102,7 +102,7 @@ fn a_model_is_refused_before_its_weights_are_downloaded() {
         )
     };
     for (files, reason) in [
-        (&[r#"{"model_type":"resnet"}"#][..], "ONNX"),
+        (&[r#"{"model_type":"swin"}"#][..], "`swin`"),
         (&[&gpt2(1_000_000)], "smaller"),
         (
             &[&gpt2(1), r#"{"model":{"byte_fallback":true}}"#],

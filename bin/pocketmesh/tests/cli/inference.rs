@@ -7,7 +7,8 @@ use pocketmesh_models::embed::{self, Lines};
 use pocketmesh_models::generate::{self, LanguageModel, Request};
 use pocketmesh_models::{describe, made};
 use pocketmesh_nn::{bert::Bert, gguf::Gguf};
-use serde_json::Value;
+use pocketmesh_types::ProfileId;
+use serde_json::{Value, json};
 
 fn hash(bytes: &[u8]) -> String {
     blake3::hash(bytes).to_hex()[..16].into()
@@ -34,7 +35,11 @@ fn exec(place: &Place, name: &str, model: &[u8], more: &[&str]) -> Vec<u8> {
 fn assert_engines_give(native: &[u8], name: &str, model: &[u8], input: &str) {
     let place = Place::new();
     place.file("input", input);
-    for more in [&["-i", "input"][..], &["-i", "input", "--interpreted"]] {
+    for more in [
+        &["-i", "input"][..],
+        &["-i", "input", "--interpreted"],
+        &["-i", "input", "--cores=4"],
+    ] {
         assert_eq!(
             hash(&exec(&place, name, model, more)),
             hash(native),
@@ -52,7 +57,7 @@ fn vectors_are_the_same_on_every_engine() {
     embed::run(&model, Lines::Plain, input.as_bytes(), &mut native).unwrap();
     assert_eq!(
         [hash(&file), hash(&native)],
-        ["879e8070fe07c9f5", "88fb972eda5c7e1b"]
+        ["879e8070fe07c9f5", "ace63607d100f1ca"]
     );
     assert_engines_give(&native, "embed", &file, input);
 }
@@ -67,9 +72,41 @@ fn sampled_text_is_the_same_on_every_engine() {
     generate::run(&model, &Request::default(), input.as_bytes(), &mut native).unwrap();
     assert_eq!(
         [hash(&file), hash(&native)],
-        ["99b3b7f1bb263668", "c90431066db9e3e1"]
+        ["99b3b7f1bb263668", "493ee0215926acb8"]
     );
     assert_engines_give(&native, "generate", &file, input);
+}
+
+#[test]
+fn a_long_chat_is_the_same_when_the_guest_reads_ahead() {
+    let file = made::llama(1);
+    let turns = vec![json!({"role": "user", "content": " la".repeat(90)}); 4];
+    let input = json!({"messages": turns, "max_tokens": 2, "logprobs": 3}).to_string();
+    let model = LanguageModel::load(&Gguf::parse(&file).unwrap()).unwrap();
+    let mut native = Vec::new();
+    generate::run(&model, &Request::default(), input.as_bytes(), &mut native).unwrap();
+    assert!(native.starts_with(b"{\"token\""));
+    let place = Place::new();
+    place.file("input", input);
+    assert_eq!(exec(&place, "generate", &file, &["-i", "input"]), native);
+}
+
+#[test]
+fn only_tasks_that_need_it_name_the_new_profile() {
+    let place = Place::new();
+    for (program, memory, is_new) in [
+        ("noop", "4GiB", false),
+        ("noop", "5GiB", true),
+        ("embed", "1GiB", true),
+    ] {
+        let output = place
+            .command(&["exec", "--json", &guest(program), "--memory", memory])
+            .output()
+            .unwrap();
+        let account: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let profile: ProfileId = account["profile"].as_str().unwrap().parse().unwrap();
+        assert_eq!(profile.has_kernels(), is_new, "{program} {memory}");
+    }
 }
 
 #[test]
@@ -88,11 +125,13 @@ fn one_task_classifies_a_folder_despite_a_damaged_picture() {
     std::fs::create_dir(place.path("all")).unwrap();
     place.file("all/a.png", &picture[..60]);
     place.file("all/b.png", &picture);
+    place.file("all/c.jpg", b"\xff\xd8\xff\xe1\0\x04\xff\xd9\xff\xda");
 
     let more = ["-i", "all:all", "--", "--top", "2", "/in/all"];
     let output = String::from_utf8(exec(&place, "classify", &made::resnet(1), &more)).unwrap();
     let answers: Vec<Value> = output.lines().map(|line| line.parse().unwrap()).collect();
     assert!(answers[0]["error"].is_string(), "{output}");
+    assert_eq!(answers[2]["error"], "the JPEG is cut off");
     assert_eq!(answers[1]["file"], "/in/all/b.png");
     let classes = answers[1]["classes"].as_array().unwrap();
     assert_eq!(classes.len(), 2);
@@ -101,5 +140,18 @@ fn one_task_classifies_a_folder_despite_a_damaged_picture() {
     assert!(
         (classes[0]["score"].as_f64().unwrap() - 0.41058).abs() < 1e-4,
         "{output}"
+    );
+
+    let vit = made::tiny(&json!({"model_type": "vit", "image_size": 18, "patch_size": 4}));
+    let output = exec(
+        &place,
+        "classify",
+        &vit,
+        &["-i", "all/b.png", "--", "--name", "{input.path}"],
+    );
+    let answer: Value = serde_json::from_slice(&output).unwrap();
+    assert_eq!(
+        [&answer["file"], &answer["classes"][0]["label"]],
+        ["all/b.png", "cat"]
     );
 }

@@ -105,6 +105,7 @@ fn frauds_and_answers_are_replayed_with_the_large_files_that_they_name() {
             "{undecided}"
         );
         replay(0, &[command, file, "--with", &large]);
+        replay(0, &[command, file, "--with", &large, "--in-process"]);
     }
     let mut forged = TaskReceipt::decode(&fs::read(receipt).expect("a file")).expect("a receipt");
     forged.outcome.stdout = Output::of(b"91\n");

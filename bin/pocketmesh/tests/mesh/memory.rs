@@ -26,7 +26,7 @@ impl Measured {
         mesh.ok(1, &typed(line, &[&guest("primes")]));
         let start: Option<Vec<_>> = (0..PEERS)
             .map(|peer| mesh.pid(peer))
-            .map(|pid| Some((pid, restart_peak(pid)?)))
+            .map(|pid| Some((pid, without_files(pid, restart_peak(pid)?)?)))
             .collect();
         if start.is_none() {
             println!("skipped: this system does not say how much memory its processes had");
@@ -39,9 +39,17 @@ impl Measured {
 
     /// How much each daemon's peak has grown since it was last reset.
     fn growths(&self) -> Vec<u64> {
-        let grown = |&(pid, start): &(u32, u64)| peak(pid).expect("it lives").saturating_sub(start);
+        let grown = |&(pid, start): &(u32, u64)| {
+            let peak = peak(pid).and_then(|peak| without_files(pid, peak));
+            peak.expect("it lives").saturating_sub(start)
+        };
         self.start.iter().map(grown).collect()
     }
+}
+
+/// The pages of the binary, with its built-in programs, are read when they are first used.
+fn without_files(pid: u32, bytes: u64) -> Option<u64> {
+    Some(bytes.saturating_sub(bytes_in_status(pid, "RssFile:")?))
 }
 
 #[test]

@@ -46,4 +46,7 @@ fn no_description_leads_beyond_the_limits_of_a_task() {
     model.description.working_memory = u64::MAX;
     assert_eq!(model.memory(), limits::TASK_MEMORY_BYTES_MAX);
     assert!(model.fuel(Split::Lines(u64::MAX)) <= limits::TASK_FUEL_MAX);
+    assert_eq!(model.time_ms(), None);
+    model.len = u64::MAX;
+    assert_eq!(model.time_ms(), Some(40 * 60_000));
 }

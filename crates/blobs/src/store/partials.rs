@@ -196,7 +196,11 @@ impl Store {
     pub(super) fn load_partials(&self) -> io::Result<()> {
         let mut partials = self.partials();
         for (age, id) in (0_u64..).zip(self.0.files.list_partial()?) {
-            let opened = Partial::open(&self.0.files.partial_path(id), id, limits::BLOB_BYTES_MAX);
+            let opened = Partial::open(
+                &self.0.files.partial_path(id),
+                id,
+                limits::SHARED_FILE_BYTES_MAX,
+            );
             let fits = |len| !self.catalogue().would_exceed(quota_cost(len));
             match opened {
                 Ok(Some(partial))

@@ -10,6 +10,7 @@ mod cbor;
 mod envelope;
 mod frames;
 mod journal;
+mod kernels;
 mod module;
 mod peer;
 mod statements;
@@ -41,7 +42,7 @@ macro_rules! target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 9] = [
+pub const TARGETS: [Target; 10] = [
     target!(envelope, 100_000),
     target!(statements, 100_000),
     target!(cbor, 200_000),
@@ -49,6 +50,7 @@ pub const TARGETS: [Target; 9] = [
     target!(blobs, 1_000),
     target!(module, 10_000),
     target!(wasi, 10_000),
+    target!(kernels, 5_000),
     target!(journal, 20_000),
     target!(peer, 5_000),
 ];

@@ -4,7 +4,7 @@
 //! them.
 
 use crate::targets::module::ENGINE;
-use pocketmesh_sandbox::{Contents, Executed, Failure, Program, Task};
+use pocketmesh_sandbox::{Contents, Engine, Executed, Failure, Program, Task};
 use pocketmesh_types::{
     BlobId, Fuel, Output, UnixTime,
     job::TaskLimits,
@@ -85,15 +85,15 @@ static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
 
 /// The input is a list of calls: the number of a function, then its arguments.
 pub fn run(bytes: &[u8]) {
-    let first = execute(bytes);
+    let first = execute(&ENGINE, &PROGRAM, bytes);
     assert_eq!(
         first,
-        execute(bytes),
+        execute(&ENGINE, &PROGRAM, bytes),
         "every execution has the same outcome"
     );
 }
 
-fn execute(calls: &[u8]) -> Executed {
+pub fn execute(engine: &Engine, program: &Program, calls: &[u8]) -> Executed {
     let file = |path: &str| File {
         path: path.into(),
         content: Output::of(path.as_bytes()),
@@ -109,7 +109,7 @@ fn execute(calls: &[u8]) -> Executed {
             .into())
     });
     let task = Task {
-        program: PROGRAM.id(),
+        program: program.id(),
         name: "program".into(),
         args: vec!["argument".into()],
         env: vec![("KEY".into(), "value".into())],
@@ -126,7 +126,7 @@ fn execute(calls: &[u8]) -> Executed {
         epoch: UnixTime(1_700_000_000_000),
         seed: [7; 32],
     };
-    match ENGINE.run(&PROGRAM, task, contents.expect("four bytes")) {
+    match engine.run(program, task, contents.expect("four bytes")) {
         Ok(executed) => executed,
         Err(failure @ (Failure::Host(_) | Failure::Panicked(_))) => {
             panic!("a program made the host fail: {failure}")

@@ -1,4 +1,4 @@
-//! Says what pictures show, with the ONNX model in `/in/model`. specs/inference.md §9.
+//! Says what pictures show, with the model in `/in/model`. specs/inference.md §9.
 //!
 //! Reads the files and folders that the arguments name, or else one picture from standard input.
 //! Writes a line of JSON for each picture.
@@ -12,6 +12,7 @@ mod arguments;
 mod classifier;
 #[path = "../../src/model.rs"]
 mod model;
+mod onnx;
 mod operators;
 mod picture;
 
@@ -25,18 +26,18 @@ use std::sync::LazyLock;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-static MODEL: LazyLock<Result<Classifier>> = LazyLock::new(|| Classifier::load(model::bytes()?));
+static MODEL: LazyLock<Result<Classifier>> = LazyLock::new(|| Classifier::load(&model::FILE));
 
 /// Loads the model once for all tasks. specs/memory.md §3.
 #[unsafe(no_mangle)]
 pub extern "C" fn pocketmesh_warm_up() {
-    LazyLock::force(&MODEL);
+    model::warm_up(&MODEL);
 }
 
 fn main() -> ExitCode {
     let Some(request) = Request::parse(std::env::args().skip(1)) else {
         return arguments::usage(
-            "classify [--top N] [--pixels imagenet|unit|signed|caffe] [PATH...]",
+            "classify [--top N] [--pixels imagenet|unit|signed|caffe] [--name NAME] [PATH...]",
         );
     };
     match &*MODEL {
@@ -48,6 +49,8 @@ fn main() -> ExitCode {
 struct Request {
     top: usize,
     pixels: Pixels,
+    /// That of the picture on standard input.
+    name: Option<String>,
     paths: Vec<PathBuf>,
 }
 
@@ -56,11 +59,13 @@ impl Request {
         let mut request = Self {
             top: 5,
             pixels: Pixels::ImageNet,
+            name: None,
             paths: Vec::new(),
         };
         while let Some(arg) = args.next() {
             match arg.as_str() {
                 "--top" => request.top = args.next()?.parse().ok()?,
+                "--name" => request.name = Some(args.next()?),
                 "--pixels" => request.pixels = Pixels::named(&args.next()?)?,
                 _ if arg.starts_with('-') => return None,
                 _ => request.paths.push(arg.into()),
@@ -71,7 +76,11 @@ impl Request {
 
     fn run(&self, model: &Classifier) -> Result<()> {
         if self.paths.is_empty() {
-            println!("{}", self.answer(model, &arguments::read_all()?));
+            let mut answer = self.answer(model, &arguments::read_all()?);
+            if let Some(name) = &self.name {
+                answer["file"] = name.as_str().into();
+            }
+            println!("{answer}");
         }
         self.paths
             .iter()

@@ -2,11 +2,14 @@
 
 use crate::Result;
 use image::imageops::{self, FilterType};
-use image::{DynamicImage, ImageDecoder, ImageReader, RgbImage};
+use image::{DynamicImage, ImageDecoder, ImageFormat, ImageReader, RgbImage, SubImage};
+use pocketmesh_nn::vision::Framing;
 use std::io::Cursor;
 
 /// A little more than a photo of 24 megapixels. `model add` plans memory for three copies.
 const DECODED_BYTES_MAX: u64 = 72 << 20;
+/// Scaling a narrow strip as a whole would fill the memory.
+const SCALED_SIDE_MAX: u32 = 2048;
 
 /// The numbers that a model expects for a colour. An ONNX file does not say.
 #[derive(Clone, Copy)]
@@ -47,31 +50,82 @@ impl Pixels {
     }
 }
 
-/// The square in the middle of a picture, upright and scaled to `side` pixels.
-pub fn square(file: &[u8], side: u32) -> Result<RgbImage> {
+/// The square that a model sees of a picture, upright.
+pub fn square(file: &[u8], frame: impl Fn(&RgbImage) -> RgbImage) -> Result<RgbImage> {
+    match image::guess_format(file) {
+        Ok(ImageFormat::Jpeg) if !has_end(file) => return Err("the JPEG is cut off".into()),
+        Ok(ImageFormat::Jpeg | ImageFormat::Png) => {}
+        _ => return Err("it is no PNG or JPEG".into()),
+    }
     let mut decoder = ImageReader::new(Cursor::new(file))
         .with_guessed_format()?
         .into_decoder()?;
     let (width, height) = decoder.dimensions();
     let pixel_bytes = decoder.color_type().bytes_per_pixel().max(3);
     if u64::from(width) * u64::from(height) > DECODED_BYTES_MAX / u64::from(pixel_bytes) {
-        return Err(
-            format!("{width} × {height} pixels are too many: scale the picture down").into(),
-        );
+        return Err(format!(
+            "{width} × {height} pixels are too many: scale it to 24 megapixels or less"
+        )
+        .into());
     }
     let orientation = decoder.orientation()?;
     let picture = DynamicImage::from_decoder(decoder)?.into_rgb8();
-    // Models for ImageNet are evaluated on 224 of 256 pixels.
-    let kept = (width.min(height) * 7).div_ceil(8);
-    let middle = imageops::crop_imm(
-        &picture,
-        (width - kept) / 2,
-        (height - kept) / 2,
-        kept,
-        kept,
-    );
-    let mut square =
-        DynamicImage::from(imageops::resize(&*middle, side, side, FilterType::Triangle));
+    let mut square = DynamicImage::from(frame(&picture));
     square.apply_orientation(orientation);
     Ok(square.into_rgb8())
+}
+
+/// Scales and then crops, as transformers does. *Measured*: the other order shifts the picture by a
+/// part of a pixel, and a probability of ResNet-50 by up to 0.18.
+pub fn scale_first(picture: &RgbImage, framing: Framing) -> RgbImage {
+    let sides = [picture.width(), picture.height()].map(f64::from);
+    let short = (framing.side as f32 / framing.crop.unwrap_or(1.0)) as u32;
+    let [wide, high] = sides.map(|len| (f64::from(short) * len / sides[0].min(sides[1])) as u32);
+    if framing.crop.is_none() || wide.max(high) > SCALED_SIDE_MAX {
+        return crop_first(picture, framing);
+    }
+    let scaled = imageops::resize(picture, wide, high, filter(framing));
+    middle(&scaled, [framing.side as u32; 2]).to_image()
+}
+
+pub fn crop_first(picture: &RgbImage, framing: Framing) -> RgbImage {
+    let (width, height) = picture.dimensions();
+    let kept = |share| [(f64::from(width.min(height)) * f64::from(share)).ceil() as u32; 2];
+    let side = framing.side as u32;
+    imageops::resize(
+        &*middle(picture, framing.crop.map_or([width, height], kept)),
+        side,
+        side,
+        filter(framing),
+    )
+}
+
+fn middle(picture: &RgbImage, [wide, high]: [u32; 2]) -> SubImage<&RgbImage> {
+    imageops::crop_imm(
+        picture,
+        (picture.width() - wide) / 2,
+        (picture.height() - high) / 2,
+        wide,
+        high,
+    )
+}
+
+fn filter(framing: Framing) -> FilterType {
+    if framing.is_bicubic {
+        FilterType::CatmullRom
+    } else {
+        FilterType::Triangle
+    }
+}
+
+/// The decoder would paint the missing part of a JPEG grey.
+fn has_end(jpeg: &[u8]) -> bool {
+    // A thumbnail in the first segments has an end of its own.
+    let mut rest = &jpeg[2..];
+    while let [0xff, 0xe0..=0xef, high, low, ..] = *rest {
+        rest = rest
+            .get(2 + usize::from(u16::from_be_bytes([high, low]))..)
+            .unwrap_or_default();
+    }
+    rest.windows(2).rev().any(|marker| marker == [0xff, 0xd9])
 }

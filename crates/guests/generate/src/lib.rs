@@ -3,21 +3,30 @@
 mod grammar;
 
 use pocketmesh_guests::{arguments, model};
-use pocketmesh_models::generate::{LanguageModel, Request};
-use pocketmesh_nn::{Error, gguf::Gguf};
+use pocketmesh_models::generate::{self, LanguageModel, Request};
+use pocketmesh_nn::Error;
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
 static GENERATOR: LazyLock<Result<LanguageModel, Error>> = LazyLock::new(|| {
-    let bytes = model::bytes().map_err(|error| Error::new(format!("/in/model: {error}")))?;
-    let mut model = LanguageModel::load(&Gguf::parse(bytes)?)?;
+    let mut model = LanguageModel::load(&model::FILE.parse()?)?;
     model.guides = grammar::guide;
     Ok(model)
 });
 
 /// Loads the model. If that fails, [`run`] reports it.
 pub fn warm_up() {
-    LazyLock::force(&GENERATOR);
+    model::warm_up(&GENERATOR);
+}
+
+/// Reads the conversation so far. Returns whether the memory is worth keeping.
+pub fn read_ahead() -> bool {
+    let (Ok(model), Ok(beginning)) = (&*GENERATOR, arguments::read_all()) else {
+        return false;
+    };
+    let is_new = generate::read_ahead(model, &beginning);
+    model::FILE.close();
+    is_new
 }
 
 /// Calls `program` with the model and the job's defaults.

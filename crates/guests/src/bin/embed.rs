@@ -4,19 +4,19 @@
 use pocketmesh_guests::{arguments, model};
 use pocketmesh_models::embed::{self, Lines};
 use pocketmesh_models::rerank;
-use pocketmesh_nn::{bert::Bert, gguf::Gguf};
+use pocketmesh_nn::bert::Bert;
 use std::error::Error;
 use std::io::{self, BufWriter};
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
 static MODEL: LazyLock<Result<Bert, Box<dyn Error + Send + Sync>>> =
-    LazyLock::new(|| Ok(Bert::load(&Gguf::parse(model::bytes()?)?)?));
+    LazyLock::new(|| Ok(Bert::load(&model::FILE.parse()?)?));
 
 /// Loads the model once for all tasks. specs/memory.md §3.
 #[unsafe(no_mangle)]
 pub extern "C" fn pocketmesh_warm_up() {
-    LazyLock::force(&MODEL);
+    model::warm_up(&MODEL);
 }
 
 fn main() -> ExitCode {

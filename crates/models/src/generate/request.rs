@@ -12,6 +12,8 @@ use serde_json::{Value, value::RawValue};
 const DEFAULT_MAX_TOKENS: u64 = 256;
 /// A parsed line can take many times its size. No prompt that fits a context needs more.
 const LINE_BYTES_MAX: usize = 256 << 10;
+/// A pair of surrogates.
+const ESCAPE_BYTES_MAX: usize = 12;
 
 /// One line of the input, or the job's defaults for the options of all lines.
 #[derive(Default, Deserialize)]
@@ -65,6 +67,29 @@ impl Request {
         }
         serde_json::from_slice(json)
             .map_err(|error| Error::new(format!("the request is invalid: {error}")))
+    }
+
+    /// A guess of the chat with which a line begins. It may be cut anywhere.
+    pub(super) fn so_far(line: &[u8]) -> Self {
+        let line = String::from_utf8_lossy(line);
+        let (_, mut rest) = line.split_once(r#""messages":"#).unwrap_or_default();
+        let turns = std::iter::from_fn(|| {
+            rest = rest.trim_start().strip_prefix(['[', ','])?;
+            let mut values = serde_json::Deserializer::from_str(rest).into_iter();
+            let turn: Turn = values.next()?.ok()?;
+            rest = &rest[values.byte_offset()..];
+            Some(turn)
+        });
+        let mut turns = Vec::from_iter(turns);
+        // The last one may be cut within its content, and there within an escape.
+        let mut cuts = (0..=rest.len()).rev().take(ESCAPE_BYTES_MAX);
+        turns.extend(cuts.find_map(|len| {
+            serde_json::from_str::<Turn>(&[rest.get(..len)?, "\"}"].concat()).ok()
+        }));
+        Self {
+            messages: Some(turns),
+            ..Self::default()
+        }
     }
 
     pub(super) fn answer<'a>(

@@ -1,13 +1,13 @@
 //! Turns a chat into tokens, with the model's own Jinja template. specs/inference.md §4.
 
 use minijinja::{Environment, ErrorKind, Value, context, syntax::SyntaxConfig};
-use pocketmesh_nn::{Error, bpe::Tokenizer, gguf::Gguf, inference::Generator};
+use pocketmesh_nn::{Error, gguf::Gguf, inference::Generator, tokenizer::Tokenizer};
 use serde::Deserialize;
 
 /// Ends the assistant's turn in a [`transcript`].
 pub const TRANSCRIPT_STOP: &str = "\nuser:";
-/// Many files of ChatML models do not list this among their end tokens.
-const CHATML_END: &str = "<|im_end|>";
+/// Those of ChatML, Llama and Gemma. Many files do not list them among their end tokens.
+const TURN_ENDS: [&str; 3] = ["<|im_end|>", "<|eot_id|>", "<end_of_turn>"];
 /// While a template runs, two of these enclose the number of a special token that a message has
 /// spelt out. Unicode reserves the character for such a use.
 const MARK: char = '\u{fdd0}';
@@ -42,9 +42,10 @@ impl<'a> Template<'a> {
             source,
             bos_token: name("tokenizer.ggml.bos_token_id"),
             eos_token: name("tokenizer.ggml.eos_token_id"),
-            end: tokenizer
-                .special(CHATML_END)
-                .filter(|_| source.contains(CHATML_END)),
+            end: TURN_ENDS
+                .iter()
+                .filter(|&end| source.contains(end))
+                .find_map(|end| tokenizer.special(end)),
         })
     }
 
@@ -111,10 +112,12 @@ impl<'a> Template<'a> {
         let text = text.replace(MARK, "\u{fffd}");
         let mut rest = text.as_str();
         let mut hidden = String::new();
+        // If control tokens mark the turns, a message may have others, such as Qwen's `<think>`.
+        let has_control = self.end.is_some_and(|end| tokenizer.decode(end).is_empty());
         while let Some((before, token, after)) = tokenizer.split_at_special(rest) {
             let name = &rest[before.len()..rest.len() - after.len()];
             // Others are words, or runs of spaces, that were added to the vocabulary.
-            let is_markup = !name.trim().is_empty() && self.source.contains(name);
+            let is_markup = !has_control && !name.trim().is_empty() && self.source.contains(name);
             if is_markup || tokenizer.decode(token).is_empty() {
                 hidden += &format!("{before}{MARK}{token}{MARK}");
             } else {

@@ -4,7 +4,7 @@ use super::{Settings, assemble, known};
 use crate::safetensors::Safetensors;
 use pocketmesh_nn::{Error, Format};
 use pocketmesh_text::Limit;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::fs::File;
@@ -13,6 +13,7 @@ use std::path::Path;
 pub const CONFIG: &str = "config.json";
 pub const TOKENIZER: &str = "tokenizer.json";
 pub const WEIGHTS: &str = "model.safetensors";
+pub const PROCESSOR: &str = "preprocessor_config.json";
 const CARD: &str = "README.md";
 pub const TOKENIZER_CONFIG: &str = "tokenizer_config.json";
 const TEMPLATE: &str = "chat_template.jinja";
@@ -45,7 +46,48 @@ const TEXT: Limit = Limit {
 
 /// Checks `config.json` alone. Returns the bytes that the converted model has at least.
 pub fn check_config(folder: &Path) -> Result<u64, Error> {
-    known::check_config(&json(folder, CONFIG)?)
+    known::check_config(&config(folder)?)
+}
+
+/// The file that says how texts or pictures become the input of the model in `config.json`.
+pub fn input_file(folder: &Path) -> &'static str {
+    if config(folder).is_ok_and(|config| reads_pictures(&config)) {
+        PROCESSOR
+    } else {
+        TOKENIZER
+    }
+}
+
+pub fn reads_pictures(config: &Value) -> bool {
+    matches!(config["model_type"].as_str(), Some("resnet" | "vit"))
+}
+
+/// With the defaults in which transformers departs from Llama's. Of a Gemma that also sees
+/// pictures, it is the part for texts.
+fn config(folder: &Path) -> Result<Value, Error> {
+    let whole = json(folder, CONFIG)?;
+    let mut config = match whole["model_type"].as_str() {
+        Some("gemma3" | "gemma3_text") => json!({
+            "model_type": "gemma3_text", "vocab_size": 262_208, "num_attention_heads": 8,
+            "num_key_value_heads": 4, "head_dim": 256, "query_pre_attn_scalar": 256,
+            "max_position_embeddings": 131_072, "rope_theta": 1e6,
+            "tie_word_embeddings": whole["tie_word_embeddings"] != false,
+            "eos_token_id": whole["eos_token_id"],
+            "quantization_config": whole["quantization_config"],
+        }),
+        Some("qwen3") => json!({"head_dim": 128}),
+        _ => return Ok(whole),
+    };
+    for (key, value) in whole
+        .get("text_config")
+        .unwrap_or(&whole)
+        .as_object()
+        .into_iter()
+        .flatten()
+    {
+        config[key] = value.clone();
+    }
+    Ok(config)
 }
 
 /// Checks all files but the weights, which need not be there yet.
@@ -80,7 +122,7 @@ pub fn weight_files(folder: &Path) -> Result<BTreeSet<String>, Error> {
     Option::from_iter(names).ok_or_else(|| unreadable(INDEX, "it names a file that is no shard"))
 }
 
-/// A BERT, llama or GPT-2 with its tokenizer and licence, and with its matrices in Q8_0.
+/// A model with its tokenizer and licence, and with its matrices in Q8_0.
 pub fn convert(folder: &Path) -> Result<Vec<u8>, Error> {
     let settings = settings(folder)?;
     let mut files = Vec::new();
@@ -101,9 +143,17 @@ pub fn convert(folder: &Path) -> Result<Vec<u8>, Error> {
 
 fn settings(folder: &Path) -> Result<Settings, Error> {
     check_config(folder)?;
+    let input = |name| {
+        if name == input_file(folder) {
+            json(folder, name)
+        } else {
+            Ok(Value::Null)
+        }
+    };
     let settings = Settings {
-        config: json(folder, CONFIG)?,
-        tokenizer: json(folder, TOKENIZER)?,
+        config: config(folder)?,
+        tokenizer: input(TOKENIZER)?,
+        processor: input(PROCESSOR)?,
         tokenizer_config: json(folder, TOKENIZER_CONFIG)?,
         template: text(folder, TEMPLATE)?,
         sentences: json(folder, SENTENCES)?,

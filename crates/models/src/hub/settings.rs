@@ -18,10 +18,27 @@ pub struct Settings {
     /// `config_sentence_transformers.json`.
     pub usage: Value,
     pub generation: Value,
+    /// `preprocessor_config.json`.
+    pub processor: Value,
     pub licence: Option<String>,
 }
 
 impl Settings {
+    pub fn is_encoder(&self) -> bool {
+        matches!(
+            self.config["model_type"].as_str(),
+            Some("bert" | "mpnet" | "roberta" | "xlm-roberta")
+        )
+    }
+
+    /// Whether transformers takes `tokenizer.json` as it is. Other classes build parts anew.
+    pub fn has_generic_tokenizer(&self) -> bool {
+        let class = self.tokenizer_config["tokenizer_class"]
+            .as_str()
+            .unwrap_or_default();
+        class.starts_with("PreTrained") || class == "TokenizersBackend"
+    }
+
     pub fn pooling(&self) -> Pooling {
         let modes = &self.pooling;
         if modes["pooling_mode_cls_token"] == true || modes["pooling_mode"] == "cls" {
@@ -33,7 +50,8 @@ impl Settings {
 
     /// Whether the model is a cross-encoder. sentence-transformers drops the head of one that it pools.
     pub fn ranks(&self) -> bool {
-        self.config["architectures"][0] == "BertForSequenceClassification" && self.pooling.is_null()
+        let class = self.config["architectures"][0].as_str().unwrap_or_default();
+        class.ends_with("ForSequenceClassification") && self.pooling.is_null()
     }
 
     /// What sentence-transformers puts before each text.

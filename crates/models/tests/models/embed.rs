@@ -1,4 +1,4 @@
-//! Texts become tokens and vectors. `peers/embed.py` compares both with other programs.
+//! Texts become tokens and vectors. `peers` compares both with other programs.
 
 use pocketmesh_models::embed::{Lines, run, tokenize};
 use pocketmesh_models::made;

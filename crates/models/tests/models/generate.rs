@@ -1,10 +1,10 @@
-//! Prompts become answers, and only the right answer passes its check. `peers/generate.py` compares
+//! Prompts become answers, and only the right answer passes its check. `peers` compares
 //! tokens and answers with other programs.
 
 use pocketmesh_models::generate::{LanguageModel, Request, check, run};
 use pocketmesh_models::made;
 use pocketmesh_nn::inference::Options;
-use pocketmesh_nn::{bpe::Tokenizer, gguf::Gguf};
+use pocketmesh_nn::{gguf::Gguf, tokenizer::Tokenizer};
 use serde_json::{Value, json};
 use std::sync::LazyLock;
 

@@ -12,7 +12,7 @@ fn weight(index: usize) -> f32 {
 }
 
 /// Converts a GPT-2 with one block, after `edit` has changed the JSON of its files.
-fn convert(edit: impl FnOnce(&mut Value)) -> Result<Vec<u8>, Error> {
+pub fn convert(edit: impl FnOnce(&mut Value)) -> Result<Vec<u8>, Error> {
     let files = json!({
         "config": {
             "model_type": "gpt2", "n_embd": 32, "n_head": 2, "n_layer": 1, "n_positions": 8,

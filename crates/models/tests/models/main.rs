@@ -1,5 +1,6 @@
 //! Tests of conversion, description and tasks, natively and on made models.
 
+mod architectures;
 mod description;
 mod embed;
 mod generate;

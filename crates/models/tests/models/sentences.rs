@@ -7,7 +7,7 @@ use pocketmesh_nn::{bert::Bert, gguf::Gguf};
 use serde_json::{Value, json};
 
 /// Converts a cased BERT with Google's old names, after setting keys of its files.
-fn convert(changes: &Value) -> Result<Vec<u8>, Error> {
+pub fn convert(changes: &Value) -> Result<Vec<u8>, Error> {
     let special = ["[CLS]", "[SEP]", "[UNK]"].iter().enumerate();
     let files = json!({
         "config": {
@@ -106,7 +106,7 @@ fn any_other_setting_is_refused_with_its_file_and_its_name() {
         ),
         ("config.is_decoder", json!(true)),
         ("config.auto_map", json!({"AutoModel": "own.Model"})),
-        ("config.num_attention_heads", json!(4)),
+        ("config.num_attention_heads", json!(8)),
         ("tokenizer.model.type", json!("Unigram")),
         ("tokenizer.post_processor", json!(null)),
         ("tokenizer_config.truncation_side", json!("left")),

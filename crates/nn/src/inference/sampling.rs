@@ -2,8 +2,8 @@
 
 use super::Options;
 use crate::math;
-use alloc::{collections::BTreeMap, vec::Vec};
-use core::cmp::Reverse;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 /// The weight of the likeliest token. Weights are integers, so their sums are exact.
 const WEIGHT_MAX: f32 = (1 << 30) as f32;
@@ -73,7 +73,7 @@ impl Sampler {
 pub(super) fn logprobs(scores: &[f32], chosen: u32, count: usize) -> Vec<(u32, f32)> {
     let top = math::largest(scores, |score| score);
     let weights = Vec::from_iter(scores.iter().map(|score| math::exp(score - top)));
-    let total = math::ln(math::sum(&weights));
+    let total = math::ln(math::sum(&weights, |weight| weight));
     // The clamp removes NaNs, whose bits differ between processors.
     let of = |token: u32| {
         (

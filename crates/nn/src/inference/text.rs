@@ -1,7 +1,6 @@
 //! Turns the bytes of tokens into text that never has to be taken back.
 
-use alloc::{string::String, vec::Vec};
-use core::ops::ControlFlow;
+use std::ops::ControlFlow;
 
 pub(super) struct Text {
     stop: Vec<String>,

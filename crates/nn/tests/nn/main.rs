@@ -1,4 +1,3 @@
 //! Tests that need no model. Those with models are in `crates/models`.
 
-mod kernels;
 mod math;

@@ -37,5 +37,5 @@ fn a_sum_adds_every_sixteenth_value_first() {
     let mut values = [1.0; 33];
     values[0] = 1e30;
     values[16] = -1e30;
-    assert_eq!(math::sum(&values), 31.0);
+    assert_eq!(math::sum(&values, |value| value), 31.0);
 }

@@ -22,7 +22,11 @@ pub fn program_refusal(what: &'static str, error: ProgramError) -> Refusal {
     match error {
         ProgramError::Import { module, name } => Refusal::UnknownImport { what, module, name },
         // The engine's own messages name no remedy.
-        ProgramError::Invalid(_) | ProgramError::ImportType(_) => Refusal::BadProgram {
+        ProgramError::ImportType(_) => Refusal::BadProgram {
+            what,
+            why: format!("{error}; correct the declaration, or build it again for wasm32-wasip1"),
+        },
+        ProgramError::Invalid(_) => Refusal::BadProgram {
             what,
             why: format!("{error}; build it again for wasm32-wasip1"),
         },

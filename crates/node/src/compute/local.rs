@@ -14,9 +14,12 @@ use crate::{
     },
     home::Sandbox,
 };
+use bytes::Bytes;
 use pocketmesh_api::{Builtin, Refusal};
 use pocketmesh_protocol::{Run, RunId};
-use pocketmesh_sandbox::{Failure, LoadError, Priority, Stdin, Submission, Task, sealed::Sealed};
+use pocketmesh_sandbox::{
+    Blob, Executor, Failure, LoadError, Priority, Stdin, Submission, Task, sealed::Sealed,
+};
 use pocketmesh_types::{
     BlobId, Fuel, Hash, JobId, JobSpec, Outcome, Output, PerGib, Policy, Price, ProfileId,
     TaskIndex, TaskInput, UnixTime,
@@ -147,6 +150,8 @@ pub struct Options<'a> {
     pub sandbox: Sandbox,
     /// The folder for compiled programs, if they are to be kept.
     pub cache_dir: Option<PathBuf>,
+    /// The threads that kernels may use.
+    pub cores: NonZeroUsize,
     /// Called at the beginning of each step.
     pub on_step: &'a dyn Fn(Step),
 }
@@ -156,6 +161,7 @@ impl From<Sandbox> for Options<'_> {
         Self {
             sandbox,
             cache_dir: None,
+            cores: NonZeroUsize::MIN,
             on_step: &|_| (),
         }
     }
@@ -234,26 +240,26 @@ pub(crate) fn execute(
     let executor = sandbox::start(
         ExecutorOptions {
             cache_dir: options.cache_dir,
+            executors: options.cores,
+            queue: options.cores.get() + 1,
             ..plan(options.sandbox, memory)
         },
-        Arc::new(move |id| Ok(blobs.get(id)?.into())),
+        Arc::new(move |id| blobs.open(id)),
         None,
     )?;
     if profile.is_some_and(|profile| !executor.profile().covers(profile)) {
         return Err(LocalError::OtherProfile(executor.profile()));
     }
-    on_step(Step::Check);
-    let checked = executor.check(task.program, &left);
-    let is_compiled = checked.map_err(|error| why_not_loaded(error.into()))?;
-    if !is_compiled {
-        on_step(Step::Compile);
-        let compiled = wait(|on_prepared| {
-            executor
-                .prepare(task.program, on_prepared)
-                .map_err(|_| LocalError::Gone)
-        })?;
-        compiled.map_err(why_not_loaded)?;
-    }
+    compile(&*executor, task.program, &left, on_step)?;
+    let profile = match profile {
+        Some(profile) => profile,
+        None => sandbox::oldest_profile(
+            &*executor,
+            &[task.program],
+            sandbox::is_large(&task.files, memory),
+        )
+        .map_err(Failure::Load)?,
+    };
     on_step(Step::Run);
     let submit = |task: Task| {
         wait(|on_done| {
@@ -287,13 +293,34 @@ pub(crate) fn execute(
     Ok(LocalRun {
         has_succeeded: executed.outcome.is_success(),
         outcome: executed.outcome,
-        profile: profile.unwrap_or_else(|| executor.profile()),
+        profile,
         stdout: written.stdout,
         stderr: written.stderr,
         files: files.collect(),
         ran_in,
         processor_time: executed.took,
     })
+}
+
+fn compile(
+    executor: &dyn Executor,
+    program: BlobId,
+    limits: &TaskLimits,
+    on_step: &dyn Fn(Step),
+) -> Result<(), LocalError> {
+    on_step(Step::Check);
+    let checked = executor.check(program, limits);
+    let is_compiled = checked.map_err(|error| why_not_loaded(error.into()))?;
+    if !is_compiled {
+        on_step(Step::Compile);
+        let compiled = wait(|on_prepared| {
+            executor
+                .prepare(program, on_prepared)
+                .map_err(|_| LocalError::Gone)
+        })?;
+        compiled.map_err(why_not_loaded)?;
+    }
+    Ok(())
 }
 
 fn why_not_loaded(failure: Failure) -> LocalError {
@@ -355,25 +382,26 @@ fn wait<T: Send + 'static>(
 
 /// The task's program and files, by their hashes.
 #[derive(Default)]
-pub(crate) struct Blobs(BTreeMap<BlobId, Vec<u8>>);
+pub(crate) struct Blobs(BTreeMap<BlobId, Bytes>);
 
 impl Blobs {
     /// Adds a blob, and returns its hash and length.
     pub(crate) fn keep(&mut self, bytes: Vec<u8>) -> Output {
         let content = Output::of(&bytes);
-        self.0.insert(content.id, bytes);
+        self.0.insert(content.id, bytes.into());
         content
     }
 
     /// The blob with this hash.
     pub(crate) fn find(&self, id: BlobId) -> Option<&[u8]> {
-        self.0.get(&id).map(Vec::as_slice)
+        self.0.get(&id).map(|bytes| &bytes[..])
     }
 
-    fn get(&self, id: BlobId) -> io::Result<Vec<u8>> {
-        self.find(id)
-            .map(<[u8]>::to_vec)
-            .or_else(|| Builtin::with_id(id).map(Builtin::to_vec))
+    fn open(&self, id: BlobId) -> io::Result<Blob> {
+        self.0
+            .get(&id)
+            .map(|bytes| Blob::new(bytes.len() as u64, io::Cursor::new(bytes.clone())))
+            .or_else(|| Builtin::with_id(id).map(|builtin| builtin.to_vec().into()))
             .ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 }

@@ -72,6 +72,8 @@ pub enum SplitError {
         max = limits::BLOB_BYTES_MAX
     )]
     TooLarge,
+    #[error("the blob {0} has more than 1 GiB, so it cannot be split: name its file instead")]
+    LargeBlob(BlobId),
     #[error(transparent)]
     Content(#[from] Problem),
     #[error("cannot split {0}: {1}")]
@@ -110,6 +112,12 @@ pub fn split(
     how: Split,
     header: bool,
 ) -> Result<Described, SplitError> {
+    if let Some(source) = sources
+        .iter()
+        .find(|source| store.len(source.blob) > Some(limits::BLOB_BYTES_MAX))
+    {
+        return Err(SplitError::LargeBlob(source.blob));
+    }
     let (item, per_part) = match how {
         Split::File => return split_bytes(store, sources, None, Vec::new()),
         Split::Bytes(size) => return split_bytes(store, sources, Some(size.max(1)), Vec::new()),

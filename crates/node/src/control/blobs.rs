@@ -37,7 +37,7 @@ async fn put(server: &ControlServer, mut bytes: Chunks) -> Answer<pocketmesh_api
     server.require_room().await?;
     let mut writer = server
         .store
-        .writer(limits::BLOB_BYTES_MAX)
+        .writer(limits::SHARED_FILE_BYTES_MAX)
         .map_err(|error| put_failure(&error))?;
     let mut next = bytes.next().await;
     while let Some(chunk) = next {
@@ -145,7 +145,7 @@ async fn fetch(
     let progress = Arc::new(Progress::default());
     let wanted = Wanted {
         durability: Durability::Durable,
-        ..Wanted::new(id, None, limits::BLOB_BYTES_MAX)
+        ..Wanted::new(id, None, limits::SHARED_FILE_BYTES_MAX)
     };
     let exchange = server.exchange.clone();
     let seen = Arc::clone(&progress);

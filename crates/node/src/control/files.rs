@@ -25,7 +25,7 @@ const COUNTED_MAX: TaskIndex = 100_000;
 /// The files that every task of a job finds under `/in`.
 #[derive(Debug)]
 pub struct InputFiles {
-    tree: Tree,
+    pub tree: Tree,
     /// Their list: a blob in the store, or the empty output if there are no files.
     pub list: Output,
 }

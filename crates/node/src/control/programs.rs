@@ -1,13 +1,14 @@
 //! Checks and compiles the programs of a job. A tool asks for both before it sends the job's input,
 //! so that a program that cannot run is refused at once.
 
-use super::on_disk;
 use super::server::{ControlServer, put_failure, stopping};
+use super::{files::InputFiles, on_disk};
+use crate::compute::sandbox::{is_large, oldest_profile};
 use crate::{blobs::builtins, compute::checks::program_refusal};
 use pocketmesh_api::builtin::BuiltinProgram;
 use pocketmesh_api::{Answer, Builtin, CheckedPrograms, Code, Failure, JobPrograms, Refusal};
 use pocketmesh_sandbox::{self as sandbox, LoadError};
-use pocketmesh_types::{BlobId, job::TaskLimits};
+use pocketmesh_types::{BlobId, ProfileId, job::TaskLimits};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
@@ -36,6 +37,21 @@ pub async fn compile(server: &ControlServer, programs: JobPrograms) -> Answer<()
         compile_one(server, id, what).await?;
     }
     Ok(())
+}
+
+/// The profile of a job whose programs are compiled.
+pub async fn profile(
+    server: &ControlServer,
+    programs: JobPrograms,
+    is_native: bool,
+    files: &InputFiles,
+    memory: u64,
+) -> Answer<ProfileId> {
+    let executor = Arc::clone(&server.executor);
+    let is_large = is_large(&files.tree, memory);
+    let sandboxed = Vec::from_iter(named(&programs).skip(is_native.into()).map(|(id, _)| id));
+    let profile = on_disk(move || oldest_profile(&*executor, &sandboxed, is_large)).await?;
+    profile.map_err(Failure::internal)
 }
 
 /// The programs, each with what error messages call it.

@@ -77,7 +77,9 @@ pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> 
     let mut env = earlier.spec.env.clone();
     env.retain(|(name, _)| request.env.iter().all(|(new, _)| new != name));
     env.extend(request.env);
-    let mut profile = server.executor.profile();
+    let is_native = earlier.spec.is_native();
+    let mut profile =
+        super::programs::profile(server, programs, is_native, &files, limits.memory).await?;
     if earlier.spec.profile.has_input_names() {
         profile = profile.with_input_names();
     }

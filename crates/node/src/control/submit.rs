@@ -144,7 +144,7 @@ async fn assemble_run(
         max_price: request.max_price.unwrap_or(DEFAULT_CEILING),
         per_gib: request.per_gib.unwrap_or(DEFAULT_PER_GIB),
         budget: request.budget,
-        profile: server.executor.profile(),
+        profile: programs::profile(server, programs, is_native, &files, limits.memory).await?,
         epoch: wall(),
         nonce: nonce()?,
     };
@@ -445,6 +445,7 @@ fn refusal_of(error: SplitError) -> Failure {
         SplitError::NoBlob(blob) => Refusal::NoBlob(blob).into(),
         SplitError::TooManySources(_)
         | SplitError::TooLarge
+        | SplitError::LargeBlob(_)
         | SplitError::Content(_)
         | SplitError::File(..) => Failure::new(Code::Invalid, error.to_string()),
         SplitError::Store(error) => put_failure(&error),

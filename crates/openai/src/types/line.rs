@@ -8,6 +8,9 @@ use serde_json::{Map, Value, json, value::RawValue};
 
 #[derive(Serialize)]
 struct Line<'a> {
+    /// They come first, and each role before its content, so that a worker can read ahead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    messages: Option<Vec<Turn>>,
     #[serde(flatten)]
     options: Map<String, Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -55,7 +58,6 @@ impl ChatRequest {
             .transpose()?;
         let has_logprobs = self.logprobs == Some(true) || self.top_logprobs > Some(0);
         let options = json!({
-            "messages": messages,
             "prompt": self.prompt,
             "chat": self.prompt.is_some().then_some(false),
             "max_tokens": self.max_completion_tokens.or(self.max_tokens),
@@ -75,6 +77,7 @@ impl ChatRequest {
             .as_ref()
             .map_or(Ok(None), ResponseFormat::schema)?;
         let line = serde_json::to_string(&Line {
+            messages,
             options,
             schema,
             calls,

@@ -124,7 +124,7 @@ class AsyncClient:
         return cast(types.Status, await self.get("/v1/status"))
 
     async def upload(self, data: Data) -> types.Blob:
-        """Stores a blob of at most 1 GiB."""
+        """Stores a blob of at most 8 GiB."""
         headers = {"Content-Type": "application/octet-stream"}
         with open_data(data) as file:
             response = await self._send("POST", "/v1/blobs", headers=headers, content=_chunks(file))

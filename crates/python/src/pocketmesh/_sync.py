@@ -124,7 +124,7 @@ class Client:
         return cast(types.Status, self.get("/v1/status"))
 
     def upload(self, data: Data) -> types.Blob:
-        """Stores a blob of at most 1 GiB."""
+        """Stores a blob of at most 8 GiB."""
         headers = {"Content-Type": "application/octet-stream"}
         with open_data(data) as file:
             response = self._send("POST", "/v1/blobs", headers=headers, content=_chunks(file))

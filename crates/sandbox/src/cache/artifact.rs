@@ -10,6 +10,22 @@ use wasmtime::Engine;
 pub(crate) struct Needs {
     /// Bytes of memory that the program starts with.
     pub(crate) memory: u64,
+    /// Whether it imports a kernel, and so runs under the profile `det-3`.
+    pub(crate) kernels: bool,
+}
+
+impl Needs {
+    /// The form in files and messages. Memory comes in pages, so its lowest bit is free.
+    pub(crate) fn to_bits(self) -> u64 {
+        self.memory & !1 | u64::from(self.kernels)
+    }
+
+    pub(crate) const fn from_bits(bits: u64) -> Self {
+        Self {
+            memory: bits & !1,
+            kernels: bits & 1 == 1,
+        }
+    }
 }
 
 /// A compiled program.

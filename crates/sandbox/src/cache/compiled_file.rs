@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 /// The size of one file. A program of the largest size compiles to less.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 const CHECKSUM_BYTES: usize = 32;
-/// The checksum, the memory that the program needs (8 bytes, little-endian), then the code.
+/// The checksum, what the program needs (8 bytes, little-endian), then the code.
 const HEADER_BYTES: u64 = CHECKSUM_BYTES as u64 + 8;
 
 /// Identifies a compiled program: the engine that made it, and the program's id.
@@ -28,7 +28,7 @@ impl CacheKey {
         hasher
             .update(&self.engine.0)
             .update(self.id.as_bytes())
-            .update(&needs.memory.to_le_bytes());
+            .update(&needs.to_bits().to_le_bytes());
         hasher
     }
 
@@ -59,12 +59,10 @@ impl CompiledFile {
             .filter(|&len| (1..FILE_BYTES_MAX).contains(&len));
         let len = len.ok_or(io::ErrorKind::InvalidData)?;
         let mut checksum = [0; CHECKSUM_BYTES];
-        let mut memory = [0; 8];
+        let mut needs = [0; 8];
         file.read_exact(&mut checksum)?;
-        file.read_exact(&mut memory)?;
-        let needs = Needs {
-            memory: u64::from_le_bytes(memory),
-        };
+        file.read_exact(&mut needs)?;
+        let needs = Needs::from_bits(u64::from_le_bytes(needs));
         let stored = Self {
             key,
             needs,
@@ -175,7 +173,7 @@ impl CompiledFileWriter {
         };
         // Room for the checksum, which is known only at the end.
         new.append(&[0; CHECKSUM_BYTES])?;
-        new.append(&needs.memory.to_le_bytes())?;
+        new.append(&needs.to_bits().to_le_bytes())?;
         Ok(new)
     }
 
@@ -283,7 +281,7 @@ mod tests {
         engine: Fingerprint([1; 32]),
         id: BlobId(pocketmesh_types::Hash([2; 32])),
     };
-    const NEEDS: Needs = Needs { memory: 3 };
+    const NEEDS: Needs = Needs::from_bits(3);
 
     fn code_of(stored: &CompiledFile) -> Option<Vec<u8>> {
         stored.read().ok().map(|artifact| artifact.code)

@@ -62,7 +62,6 @@ impl<T: Cacheable> MemoryCache<T> {
     }
 
     /// The item, if it is in the cache and no other thread is loading it.
-    #[cfg(unix)]
     pub(crate) fn get(&self, id: BlobId) -> Option<T> {
         let held = lock(&self.entries).iter().any(|entry| entry.id == id);
         let slot = held.then(|| self.slot(id))?;
@@ -71,7 +70,6 @@ impl<T: Cacheable> MemoryCache<T> {
     }
 
     /// Removes an item from the cache. Existing clones stay valid.
-    #[cfg(unix)]
     pub(crate) fn remove(&self, id: BlobId) {
         lock(&self.entries).retain(|entry| entry.id != id);
     }

@@ -50,7 +50,7 @@ impl Script {
     pub(super) fn new(engine: &Engine) -> wasmtime::Result<Self> {
         let mut store = Store::new(
             engine,
-            Limiter::new(limits::TASK_MEMORY_BYTES_MAX, Fuel(u64::MAX)),
+            Limiter::new(limits::WASM_MEMORY_BYTES_MAX, Fuel(u64::MAX)),
         );
         store.limiter(|limiter| limiter);
         store.set_fuel(limits::TASK_FUEL_MAX)?;

@@ -95,13 +95,11 @@ pub(super) fn decode_refused(fields: Fields<'_>) -> Result<String, Malformed> {
 /// What a program needs: the head of the answer about one that was checked or compiled. The code of
 /// a compiled one is the bulk.
 pub(super) fn encode_needs(needs: Needs) -> Head {
-    Head::default().u64(needs.memory)
+    Head::default().u64(needs.to_bits())
 }
 
 pub(super) fn decode_needs(mut fields: Fields<'_>) -> Result<Needs, Malformed> {
-    let needs = Needs {
-        memory: fields.u64()?,
-    };
+    let needs = Needs::from_bits(fields.u64()?);
     fields.end()?;
     Ok(needs)
 }

@@ -8,6 +8,7 @@ mod compiler;
 mod inbox;
 mod outbox;
 mod runner;
+mod threads;
 
 use super::answer::{self, Ready};
 use super::frame::{Head, Outgoing};
@@ -60,6 +61,7 @@ pub fn seal_process(memory: u64, filtered: bool) -> Seal {
         data_bytes: memory,
         cpu_s: 0,
         priority: Priority::Idle,
+        threads: 1,
     };
     seal::restrict(&mut seal, &start);
     if filtered {
@@ -84,6 +86,8 @@ fn serve() -> io::Result<()> {
         Role::Runner => {
             #[cfg(all(target_os = "linux", target_env = "gnu"))]
             keep_buffers();
+            // Threads inherit the restrictions so far.
+            let engine = engine.with_threads(start.threads.into(), threads::allowed);
             work_sealed(seal, &engine, runner::serve)
         }
         Role::Compiler => {

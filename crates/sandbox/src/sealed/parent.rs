@@ -1,5 +1,6 @@
 //! The daemon's side: one thread drives each runner, and one more has programs compiled.
 
+pub(super) mod cores;
 pub(super) mod group;
 pub(super) mod launch;
 pub(super) mod link;

@@ -52,6 +52,8 @@ pub(super) struct Start {
     /// How much processor time it may use, in seconds; 0 means no limit.
     pub(super) cpu_s: u64,
     pub(super) priority: Priority,
+    /// The most threads that kernels can use.
+    pub(super) threads: u8,
 }
 
 impl Start {
@@ -64,6 +66,7 @@ impl Start {
             .u64(self.data_bytes)
             .u64(self.cpu_s)
             .u8(u8::from(self.priority == Priority::Idle))
+            .u8(self.threads)
     }
 
     fn decode(mut fields: Fields<'_>) -> Result<Self, Malformed> {
@@ -87,18 +90,20 @@ impl Start {
             } else {
                 Priority::Normal
             },
+            threads: fields.u8()?,
         };
         fields.end()?;
         Ok(start)
     }
 }
 
-/// The head of a compiled program. Its code is the bulk.
+/// The head of a compiled program. Its code is the bulk. With the first one that imports kernels
+/// comes the descriptor of the file that has the number of threads.
 pub(super) fn encode_program(number: u64, id: BlobId, needs: Needs) -> Head {
     Head::default()
         .u64(number)
         .array(id.as_bytes())
-        .u64(needs.memory)
+        .u64(needs.to_bits())
 }
 
 /// The head of a tree. Its contents come with it as the descriptor of a file, unless they are
@@ -219,9 +224,7 @@ impl Request {
             kind::PROGRAM => {
                 let number = fields.u64()?;
                 let id = fields.array()?;
-                let needs = Needs {
-                    memory: fields.u64()?,
-                };
+                let needs = Needs::from_bits(fields.u64()?);
                 Self::Program {
                     number,
                     id: BlobId(pocketmesh_types::Hash(id)),
@@ -348,6 +351,7 @@ mod tests {
     #[test]
     fn a_start_message_survives_the_round_trip() {
         let sent = Start {
+            threads: 3,
             role: Role::Compiler,
             backend: Backend::Pulley,
             scarce_address_space: true,

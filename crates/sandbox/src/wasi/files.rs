@@ -57,19 +57,7 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
         MODULE,
         "fd_allocate",
         |caller: Caller<'_, Host>, fd: u32, offset: u64, len: u64| {
-            call(caller, |guest| {
-                let ino = writable(guest, fd, Errno::Spipe)?;
-                let end = offset
-                    .checked_add(len)
-                    .filter(|_| len > 0)
-                    .ok_or(Errno::Inval)?;
-                let size = guest.host().files.nodes().node(ino).kind.len();
-                if end > size {
-                    resize(guest, ino, end)
-                } else {
-                    Ok(())
-                }
-            })
+            call(caller, |guest| allocate(guest, fd, offset, len))
         },
     )?;
     linker.func_wrap(
@@ -252,6 +240,27 @@ fn make_room(guest: &mut Guest<'_>, ino: Ino, start: u64, wanted: u64) -> CallRe
         grow(guest.host(), ino, size, end)?;
     }
     Ok(total)
+}
+
+fn allocate(guest: &mut Guest<'_>, fd: u32, offset: u64, len: u64) -> CallResult {
+    // `det-2` must keep its wrong error for a directory.
+    if guest.host().kernels.is_some() {
+        guest
+            .host()
+            .descriptors
+            .file(fd, Errno::Spipe, Errno::Badf)?;
+    }
+    let ino = writable(guest, fd, Errno::Spipe)?;
+    let end = offset
+        .checked_add(len)
+        .filter(|_| len > 0)
+        .ok_or(Errno::Inval)?;
+    let size = guest.host().files.nodes().node(ino).kind.len();
+    if end > size {
+        resize(guest, ino, end)
+    } else {
+        Ok(())
+    }
 }
 
 /// Truncates a file, or extends it with zeros.

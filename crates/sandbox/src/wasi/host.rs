@@ -1,5 +1,6 @@
 //! The host's state for a running task: input, files, output, clock and random numbers.
 
+use super::Means;
 use super::descriptors::Descriptors;
 use super::random::GuestRng;
 use super::streams::{Input, Written as Streams};
@@ -9,6 +10,7 @@ use crate::engine::LoadError;
 use crate::limiter::Limiter;
 use crate::mappings::Mappings;
 use crate::program::ProgramError;
+use crate::run::TimeLimit;
 use crate::task::{Failure, Stdin, Task, Written};
 use pocketmesh_types::Fuel;
 use wasmtime::{Instance, Memory, Store};
@@ -35,6 +37,10 @@ pub(crate) struct Host {
     pub(super) memory: Option<Memory>,
     pub(super) mappings: Mappings,
     pub(super) limiter: Limiter,
+    /// `None` under the profile `det-2`.
+    pub(crate) kernels: Option<Means>,
+    /// `None` if the parent process watches it.
+    pub(crate) time_limit: Option<TimeLimit>,
 }
 
 /// The task's files. They are laid out when the program first uses one, which most tasks never do.
@@ -92,6 +98,8 @@ impl Host {
             memory: None,
             mappings: Mappings::new(initial),
             limiter,
+            kernels: None,
+            time_limit: None,
         })
     }
 

@@ -277,7 +277,7 @@ fn oversized_output_files_are_never_assembled() {
     let mut script = Script::default();
     script.open("out/f", CREATE, WRITE, value(4));
     script.set_size(4, 3 << 30, FINE);
-    let task = limited(|limits| limits.memory = limits::TASK_MEMORY_BYTES_MAX);
+    let task = limited(|limits| limits.memory = limits::WASM_MEMORY_BYTES_MAX);
     let run = outcome(&script.wasm(), task);
     assert_eq!(run.outcome.exit, Exit::OutputLimit);
     assert_eq!(run.written.files.len(), 0);

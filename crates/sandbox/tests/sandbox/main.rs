@@ -12,6 +12,9 @@ mod files_script;
 mod floats;
 mod generated;
 mod guests;
+#[path = "../preview1/kernels.rs"]
+mod kernel_calls;
+mod kernels;
 mod limits;
 mod memory;
 mod memory_vectors;

@@ -19,6 +19,8 @@ mod fake;
 mod faults;
 mod idle;
 mod inside;
+#[path = "../preview1/kernels.rs"]
+mod kernel_calls;
 mod memory;
 #[path = "../sandbox/memory_vectors.rs"]
 mod memory_vectors;

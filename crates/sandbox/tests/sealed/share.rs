@@ -1,13 +1,15 @@
 //! The owner's limit on the processor time of other people's work.
 
 use crate::Claim;
-use crate::rig::command;
-use crate::watch::{ENDLESS, children, honest, start, task_of};
-use pocketmesh_sandbox::Executor as _;
+use crate::kernel_calls::{IMPORTS, call};
+use crate::rig::{command, wat};
+use crate::watch::{ENDLESS, children, computing, honest, start, task_of};
+use pocketmesh_sandbox::{Executor as _, Priority};
 use pocketmesh_types::Fuel;
 use std::time::{Duration, Instant};
 
 pub const CLAIMS: &[Claim] = &[
+    ("kernels_use_only_the_allowed_cores", kernels),
     ("a_share_limits_a_task_that_is_running", || {
         long_task(Duration::from_secs(3))
     }),
@@ -63,4 +65,28 @@ fn short_tasks(span: Duration) {
     };
     run_some();
     assert_a_quarter(span, run_some);
+}
+
+fn kernels() {
+    let call = call("matmul_f32 512 512 512 0 0 0 0 0 0 4");
+    let wasm = wat(&format!(
+        r#"{IMPORTS} (memory (export "memory") 17) (func (export "_start") (loop {call} (br 0)))"#
+    ));
+    let sealed = start(honest(2), &[&wasm]);
+    let allow = |cores: usize| sealed.set_cores(Priority::Idle, cores.try_into().expect("a core"));
+    allow(1);
+    let ticket = sealed.queue(task_of(&wasm));
+    let helper_ticks = || {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", computing(&sealed).pid));
+        let mut stats = threads
+            .expect("/proc")
+            .flatten()
+            .flat_map(|thread| std::fs::read_to_string(thread.path().join("stat")));
+        let stat = stats.find(|stat| stat.contains("(kernels)"))?;
+        stat.split(' ').nth(13)?.parse::<u64>().ok()
+    };
+    assert_eq!((0..5).filter_map(|_| helper_ticks()).max(), Some(0));
+    allow(2);
+    assert!((0..200).any(|_| helper_ticks() > Some(5)));
+    sealed.stop(&ticket);
 }

@@ -28,6 +28,9 @@ mod harness;
 mod imports;
 mod invalid;
 mod jumps;
+#[path = "../preview1/kernels.rs"]
+mod kernel_calls;
+mod kernels;
 mod loops;
 mod made;
 mod memory;
@@ -143,6 +146,7 @@ fn animals() -> Vec<Animal> {
         bombs::animals,
         counts::animals,
         expensive::animals,
+        kernels::animals,
     ];
     groups.into_iter().flat_map(|group| group()).collect()
 }

@@ -16,7 +16,7 @@ pub struct Flaws {
 }
 
 /// Finds the flaws, and writes one line for each item: without the tokens that only auditors need,
-/// and with the name of its picture if `has_pictures`, which no task knows.
+/// and with the name of its picture if `has_pictures`.
 ///
 /// `items` is `None` after a failed task, when answers and items no longer pair up by their order.
 pub fn read(

@@ -8,7 +8,7 @@ use crate::sources::{self, Source};
 use crate::terminal::one_line;
 use pocketmesh_models::hub;
 use pocketmesh_node::{Home, home::Size};
-use pocketmesh_types::limits::BLOB_BYTES_MAX;
+use pocketmesh_types::limits::SHARED_FILE_BYTES_MAX;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ const SAVE_AGAIN: &str = "save the model with transformers, and add that folder"
 /// No larger one would be read.
 const SETTINGS_BYTES_MAX: u64 = 64 << 20;
 /// Conversion shrinks 32-bit weights to a quarter, and the result has to fit into a blob.
-const DOWNLOAD_BYTES_MAX: u64 = 4 * BLOB_BYTES_MAX;
+const DOWNLOAD_BYTES_MAX: u64 = 4 * SHARED_FILE_BYTES_MAX;
 const PROGRESS_EVERY: Duration = Duration::from_millis(200);
 /// Unpacks the wheel in the current folder. `zipfile` writes nothing outside its target, and no
 /// more than the stated sizes.
@@ -216,7 +216,7 @@ fn fetch_files(repository: &Repository, name: &str, only: Option<String>) -> Res
         fetch(file, max)?.ok_or_else(missing)
     };
     if let Some(file) = only {
-        return need(&file, BLOB_BYTES_MAX, "check the name").map(drop);
+        return need(&file, SHARED_FILE_BYTES_MAX, "check the name").map(drop);
     }
     let folder = &repository.folder;
     need(
@@ -225,7 +225,7 @@ fn fetch_files(repository: &Repository, name: &str, only: Option<String>) -> Res
         "check the name, or add /FILE for a GGUF or ONNX file",
     )?;
     file::check_config(folder, name)?;
-    need(hub::TOKENIZER, SETTINGS_BYTES_MAX, SAVE_AGAIN)?;
+    need(hub::input_file(folder), SETTINGS_BYTES_MAX, SAVE_AGAIN)?;
     for file in hub::OPTIONAL_FILES {
         fetch(file, SETTINGS_BYTES_MAX)?;
     }

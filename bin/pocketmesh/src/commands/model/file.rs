@@ -4,23 +4,35 @@ use crate::exit::Error;
 use crate::sources::{self, Source};
 use crate::whole_file;
 use pocketmesh_api::{ModelDescription, ModelKind};
-use pocketmesh_models::{Kind, describe, hub};
+use pocketmesh_models::{Kind, describe, describe_file, hub};
 use pocketmesh_text::Limit;
-use pocketmesh_types::limits::BLOB_BYTES_MAX;
+use pocketmesh_types::limits::{BLOB_BYTES_MAX, SHARED_FILE_BYTES_MAX};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 const MODEL: Limit = Limit {
-    bytes: BLOB_BYTES_MAX,
+    bytes: SHARED_FILE_BYTES_MAX,
     of: "a model",
     remedy: "choose a smaller one, or a smaller quantisation",
 };
 /// No conversion shrinks a file to less than a quarter: from 32 bits for a weight to 8.
 const HUB_FILE: Limit = Limit {
-    bytes: 4 * BLOB_BYTES_MAX,
+    bytes: 4 * SHARED_FILE_BYTES_MAX,
     of: "a file that is converted",
     ..MODEL
 };
+/// It has to fit the memory of its program twice.
+const ONNX: Limit = Limit {
+    bytes: BLOB_BYTES_MAX,
+    of: "a model that is no GGUF file",
+    ..MODEL
+};
+
+/// The one file of a model.
+pub enum Weights {
+    Bytes(Vec<u8>),
+    File(Source),
+}
 
 /// Whether a file's name says that it is a whole model.
 pub fn is_model_file(path: &Path) -> bool {
@@ -29,25 +41,28 @@ pub fn is_model_file(path: &Path) -> bool {
 }
 
 /// Returns the model's one file, and what it is. Errors call the model `shown`.
-pub fn load(path: &Path, shown: &str) -> Result<(Vec<u8>, ModelDescription), Error> {
+pub fn load(path: &Path, shown: &str) -> Result<(Weights, ModelDescription), Error> {
     sources::require_local(path)?;
     let path = locate(path, shown)?;
-    let bytes = if path.is_dir() {
-        for name in hub::weight_files(&path).map_err(|error| unusable(shown, error))? {
-            let len = Source::File(path.join(&name)).len().unwrap_or(0);
-            whole_file::check(&format!("{name} of"), shown, len, HUB_FILE)?;
-        }
-        check_config(&path, shown)?;
-        hub::convert(&path).map_err(|error| unusable(shown, error))?
+    let (weights, found) = if path.is_dir() {
+        let bytes = convert(&path, shown)?;
+        let found = describe(&bytes);
+        (Weights::Bytes(bytes), found)
     } else {
-        let len = Source::File(path.clone()).len().unwrap_or(0);
+        let source = Source::File(path.clone());
         // A download is not known by its path.
-        whole_file::check("the model", shown, len, MODEL)?;
-        whole_file::read("the model", &path, MODEL)
-            .map_err(|error| error.advise("--from-hub downloads one"))?
+        whole_file::check("the model", shown, source.len().unwrap_or(0), MODEL)?;
+        match describe_file(&path) {
+            Some(found) => (Weights::File(source), found),
+            None => {
+                let bytes = whole_file::read("the model", &path, ONNX)
+                    .map_err(|error| error.advise("--from-hub downloads one"))?;
+                let found = describe(&bytes);
+                (Weights::Bytes(bytes), found)
+            }
+        }
     };
-    whole_file::check("the model", shown, bytes.len() as u64, MODEL)?;
-    let found = describe(&bytes).map_err(|error| unusable(shown, error))?;
+    let found = found.map_err(|error| unusable(shown, error))?;
     let description = ModelDescription {
         kind: match found.kind {
             Kind::Embed => ModelKind::Embed,
@@ -62,14 +77,25 @@ pub fn load(path: &Path, shown: &str) -> Result<(Vec<u8>, ModelDescription), Err
         dimensions: found.dimensions,
         working_memory: found.working_memory,
     };
-    Ok((bytes, description))
+    Ok((weights, description))
+}
+
+fn convert(folder: &Path, shown: &str) -> Result<Vec<u8>, Error> {
+    for name in hub::weight_files(folder).map_err(|error| unusable(shown, error))? {
+        let len = Source::File(folder.join(&name)).len().unwrap_or(0);
+        whole_file::check(&format!("{name} of"), shown, len, HUB_FILE)?;
+    }
+    check_config(folder, shown)?;
+    let bytes = hub::convert(folder).map_err(|error| unusable(shown, error))?;
+    whole_file::check("the model", shown, bytes.len() as u64, MODEL)?;
+    Ok(bytes)
 }
 
 /// Finds the file or the hub's folder, which a package may have at any depth.
 fn locate(path: &Path, shown: &str) -> Result<PathBuf, Error> {
     let is_of_hub = |folder: &Path| {
         let has = |name| folder.join(name).exists();
-        has(hub::CONFIG) && has(hub::TOKENIZER) && (has(hub::WEIGHTS) || has(hub::INDEX))
+        has(hub::CONFIG) && has(hub::input_file(folder)) && (has(hub::WEIGHTS) || has(hub::INDEX))
     };
     if !path.is_dir() || is_of_hub(path) {
         return Ok(path.into());
@@ -89,6 +115,10 @@ fn locate(path: &Path, shown: &str) -> Result<PathBuf, Error> {
     }
     match &found[..] {
         [only] => Ok(only.clone()),
+        // Converting it says what is missing.
+        [] if path.join(hub::CONFIG).exists() && path.join(hub::WEIGHTS).exists() => {
+            Ok(path.into())
+        }
         [] => Err(Error::usage(format!(
             "{shown} holds no model: name a GGUF or ONNX file, or a folder with {}",
             [hub::CONFIG, hub::TOKENIZER, hub::WEIGHTS].join(", ")

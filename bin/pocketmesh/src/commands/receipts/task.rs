@@ -5,7 +5,6 @@ use crate::commands::exec::repeat;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::{output, terminal};
-use pocketmesh_node::home::Sandbox;
 use pocketmesh_node::proofs::TaskReceipt;
 use serde_json::json;
 use std::path::Path;
@@ -28,7 +27,7 @@ pub fn replay(context: &Context, args: &Replay) -> Outcome {
             args.file.display()
         ))
     })?;
-    let ran = receipt.replay(super::supplied(args)?, Sandbox::default());
+    let ran = receipt.replay(super::supplied(args)?, super::sandbox(args));
     let stated = receipt.outcome;
     let (verdict, exit, reason) = match &ran {
         Ok(ran) if ran.outcome == stated => (

@@ -12,6 +12,11 @@ extern "C" fn pocketmesh_warm_up() {
     generator::warm_up();
 }
 
+#[unsafe(no_mangle)]
+extern "C" fn pocketmesh_read_ahead() -> i32 {
+    generator::read_ahead().into()
+}
+
 fn main() -> ExitCode {
     generator::run(|generator, defaults| {
         let input = arguments::read_all();

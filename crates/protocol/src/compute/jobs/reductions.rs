@@ -165,7 +165,12 @@ impl Reductions {
         let mut level = reduction.level_of(job.spec(), &id, &groups, left);
         // Its tasks read outputs, which have no names.
         if level.profile.has_input_names() {
-            level.profile = context.config.profile;
+            let own = context.config.profile;
+            level.profile = if level.profile.has_kernels() {
+                own.with_kernels()
+            } else {
+                own
+            };
         }
         Some(Submission {
             job: level,

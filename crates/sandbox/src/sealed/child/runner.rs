@@ -64,6 +64,11 @@ impl Runner<'_> {
                 needs,
                 code,
             } => {
+                self.inbox
+                    .get_mut()
+                    .take_file()
+                    .map(super::threads::follow)
+                    .transpose()?;
                 // SAFETY: the parent sends only code from our own compiler, made for the engine
                 // whose fingerprint this child has reported.
                 #[expect(unsafe_code, reason = "the compiler is a process of its own")]

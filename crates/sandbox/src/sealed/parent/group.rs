@@ -1,6 +1,7 @@
 //! The executors of one priority: a queue of tasks, a thread for each runner, and one more that has
 //! programs compiled.
 
+use super::cores::Cores;
 use super::launch::Launch;
 use super::program_store::ProgramStore;
 use super::queue::Shared;
@@ -11,6 +12,7 @@ use crate::cache::DiskCache;
 use crate::deadline::{PauseFlag, StopFlag};
 use crate::executor::{Loader, OutputStore, Submission, Ticket};
 use crate::sealed::{SealedConfig, SealedError};
+use pocketmesh_types::limits::WASM_MEMORY_BYTES_MAX;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
@@ -31,6 +33,7 @@ impl Group {
         launch: Launch,
         disk: Option<Arc<DiskCache>>,
         trees: Arc<TreeFiles>,
+        cores: &Arc<Cores>,
         loader: Loader,
         outputs: Option<OutputStore>,
     ) -> Result<Self, SealedError> {
@@ -39,6 +42,7 @@ impl Group {
             .map(|_| Waker::new())
             .collect::<Result<_, _>>()
             .map_err(SealedError::Thread)?;
+        let priority = launch.priority;
         let programs = ProgramStore::new(launch, config.compile_time, disk);
         let shared = Arc::new(Shared::new(
             programs,
@@ -47,7 +51,7 @@ impl Group {
             outputs,
             wakers,
             config.queue,
-            config.memory,
+            config.memory.min(WASM_MEMORY_BYTES_MAX),
         ));
         // A ticket may outlive the executor.
         let woken = Arc::downgrade(&shared);
@@ -60,8 +64,9 @@ impl Group {
         let idle_time = config.idle_time;
         for number in 0..executors {
             let shared = Arc::clone(&group.shared);
+            let cores = Arc::clone(cores);
             group.spawn(format!("executor-{number}"), move || {
-                super::drive_runner(&shared, number, idle_time)
+                super::drive_runner(&shared, &cores, priority, number, idle_time)
             })?;
         }
         let shared = Arc::clone(&group.shared);

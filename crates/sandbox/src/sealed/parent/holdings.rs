@@ -241,7 +241,7 @@ mod tests {
         let mut held = Holdings::new(1);
         let id = BlobId::of(b"p");
         let files = Arc::default();
-        let (program, _) = held.add_program(id, Needs { memory: 7 }, 9);
+        let (program, _) = held.add_program(id, Needs::from_bits(7), 9);
         assert_eq!(held.handles(id, &files), None);
         let (number, _) = held.add_tree(Arc::clone(&files), None);
         assert_eq!(
@@ -252,7 +252,7 @@ mod tests {
                 batch_max: 1
             })
         );
-        assert_eq!(held.needs(id), Some(Needs { memory: 7 }));
+        assert_eq!(held.needs(id), Some(Needs::from_bits(7)));
         held.remove(program);
         assert_eq!(held.handles(id, &files), None);
     }

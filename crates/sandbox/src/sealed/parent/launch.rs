@@ -37,6 +37,8 @@ pub(in crate::sealed) struct Launch {
     pub(in crate::sealed) scarce_address_space: bool,
     /// Children keep it for life.
     pub(in crate::sealed) priority: Priority,
+    /// The most threads that the kernels of a runner can use.
+    pub(in crate::sealed) threads: usize,
     /// How much memory a runner may write to, in bytes.
     pub(in crate::sealed) runner_bytes: u64,
     /// How much memory a compiler may write to, in bytes.
@@ -108,6 +110,7 @@ impl Launch {
             data_bytes,
             cpu_s,
             priority: self.priority,
+            threads: self.threads.try_into().unwrap_or(u8::MAX),
         };
         link.push(request::kind::START, &start.encode(), &[], wait)?;
         link.flush(wait)?;

@@ -5,10 +5,12 @@
 //! runner that does not keep to this hits a deadline.
 
 use super::batch::Batch;
+use super::cores::{Cores, Threads};
 use super::holdings::{Handles, Holdings};
 use super::link::{Link, LinkError, Wait, WaitEnd, wait_for};
 use super::queue::{Entry, NextTask, Shared, Suspended};
 use super::task_result::{self, Received};
+use crate::Priority;
 use crate::blob::Blob;
 use crate::cache::Needs;
 use crate::executor::catch_panic;
@@ -22,7 +24,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long sending a program, a tree or a batch may take: seconds at most on a busy machine.
+/// How long sending a program, a batch or a GiB of files may take: seconds on a busy machine.
 const SEND_WAIT: Duration = Duration::from_secs(60);
 /// How much standard input may go into one batch.
 const BATCH_BYTES: u64 = 4 << 20;
@@ -37,9 +39,17 @@ const BACKOFF_MAX: Duration = Duration::from_secs(2);
 const KEPT_LONGER: u32 = 15;
 
 /// The main loop of a runner thread. It ends a runner that has had no task for `idle_time`.
-pub(in crate::sealed) fn drive_runner(shared: &Shared, number: usize, idle_time: Duration) {
+pub(in crate::sealed) fn drive_runner(
+    shared: &Shared,
+    cores: &Cores,
+    priority: Priority,
+    number: usize,
+    idle_time: Duration,
+) {
     let mut thread = RunnerThread {
         shared,
+        cores,
+        priority,
         number,
         runner: None,
         spare: None,
@@ -74,6 +84,8 @@ pub(in crate::sealed) fn drive_runner(shared: &Shared, number: usize, idle_time:
 /// runner that dies, lies or is late is killed. The next task gets a new one.
 struct RunnerThread<'a> {
     shared: &'a Shared,
+    cores: &'a Cores,
+    priority: Priority,
     number: usize,
     runner: Option<Runner>,
     /// An idle runner that was replaced when a suspended task was resumed in its own runner.
@@ -87,6 +99,7 @@ struct RunnerThread<'a> {
 pub(super) struct Runner {
     link: Link,
     holdings: Holdings,
+    threads: Option<Arc<Threads>>,
 }
 
 /// Why the thread stopped waiting for a batch without an error.
@@ -225,7 +238,9 @@ impl<'a> RunnerThread<'a> {
             shared.finish_stopped();
             shared.is_closed()
         };
-        let wait = shared.wait(self.number, Instant::now() + SEND_WAIT, &is_interrupted);
+        let gibibytes = (entry.task.files.bytes().min(entry.task.limits.memory) >> 30) as u32;
+        let deadline = Instant::now() + SEND_WAIT * gibibytes.saturating_add(1);
+        let wait = shared.wait(self.number, deadline, &is_interrupted);
         if self.runner.is_none() {
             let link = shared.programs.start_runner(&wait);
             let link = link.map_err(|error| SendError::NoRunner(error.to_string()))?;
@@ -233,6 +248,7 @@ impl<'a> RunnerThread<'a> {
             self.runner = Some(Runner {
                 link,
                 holdings: Holdings::new(shared.tree_bytes),
+                threads: None,
             });
         }
         let runner = self
@@ -371,6 +387,7 @@ impl<'a> RunnerThread<'a> {
         let Some(runner) = &mut self.runner else {
             return Err(LinkError::Died("there is no runner".into()));
         };
+        let _working = self.cores.work(self.priority, runner.threads.clone());
         while let Some(running) = batch.running() {
             let is_interrupted = || {
                 shared.finish_stopped();
@@ -499,6 +516,14 @@ impl Runner {
         fits(stored.needs()).map_err(Failure::from)?;
         let (number, evicted) = self.holdings.add_program(id, stored.needs(), stored.len());
         self.forget(&evicted, wait)?;
+        // Without the file, kernels are only slower.
+        if stored.needs().kernels
+            && self.threads.is_none()
+            && let Ok((threads, file)) = Threads::new()
+        {
+            self.threads = Some(threads);
+            self.link.attach(Some(file));
+        }
         let head = request::encode_program(number, id, stored.needs());
         let sent = self.link.push_from(
             request::kind::PROGRAM,

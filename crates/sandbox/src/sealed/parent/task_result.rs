@@ -125,6 +125,7 @@ mod tests {
     #[test]
     fn an_interruption_within_the_output_ends_the_link() {
         let silent = Launch {
+            threads: 1,
             command: "/bin/cat".into(),
             args: Vec::new(),
             backend: Backend::Pulley,

@@ -1,0 +1,65 @@
+//! Attention, one head of one query at a time.
+
+use crate::{bytes, floats, processors};
+use pocketmesh_kernels::functions::{exp, max};
+use pocketmesh_kernels::{Attention, Float};
+use proptest::prelude::{any, prop_assert, proptest};
+
+fn reference(shape: Attention, [queries, keys, values, bias]: [&[f32]; 4]) -> Vec<f32> {
+    let mut outputs = Vec::new();
+    for (at, vector) in queries.chunks(shape.head).enumerate() {
+        let [query, head] = [at / shape.heads, at % shape.heads];
+        let own = shape.keys - shape.queries + query;
+        let seen = (0..shape.keys)
+            .filter(|&key| shape.window == 0 || key <= own && own - key < shape.window);
+        let place =
+            |key| (key * shape.key_heads + head * shape.key_heads / shape.heads) * shape.head;
+        let scores = seen.clone().map(|key| {
+            let terms = vector.iter().zip(&keys[place(key)..]);
+            let distance = head * (shape.queries + shape.keys - 1) + shape.keys - 1 + key - own;
+            terms.fold(0.0, |sum, (q, k)| sum + q * shape.scale * k)
+                + bias.get(distance).unwrap_or(&0.0)
+        });
+        let top = scores.clone().fold(f32::NEG_INFINITY, max);
+        let weights = Vec::from_iter(scores.map(|score| exp(score - top)));
+        let factor = 1.0 / weights.iter().sum::<f32>();
+        outputs.extend((0..shape.head).map(|at| {
+            let terms = seen.clone().zip(&weights);
+            (terms.fold(0.0, |sum, (key, weight)| {
+                sum + weight * values[place(key) + at]
+            }) * factor)
+                .canonical()
+        }));
+    }
+    outputs
+}
+
+proptest! {
+    #[test]
+    fn any_shape_has_the_bits_of_the_reference(
+        [queries, earlier, window] in [1..20_usize, 0..30, 0..60],
+        [key_heads, sharing, head] in [1..4_usize, 1..5, 1..4],
+        seeds in any::<[u32; 4]>(),
+        has_bias: bool,
+    ) {
+        let shape = Attention {
+            queries,
+            keys: queries + earlier,
+            heads: key_heads * sharing,
+            key_heads,
+            head: 8 * head,
+            window: window.saturating_sub(15),
+            scale: 0.3,
+        };
+        let [queries, keys, bias] = shape.lens().unwrap();
+        let lens = [queries, keys, keys, bias * u64::from(has_bias)];
+        let inputs = [0, 1, 2, 3].map(|at| floats(seeds[at], lens[at]));
+        let inputs = inputs.each_ref().map(Vec::as_slice);
+        let expected = reference(shape, inputs);
+        for on in processors() {
+            let mut outputs = vec![7.0; expected.len()];
+            shape.run(&on, inputs, &mut outputs).unwrap();
+            prop_assert!(bytes(&outputs) == bytes(&expected), "{:?}", on.form);
+        }
+    }
+}

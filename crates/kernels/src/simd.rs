@@ -40,7 +40,13 @@ pub(crate) trait Simd: Pod {
     fn add_float(self, other: Self) -> Self;
     fn mul_float(self, other: Self) -> Self;
     /// `self` if it is greater, and otherwise `other`.
-    fn max_float(self, other: Self) -> Self;
+    #[inline(always)]
+    fn max_float(mut self, mut other: Self) -> Self {
+        for (a, b) in self.lanes::<f32>().iter_mut().zip(other.lanes()) {
+            *a = crate::functions::max(*b, *a);
+        }
+        self
+    }
 
     /// Packs integers that are within ±127.
     #[inline(always)]

@@ -26,7 +26,6 @@ impl Simd for Portable {
         mul = i32::wrapping_mul,
         add_float = |a: f32, b: f32| a + b,
         mul_float = |a: f32, b: f32| a * b,
-        max_float = |a: f32, b: f32| if a > b { a } else { b },
     }
 
     #[inline(always)]

@@ -8,7 +8,8 @@ use std::arch::x86_64 as arch;
 macro_rules! form {
     (
         $form:ident($register:ident), $features:literal,
-        $splat:ident, $zip_low:ident, $zip_high:ident, $shl:ident, $shr:ident, $to_float:ident,
+        $splat:ident, $zip_low:ident, $zip_high:ident,
+        $count:ident, $shl:ident, $shr:ident, $to_float:ident,
         $($name:ident = $instruction:ident),*
     ) => {
         #[derive(Clone, Copy)]
@@ -46,11 +47,11 @@ macro_rules! form {
             }
             #[inline(always)]
             fn shl(self, bits: usize) -> Self {
-                unsafe { Self(arch::$shl(self.0, arch::_mm_cvtsi32_si128(bits as i32))) }
+                unsafe { Self(arch::$shl(self.0, arch::$count(bits as i32))) }
             }
             #[inline(always)]
             fn shr(self, bits: usize) -> Self {
-                unsafe { Self(arch::$shr(self.0, arch::_mm_cvtsi32_si128(bits as i32))) }
+                unsafe { Self(arch::$shr(self.0, arch::$count(bits as i32))) }
             }
             #[inline(always)]
             fn add_dot(self, weights: &[Self], bits: usize, inputs: &[u32]) -> Self {
@@ -82,7 +83,7 @@ macro_rules! form {
 form! {
     Sse(__m128i), "sse4.1",
     _mm_set1_epi32, _mm_unpacklo_epi32, _mm_unpackhi_epi32,
-    _mm_sll_epi32, _mm_sra_epi32, _mm_cvtepi32_ps,
+    _mm_cvtsi32_si128, _mm_sll_epi32, _mm_sra_epi32, _mm_cvtepi32_ps,
     and = _mm_and_si128, xor = _mm_xor_si128, add = _mm_add_epi32, mul = _mm_mullo_epi32,
     add_float = _mm_add_ps, mul_float = _mm_mul_ps, max_float = _mm_max_ps
 }
@@ -90,7 +91,7 @@ form! {
 form! {
     Avx2(__m256i), "avx2",
     _mm256_set1_epi32, _mm256_unpacklo_epi32, _mm256_unpackhi_epi32,
-    _mm256_sll_epi32, _mm256_sra_epi32, _mm256_cvtepi32_ps,
+    _mm_cvtsi32_si128, _mm256_sll_epi32, _mm256_sra_epi32, _mm256_cvtepi32_ps,
     and = _mm256_and_si256, xor = _mm256_xor_si256, add = _mm256_add_epi32,
     mul = _mm256_mullo_epi32,
     add_float = _mm256_add_ps, mul_float = _mm256_mul_ps, max_float = _mm256_max_ps
@@ -99,10 +100,10 @@ form! {
 form! {
     Vnni(__m512i), "avx512vnni,avx512bw",
     _mm512_set1_epi32, _mm512_unpacklo_epi32, _mm512_unpackhi_epi32,
-    _mm512_sll_epi32, _mm512_sra_epi32, _mm512_cvtepi32_ps,
+    _mm512_set1_epi32, _mm512_sllv_epi32, _mm512_srav_epi32, _mm512_cvtepi32_ps,
     and = _mm512_and_si512, xor = _mm512_xor_si512, add = _mm512_add_epi32,
     mul = _mm512_mullo_epi32,
-    add_float = _mm512_add_ps, mul_float = _mm512_mul_ps, max_float = _mm512_max_ps
+    add_float = _mm512_add_ps, mul_float = _mm512_mul_ps
 }
 
 #[inline(always)]

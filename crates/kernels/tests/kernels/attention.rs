@@ -2,7 +2,7 @@
 
 use crate::{bytes, floats, processors};
 use pocketmesh_kernels::functions::{exp, max};
-use pocketmesh_kernels::{Attention, Float};
+use pocketmesh_kernels::{Attention, Float, Processor};
 use proptest::prelude::{any, prop_assert, proptest};
 
 fn reference(shape: Attention, [queries, keys, values, bias]: [&[f32]; 4]) -> Vec<f32> {
@@ -62,4 +62,31 @@ proptest! {
             prop_assert!(bytes(&outputs) == bytes(&expected), "{:?}", on.form);
         }
     }
+}
+
+/// Small enough for Miri.
+#[test]
+fn the_widest_form_attends_within_a_window() {
+    let shape = Attention {
+        queries: 9,
+        keys: 20,
+        heads: 2,
+        key_heads: 1,
+        head: 8,
+        window: 18,
+        scale: 0.3,
+    };
+    let [queries, keys, bias] = shape.lens().unwrap();
+    let inputs = [
+        floats(4, queries),
+        floats(5, keys),
+        floats(6, keys),
+        floats(7, bias),
+    ];
+    let inputs = inputs.each_ref().map(Vec::as_slice);
+    let mut outputs = vec![7.0; inputs[0].len()];
+    shape
+        .run(&Processor::default(), inputs, &mut outputs)
+        .unwrap();
+    assert_eq!(bytes(&outputs), bytes(&reference(shape, inputs)));
 }

@@ -40,8 +40,8 @@ CHANGES: dict[str, list[tuple[str, dict[str, object]]]] = {
 def pocketmesh(*args: str | Path, text: str = "") -> str:
     command = ["pocketmesh", "-q", *map(str, args)]
     ended = subprocess.run(command, input=text, capture_output=True, errors="replace")
-    # A text that is cut gives 3.
-    assert ended.returncode in (0, 3), ended.stderr
+    # A text that is cut gives 3. For `run`, that is a failed task, which must not be timed.
+    assert ended.returncode in ((0,) if args[0] == "run" else (0, 3)), ended.stderr
     return ended.stdout
 
 

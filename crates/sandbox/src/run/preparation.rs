@@ -13,7 +13,7 @@ use wasmtime::{Instance, Store};
 const STEP_BYTES: usize = 512;
 /// A longer input is rarely one that grows.
 const INPUT_BYTES_MAX: u64 = 32 << 10;
-/// *Guess*: a conversation and its check.
+/// The conversations that take turns on one core. *Guess*.
 const BEGINNINGS_MAX: usize = 2;
 
 /// The snapshots that an engine keeps.

@@ -23,6 +23,11 @@ s3 *args:
     cargo build --locked --bin pocketmesh
     crates/s3/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" "$@"
 
+# Services with real clients, in network namespaces. Needs root; its script names the benchmarks.
+services *args:
+    cargo build --locked --bin pocketmesh
+    bin/pocketmesh/tests/services/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" "$@"
+
 # Architecture and style alone.
 tidy:
     cargo test --locked --test tidy

@@ -55,8 +55,8 @@ impl Disk for World {
     fn on_written(&mut self, at: u32, entry: &mut Entry) {
         match entry {
             Entry::Credit(_, record) => self.observe(&Observation::CreditStored { at, record }),
-            // `churn` has the scenarios of storage.
-            Entry::Record(_, protocol::Record::Storage(_)) => {}
+            // These have scenarios of their own.
+            Entry::Record(_, protocol::Record::Storage(_) | protocol::Record::Sites(_)) => {}
             Entry::Record(_, protocol::Record::Fleet(record)) => {
                 self.observe(&Observation::FleetStored { at, record })
             }

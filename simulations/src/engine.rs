@@ -262,6 +262,7 @@ fn perform(model: &mut impl Model, at: u32, effect: Effect) {
         Effect::ReportGossip { .. }
         | Effect::Relay(_)
         | Effect::Storage(_)
+        | Effect::Sites(_)
         | Effect::Reply { .. }
         | Effect::Notify(_) => {}
     }

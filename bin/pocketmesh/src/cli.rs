@@ -15,6 +15,7 @@ mod model;
 mod native;
 mod provide;
 mod run;
+pub mod site;
 pub mod storage;
 mod testnet;
 
@@ -219,6 +220,12 @@ pub enum Command {
     /// Give disk space to the encrypted files of others
     #[command(subcommand)]
     Keep(storage::Keep),
+    /// Publish a folder as a website, which peers near its readers serve
+    #[command(subcommand)]
+    Site(site::Site),
+    /// Serve the sites that you accept to the public
+    #[command(subcommand)]
+    Edge(site::Edge),
     /// Store and fetch blobs: data named by its hash
     #[command(subcommand)]
     Blob(Blob),

@@ -13,6 +13,7 @@ mod config;
 mod daemon;
 mod demo;
 mod doctor;
+mod edge;
 mod exec;
 mod explain;
 mod fleet;
@@ -30,6 +31,7 @@ mod provide;
 pub mod receipts;
 mod reputation;
 mod run;
+mod site;
 mod status;
 pub mod storage;
 mod testnet;
@@ -86,6 +88,8 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Classify(args) => infer::run(&context, ModelKind::Classify, args, None).await,
         Command::Storage(command) => storage::dispatch(&context, command).await,
         Command::Keep(command) => keep::dispatch(&context, command).await,
+        Command::Site(command) => site::dispatch(&context, command).await,
+        Command::Edge(command) => edge::dispatch(&context, command).await,
         Command::Blob(command) => blob::dispatch(&context, command).await,
         Command::Wallet(command) => wallet::dispatch(&context, command).await,
         #[cfg(feature = "chain")]

@@ -35,6 +35,7 @@ pub mod result;
 pub mod rules;
 pub mod run;
 pub mod server;
+pub mod site;
 pub mod socket;
 pub mod status;
 pub mod storage;

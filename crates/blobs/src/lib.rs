@@ -18,10 +18,11 @@ mod write_back;
 pub use exchange::{
     fetch::{
         Connect, Fault, FetchError, Fetched, Liveness, Options, Progress, Providers, Sharing,
-        Wanted, fetch,
+        Wanted, fetch, read,
     },
     serve::{ServeError, Served, serve},
     uplink::{Rates, Strangers, Uplink},
 };
 pub use store::{Durability, Store};
+pub use tree::{GROUP_BYTES, PART_BYTES, groups_of_part};
 pub use write_back::WriteBack;

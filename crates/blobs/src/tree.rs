@@ -209,6 +209,24 @@ pub fn check<'a>(
     Ok(())
 }
 
+/// The data of an encoded range, without its hashes.
+pub fn data_of(len: u64, groups: &Range<u32>, encoded: &[u8]) -> Vec<u8> {
+    let mut data = Vec::with_capacity(encoded.len());
+    let mut at = 0;
+    for item in
+        shape(len).ranges_pre_order_chunks_iter_ref(&ranges_of(len, groups), GROUP_CHUNKS_LOG)
+    {
+        match item {
+            BaoChunk::Parent { .. } => at += PAIR_BYTES,
+            BaoChunk::Leaf { size, .. } => {
+                data.extend_from_slice(&encoded[at..at + size]);
+                at += size;
+            }
+        }
+    }
+    data
+}
+
 /// The group size in the terms of `bao-tree`.
 pub fn group_size() -> BlockSize {
     BlockSize::from_chunk_log(GROUP_CHUNKS_LOG)

@@ -7,6 +7,7 @@ import { Daemon, OFTEN_MS, SELDOM_MS, usePoll, useRoute } from "./hooks";
 import { Chat } from "./pages/Chat";
 import { Credit } from "./pages/Credit";
 import { Device } from "./pages/Device";
+import { Edge } from "./pages/Edge";
 import { Files } from "./pages/Files";
 import { Investing } from "./pages/Investing";
 import { Job } from "./pages/Job";
@@ -16,6 +17,7 @@ import { Market } from "./pages/Market";
 import { Mesh } from "./pages/Mesh";
 import { Positions } from "./pages/Positions";
 import { Referral } from "./pages/Referral";
+import { Sites } from "./pages/Sites";
 import { Submit } from "./pages/Submit";
 import { Trust } from "./pages/Trust";
 import { Wallet } from "./pages/Wallet";
@@ -34,6 +36,8 @@ const PAGES = [
   { path: "chat", title: "Chat", View: Chat },
   { path: "files", title: "Files", View: Files },
   { path: "keeping", title: "Keeping", View: Keeping },
+{ path: "sites", title: "Sites", View: Sites },
+{ path: "edge", title: "Edge", View: Edge },
 ] as const;
 
 /** Only for a peer that has joined a chain. */

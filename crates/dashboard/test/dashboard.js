@@ -284,6 +284,28 @@ step("a keeper sees whose files it keeps", async () => {
   await inspect(page, "keeping");
 });
 
+step("a site shows its edges, and an edge its hits", async () => {
+  const folder = join(testnet.dir, "site");
+  await mkdir(folder);
+  await writeFile(`${folder}/index.html`, "hello");
+  await assert.rejects(me.cli("site", "publish", folder, "--as", "blog", "--yes"), { code: 3 });
+  await visit("Sites");
+  await see("No edge serves it", card("blog"));
+  const name = await page.locator(".site-name").innerText();
+  for (const peer of [me, neighbour]) {
+    await peer.cli("edge", "enable", "--listen", "127.0.0.1:0", "--yes");
+    await peer.cli("edge", "allow", name);
+  }
+  await button("Check now").click();
+  await see(`${neighbour.name} serving`, card("blog"));
+  await inspect(page, "sites");
+  await visit("Edge");
+  const link = await card("Accepted sites").getByRole("link").getAttribute("href");
+  assert.equal(await (await fetch(link)).text(), "hello");
+  await see(/^[1-9]\d*\sB$/, card("Accepted sites"));
+  await inspect(page, "edge");
+});
+
 step("a job of 100,000 tasks keeps the page small, and can be zoomed into", async (context) => {
   const id = await me.offer(100_000, 100);
   await openJob(id);

@@ -86,6 +86,16 @@ pub(crate) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     })
 }
 
+/// The IP address of the peer at `address`. `None` behind a relay.
+pub fn direct_ip(address: &Multiaddr) -> Option<IpAddr> {
+    ip_of(address).filter(|_| !is_circuit(address))
+}
+
+/// Whether the whole internet routes to `ip`.
+pub fn is_public(ip: IpAddr) -> bool {
+    scope(ip) == Scope::Global
+}
+
 /// The prefix of the first host in `address`, if that is public.
 pub(crate) fn prefix(address: &Multiaddr) -> Option<Prefix> {
     ip_of(address).and_then(prefix_of)

@@ -319,6 +319,11 @@ impl Handle {
         }
     }
 
+    /// Counts and limits the bytes of a socket as those of the mesh.
+    pub fn pace(&self, socket: tokio::net::TcpStream) -> crate::Paced {
+        crate::Paced::new(socket, Arc::clone(&self.shared.meters))
+    }
+
     /// Changes [`Config::relay`].
     pub async fn set_relay(&self, limits: Option<RelayLimits>) -> Result<(), Stopped> {
         self.command(Command::Relay(limits)).await

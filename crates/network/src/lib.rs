@@ -61,6 +61,7 @@ mod tls;
 mod traffic;
 mod transport;
 
+pub use address::{direct_ip, is_public};
 pub use config::{
     BadNetworkName, Config, DhtRole, Limits, Participation, Rules, check_network_name,
 };
@@ -73,4 +74,4 @@ pub use position::max_depth;
 pub use providers::Provider;
 pub use start::{StartError, start};
 pub use streams::OpenError;
-pub use traffic::{RelayDay, RelayLimits, RelayMeter, Traffic};
+pub use traffic::{Paced, RelayDay, RelayLimits, RelayMeter, Traffic};

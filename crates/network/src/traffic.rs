@@ -5,11 +5,13 @@
 
 mod circuit;
 mod negotiation;
+mod paced;
 mod pacer;
 mod relayed;
 mod stream;
 
 pub(crate) use circuit::Counted;
+pub use paced::Paced;
 pub use relayed::{RelayDay, RelayLimits, RelayMeter};
 pub(crate) use stream::Metered;
 

@@ -29,6 +29,7 @@ mod results;
 mod rules;
 mod run;
 mod server;
+mod sites;
 mod sources;
 mod status;
 mod storage;
@@ -64,6 +65,7 @@ pub fn api(server: ControlServer, desk: &Desk) -> Api {
     results::register(&mut api, server);
     rules::register(&mut api, server);
     run::register(&mut api, server);
+    sites::register(&mut api, server);
     status::register(&mut api, server);
     storage::register(&mut api, server);
     stored::register(&mut api, server);

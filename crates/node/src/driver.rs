@@ -216,6 +216,7 @@ impl Driver {
                 }
                 Effect::Relay(effect) => self.services.relay.perform(effect),
                 Effect::Storage(effect) => self.services.storage.perform(effect),
+                Effect::Sites(effect) => self.services.sites.perform(effect),
                 Effect::Store { id, record } => self.store(id, record),
                 Effect::Pay {
                     id,

@@ -15,6 +15,7 @@ mod key;
 mod manual;
 mod profile;
 mod rentals;
+mod sites;
 mod socket;
 
 pub use config::{

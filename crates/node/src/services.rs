@@ -5,7 +5,9 @@
 
 pub mod chain;
 pub mod custody;
+mod directory;
 pub mod relay;
+pub mod sites;
 mod slots;
 pub mod storage;
 
@@ -14,8 +16,10 @@ use crate::{
     home::{Config, Home},
 };
 use chain::{Inbox, Plugin};
+use pocketmesh_device::Reason;
 use pocketmesh_network::{Event, Handle, Stream};
 use pocketmesh_protocol::Input;
+use pocketmesh_protocol::Peer;
 use pocketmesh_types::{PeerId, Service, ServiceSet};
 use relay::Relay;
 use std::{
@@ -48,6 +52,7 @@ impl Protocols {
         let mut protocols = Self(BTreeMap::new());
         protocols.register(|services| services.blobs.clone());
         protocols.register(|services| services.storage.inbox());
+        protocols.register(|services| services.sites.inbox());
         protocols.register(|services| custody::Inbox::new(services.custody.clone()));
         if let Some(plugin) = chain {
             protocols.register(|_| Inbox::new(plugin));
@@ -83,6 +88,7 @@ pub struct Services {
     pub blobs: Exchange,
     pub relay: Relay,
     pub storage: storage::Storage,
+    pub sites: sites::Sites,
     pub custody: custody::Desk,
     handlers: BTreeMap<&'static str, Box<dyn StreamHandler>>,
 }
@@ -94,11 +100,13 @@ impl Services {
         network: &Handle,
         blobs: Exchange,
         storage: storage::Storage,
+        sites: sites::Sites,
     ) -> Self {
         let mut services = Self {
             blobs,
             relay: Relay::new(network.clone(), home),
             storage,
+            sites,
             custody: custody::Desk::default(),
             handlers: BTreeMap::new(),
         };
@@ -121,7 +129,26 @@ impl Services {
         let mut inputs = Vec::new();
         self.blobs.on_network(event);
         self.storage.on_network(event);
+        self.sites.host.directory.on_network(event);
         inputs.extend(self.relay.on_network(event, config));
+        inputs
+    }
+
+    /// Passes the owner's settings and rules on. Returns what is news to the protocol.
+    pub fn enforce(&mut self, peer: &Peer, config: &Config, pause: Option<Reason>) -> Vec<Input> {
+        // These services take little processor time or memory, so the rules on those let them go on.
+        let is_paused = pause.is_some_and(|reason| reason <= Reason::Hours);
+        let mut inputs = Vec::new();
+        inputs.extend(
+            self.storage
+                .enforce(peer, config, is_paused)
+                .map(Input::Storage),
+        );
+        inputs.extend(
+            self.sites
+                .enforce(peer, config, is_paused)
+                .map(Input::Sites),
+        );
         inputs
     }
 

@@ -9,6 +9,7 @@ pub mod promise;
 pub mod reasons;
 pub mod report;
 pub mod reputation;
+pub mod sites;
 pub mod storage;
 pub mod wallet;
 pub mod why;

@@ -3,6 +3,7 @@
 //! [`Effect`] is the counterpart of [`Input`](crate::Input). It also carries the [`Event`]s that
 //! people read in the log.
 
+use crate::services::sites;
 use crate::{
     compute,
     input::{CommandId, Item},
@@ -116,6 +117,7 @@ pub enum Effect {
     Compute(compute::Effect),
     Relay(relay::Effect),
     Storage(storage::Effect),
+    Sites(sites::Effect),
 }
 
 impl From<settlement::Effect> for Effect {

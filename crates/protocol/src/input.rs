@@ -3,6 +3,7 @@
 //! [`Input`] lists everything that can happen to a peer. [`Effect`](crate::Effect) is its
 //! counterpart.
 
+use crate::services::sites;
 use crate::{
     admission::Admission,
     compute,
@@ -159,6 +160,7 @@ pub enum Input {
     Compute(compute::Input),
     Relay(relay::Input),
     Storage(storage::Input),
+    Sites(sites::Input),
 }
 
 /// What the owner can ask for.

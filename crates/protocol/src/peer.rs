@@ -6,6 +6,7 @@
 
 mod views;
 
+use crate::services::sites;
 use crate::{
     admission::Admission,
     clocks::Clocks,
@@ -98,6 +99,7 @@ impl Peer {
         match record.into() {
             Record::Fleet(record) => self.fleet.restore(record),
             Record::Storage(record) => self.services.storage.restore(record),
+            Record::Sites(record) => self.services.sites.restore(record),
             Record::Compute(record) => self.compute.restore(&mut self.context, record),
         }
     }
@@ -138,6 +140,7 @@ impl Peer {
         match record {
             Record::Fleet(record) => self.fleet.keeps(&record).then(|| record.into()),
             Record::Storage(record) => self.services.storage.keeps(&record).then(|| record.into()),
+            Record::Sites(record) => self.services.sites.keeps(&record).then(|| record.into()),
             Record::Compute(record) => {
                 let carried = self.jobs().carried(record, jobs, &self.context.settlement);
                 carried.map(Record::Compute)
@@ -220,6 +223,7 @@ impl Peer {
             Input::Compute(input) => self.compute.handle(&mut self.context, input),
             Input::Relay(input) => self.services.relay.handle(&mut self.context, input),
             Input::Storage(input) => self.on_storage(input),
+            Input::Sites(input) => self.on_sites(input),
         }
         if self.fleet.take_change() {
             self.on_fleet_changed();
@@ -278,10 +282,16 @@ impl Peer {
         storage.handle(&mut self.context, &self.fleet, input);
     }
 
+    fn on_sites(&mut self, input: sites::Input) {
+        let sites = &mut self.services.sites;
+        sites.handle(&mut self.context, &self.fleet, input);
+    }
+
     fn on_stored(&mut self, record: RecordId) {
         match record.owner() {
             Owner::Fleet => self.fleet.on_stored(&mut self.context, record),
             Owner::Storage => self.services.storage.on_stored(&mut self.context, record),
+            Owner::Sites => self.services.sites.on_stored(&mut self.context, record),
             Owner::Compute => self.compute.on_stored(&mut self.context, record),
         }
     }
@@ -332,6 +342,7 @@ impl Peer {
         self.compute.on_connected(&mut self.context, peer);
         self.fleet.on_connected(&mut self.context, peer);
         self.services.storage.on_connected(&mut self.context, peer);
+        self.services.sites.on_connected(&mut self.context, peer);
     }
 
     fn on_disconnected(&mut self, peer: PeerId) {
@@ -403,6 +414,7 @@ impl Peer {
             Timer::Retransmit => self.retransmit(),
             Timer::Fleet(fleet::Timer::Join) => self.fleet.on_join_overdue(context),
             Timer::Storage(timer) => self.services.storage.on_timer(context, timer),
+            Timer::Sites(timer) => self.services.sites.on_timer(context, timer),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! What goes into the journal: the facts that a restart must not lose, each with the machine that
 //! owns it. specs/journal.md.
 
+use crate::services::sites;
 use crate::{compute, fleet, services::storage};
 use alloc::string::String;
 use core::fmt;
@@ -68,6 +69,7 @@ macro_rules! owners {
 owners! {
     Fleet(fleet::Record),
     Storage(storage::Record),
+    Sites(sites::Record),
 }
 
 impl Record {

@@ -1,10 +1,15 @@
 //! The list of the services that are sold by the unit. Each is a machine in a module of its own,
 //! and knows credit only through the [meters](crate::settlement::Meters).
 
+mod gauge;
 pub mod relay;
+pub mod sites;
 pub mod storage;
 
+use crate::fleet::Fleet;
 use crate::{context::Context, settlement::Paid};
+use core::time::Duration;
+use pocketmesh_types::rental::HOUR;
 use pocketmesh_types::{PeerId, Service, Usage};
 
 /// What concerns every service.
@@ -24,6 +29,7 @@ trait Machine {
 pub struct Services {
     pub relay: relay::State,
     pub storage: storage::State,
+    pub sites: sites::State,
 }
 
 impl Services {
@@ -31,6 +37,7 @@ impl Services {
         match service {
             Service::Relay => &mut self.relay,
             Service::Storage => &mut self.storage,
+            Service::Edge | Service::SiteRent => &mut self.sites,
         }
     }
 
@@ -47,4 +54,17 @@ impl Services {
             self.machine(service).on_disconnected(context, peer);
         }
     }
+}
+
+/// The pause after a first failure. It doubles, up to the usual hour.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// The pause after this many attempts in vain.
+fn backoff(failures: u32) -> Duration {
+    RETRY_AFTER.saturating_mul(1 << failures.min(16)).min(HOUR)
+}
+
+/// Whether a peer is this device or a member of its fleet.
+fn is_own(context: &Context, fleet: &Fleet, peer: PeerId) -> bool {
+    peer == context.config.me || fleet.is_member(context, &peer)
 }

@@ -1,6 +1,7 @@
 //! The timers of a peer. They live inside the state machine, and the driver learns only the next
 //! deadline. So no timer can fire after the state that it belonged to is gone.
 
+use crate::services::sites;
 use crate::{compute, fleet, services::storage};
 use alloc::collections::{BTreeMap, BTreeSet};
 use pocketmesh_types::Instant;
@@ -14,6 +15,7 @@ pub enum Timer {
     Retransmit,
     Fleet(fleet::Timer),
     Storage(storage::Timer),
+    Sites(sites::Timer),
 }
 
 /// All timers that are set.

@@ -20,10 +20,12 @@ mod request;
 mod service;
 
 pub use client::{Tenancy, export::Block};
+pub use disk::Folder;
 pub use error::{Error, Result};
 pub use format::{
     commit::{Change, Entry, Extent},
     keys::Words,
+    papers::{Signed, Statement},
 };
 pub use locker::{
     Backlog, Locker, check_path,
@@ -31,6 +33,7 @@ pub use locker::{
     index::{File, Index, Listed, Query},
     uploads::{PART_BYTES, Upload},
 };
+pub use request::Line;
 pub use service::{Storage, saved_words};
 
 use futures::{AsyncRead, AsyncWrite};
@@ -91,13 +94,14 @@ pub enum Event {
     Outlined(LockerId, Outline),
 }
 
-fn now() -> UnixTime {
+/// The wall clock.
+pub fn now() -> UnixTime {
     let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     UnixTime(since.as_millis() as u64)
 }
 
 /// Does work that blocks on another thread.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),

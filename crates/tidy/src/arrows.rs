@@ -57,6 +57,7 @@ const BLOBS: &str = "pocketmesh-blobs";
 const STORE: &str = "pocketmesh-store";
 const STORAGE: &str = "pocketmesh-storage";
 const S3: &str = "pocketmesh-s3";
+const SITES: &str = "pocketmesh-sites";
 const NATIVE: &str = "pocketmesh-native";
 const DEVICE: &str = "pocketmesh-device";
 const API: &str = "pocketmesh-api";
@@ -68,7 +69,7 @@ const NODE: &str = "pocketmesh-node";
 const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
 const DAEMON: &[&str] = &[
     TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, NATIVE, API, OPENAI, NN,
-    TEXT, STORAGE, S3,
+    TEXT, STORAGE, S3, SITES,
 ];
 const WHY_IO: &str =
     "crates that do IO know only plain values, and `node` carries these between them";
@@ -149,6 +150,11 @@ const RULES: &[Rule] = &[
         package: S3,
         may_import: &[TYPES, STORAGE],
         why: "it reaches the mesh through a locker only",
+    },
+    Rule {
+        package: SITES,
+        may_import: &[TYPES, TEXT, WIRE, BLOBS, STORAGE],
+        why: "its files are blobs, and its keys and papers are those of storage",
     },
     Rule {
         package: NATIVE,

@@ -27,6 +27,7 @@ pub mod placeholder;
 pub mod range_set;
 pub mod rental;
 pub mod service;
+pub mod site;
 pub mod size;
 pub mod span;
 pub mod text;

@@ -235,3 +235,13 @@ pub const PLACES_MAX: usize = 18;
 pub const LOCKERS_MAX: usize = 128;
 /// What a keeper gives to the strangers behind one public prefix for nothing but promises.
 pub const GIFT_BYTES_MAX: u64 = 1 << 30;
+
+/// The files of a site. Each edge has their paths in memory.
+pub const SITE_FILES_MAX: usize = 100_000;
+/// The trees that list them. The head names each.
+pub const SITE_TREES_MAX: usize = 64;
+/// The edges of a site. The hash table has 20 records for a key, and a reader's page asks them all.
+pub const EDGES_MAX: usize = 16;
+/// The sites that a device publishes, those that it serves, and those that it has opened. With its
+/// lockers, the first two fit the keys that a peer can announce.
+pub const SITES_MAX: usize = 48;

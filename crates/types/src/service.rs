@@ -40,6 +40,10 @@ services! {
     Relay, "relay", Bytes;
     /// Keeping the shards of encrypted files.
     Storage, "storage", ByteHours;
+    /// Serving a site to browsers, for a flat fee.
+    Edge, "edge", Milliseconds;
+    /// Keeping the files of that site.
+    SiteRent, "site-rent", ByteHours;
 }
 
 impl fmt::Display for Service {
@@ -77,6 +81,7 @@ impl FromIterator<Service> for ServiceSet {
 pub enum Unit {
     Bytes,
     ByteHours,
+    Milliseconds,
 }
 
 impl Unit {
@@ -85,6 +90,7 @@ impl Unit {
         match self {
             Self::Bytes => Size(units).to_string(),
             Self::ByteHours => Size(units).to_string() + "-hours",
+            Self::Milliseconds => alloc::format!("{:.2} hours", units as f64 / 3.6e6),
         }
     }
 }

@@ -6,6 +6,7 @@ mod planted;
 mod rentals;
 mod repeats;
 mod restores;
+mod edges;
 
 use pocketmesh_sim::{Plant, Report, Scenario, World, report::RunInfo};
 

@@ -11,7 +11,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         "Start and watch your peer",
         &["daemon", "status", "open", "stop", "config", "doctor"],
     ),
-    ("Store files at other peers", &["storage"]),
+    ("Store and publish files", &["storage", "site"]),
     ("Try a mesh on this machine", &["demo", "testnet", "bench"]),
     (
         "Use AI models",
@@ -21,7 +21,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     (
         "Share this device",
-        &["provide", "keep", "allow", "deny", "native"],
+        &["provide", "keep", "edge", "allow", "deny", "native"],
     ),
     ("Connect to others", &["peers", "fleet", "bootstrap", "id"]),
     (

@@ -8,11 +8,7 @@ use crate::{
     output, quantity,
     table::{self, Table},
 };
-use pocketmesh_api::{
-    ClientError,
-    keeping::{DROP_KEPT, GET_KEEPING, Keeping},
-    rules::CHECK_RULES,
-};
+use pocketmesh_api::keeping::{DROP_KEPT, GET_KEEPING, Keeping};
 use pocketmesh_types::size::Size;
 use serde_json::{Value, json};
 
@@ -99,17 +95,12 @@ pub async fn dispatch(context: &Context, command: Keep) -> Outcome {
     Ok(Exit::Complete)
 }
 
-/// Changes settings, and puts them in force. These values look the same in JSON and in TOML.
 async fn set(context: &Context, settings: Value) -> Result<(), Error> {
-    let mut home = context.home()?;
-    for (key, value) in settings.as_object().into_iter().flatten() {
-        home.change_setting(&format!("keep.{key}"), Some(&value.to_string()))?;
+    super::config::apply(context, "keep", &settings).await?;
+    if context.json {
+        output::json(&settings)?;
     }
-    match context.client().call(CHECK_RULES, ()).await {
-        Ok(_) | Err(ClientError::NoDaemon(_)) if context.json => output::json(&settings),
-        Ok(_) | Err(ClientError::NoDaemon(_)) => Ok(()),
-        Err(error) => Err(error.into()),
-    }
+    Ok(())
 }
 
 pub fn line(keeping: &Keeping) -> String {

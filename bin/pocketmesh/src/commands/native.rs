@@ -2,7 +2,7 @@
 //!
 //! This command writes the consent into the data folder itself. The daemon has no request for that.
 
-use super::run::consent::{ask, terminal};
+use super::run::consent::confirm;
 use crate::cli::Native;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
@@ -57,13 +57,7 @@ async fn allow(context: &Context, device: &str, yes: bool) -> Result<(), Error> 
         "Whoever {who} can run any program on this device as you.\n\
          Results are not checked, and a task may run twice."
     ));
-    if !yes {
-        let terminal =
-            terminal().ok_or_else(|| Error::usage("nobody can be asked here: agree with --yes"))?;
-        if !ask(&terminal, "allow it?").unwrap_or(false) {
-            return Err(Error::failed("nothing was changed"));
-        }
-    }
+    confirm("allow it?", yes)?;
     consent::give(&context.dir, &peer).map_err(unusable)?;
     apply(context, device, peer, true).await
 }

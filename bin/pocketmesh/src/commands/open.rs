@@ -37,7 +37,7 @@ pub async fn run(context: &Context, no_browser: bool) -> Outcome {
 }
 
 /// The program that opens links. `None` without a screen, where it would start a text browser.
-fn browser() -> Option<OsString> {
+pub fn browser() -> Option<OsString> {
     if let Some(chosen) = variable("BROWSER") {
         Some(chosen)
     } else if cfg!(target_os = "macos") {
@@ -56,7 +56,7 @@ fn variable(name: &str) -> Option<OsString> {
 }
 
 /// Starts the browser without waiting for it: it may run until its last window is closed.
-fn launch(browser: OsString, url: &str) -> bool {
+pub fn launch(browser: OsString, url: &str) -> bool {
     Command::new(browser)
         .arg(url)
         .stdin(Stdio::null())

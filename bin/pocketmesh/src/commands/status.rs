@@ -10,6 +10,7 @@ use crate::exit::{Exit, Outcome};
 use crate::terminal::one_line;
 use crate::{output, quantity};
 use pocketmesh_api::keeping::GET_KEEPING;
+use pocketmesh_api::site::GET_EDGE;
 use pocketmesh_api::{JobSpace, Offers, Status, status::GET_STATUS};
 use pocketmesh_node::{home::Size, reasons};
 use std::time::Duration;
@@ -20,19 +21,23 @@ pub async fn show(context: &Context) -> Outcome {
     if context.json {
         output::json(&status)?;
     } else {
-        output::page(text(context, &status) + &storage_lines(context).await)?;
+        output::page(text(context, &status) + &service_lines(context).await)?;
     }
     Ok(Exit::Complete)
 }
 
-/// Empty for a device that neither stores nor keeps files, and for an older daemon.
-async fn storage_lines(context: &Context) -> String {
+/// Empty for a device that uses none of these services, and for an older daemon.
+async fn service_lines(context: &Context) -> String {
     let keeping = context.client().call(GET_KEEPING, ()).await.ok();
     let keeping = keeping.filter(|it| it.space > 0 || it.used > 0);
     let own = storage::status::own(context).await.ok();
     let files = own.map(|it| format!("files      {}\n", storage::status::line(&it)));
     let kept = keeping.map(|it| format!("keeping    {}\n", keep::line(&it)));
-    files.into_iter().chain(kept).collect()
+    let edge = context.client().call(GET_EDGE, ()).await.ok();
+    let edge = edge
+        .filter(|it| it.is_on)
+        .map(|it| format!("edge       {}\n", super::edge::line(&it)));
+    [files, kept, edge].into_iter().flatten().collect()
 }
 
 fn text(context: &Context, status: &Status) -> String {

@@ -7,7 +7,7 @@ mod paths;
 mod put;
 mod s3;
 pub mod status;
-mod words;
+pub mod words;
 
 use super::peers;
 use crate::{
@@ -103,7 +103,7 @@ pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
 }
 
 /// Says what a command has done.
-fn report(context: &Context, value: serde_json::Value, note: impl AsRef<str>) -> Outcome {
+pub fn report(context: &Context, value: serde_json::Value, note: impl AsRef<str>) -> Outcome {
     if context.json {
         output::json(&value)?;
     } else {

@@ -9,6 +9,7 @@ mod fault;
 mod length;
 mod liveness;
 mod picker;
+mod read;
 mod share;
 mod supervisor;
 mod target;
@@ -27,6 +28,7 @@ use futures::io::{AsyncRead, AsyncWrite};
 pub use liveness::Liveness;
 use picker::PartPicker;
 use pocketmesh_types::{BlobId, PeerId};
+pub use read::read;
 pub use share::Sharing;
 use std::{
     collections::BTreeMap,

@@ -7,6 +7,7 @@ use crate::{
 };
 use bao_tree::io::outboard::PostOrderMemOutboard;
 use pocketmesh_types::BlobId;
+use pocketmesh_types::Output;
 use std::{
     fs::File,
     io::{self, Read, Write},
@@ -60,6 +61,21 @@ impl Selection {
 }
 
 impl Store {
+    /// One part of a blob. It is verified now, however lately the whole blob was.
+    pub fn part(&self, blob: Output, part: u32) -> Result<Vec<u8>, GetError> {
+        let groups = tree::groups_of_part(blob.len, part);
+        let selection = Selection::Groups {
+            first: groups.start,
+            count: tree::PART_GROUPS,
+        };
+        match self.respond(blob.id, blob.len, selection)? {
+            Response::Given { len, encoded } if len == blob.len => {
+                Ok(tree::data_of(len, &groups, &encoded))
+            }
+            _ => Err(GetError::Missing(blob.id)),
+        }
+    }
+
     /// Answers a request for a blob of at most `max_bytes`. Blocks, and allocates no more than the
     /// answer.
     pub(crate) fn respond(

@@ -111,6 +111,7 @@ function Payments({ items }: { items: PaymentSum[] }) {
 const UNITS: Record<ServiceTurnover["unit"], (units: number) => string> = {
   bytes,
   byte_hours: (units) => `${bytes(units)}-hours`,
+  milliseconds: (units) => `${number(units / 3.6e6)} hours`,
 };
 
 function Services({ services }: { services: ServiceTurnover[] }) {

@@ -33,10 +33,16 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(COLLECT_BLOBS, server, collect);
 }
 
-async fn put(server: &ControlServer, mut bytes: Chunks) -> Answer<pocketmesh_api::Blob> {
+async fn put(server: &ControlServer, bytes: Chunks) -> Answer<pocketmesh_api::Blob> {
     server.require_room().await?;
-    let mut writer = server
-        .store
+    put_into(&server.store, bytes).await
+}
+
+pub(super) async fn put_into(
+    store: &pocketmesh_blobs::Store,
+    mut bytes: Chunks,
+) -> Answer<pocketmesh_api::Blob> {
+    let mut writer = store
         .writer(limits::SHARED_FILE_BYTES_MAX)
         .map_err(|error| put_failure(&error))?;
     let mut next = bytes.next().await;

@@ -68,7 +68,7 @@ async fn open(server: Arc<ControlServer>, custodian: PeerId) -> Answer<Box<dyn T
         return Err(no_member());
     }
     server.go_online().await?;
-    server.storage.reach(custodian).await;
+    server.storage.directory.reach(custodian).await;
     let stream = server.network.open(custodian, PROTOCOL).await.map_err(|error| {
         let message = format!("cannot reach the custodian ({error}): check that its daemon runs, with this release");
         Failure::new(Code::Unreachable, message)

@@ -1,5 +1,6 @@
 //! The server of the control API, and its access to the event loop.
 
+use crate::services::sites;
 use crate::{
     blobs::Exchange,
     compute::{
@@ -59,6 +60,7 @@ pub struct ControlServer {
     /// What such a stream has hashed last. A report checks whether it is of its job.
     pub followed: Arc<Mutex<Prefix>>,
     pub storage: Arc<storage::Host>,
+    pub sites: Arc<sites::Host>,
 }
 
 /// The failure of a request that comes while the daemon stops.

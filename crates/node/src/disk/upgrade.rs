@@ -62,6 +62,10 @@ static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
         change: "the journal may get rentals of storage, which older releases cannot read",
         run: |_, _| Ok(()),
     },
+    Step {
+        change: "the journal may get the pay of edges, which older releases cannot read",
+        run: |_, _| Ok(()),
+    },
 ];
 
 /// The steps that the next start takes in this folder, in their order.

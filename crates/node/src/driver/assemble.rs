@@ -1,6 +1,7 @@
 //! Builds the event loop, with everything that is connected to it.
 
 use super::{Commands, Driver, EventSources, Mesh};
+use crate::services::sites::Sites;
 use crate::{
     blobs::Exchange,
     clock::Clock,
@@ -82,6 +83,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
     let (compute, prepared) = Compute::new(store.clone(), exchange.clone(), runs, recovered.jobs);
     let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
     let storage = Storage::new(&home, network.clone(), Arc::clone(&key), requests.clone());
+    let sites = Sites::new(&home, network.clone(), requests.clone());
     let server = ControlServer {
         home: Arc::new(Mutex::new(home.clone())),
         requests,
@@ -97,9 +99,17 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         live_streams: Arc::new(Semaphore::new(LIVE_STREAMS_MAX)),
         followed: Arc::default(),
         storage: Arc::clone(&storage.host),
+        sites: Arc::clone(&sites.host),
     };
     let settings = Settings::new(Arc::clone(&server.home));
-    let services = Services::new(opened.protocols, &home, &network, exchange.clone(), storage);
+    let services = Services::new(
+        opened.protocols,
+        &home,
+        &network,
+        exchange.clone(),
+        storage,
+        sites,
+    );
     let driver = Driver {
         home,
         clock: Clock::start(),

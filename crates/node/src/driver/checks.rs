@@ -51,8 +51,7 @@ impl Driver {
         let config = self.home.config();
         let mut changes = self.rules.enforce(&self.peer, config);
         let pause = self.rules.device().verdict().pause;
-        let terms = self.services.storage.enforce(&self.peer, config, pause);
-        changes.extend(terms.map(Input::Storage));
+        changes.extend(self.services.enforce(&self.peer, config, pause));
         self.owner_log.on_pause(self.rules.device().report().paused);
         let mut effects = Vec::new();
         for input in changes {

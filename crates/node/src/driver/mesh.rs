@@ -97,7 +97,7 @@ impl Mesh {
         let members = fleet
             .flat_map(|list| &list.members)
             .map(|member| member.peer);
-        // A frugal device dials its keepers only when it needs them.
+        // A frugal device dials its keepers and edges only when it needs them.
         let clients = peer
             .services()
             .storage
@@ -105,7 +105,15 @@ impl Mesh {
             .values()
             .filter(|_| !is_frugal);
         let keepers = clients.flat_map(|client| client.contacts().keys().copied());
-        let partners = members.chain(peer.partners()).chain(keepers).collect();
+        let publishers = peer.services().sites.publishers().values();
+        let edges = publishers
+            .filter(|_| !is_frugal)
+            .flat_map(|publisher| publisher.edges());
+        let partners = members
+            .chain(peer.partners())
+            .chain(keepers)
+            .chain(edges)
+            .collect();
         let _ = self.network.note_use(partners).await;
     }
 

@@ -17,6 +17,7 @@ use crate::{
 use pocketmesh_api::SetMode;
 use pocketmesh_ledger::driver::Backing;
 use pocketmesh_network::Handle;
+use pocketmesh_protocol::services::sites;
 use pocketmesh_protocol::{Command, CommandId, Effect, Input, Peer, Reply, services::storage};
 use pocketmesh_types::{Instant, JobId, PeerId};
 use pocketmesh_wire::{
@@ -56,6 +57,8 @@ pub enum Request {
     Backings(BTreeMap<PeerId, Backing>),
     /// Reports what has happened in storage.
     Storage(Box<storage::Input>),
+    /// The same for sites.
+    Sites(Box<sites::Input>),
     /// Stops the daemon.
     Stop,
 }
@@ -128,6 +131,7 @@ impl Driver {
             }
             Request::Backings(backings) => self.handle(Input::Backings(backings)),
             Request::Storage(input) => self.handle(Input::Storage(*input)),
+            Request::Sites(input) => self.handle(Input::Sites(*input)),
             Request::Stop => {
                 self.stopping = true;
                 Vec::new()

@@ -22,7 +22,7 @@ use std::{
 
 /// What belongs to a running daemon, or can be rebuilt. The index would also tell a restored daemon
 /// that its journal is too short.
-const LEFT_OUT: [&str; 15] = [
+const LEFT_OUT: [&str; 16] = [
     "api.path",
     "api.token",
     "api.url",
@@ -40,6 +40,8 @@ const LEFT_OUT: [&str; 15] = [
     pocketmesh_native::FOLDER,
     // The words bring the own files back, and custodians send those of others again.
     pocketmesh_storage::FOLDER,
+    // The same holds for sites, and an old copy would bring an old head back.
+    pocketmesh_sites::FOLDER,
 ];
 /// Progress is reported after at most this many bytes.
 const PIECE_BYTES: u64 = 8 << 20;

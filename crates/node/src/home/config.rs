@@ -3,6 +3,7 @@
 
 use super::address::{self, AddressError};
 use super::rentals::{Keep, Rent};
+use super::sites::{Edge, Site};
 use super::{Size, Span};
 use pocketmesh_device::Rules;
 use pocketmesh_ledger::priority::Unpaid;
@@ -81,6 +82,10 @@ pub struct Config {
     pub keep: Keep,
     #[serde(default)]
     pub rent: Rent,
+    #[serde(default)]
+    pub edge: Edge,
+    #[serde(default)]
+    pub site: Site,
     #[serde(default)]
     pub sandbox: Sandbox,
     #[serde(default)]
@@ -413,6 +418,7 @@ impl Config {
         if !(1..=1_000_000).contains(&self.keep.price) {
             return Err(ConfigError::Range("keep.price: use 1 to 1000000"));
         }
+        self.edge.check().map_err(ConfigError::Range)?;
         if self.storage.quota.0 < 1 << 20 {
             return Err(ConfigError::Range("storage.quota: use at least 1 MiB"));
         }

@@ -52,7 +52,19 @@ impl Home {
     /// Changes one setting and saves the file. `value` is written as in a [`Setting`], and `None`
     /// restores the default.
     pub fn change_setting(&mut self, key: &str, value: Option<&str>) -> Result<(), EditError> {
-        let text = manual::changed(&self.valid_config()?, key, value)?;
+        self.change_settings([(key.into(), value.map(String::from))])
+    }
+
+    /// Changes several settings, all or none.
+    pub fn change_settings(
+        &mut self,
+        changes: impl IntoIterator<Item = (String, Option<String>)>,
+    ) -> Result<(), EditError> {
+        let mut file = self.valid_config()?;
+        for (key, value) in changes {
+            file = self.document(manual::changed(&file, &key, value.as_deref())?)?;
+        }
+        let text = file.raw().to_owned();
         let mut home = self.clone();
         home.load_config(&text)?;
         self.save_config(&text)?;
@@ -118,6 +130,10 @@ impl Home {
     fn valid_config(&self) -> Result<Document<String>, OpenError> {
         let text = self.config_text()?;
         self.folder().parse(&text)?;
+        self.document(text)
+    }
+
+    fn document(&self, text: String) -> Result<Document<String>, OpenError> {
         Document::parse(text).map_err(|error| OpenError::Config(self.config_path(), error.into()))
     }
 }

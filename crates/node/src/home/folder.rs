@@ -16,7 +16,7 @@ pub(super) const NETWORK: &str = "network";
 /// Holds the version of the folder's layout, on one line.
 pub(super) const VERSION: &str = "version";
 /// The version that this release writes.
-pub const LAYOUT: u32 = 7;
+pub const LAYOUT: u32 = 8;
 /// The oldest version that it opens. The daemon [upgrades](crate::disk::upgrade) older folders.
 pub const OLDEST_LAYOUT: u32 = 1;
 /// What every data folder has.

@@ -11,7 +11,6 @@ use crate::{
     driver::Request,
     home::{Config, Home},
 };
-use pocketmesh_device::Reason;
 use pocketmesh_network::{Event, Handle, Stream};
 use pocketmesh_protocol::{
     Peer,
@@ -68,18 +67,11 @@ impl Storage {
     }
 
     pub fn on_network(&self, event: &Event) {
-        self.host.on_network(event);
+        self.host.directory.on_network(event);
     }
 
     /// Returns the terms, if the owner's settings or rules have changed them.
-    pub fn enforce(
-        &mut self,
-        peer: &Peer,
-        config: &Config,
-        pause: Option<Reason>,
-    ) -> Option<Input> {
-        // Keeping takes next to no processor time or memory, so the rules on those let it go on.
-        let is_paused = pause.is_some_and(|reason| reason <= Reason::Hours);
+    pub fn enforce(&mut self, peer: &Peer, config: &Config, is_paused: bool) -> Option<Input> {
         self.host.set_disk_full(peer.capacity().is_disk_full());
         let (keep, rent) = (config.keep.terms(is_paused), config.rent.terms());
         if self

@@ -16,6 +16,7 @@ use crate::{
     settlement,
 };
 use alloc::collections::{BTreeMap, BTreeSet};
+use pocketmesh_types::site::{EdgePrices, SiteName};
 use pocketmesh_types::{
     JobId, LeaseId, LockerId, NoBidReason, PeerId, Prefix,
     rental::{Quote, Refusal},
@@ -59,6 +60,13 @@ impl Peer {
     pub fn quote_rental(&self, locker: LockerId, client: PeerId) -> Result<Quote, Refusal> {
         let keeper = self.services.storage.keeper();
         keeper.quote(&self.context, &self.fleet, locker, client)
+    }
+
+    /// What this device asks of `publisher` for serving a site.
+    pub fn quote_site(&self, name: SiteName, publisher: PeerId) -> EdgePrices {
+        self.services
+            .sites
+            .quote(&self.context, &self.fleet, name, publisher)
     }
 
     /// The prefix of a connected peer's address, if that is public.

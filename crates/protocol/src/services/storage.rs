@@ -6,7 +6,6 @@
 
 mod client;
 mod contact;
-mod gauge;
 mod keeper;
 mod placement;
 mod tabs;
@@ -16,7 +15,7 @@ pub use contact::Contact;
 pub use keeper::{Keeper, Rental};
 pub use tabs::Tab;
 
-use super::Machine;
+use super::{Machine, gauge, is_own};
 use crate::{
     RecordId,
     context::Context,
@@ -142,11 +141,6 @@ fn agreement(locker: LockerId, peer: PeerId) -> Agreement {
         service: Service::Storage,
         id: AgreementId(locker.0),
     }
-}
-
-/// Whether a peer is this device or a member of its fleet.
-fn is_own(context: &Context, fleet: &Fleet, peer: PeerId) -> bool {
-    peer == context.config.me || fleet.is_member(context, &peer)
 }
 
 impl State {

@@ -27,6 +27,15 @@ impl Words {
         ))
     }
 
+    /// The seed of the key that signs for the site with this label.
+    pub fn site_seed(&self, label: &str) -> Hash {
+        let (bits, len) = self.0.to_entropy_array();
+        Hash(blake3::derive_key(
+            "pocketmesh site 1 signing",
+            &[&bits[..len], label.as_bytes()].concat(),
+        ))
+    }
+
     pub(crate) fn keys(&self) -> Keys {
         let (bits, len) = self.0.to_entropy_array();
         let derive = |context| blake3::derive_key(context, &bits[..len]);

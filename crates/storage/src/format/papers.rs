@@ -34,7 +34,7 @@ impl<T: Statement> Signed<T> {
         [T::CONTEXT.as_bytes(), &cbor::encode(body)].concat()
     }
 
-    fn is_by(&self, signer: PeerId) -> bool {
+    pub fn is_by(&self, signer: PeerId) -> bool {
         let sig = self.sig[..].try_into();
         sig.is_ok_and(|sig| Strict.verify(&signer, &Self::bytes(&self.body), sig))
     }

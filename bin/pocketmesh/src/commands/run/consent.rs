@@ -138,3 +138,16 @@ pub fn ask(mut terminal: &File, question: &str) -> io::Result<bool> {
     BufReader::new(terminal).read_line(&mut answer)?;
     Ok(matches!(&*answer.trim().to_lowercase(), "y" | "yes"))
 }
+
+/// Fails unless the person agrees, now or with `--yes`.
+pub fn confirm(question: &str, yes: bool) -> Result<(), Error> {
+    if yes {
+        return Ok(());
+    }
+    let terminal =
+        terminal().ok_or_else(|| Error::usage("nobody can be asked here: agree with --yes"))?;
+    if !ask(&terminal, question).unwrap_or(false) {
+        return Err(Error::failed("nothing was changed"));
+    }
+    Ok(())
+}

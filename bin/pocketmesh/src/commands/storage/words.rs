@@ -29,7 +29,7 @@ const NOTE: Limit = Limit {
     remedy: "give only the twelve words",
 };
 
-fn print(context: &Context, words: &str) -> Result<(), Error> {
+pub fn print(context: &Context, words: &str) -> Result<(), Error> {
     if context.json {
         return output::json(&json!({ "words": words }));
     }
@@ -61,6 +61,10 @@ pub async fn init(context: &Context, chosen: Vec<PeerId>) -> Outcome {
          You need them to restore your files. Anyone with them can read and delete those.\n",
     );
     print(context, &words)?;
+    if crate::commands::site::saved_words(context).is_ok_and(|it| it.is_some_and(|it| it != words))
+    {
+        context.note("\nYour sites have other words: keep their note too.");
+    }
     if context.json || context.quiet {
         return Ok(Exit::Complete);
     }
@@ -99,7 +103,7 @@ fn quiz(mut terminal: &File, words: &str) -> io::Result<()> {
     Ok(())
 }
 
-fn read() -> Result<String, Error> {
+pub fn read() -> Result<String, Error> {
     let mut words = String::new();
     if io::stdin().is_terminal() {
         output::note("Type the twelve words:");

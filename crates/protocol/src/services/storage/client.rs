@@ -2,12 +2,11 @@
 //! custodian, who is replaced. specs/storage.md §4 and §5.
 
 use super::{
-    Contact, Effect, RentTerms, Tab, Timer,
-    contact::backoff,
-    is_own,
+    Contact, Effect, RentTerms, Tab, Timer, is_own,
     placement::{Draw, ROOM_MIN},
     tabs::{Found, Tabs},
 };
+use crate::services::backoff;
 use crate::{context::Context, fleet::Fleet};
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_types::{

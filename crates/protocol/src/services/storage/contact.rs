@@ -1,18 +1,10 @@
 //! When a client visits one keeper, and what it has found there since the start.
 
-use core::time::Duration;
+use crate::services::{RETRY_AFTER, backoff};
 use pocketmesh_types::{
     Instant,
     rental::{Depth, HOUR, Report, Visited},
 };
-
-/// The pause after a first failure. It doubles, up to the usual hour.
-const RETRY_AFTER: Duration = Duration::from_secs(2);
-
-/// The pause after this many attempts in vain.
-pub(super) fn backoff(failures: u32) -> Duration {
-    RETRY_AFTER.saturating_mul(1 << failures.min(16)).min(HOUR)
-}
 
 /// One keeper, as a client sees it.
 #[derive(Debug, Default)]

@@ -1,0 +1,152 @@
+//! The arguments of `site` and `edge`.
+
+use super::path;
+use clap::{Args, Subcommand, value_parser};
+use pocketmesh_types::{
+    limits,
+    site::{Domain, SiteName, is_label},
+    size::Size,
+};
+use std::{net::SocketAddr, path::PathBuf};
+
+/// `site`
+#[derive(Debug, Subcommand)]
+pub enum Site {
+    /// Publish a folder, or update its site; sends only what has changed
+    ///
+    /// --spa, --edges and --with hold for later updates too. The exit code is 3 if the site has no
+    /// edge yet, or if one does not serve this version; the daemon goes on.
+    Publish(Publish),
+    /// List your sites, and those that you have opened
+    List,
+    /// Challenge the edges of a site now, pay those that pass, and show each with its link
+    Status {
+        /// The site's label
+        site: String,
+    },
+    /// Go back to the version before; this device keeps five
+    Rollback {
+        /// The site's label
+        site: String,
+    },
+    /// Take a site off its edges, and delete its versions here; its name stays yours
+    Rm {
+        /// The site's label
+        site: String,
+    },
+    /// Read a site through your own daemon, which verifies every byte
+    Open {
+        /// The name of any site, a link with it, or the label of one of yours
+        site: String,
+        /// Only print the link
+        #[arg(long)]
+        no_browser: bool,
+    },
+    /// Stop serving an opened site to your browser
+    Close {
+        /// Its name or label
+        site: String,
+    },
+    /// Bring a site to this device; reads the twelve words from standard input
+    ///
+    /// This device then publishes and pays in place of the one before it.
+    Restore {
+        /// The label under which it was published
+        #[arg(value_parser = label)]
+        label: String,
+    },
+    /// Print the twelve words of your sites again
+    Words,
+}
+
+#[derive(Debug, Args)]
+pub struct Publish {
+    /// The folder with the finished files; without an index.html, readers get a list of them
+    #[arg(value_parser = path())]
+    pub dir: PathBuf,
+    /// What you call the site; with your twelve words it gives the site's name
+    #[arg(long = "as", value_parser = label)]
+    pub label: String,
+    /// Answer unknown pages with index.html, for a single-page application
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "true|false", hide_possible_values = true)]
+    pub spa: Option<bool>,
+    /// How many edges to hire [default: 3, or all of --with]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=limits::EDGES_MAX as i64))]
+    pub edges: Option<u8>,
+    /// Hire only this peer, by its id or short name; can be repeated, and `any` lifts it
+    #[arg(long, value_name = "PEER")]
+    pub with: Vec<String>,
+    /// Also publish what is left out, such as .nojekyll or '*.pem'; can be repeated
+    #[arg(long, value_name = "PATTERN")]
+    pub include: Vec<glob::Pattern>,
+    /// Only list the files that would be published
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask before the first publication
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+/// `edge`
+#[derive(Debug, Subcommand)]
+pub enum Edge {
+    /// Open a public port for the sites that you accept; what you do not name stays as it was
+    Enable(Enable),
+    /// Close the port, and delete the files of all sites
+    Disable,
+    /// Accept a site with all its future versions, or take back the denial of a file
+    Allow {
+        /// The name of a site, or the hash of a file
+        #[arg(value_name = "NAME|HASH")]
+        what: String,
+        /// A domain of this site alone, which leads to this device
+        #[arg(long)]
+        domain: Option<Domain>,
+    },
+    /// Stop serving a site or a file at once, and delete it
+    Deny {
+        /// The name of a site, or the hash of a file: its ETag, or what b3sum prints
+        #[arg(value_name = "NAME|HASH")]
+        what: String,
+    },
+    /// Show what this device serves, and when it was last paid
+    List,
+}
+
+#[derive(Debug, Args)]
+pub struct Enable {
+    /// The address and port for browsers [default: 0.0.0.0:8080]
+    #[arg(long, value_name = "IP:PORT")]
+    pub listen: Option<SocketAddr>,
+    /// Where readers reach that port, if a router forwards another to it
+    #[arg(long, value_name = "IP:PORT")]
+    pub public: Option<SocketAddr>,
+    /// Give each site the host NAME.DOMAIN; *.DOMAIN must lead to this device
+    #[arg(long)]
+    pub domain: Option<Domain>,
+    /// Serve HTTPS and HTTP/2 with this chain of certificates, in PEM
+    #[arg(long, value_name = "FILE", requires = "key", value_parser = path())]
+    pub cert: Option<PathBuf>,
+    /// Its private key, in PEM
+    #[arg(long, value_name = "FILE", requires = "cert", value_parser = path())]
+    pub key: Option<PathBuf>,
+    /// The disk space for all sites [default: 10GiB]
+    #[arg(long, value_name = "SIZE")]
+    pub space: Option<Size>,
+    /// Do not ask
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+fn label(text: &str) -> Result<String, &'static str> {
+    is_label(text)
+        .then(|| text.into())
+        .ok_or("use up to 63 of a-z, 0-9, - and _")
+}
+
+/// A name, alone or in a link.
+pub fn name_in(text: &str) -> Option<SiteName> {
+    text.trim()
+        .split(['/', '.'])
+        .find_map(|part| part.parse().ok())
+}

@@ -1,0 +1,276 @@
+//! `site`: publishing folders, and reading sites through the own daemon.
+
+mod folder;
+mod publish;
+
+use super::{
+    open,
+    storage::{report, status::findings, words},
+};
+use crate::{
+    activity::Activity,
+    cli::site::{self as cli, name_in},
+    context::Context,
+    exit::{Error, Exit, Outcome},
+    output, quantity,
+    table::{self, Table},
+    terminal::one_line,
+};
+use pocketmesh_api::site::{self as api, EdgeState, RestoreSite, Site};
+use pocketmesh_types::{site::SiteName, size::Size};
+use serde_json::json;
+use std::time::{Duration, Instant};
+
+const POLL: Duration = Duration::from_millis(25);
+/// How long a command waits for edges that fetch nothing.
+const PATIENCE: Duration = Duration::from_secs(45);
+
+/// Runs one of the commands.
+pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
+    let client = context.client();
+    match command {
+        cli::Site::Publish(args) => publish::run(context, args).await,
+        cli::Site::List => list(context).await,
+        cli::Site::Status { site } => {
+            let name = named(context, &site).await?;
+            client.call(api::CHECK_SITE, &name).await?;
+            let is_done = |site: &Site| {
+                !site.is_searching && (!site.is_visiting || has(site, EdgeState::Fetching))
+            };
+            follow(context, name, is_done).await.map(|_| Exit::Complete)
+        }
+        cli::Site::Rollback { site } => {
+            let name = named(context, &site).await?;
+            client.call(api::ROLL_BACK_SITE, &name).await?;
+            follow(context, name, is_settled).await
+        }
+        cli::Site::Rm { site } => {
+            let name = named(context, &site).await?;
+            client.call(api::REMOVE_SITE, &name).await?;
+            follow(context, name, is_settled).await
+        }
+        cli::Site::Open { site, no_browser } => {
+            open_site(context, named(context, &site).await?, no_browser).await
+        }
+        cli::Site::Close { site } => {
+            let name = named(context, &site).await?;
+            client.call(api::CLOSE_SITE, &name).await?;
+            report(
+                context,
+                json!({ "name": name }),
+                "your daemon no longer serves it to your browser",
+            )
+        }
+        cli::Site::Restore { label } => {
+            // Nobody should type twelve words only to hear that no daemon runs.
+            client.call(api::GET_SITES, ()).await?;
+            let request = RestoreSite {
+                label,
+                words: words::read()?,
+            };
+            let activity = Activity::new(context, &[]);
+            activity.show("fetching the site from its edges");
+            let name = activity
+                .wait_for(client.call(api::RESTORE_SITE, &request))
+                .await?;
+            drop(activity);
+            follow(context, name, is_settled).await
+        }
+        cli::Site::Words => {
+            let saved = saved_words(context)?;
+            let saved = saved.ok_or_else(|| {
+                Error::usage("there are no words yet: the first `site publish` makes them")
+            })?;
+            words::print(context, &saved).map(|()| Exit::Complete)
+        }
+    }
+}
+
+pub fn saved_words(context: &Context) -> Result<Option<String>, Error> {
+    Ok(pocketmesh_node::site_words(&context.dir)
+        .map_err(Error::failed)?
+        .map(String::from))
+}
+
+async fn named(context: &Context, text: &str) -> Result<SiteName, Error> {
+    let own = context.client().call(api::GET_SITES, ()).await?.own;
+    let name = own
+        .iter()
+        .find(|site| site.label == text)
+        .map(|site| site.name)
+        .or_else(|| name_in(text));
+    name.ok_or_else(|| {
+        Error::usage(format!(
+            "`{text:.80}` is neither a label nor the name of a site: `{} site list` shows yours",
+            context.program
+        ))
+    })
+}
+
+fn has(site: &Site, state: EdgeState) -> bool {
+    site.edges.iter().any(|edge| edge.state == state)
+}
+
+fn serving(site: &Site) -> usize {
+    site.edges
+        .iter()
+        .filter(|edge| edge.state == EdgeState::Serving)
+        .count()
+}
+
+fn is_settled(site: &Site) -> bool {
+    !site.is_visiting && !has(site, EdgeState::Fetching)
+}
+
+/// Waits for the edges of a site, and shows it.
+async fn follow(context: &Context, name: SiteName, is_done: impl Fn(&Site) -> bool) -> Outcome {
+    let activity = Activity::new(context, &[]);
+    activity.show("asking the edges");
+    let wait = async {
+        let mut moved = Instant::now();
+        let mut shown = 0;
+        loop {
+            let site = context
+                .client()
+                .call(api::GET_SITES, ())
+                .await?
+                .own
+                .into_iter()
+                .find(|it| it.name == name);
+            let Some(busy) = site
+                .as_ref()
+                .filter(|it| !is_done(it) && moved.elapsed() < PATIENCE)
+            else {
+                return Ok::<_, Error>(site);
+            };
+            let left = busy
+                .edges
+                .iter()
+                .map(|edge| edge.left)
+                .fold(0, u64::saturating_add);
+            if std::mem::replace(&mut shown, left) != left {
+                moved = Instant::now();
+                activity.show(format!("the edges are fetching: {} left", Size(left)));
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    };
+    let site = activity.wait_for(wait).await?;
+    drop(activity);
+    let Some(site) = site else {
+        return report(
+            context,
+            json!({ "name": name, "is_removed": true }),
+            "the site is removed; readers may have kept copies",
+        );
+    };
+    if context.json {
+        output::json(&site)?
+    } else {
+        output::text(page(&site))?
+    }
+    Ok(if serving(&site) == site.edges.len().max(1) {
+        Exit::Complete
+    } else {
+        Exit::Partial
+    })
+}
+
+fn page(site: &Site) -> String {
+    let what = match site.is_removed {
+        true => "removed".into(),
+        false => format!(
+            "{}, {}, published",
+            quantity::count(site.files, "file"),
+            Size(site.bytes)
+        ),
+    };
+    let mut page = format!(
+        "site  {}: {what} {} UTC\nname  {}\n",
+        site.label,
+        quantity::utc(site.published),
+        site.name
+    );
+    if let Some(edge) = site
+        .edges
+        .iter()
+        .find(|edge| edge.state == EdgeState::Serving)
+    {
+        page += &format!("link  {}\n", edge.near_url);
+    }
+    for edge in &site.edges {
+        let state = match (edge.state, edge.prices.unwrap_or_default()) {
+            (EdgeState::Unasked, _) => "was not asked yet".into(),
+            (EdgeState::Fetching, _) => format!("still fetches {}", Size(edge.left)),
+            (EdgeState::Failing, _) => format!(
+                "fails: {}",
+                one_line(edge.reason.as_deref().unwrap_or_default())
+            ),
+            (EdgeState::Serving, prices) => {
+                format!("serves it, {}", super::edge::cost(prices, site.bytes))
+            }
+        };
+        page += &format!(
+            "edge  {} {state}\n      {}\n",
+            table::peer(&edge.peer),
+            edge.url
+        );
+    }
+    page + &findings(&site.findings)
+}
+
+async fn list(context: &Context) -> Outcome {
+    let sites = context.client().call(api::GET_SITES, ()).await?;
+    if context.json {
+        return output::json(&sites).map(|()| Exit::Complete);
+    }
+    let mut table = Table::new(&["label", ">size", "serving", "name"]);
+    for site in &sites.own {
+        let edges = if site.is_removed {
+            "removed".into()
+        } else {
+            format!("{} of {}", serving(site), site.wanted)
+        };
+        table.row([
+            site.label.clone(),
+            Size(site.bytes).to_string(),
+            edges,
+            site.name.to_string(),
+        ]);
+    }
+    if sites.own.is_empty() {
+        context.note(format!(
+            "you have no site: `{} site publish DIR --as LABEL` makes one",
+            context.program
+        ));
+    } else {
+        output::text(table.to_string())?;
+    }
+    for site in sites.opened {
+        output::text(format!("opened  {}", site.url))?;
+        for liar in site.liars {
+            output::text(format!(
+                "        {} has sent wrong bytes, and is not asked again",
+                liar.short()
+            ))?;
+        }
+    }
+    Ok(Exit::Complete)
+}
+
+async fn open_site(context: &Context, name: SiteName, no_browser: bool) -> Outcome {
+    let activity = Activity::new(context, &[]);
+    activity.show("looking for the edges of the site");
+    let opened = activity
+        .wait_for(context.client().call(api::OPEN_SITE, &name))
+        .await?;
+    drop(activity);
+    if context.json {
+        return output::json(&opened).map(|()| Exit::Complete);
+    }
+    if let Some(browser) = open::browser().filter(|_| !no_browser) {
+        open::launch(browser, &opened.url);
+    }
+    context.note("your daemon verifies every byte at this link, which works on this device only:");
+    output::text(opened.url).map(|()| Exit::Complete)
+}

@@ -1,0 +1,190 @@
+//! Which files of a folder become public, and the pages for a folder that has none.
+
+use crate::{exit::Error, terminal::one_line};
+use glob::Pattern;
+use pocketmesh_node::Home;
+use pocketmesh_types::{limits, size::Size, tree};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+use walkdir::{DirEntry, WalkDir};
+
+pub const INDEX: &str = "index.html";
+/// Besides all that begins with a dot, these often hold secrets or are of no use to readers.
+const PRIVATE_NAMES: [&str; 8] = [
+    "node_modules",
+    "__pycache__",
+    "thumbs.db",
+    "desktop.ini",
+    "id_rsa",
+    "id_dsa",
+    "id_ecdsa",
+    "id_ed25519",
+];
+const PRIVATE_ENDINGS: [&str; 9] = [
+    ".env", ".pem", ".key", ".p12", ".pfx", ".kdbx", ".swp", ".bak", "~",
+];
+
+#[derive(Clone)]
+pub enum Source {
+    File { place: PathBuf, len: u64 },
+    Made(String),
+}
+
+impl Source {
+    pub fn len(&self) -> u64 {
+        match self {
+            Self::File { len, .. } => *len,
+            Self::Made(text) => text.len() as u64,
+        }
+    }
+}
+
+#[derive(Default)]
+pub struct Folder {
+    pub files: BTreeMap<String, Source>,
+    pub left_out: Vec<String>,
+}
+
+fn is_private(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    (name.starts_with('.') && name != ".well-known")
+        || PRIVATE_NAMES.contains(&&*name)
+        || PRIVATE_ENDINGS.iter().any(|it| name.ends_with(it))
+}
+
+/// A link is as private as its target, and all outside of the folder is.
+fn is_public(entry: &DirEntry, root: &Path) -> bool {
+    let leads_to_public = |target: PathBuf| {
+        target
+            .strip_prefix(root)
+            .is_ok_and(|it| !it.iter().any(|name| is_private(&name.to_string_lossy())))
+    };
+    !is_private(&entry.file_name().to_string_lossy())
+        && (!entry.path_is_symlink() || entry.path().canonicalize().is_ok_and(leads_to_public))
+}
+
+/// No pattern lets the keys of a peer out.
+fn is_peers_data(place: &Path) -> bool {
+    place
+        .canonicalize()
+        .is_ok_and(|it| it.ancestors().any(Home::is_data_folder))
+}
+
+/// It fails if anything cannot be read: an update without that file would delete it.
+pub fn read(dir: &Path, include: &[Pattern]) -> Result<Folder, Error> {
+    let root = dir
+        .canonicalize()
+        .map_err(|error| Error::unreadable("the folder", dir, &error))?;
+    if !root.is_dir() || is_peers_data(&root) {
+        return Err(Error::usage(format!(
+            "{} is a file or a peer's data: name a folder with what you want to publish",
+            dir.display()
+        )));
+    }
+    let relative = |place: &Path| place.strip_prefix(&root).unwrap_or(place).to_owned();
+    let mut folder = Folder::default();
+    let mut entries = WalkDir::new(&root)
+        .min_depth(1)
+        .follow_links(true)
+        .sort_by_file_name()
+        .into_iter();
+    while let Some(entry) = entries.next() {
+        let (about, entry) = match entry.and_then(|it| Ok((it.metadata()?, it))) {
+            Ok(found) => found,
+            // A link that leads nowhere, or in a circle.
+            Err(error) if error.path().is_some_and(Path::is_symlink) => {
+                folder.left_out.extend(
+                    error
+                        .path()
+                        .map(|it| one_line(&relative(it).to_string_lossy())),
+                );
+                continue;
+            }
+            Err(error) => return Err(Error::usage(format!("{error}: check its permissions"))),
+        };
+        let path = relative(entry.path());
+        let is_named = include
+            .iter()
+            .any(|it| it.matches_path(&path) || it.matches_path(entry.file_name().as_ref()));
+        let is_forbidden =
+            (about.is_dir() || entry.path_is_symlink()) && is_peers_data(entry.path());
+        if is_forbidden
+            || !(is_named || is_public(&entry, &root))
+            || !(about.is_dir() || about.is_file())
+        {
+            folder.left_out.push(one_line(&path.to_string_lossy()));
+            if about.is_dir() {
+                entries.skip_current_dir();
+            }
+        } else if about.is_file() {
+            folder.add(
+                &path,
+                Source::File {
+                    place: entry.into_path(),
+                    len: about.len(),
+                },
+            )?;
+        }
+    }
+    if folder.files.is_empty() {
+        return Err(Error::usage(format!(
+            "{} has no file to publish: build the site first",
+            dir.display()
+        )));
+    }
+    Ok(folder)
+}
+
+impl Folder {
+    fn add(&mut self, path: &Path, source: Source) -> Result<(), Error> {
+        let problem = match path.to_str().filter(|it| tree::is_path(it)) {
+            None => "a path has up to 2,048 bytes of UTF-8, without `\\` and control characters: rename it".into(),
+            _ if source.len() > limits::SHARED_FILE_BYTES_MAX => format!("a file has at most {}: split it", Size(limits::SHARED_FILE_BYTES_MAX)),
+            _ if self.files.len() >= limits::SITE_FILES_MAX => format!("a site has at most {} files: make several", limits::SITE_FILES_MAX),
+            Some(path) => {
+                self.files.entry(path.into()).or_insert(source);
+                return Ok(());
+            }
+        };
+        Err(Error::usage(format!("cannot publish {path:?}: {problem}")))
+    }
+
+    /// Gives each folder without an index a list of what it holds. These are signed like any file.
+    pub fn add_listings(&mut self) -> Result<(), Error> {
+        let mut folders = BTreeMap::<String, BTreeMap<String, u64>>::new();
+        for (path, source) in &self.files {
+            let mut top = String::new();
+            for name in path.split_inclusive('/') {
+                *folders
+                    .entry(top.clone())
+                    .or_default()
+                    .entry(name.into())
+                    .or_default() += source.len();
+                top += name;
+            }
+        }
+        for (top, names) in folders {
+            let rows = String::from_iter(names.iter().map(|(name, &len)| {
+                let link = urlencoding::encode(name).replace("%2F", "/");
+                format!(
+                    "<li><a href=\"{link}\">{}</a> {}\n",
+                    as_text(name),
+                    Size(len)
+                )
+            }));
+            let title = as_text(&top);
+            let page = format!(
+                "<!doctype html>\n<meta name=\"viewport\" content=\"width=device-width\">\n\
+                 <title>/{title}</title>\n<h1>/{title}</h1>\n<ul>\n{rows}</ul>\n"
+            );
+            self.add((top + INDEX).as_ref(), Source::Made(page))?;
+        }
+        Ok(())
+    }
+}
+
+fn as_text(name: &str) -> String {
+    name.replace('&', "&amp;").replace('<', "&lt;")
+}

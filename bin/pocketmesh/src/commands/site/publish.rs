@@ -1,0 +1,254 @@
+//! `site publish`: hashes a folder, and uploads what the daemon lacks.
+
+use super::{
+    folder::{self, Folder, INDEX, Source},
+    follow, is_settled, saved_words,
+};
+use crate::{
+    activity::Activity,
+    cli::site::Publish,
+    commands::{run::consent::confirm, storage},
+    context::Context,
+    exit::{Error, Exit, Outcome},
+    output, quantity, sources,
+    terminal::one_line,
+    transfer,
+};
+use futures::{StreamExt, TryStreamExt, stream};
+use indicatif::ProgressBar;
+use pocketmesh_api::site::{self as api, PublishSite};
+use pocketmesh_types::{BlobId, Hash, Output, limits, site, size::Size, tree::File};
+use serde_json::json;
+use std::{collections::BTreeMap, fs};
+use tokio::task::spawn_blocking;
+
+const UPLOADS_AT_ONCE: usize = 16;
+const LEFT_OUT_SHOWN: usize = 8;
+
+pub async fn run(context: &Context, args: Publish) -> Outcome {
+    let mut folder = folder::read(&args.dir, &args.include)?;
+    if !folder.files.contains_key(INDEX) {
+        if args.spa == Some(true) {
+            return Err(Error::usage(
+                "--spa needs an index.html: name the folder that the build has written",
+            ));
+        }
+        context.note("there is no index.html, so readers get a list of the files");
+        folder.add_listings()?;
+    }
+    if args.dry_run {
+        return list(context, &folder);
+    }
+    let is_first = !context
+        .client()
+        .call(api::GET_SITES, ())
+        .await?
+        .own
+        .iter()
+        .any(|it| it.label == args.label && !it.is_removed);
+    let mut chosen = match &args.with[..] {
+        [] => None,
+        [any] if any == "any" => Some(Vec::new()),
+        peers => Some(storage::named(context, peers).await?),
+    };
+    if let Some(peers) = &mut chosen {
+        peers.sort();
+        peers.dedup();
+    }
+    let edges = args.edges.or_else(|| {
+        u8::try_from(chosen.as_ref()?.len())
+            .ok()
+            .filter(|&count| count > 0)
+    });
+    note_left_out(context, &folder, LEFT_OUT_SHOWN);
+    if is_first {
+        ask(context, &folder, args.yes)?;
+    }
+
+    let had_words = saved_words(context)?.is_some();
+    let request = PublishSite {
+        label: args.label,
+        trees: upload(context, folder).await?,
+        spa: args.spa,
+        edges,
+        chosen,
+    };
+    let name = context.client().call(api::PUBLISH_SITE, &request).await?;
+    // Standard error may go to the log of a build, so the words themselves are not shown.
+    if !had_words {
+        context.note(format!(
+            "Twelve words and the label bring this site back if this device is lost.\n\
+             Print them with `{} site words`, and write them on paper.",
+            context.program
+        ));
+    }
+    let hires = is_first || edges.is_some() || !args.with.is_empty();
+    follow(context, name, |site| {
+        is_settled(site) && !(site.is_searching && (hires || site.edges.is_empty()))
+    })
+    .await
+}
+
+fn list(context: &Context, folder: &Folder) -> Outcome {
+    if context.json {
+        output::json(
+            &json!({ "files": Vec::from_iter(folder.files.keys()), "left_out": folder.left_out }),
+        )?;
+    } else {
+        output::text(String::from_iter(
+            folder.files.keys().map(|path| one_line(path) + "\n"),
+        ))?;
+        note_left_out(context, folder, usize::MAX);
+    }
+    Ok(Exit::Complete)
+}
+
+fn note_left_out(context: &Context, folder: &Folder, most: usize) {
+    let (shown, rest) = folder.left_out.split_at(most.min(folder.left_out.len()));
+    let more = if rest.is_empty() {
+        String::new()
+    } else {
+        format!(" and {} more, which --dry-run names", rest.len())
+    };
+    if !shown.is_empty() {
+        context.note(format!(
+            "left out: {}{more}; see --include",
+            shown.join(", ")
+        ));
+    }
+}
+
+fn ask(context: &Context, folder: &Folder, yes: bool) -> Result<(), Error> {
+    if let Source::File {
+        place,
+        len: ..=1_000_000,
+    } = &folder.files[INDEX]
+        && let Ok(page) = fs::read_to_string(place)
+        && ["src=\"/", "href=\"/"]
+            .iter()
+            .any(|link| page.split(link).skip(1).any(|rest| !rest.starts_with('/')))
+    {
+        context
+            .note("index.html has links that begin with /, which work only at edges with a domain");
+    }
+    output::note(format!(
+        "This makes {} ({}) PUBLIC. Anyone may read and copy them, and copies outlast a removal.\n\
+         Each edge that serves them is paid by the hour, from your credit.",
+        quantity::count(folder.files.len() as u64, "file"),
+        Size(folder.files.values().map(Source::len).sum()),
+    ));
+    confirm("publish?", yes)
+}
+
+fn hash(source: &Source, bar: &ProgressBar) -> Result<Output, Error> {
+    let mut hasher = blake3::Hasher::new();
+    match source {
+        Source::Made(text) => drop(hasher.update(text.as_bytes())),
+        Source::File { place, .. } => fs::File::open(place)
+            .and_then(|file| {
+                std::io::copy(
+                    &mut std::io::BufReader::with_capacity(1 << 16, bar.wrap_read(file)),
+                    &mut hasher,
+                )
+                .map(drop)
+            })
+            .map_err(|error| Error::unreadable("the file", place, &error))?,
+    }
+    Ok(Output {
+        id: BlobId(Hash(hasher.finalize().into())),
+        len: hasher.count(),
+    })
+}
+
+/// The trees of a folder, and the source of each blob.
+fn survey(
+    folder: Folder,
+    bar: &ProgressBar,
+) -> Result<(Vec<Output>, BTreeMap<Output, Source>), Error> {
+    let mut blobs = BTreeMap::new();
+    let mut add = |source| hash(&source, bar).inspect(|&blob| drop(blobs.insert(blob, source)));
+    let files = folder.files.into_iter().map(|(path, source)| {
+        Ok(File {
+            path,
+            content: add(source)?,
+        })
+    });
+    let trees = site::trees(files.collect::<Result<_, Error>>()?).map_err(Error::usage)?;
+    let trees = trees
+        .iter()
+        .map(|tree| add(Source::Made(tree.to_text())))
+        .collect::<Result<_, _>>()?;
+    Ok((trees, blobs))
+}
+
+async fn upload(context: &Context, folder: Folder) -> Result<Vec<Output>, Error> {
+    let activity = Activity::new(context, &[]);
+    activity.show_transfer(
+        "reading the folder",
+        folder.files.values().map(Source::len).sum(),
+    );
+    let bar = activity.bytes().clone();
+    let (trees, blobs) = activity
+        .wait_for(spawn_blocking(move || survey(folder, &bar)))
+        .await
+        .map_err(Error::failed)??;
+    let mut lacking = Vec::new();
+    for some in Vec::from_iter(blobs.keys().copied()).chunks(limits::TREE_FILES_MAX) {
+        lacking.extend(
+            context
+                .client()
+                .call(api::STAGE_SITE, &some.to_vec())
+                .await?,
+        );
+    }
+    activity.bytes().set_position(0);
+    activity.show_transfer(
+        "copying the new files",
+        lacking.iter().map(|blob| blob.len).sum(),
+    );
+    let sending =
+        stream::iter(&lacking).map(|blob| send(context, activity.bytes(), blob.id, &blobs[blob]));
+    activity
+        .wait_for(
+            sending
+                .buffer_unordered(UPLOADS_AT_ONCE)
+                .try_collect::<()>(),
+        )
+        .await?;
+    drop(activity);
+    lacking.retain(|blob| !trees.contains(blob));
+    let bytes = Size(lacking.iter().map(|blob| blob.len).sum());
+    context.note(format!(
+        "{} ({bytes})",
+        quantity::count(lacking.len() as u64, "new file")
+    ));
+    Ok(trees)
+}
+
+async fn send(
+    context: &Context,
+    bar: &ProgressBar,
+    id: BlobId,
+    source: &Source,
+) -> Result<(), Error> {
+    let body = match source {
+        Source::Made(text) => stream::iter([Ok(text.clone().into())]).boxed(),
+        Source::File { place, .. } => sources::chunks(
+            tokio::fs::File::open(place)
+                .await
+                .map_err(|error| Error::unreadable("the file", place, &error))?,
+        ),
+    };
+    if context
+        .client()
+        .call(api::PUT_SITE_BLOB, transfer::watch(bar, body))
+        .await?
+        .id
+        != id
+    {
+        return Err(Error::failed(
+            "a file changed while it was read, so nothing is published: run the command again",
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,29 @@
+import os
+import shutil
+
+import pytest
+from lab import PATIENCE_S, Lab
+from playwright.sync_api import sync_playwright
+
+
+@pytest.fixture
+def lab(tmp_path_factory):
+    with Lab(tmp_path_factory.mktemp("lab")) as lab:
+        yield lab
+
+
+@pytest.fixture
+def browser(lab):
+    """Opens a tab in a real Chromium with these flags, on a host."""
+
+    def launch(*flags, host=lab.middle):
+        with host.inside():
+            playwright = lab.enter_context(sync_playwright())
+        path = shutil.which(os.environ.get("CHROMIUM", "chromium"))
+        chromium = playwright.chromium.launch(executable_path=path, args=["--disable-gpu", *flags])
+        lab.callback(chromium.close)
+        page = chromium.new_page()
+        page.set_default_timeout(PATIENCE_S * 1000)
+        return page
+
+    return launch

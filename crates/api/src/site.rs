@@ -1,0 +1,151 @@
+//! The owner's sites, and this device as an edge. specs/sites.md.
+
+use crate::{
+    Blob, Finding,
+    endpoint::{DIAL, Endpoint, Json, SUBMIT, Upload},
+};
+use pocketmesh_types::{
+    Output, PeerId, UnixTime,
+    site::{EdgePrices, SiteName},
+};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+pub const GET_SITES: Endpoint<(), Sites> =
+    Endpoint::get("/v1/sites", "Show the own sites, and the opened ones").within(SUBMIT);
+pub const STAGE_SITE: Endpoint<Json<Vec<Output>>, Vec<Output>> = Endpoint::post(
+    "/v1/sites/stage",
+    "Name blobs of a site, and learn which to upload",
+)
+.within(SUBMIT);
+pub const PUT_SITE_BLOB: Endpoint<Upload, Blob> =
+    Endpoint::post("/v1/sites/blob", "Upload a staged blob").within(Duration::MAX);
+/// It answers when the head is on this disk. [`GET_SITES`] shows when the edges have it.
+pub const PUBLISH_SITE: Endpoint<Json<PublishSite>, SiteName> =
+    Endpoint::post("/v1/sites", "Publish a site, or update it").within(SUBMIT);
+pub const CHECK_SITE: Endpoint<Json<SiteName>, ()> =
+    Endpoint::post("/v1/sites/check", "Begin to challenge the edges of a site");
+pub const ROLL_BACK_SITE: Endpoint<Json<SiteName>, ()> =
+    Endpoint::post("/v1/sites/rollback", "Publish the version before");
+pub const REMOVE_SITE: Endpoint<Json<SiteName>, ()> =
+    Endpoint::post("/v1/sites/remove", "Take a site off its edges");
+pub const RESTORE_SITE: Endpoint<Json<RestoreSite>, SiteName> =
+    Endpoint::post("/v1/sites/restore", "Bring a site back from its words").within(Duration::MAX);
+pub const OPEN_SITE: Endpoint<Json<SiteName>, OpenedSite> =
+    Endpoint::post("/v1/sites/open", "Serve any site on loopback, verified").within(DIAL);
+pub const CLOSE_SITE: Endpoint<Json<SiteName>, ()> =
+    Endpoint::post("/v1/sites/close", "Stop serving it there");
+pub const GET_EDGE: Endpoint<(), EdgeStatus> =
+    Endpoint::get("/v1/edge", "Show what this device serves in public").within(SUBMIT);
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Sites {
+    pub own: Vec<Site>,
+    pub opened: Vec<OpenedSite>,
+}
+
+/// An own site, as the last visits have found its edges.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct Site {
+    pub label: String,
+    pub name: SiteName,
+    pub published: UnixTime,
+    /// Whether it is listed only until its edges have heard of its removal.
+    pub is_removed: bool,
+    pub files: u64,
+    /// What rent is paid for. Each file is rounded up to 4 KiB.
+    pub bytes: u64,
+    /// How often it can roll back.
+    pub earlier: u32,
+    pub wanted: u32,
+    pub edges: Vec<SiteEdge>,
+    pub is_visiting: bool,
+    /// Whether it asks for further edges just now.
+    pub is_searching: bool,
+    pub findings: Vec<Finding>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct SiteEdge {
+    pub peer: PeerId,
+    pub url: String,
+    /// The page there that leads to a reader's nearest edge.
+    pub near_url: String,
+    pub state: EdgeState,
+    pub reason: Option<String>,
+    /// The bytes that it still fetches.
+    pub left: u64,
+    pub prices: Option<EdgePrices>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum EdgeState {
+    /// No visit with the present version has ended.
+    Unasked,
+    Fetching,
+    /// It has passed a challenge on the present version.
+    Serving,
+    Failing,
+}
+
+/// What is absent stays as it was.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PublishSite {
+    pub label: String,
+    /// Up to 64 lists of files, in the form of specs/blobs.md §5.
+    pub trees: Vec<Output>,
+    pub spa: Option<bool>,
+    pub edges: Option<u8>,
+    /// The only peers that may be edges. Empty for any.
+    pub chosen: Option<Vec<PeerId>>,
+}
+
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RestoreSite {
+    pub label: String,
+    pub words: String,
+}
+
+/// A site that this daemon verifies for its owner's browser.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct OpenedSite {
+    pub name: SiteName,
+    pub url: String,
+    /// The edges that have sent wrong bytes since the daemon started.
+    pub liars: Vec<PeerId>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct EdgeStatus {
+    pub is_on: bool,
+    /// Absent while the port is not open.
+    pub listens: Option<String>,
+    pub space: u64,
+    pub used: u64,
+    pub sites: Vec<HostedSite>,
+    /// Names of sites, and hashes of files.
+    pub denied: Vec<String>,
+    pub findings: Vec<Finding>,
+}
+
+/// A site that the owner of this edge has accepted.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct HostedSite {
+    pub name: SiteName,
+    pub url: String,
+    /// Whether its publisher has given this edge a place.
+    pub is_hired: bool,
+    /// The time of the version that readers get. Absent if they get none.
+    pub published: Option<UnixTime>,
+    pub obstacle: Option<String>,
+    pub bytes: u64,
+    pub prices: Option<EdgePrices>,
+    pub last_paid: Option<UnixTime>,
+    /// Requests and bytes since the daemon started, by its own account. They move no credit.
+    pub hits: u64,
+    pub sent: u64,
+}

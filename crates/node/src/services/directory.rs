@@ -1,0 +1,152 @@
+//! Finds and dials the peers of one service, and lets them find this one.
+
+use crate::blobs::{record_key, search::search};
+use futures::{StreamExt, stream};
+use parking_lot::Mutex;
+use pocketmesh_network::{Event, Handle, Stream};
+use pocketmesh_types::{BlobId, Hash, PeerId, Service, rental::HOUR};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    time::Duration,
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout, timeout_at},
+};
+
+/// Time for a peer to be found and dialled. A later connection brings a visit by itself.
+const DIAL_WITHIN: Duration = Duration::from_secs(3);
+const REDIAL_AFTER: Duration = Duration::from_secs(10);
+const SEARCH_WITHIN: Duration = Duration::from_secs(5);
+/// The buffer of a stream from this peer to itself.
+pub const LOOPBACK_BYTES: usize = 256 << 10;
+
+pub struct Directory {
+    service: Service,
+    network: Handle,
+    /// The connected peers that know the service.
+    connected: watch::Sender<BTreeSet<PeerId>>,
+    dials: Mutex<BTreeMap<PeerId, Dial>>,
+    announced: Mutex<BTreeSet<BlobId>>,
+}
+
+/// The attempts to reach a peer. Only the first is waited for, so a dead peer delays nothing.
+struct Dial {
+    first: Instant,
+    next: Instant,
+}
+
+/// Peers announce themselves under the key of each locker or site, and under their own.
+fn topic(key: &[u8; 32]) -> BlobId {
+    BlobId(Hash::of_parts("pocketmesh keeper 1", &[key]))
+}
+
+impl Directory {
+    pub fn new(service: Service, network: Handle) -> Self {
+        Self {
+            service,
+            network,
+            connected: watch::Sender::default(),
+            dials: Mutex::default(),
+            announced: Mutex::default(),
+        }
+    }
+
+    pub fn on_network(&self, event: &Event) {
+        match event {
+            Event::Connected {
+                peer, protocols, ..
+            } if protocols.contains(&self.service.name()) => {
+                self.dials.lock().remove(peer);
+                self.connected.send_if_modified(|peers| peers.insert(*peer));
+            }
+            Event::Disconnected { peer } => {
+                self.connected.send_if_modified(|peers| peers.remove(peer));
+            }
+            _ => {}
+        }
+    }
+
+    pub fn is_connected(&self, peer: PeerId) -> bool {
+        self.connected.borrow().contains(&peer)
+    }
+
+    /// Announces this peer under `key`, and under its own.
+    pub async fn announce(&self, key: &[u8; 32]) {
+        for topic in [&self.network.peer_id().0, key].map(topic) {
+            if self.announced.lock().insert(topic) {
+                let _ = self.network.provide(record_key(topic)).await;
+            }
+        }
+    }
+
+    pub async fn withdraw(&self, key: &[u8; 32]) {
+        self.announced.lock().remove(&topic(key));
+        let _ = self.network.withdraw(record_key(topic(key))).await;
+    }
+
+    /// Tries to connect to a peer, unless it is connected.
+    pub async fn reach(&self, peer: PeerId) {
+        let mut connected = self.connected.subscribe();
+        if connected.borrow().contains(&peer) {
+            return;
+        }
+        let now = Instant::now();
+        let (first, is_due) = {
+            let mut dials = self.dials.lock();
+            dials.retain(|_, dial| now < dial.first + HOUR);
+            let dial = dials.entry(peer).or_insert(Dial {
+                first: now,
+                next: now,
+            });
+            let is_due = dial.next <= now;
+            if is_due {
+                dial.next = now + REDIAL_AFTER;
+            }
+            (dial.first, is_due)
+        };
+        if is_due {
+            let _ = self.network.reach(peer, Vec::new()).await;
+            // The search dials whom it finds.
+            search(&self.network, topic(&peer.0)).await;
+        }
+        drop(
+            timeout_at(
+                first + DIAL_WITHIN,
+                connected.wait_for(|peers| peers.contains(&peer)),
+            )
+            .await,
+        );
+    }
+
+    /// Opens a stream of the service's name.
+    pub async fn open(&self, peer: PeerId) -> io::Result<Stream> {
+        self.reach(peer).await;
+        self.network
+            .open(peer, self.service.name())
+            .await
+            .map_err(io::Error::other)
+    }
+
+    /// The peers that have announced `key`, and all neighbours.
+    pub async fn search(&self, key: &[u8; 32]) -> Vec<PeerId> {
+        // The daemon may have started just now.
+        drop(
+            timeout(
+                SEARCH_WITHIN,
+                self.connected
+                    .subscribe()
+                    .wait_for(|peers| !peers.is_empty()),
+            )
+            .await,
+        );
+        let mut peers = Vec::new();
+        if let Some(mut found) = search(&self.network, topic(key)).await {
+            let found = stream::poll_fn(|context| found.poll_recv(context));
+            peers = found.take_until(sleep(SEARCH_WITHIN)).collect().await;
+        }
+        peers.extend(self.connected.borrow().iter());
+        peers
+    }
+}

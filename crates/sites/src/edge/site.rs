@@ -1,0 +1,318 @@
+//! Keeps one accepted site in step with its newest head. Only a head makes it fetch anything.
+
+use super::Edge;
+use crate::{
+    Content, Error, Event, Head, Result, head,
+    links::{self, Ask, Links},
+    stage::Stage,
+    version::Version,
+};
+use futures::StreamExt;
+use parking_lot::Mutex;
+use pocketmesh_storage::{Signed, blocking};
+use pocketmesh_types::{PeerId, site::SiteName, size::Size};
+use serde::{Deserialize, Serialize};
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    sync::{Notify, watch},
+    time::{sleep, timeout},
+};
+
+/// How often it asks the other edges for a newer head, and looks for files that the disk has lost.
+const ROUND: Duration = Duration::from_secs(600);
+/// The first pause after a start. It doubles, because the others may not be connected yet.
+const FIRST_ROUND: Duration = Duration::from_secs(2);
+/// How long the answer to a head waits for its files.
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+
+/// It outlasts the site, so that no older head is ever taken again.
+#[derive(Serialize, Deserialize)]
+struct Saved {
+    newest: Signed<Head>,
+    served: Option<Signed<Head>>,
+}
+
+pub struct Site {
+    name: SiteName,
+    pub stage: Arc<Stage>,
+    newest: watch::Sender<Option<Signed<Head>>>,
+    /// The version of the newest head, from the time at which its trees are here.
+    next: Mutex<Option<Arc<Version>>>,
+    /// Why the last attempt to carry out that head has failed. Each attempt sends.
+    failure: watch::Sender<Option<String>>,
+    retry: Notify,
+    look_around: Notify,
+}
+
+impl Site {
+    pub(super) async fn open(edge: &Edge, name: SiteName) -> Arc<Self> {
+        let saved = edge.folder.load::<Saved>(name).ok().flatten();
+        let saved = saved.filter(|it| {
+            it.served
+                .iter()
+                .chain([&it.newest])
+                .all(|it| head::is_of(it, name))
+        });
+        let site = Self {
+            name,
+            stage: Arc::default(),
+            newest: watch::Sender::new(saved.as_ref().map(|it| it.newest.clone())),
+            next: Mutex::default(),
+            failure: watch::Sender::default(),
+            retry: Notify::new(),
+            look_around: Notify::new(),
+        };
+        if let Some(saved) = saved {
+            let read = async |head: &Head| {
+                Version::read(&edge.shelf, duty(edge, head)?.clone())
+                    .await
+                    .ok()
+            };
+            if let Some(served) = saved.served
+                && let Some(version) = read(&served.body).await
+            {
+                edge.reserved.lock().insert(name, version.content.bytes);
+                site.stage.switch(served, Some(version));
+            }
+            // Its pin keeps what a fetch had got before the restart.
+            let next = read(&saved.newest.body).await;
+            *site.next.lock() = next;
+        }
+        site.review(edge, false);
+        Arc::new(site)
+    }
+
+    fn head(&self) -> Option<Signed<Head>> {
+        self.newest.borrow().clone()
+    }
+
+    pub(super) fn is_hired(&self, edge: &Edge) -> bool {
+        self.head().is_some_and(|it| duty(edge, &it.body).is_some())
+    }
+
+    /// Lets go of denied files, and of a former version.
+    pub(super) fn review(&self, edge: &Edge, has_new_settings: bool) {
+        self.stage.tidy();
+        let next = self.next.lock().clone();
+        for version in self.stage.versions().chain(next) {
+            edge.settings
+                .read()
+                .denied_files
+                .iter()
+                .for_each(|&file| version.pin.remove(file));
+        }
+        if has_new_settings {
+            // This ends a fetch, which may be forbidden now.
+            self.newest.send_modify(|_| {});
+            self.look_around.notify_one();
+        }
+    }
+
+    /// Counting takes long, so only the publisher is told.
+    pub(super) fn left(&self, edge: &Edge, to: PeerId) -> u64 {
+        let head = self.head().filter(|it| it.body.publisher == to);
+        let Some(content) = head.as_ref().and_then(|it| duty(edge, &it.body)) else {
+            return 0;
+        };
+        let next = self.next.lock().clone().filter(|it| it.content == *content);
+        next.map_or(content.bytes, |it| it.left(&edge.shelf))
+    }
+
+    pub(super) fn obstacle(&self, edge: &Edge) -> Option<String> {
+        let settings = edge.settings.read();
+        let version = self.stage.version();
+        let obstacle = if !self.is_hired(edge) {
+            None
+        } else if edge.port().is_err() {
+            Some("its port is not open")
+        } else if settings.is_paused {
+            Some("its owner's rules pause it")
+        } else if version.is_some_and(|it| settings.denied_files.iter().any(|&file| it.names(file)))
+        {
+            Some("its owner withholds a file of the site")
+        } else {
+            None
+        };
+        obstacle.map(String::from).or(self.failure.borrow().clone())
+    }
+
+    /// Takes a head if it is newer, from whomever it comes.
+    fn adopt(&self, head: Signed<Head>) -> bool {
+        self.newest.send_if_modified(|newest| {
+            let is_newer = newest.as_ref().is_none_or(|it| head.body.follows(&it.body))
+                && head::is_of(&head, self.name);
+            if is_newer {
+                *newest = Some(head);
+                self.failure.send_replace(None);
+            }
+            is_newer
+        })
+    }
+
+    pub async fn on_shown(&self, from: PeerId, head: Signed<Head>) {
+        if self.adopt(head) || self.head().is_some_and(|it| it.body.publisher == from) {
+            let mut attempts = self.failure.subscribe();
+            self.retry.notify_one();
+            let _ = timeout(ANSWER_WITHIN, attempts.changed()).await;
+        }
+    }
+
+    pub(super) async fn run(self: Arc<Self>, edge: Arc<Edge>) {
+        tokio::join!(self.follow_heads(&edge), self.ask_around(&edge));
+    }
+
+    async fn follow_heads(&self, edge: &Edge) {
+        let mut heads = self.newest.subscribe();
+        let mut saved = None;
+        loop {
+            let head = heads.borrow_and_update().clone();
+            if let Some(head) = head {
+                let attempt = async {
+                    if saved.as_ref() != Some(&head) {
+                        self.save(edge, &head, self.stage.head()).await?;
+                        saved = Some(head.clone());
+                    }
+                    let version = tokio::select! {
+                        version = self.fetch(edge, &head.body) => version?,
+                        _ = heads.changed() => return Ok(false),
+                    };
+                    self.switch(edge, &head, version).await.map(|()| true)
+                };
+                let attempt: Result<bool> = attempt.await;
+                if matches!(attempt, Ok(false)) {
+                    continue;
+                }
+                self.report(edge, &head.body).await;
+                self.failure
+                    .send_replace(attempt.err().map(|error| error.to_string()));
+            }
+            tokio::select! {
+                _ = heads.changed() => {}
+                () = self.retry.notified() => {}
+            }
+        }
+    }
+
+    async fn save(
+        &self,
+        edge: &Edge,
+        newest: &Signed<Head>,
+        served: Option<Signed<Head>>,
+    ) -> Result<()> {
+        let saved = Saved {
+            newest: newest.clone(),
+            served,
+        };
+        let folder = edge.folder.clone();
+        let name = self.name;
+        Ok(blocking(move || folder.save(name, &saved)).await?)
+    }
+
+    /// Fetches what this edge lacks of a head. `None` if it is to serve nothing.
+    async fn fetch(&self, edge: &Edge, head: &Head) -> Result<Option<Arc<Version>>> {
+        let Some(content) = duty(edge, head) else {
+            return Ok(None);
+        };
+        if edge.settings.read().is_paused {
+            return Err(Error::Invalid("its owner's rules pause it".into()));
+        }
+        self.reserve(edge, content.bytes)?;
+        let links = Links::new(&edge.host, self.name);
+        let others = head
+            .edges()
+            .filter(|&it| it != edge.host.me() && it != head.publisher);
+        let from = Vec::from_iter([head.publisher].into_iter().chain(others));
+        let known = self
+            .stage
+            .version()
+            .into_iter()
+            .chain(self.next.lock().clone())
+            .find(|it| it.content == *content);
+        let version = match known {
+            Some(version) => version,
+            None => Version::fetch(&edge.shelf, &links, content, &from).await?,
+        };
+        *self.next.lock() = Some(Arc::clone(&version));
+        let mut lacking = version.lacking(&edge.shelf);
+        lacking.retain(|file| !edge.settings.read().denied_files.contains(&file.id));
+        version.fill(&edge.shelf, &links, lacking, &from).await?;
+        Ok(Some(version))
+    }
+
+    fn reserve(&self, edge: &Edge, bytes: u64) -> Result<()> {
+        let mut reserved = edge.reserved.lock();
+        let room = edge.room(&reserved, self.name);
+        if bytes > room {
+            return Err(Error::Invalid(format!(
+                "the site has {}, and `edge.space` leaves {}",
+                Size(bytes),
+                Size(room)
+            )));
+        }
+        let own = reserved.entry(self.name).or_default();
+        *own = bytes.max(*own);
+        Ok(())
+    }
+
+    async fn switch(
+        &self,
+        edge: &Edge,
+        head: &Signed<Head>,
+        version: Option<Arc<Version>>,
+    ) -> Result<()> {
+        if self.stage.head().as_ref() != Some(head) {
+            self.save(edge, head, Some(head.clone())).await?;
+        }
+        edge.reserved
+            .lock()
+            .insert(self.name, version.as_ref().map_or(0, |it| it.content.bytes));
+        self.next.lock().clone_from(&version);
+        self.stage.switch(head.clone(), version);
+        Ok(())
+    }
+
+    async fn report(&self, edge: &Edge, head: &Head) {
+        let is_open = edge.port().is_ok() && !edge.settings.read().is_paused;
+        let bytes = self
+            .stage
+            .version()
+            .filter(|_| is_open)
+            .map(|it| it.content.bytes);
+        let event = duty(edge, head).map_or(Event::Released, |_| Event::Held {
+            publisher: head.publisher,
+            bytes,
+        });
+        edge.host.notify(self.name, event).await;
+    }
+
+    /// So an update reaches an edge that was off, even if the publisher is off by then.
+    async fn ask_around(&self, edge: &Edge) {
+        let links = Links::new(&edge.host, self.name);
+        let mut pause = FIRST_ROUND;
+        loop {
+            let others = self.head().iter().flat_map(|it| it.body.edges()).collect();
+            let answers: Vec<_> = links.ask_all(others, &Ask::Look).collect().await;
+            if !links::newest(&answers).is_some_and(|head| self.adopt(head)) {
+                self.retry.notify_one();
+            }
+            // Later on, the publisher's own canvass has to do.
+            if pause < ROUND && !self.is_hired(edge) && edge.port().is_ok() {
+                links
+                    .ask_all(links.search().await, &Ask::Volunteer)
+                    .count()
+                    .await;
+            }
+            pause = tokio::select! {
+                () = sleep(pause) => ROUND.min(2 * pause),
+                () = self.look_around.notified() => FIRST_ROUND,
+            };
+        }
+    }
+}
+
+/// What a head asks this edge to serve.
+fn duty<'a>(edge: &Edge, head: &'a Head) -> Option<&'a Content> {
+    head.content
+        .as_ref()
+        .filter(|_| head.has_edge(edge.host.me()))
+}

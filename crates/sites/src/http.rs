@@ -1,0 +1,125 @@
+//! HTTP for browsers and players. specs/sites.md §3. Nothing here logs.
+
+mod file;
+mod near;
+pub mod path;
+mod route;
+mod server;
+
+pub use server::Server;
+
+use crate::stage::Stage;
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use http_body_util::{Either, Full, StreamBody};
+use hyper::{
+    StatusCode,
+    body::Frame,
+    header::{self, HeaderName, HeaderValue},
+    http::response::Builder,
+};
+use pocketmesh_types::{BlobId, Output, site::SiteName};
+use std::sync::Arc;
+
+/// The header in which an edge names its peer.
+pub const EDGE: HeaderName = HeaderName::from_static("pocketmesh-edge");
+
+type Request = hyper::http::request::Parts;
+type Body = Either<Full<Bytes>, StreamBody<BoxStream<'static, Result<Frame<Bytes>, Refusal>>>>;
+type Response = hyper::Response<Body>;
+
+/// The sites of one server.
+pub trait Catalogue: Send + Sync + 'static {
+    /// How many parts of one response are read at once.
+    const PARTS_AHEAD: usize;
+
+    /// The site that has this host for itself.
+    fn site_at(&self, host: &str) -> Option<SiteName>;
+    fn stage(
+        &self,
+        name: SiteName,
+        is_page: bool,
+    ) -> impl Future<Output = Result<Arc<Stage>, Refusal>> + Send;
+    /// It is asked before each part, so a refusal also ends a download.
+    fn admit(&self, name: SiteName, file: BlobId) -> Result<(), Refusal>;
+    /// Verified bytes.
+    fn part(
+        &self,
+        name: SiteName,
+        file: Output,
+        part: u32,
+    ) -> impl Future<Output = Option<Bytes>> + Send;
+}
+
+/// Its text is the body of the response, and never repeats the request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    #[error("This is no plain path.")]
+    Path,
+    #[error("The path is too long.")]
+    LongPath,
+    #[error("Only GET and HEAD are answered.")]
+    Method,
+    #[error("A request cannot have a body.")]
+    Body,
+    #[error("No such site is served here.")]
+    NoSite,
+    #[error("Run `pocketmesh site open NAME` on this device, and use the link that it prints.")]
+    NotOpened,
+    #[error("The site has no such file.")]
+    NoFile,
+    #[error("The owner of this edge does not serve this.")]
+    Denied,
+    #[error("The publisher has removed this site.")]
+    Removed,
+    #[error("This edge is paused. Try later, or another link of the site.")]
+    Paused,
+    #[error("The signed bytes are not available here now. Try later, or another link of the site.")]
+    Unavailable,
+}
+
+impl Refusal {
+    fn response(self) -> Response {
+        let response = match self {
+            Self::Path => begin(StatusCode::BAD_REQUEST),
+            Self::LongPath => begin(StatusCode::URI_TOO_LONG),
+            Self::Method => {
+                begin(StatusCode::METHOD_NOT_ALLOWED).header(header::ALLOW, "GET, HEAD")
+            }
+            Self::Body => begin(StatusCode::PAYLOAD_TOO_LARGE),
+            Self::NoSite | Self::NotOpened | Self::NoFile => begin(StatusCode::NOT_FOUND),
+            Self::Denied | Self::Removed => begin(StatusCode::GONE),
+            Self::Paused | Self::Unavailable => {
+                begin(StatusCode::SERVICE_UNAVAILABLE).header(header::RETRY_AFTER, 60)
+            }
+        };
+        finish(
+            response.header(header::CONTENT_TYPE, "text/plain; charset=utf-8"),
+            format!("{self}\n"),
+        )
+    }
+}
+
+fn begin(status: StatusCode) -> Builder {
+    let mut response = Builder::new().status(status);
+    if let Some(headers) = response.headers_mut() {
+        headers.reserve(12);
+        // A cache may keep everything, but has to ask: any file can change with the next head.
+        headers.insert(
+            header::CACHE_CONTROL,
+            const { HeaderValue::from_static("no-cache") },
+        );
+        headers.insert(
+            header::X_CONTENT_TYPE_OPTIONS,
+            const { HeaderValue::from_static("nosniff") },
+        );
+    }
+    response
+}
+
+/// Only the target of a redirect can be an invalid header.
+fn finish(response: Builder, body: impl Into<Bytes>) -> Response {
+    response
+        .body(Either::Left(Full::new(body.into())))
+        .unwrap_or_else(|_| Refusal::Path.response())
+}

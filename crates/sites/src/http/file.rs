@@ -1,0 +1,198 @@
+//! The response for one file: its coding, conditions, range and body. RFC 9110 §12.5.3, §13, §14.
+
+use super::{Body, Catalogue, Refusal, Request, Response, begin, finish, route::text};
+use crate::{stage::Stage, version::Version};
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use headers::{ETag, HeaderMapExt, IfMatch, IfNoneMatch};
+use http_body_util::StreamBody;
+use http_range_header::{RangeUnsatisfiableError, parse_range_header};
+use hyper::{
+    Method, StatusCode,
+    body::Frame,
+    header::{self, HeaderValue},
+};
+use pocketmesh_blobs::PART_BYTES;
+use pocketmesh_types::{Output, site::SiteName};
+use std::{
+    ops::Range,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+/// Each coding with the ending of its files, the best first.
+const CODINGS: [(&str, &str); 3] = [("br", "br"), ("zstd", "zst"), ("gzip", "gz")];
+
+pub struct File<C> {
+    pub catalogue: Arc<C>,
+    pub name: SiteName,
+    pub stage: Arc<Stage>,
+    /// It keeps the file on the disk until the download ends.
+    pub version: Arc<Version>,
+    pub content: Output,
+}
+
+enum Selected {
+    All,
+    Range(Range<u64>),
+    Unsatisfiable,
+}
+
+impl<C: Catalogue> File<C> {
+    pub async fn respond(
+        mut self,
+        request: &Request,
+        path: &str,
+        status: StatusCode,
+    ) -> Result<Response, Refusal> {
+        self.catalogue.admit(self.name, self.content.id)?;
+        let mut response = begin(status).header(
+            header::VARY,
+            const { HeaderValue::from_static("accept-encoding") },
+        );
+        let coding = self.precompressed(request, path).map(|(coding, content)| {
+            self.content = content;
+            coding
+        });
+        let len = self.content.len;
+        let mut range = 0..len;
+        if status == StatusCode::OK {
+            let tag = format!("\"{}\"", self.content.id);
+            response = response.header(header::ETAG, &tag);
+            if let Some(status) = unmet_condition(request, &tag) {
+                return Ok(finish(response.status(status), ""));
+            }
+            match select(request, &tag, len) {
+                Selected::All => {}
+                Selected::Range(some) => {
+                    let stated = format!("bytes {}-{}/{len}", some.start, some.end - 1);
+                    response = response
+                        .status(StatusCode::PARTIAL_CONTENT)
+                        .header(header::CONTENT_RANGE, stated);
+                    range = some;
+                }
+                Selected::Unsatisfiable => {
+                    let response = response.header(header::CONTENT_RANGE, format!("bytes */{len}"));
+                    return Ok(finish(
+                        response.status(StatusCode::RANGE_NOT_SATISFIABLE),
+                        "",
+                    ));
+                }
+            }
+        }
+        response = match coding {
+            Some(coding) => response.header(header::CONTENT_ENCODING, coding),
+            None => response.header(
+                header::ACCEPT_RANGES,
+                const { HeaderValue::from_static("bytes") },
+            ),
+        };
+        response = match mime_guess::from_path(path)
+            .first_raw()
+            .unwrap_or("application/octet-stream")
+        {
+            text if text.starts_with("text/") => {
+                response.header(header::CONTENT_TYPE, [text, "; charset=utf-8"].concat())
+            }
+            other => response.header(header::CONTENT_TYPE, HeaderValue::from_static(other)),
+        };
+        let mut response = finish(
+            response.header(header::CONTENT_LENGTH, range.end - range.start),
+            "",
+        );
+        if request.method == Method::GET && !range.is_empty() {
+            *response.body_mut() = self.body(range).await?;
+        }
+        Ok(response)
+    }
+
+    /// Players count their ranges in plain bytes.
+    fn precompressed(&self, request: &Request, path: &str) -> Option<(&'static str, Output)> {
+        let accepted = text(request, header::ACCEPT_ENCODING);
+        let is_whole = !accepted.is_empty() && !request.headers.contains_key(header::RANGE);
+        CODINGS
+            .into_iter()
+            .filter(|(coding, _)| is_whole && accepts(accepted, coding))
+            .find_map(|(coding, ending)| {
+                Some((
+                    coding,
+                    *self.version.files.get(&format!("{path}.{ending}"))?,
+                ))
+            })
+    }
+
+    /// Reads the first part now, while a failure can still be a status. A later one cuts the body.
+    async fn body(self, range: Range<u64>) -> Result<Body, Refusal> {
+        let first = self.piece(range.start / PART_BYTES, range.clone()).await?;
+        let further = range.start / PART_BYTES + 1..range.end.div_ceil(PART_BYTES);
+        if further.is_empty() {
+            return Ok(Body::Left(first.into()));
+        }
+        let this = Arc::new(self);
+        let further = stream::iter(further).map(move |part| {
+            let this = Arc::clone(&this);
+            let range = range.clone();
+            async move { this.piece(part, range).await }
+        });
+        let pieces = stream::iter([Ok(first)]).chain(further.buffered(C::PARTS_AHEAD));
+        Ok(Body::Right(StreamBody::new(
+            pieces.map_ok(Frame::data).boxed(),
+        )))
+    }
+
+    /// The bytes of a range that are in this part.
+    async fn piece(&self, part: u64, range: Range<u64>) -> Result<Bytes, Refusal> {
+        self.catalogue.admit(self.name, self.content.id)?;
+        let bytes = self
+            .catalogue
+            .part(self.name, self.content, part as u32)
+            .await
+            .ok_or(Refusal::Unavailable)?;
+        let offset =
+            |at: u64| at.saturating_sub(part * PART_BYTES).min(bytes.len() as u64) as usize;
+        let piece = bytes.slice(offset(range.start)..offset(range.end));
+        self.stage.sent.fetch_add(piece.len() as u64, Relaxed);
+        Ok(piece)
+    }
+}
+
+/// `headers` has no type for `Accept-Encoding`.
+fn accepts(accepted: &str, coding: &str) -> bool {
+    accepted.split(',').any(|item| {
+        let (name, weight) = item.split_once(';').unwrap_or((item, "q=1"));
+        name.trim().eq_ignore_ascii_case(coding) && weight.contains(|it| matches!(it, '1'..='9'))
+    })
+}
+
+fn unmet_condition(request: &Request, tag: &str) -> Option<StatusCode> {
+    let fails = |passes: &dyn Fn(&ETag) -> bool| tag.parse().is_ok_and(|tag| !passes(&tag));
+    let headers = &request.headers;
+    if headers
+        .typed_get::<IfMatch>()
+        .is_some_and(|it| fails(&|tag| it.precondition_passes(tag)))
+    {
+        return Some(StatusCode::PRECONDITION_FAILED);
+    }
+    let known = headers.typed_get::<IfNoneMatch>()?;
+    fails(&|tag| known.precondition_passes(tag)).then_some(StatusCode::NOT_MODIFIED)
+}
+
+/// Several ranges get the whole file, unless they overlap: that only serves to multiply traffic.
+fn select(request: &Request, tag: &str, len: u64) -> Selected {
+    let is_outdated = request
+        .headers
+        .get(header::IF_RANGE)
+        .is_some_and(|it| it != tag);
+    match parse_range_header(text(request, header::RANGE)).and_then(|it| it.validate(len)) {
+        _ if is_outdated || request.method != Method::GET => Selected::All,
+        Err(RangeUnsatisfiableError::Invalid(_)) => Selected::All,
+        Err(_) => Selected::Unsatisfiable,
+        Ok(mut ranges) => {
+            ranges.sort_by_key(|it| *it.start());
+            match &ranges[..] {
+                [one] => Selected::Range(*one.start()..one.end() + 1),
+                all if all.is_sorted_by(|a, b| a.end() < b.start()) => Selected::All,
+                _ => Selected::Unsatisfiable,
+            }
+        }
+    }
+}

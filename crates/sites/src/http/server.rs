@@ -1,0 +1,219 @@
+//! Accepts connections, and bounds what each of them can take.
+
+use super::{
+    Catalogue,
+    route::{Router, text},
+};
+use crate::{Host, Socket, stage::Reader, tls};
+use http_body_util::BodyExt;
+use hyper::{
+    body::{Body, Incoming},
+    header::USER_AGENT,
+    server::conn::{http1, http2},
+    service::service_fn,
+};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use parking_lot::Mutex;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::{
+    collections::HashMap,
+    convert::Infallible,
+    hash::{BuildHasher, RandomState},
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+use tokio::{
+    net::{TcpListener, TcpSocket},
+    task::JoinSet,
+    time::sleep,
+};
+use tokio_rustls::TlsAcceptor;
+
+const CONNECTIONS_MAX: u64 = 4096;
+/// What one address may have while more than half of them are in use.
+const SHARE: usize = 32;
+const STREAMS_MAX: u32 = 32;
+const HEAD_BYTES_MAX: usize = 16 << 10;
+/// The time for the handshake and the first request.
+const FIRST_REQUEST: Duration = Duration::from_secs(5);
+/// After that, a connection ends when it has begun no request and taken no part in such a time.
+const IDLE: Duration = Duration::from_secs(60);
+
+/// Dropping it closes the port and all connections.
+pub struct Server {
+    pub address: SocketAddr,
+    tls: Arc<Mutex<Option<TlsAcceptor>>>,
+    task: JoinSet<()>,
+}
+
+struct Shared<C> {
+    router: Router<C>,
+    tls: Arc<Mutex<Option<TlsAcceptor>>>,
+    host: Option<Arc<dyn Host>>,
+    hasher: RandomState,
+}
+
+impl Server {
+    /// With a `host` it is an edge, whose traffic is under the owner's rules.
+    pub fn start(
+        address: SocketAddr,
+        catalogue: Arc<impl Catalogue>,
+        tls: Option<TlsAcceptor>,
+        host: Option<Arc<dyn Host>>,
+    ) -> io::Result<Self> {
+        let socket = if address.is_ipv4() {
+            TcpSocket::new_v4()
+        } else {
+            TcpSocket::new_v6()
+        }?;
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        let listener = socket.listen(CONNECTIONS_MAX as u32)?;
+        let tls = Arc::new(Mutex::new(tls));
+        let edge = host
+            .as_ref()
+            .and_then(|host| host.me().to_string().try_into().ok());
+        let shared = Shared {
+            router: Router { catalogue, edge },
+            tls: Arc::clone(&tls),
+            host,
+            hasher: RandomState::new(),
+        };
+        Ok(Self {
+            address: listener.local_addr()?,
+            tls,
+            task: JoinSet::from_iter([accept(listener, Arc::new(shared))]),
+        })
+    }
+
+    /// It holds for new connections.
+    pub fn set_tls(&self, tls: Option<TlsAcceptor>) {
+        *self.tls.lock() = tls;
+    }
+
+    /// Returns when the port is free.
+    pub async fn stop(mut self) {
+        self.task.shutdown().await;
+    }
+}
+
+/// Readers get at most half of the files that the daemon may open: the journal needs some too.
+fn connections_max() -> usize {
+    let limit = getrlimit(Resource::Nofile);
+    let wanted = limit.maximum.unwrap_or(u64::MAX).min(2 * CONNECTIONS_MAX);
+    let has = limit.current.unwrap_or(u64::MAX);
+    let suffices = has >= wanted
+        || setrlimit(
+            Resource::Nofile,
+            Rlimit {
+                current: Some(wanted),
+                ..limit
+            },
+        )
+        .is_ok();
+    (if suffices { wanted } else { has }) as usize / 2
+}
+
+async fn accept<C: Catalogue>(listener: TcpListener, shared: Arc<Shared<C>>) {
+    let most = connections_max();
+    let mut connections = JoinSet::new();
+    let mut shares = HashMap::<u64, usize>::new();
+    loop {
+        let accepted = tokio::select! {
+            biased;
+            Some(ended) = connections.join_next() => {
+                if let Ok(origin) = ended && let Some(share @ 2..) = shares.remove(&origin) {
+                    shares.insert(origin, share - 1);
+                }
+                continue;
+            }
+            accepted = listener.accept() => accepted,
+        };
+        let Ok((socket, from)) = accepted else {
+            // The system is out of files or memory.
+            sleep(Duration::from_millis(100)).await;
+            continue;
+        };
+        let origin = match from.ip().to_canonical() {
+            IpAddr::V4(ip) => shared.hasher.hash_one(ip),
+            IpAddr::V6(ip) => shared.hasher.hash_one(&ip.segments()[..4]),
+        };
+        let share = shares.get(&origin).copied().unwrap_or(0);
+        if connections.len() >= if share < SHARE { most } else { most / 2 }
+            || socket.set_nodelay(true).is_err()
+        {
+            continue;
+        }
+        shares.insert(origin, share + 1);
+        let socket = match &shared.host {
+            Some(host) => host.pace(socket),
+            None => Box::new(socket),
+        };
+        let shared = Arc::clone(&shared);
+        connections.spawn(async move {
+            let has_moved = Arc::new(AtomicBool::new(false));
+            tokio::select! {
+                _ = converse(shared, socket, origin, Arc::clone(&has_moved)) => origin,
+                () = stalled(&has_moved) => origin,
+            }
+        });
+    }
+}
+
+async fn stalled(has_moved: &AtomicBool) {
+    sleep(FIRST_REQUEST).await;
+    while has_moved.swap(false, Relaxed) {
+        sleep(IDLE).await;
+    }
+}
+
+async fn converse<C: Catalogue>(
+    shared: Arc<Shared<C>>,
+    mut socket: Box<dyn Socket>,
+    origin: u64,
+    has_moved: Arc<AtomicBool>,
+) -> Option<()> {
+    let mut is_http2 = false;
+    let acceptor = shared.tls.lock().clone();
+    if let Some(acceptor) = acceptor {
+        let secured = acceptor.accept(socket).await.ok()?;
+        is_http2 = secured.get_ref().1.alpn_protocol() == Some(tls::HTTP2);
+        socket = Box::new(secured);
+    }
+    let service = service_fn(move |request: hyper::Request<Incoming>| {
+        has_moved.store(true, Relaxed);
+        let shared = Arc::clone(&shared);
+        let has_moved = Arc::clone(&has_moved);
+        let (request, body) = request.into_parts();
+        // In HTTP/2 an empty body may end with a frame of its own.
+        let has_body = body.size_hint().exact().map_or(!is_http2, |len| len > 0);
+        async move {
+            let reader = Reader(shared.hasher.hash_one((origin, text(&request, USER_AGENT))));
+            let response = shared.router.respond(&request, has_body, reader).await;
+            Ok::<_, Infallible>(
+                response.map(|body| body.inspect_frame(move |_| has_moved.store(true, Relaxed))),
+            )
+        }
+    });
+    let socket = TokioIo::new(socket);
+    if is_http2 {
+        let mut builder = http2::Builder::new(TokioExecutor::new());
+        builder
+            .max_concurrent_streams(STREAMS_MAX)
+            .max_header_list_size(HEAD_BYTES_MAX as u32)
+            .initial_connection_window_size(64 << 10);
+        builder.serve_connection(socket, service).await.ok()
+    } else {
+        http1::Builder::new()
+            .max_buf_size(HEAD_BYTES_MAX)
+            .half_close(true)
+            .serve_connection(socket, service)
+            .await
+            .ok()
+    }
+}

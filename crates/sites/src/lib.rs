@@ -1,0 +1,87 @@
+//! Sites: folders under a signed name, which edges serve to browsers. specs/sites.md.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | `head`, `version` | what a name signs, and the files that this stands for |
+//! | `publisher`, `visit` | the own sites, and the challenge of their edges |
+//! | `edge` | the sites of others that this device serves in public |
+//! | `gateway` | the sites that its owner reads, with every byte verified |
+//! | `http` | the server of the last two |
+//! | `links`, `service` | requests to other peers, and the answers to theirs |
+//!
+//! This crate moves and verifies bytes. `pocketmesh-protocol` decides who is an edge and who is
+//! paid, and the daemon carries both ways through a [`Host`].
+
+mod edge;
+mod error;
+mod gateway;
+mod head;
+mod http;
+mod links;
+mod publisher;
+mod service;
+mod shelf;
+mod stage;
+mod tls;
+mod version;
+mod visit;
+
+pub use edge::{Hosted, Settings};
+pub use error::{Error, Result};
+pub use head::{Content, Head};
+pub use publisher::{Draft, Own, saved_words};
+pub use service::Sites;
+pub use tls::Certificate;
+
+use pocketmesh_storage::Pipe;
+use pocketmesh_types::{
+    PeerId,
+    site::{EdgePrices, Offer, Outline, SiteName},
+};
+use std::{io, net::IpAddr};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+};
+
+/// The folder of this crate in a data folder.
+pub const FOLDER: &str = "sites";
+
+/// A connection with a browser or a web server.
+pub trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
+
+/// The daemon around this crate.
+#[async_trait::async_trait]
+pub trait Host: Send + Sync + 'static {
+    fn me(&self) -> PeerId;
+    /// Opens a stream that [`Sites::serve`] answers, at another peer or at this one.
+    async fn open(&self, peer: PeerId) -> io::Result<Box<dyn Pipe>>;
+    /// Peers that publish or serve a site, or might.
+    async fn search(&self, name: SiteName) -> Vec<PeerId>;
+    /// Where to dial a peer that claims this address. Only a public one is taken on its word.
+    async fn locate(&self, peer: PeerId, claimed: IpAddr) -> Option<IpAddr>;
+    /// This device's public addresses, as far as it knows them.
+    fn public_ips(&self) -> Vec<IpAddr>;
+    async fn quote(&self, name: SiteName, publisher: PeerId) -> EdgePrices;
+    /// Puts a socket under the owner's limits on traffic.
+    fn pace(&self, socket: TcpStream) -> Box<dyn Socket>;
+    fn is_disk_full(&self) -> bool;
+    async fn notify(&self, name: SiteName, event: Event);
+}
+
+/// What the daemon has to know about a site.
+#[derive(Debug)]
+pub enum Event {
+    /// Whether the owner of this edge accepts it.
+    Accepted(bool),
+    /// This edge has a place in its roster. `bytes` is `None` while readers cannot get it here.
+    Held {
+        publisher: PeerId,
+        bytes: Option<u64>,
+    },
+    Released,
+    Asked(PeerId),
+    Outlined(Option<Outline>),
+    Offered(PeerId, Offer),
+}

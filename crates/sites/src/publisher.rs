@@ -1,0 +1,456 @@
+//! The own sites: their keys, their heads, and the versions to which they can roll back.
+
+use crate::{
+    Content, Error, Event, Head, Host, Result, head,
+    links::{self, Ask, Links},
+    shelf::{Pin, Shelf},
+    version::Version,
+};
+use futures::StreamExt;
+use parking_lot::Mutex;
+use pocketmesh_storage::{Folder, Signed, Words, blocking, now};
+use pocketmesh_types::{
+    Hash, Output, PeerId, limits,
+    site::{Edge, Offer, SiteName, is_label},
+};
+use pocketmesh_wire::{Key, Signer};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, io, path::Path, sync::Arc};
+
+pub const FOLDER: &str = "own";
+const WORDS: &str = "words";
+/// The present version, and those before it.
+const VERSIONS_MAX: usize = 6;
+const EDGES: usize = 3;
+
+/// What the owner publishes. A setting that is `None` stays as it was.
+pub struct Draft {
+    pub label: String,
+    pub trees: Vec<Output>,
+    pub is_spa: Option<bool>,
+    pub wanted: Option<usize>,
+    pub chosen: Option<Vec<PeerId>>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Saved {
+    label: String,
+    seed: Hash,
+    head: Signed<Head>,
+    versions: Vec<Content>,
+}
+
+/// One site whose key this device has.
+#[derive(Clone)]
+pub struct Own {
+    pub label: String,
+    seed: Hash,
+    pub head: Signed<Head>,
+    /// The oldest first.
+    versions: Vec<Arc<Version>>,
+}
+
+impl Own {
+    /// `None` if the site is removed, or if the files of its head are not here.
+    pub(crate) fn version(&self) -> Option<&Arc<Version>> {
+        self.versions
+            .last()
+            .filter(|it| Some(&it.content) == self.head.body.content.as_ref())
+    }
+
+    /// The number of files, if they are here.
+    pub fn files(&self) -> Option<usize> {
+        Some(self.version()?.files.len())
+    }
+
+    /// How often it can roll back.
+    pub fn earlier(&self) -> usize {
+        self.version().map_or(0, |_| self.versions.len() - 1)
+    }
+
+    /// Whether it is removed, and all its edges know that.
+    pub fn is_gone(&self) -> bool {
+        self.head.body.content.is_none() && self.head.body.roster.is_empty()
+    }
+
+    /// Whether `device` has to visit its edges, and has what it needs for that.
+    pub fn is_tended_by(&self, device: PeerId) -> bool {
+        let head = &self.head.body;
+        head.publisher == device
+            && !self.is_gone()
+            && (head.content.is_none() || self.version().is_some())
+    }
+
+    fn sign(&mut self, head: Head) {
+        self.head = Signed::new(head, &Key::from_seed(&self.seed.0));
+    }
+
+    /// Signs the last version as the newest, and makes `publisher` the one who pays.
+    fn advance(&mut self, publisher: PeerId) {
+        let old = self.head.body.clone();
+        self.sign(Head {
+            serial: now().0.max(old.serial.saturating_add(1)),
+            revision: 0,
+            publisher,
+            content: self.versions.last().map(|it| it.content.clone()),
+            ..old
+        });
+    }
+}
+
+pub struct Publisher {
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) shelf: Arc<Shelf>,
+    folder: Folder,
+    sites: Mutex<BTreeMap<SiteName, Own>>,
+    /// Held from reading a site until its change is saved and reported.
+    turn: Arc<tokio::sync::Mutex<()>>,
+    /// Uploads that no head names yet.
+    staged: Pin,
+    /// Whether a site could not be read, so that nobody knows which blobs it needs.
+    pub(crate) is_unsure: bool,
+}
+
+type Turn = tokio::sync::OwnedMutexGuard<()>;
+
+fn name_of(seed: Hash) -> SiteName {
+    SiteName(Key::from_seed(&seed.0).peer().0)
+}
+
+/// The words of new sites in a data folder: those of its first site, or else those of its storage.
+pub fn saved_words(data_folder: &Path) -> io::Result<Option<Words>> {
+    let own = Folder::new(data_folder.join(crate::FOLDER))
+        .child(FOLDER)
+        .load(WORDS)?;
+    Ok(own.or_else(|| pocketmesh_storage::saved_words(data_folder).ok()))
+}
+
+impl Publisher {
+    pub(crate) async fn open(
+        host: Arc<dyn Host>,
+        shelf: Arc<Shelf>,
+        folder: Folder,
+    ) -> Result<Arc<Self>> {
+        let mut publisher = Self {
+            staged: shelf.pin(),
+            host,
+            shelf,
+            folder,
+            sites: Mutex::default(),
+            turn: Arc::default(),
+            is_unsure: false,
+        };
+        for name in publisher.folder.list()? {
+            let saved = publisher.folder.load::<Saved>(name).ok().flatten();
+            let Some(saved) =
+                saved.filter(|it| head::is_of(&it.head, name) && name_of(it.seed) == name)
+            else {
+                tracing::warn!(site = %name, "the record of an own site is damaged: publish it again");
+                publisher.is_unsure = true;
+                continue;
+            };
+            let mut versions = Vec::new();
+            for content in saved.versions {
+                let version = Version::read(&publisher.shelf, content).await;
+                publisher.is_unsure |= version.is_err();
+                versions.extend(version);
+            }
+            publisher
+                .report(Own {
+                    label: saved.label,
+                    seed: saved.seed,
+                    head: saved.head,
+                    versions,
+                })
+                .await;
+        }
+        Ok(Arc::new(publisher))
+    }
+
+    pub fn all(&self) -> BTreeMap<SiteName, Own> {
+        self.sites.lock().clone()
+    }
+
+    pub fn get(&self, name: SiteName) -> Result<Own> {
+        self.sites.lock().get(&name).cloned().ok_or(Error::NotFound)
+    }
+
+    async fn turn(&self) -> Turn {
+        Arc::clone(&self.turn).lock_owned().await
+    }
+
+    async fn report(&self, own: Own) {
+        let name = name_of(own.seed);
+        let outline = own
+            .is_tended_by(self.host.me())
+            .then(|| own.head.body.outline());
+        self.sites.lock().insert(name, own);
+        self.host.notify(name, Event::Outlined(outline)).await;
+    }
+
+    /// No peer sees a head before it is on the disk. This ends its work even if the caller is dropped.
+    async fn save(self: &Arc<Self>, turn: Turn, own: Own) -> Result<()> {
+        let this = Arc::clone(self);
+        let saving = tokio::spawn(async move {
+            let _turn = turn;
+            let Own {
+                label,
+                seed,
+                head,
+                versions,
+            } = own.clone();
+            let saved = Saved {
+                label,
+                seed,
+                head,
+                versions: versions.iter().map(|it| it.content.clone()).collect(),
+            };
+            let folder = this.folder.clone();
+            blocking(move || folder.save(name_of(seed), &saved)).await?;
+            this.report(own).await;
+            Ok(())
+        });
+        saving.await.map_err(io::Error::other)?
+    }
+
+    /// Keeps blobs for a publication that is to follow. Returns those that have to be uploaded.
+    pub fn stage(&self, mut blobs: Vec<Output>) -> Vec<Output> {
+        blobs.iter().for_each(|blob| self.staged.add(blob.id));
+        blobs.retain(|&blob| !self.shelf.has(blob));
+        blobs
+    }
+
+    /// Makes `words` those of new sites, unless there are some. Returns those that hold.
+    fn settle_words(&self, words: Words) -> io::Result<Words> {
+        match self.folder.load(WORDS)? {
+            Some(saved) => Ok(saved),
+            None => self.folder.save(WORDS, &words).map(|()| words),
+        }
+    }
+
+    /// The site with this label, or an empty one.
+    fn labelled(&self, label: &str, words: &Words) -> Result<Own> {
+        if !is_label(label) {
+            return Err(Error::Invalid(
+                "a label has up to 63 of a-z, 0-9, - and _".into(),
+            ));
+        }
+        let sites = self.sites.lock();
+        if sites
+            .values()
+            .filter(|it| !it.is_gone() && it.label != label)
+            .count()
+            >= limits::SITES_MAX
+        {
+            return Err(Error::Invalid(format!(
+                "a device has at most {} sites: remove one",
+                limits::SITES_MAX
+            )));
+        }
+        Ok(sites
+            .values()
+            .find(|it| it.label == label)
+            .cloned()
+            .unwrap_or_else(|| {
+                let seed = words.site_seed(label);
+                let head = Head {
+                    v: head::VERSION,
+                    serial: 0,
+                    revision: 0,
+                    publisher: self.host.me(),
+                    content: None,
+                    wanted: EDGES,
+                    chosen: Vec::new(),
+                    roster: Vec::new(),
+                };
+                Own {
+                    label: label.into(),
+                    seed,
+                    head: Signed::new(head, &Key::from_seed(&seed.0)),
+                    versions: Vec::new(),
+                }
+            }))
+    }
+
+    /// All blobs of the draft must be here. `words` count only for the first site of this device.
+    pub async fn publish(self: &Arc<Self>, draft: Draft, words: Words) -> Result<SiteName> {
+        let turn = self.turn().await;
+        let mut own = self.labelled(&draft.label, &self.settle_words(words)?)?;
+        let old = own.head.body.clone();
+        let wanted = draft.wanted.unwrap_or(old.wanted);
+        let chosen = draft.chosen.unwrap_or(old.chosen.clone());
+        if wanted == 0
+            || wanted.max(chosen.len()) > limits::EDGES_MAX
+            || draft.trees.len() > limits::SITE_TREES_MAX
+        {
+            return Err(Error::Invalid(format!(
+                "a site has 1 to {} edges, and at most {} trees",
+                limits::EDGES_MAX,
+                limits::SITE_TREES_MAX
+            )));
+        }
+        let is_spa = draft
+            .is_spa
+            .unwrap_or(old.content.as_ref().is_some_and(|it| it.is_spa));
+        let version = Version::read(
+            &self.shelf,
+            Content {
+                trees: draft.trees,
+                bytes: 0,
+                is_spa,
+            },
+        )
+        .await?;
+        if let Some(blob) = version.lacking(&self.shelf).first() {
+            return Err(Error::Invalid(format!(
+                "the file {} is not here: upload it first",
+                blob.id
+            )));
+        }
+        version.blobs().for_each(|blob| self.staged.remove(blob.id));
+        let head = Head {
+            wanted,
+            chosen,
+            publisher: self.host.me(),
+            content: Some(version.content.clone()),
+            ..old.clone()
+        };
+        if own
+            .versions
+            .last()
+            .is_none_or(|last| last.content != version.content)
+        {
+            own.versions.push(version);
+            own.versions
+                .drain(..own.versions.len().saturating_sub(VERSIONS_MAX));
+        }
+        if head != old {
+            own.head.body = head;
+            own.advance(self.host.me());
+        }
+        let name = name_of(own.seed);
+        self.save(turn, own).await.map(|()| name)
+    }
+
+    /// Publishes the version before the present one, under a new serial.
+    pub async fn roll_back(self: &Arc<Self>, name: SiteName) -> Result<()> {
+        let turn = self.turn().await;
+        let mut own = self.get(name)?;
+        if own.earlier() == 0
+            || !own.versions[own.earlier() - 1]
+                .lacking(&self.shelf)
+                .is_empty()
+        {
+            return Err(Error::Invalid(
+                "this device has no earlier version of the site: publish the files that you want"
+                    .into(),
+            ));
+        }
+        own.versions.pop();
+        own.advance(self.host.me());
+        self.save(turn, own).await
+    }
+
+    pub async fn remove(self: &Arc<Self>, name: SiteName) -> Result<()> {
+        let turn = self.turn().await;
+        let mut own = self.get(name)?;
+        own.versions.clear();
+        own.advance(self.host.me());
+        self.save(turn, own).await
+    }
+
+    /// Fetches a site from its edges, and makes this device its publisher.
+    pub async fn restore(self: &Arc<Self>, label: &str, words: Words) -> Result<SiteName> {
+        let seed = words.site_seed(label);
+        if self.labelled(label, &words)?.seed != seed {
+            return Err(Error::Invalid(
+                "a site of other words has this label here: use another data folder".into(),
+            ));
+        }
+        let links = Links::new(&self.host, name_of(seed));
+        let answers: Vec<_> = links
+            .ask_all(links.search().await, &Ask::Look)
+            .collect()
+            .await;
+        let head = links::newest(&answers).ok_or(Error::NotServed)?;
+        let from = Vec::from_iter(head.body.edges());
+        let content = head.body.content.as_ref().ok_or(Error::NotServed)?;
+        let version = Version::fetch(&self.shelf, &links, content, &from).await?;
+        let lacking = self.stage(version.lacking(&self.shelf));
+        version.fill(&self.shelf, &links, lacking, &from).await?;
+        version.blobs().for_each(|blob| self.staged.remove(blob.id));
+
+        let turn = self.turn().await;
+        let mut own = self.labelled(label, &words)?;
+        if own.seed != seed || own.head.body.serial > head.body.serial {
+            return Err(Error::Invalid(
+                "this device knows a newer version than the edges: publish the folder".into(),
+            ));
+        }
+        self.settle_words(words)?;
+        own.head = head;
+        own.versions.retain(|it| it.content != version.content);
+        own.versions.push(version);
+        own.advance(self.host.me());
+        self.save(turn, own).await.map(|()| links.name)
+    }
+
+    /// Signs `roster`, if the roster still is `before`.
+    pub async fn enrol(
+        self: &Arc<Self>,
+        name: SiteName,
+        before: Vec<Edge>,
+        roster: Vec<Edge>,
+    ) -> Result<()> {
+        let turn = self.turn().await;
+        let mut own = self.get(name)?;
+        let old = own.head.body.clone();
+        if old.roster != before || old.publisher != self.host.me() {
+            return Ok(());
+        }
+        own.sign(Head {
+            revision: old.revision.saturating_add(1),
+            roster,
+            ..old
+        });
+        self.save(turn, own).await
+    }
+
+    /// Takes a checked head if it is newer: another device with the words has signed it then.
+    pub(crate) async fn learn(self: &Arc<Self>, name: SiteName, head: Option<Signed<Head>>) {
+        let turn = self.turn().await;
+        if let Some((own, head)) = self.get(name).ok().zip(head)
+            && head.body.follows(&own.head.body)
+            && let Err(error) = self.save(turn, Own { head, ..own }).await
+        {
+            tracing::warn!(site = %name, %error, "failed to save a newer head");
+        }
+    }
+
+    /// The offers of one peer, or of all that can be found.
+    pub async fn canvass(
+        self: &Arc<Self>,
+        name: SiteName,
+        only: Option<PeerId>,
+    ) -> Vec<(PeerId, Offer)> {
+        let links = Links::new(&self.host, name);
+        let peers = match (only, self.get(name).map(|it| it.head.body.chosen)) {
+            (_, Err(_)) => return Vec::new(),
+            (Some(peer), _) => [peer].into(),
+            (None, Ok(chosen)) if chosen.is_empty() => links.search().await,
+            (None, Ok(chosen)) => chosen.into_iter().collect(),
+        };
+        let answers: Vec<_> = links.ask_all(peers, &Ask::Look).collect().await;
+        self.learn(name, links::newest(&answers)).await;
+        let mut offers = Vec::new();
+        for (peer, standing) in answers {
+            offers.extend(
+                links
+                    .locate(peer, standing.offer)
+                    .await
+                    .map(|offer| (peer, offer)),
+            );
+        }
+        offers
+    }
+}

@@ -1,0 +1,131 @@
+//! All sites of one daemon, and its answers to other peers. specs/sites.md §2.
+
+use crate::{
+    Event, Host, Result, Settings,
+    edge::{self, Edge},
+    gateway::{self, Gateway},
+    http::Catalogue,
+    links::{Ask, Request},
+    publisher::{self, Publisher},
+    shelf::Shelf,
+    visit,
+};
+use pocketmesh_blobs::{Options, Rates, Store, Uplink};
+use pocketmesh_storage::{Folder, Line, Pipe, blocking};
+use pocketmesh_types::{
+    BlobId, Hash, PeerId,
+    site::{SiteName, Verdict},
+};
+use std::{io, path::PathBuf, sync::Arc};
+
+/// `edge.space` and the free space of the disk are the real limits.
+const QUOTA_BYTES: u64 = 1 << 60;
+
+pub struct Sites {
+    pub publisher: Arc<Publisher>,
+    pub edge: Arc<Edge>,
+    pub gateway: Arc<Gateway>,
+}
+
+impl Sites {
+    /// Reads what is in the folder, which need not exist, and opens the ports.
+    pub async fn open(
+        host: Arc<dyn Host>,
+        folder: PathBuf,
+        settings: Settings,
+    ) -> Result<Arc<Self>> {
+        let folder = Folder::new(folder);
+        let [own, served, opened] =
+            [publisher::FOLDER, edge::FOLDER, gateway::FOLDER].map(|it| folder.child(it));
+        for child in [&own, &served, &opened] {
+            child.create()?;
+            child.tidy()?;
+        }
+        let store = blocking(move || Store::open(folder.path("blobs"), QUOTA_BYTES)).await;
+        let shelf = Arc::new(Shelf::new(store.map_err(io::Error::other)?));
+        let publisher = Publisher::open(Arc::clone(&host), Arc::clone(&shelf), own).await?;
+        let gateway = Gateway::start(Arc::clone(&publisher), opened)?;
+        let edge = Edge::new(host, shelf, served);
+        edge.configure(settings).await;
+        Ok(Arc::new(Self {
+            publisher,
+            edge,
+            gateway,
+        }))
+    }
+
+    pub fn store(&self) -> &Store {
+        &self.publisher.shelf.store
+    }
+
+    /// Puts settings in force, and deletes the blobs that no site needs. Call it once a minute too.
+    pub async fn configure(self: &Arc<Self>, settings: Settings) {
+        self.edge.configure(settings).await;
+        self.gateway.tidy();
+        // The thread holds all pins, even if the daemon stops meanwhile.
+        let this = Arc::clone(self);
+        if !self.publisher.is_unsure
+            && let Err(error) = blocking(move || this.store().collect()).await
+        {
+            tracing::warn!(%error, "failed to delete files that no site needs");
+        }
+    }
+
+    /// Closes the ports, and ends the work in the background.
+    pub async fn stop(&self) {
+        self.gateway.stop();
+        self.edge.stop().await;
+    }
+
+    pub async fn visit(&self, name: SiteName, edge: PeerId, seed: Hash) -> Verdict {
+        visit::run(&self.publisher, name, edge, seed)
+            .await
+            .unwrap_or_else(Verdict::Failing)
+    }
+
+    /// Answers the one request of a stream.
+    pub async fn serve(&self, from: PeerId, pipe: Box<dyn Pipe>) -> io::Result<()> {
+        let host = &self.publisher.host;
+        let mut line = Line(pipe);
+        let Request { name, ask } = line.receive().await?;
+        match ask {
+            Ask::Look => line.send(&self.edge.standing(name, from).await).await?,
+            Ask::Show(head) => {
+                if let Some(site) = self.edge.site(name) {
+                    site.on_shown(from, *head).await;
+                    host.notify(name, Event::Asked(from)).await;
+                }
+                line.send(&self.edge.standing(name, from).await).await?;
+            }
+            Ask::Volunteer => {
+                for (peer, offer) in self.publisher.canvass(name, Some(from)).await {
+                    host.notify(name, Event::Offered(peer, offer)).await;
+                }
+            }
+            Ask::Blobs => {
+                let uplink = Uplink::new(Rates::default());
+                let gives = |blob| self.gives(name, from, blob);
+                let serving = pocketmesh_blobs::serve(
+                    &mut line.0,
+                    from,
+                    self.store(),
+                    &uplink,
+                    gives,
+                    Options::default().patience,
+                );
+                serving.await.map_err(io::Error::other)?;
+            }
+        }
+        line.close().await
+    }
+
+    /// An edge gives its sites to anybody. A publisher may be a phone, and gives only to its edges.
+    fn gives(&self, name: SiteName, to: PeerId, blob: BlobId) -> bool {
+        let is_served = self.edge.admit(name, blob).is_ok()
+            && self.edge.site(name).is_some_and(|it| it.stage.names(blob));
+        is_served
+            || self.publisher.get(name).is_ok_and(|own| {
+                own.head.body.has_edge(to) && own.version().is_some_and(|it| it.names(blob))
+            })
+    }
+}

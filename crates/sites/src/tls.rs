@@ -1,0 +1,83 @@
+//! TLS with the certificate of an edge's owner, and its check in a challenge.
+
+use crate::Socket;
+use pocketmesh_types::site::Address;
+use rustls::{
+    ClientConfig, RootCertStore, ServerConfig,
+    crypto::aws_lc_rs::default_provider,
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
+};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    sync::{Arc, LazyLock},
+};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+pub const HTTP2: &[u8] = b"h2";
+const PEM_BYTES_MAX: u64 = 1 << 20;
+
+/// Two files in PEM.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Certificate {
+    pub chain: PathBuf,
+    pub key: PathBuf,
+}
+
+fn read(path: &Path) -> Result<String, String> {
+    let bytes = fs::metadata(path).and_then(|about| {
+        match about.is_file() && about.len() <= PEM_BYTES_MAX {
+            true => fs::read(path),
+            false => Err(io::Error::other("it is no file of at most 1 MiB")),
+        }
+    });
+    let bytes = bytes.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    let text = pocketmesh_text::clean(&bytes).unwrap_or_default();
+    Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())
+}
+
+impl Certificate {
+    /// Reads the files. The error is for people.
+    pub fn acceptor(&self) -> Result<TlsAcceptor, String> {
+        let chain: Result<Vec<_>, _> =
+            CertificateDer::pem_slice_iter(read(&self.chain)?.as_bytes()).collect();
+        let chain = chain.ok().filter(|it| !it.is_empty());
+        let chain =
+            chain.ok_or_else(|| format!("{} has no certificate in PEM", self.chain.display()))?;
+        let key = PrivateKeyDer::from_pem_slice(read(&self.key)?.as_bytes()).map_err(|_| {
+            format!(
+                "{} has no unencrypted private key in PEM",
+                self.key.display()
+            )
+        })?;
+        let mut config = ServerConfig::builder_with_provider(default_provider().into())
+            .with_safe_default_protocol_versions()
+            .and_then(|it| it.with_no_client_auth().with_single_cert(chain, key))
+            .map_err(|error| format!("the key does not fit the certificate ({error})"))?;
+        config.alpn_protocols = vec![HTTP2.into(), b"http/1.1".into()];
+        Ok(Arc::new(config).into())
+    }
+}
+
+/// Fails where a browser would warn.
+pub async fn connect(socket: Box<dyn Socket>, address: &Address) -> io::Result<Box<dyn Socket>> {
+    static ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
+        let mut roots = RootCertStore::from_iter(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        roots.into()
+    });
+    let config = ClientConfig::builder_with_provider(default_provider().into())
+        .with_safe_default_protocol_versions()
+        .map_err(io::Error::other)?
+        .with_root_certificates(Arc::clone(&ROOTS))
+        .with_no_client_auth();
+    let name = match &address.host {
+        Some(host) => ServerName::try_from(host.to_string()).map_err(io::Error::other)?,
+        None => address.socket.ip().into(),
+    };
+    Ok(Box::new(
+        TlsConnector::from(Arc::new(config))
+            .connect(name, socket)
+            .await?,
+    ))
+}

@@ -1,0 +1,149 @@
+//! The files of a site at one time.
+
+use crate::{
+    Content, Error, Result,
+    links::Links,
+    shelf::{Pin, Shelf},
+};
+use futures::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
+use pocketmesh_blobs::{Progress, Store};
+use pocketmesh_storage::blocking;
+use pocketmesh_types::{BlobId, Output, PeerId, Tree, limits};
+use std::{collections::BTreeMap, sync::Arc};
+
+const FETCHES_AT_ONCE: usize = 8;
+/// What a file system gives to the smallest file.
+const PAGE_BYTES: u64 = 4096;
+
+/// It never changes. While it exists, those of its blobs that are here stay.
+pub struct Version {
+    pub content: Content,
+    pub files: BTreeMap<String, Output>,
+    /// The lengths of the files and the trees.
+    blobs: BTreeMap<BlobId, u64>,
+    pub pin: Pin,
+    arriving: Mutex<BTreeMap<BlobId, Arc<Progress>>>,
+}
+
+fn invalid(why: impl std::fmt::Display) -> Error {
+    Error::Invalid(format!("the list of the site's files is invalid: {why}"))
+}
+
+impl Version {
+    /// Reads the trees from the disk, and counts the bytes anew.
+    pub async fn read(shelf: &Shelf, content: Content) -> Result<Arc<Self>> {
+        let store = shelf.store.clone();
+        let mut version = Self {
+            content,
+            files: BTreeMap::new(),
+            blobs: BTreeMap::new(),
+            pin: shelf.pin(),
+            arriving: Mutex::default(),
+        };
+        blocking(move || version.read_trees(&store).map(|()| Arc::new(version))).await
+    }
+
+    fn read_trees(&mut self, store: &Store) -> Result<()> {
+        self.content.bytes = 0;
+        for tree in self.content.trees.clone() {
+            self.count(tree)?;
+            let text = store.get(tree.id, tree.len.min(limits::TREE_BYTES_MAX))?;
+            for file in Tree::from_text(str::from_utf8(&text).map_err(invalid)?)
+                .map_err(invalid)?
+                .files()
+            {
+                self.count(file.content)?;
+                if self.files.insert(file.path.clone(), file.content).is_some()
+                    || self.files.len() > limits::SITE_FILES_MAX
+                {
+                    return Err(invalid("it has a path twice, or too many"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, blob: Output) -> Result<()> {
+        match self.blobs.insert(blob.id, blob.len) {
+            None if blob.len <= limits::SHARED_FILE_BYTES_MAX => {
+                self.content.bytes += blob.len.max(1).next_multiple_of(PAGE_BYTES);
+                self.pin.add(blob.id);
+                Ok(())
+            }
+            Some(len) if len == blob.len => Ok(()),
+            _ => Err(invalid("a file is too long, or has two lengths")),
+        }
+    }
+
+    /// Fetches the trees, and none of the files.
+    pub async fn fetch(
+        shelf: &Shelf,
+        links: &Links,
+        content: &Content,
+        from: &[PeerId],
+    ) -> Result<Arc<Self>> {
+        let pin = shelf.pin();
+        for &tree in &content.trees {
+            if tree.len > limits::TREE_BYTES_MAX {
+                return Err(invalid("it is too long"));
+            }
+            pin.add(tree.id);
+            shelf.fetch(links, tree, from, Arc::default()).await?;
+        }
+        let version = Self::read(shelf, content.clone()).await?;
+        if version.content == *content {
+            Ok(version)
+        } else {
+            Err(invalid("the head states another size"))
+        }
+    }
+
+    pub fn names(&self, id: BlobId) -> bool {
+        self.blobs.contains_key(&id)
+    }
+
+    pub fn blobs(&self) -> impl Iterator<Item = Output> {
+        self.blobs.iter().map(|(&id, &len)| Output { id, len })
+    }
+
+    pub fn lacking(&self, shelf: &Shelf) -> Vec<Output> {
+        self.blobs().filter(|&blob| !shelf.has(blob)).collect()
+    }
+
+    /// The bytes that are still to come.
+    pub fn left(&self, shelf: &Shelf) -> u64 {
+        let all: u64 = self
+            .lacking(shelf)
+            .iter()
+            .map(|blob| blob.len.max(PAGE_BYTES))
+            .sum();
+        all.saturating_sub(self.arriving.lock().values().map(|it| it.held()).sum())
+    }
+
+    /// Fetches these of its files. What has arrived stays, however this ends.
+    pub async fn fill(
+        &self,
+        shelf: &Shelf,
+        links: &Links,
+        files: Vec<Output>,
+        from: &[PeerId],
+    ) -> Result<()> {
+        let fetch = |file: Output| async move {
+            self.pin.add(file.id);
+            let progress = Arc::clone(self.arriving.lock().entry(file.id).or_default());
+            shelf.fetch(links, file, from, progress).await?;
+            self.arriving.lock().remove(&file.id);
+            if shelf.has(file) {
+                Ok(())
+            } else {
+                Err(invalid("a file has another length"))
+            }
+        };
+        stream::iter(files)
+            .map(fetch)
+            .buffer_unordered(FETCHES_AT_ONCE)
+            .try_collect()
+            .await
+    }
+}

@@ -1,0 +1,208 @@
+//! A visit to an edge: it gets the head, and is challenged. specs/sites.md §4.
+
+use crate::{
+    http::{EDGE, path},
+    links::{Ask, Links},
+    publisher::Publisher,
+    shelf::Shelf,
+    tls,
+    version::Version,
+};
+use bytes::Bytes;
+use futures::future::join_all;
+use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
+use hyper::{
+    Request,
+    client::conn::http1,
+    header::{HOST, RANGE},
+};
+use hyper_util::rt::TokioIo;
+use pocketmesh_blobs::{Fault, GROUP_BYTES};
+use pocketmesh_types::{
+    Hash, Output, PeerId,
+    site::{Address, SiteName, Verdict},
+};
+use std::{collections::BTreeSet, error::Error, sync::Arc, time::Duration};
+use tokio::{net::TcpStream, time::timeout};
+
+const DRAWS: u8 = 7;
+const PATIENCE: Duration = Duration::from_secs(15);
+
+/// One group of one file.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Sample<'a> {
+    path: &'a str,
+    file: Output,
+    group: u32,
+}
+
+struct Challenge<'a> {
+    shelf: &'a Shelf,
+    links: &'a Links,
+    edge: PeerId,
+    address: &'a Address,
+}
+
+/// The error is [`Verdict::Failing`].
+pub async fn run(
+    publisher: &Arc<Publisher>,
+    name: SiteName,
+    edge: PeerId,
+    seed: Hash,
+) -> Result<Verdict, String> {
+    let own = publisher.get(name).map_err(|error| error.to_string())?;
+    let serial = own.head.body.serial;
+    let links = &Links::new(&publisher.host, name);
+    let standing = links.ask(edge, Ask::Show(own.head.clone().into())).await?;
+    let is_in_step = standing
+        .head
+        .as_ref()
+        .is_some_and(|it| it.body.serial == serial);
+    publisher.learn(name, standing.head).await;
+    if let Some(obstacle) = standing.obstacle {
+        return Err(format!("it says: {obstacle:.300}"));
+    }
+    if !is_in_step || standing.left > 0 {
+        return Ok(Verdict::Fetching(standing.left));
+    }
+    let offer = links
+        .locate(edge, standing.offer)
+        .await
+        .ok_or("it has no public address")?;
+    let challenge = Challenge {
+        shelf: &publisher.shelf,
+        links,
+        edge,
+        address: &offer.address,
+    };
+    let version = own.version().filter(|_| own.head.body.has_edge(edge));
+    let samples = version.map(|it| draw(it, seed)).unwrap_or_default();
+    let tests = Vec::from_iter(samples.into_iter().map(|sample| challenge.test(sample)));
+    let faults = join_all(tests).await.into_iter().filter_map(Result::err);
+    let Some(fault) = faults.max_by_key(|it| (*it == Verdict::Altered, *it == Verdict::Lost))
+    else {
+        return Ok(Verdict::Serving { serial, offer });
+    };
+    // It may have switched to a newer head meanwhile, which only the owner can have signed.
+    publisher
+        .learn(
+            name,
+            links.ask(edge, Ask::Look).await.ok().and_then(|it| it.head),
+        )
+        .await;
+    let is_outdated = publisher
+        .get(name)
+        .is_ok_and(|it| it.head.body.serial > serial);
+    Ok(if is_outdated {
+        Verdict::Fetching(0)
+    } else {
+        fault
+    })
+}
+
+/// The front page, and files by their number and by their length in turn: a small script can harm
+/// readers as much as a film.
+fn draw(version: &Version, seed: Hash) -> BTreeSet<Sample<'_>> {
+    let dice = |throw: u8, kind: u8, sides: u64| {
+        Hash::of_parts("pocketmesh edge draw 1", &[&seed.0, &[throw, kind]]).to_u64() % sides.max(1)
+    };
+    let pick = |throw: u8| {
+        let weight = |file: &Output| {
+            if throw.is_multiple_of(2) {
+                file.len.min(1)
+            } else {
+                file.len
+            }
+        };
+        let lot = dice(throw, 0, version.files.values().map(weight).sum());
+        let mut sum = 0;
+        version.files.iter().find(|(_, file)| {
+            sum += weight(file);
+            lot < sum
+        })
+    };
+    let front = version
+        .files
+        .get_key_value(path::INDEX)
+        .filter(|(_, file)| file.len > 0);
+    (0..DRAWS)
+        .filter_map(pick)
+        .chain(front)
+        .zip(0..)
+        .map(|((path, &file), throw)| Sample {
+            path,
+            file,
+            group: dice(throw, 1, file.len.div_ceil(GROUP_BYTES)) as u32,
+        })
+        .collect()
+}
+
+impl Challenge<'_> {
+    async fn test(&self, sample: Sample<'_>) -> Result<(), Verdict> {
+        let groups = sample.group..sample.group + 1;
+        let signed = pocketmesh_blobs::read(
+            &self.shelf.store,
+            self.links,
+            self.edge,
+            sample.file,
+            groups,
+        )
+        .await;
+        let signed = signed.map_err(|fault| match fault {
+            Fault::NotHere => Verdict::Lost,
+            _ if fault.is_silence() => Verdict::Failing(format!("it {fault}")),
+            _ => Verdict::Altered,
+        })?;
+        match timeout(PATIENCE, self.get(sample, signed.len()))
+            .await
+            .unwrap_or(Err("no answer".into()))
+        {
+            Ok(served) if served == signed => Ok(()),
+            Err(error) if !error.is::<LengthLimitError>() => Err(Verdict::Failing(format!(
+                "browsers cannot read it at {}: {error}",
+                self.address.socket
+            ))),
+            _ => Err(Verdict::Altered),
+        }
+    }
+
+    /// It looks up no name, and follows no redirect.
+    async fn get(
+        &self,
+        sample: Sample<'_>,
+        len: usize,
+    ) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
+        let mut socket = self
+            .links
+            .host
+            .pace(TcpStream::connect(self.address.socket).await?);
+        if self.address.has_tls {
+            socket = tls::connect(socket, self.address).await?;
+        }
+        let start = u64::from(sample.group) * GROUP_BYTES;
+        let request = Request::get(self.address.top(self.links.name) + &path::encode(sample.path))
+            .header(HOST, self.address.authority())
+            .header(RANGE, format!("bytes={start}-{}", start + len as u64 - 1))
+            .body(Empty::<Bytes>::new())?;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
+        let exchange = async move {
+            let response = sender.send_request(request).await?;
+            // Otherwise it could be paid for the server of another edge, or blamed for a hotel's portal.
+            if response
+                .headers()
+                .get(EDGE)
+                .is_none_or(|it| *it != self.edge.to_string())
+            {
+                return Err("another server answers there".into());
+            }
+            if response.status() != hyper::StatusCode::PARTIAL_CONTENT {
+                return Err(response.status().to_string().into());
+            }
+            Ok(Limited::new(response.into_body(), len)
+                .collect()
+                .await?
+                .to_bytes())
+        };
+        tokio::join!(exchange, connection).0
+    }
+}

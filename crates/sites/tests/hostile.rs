@@ -1,0 +1,163 @@
+//! Edges that lie in the mesh's own protocol, as no daemon can be made to. specs/sites.md §2, §5.
+
+use parking_lot::Mutex;
+use pocketmesh_sites::{Draft, Event, Head, Host, Settings, Sites, Socket};
+use pocketmesh_storage::{Line, Pipe, Signed, Words};
+use pocketmesh_types::{Hash, Output, PeerId, site::{self, Edge, EdgePrices, SiteName, Verdict}, tree::File};
+use serde::Serialize;
+use std::{collections::{BTreeMap, BTreeSet}, io, net::IpAddr, sync::Arc};
+use tokio::{io::{AsyncReadExt, AsyncWriteExt, duplex, split}, net::TcpStream};
+use tokio_util::compat::TokioAsyncReadCompatExt;
+
+const OWNER: PeerId = PeerId([0; 32]);
+const READER: PeerId = PeerId([1; 32]);
+const EDGES: [PeerId; 2] = [PeerId([2; 32]), PeerId([3; 32])];
+
+#[derive(Default)]
+struct Mesh {
+    peers: Mutex<BTreeMap<PeerId, Arc<Sites>>>,
+    /// They change a byte of each file that they send.
+    liars: Mutex<BTreeSet<PeerId>>,
+}
+
+struct Device(PeerId, Arc<Mesh>);
+
+#[async_trait::async_trait]
+impl Host for Device {
+    fn me(&self) -> PeerId { self.0 }
+
+    async fn open(&self, peer: PeerId) -> io::Result<Box<dyn Pipe>> {
+        let sites = self.1.peers.lock().get(&peer).cloned().ok_or(io::ErrorKind::NotConnected)?;
+        let (ours, near) = duplex(1 << 20);
+        let (far, theirs) = duplex(1 << 20);
+        let (mut asked, mut answer) = split(near);
+        let (mut answered, mut ask) = split(far);
+        let from = self.0;
+        let mesh = Arc::clone(&self.1);
+        tokio::spawn(async move { sites.serve(from, Box::new(theirs.compat())).await });
+        tokio::spawn(async move { tokio::io::copy(&mut asked, &mut ask).await });
+        tokio::spawn(async move {
+            let mut bytes = Vec::with_capacity(1 << 20);
+            while answered.read_buf(&mut bytes).await? > 0 {
+                if let Some(at) = bytes.windows(7).position(|it| it == b"genuine") {
+                    bytes[at] ^= u8::from(mesh.liars.lock().contains(&peer));
+                }
+                answer.write_all(&bytes).await?;
+                bytes.clear();
+            }
+            answer.shutdown().await
+        });
+        Ok(Box::new(ours.compat()))
+    }
+
+    async fn search(&self, _: SiteName) -> Vec<PeerId> { EDGES.into() }
+    async fn locate(&self, _: PeerId, claimed: IpAddr) -> Option<IpAddr> { Some(claimed) }
+    fn public_ips(&self) -> Vec<IpAddr> { Vec::new() }
+    async fn quote(&self, _: SiteName, _: PeerId) -> EdgePrices { EdgePrices::default() }
+    fn pace(&self, socket: TcpStream) -> Box<dyn Socket> { Box::new(socket) }
+    fn is_disk_full(&self) -> bool { false }
+    async fn notify(&self, _: SiteName, _: Event) {}
+}
+
+struct Scene {
+    mesh: Arc<Mesh>,
+    name: SiteName,
+    _folder: tempfile::TempDir,
+}
+
+impl Scene {
+    async fn new() -> Self {
+        let mesh = Arc::<Mesh>::default();
+        let folder = tempfile::tempdir().expect("a folder");
+        for peer in [OWNER, READER, EDGES[0], EDGES[1]] {
+            let host = Arc::new(Device(peer, Arc::clone(&mesh)));
+            let sites = Sites::open(host, folder.path().join(peer.to_string()), Settings::default()).await;
+            mesh.peers.lock().insert(peer, sites.expect("opened"));
+        }
+        let mut scene = Self { mesh, name: SiteName([0; 32]), _folder: folder };
+        scene.name = scene.publish(1).await;
+        let settings = Settings { listen: Some(([127, 0, 0, 1], 0).into()), space: 1 << 20, sites: [(scene.name, None)].into(), ..Settings::default() };
+        for edge in EDGES {
+            scene.at(edge).configure(settings.clone()).await;
+        }
+        let publisher = &scene.at(OWNER).publisher;
+        let offers = publisher.canvass(scene.name, None).await.into_iter();
+        let roster = offers.map(|(peer, offer)| Edge { peer, address: offer.address }).collect();
+        publisher.enrol(scene.name, Vec::new(), roster).await.expect("signed");
+        for edge in EDGES {
+            assert!(matches!(scene.visit(edge).await, Verdict::Serving { .. }));
+        }
+        scene
+    }
+
+    fn at(&self, peer: PeerId) -> Arc<Sites> {
+        Arc::clone(&self.mesh.peers.lock()[&peer])
+    }
+
+    async fn publish(&self, version: u8) -> SiteName {
+        let owner = self.at(OWNER);
+        let put = |text: String| Output { id: owner.store().put(text.as_bytes()).expect("stored"), len: text.len() as u64 };
+        let files = ["a", "b"].map(|path| File { path: path.into(), content: put(format!("genuine {path}{version}")) });
+        let trees = site::trees(files.into()).expect("trees").iter().map(|it| put(it.to_text())).collect();
+        let draft = Draft { label: "blog".into(), trees, is_spa: None, wanted: None, chosen: None };
+        owner.publisher.publish(draft, Words::generate().expect("words")).await.expect("published")
+    }
+
+    async fn visit(&self, edge: PeerId) -> Verdict {
+        loop {
+            match self.at(OWNER).visit(self.name, edge, Hash::default()).await {
+                Verdict::Fetching(_) => {}
+                verdict => return verdict,
+            }
+        }
+    }
+
+    /// The whole response of the reader's own daemon.
+    async fn read(&self, path: &str) -> io::Result<String> {
+        let gateway = &self.at(READER).gateway;
+        gateway.open(self.name).await.expect("opened");
+        let url = gateway.url(self.name);
+        let (host, port) = url["http://".len()..url.len() - 1].split_once(':').expect("a port");
+        let mut socket = TcpStream::connect(format!("127.0.0.1:{port}")).await?;
+        socket.write_all(format!("GET /{path} HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes()).await?;
+        let mut response = String::new();
+        socket.read_to_string(&mut response).await.map(|_| response)
+    }
+}
+
+#[tokio::test]
+async fn an_altered_byte_fails_the_challenge_and_never_reaches_a_reader() {
+    let scene = Scene::new().await;
+    scene.mesh.liars.lock().insert(EDGES[0]);
+    assert_eq!(scene.visit(EDGES[0]).await, Verdict::Altered);
+
+    let honest = scene.mesh.peers.lock().remove(&EDGES[1]).unwrap();
+    assert!(scene.read("a").await.unwrap().starts_with("HTTP/1.0 503"));
+    assert_eq!(scene.at(READER).gateway.opened()[&scene.name], [EDGES[0]]);
+    scene.mesh.peers.lock().insert(EDGES[1], honest);
+    assert!(scene.read("a").await.unwrap().ends_with("genuine a1"));
+}
+
+#[tokio::test]
+async fn neither_an_old_head_nor_a_forged_one_is_taken() {
+    #[derive(Serialize)]
+    struct Request {
+        name: SiteName,
+        ask: BTreeMap<&'static str, Signed<Head>>,
+    }
+
+    let scene = Scene::new().await;
+    let head = || scene.at(OWNER).publisher.get(scene.name).unwrap().head;
+    let old = head();
+    let mut forged = head();
+    forged.body.serial = u64::MAX;
+    scene.publish(2).await;
+    scene.visit(EDGES[0]).await;
+for shown in [old, forged] {
+        let mut line = Line(Device(READER, Arc::clone(&scene.mesh)).open(EDGES[0]).await.unwrap());
+        line.send(&Request { name: scene.name, ask: [("show", shown)].into() }).await.unwrap();
+        line.read(4, 4).await.expect("an answer");
+        assert_eq!(scene.at(EDGES[0]).edge.hosted()[0].serial, Some(head().body.serial));
+    }
+    assert!(scene.read("b").await.unwrap().ends_with("genuine b2"));
+}

@@ -263,6 +263,7 @@ fn perform(model: &mut impl Model, at: u32, effect: Effect) {
         | Effect::Relay(_)
         | Effect::Storage(_)
         | Effect::Sites(_)
+        | Effect::Exit(_)
         | Effect::Reply { .. }
         | Effect::Notify(_) => {}
     }

@@ -203,6 +203,7 @@ impl World {
         };
         if leaves && !self.faults.no_churn {
             self.nodes[at as usize].away = true;
+            self.nodes[at as usize].absences.push(self.core.now);
             if self.rng.churn.chance(profile.silent) {
                 self.kill(at, true);
             } else {
@@ -212,7 +213,12 @@ impl World {
                     .schedule(SECOND, Scheduled::Departed { at, incarnation });
             }
         } else if !leaves {
-            self.nodes[at as usize].away = false;
+            if std::mem::take(&mut self.nodes[at as usize].away) {
+                self.nodes[at as usize].absences.push(self.core.now);
+                if self.group(at).renames {
+                    self.take_new_identity(at);
+                }
+            }
             self.start(at);
         }
         self.plan_churn(at, leaves);

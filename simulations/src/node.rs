@@ -19,6 +19,8 @@ pub struct Node {
     pub delivered: u64,
     /// Whether churn keeps it away.
     pub away: bool,
+    /// When it has left and returned, in turns.
+    pub absences: Vec<u64>,
     /// Copies of its disk, the oldest first.
     pub backups: Vec<Backup>,
 }

@@ -8,6 +8,7 @@ use crate::{
     seen::Observation,
     world::{Scheduled, World},
 };
+use pocketmesh_protocol::services::exit;
 use pocketmesh_protocol::{Input, services::relay};
 use pocketmesh_types::{PeerId, PerGib, Relayed, Service};
 use serde::Deserialize;
@@ -31,6 +32,9 @@ pub struct Relaying {
     /// The percentage that the relays add to their count.
     #[serde(default)]
     pub inflated_percent: u64,
+    /// Whether the relays are exits instead. The refused bytes are then those that no program reads.
+    #[serde(default)]
+    pub are_exits: bool,
 }
 
 /// Carries the traffic of one second, and schedules the next until the phases are over.
@@ -62,7 +66,11 @@ fn carry_for(world: &mut World, plan: &Relaying, relay: u32, client: u32) {
     let payee = world.core.host(relay).id;
     let payer = world.core.host(client).id;
     world.observe(&Observation::Served {
-        service: Service::Relay,
+        service: if plan.are_exits {
+            Service::Exit
+        } else {
+            Service::Relay
+        },
         payee,
         client: payer,
         units: accepted,
@@ -78,15 +86,31 @@ fn carry_for(world: &mut World, plan: &Relaying, relay: u32, client: u32) {
         ..Relayed::default()
     };
     let lag = world.rng.links.below(CLIENT_LAG_MAX);
-    world.core.answer(client, lag, counted(payee, at_client));
+    world
+        .core
+        .answer(client, lag, counted(plan, payee, at_client));
     let at_relay = Relayed {
         by_us: bytes + bytes * plan.inflated_percent / 100,
         ..Relayed::default()
     };
-    engine::handle_input(world, relay, counted(payer, at_relay));
+    engine::handle_input(world, relay, counted(plan, payer, at_relay));
 }
 
-fn counted(peer: PeerId, reading: Relayed) -> Input {
+fn counted(plan: &Relaying, peer: PeerId, reading: Relayed) -> Input {
+    if plan.are_exits {
+        return Input::Exit(match reading.by_us {
+            0 => exit::Input::Read {
+                exit: peer,
+                bytes: reading.accepted,
+                price: PRICE,
+            },
+            bytes => exit::Input::Sent {
+                client: peer,
+                bytes,
+                price: PRICE,
+            },
+        });
+    }
     Input::Relay(relay::Input::Counted {
         readings: [(peer, reading)].into(),
         per_gib: PRICE,

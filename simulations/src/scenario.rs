@@ -181,6 +181,11 @@ pub struct PeerGroup {
     /// Whether they return under a new identity after a refutation.
     #[serde(default)]
     pub whitewash: bool,
+    /// Whether they do so after each absence.
+    #[serde(default)]
+    pub renames: bool,
+    /// The number of slots that their bids state, if that is not the true one.
+    pub claims_slots: Option<u16>,
 }
 
 /// A processor architecture.
@@ -216,6 +221,10 @@ pub enum Churn {
     Laptop,
     /// Median session: 10 minutes. 40 % leave silently.
     Phone,
+    /// Online for 99 % of the time.
+    Steady,
+    /// Online for 60 % of the time. Median session: 45 minutes.
+    Patchy,
 }
 
 /// How the peers of a group leave and return.
@@ -237,6 +246,8 @@ impl Churn {
             Self::Desktop => (43_200.0, 14_400.0, 0.1),
             Self::Laptop => (7_200.0, 7_200.0, 0.2),
             Self::Phone => (600.0, 600.0, 0.4),
+            Self::Steady => (5_940.0, 60.0, 0.2),
+            Self::Patchy => (2_700.0, 1_800.0, 0.2),
         };
         Some(ChurnProfile {
             session_s,

@@ -242,6 +242,7 @@ impl World {
             options: JobOptions {
                 own_slots: plan.own_slots,
                 fleet_only: false,
+                require: Default::default(),
                 ..JobOptions::default()
             },
             results: Vec::new(),

@@ -8,6 +8,7 @@ pub mod chain;
 mod config;
 mod credit;
 mod exec;
+pub mod exit;
 mod fleet;
 mod help;
 mod job;
@@ -226,6 +227,13 @@ pub enum Command {
     /// Serve the sites that you accept to the public
     #[command(subcommand)]
     Edge(site::Edge),
+    /// Reach the internet through another peer: SOCKS5 and HTTP CONNECT, until Ctrl-C
+    Proxy(Box<exit::Proxy>),
+    /// Let peers that you choose reach the internet from your address
+    #[command(subcommand)]
+    Exit(exit::ExitCommand),
+    /// Show what this device gave and earned by day, and what its credit buys
+    Earnings,
     /// Store and fetch blobs: data named by its hash
     #[command(subcommand)]
     Blob(Blob),
@@ -329,7 +337,17 @@ pub struct Daemon {
 #[derive(Debug, Subcommand)]
 pub enum Peers {
     /// List the connected peers, and how this peer learned of each
-    List,
+    List {
+        /// Show what this device has measured of each instead; --require goes by that
+        #[arg(long)]
+        wide: bool,
+    },
+    /// Estimate the countries and networks of peers from these files, in place of any before
+    Locate {
+        /// Address files in the format MMDB; they stay where they are, and may be renewed there
+        #[arg(required = true, value_parser = path())]
+        files: Vec<PathBuf>,
+    },
     /// Measure the round trip to a connected peer
     Ping {
         /// The peer's id or short name

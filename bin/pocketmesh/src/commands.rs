@@ -13,8 +13,10 @@ mod config;
 mod daemon;
 mod demo;
 mod doctor;
+mod earnings;
 mod edge;
 mod exec;
+mod exit;
 mod explain;
 mod fleet;
 mod identity;
@@ -28,6 +30,7 @@ mod open;
 pub mod peers;
 mod programs;
 mod provide;
+mod proxy;
 pub mod receipts;
 mod reputation;
 mod run;
@@ -90,6 +93,9 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Keep(command) => keep::dispatch(&context, command).await,
         Command::Site(command) => site::dispatch(&context, command).await,
         Command::Edge(command) => edge::dispatch(&context, command).await,
+        Command::Proxy(args) => proxy::run(&context, *args).await,
+        Command::Exit(command) => exit::dispatch(&context, command).await,
+        Command::Earnings => earnings::show(&context).await,
         Command::Blob(command) => blob::dispatch(&context, command).await,
         Command::Wallet(command) => wallet::dispatch(&context, command).await,
         #[cfg(feature = "chain")]

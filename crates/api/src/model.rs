@@ -320,6 +320,7 @@ impl Model {
             },
             mesh: false,
             fleet_only: None,
+            require: Default::default(),
             deadline_ms: None,
         }
     }

@@ -1,6 +1,7 @@
 //! Connected peers, and how this peer learned of them.
 
 use crate::endpoint::{DIAL, Endpoint, Json};
+use pocketmesh_types::factors::Factors;
 use pocketmesh_types::{Direction, PeerId, UnixTime, Via};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -36,6 +37,11 @@ pub struct Peer {
     pub agent: Option<String>,
     /// When the connection was opened.
     pub since: UnixTime,
+    #[serde(default)]
+    pub factors: Factors,
+    /// What its record earns it in the auctions of this device, in per cent.
+    #[serde(default)]
+    pub premium: u32,
 }
 
 /// A request that names an address.

@@ -4,6 +4,7 @@ use crate::{
     Blob, Finding,
     endpoint::{DIAL, Endpoint, Json, SUBMIT, Upload},
 };
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     Output, PeerId, UnixTime,
     site::{EdgePrices, SiteName},
@@ -101,6 +102,8 @@ pub struct PublishSite {
     pub edges: Option<u8>,
     /// The only peers that may be edges. Empty for any.
     pub chosen: Option<Vec<PeerId>>,
+    /// What a stranger must meet to be hired.
+    pub require: Option<Requirements>,
 }
 
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]

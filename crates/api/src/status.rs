@@ -42,6 +42,10 @@ pub struct Status {
     pub chain: Option<ChainStatus>,
     #[serde(default)]
     pub native: crate::NativeStatus,
+    #[serde(default)]
+    pub exit: crate::exit::ExitStatus,
+    #[serde(default)]
+    pub working: Vec<crate::earnings::Engagement>,
     /// Offers of other peers since the start.
     pub offers: Offers,
     /// Tasks executed for other peers since the start.

@@ -2,6 +2,7 @@
 
 use crate::endpoint::{COMPILE, Endpoint, Json, SUBMIT};
 use crate::{InputFile, Promise, Spending, verification::PolicyJson};
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     BlobId, Credits, Fuel, JobId, Native, PerGib, Policy, Price, job::TaskLimits,
 };
@@ -95,6 +96,9 @@ pub struct SubmitJob {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "bool")]
     pub fleet_only: Option<bool>,
+    /// What a stranger must meet to be hired.
+    #[serde(default, skip_serializing_if = "Requirements::is_empty")]
+    pub require: Requirements,
     /// How long the job may take, in milliseconds. It then ends with the results that are final. By
     /// default it may take any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -7,6 +7,7 @@ import { Daemon, OFTEN_MS, SELDOM_MS, usePoll, useRoute } from "./hooks";
 import { Chat } from "./pages/Chat";
 import { Credit } from "./pages/Credit";
 import { Device } from "./pages/Device";
+import { Earnings } from "./pages/Earnings";
 import { Edge } from "./pages/Edge";
 import { Files } from "./pages/Files";
 import { Investing } from "./pages/Investing";
@@ -23,21 +24,22 @@ import { Trust } from "./pages/Trust";
 import { Wallet } from "./pages/Wallet";
 import type { Status } from "./schema";
 import { Icon } from "./ui/Icon";
-import { Problem } from "./ui/text";
+import { Badge, Problem } from "./ui/text";
 
 const PAGES = [
   { path: "mesh", title: "Mesh", View: Mesh },
   { path: "device", title: "My device", View: Device },
   { path: "jobs", title: "Jobs", View: Jobs },
   { path: "market", title: "Market", View: Market },
+  { path: "earnings", title: "Earnings", View: Earnings },
   { path: "credit", title: "Credit", View: Credit },
   { path: "trust", title: "Trust", View: Trust },
   { path: "submit", title: "Submit", View: Submit },
   { path: "chat", title: "Chat", View: Chat },
   { path: "files", title: "Files", View: Files },
   { path: "keeping", title: "Keeping", View: Keeping },
-{ path: "sites", title: "Sites", View: Sites },
-{ path: "edge", title: "Edge", View: Edge },
+  { path: "sites", title: "Sites", View: Sites },
+  { path: "edge", title: "Edge", View: Edge },
 ] as const;
 
 /** Only for a peer that has joined a chain. */
@@ -87,6 +89,15 @@ export function App() {
         {warnings(status).map((text) => (
           <Problem text={text} />
         ))}
+        {status.exit?.is_on && (
+          <p class="card" role="status">
+            <span>
+              <Badge tone="warn">The exit is on</Badge> Others reach the internet from your address.
+              See <code>pocketmesh exit log</code>, or end it with{" "}
+              <code>pocketmesh exit disable</code>.
+            </span>
+          </p>
+        )}
         <Chain.Provider value={{ about, ...sender }}>
           {path === "jobs" && id ? <Job key={id} id={id} /> : <current.View />}
         </Chain.Provider>

@@ -306,6 +306,38 @@ step("a site shows its edges, and an edge its hits", async () => {
   await inspect(page, "edge");
 });
 
+step("the device names its client, and its earnings add up to those in the ledger", async () => {
+  await me.cli("provide", "always");
+  const id = await neighbour.offer(20_000, 30_000);
+  await visit("My device");
+  await see(`${neighbour.name}: job ${id.slice(0, 8)}`, card("Working for"));
+  await inspect(page, "working");
+  const received = async () => {
+    const { accounts } = JSON.parse(await me.cli("wallet", "balance", "--json"));
+    return accounts.reduce((sum, { done_by_us }) => sum + BigInt(done_by_us), 0n);
+  };
+  const deadline = AbortSignal.timeout(120_000);
+  while ((await me.status()).work.accepted === 0) deadline.throwIfAborted();
+  await neighbour.cli("job", "stop", id);
+  // The last payments may still be on their way.
+  let amounts;
+  do {
+    deadline.throwIfAborted();
+    await visit("Credit");
+    await visit("Earnings");
+    await see("core-hours", card("By day"));
+    amounts = (await page.locator("data").evaluateAll((all) => all.map((it) => it.value))).map(
+      BigInt,
+    );
+  } while (amounts[0] === 0n || amounts[0] !== (await received()));
+  assert.equal(
+    amounts.slice(1).reduce((sum, it) => sum + it),
+    amounts[0],
+  );
+  await see("GiB-days kept", card("What the credit buys"));
+  await inspect(page, "earnings");
+});
+
 step("a job of 100,000 tasks keeps the page small, and can be zoomed into", async (context) => {
   const id = await me.offer(100_000, 100);
   await openJob(id);

@@ -19,13 +19,30 @@ pub fn read(dir: &Path) -> BTreeSet<PeerId> {
 
 /// Allows a peer.
 pub fn give(dir: &Path, peer: &PeerId) -> io::Result<()> {
-    let folder = folder(dir);
-    fs::create_dir_all(&folder)?;
-    let mut file = tempfile::NamedTempFile::new_in(&folder)?;
+    write_original(&folder(dir), &peer.to_string(), "")
+}
+
+/// Writes a file of which [`read_original`] takes no copy.
+pub fn write_original(folder: &Path, name: &str, text: &str) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    let mut file = tempfile::NamedTempFile::new_in(folder)?;
     let stamp = stamp(&file.as_file().metadata()?);
-    file.write_all(stamp.as_bytes())?;
-    file.persist(folder.join(peer.to_string()))?.sync_all()?;
+    file.write_all((stamp + text).as_bytes())?;
+    file.persist(folder.join(name))?.sync_all()?;
     File::open(folder)?.sync_all()
+}
+
+/// The text of a file that [`write_original`] has written in this very place.
+pub fn read_original(path: &Path) -> Option<String> {
+    fs::symlink_metadata(path)
+        .ok()
+        .filter(|it| it.is_file() && it.len() < 1 << 20)?;
+    let file = File::open(path).ok()?;
+    let stamp = stamp(&file.metadata().ok()?);
+    io::read_to_string(file)
+        .ok()?
+        .strip_prefix(&stamp)
+        .map(String::from)
 }
 
 /// No longer allows a peer, also after a power cut.
@@ -44,10 +61,7 @@ fn folder(dir: &Path) -> PathBuf {
 
 fn peer_of(path: &Path) -> Option<PeerId> {
     let peer = path.file_name()?.to_str()?.parse().ok()?;
-    let about = fs::symlink_metadata(path).ok()?;
-    let stamp = stamp(&about);
-    let is_original = about.len() == stamp.len() as u64 && fs::read(path).ok()? == stamp.as_bytes();
-    is_original.then_some(peer)
+    read_original(path)?.is_empty().then_some(peer)
 }
 
 /// What a copy of a file does not share with it. So no restored file brings back a consent that the

@@ -13,7 +13,7 @@ use tokio::net::lookup_host;
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 
 /// The IP addresses of a host.
-pub(crate) async fn host(name: &str) -> io::Result<Vec<IpAddr>> {
+pub async fn host(name: &str) -> io::Result<Vec<IpAddr>> {
     // The system's resolver also knows local names. Without this file it knows no name server.
     if Path::new(RESOLV_CONF).exists() {
         return Ok(lookup_host((name, 0))

@@ -17,8 +17,12 @@ use pocketmesh_types::{
     Acceptance, Direction, Nat, PeerId, Via,
     limits::{CONTACTS_MAX, OFFER_BYTES_MAX, OFFER_DEPTH_MAX},
 };
+use std::net::IpAddr;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::{mpsc, oneshot, watch};
+
+/// A laptop moves between a few networks.
+const OUTER_IPS_MAX: usize = 16;
 
 /// The network has been shut down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -92,6 +96,8 @@ pub(crate) struct Shared {
     pub(crate) reachability: Mutex<Reachability>,
     listening: Mutex<Vec<Multiaddr>>,
     failure: Mutex<Option<DialError>>,
+    /// Where the internet has seen us, the newest first. It outlasts the neighbours who said so.
+    outer_ips: Mutex<Vec<IpAddr>>,
 }
 
 impl Shared {
@@ -106,7 +112,17 @@ impl Shared {
             read_budgets: ReadBudgets::default(),
             listening: Mutex::default(),
             failure: Mutex::default(),
+            outer_ips: Mutex::default(),
         }
+    }
+
+    pub(crate) fn note_outer_ips(&self, ips: impl Iterator<Item = IpAddr>) {
+        let mut known = self.outer_ips.lock();
+        for ip in ips {
+            known.retain(|it| *it != ip);
+            known.insert(0, ip);
+        }
+        known.truncate(OUTER_IPS_MAX);
     }
 
     /// Notes why a peer could not become a neighbour.
@@ -317,6 +333,13 @@ impl Handle {
             sent: self.shared.meters.upload.total(),
             received: self.shared.meters.download.total(),
         }
+    }
+
+    /// The addresses that we listen on, and those of the routers before us.
+    pub fn own_ips(&self) -> Vec<IpAddr> {
+        let mut ips = self.shared.outer_ips.lock().clone();
+        ips.extend(self.shared.listening().iter().filter_map(crate::direct_ip));
+        ips
     }
 
     /// Counts and limits the bytes of a socket as those of the mesh.

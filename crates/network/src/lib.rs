@@ -66,6 +66,7 @@ pub use config::{
     BadNetworkName, Config, DhtRole, Limits, Participation, Rules, check_network_name,
 };
 pub use dial::DialError;
+pub use dns::host as resolve;
 pub use event::{Event, Events, GossipToken, Misbehaviour};
 pub use handle::{DisconnectReason, Handle, PeerInfo, PublishError, Reachability, Stopped};
 pub use libp2p::{Multiaddr, Stream};

@@ -34,7 +34,7 @@ use pocketmesh_blobs::{
     serve, store::PutError,
 };
 use pocketmesh_network::{Event, Handle, Stream};
-use pocketmesh_protocol::{Input, Item};
+use pocketmesh_protocol::{Input, Item, measures};
 use pocketmesh_types::{BlobId, Outcome, Output, PeerId, Prefix, Tree, limits};
 use queue::{Cause, FetchQueue, FetchRequest};
 use slots::Slots;
@@ -91,6 +91,8 @@ pub struct Exchange {
     silent: Arc<Mutex<BTreeSet<PeerId>>>,
     access: Arc<Mutex<AccessControl>>,
     slots: Slots,
+    /// The longest transfer from each peer since the last report: its bytes and its time.
+    transfers: Arc<Mutex<BTreeMap<PeerId, (u64, Duration)>>>,
     pub(crate) announcements: Arc<Announcements>,
 }
 
@@ -159,6 +161,7 @@ impl Exchange {
             silent: Arc::default(),
             access: Arc::default(),
             slots: Slots::default(),
+            transfers: Arc::default(),
             announcements: Arc::new(announcements),
         };
         (exchange, receiver)
@@ -479,7 +482,11 @@ impl Exchange {
     /// Tells the protocol how many bytes each peer has got.
     pub fn report(&self) -> impl Iterator<Item = Input> {
         let sent = self.sent().into_iter();
+        let transfers = std::mem::take(&mut *self.transfers.lock()).into_iter();
+        let transfers = transfers
+            .map(|(from, (bytes, took))| measures::Input::Transferred { from, bytes, took }.into());
         sent.map(|(peer, bytes)| Input::Sent { peer, bytes })
+            .chain(transfers)
     }
 
     /// Fetches a blob for the owner, from these peers and from others that announce it.
@@ -544,6 +551,7 @@ impl Exchange {
             more,
             sharing,
         };
+        let began = std::time::Instant::now();
         let fetched = fetch(
             &self.store,
             &self.streams,
@@ -553,6 +561,11 @@ impl Exchange {
             progress,
         )
         .await?;
+        for (&peer, &bytes) in &fetched.from {
+            let mut transfers = self.transfers.lock();
+            let longest = transfers.entry(peer).or_default();
+            *longest = (bytes, began.elapsed()).max(*longest);
+        }
         let len = fetched.len;
         if !is_private {
             self.announcements.add_if_large(Output { id, len });

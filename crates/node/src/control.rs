@@ -21,6 +21,7 @@ mod outputs;
 mod peers;
 mod programs;
 mod provisional;
+mod proxy;
 mod quote;
 mod receipts;
 mod records;
@@ -61,6 +62,7 @@ pub fn api(server: ControlServer, desk: &Desk) -> Api {
     models::register(&mut api, server);
     native::register(&mut api, server);
     peers::register(&mut api, server);
+    proxy::register(&mut api, server);
     records::register(&mut api, server);
     results::register(&mut api, server);
     rules::register(&mut api, server);

@@ -6,6 +6,7 @@
 //! to be paid.
 
 pub mod audit;
+pub(crate) mod earnings;
 pub mod history;
 pub(crate) mod payments;
 pub mod receipts;

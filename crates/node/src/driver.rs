@@ -10,6 +10,7 @@ mod requests;
 pub use assemble::{Opened, assemble};
 pub use requests::Request;
 
+use crate::measures::Measuring;
 use crate::{
     blobs::{FetchEnded, Holders},
     clock::{Clock, wall},
@@ -72,6 +73,7 @@ pub struct Driver {
     services: Services,
     rules: Enforcer,
     observer: Observer,
+    measuring: Measuring,
     owner_log: OwnerLog,
     commands: Commands,
     /// What the protocol is told next, about jobs whose deadlines have just passed.
@@ -98,6 +100,8 @@ impl Driver {
         mut stop: BoxFuture<'_, ()>,
     ) -> Result<(), LoopError> {
         self.tell(Input::WallClock(wall())).await;
+        let measured = self.measuring.restore();
+        self.tell(measured).await;
         self.report_losses().await;
         self.report_mesh().await;
         self.check_device().await?;
@@ -122,32 +126,33 @@ impl Driver {
             let interval = self.rules.check_interval(&self.peer, self.home.config());
             let next_check = self.clock.at(checked + interval);
             tokio::select! {
-                () = &mut stop => return Ok(()),
-                event = sources.network.recv() => {
-                    self.on_network(event.ok_or(LoopError::Network)?).await;
-                }
-                event = next_of(&mut sources.journal), if !self.disk.is_journal_broken() => {
-                    self.on_journal(event).await;
-                }
-                Some(runs) = next_finished(&mut sources.finished) => self.on_finished(runs).await?,
-                Some(prepared) = sources.prepared.recv() => self.on_prepared(prepared).await?,
-                Some(ended) = sources.fetched.recv() => self.on_fetched(ended).await?,
-                Some(request) = sources.requests.recv() => {
-                    let effects = self.on_request(request);
-                    self.perform(effects).await;
-                }
-                () = sleep_until(deadline) => self.tell(Input::DeadlineReached).await,
-                () = tokio::time::sleep_until(next_check) => {
-                    checked = self.clock.now();
-                    self.check_device().await?;
-                }
-                () = self.rules.has_read() => {
-                    let effects = self.enforce_rules();
-                    self.perform(effects).await;
-                    self.rules.answer();
-                }
-                _ = housekeeping.tick() => self.run_housekeeping().await,
-            }
+                            () = &mut stop => return Ok(()),
+                            event = sources.network.recv() => {
+                                self.on_network(event.ok_or(LoopError::Network)?).await;
+                            }
+                            event = next_of(&mut sources.journal), if !self.disk.is_journal_broken() => {
+                                self.on_journal(event).await;
+                            }
+                            Some(runs) = next_finished(&mut sources.finished) => self.on_finished(runs).await?,
+                            Some(prepared) = sources.prepared.recv() => self.on_prepared(prepared).await?,
+                            Some(ended) = sources.fetched.recv() => self.on_fetched(ended).await?,
+                            Some(request) = sources.requests.recv() => {
+                                let effects = self.on_request(request);
+                                self.perform(effects).await;
+                            }
+                            () = sleep_until(deadline) => self.tell(Input::DeadlineReached).await,
+                            () = tokio::time::sleep_until(next_check) => {
+                                checked = self.clock.now();
+                                self.check_device().await?;
+                            }
+                            () = self.rules.has_read() => {
+                                let effects = self.enforce_rules();
+                                self.perform(effects).await;
+                                self.locate_all().await;
+            self.rules.answer();
+                            }
+                            _ = housekeeping.tick() => self.run_housekeeping().await,
+                        }
         }
         Ok(())
     }
@@ -158,6 +163,7 @@ impl Driver {
         self.disk.save_ages();
         self.rules.save_count();
         self.services.save();
+        self.measuring.save(&self.peer);
     }
 
     /// Passes an input to the protocol, and carries out the effects.
@@ -217,6 +223,7 @@ impl Driver {
                 Effect::Relay(effect) => self.services.relay.perform(effect),
                 Effect::Storage(effect) => self.services.storage.perform(effect),
                 Effect::Sites(effect) => self.services.sites.perform(effect),
+                Effect::Exit(effect) => self.services.exits.perform(effect, &self.peer),
                 Effect::Store { id, record } => self.store(id, record),
                 Effect::Pay {
                     id,
@@ -271,9 +278,7 @@ impl Driver {
             protocol::Event::Credit(event) => self.payments.on_event(event),
             protocol::Event::Compute(event) => {
                 self.compute.on_event(&event, &self.peer);
-                self.observer
-                    .auctions
-                    .on_event(wall(), self.peer.me(), &event);
+                self.observer.on_event(&self.peer, &event);
                 self.owner_log.on_event(&event, &self.peer);
                 event_log::log(&event);
             }
@@ -290,7 +295,7 @@ impl Driver {
                 peer,
                 prefix,
                 protocols,
-                ..
+                address,
             } => {
                 let services = services::announced(&protocols);
                 self.tell(Input::PeerConnected {
@@ -299,6 +304,7 @@ impl Driver {
                     services,
                 })
                 .await;
+                self.locate(peer, &address).await;
                 self.owner_log.on_connected(&self.peer);
             }
             Event::Disconnected { peer } => self.tell(Input::PeerDisconnected { peer }).await,
@@ -386,6 +392,10 @@ impl Driver {
                 if let Ok(executed) = &end {
                     self.observer
                         .on_executed(&self.peer, run, &executed.outcome);
+                    if self.peer.is_for_stranger(run) {
+                        self.measuring
+                            .on_executed(executed.took, executed.outcome.fuel);
+                    }
                 }
                 runs.push((run, end));
             }

@@ -9,6 +9,7 @@ pub mod backup;
 mod config;
 mod create;
 mod edit;
+mod exits;
 mod export;
 mod folder;
 mod key;
@@ -16,6 +17,8 @@ mod manual;
 mod profile;
 mod rentals;
 mod sites;
+
+pub use sites::Edge as EdgeSettings;
 mod socket;
 
 pub use config::{

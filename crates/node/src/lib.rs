@@ -16,6 +16,7 @@
 //! | `credit` | payments, their history and their audit |
 //! | `disk` | the journal, recovery, free space, deletions and upgrades |
 //! | `device` | the owner's rules, and changes of the settings |
+//! | `measures` | the places of peers, and the time that this device gives |
 //! | `home` | the data folder, its key and its configuration |
 //! | `control` | the server of the control API |
 //! | `views` | what the owner is shown |
@@ -29,6 +30,7 @@ mod device;
 mod disk;
 mod driver;
 pub mod home;
+mod measures;
 mod run;
 mod services;
 mod views;
@@ -40,12 +42,14 @@ pub use disk::journal::{ReadError, read as read_journal};
 pub use disk::{set_aside::lost_journals, space, upgrade};
 pub use driver::LoopError;
 pub use home::Home;
+pub use measures::atlas::open as open_address_file;
 pub use pocketmesh_blobs::WriteBack;
+pub use pocketmesh_exit as exit;
 pub use pocketmesh_native as native;
 pub use pocketmesh_sandbox::{sabotage, sealed::executor_main};
 pub use pocketmesh_sites::saved_words as site_words;
 pub use pocketmesh_storage::saved_words;
 pub use pocketmesh_store::{FolderLock, LockError, LogFile};
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
-pub use services::chain;
+pub use services::{chain, exit::consent as exit_consent};
 pub use views::{reasons, wallet};

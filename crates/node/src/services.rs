@@ -6,6 +6,7 @@
 pub mod chain;
 pub mod custody;
 mod directory;
+pub mod exit;
 pub mod relay;
 pub mod sites;
 mod slots;
@@ -53,6 +54,7 @@ impl Protocols {
         protocols.register(|services| services.blobs.clone());
         protocols.register(|services| services.storage.inbox());
         protocols.register(|services| services.sites.inbox());
+        protocols.register(|services| services.exits.inbox());
         protocols.register(|services| custody::Inbox::new(services.custody.clone()));
         if let Some(plugin) = chain {
             protocols.register(|_| Inbox::new(plugin));
@@ -89,6 +91,7 @@ pub struct Services {
     pub relay: Relay,
     pub storage: storage::Storage,
     pub sites: sites::Sites,
+    pub exits: exit::Exits,
     pub custody: custody::Desk,
     handlers: BTreeMap<&'static str, Box<dyn StreamHandler>>,
 }
@@ -101,12 +104,14 @@ impl Services {
         blobs: Exchange,
         storage: storage::Storage,
         sites: sites::Sites,
+        exits: exit::Exits,
     ) -> Self {
         let mut services = Self {
             blobs,
             relay: Relay::new(network.clone(), home),
             storage,
             sites,
+            exits,
             custody: custody::Desk::default(),
             handlers: BTreeMap::new(),
         };
@@ -130,6 +135,7 @@ impl Services {
         self.blobs.on_network(event);
         self.storage.on_network(event);
         self.sites.host.directory.on_network(event);
+        self.exits.host.directory.on_network(event);
         inputs.extend(self.relay.on_network(event, config));
         inputs
     }
@@ -138,6 +144,7 @@ impl Services {
     pub fn enforce(&mut self, peer: &Peer, config: &Config, pause: Option<Reason>) -> Vec<Input> {
         // These services take little processor time or memory, so the rules on those let them go on.
         let is_paused = pause.is_some_and(|reason| reason <= Reason::Hours);
+        self.exits.enforce(config, is_paused);
         let mut inputs = Vec::new();
         inputs.extend(
             self.storage
@@ -188,14 +195,10 @@ mod tests {
     #[test]
     fn only_services_and_protocols_with_a_handler_are_announced() {
         let mut protocols = Protocols::new(None);
-        assert_eq!(
-            protocols.names(),
-            ["blobs/2", "custody", "relay", "storage"]
-        );
+        let mut names = vec!["blobs/2", "custody", "edge", "exit", "relay", "site-rent", "storage"];
+        assert_eq!(protocols.names(), names);
         protocols.register(|_| Refuser);
-        assert_eq!(
-            protocols.names(),
-            ["blobs/2", "custody", "refuse/1", "relay", "storage"]
-        );
+        names.insert(4, "refuse/1");
+        assert_eq!(protocols.names(), names);
     }
 }

@@ -1,6 +1,7 @@
 //! What all state machines of a peer share while it handles one input: its configuration, the time,
 //! random numbers, timers, and the list of effects.
 
+use crate::measures::Measures;
 use crate::{
     admission::Admission,
     capacity::Capacity,
@@ -17,6 +18,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 use pocketmesh_ledger::priority::Applicant;
 use pocketmesh_ledger::priority::Unpaid;
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     Arch, BlobId, Bytes, Hash, Instant, Output, PeerId, PerGib, Price, ProfileId, UnixTime, limits,
 };
@@ -91,6 +93,7 @@ pub struct Context {
     pub timers: Timers,
     /// What this peer has observed of others.
     pub reputation: Reputation,
+    pub measures: Measures,
     /// What this peer owes, and what others owe it.
     pub settlement: settlement::State,
     effects: Vec<Effect>,
@@ -115,6 +118,7 @@ impl Context {
             consent: Consent::default(),
             timers: Timers::default(),
             reputation: Reputation::default(),
+            measures: Measures::default(),
             effects: Vec::new(),
             wall_at_zero: 0,
             numbers: 0,
@@ -222,6 +226,11 @@ impl Context {
             prefix: self.mesh.prefix_of(&peer),
             has_history: false,
         }
+    }
+
+    /// Whether a peer meets these requirements, by our own measurements.
+    pub fn meets(&self, peer: &PeerId, require: &Requirements) -> bool {
+        require.is_empty() || require.unmet(&self.measures.factors(peer)).is_none()
     }
 
     /// Sets the wall clock.

@@ -3,6 +3,7 @@
 //! [`Effect`] is the counterpart of [`Input`](crate::Input). It also carries the [`Event`]s that
 //! people read in the log.
 
+use crate::services::exit;
 use crate::services::sites;
 use crate::{
     compute,
@@ -118,6 +119,7 @@ pub enum Effect {
     Relay(relay::Effect),
     Storage(storage::Effect),
     Sites(sites::Effect),
+    Exit(exit::Effect),
 }
 
 impl From<settlement::Effect> for Effect {

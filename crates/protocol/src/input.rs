@@ -3,6 +3,8 @@
 //! [`Input`] lists everything that can happen to a peer. [`Effect`](crate::Effect) is its
 //! counterpart.
 
+use crate::measures;
+use crate::services::exit;
 use crate::services::sites;
 use crate::{
     admission::Admission,
@@ -161,6 +163,8 @@ pub enum Input {
     Relay(relay::Input),
     Storage(storage::Input),
     Sites(sites::Input),
+    Exit(exit::Input),
+    Measures(measures::Input),
 }
 
 /// What the owner can ask for.

@@ -34,6 +34,7 @@ pub mod double;
 pub mod effect;
 pub mod fleet;
 pub mod input;
+pub mod measures;
 pub mod mesh;
 pub mod peer;
 pub mod record;

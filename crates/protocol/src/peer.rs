@@ -24,6 +24,7 @@ use crate::{
 use alloc::{collections::BTreeSet, string::String, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::record::Content;
+use pocketmesh_types::Bytes;
 use pocketmesh_types::{Acceptance, Hash, Instant, JobId, PeerId, Prefix, Service, ServiceSet};
 use pocketmesh_wire::{Key, Message, Verified, message::Bill};
 
@@ -170,6 +171,7 @@ impl Peer {
     pub fn handle(&mut self, now: Instant, input: Input) -> Vec<Effect> {
         // Time never goes back for the machines, even if it does for the driver.
         self.context.now = self.context.now.max(now);
+        self.context.measures.advance(self.context.now);
         match input {
             Input::PeerConnected {
                 peer,
@@ -186,7 +188,7 @@ impl Peer {
             Input::Fetched { item, found } => {
                 self.compute.on_fetched(&mut self.context, item, found)
             }
-            Input::Mesh { peers, contacts } => self.context.mesh.on_report(peers, contacts),
+            Input::Mesh { peers, contacts } => self.on_mesh(peers, contacts),
             Input::Double => self.double.notice(self.context.now),
             Input::NoRoom(item) => self.compute.on_no_room(&mut self.context, item),
             Input::Sent { peer, bytes } => self.context.reputation.sent(peer, bytes),
@@ -224,6 +226,8 @@ impl Peer {
             Input::Relay(input) => self.services.relay.handle(&mut self.context, input),
             Input::Storage(input) => self.on_storage(input),
             Input::Sites(input) => self.on_sites(input),
+            Input::Exit(input) => self.services.exit.handle(&mut self.context, input),
+            Input::Measures(input) => self.context.measures.handle(input),
         }
         if self.fleet.take_change() {
             self.on_fleet_changed();
@@ -275,6 +279,17 @@ impl Peer {
         consent::review(&mut self.context, &self.fleet);
         let is_member = |context: &Context, peer: &PeerId| self.fleet.is_member(context, peer);
         self.compute.on_fleet_changed(&mut self.context, is_member);
+    }
+
+    /// The driver reports the mesh at regular times, which paces the contacts that measure uptime.
+    fn on_mesh(&mut self, peers: usize, contacts: Vec<Bytes>) {
+        self.context.mesh.on_report(peers, contacts);
+        if let Some(peer) = self.context.measures.next_contact() {
+            self.context.emit(Effect::Connect {
+                peer,
+                contacts: Vec::new(),
+            });
+        }
     }
 
     fn on_storage(&mut self, input: storage::Input) {
@@ -333,6 +348,7 @@ impl Peer {
 
     fn on_connected(&mut self, peer: PeerId, prefix: Option<Prefix>, services: ServiceSet) {
         self.context.mesh.on_connected(peer, prefix, services);
+        self.context.measures.on_connected(peer);
         // Releases that announce no service are also older than catching up.
         let is_strict = !self.context.mesh.knows(&peer, Service::Relay);
         self.context.settlement.set_strict(peer, is_strict);
@@ -347,6 +363,7 @@ impl Peer {
 
     fn on_disconnected(&mut self, peer: PeerId) {
         self.context.mesh.on_disconnected(&peer);
+        self.context.measures.on_disconnected(peer);
         self.context.consent.on_disconnected(&peer);
         self.context.settlement.set_strict(peer, false);
         self.services.on_disconnected(&mut self.context, peer);

@@ -304,6 +304,8 @@ impl Reputation {
 
     /// The chance that `peer` delivers, in parts per million. specs/auction.md §2.
     ///
+    /// This is without any premium.
+    ///
     /// It is rounded down to whole tenths, so an unknown peer ties with the reliable ones, and at
     /// equal prices each of them is drawn equally often. Otherwise those that had work once would
     /// keep it forever, by a thousandth of a point.

@@ -1,6 +1,7 @@
 //! The list of the services that are sold by the unit. Each is a machine in a module of its own,
 //! and knows credit only through the [meters](crate::settlement::Meters).
 
+pub mod exit;
 mod gauge;
 pub mod relay;
 pub mod sites;
@@ -30,6 +31,7 @@ pub struct Services {
     pub relay: relay::State,
     pub storage: storage::State,
     pub sites: sites::State,
+    pub exit: exit::State,
 }
 
 impl Services {
@@ -38,6 +40,7 @@ impl Services {
             Service::Relay => &mut self.relay,
             Service::Storage => &mut self.storage,
             Service::Edge | Service::SiteRent => &mut self.sites,
+            Service::Exit => &mut self.exit,
         }
     }
 

@@ -341,6 +341,13 @@ impl State {
         self.bookkeeper.cover(client)
     }
 
+    /// The part of a client's debt that these pay.
+    pub fn covered(&self, client: &PeerId) -> Credits {
+        self.bookkeeper
+            .assets(client)
+            .min(self.accounts().standing(client).owes_us)
+    }
+
     /// The meters, for reading.
     pub fn meters(&self) -> &Meters {
         &self.meters

@@ -14,6 +14,8 @@ pub enum Error {
     Invalid(String),
     #[error("no peer in reach serves this site: check what you typed, and `pocketmesh peers list`")]
     NotServed,
+    #[error("its publisher has removed this site; only `site publish` brings it back")]
+    Removed,
     #[error(transparent)]
     Fetch(#[from] FetchError),
     #[error("{0}: publish the site again")]

@@ -150,10 +150,7 @@ impl Gateway {
         self.refresh(name, &site, Duration::ZERO).await?;
         self.sites.lock().entry(name).or_insert(Arc::clone(&site));
         self.listen()?;
-        site.stage
-            .version()
-            .map(drop)
-            .ok_or(Error::Invalid("its publisher has removed this site".into()))
+        site.stage.version().map(drop).ok_or(Error::Removed)
     }
 
     pub fn close(&self, name: SiteName) -> Result<()> {

@@ -1,6 +1,7 @@
 //! The one signed statement about a site. specs/sites.md §1.
 
 use pocketmesh_storage::{Signed, Statement};
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     Output, PeerId, limits,
     site::{Edge, Outline, SiteName},
@@ -23,6 +24,8 @@ pub struct Head {
     pub content: Option<Content>,
     pub wanted: usize,
     pub chosen: Vec<PeerId>,
+    #[serde(default, skip_serializing_if = "Requirements::is_empty")]
+    pub require: Requirements,
     pub roster: Vec<Edge>,
 }
 
@@ -58,6 +61,7 @@ impl Head {
             bytes: self.content.as_ref().map(|it| it.bytes),
             wanted: self.wanted,
             chosen: self.chosen.clone(),
+            require: self.require,
             roster: self.roster.clone(),
         }
     }

@@ -95,7 +95,7 @@ impl Links {
         match timeout(PATIENCE, call).await {
             Ok(Ok(Some(it))) if it.head.iter().all(|head| head::is_of(head, self.name)) => Ok(it),
             Ok(Ok(Some(_))) => Err("it shows a forged head".into()),
-            Ok(Ok(None)) => Err("its owner does not accept the site".into()),
+            Ok(Ok(None)) => Err("it is switched off, or no longer accepts the site".into()),
             _ => Err("it does not answer".into()),
         }
     }

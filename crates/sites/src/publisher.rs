@@ -9,6 +9,7 @@ use crate::{
 use futures::StreamExt;
 use parking_lot::Mutex;
 use pocketmesh_storage::{Folder, Signed, Words, blocking, now};
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     Hash, Output, PeerId, limits,
     site::{Edge, Offer, SiteName, is_label},
@@ -30,6 +31,7 @@ pub struct Draft {
     pub is_spa: Option<bool>,
     pub wanted: Option<usize>,
     pub chosen: Option<Vec<PeerId>>,
+    pub require: Option<Requirements>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -261,6 +263,7 @@ impl Publisher {
                     content: None,
                     wanted: EDGES,
                     chosen: Vec::new(),
+                    require: Requirements::default(),
                     roster: Vec::new(),
                 };
                 Own {
@@ -311,6 +314,7 @@ impl Publisher {
         let head = Head {
             wanted,
             chosen,
+            require: draft.require.unwrap_or(old.require),
             publisher: self.host.me(),
             content: Some(version.content.clone()),
             ..old.clone()
@@ -336,6 +340,11 @@ impl Publisher {
     pub async fn roll_back(self: &Arc<Self>, name: SiteName) -> Result<()> {
         let turn = self.turn().await;
         let mut own = self.get(name)?;
+        if own.head.body.publisher != self.host.me() {
+            return Err(Error::Invalid(
+                "another device publishes the site now: roll back there".into(),
+            ));
+        }
         if own.earlier() == 0
             || !own.versions[own.earlier() - 1]
                 .lacking(&self.shelf)
@@ -362,9 +371,14 @@ impl Publisher {
     /// Fetches a site from its edges, and makes this device its publisher.
     pub async fn restore(self: &Arc<Self>, label: &str, words: Words) -> Result<SiteName> {
         let seed = words.site_seed(label);
-        if self.labelled(label, &words)?.seed != seed {
+        if self.labelled(label, &words)?.seed != seed
+            || self
+                .folder
+                .load::<Words>(WORDS)?
+                .is_some_and(|it| it != words)
+        {
             return Err(Error::Invalid(
-                "a site of other words has this label here: use another data folder".into(),
+                "the sites of this device have other words: use another data folder".into(),
             ));
         }
         let links = Links::new(&self.host, name_of(seed));
@@ -374,7 +388,7 @@ impl Publisher {
             .await;
         let head = links::newest(&answers).ok_or(Error::NotServed)?;
         let from = Vec::from_iter(head.body.edges());
-        let content = head.body.content.as_ref().ok_or(Error::NotServed)?;
+        let content = head.body.content.as_ref().ok_or(Error::Removed)?;
         let version = Version::fetch(&self.shelf, &links, content, &from).await?;
         let lacking = self.stage(version.lacking(&self.shelf));
         version.fill(&self.shelf, &links, lacking, &from).await?;

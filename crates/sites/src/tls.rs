@@ -37,6 +37,16 @@ fn read(path: &Path) -> Result<String, String> {
 }
 
 impl Certificate {
+    /// Whether browsers would take it for this host.
+    pub fn covers(&self, host: &str) -> bool {
+        let covers = || {
+            let first = CertificateDer::from_pem_slice(read(&self.chain).ok()?.as_bytes()).ok()?;
+            rustls::client::verify_server_name(&(&first).try_into().ok()?, &host.try_into().ok()?)
+                .ok()
+        };
+        covers().is_some()
+    }
+
     /// Reads the files. The error is for people.
     pub fn acceptor(&self) -> Result<TlsAcceptor, String> {
         let chain: Result<Vec<_>, _> =

@@ -3,10 +3,22 @@
 use parking_lot::Mutex;
 use pocketmesh_sites::{Draft, Event, Head, Host, Settings, Sites, Socket};
 use pocketmesh_storage::{Line, Pipe, Signed, Words};
-use pocketmesh_types::{Hash, Output, PeerId, site::{self, Edge, EdgePrices, SiteName, Verdict}, tree::File};
+use pocketmesh_types::{
+    Hash, Output, PeerId,
+    site::{self, Edge, EdgePrices, SiteName, Verdict},
+    tree::File,
+};
 use serde::Serialize;
-use std::{collections::{BTreeMap, BTreeSet}, io, net::IpAddr, sync::Arc};
-use tokio::{io::{AsyncReadExt, AsyncWriteExt, duplex, split}, net::TcpStream};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    net::IpAddr,
+    sync::Arc,
+};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt, duplex, split},
+    net::TcpStream,
+};
 use tokio_util::compat::TokioAsyncReadCompatExt;
 
 const OWNER: PeerId = PeerId([0; 32]);
@@ -24,10 +36,18 @@ struct Device(PeerId, Arc<Mesh>);
 
 #[async_trait::async_trait]
 impl Host for Device {
-    fn me(&self) -> PeerId { self.0 }
+    fn me(&self) -> PeerId {
+        self.0
+    }
 
     async fn open(&self, peer: PeerId) -> io::Result<Box<dyn Pipe>> {
-        let sites = self.1.peers.lock().get(&peer).cloned().ok_or(io::ErrorKind::NotConnected)?;
+        let sites = self
+            .1
+            .peers
+            .lock()
+            .get(&peer)
+            .cloned()
+            .ok_or(io::ErrorKind::NotConnected)?;
         let (ours, near) = duplex(1 << 20);
         let (far, theirs) = duplex(1 << 20);
         let (mut asked, mut answer) = split(near);
@@ -50,12 +70,24 @@ impl Host for Device {
         Ok(Box::new(ours.compat()))
     }
 
-    async fn search(&self, _: SiteName) -> Vec<PeerId> { EDGES.into() }
-    async fn locate(&self, _: PeerId, claimed: IpAddr) -> Option<IpAddr> { Some(claimed) }
-    fn public_ips(&self) -> Vec<IpAddr> { Vec::new() }
-    async fn quote(&self, _: SiteName, _: PeerId) -> EdgePrices { EdgePrices::default() }
-    fn pace(&self, socket: TcpStream) -> Box<dyn Socket> { Box::new(socket) }
-    fn is_disk_full(&self) -> bool { false }
+    async fn search(&self, _: SiteName) -> Vec<PeerId> {
+        EDGES.into()
+    }
+    async fn locate(&self, _: PeerId, claimed: IpAddr) -> Option<IpAddr> {
+        Some(claimed)
+    }
+    fn public_ips(&self) -> Vec<IpAddr> {
+        Vec::new()
+    }
+    async fn quote(&self, _: SiteName, _: PeerId) -> EdgePrices {
+        EdgePrices::default()
+    }
+    fn pace(&self, socket: TcpStream) -> Box<dyn Socket> {
+        Box::new(socket)
+    }
+    fn is_disk_full(&self) -> bool {
+        false
+    }
     async fn notify(&self, _: SiteName, _: Event) {}
 }
 
@@ -71,19 +103,41 @@ impl Scene {
         let folder = tempfile::tempdir().expect("a folder");
         for peer in [OWNER, READER, EDGES[0], EDGES[1]] {
             let host = Arc::new(Device(peer, Arc::clone(&mesh)));
-            let sites = Sites::open(host, folder.path().join(peer.to_string()), Settings::default()).await;
+            let sites = Sites::open(
+                host,
+                folder.path().join(peer.to_string()),
+                Settings::default(),
+            )
+            .await;
             mesh.peers.lock().insert(peer, sites.expect("opened"));
         }
-        let mut scene = Self { mesh, name: SiteName([0; 32]), _folder: folder };
+        let mut scene = Self {
+            mesh,
+            name: SiteName([0; 32]),
+            _folder: folder,
+        };
         scene.name = scene.publish(1).await;
-        let settings = Settings { listen: Some(([127, 0, 0, 1], 0).into()), space: 1 << 20, sites: [(scene.name, None)].into(), ..Settings::default() };
+        let settings = Settings {
+            listen: Some(([127, 0, 0, 1], 0).into()),
+            space: 1 << 20,
+            sites: [(scene.name, None)].into(),
+            ..Settings::default()
+        };
         for edge in EDGES {
             scene.at(edge).configure(settings.clone()).await;
         }
         let publisher = &scene.at(OWNER).publisher;
         let offers = publisher.canvass(scene.name, None).await.into_iter();
-        let roster = offers.map(|(peer, offer)| Edge { peer, address: offer.address }).collect();
-        publisher.enrol(scene.name, Vec::new(), roster).await.expect("signed");
+        let roster = offers
+            .map(|(peer, offer)| Edge {
+                peer,
+                address: offer.address,
+            })
+            .collect();
+        publisher
+            .enrol(scene.name, Vec::new(), roster)
+            .await
+            .expect("signed");
         for edge in EDGES {
             assert!(matches!(scene.visit(edge).await, Verdict::Serving { .. }));
         }
@@ -96,11 +150,32 @@ impl Scene {
 
     async fn publish(&self, version: u8) -> SiteName {
         let owner = self.at(OWNER);
-        let put = |text: String| Output { id: owner.store().put(text.as_bytes()).expect("stored"), len: text.len() as u64 };
-        let files = ["a", "b"].map(|path| File { path: path.into(), content: put(format!("genuine {path}{version}")) });
-        let trees = site::trees(files.into()).expect("trees").iter().map(|it| put(it.to_text())).collect();
-        let draft = Draft { label: "blog".into(), trees, is_spa: None, wanted: None, chosen: None };
-        owner.publisher.publish(draft, Words::generate().expect("words")).await.expect("published")
+        let put = |text: String| Output {
+            id: owner.store().put(text.as_bytes()).expect("stored"),
+            len: text.len() as u64,
+        };
+        let files = ["a", "b"].map(|path| File {
+            path: path.into(),
+            content: put(format!("genuine {path}{version}")),
+        });
+        let trees = site::trees(files.into())
+            .expect("trees")
+            .iter()
+            .map(|it| put(it.to_text()))
+            .collect();
+        let draft = Draft {
+            label: "blog".into(),
+            trees,
+            is_spa: None,
+            wanted: None,
+            chosen: None,
+            require: None,
+        };
+        owner
+            .publisher
+            .publish(draft, Words::generate().expect("words"))
+            .await
+            .expect("published")
     }
 
     async fn visit(&self, edge: PeerId) -> Verdict {
@@ -117,9 +192,13 @@ impl Scene {
         let gateway = &self.at(READER).gateway;
         gateway.open(self.name).await.expect("opened");
         let url = gateway.url(self.name);
-        let (host, port) = url["http://".len()..url.len() - 1].split_once(':').expect("a port");
+        let (host, port) = url["http://".len()..url.len() - 1]
+            .split_once(':')
+            .expect("a port");
         let mut socket = TcpStream::connect(format!("127.0.0.1:{port}")).await?;
-        socket.write_all(format!("GET /{path} HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes()).await?;
+        socket
+            .write_all(format!("GET /{path} HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes())
+            .await?;
         let mut response = String::new();
         socket.read_to_string(&mut response).await.map(|_| response)
     }
@@ -153,11 +232,24 @@ async fn neither_an_old_head_nor_a_forged_one_is_taken() {
     forged.body.serial = u64::MAX;
     scene.publish(2).await;
     scene.visit(EDGES[0]).await;
-for shown in [old, forged] {
-        let mut line = Line(Device(READER, Arc::clone(&scene.mesh)).open(EDGES[0]).await.unwrap());
-        line.send(&Request { name: scene.name, ask: [("show", shown)].into() }).await.unwrap();
+    for shown in [old, forged] {
+        let mut line = Line(
+            Device(READER, Arc::clone(&scene.mesh))
+                .open(EDGES[0])
+                .await
+                .unwrap(),
+        );
+        line.send(&Request {
+            name: scene.name,
+            ask: [("show", shown)].into(),
+        })
+        .await
+        .unwrap();
         line.read(4, 4).await.expect("an answer");
-        assert_eq!(scene.at(EDGES[0]).edge.hosted()[0].serial, Some(head().body.serial));
+        assert_eq!(
+            scene.at(EDGES[0]).edge.hosted()[0].serial,
+            Some(head().body.serial)
+        );
     }
     assert!(scene.read("b").await.unwrap().ends_with("genuine b2"));
 }

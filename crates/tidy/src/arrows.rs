@@ -58,6 +58,7 @@ const STORE: &str = "pocketmesh-store";
 const STORAGE: &str = "pocketmesh-storage";
 const S3: &str = "pocketmesh-s3";
 const SITES: &str = "pocketmesh-sites";
+const EXIT: &str = "pocketmesh-exit";
 const NATIVE: &str = "pocketmesh-native";
 const DEVICE: &str = "pocketmesh-device";
 const API: &str = "pocketmesh-api";
@@ -69,7 +70,7 @@ const NODE: &str = "pocketmesh-node";
 const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
 const DAEMON: &[&str] = &[
     TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, NATIVE, API, OPENAI, NN,
-    TEXT, STORAGE, S3, SITES,
+    TEXT, STORAGE, S3, SITES, EXIT,
 ];
 const WHY_IO: &str =
     "crates that do IO know only plain values, and `node` carries these between them";
@@ -155,6 +156,11 @@ const RULES: &[Rule] = &[
         package: SITES,
         may_import: &[TYPES, TEXT, WIRE, BLOBS, STORAGE],
         why: "its files are blobs, and its keys and papers are those of storage",
+    },
+    Rule {
+        package: EXIT,
+        may_import: NOUNS,
+        why: WHY_IO,
     },
     Rule {
         package: NATIVE,

@@ -10,6 +10,7 @@ pub mod arch;
 pub mod bytes;
 pub mod connection;
 pub mod credits;
+pub mod factors;
 pub mod fairness;
 pub mod gossip;
 pub mod id;

@@ -44,6 +44,8 @@ services! {
     Edge, "edge", Milliseconds;
     /// Keeping the files of that site.
     SiteRent, "site-rent", ByteHours;
+    /// Carrying connections to the internet.
+    Exit, "exit", Bytes;
 }
 
 impl fmt::Display for Service {

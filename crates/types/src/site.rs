@@ -1,7 +1,10 @@
 //! The nouns of sites: their names, their edges, and what a visit to an edge finds. specs/sites.md.
 
 use crate::{
-    Hash, PeerId, Tree, limits,
+    Hash, PeerId, Tree,
+    factors::Requirements,
+    limits,
+    text::as_text,
     tree::{File, TreeError},
 };
 use alloc::{format, string::String, vec, vec::Vec};
@@ -67,24 +70,6 @@ impl fmt::Display for Domain {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
-}
-
-macro_rules! as_text {
-    ($($name:ident),*) => {$(
-        impl TryFrom<String> for $name {
-            type Error = &'static str;
-
-            fn try_from(text: String) -> Result<Self, Self::Error> {
-                text.parse()
-            }
-        }
-
-        impl From<$name> for String {
-            fn from(value: $name) -> Self {
-                format!("{value}")
-            }
-        }
-    )*};
 }
 
 as_text!(SiteName, Domain);
@@ -191,6 +176,8 @@ pub struct Outline {
     pub wanted: usize,
     /// If there are any, no other peer becomes an edge.
     pub chosen: Vec<PeerId>,
+    /// What a stranger must meet.
+    pub require: Requirements,
     pub roster: Vec<Edge>,
 }
 

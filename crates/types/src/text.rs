@@ -63,6 +63,27 @@ pub fn span(span: Duration) -> String {
     }
 }
 
+/// Lets serde read and write these types through `FromStr` and `Display`.
+macro_rules! as_text {
+    ($($name:ident),*) => {$(
+        impl TryFrom<String> for $name {
+            type Error = &'static str;
+
+            fn try_from(text: String) -> Result<Self, Self::Error> {
+                text.parse()
+            }
+        }
+
+        impl From<$name> for String {
+            fn from(value: $name) -> Self {
+                format!("{value}")
+            }
+        }
+    )*};
+}
+
+pub(crate) use as_text;
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,9 +2,16 @@
 //!
 //! The checker: no edge is paid for more time than it has served between passed challenges.
 
-use pocketmesh_protocol::{Effect, Input, services::sites::{self, Holding}};
+use pocketmesh_protocol::{
+    Effect, Input,
+    services::sites::{self, Holding},
+};
 use pocketmesh_sim::{churn::device::Device, engine::disk::Entry, truth::identity_of};
-use pocketmesh_types::{Credits, Hash, Instant, PeerId, ServiceSet, rental::HOUR, site::{Address, Offer, Outline, SiteName, Verdict}};
+use pocketmesh_types::{
+    Credits, Hash, Instant, PeerId, ServiceSet,
+    rental::HOUR,
+    site::{Address, Offer, Outline, SiteName, Verdict},
+};
 use pocketmesh_wire::{Message, Verified};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -29,8 +36,15 @@ impl Mesh {
         let mut mesh = Self {
             now: Instant::default(),
             owner: peers[0],
-            devices: peers.map(|peer| (peer, Device::new(peer, Default::default()))).into(),
-            outline: Outline { serial: 1, bytes: Some(BYTES), wanted: 2, ..Outline::default() },
+            devices: peers
+                .map(|peer| (peer, Device::new(peer, Default::default())))
+                .into(),
+            outline: Outline {
+                serial: 1,
+                bytes: Some(BYTES),
+                wanted: 2,
+                ..Outline::default()
+            },
             faults: BTreeMap::new(),
             queue: VecDeque::new(),
         };
@@ -47,15 +61,30 @@ impl Mesh {
     }
 
     fn restart(&mut self, who: PeerId, forgets: impl Fn(&Entry) -> bool) {
-        for input in self.devices.get_mut(&who).expect("a peer").restart(self.now, forgets) {
+        for input in self
+            .devices
+            .get_mut(&who)
+            .expect("a peer")
+            .restart(self.now, forgets)
+        {
             self.push(who, input);
         }
         for other in Vec::from_iter(self.devices.keys().copied().filter(|&it| it != who)) {
             for (to, peer) in [(who, other), (other, who)] {
-                self.push(to, Input::PeerConnected { peer, prefix: None, services: ServiceSet::all() });
+                self.push(
+                    to,
+                    Input::PeerConnected {
+                        peer,
+                        prefix: None,
+                        services: ServiceSet::all(),
+                    },
+                );
             }
         }
-        self.push(self.owner, sites::Input::Outlined(NAME, Some(self.outline.clone())));
+        self.push(
+            self.owner,
+            sites::Input::Outlined(NAME, Some(self.outline.clone())),
+        );
         self.push(self.owner, sites::Input::Check(NAME));
         self.pass(0);
     }
@@ -64,11 +93,19 @@ impl Mesh {
         let end = self.now + hours * HOUR;
         loop {
             while let Some((from, input)) = self.queue.pop_front() {
-                for effect in self.devices.get_mut(&from).expect("a peer").handle(self.now, input) {
+                for effect in self
+                    .devices
+                    .get_mut(&from)
+                    .expect("a peer")
+                    .handle(self.now, input)
+                {
                     self.perform(from, effect);
                 }
             }
-            let deadlines = self.devices.iter().filter_map(|(&peer, it)| Some((it.peer.next_deadline()?, peer)));
+            let deadlines = self
+                .devices
+                .iter()
+                .filter_map(|(&peer, it)| Some((it.peer.next_deadline()?, peer)));
             let Some((at, peer)) = deadlines.min().filter(|(at, _)| *at <= end) else {
                 return self.now = end;
             };
@@ -78,33 +115,81 @@ impl Mesh {
     }
 
     fn offer(&self, peer: PeerId) -> Offer {
-        let address = Address { socket: ([11, 0, 0, 1], 80).into(), host: None, has_tls: false };
-        Offer { address, prices: self.devices[&peer].peer.quote_site(NAME, self.owner), room: BYTES }
+        let address = Address {
+            socket: ([11, 0, 0, 1], 80).into(),
+            host: None,
+            has_tls: false,
+        };
+        Offer {
+            address,
+            prices: self.devices[&peer].peer.quote_site(NAME, self.owner),
+            room: BYTES,
+        }
     }
 
     fn perform(&mut self, from: PeerId, effect: Effect) {
         match effect {
-            Effect::Send { to, message: mut content, attached } => {
+            Effect::Send {
+                to,
+                message: mut content,
+                attached,
+            } => {
                 if let Message::Bill(bill) = &mut content {
                     bill.0.units.end *= 3;
                 }
-                let message = Verified { signer: from, id: Hash::default(), content, attached };
+                let message = Verified {
+                    signer: from,
+                    id: Hash::default(),
+                    content,
+                    attached,
+                };
                 self.push(to, Input::MessageReceived { from, message });
             }
             Effect::Sites(sites::Effect::Canvass(_)) => {
-                let answers = |it: &&PeerId| **it != from && !matches!(self.faults.get(it), Some(Verdict::Failing(_)));
-                let offers = self.devices.keys().filter(answers).map(|&it| (it, self.offer(it))).collect();
+                let answers = |it: &&PeerId| {
+                    **it != from && !matches!(self.faults.get(it), Some(Verdict::Failing(_)))
+                };
+                let offers = self
+                    .devices
+                    .keys()
+                    .filter(answers)
+                    .map(|&it| (it, self.offer(it)))
+                    .collect();
                 self.push(from, sites::Input::Canvassed(NAME, offers));
             }
-            Effect::Sites(sites::Effect::Enrol(_, before, roster)) if before == self.outline.roster => {
+            Effect::Sites(sites::Effect::Enrol(_, before, roster))
+                if before == self.outline.roster =>
+            {
                 self.outline.roster = roster;
-                self.push(from, sites::Input::Outlined(NAME, Some(self.outline.clone())));
+                self.push(
+                    from,
+                    sites::Input::Outlined(NAME, Some(self.outline.clone())),
+                );
             }
             Effect::Sites(sites::Effect::Visit(_, edge, _)) => {
-                self.push(edge, sites::Input::Held(NAME, Some(Holding { publisher: from, bytes: Some(BYTES) })));
+                self.push(
+                    edge,
+                    sites::Input::Held(
+                        NAME,
+                        Some(Holding {
+                            publisher: from,
+                            bytes: Some(BYTES),
+                        }),
+                    ),
+                );
                 self.push(edge, sites::Input::Asked(NAME, from));
-                let passed = Verdict::Serving { serial: 1, offer: self.offer(edge) };
-                self.push(from, sites::Input::Visited(NAME, edge, self.faults.get(&edge).cloned().unwrap_or(passed)));
+                let passed = Verdict::Serving {
+                    serial: 1,
+                    offer: self.offer(edge),
+                };
+                self.push(
+                    from,
+                    sites::Input::Visited(
+                        NAME,
+                        edge,
+                        self.faults.get(&edge).cloned().unwrap_or(passed),
+                    ),
+                );
             }
             _ => {}
         }
@@ -147,14 +232,28 @@ fn a_planted_loss_of_the_newest_tabs_shows_as_hours_paid_twice() {
 
 #[test]
 fn an_edge_with_a_fault_earns_no_more_and_is_replaced() {
-    for fault in [Verdict::Altered, Verdict::Lost, Verdict::Failing("silent".into()), Verdict::Fetching(1)] {
+    for fault in [
+        Verdict::Altered,
+        Verdict::Lost,
+        Verdict::Failing("silent".into()),
+        Verdict::Fetching(1),
+    ] {
         let mut mesh = Mesh::new();
-        let [faulty, sound] = mesh.roster()[..] else { panic!("two edges") };
+        let [faulty, sound] = mesh.roster()[..] else {
+            panic!("two edges")
+        };
         mesh.pass(5);
         mesh.faults.insert(faulty, fault.clone());
         mesh.pass(3);
-        assert!(!mesh.roster().contains(&faulty) && mesh.roster().len() == 2, "{fault:?}");
-        assert_eq!([faulty, sound].map(|it| mesh.hours_paid(it)), [5, 8], "{fault:?}");
+        assert!(
+            !mesh.roster().contains(&faulty) && mesh.roster().len() == 2,
+            "{fault:?}"
+        );
+        assert_eq!(
+            [faulty, sound].map(|it| mesh.hours_paid(it)),
+            [5, 8],
+            "{fault:?}"
+        );
     }
 }
 

@@ -1,12 +1,13 @@
 //! Tests of the simulator: runs repeat exactly, checkers find planted bugs, and scenarios pass.
 
+mod edges;
 mod figures;
 mod grid;
+mod merit;
 mod planted;
 mod rentals;
 mod repeats;
 mod restores;
-mod edges;
 
 use pocketmesh_sim::{Plant, Report, Scenario, World, report::RunInfo};
 

@@ -44,6 +44,7 @@ fn the_same_scenarios_pass_without_a_bug() {
         passes("reduction", seed);
         passes("relay", seed);
         passes("relay-mixed", seed);
+        passes("exit", seed);
     }
     passes("planted-windows", 1);
     passes("planted-credit", 1);

@@ -21,12 +21,15 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     (
         "Share this device",
-        &["provide", "keep", "edge", "allow", "deny", "native"],
+        &["provide", "keep", "edge", "exit", "allow", "deny", "native"],
     ),
-    ("Connect to others", &["peers", "fleet", "bootstrap", "id"]),
+    (
+        "Connect to others",
+        &["peers", "fleet", "proxy", "bootstrap", "id"],
+    ),
     (
         "Check credit and trust",
-        &["wallet", "receipts", "reputation", "ledger"],
+        &["earnings", "wallet", "receipts", "reputation", "ledger"],
     ),
     #[cfg(feature = "chain")]
     (

@@ -7,12 +7,13 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 /// The options of `run` that also suit a job of a model.
-const SHARED: [&str; 21] = [
+const SHARED: [&str; 22] = [
     "name",
     "output",
     "mesh",
     "fleet_only",
     "no_fleet_only",
+    "require",
     "confidence",
     "assume_saboteurs",
     "audit",

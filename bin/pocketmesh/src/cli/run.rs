@@ -6,6 +6,7 @@ use crate::quantity;
 use clap::Args;
 use pocketmesh_api::Split;
 use pocketmesh_node::home::Size;
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::limits::REPLICAS_MAX;
 use pocketmesh_types::{Auditors, Credits, Policy, Target};
 use std::ops::Range;
@@ -111,6 +112,9 @@ pub struct Run {
     /// The member hires, checks and pays. `job list`, `get` and `stop` ask it later.
     #[arg(long, value_name = "MEMBER", conflicts_with = "native")]
     pub custodian: Option<String>,
+    /// Hire only strangers that this device has measured so, e.g. 'country=DE,uptime>=0.95,speed>=2'
+    #[arg(long, value_name = "LIST")]
+    pub require: Option<Requirements>,
     #[command(flatten)]
     pub privacy: Privacy,
     #[command(flatten)]

@@ -2,6 +2,7 @@
 
 use super::path;
 use clap::{Args, Subcommand, value_parser};
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     limits,
     site::{Domain, SiteName, is_label},
@@ -14,9 +15,9 @@ use std::{net::SocketAddr, path::PathBuf};
 pub enum Site {
     /// Publish a folder, or update its site; sends only what has changed
     ///
-    /// --spa, --edges and --with hold for later updates too. The exit code is 3 if the site has no
-    /// edge yet, or if one does not serve this version; the daemon goes on.
-    Publish(Publish),
+    /// --spa, --edges, --with and --require hold for later updates too. The exit code is 3 if the
+    /// site has no edge yet, or if one does not serve this version; the daemon goes on.
+    Publish(Box<Publish>),
     /// List your sites, and those that you have opened
     List,
     /// Challenge the edges of a site now, pay those that pass, and show each with its link
@@ -33,6 +34,9 @@ pub enum Site {
     Rm {
         /// The site's label
         site: String,
+        /// Do not ask
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Read a site through your own daemon, which verifies every byte
     Open {
@@ -49,7 +53,8 @@ pub enum Site {
     },
     /// Bring a site to this device; reads the twelve words from standard input
     ///
-    /// This device then publishes and pays in place of the one before it.
+    /// This device then publishes and pays in place of the one before it. The exit code is 3 if an
+    /// edge does not confirm that.
     Restore {
         /// The label under which it was published
         #[arg(value_parser = label)]
@@ -76,6 +81,9 @@ pub struct Publish {
     /// Hire only this peer, by its id or short name; can be repeated, and `any` lifts it
     #[arg(long, value_name = "PEER")]
     pub with: Vec<String>,
+    /// Hire only strangers that this device has measured so, e.g. 'country=DE'; '' lifts it
+    #[arg(long, value_name = "LIST")]
+    pub require: Option<Requirements>,
     /// Also publish what is left out, such as .nojekyll or '*.pem'; can be repeated
     #[arg(long, value_name = "PATTERN")]
     pub include: Vec<glob::Pattern>,
@@ -99,7 +107,7 @@ pub enum Edge {
         /// The name of a site, or the hash of a file
         #[arg(value_name = "NAME|HASH")]
         what: String,
-        /// A domain of this site alone, which leads to this device
+        /// A domain of this site alone, which leads to this device; without this, it has none
         #[arg(long)]
         domain: Option<Domain>,
     },
@@ -116,10 +124,10 @@ pub enum Edge {
 #[derive(Debug, Args)]
 pub struct Enable {
     /// The address and port for browsers [default: 0.0.0.0:8080]
-    #[arg(long, value_name = "IP:PORT")]
+    #[arg(long, value_name = "IP:PORT", value_parser = socket)]
     pub listen: Option<SocketAddr>,
     /// Where readers reach that port, if a router forwards another to it
-    #[arg(long, value_name = "IP:PORT")]
+    #[arg(long, value_name = "IP:PORT", value_parser = socket)]
     pub public: Option<SocketAddr>,
     /// Give each site the host NAME.DOMAIN; *.DOMAIN must lead to this device
     #[arg(long)]
@@ -142,6 +150,11 @@ fn label(text: &str) -> Result<String, &'static str> {
     is_label(text)
         .then(|| text.into())
         .ok_or("use up to 63 of a-z, 0-9, - and _")
+}
+
+fn socket(text: &str) -> Result<SocketAddr, &'static str> {
+    text.parse()
+        .map_err(|_| "write an address and a port, as in 0.0.0.0:8080 or [::]:8080")
 }
 
 /// A name, alone or in a link.

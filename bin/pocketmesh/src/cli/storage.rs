@@ -3,6 +3,7 @@
 use super::path;
 use crate::{quantity, wait};
 use clap::{Args, Subcommand};
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{UnixTime, size::Size};
 use std::{path::PathBuf, time::Duration};
 
@@ -14,6 +15,9 @@ pub enum Storage {
         /// A keeper that you know: a peer's id or short name, or a member's name; can be repeated
         #[arg(long, value_name = "PEER")]
         with: Vec<String>,
+        /// Hire only strangers that this device has measured so, e.g. 'country=DE'; sets rent.require
+        #[arg(long, value_name = "LIST")]
+        require: Option<Requirements>,
     },
     /// Store a file or a folder; exits with 0 only when the keepers have it
     ///

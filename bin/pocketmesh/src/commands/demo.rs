@@ -182,6 +182,7 @@ async fn submit(client: &Client) -> Result<Submitted, Error> {
         limits: Limits::default(),
         mesh: true,
         fleet_only: None,
+        require: Default::default(),
         deadline_ms: None,
     };
     Ok(client.call(SUBMIT_JOB, &job).await?)

@@ -13,6 +13,7 @@ use crate::{
     terminal::one_line,
 };
 use pocketmesh_api::site::{EdgeStatus, GET_EDGE, HostedSite};
+use pocketmesh_node::home::EdgeSettings;
 use pocketmesh_types::{
     BlobId,
     site::{Domain, EdgePrices},
@@ -30,7 +31,7 @@ pub async fn dispatch(context: &Context, command: Edge) -> Outcome {
             change(
                 context,
                 json!({ "listen": null }),
-                "the edge is off; the list of accepted sites stays",
+                "the edge is off, and its files are deleted; the accepted names stay",
             )
             .await
         }
@@ -63,16 +64,6 @@ async fn change(context: &Context, settings: Value, done: &str) -> Outcome {
         );
     }
     let edge = context.client().call(GET_EDGE, ()).await?;
-    if let Some(closed) = edge
-        .findings
-        .first()
-        .filter(|_| edge.listens.is_none() && settings["listen"].is_string())
-    {
-        return Err(Error::failed(format!(
-            "{}: name another --listen, or the daemon tries again each minute",
-            closed.text
-        )));
-    }
     report(
         context,
         settings,
@@ -81,15 +72,17 @@ async fn change(context: &Context, settings: Value, done: &str) -> Outcome {
 }
 
 async fn enable(context: &Context, args: Enable) -> Outcome {
-    let mut edge = context.home()?.config().edge.clone();
+    let before = context.home()?.config().edge.clone();
+    let mut edge = before.clone();
+    edge.public = args.public.or(edge.public);
+    edge.domain = args.domain.or(edge.domain);
     // The daemon has another current folder. Links stay, because a renewal changes their targets.
     let absolute = |path: Option<PathBuf>| path.map(|it| std::path::absolute(&it).unwrap_or(it));
     edge.cert = absolute(args.cert).or(edge.cert);
     edge.key = absolute(args.key).or(edge.key);
-    if let Some(certificate) = edge.certificate() {
-        certificate
-            .acceptor()
-            .map_err(|why| Error::usage(format!("{why}: correct --cert and --key")))?;
+    check_certificate(&edge)?;
+    if edge.cert.is_some() && edge.domain.is_none() {
+        context.note("without --domain, the certificate must cover this device's address, or each site's own domain");
     }
     let space = args.space.unwrap_or(edge.space);
     if space.0 < 1 << 20 {
@@ -111,16 +104,59 @@ async fn enable(context: &Context, args: Enable) -> Outcome {
         confirm("enable the edge?", args.yes)?;
     }
     let _lock = context.lock_settings();
+    let settings = port_settings(EdgeSettings {
+        listen: Some(listen),
+        space,
+        ..edge
+    });
+    if apply(context, "edge", &settings).await? {
+        let status = context.client().call(GET_EDGE, ()).await?;
+        if let Some(closed) = status.findings.first().filter(|_| status.listens.is_none()) {
+            apply(context, "edge", &port_settings(before)).await?;
+            return Err(Error::failed(format!(
+                "{}, so nothing was changed: name another --listen",
+                closed.text
+            )));
+        }
+    }
+    change(context, settings, &format!("the edge is on at {listen}")).await
+}
+
+/// Those that `enable` changes.
+fn port_settings(edge: EdgeSettings) -> Value {
     let text = |path: Option<PathBuf>| path.map(|it| it.display().to_string());
-    let settings = json!({
-        "listen": listen,
-        "public": args.public.or(edge.public),
-        "domain": args.domain.or(edge.domain),
+    json!({
+        "listen": edge.listen,
+        "public": edge.public,
+        "domain": edge.domain,
         "cert": text(edge.cert),
         "key": text(edge.key),
-        "space": space.0,
-    });
-    change(context, settings, &format!("the edge is on at {listen}")).await
+        "space": edge.space.0,
+    })
+}
+
+fn check_certificate(edge: &EdgeSettings) -> Result<(), Error> {
+    let Some(certificate) = edge.certificate() else {
+        return Ok(());
+    };
+    certificate
+        .acceptor()
+        .map_err(|why| Error::usage(format!("{why}: correct --cert and --key")))?;
+    let own = edge
+        .own_domains
+        .iter()
+        .map(|(_, domain)| domain.to_string());
+    let mut hosts = edge
+        .domain
+        .iter()
+        .map(|domain| format!("NAME.{domain}"))
+        .chain(own);
+    match hosts.find(|host| !certificate.covers(host)) {
+        Some(host) => Err(Error::usage(format!(
+            "the certificate does not cover {host}: get one that does"
+        ))),
+        None => Ok(()),
+    }
 }
 
 async fn admit(context: &Context, what: &str, is_allowed: bool, domain: Option<Domain>) -> Outcome {
@@ -137,12 +173,27 @@ async fn admit(context: &Context, what: &str, is_allowed: bool, domain: Option<D
         return change(context, json!({ "denied_files": edge.denied_files }), done).await;
     }
     let name = name_in(what).ok_or_else(|| Error::usage("give the 52 characters of a name that `site publish` has printed, or the 64 of a file's hash"))?;
-    edge.own_domains
-        .retain(|(site, _)| *site != name || (is_allowed && domain.is_none()));
+    let path = what
+        .trim()
+        .rsplit(&name.to_string())
+        .next()
+        .and_then(|rest| rest.split_once('/'));
+    if path.is_some_and(|(_, file)| !file.is_empty()) {
+        return Err(Error::usage(format!(
+            "that is the link of one file: give its hash, which `curl -I LINK` shows as `etag`, or {name} for the whole site"
+        )));
+    }
+    if !is_allowed && !edge.sites.contains(&name) && !edge.denied_sites.contains(&name) {
+        return Err(Error::usage(
+            "this edge has not accepted a site of that name: compare it with `pocketmesh edge list`",
+        ));
+    }
+    edge.own_domains.retain(|(site, _)| *site != name);
     edge.own_domains.extend(domain.map(|domain| (name, domain)));
     let done = if is_allowed {
         edge.denied_sites.remove(&name);
         edge.sites.insert(name);
+        check_certificate(&edge)?;
         "the site is accepted; it is served once its publisher hires this edge"
     } else {
         edge.sites.remove(&name);
@@ -182,7 +233,7 @@ fn lines(site: &HostedSite) -> String {
     let state = match (&site.obstacle, site.published) {
         _ if !site.is_hired => {
             return format!(
-                "site  {}\n      not hired: its publisher is off, has its edges, or has removed it\n",
+                "site  {}\n      not served: its publisher has no place for this edge, or is off\n",
                 site.name
             );
         }
@@ -199,7 +250,7 @@ fn lines(site: &HostedSite) -> String {
     format!(
         "site  {}\n      {}\n      {}, {state}; {paid}\n      {} and {} since the start, by this edge's own account\n",
         site.name,
-        site.url,
+        site.url.replace("//0.0.0.0:", "//127.0.0.1:"),
         Size(site.bytes),
         quantity::count(site.hits, "hit"),
         Size(site.sent),

@@ -11,23 +11,33 @@ use pocketmesh_api::peer::{CONNECT, LIST_PEERS};
 use pocketmesh_api::{Connect, Peer, Ping, why::PING};
 use pocketmesh_node::home::address;
 use pocketmesh_types::{PeerId, Via};
+use pocketmesh_types::{
+    factors::{Measure, Place},
+    size::Size,
+};
+use std::path::PathBuf;
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Peers) -> Outcome {
     match command {
-        Peers::List => list(context).await,
+        Peers::List { wide } => list(context, wide).await,
+        Peers::Locate { files } => locate(context, files).await,
         Peers::Ping { peer, count } => ping(context, &peer, count).await,
         Peers::Connect { address } => connect(context, &address).await,
     }
 }
 
-async fn list(context: &Context) -> Outcome {
+async fn list(context: &Context, is_wide: bool) -> Outcome {
     let peers = context.client().call(LIST_PEERS, ()).await?;
     if context.json {
         output::json(&peers)?;
     } else if peers.is_empty() {
         context
             .note("no peers yet: add the address of one with `pocketmesh bootstrap add MULTIADDR`");
+    } else if is_wide {
+        output::text(measured(&peers).to_string())?;
+        context.note("In brackets: the accepted tasks, transfers and minutes that this device has observed.\n\
+             Country and network are estimates. They need `peers locate FILE`, and no relay.");
     } else {
         output::text(table(&peers).to_string())?;
     }
@@ -113,4 +123,70 @@ pub fn via(via: &Via) -> String {
         Via::Saved => "saved address".into(),
         Via::Manual => "`peers connect`".into(),
     }
+}
+
+async fn locate(context: &Context, files: Vec<PathBuf>) -> Outcome {
+    let mut paths = Vec::new();
+    for file in files {
+        pocketmesh_node::open_address_file(&file).map_err(Error::usage)?;
+        paths.push(
+            std::path::absolute(&file)
+                .unwrap_or(file)
+                .display()
+                .to_string(),
+        );
+    }
+    let _lock = context.lock_settings();
+    let settings = serde_json::json!({ "address_files": paths });
+    super::config::apply(context, "measure", &settings).await?;
+    super::storage::report(
+        context,
+        settings,
+        "`pocketmesh peers list --wide` shows the estimates",
+    )
+}
+
+/// The country and the kind of network.
+pub fn place(Place { country, network }: Place) -> [String; 2] {
+    [
+        country.map(String::from),
+        network.map(|it| it.name().into()),
+    ]
+    .map(|it| it.unwrap_or("unknown".into()))
+}
+
+fn measured(peers: &[Peer]) -> Table {
+    let mut table = Table::new(&[
+        "peer",
+        ">gigafuel/s",
+        ">bandwidth",
+        ">uptime",
+        "country",
+        "network",
+        ">premium",
+    ]);
+    let cell = |measure: Option<Measure>, show: fn(u64) -> String| {
+        measure.map_or("unknown".into(), |it| {
+            format!("{} ({})", show(it.value), it.observations)
+        })
+    };
+    for Peer {
+        peer,
+        factors,
+        premium,
+        ..
+    } in peers
+    {
+        let [country, network] = place(factors.place);
+        table.row([
+            table::peer(peer),
+            cell(factors.speed, |it| format!("{:.3}", it as f64 / 1e3)),
+            cell(factors.bandwidth, |it| format!("{}/s", Size(it))),
+            cell(factors.uptime, |it| format!("{:.3}", it as f64 / 1e3)),
+            country,
+            network,
+            format!("{premium} %"),
+        ]);
+    }
+    table
 }

@@ -29,7 +29,7 @@ const PATIENCE: Duration = Duration::from_secs(45);
 pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
     let client = context.client();
     match command {
-        cli::Site::Publish(args) => publish::run(context, args).await,
+        cli::Site::Publish(args) => publish::run(context, *args).await,
         cli::Site::List => list(context).await,
         cli::Site::Status { site } => {
             let name = named(context, &site).await?;
@@ -44,8 +44,12 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
             client.call(api::ROLL_BACK_SITE, &name).await?;
             follow(context, name, is_settled).await
         }
-        cli::Site::Rm { site } => {
+        cli::Site::Rm { site, yes } => {
             let name = named(context, &site).await?;
+            super::run::consent::confirm(
+                "delete the site at its edges, and all its versions here?",
+                yes,
+            )?;
             client.call(api::REMOVE_SITE, &name).await?;
             follow(context, name, is_settled).await
         }
@@ -179,8 +183,9 @@ async fn follow(context: &Context, name: SiteName, is_done: impl Fn(&Site) -> bo
 fn page(site: &Site) -> String {
     let what = match site.is_removed {
         true => "removed".into(),
+        false if site.files == 0 => "published elsewhere".into(),
         false => format!(
-            "{}, {}, published",
+            "{} on {} of disk, since",
             quantity::count(site.files, "file"),
             Size(site.bytes)
         ),
@@ -194,13 +199,14 @@ fn page(site: &Site) -> String {
     if let Some(edge) = site
         .edges
         .iter()
-        .find(|edge| edge.state == EdgeState::Serving)
+        .filter(|edge| edge.state == EdgeState::Serving)
+        .min_by_key(|edge| edge.url.starts_with("http:"))
     {
         page += &format!("link  {}\n", edge.near_url);
     }
     for edge in &site.edges {
         let state = match (edge.state, edge.prices.unwrap_or_default()) {
-            (EdgeState::Unasked, _) => "was not asked yet".into(),
+            (EdgeState::Unasked, _) => "was not asked by this device".into(),
             (EdgeState::Fetching, _) => format!("still fetches {}", Size(edge.left)),
             (EdgeState::Failing, _) => format!(
                 "fails: {}",
@@ -228,6 +234,8 @@ async fn list(context: &Context) -> Outcome {
     for site in &sites.own {
         let edges = if site.is_removed {
             "removed".into()
+        } else if site.files == 0 {
+            "moved".into()
         } else {
             format!("{} of {}", serving(site), site.wanted)
         };

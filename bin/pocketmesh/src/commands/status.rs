@@ -85,7 +85,9 @@ fn text(context: &Context, status: &Status) -> String {
         work.executed,
         work.accepted,
         work.voided,
-        super::native::status_line(&status.native),
+        engagements(status)
+            + &super::native::status_line(&status.native)
+            + &super::exit::status_lines(&status.exit),
         jobs.active,
         jobs.finished,
         Size(storage.used),
@@ -94,6 +96,19 @@ fn text(context: &Context, status: &Status) -> String {
         largest(&storage.jobs),
         warnings(status),
     )
+}
+
+/// For whom this device works just now, one line for each.
+fn engagements(status: &Status) -> String {
+    let lines = status.working.iter().map(|it| {
+        let since = quantity::span(crate::wait::since(it.since));
+        format!(
+            "           for {}, since {since} ago: {}\n",
+            it.client.short(),
+            one_line(&it.what)
+        )
+    });
+    lines.collect()
 }
 
 /// Why this device did not bid for the other offers, one reason per line.

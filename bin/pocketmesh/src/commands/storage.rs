@@ -40,7 +40,9 @@ const FILES_AT_ONCE: usize = 16;
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
     match command {
-        Storage::Init { with } => words::init(context, others(context, &with).await?).await,
+        Storage::Init { with, require } => {
+            words::init(context, others(context, &with).await?, require).await
+        }
         Storage::Put(args) => jobs::interruptible(put::run(context, &args), CONTINUES).await,
         Storage::Ls {
             path,
@@ -126,7 +128,7 @@ pub async fn named(context: &Context, names: &[String]) -> Result<Vec<PeerId>, E
 }
 
 /// The same where this device makes no sense.
-async fn others(context: &Context, names: &[String]) -> Result<Vec<PeerId>, Error> {
+pub async fn others(context: &Context, names: &[String]) -> Result<Vec<PeerId>, Error> {
     let peers = named(context, names).await?;
     peers
         .iter()

@@ -15,6 +15,8 @@ ONE_CORE = ["taskset", "-c", "0"]
 SIZES = {"16KiB": 16 << 10, "8MiB": 8 * MIB, "256MiB": 256 * MIB}
 NGINX = """daemon off; user root; worker_processes 1; pid nginx.pid; events {{}}
 http {{ access_log off; keepalive_requests 100000000; root {root};
+    client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .;
+    scgi_temp_path .;
     server {{ listen 8081; sendfile on; tcp_nopush on; }} server {{ listen 8082; }} }}"""
 
 

@@ -57,7 +57,7 @@ def test_an_update_sends_its_changes_and_a_page_keeps_its_version(lab):
     site.owner.cli("site", "rollback", "blog")
     assert get(top).body == b"1"
     site.owner.cli("site", "rollback", "blog", code=2)
-    site.owner.cli("site", "rm", "blog")
+    site.owner.cli("site", "rm", "blog", "--yes")
     assert get(top).status == 410
     assert site.owner.json("site", "list")["own"] == []
     assert site.publish({}, "--yes")["name"] == site.name
@@ -98,6 +98,7 @@ def test_the_words_bring_a_site_back_and_an_old_head_changes_nothing(lab):
     verified = site.through(reader)
     old.start()
     until(lambda: old.json("site", "status", "blog")["findings"][0]["code"] == "moved")
+    assert "another device" in old.cli("site", "rollback", "blog", code=2).stderr
     assert get(site.at(server)).body == get(verified).body == b"2"
 
     for peer in lab.peers:
@@ -177,6 +178,9 @@ def test_the_owner_of_an_edge_has_the_last_word(lab):
     assert "edge.space" in site.publish({"more": bytes(5 * MIB)}, code=3)["edges"][0]["reason"]
     site.owner.cli("site", "rollback", "blog")
 
+    for mistake in (top + "bad", "a" * 52):
+        server.cli("edge", "deny", mistake, code=2)
+    server.cli("edge", "enable", "--listen", "11.9.9.9:80", code=1)
     server.cli("edge", "deny", get(top + "bad").headers["etag"])
     assert [get(top + path).status for path in ("bad", "")] == [410, 200]
     assert "withholds" in site.status()["edges"][0]["reason"]

@@ -84,6 +84,7 @@ def test_a_site_reads_neither_the_storage_of_another_nor_the_api(lab, browser, m
     digest = hashlib.sha256(key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo))
 
     secure = edge(lab, None, "--domain", "edge.example", "--cert", pem, "--key", pem)
+    assert "cover" in secure.cli("edge", "enable", "--domain", "other.example", code=2).stderr
     # The reader's own daemon is an edge too: sites and API share an address.
     reader = edge(lab, lab.middle)
     owner = lab.peer()

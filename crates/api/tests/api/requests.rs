@@ -77,6 +77,8 @@ async fn requests_for_peers_arrive_unchanged() {
         rtt_ms: Some(0.25),
         agent: None,
         since: UnixTime(1),
+        factors: Default::default(),
+        premium: Default::default(),
     };
     crosses(LIST_PEERS, (), (), Ok(vec![listed])).await;
     let nobody = Failure::new(Code::Unreachable, "nobody answers");
@@ -198,6 +200,7 @@ fn job(input: Input) -> SubmitJob {
         mesh: true,
         fleet_only: None,
         deadline_ms: Some(7_200_000),
+        require: Default::default(),
     }
 }
 

@@ -183,6 +183,8 @@ pub fn status() -> Status {
         clock_ahead_ms: None,
         identity_elsewhere: false,
         native: Default::default(),
+        exit: Default::default(),
+        working: Default::default(),
     }
 }
 

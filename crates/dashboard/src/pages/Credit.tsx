@@ -2,7 +2,7 @@
 
 import { answer, api } from "../api";
 import { useChain } from "../chain";
-import { ago, bytes, count, credits, nano, signed } from "../format";
+import { ago, bytes, count, credits, nano, number, signed } from "../format";
 import { SELDOM_MS, usePoll } from "../hooks";
 import type { Account, PaymentSum, ServiceTurnover, Wallet } from "../schema";
 import { Card, Empty, Figure, Loaded, Page } from "../ui/layout";

@@ -5,7 +5,7 @@ import { bytes, clock, count, number } from "../format";
 import { useAction, useDaemon } from "../hooks";
 import type { Mode, Status } from "../schema";
 import { Card, Figure, Page } from "../ui/layout";
-import { Badge, Problem, Reason, Sentence } from "../ui/text";
+import { Badge, Foreign, PeerName, Problem, Reason, Sentence } from "../ui/text";
 import { Settings } from "./device/Settings";
 
 const MODES: [Mode, string][] = [
@@ -17,7 +17,7 @@ const MODES: [Mode, string][] = [
 
 export function Device() {
   const { status } = useDaemon();
-  const { provide, offers, work, rules, storage } = status;
+  const { provide, offers, work, rules, storage, working = [] } = status;
   const causes = status.why.filter(({ code }) => code !== "won");
   return (
     <Page title="My device" about="What it gives to others. Your own jobs always go first.">
@@ -53,6 +53,20 @@ export function Device() {
           note={`${bytes(storage.used)} of ${bytes(storage.quota)} stored`}
         />
       </dl>
+      {working.length > 0 && (
+        <Card title="Working for" aside={<a href="#/earnings">Earnings</a>}>
+          <ul class="list">
+            {working.map(({ client, what, since }) => (
+              <li>
+                <span>
+                  <PeerName peer={client} />: <Foreign text={what} />
+                </span>
+                <Badge tone="plain">since {clock(since)}</Badge>
+              </li>
+            ))}
+          </ul>
+        </Card>
+      )}
       {causes.length > 0 && (
         <Card title="Why not more?">
           <ul class="list">

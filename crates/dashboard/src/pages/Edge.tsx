@@ -17,8 +17,16 @@ export function Edge() {
           is_on ? (
             <>
               <dl class="figures">
-                <Figure label="Public port" value={listens?.split(":").pop() ?? "closed"} note={listens ?? ""} />
-                <Figure label="Used" value={bytes(used)} note={`of ${bytes(space)}, by ${count(sites.length, "site")}`} />
+                <Figure
+                  label="Public port"
+                  value={listens?.split(":").pop() ?? "closed"}
+                  note={listens ?? ""}
+                />
+                <Figure
+                  label="Used"
+                  value={bytes(used)}
+                  note={`of ${bytes(space)}, by ${count(sites.length, "site")}`}
+                />
                 <Figure label="Denied" value={number(denied.length)} note="sites and files" />
               </dl>
               {findings.length > 0 && (
@@ -45,23 +53,53 @@ function State({ site }: { site: HostedSite }) {
   if (!site.is_hired) return <Badge tone="plain">not hired</Badge>;
   if (site.obstacle) return <Foreign text={site.obstacle} />;
   if (!site.published) return <Badge tone="busy">fetching</Badge>;
-  return <><Badge tone="good">serving</Badge> <Outside url={site.url}>Open</Outside></>;
+  return (
+    <>
+      <Badge tone="good">serving</Badge> <Outside url={site.url}>Open</Outside>
+    </>
+  );
 }
 
 function Hosted({ sites }: { sites: HostedSite[] }) {
   return (
     <Card
       title="Accepted sites"
-      about={<>Hits are this edge's own account since its start, and move no credit. To drop a site at once, run <code>pocketmesh edge deny NAME</code>.</>}
+      about={
+        <>
+          Hits are this edge's own account since its start, and move no credit. To drop a site at
+          once, run <code>pocketmesh edge deny NAME</code>.
+        </>
+      }
     >
       <Table
         rows={sites}
         empty={null}
         columns={[
-          { title: "Site", cell: (site) => <><State site={site} /><small class="id site-name">{site.name}</small></> },
+          {
+            title: "Site",
+            cell: (site) => (
+              <>
+                <State site={site} />
+                <small class="id site-name">{site.name}</small>
+              </>
+            ),
+          },
           { title: "Size", kind: "number", cell: (site) => bytes(site.bytes) },
-          { title: "Hits", kind: "number", cell: ({ hits, sent }) => <>{number(hits)}<small>{bytes(sent)}</small></> },
-          { title: "Last paid", kind: "number", cell: ({ last_paid }) => (last_paid ? ago(last_paid) : "never") },
+          {
+            title: "Hits",
+            kind: "number",
+            cell: ({ hits, sent }) => (
+              <>
+                {number(hits)}
+                <small>{bytes(sent)}</small>
+              </>
+            ),
+          },
+          {
+            title: "Last paid",
+            kind: "number",
+            cell: ({ last_paid }) => (last_paid ? ago(last_paid) : "never"),
+          },
         ]}
       />
     </Card>

@@ -9,7 +9,12 @@ import { Card, Empty, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
 import { Badge, Foreign, Outside, PeerName, Reasons, type Tone } from "../ui/text";
 
-const TONES: Record<EdgeState, Tone> = { unasked: "plain", fetching: "busy", serving: "good", failing: "bad" };
+const TONES: Record<EdgeState, Tone> = {
+  unasked: "plain",
+  fetching: "busy",
+  serving: "good",
+  failing: "bad",
+};
 
 export function Sites() {
   const sites = usePoll(() => answer(api.GET("/v1/sites")), OFTEN_MS);
@@ -24,7 +29,11 @@ export function Sites() {
               </Empty>
             </div>
           ) : (
-            <>{own.map((site) => <OwnSite key={site.name} site={site} />)}</>
+            <>
+              {own.map((site) => (
+                <OwnSite key={site.name} site={site} />
+              ))}
+            </>
           )
         }
       </Loaded>
@@ -34,9 +43,14 @@ export function Sites() {
 
 function OwnSite({ site }: { site: Site }) {
   const entrance = site.edges.find(({ state }) => state === "serving");
-  const what = site.is_removed ? "Removed" : `${count(site.files, "file")}, ${bytes(site.bytes)}, published`;
+  const what = site.is_removed
+    ? "Removed"
+    : `${count(site.files, "file")}, ${bytes(site.bytes)}, published`;
   return (
-    <Card title={site.label} about={`${what} ${ago(site.published)}. Fees are nano-credits an hour, and rents the same for each GiB.`}>
+    <Card
+      title={site.label}
+      about={`${what} ${ago(site.published)}. Fees are nano-credits an hour, and rents the same for each GiB.`}
+    >
       <p class="id site-name">{site.name}</p>
       {site.findings.length > 0 && <Reasons findings={site.findings} />}
       <Table
@@ -49,7 +63,11 @@ function OwnSite({ site }: { site: Site }) {
               <>
                 <PeerName peer={peer} /> <Badge tone={TONES[state]}>{state}</Badge>
                 {left > 0 && <small>{bytes(left)} left</small>}
-                {reason && <small><Foreign text={reason} /></small>}
+                {reason && (
+                  <small>
+                    <Foreign text={reason} />
+                  </small>
+                )}
               </>
             ),
           },
@@ -59,7 +77,9 @@ function OwnSite({ site }: { site: Site }) {
         ]}
       />
       <div class="site-actions">
-        <Action action={() => answer(api.POST("/v1/sites/check", { body: site.name }))}>Check now</Action>
+        <Action action={() => answer(api.POST("/v1/sites/check", { body: site.name }))}>
+          Check now
+        </Action>
         {entrance && <Outside url={entrance.near_url}>Open at the nearest edge</Outside>}
       </div>
     </Card>

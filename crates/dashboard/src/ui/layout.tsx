@@ -64,7 +64,15 @@ export function Empty({ title, children }: { title: string; children: Children }
 }
 
 /** One figure in a `<dl class="figures">`. */
-export function Figure({ label, value, note }: { label: string; value: string; note: string }) {
+export function Figure({
+  label,
+  value,
+  note,
+}: {
+  label: string;
+  value: Children;
+  note: string;
+}) {
   return (
     <div>
       <dt>{label}</dt>

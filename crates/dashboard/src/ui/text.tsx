@@ -88,5 +88,9 @@ export function JobName({ id, jobs }: { id: string; jobs?: JobSummary[] }) {
 
 /** A link to a foreign page, which gets no handle on this one. */
 export function Outside({ url, children }: { url: string; children: ComponentChildren }) {
-  return <a href={url} target="_blank" rel="noopener noreferrer">{children}</a>;
+  return (
+    <a href={url} target="_blank" rel="noopener noreferrer">
+      {children}
+    </a>
+  );
 }

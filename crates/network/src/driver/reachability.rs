@@ -96,6 +96,11 @@ impl Driver {
             .filter_map(Socket::of)
             .collect();
         evidence.announced = self.config.announce.iter().filter_map(Socket::of).collect();
+        let outer = [true, false]
+            .into_iter()
+            .filter_map(|is_v4| evidence.outer_ip(is_v4));
+        self.shared
+            .note_outer_ips(outer.chain(evidence.announced.iter().map(|it| it.ip)));
         for socket in evidence.candidates().into_iter().chain(evidence.stable()) {
             self.swarm.behaviour_mut().hole_punching.suggest(socket);
         }

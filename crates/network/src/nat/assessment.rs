@@ -59,7 +59,7 @@ impl Evidence {
     }
 
     /// The address of one family at which most neighbours see us.
-    fn outer_ip(&self, is_v4: bool) -> Option<IpAddr> {
+    pub(crate) fn outer_ip(&self, is_v4: bool) -> Option<IpAddr> {
         let votes = self.votes(|socket| socket.ip).into_iter();
         let of_family = votes.filter(|(ip, _)| ip.is_ipv4() == is_v4);
         Some(of_family.max_by_key(|(_, voters)| voters.len())?.0)

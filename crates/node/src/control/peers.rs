@@ -4,6 +4,7 @@ use super::server::{ControlServer, stopping};
 use pocketmesh_api::peer::{ADD_BOOTSTRAP, CONNECT, LIST_BOOTSTRAP, LIST_PEERS, REMOVE_BOOTSTRAP};
 use pocketmesh_api::{Answer, Api, Bootstrap, Code, Connect, Connected, Failure, Peer};
 use pocketmesh_network::{Multiaddr, PeerInfo};
+use pocketmesh_protocol::measures::Measures;
 use pocketmesh_types::UnixTime;
 use std::sync::Arc;
 
@@ -17,7 +18,14 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 
 async fn peers(server: &ControlServer, (): ()) -> Answer<Vec<Peer>> {
     let peers = server.network.peers().await.map_err(|_| stopping())?;
-    Ok(peers.into_iter().map(peer_of).collect())
+    server
+        .with_driver(|driver| {
+            peers
+                .into_iter()
+                .map(|it| peer_of(it, driver.peer().measures()))
+                .collect()
+        })
+        .await
 }
 
 async fn connect(server: &ControlServer, Connect { address }: Connect) -> Answer<Connected> {
@@ -68,10 +76,12 @@ fn parse(address: &str) -> Answer<Multiaddr> {
     })
 }
 
-fn peer_of(info: PeerInfo) -> Peer {
+fn peer_of(info: PeerInfo, measures: &Measures) -> Peer {
     let connected_for = u64::try_from(info.connected_for.as_millis()).unwrap_or(u64::MAX);
     Peer {
         peer: info.peer,
+        factors: measures.factors(&info.peer),
+        premium: measures.premium(&info.peer),
         address: info.address.to_string(),
         direction: info.direction,
         via: info.via,

@@ -3,17 +3,21 @@
 use super::server::{ControlServer, in_pieces};
 use crate::credit::recent;
 use crate::views::{reputation, wallet};
+use crate::{clock::wall, measures::DAYS};
+use pocketmesh_api::earnings::{Earnings, GET_EARNINGS};
 use pocketmesh_api::records::{GET_PROOF, LIST_PROOFS, SUM_PAYMENTS};
 use pocketmesh_api::{
     Answer, Api, Chunks, Code, Failure, ProofFile, RecentPayments, Reputation, Wallet,
 };
 use pocketmesh_api::{reputation::LIST_REPUTATIONS, wallet::GET_WALLET};
+use pocketmesh_exit::log::day_of;
 use std::{fmt::Display, sync::Arc};
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(GET_WALLET, server, wallet);
     api.on(LIST_REPUTATIONS, server, reputation);
     api.on(SUM_PAYMENTS, server, recent_payments);
+    api.on(GET_EARNINGS, server, earnings);
     api.on(LIST_PROOFS, server, proofs);
     api.on(GET_PROOF, server, proof);
 }
@@ -35,6 +39,15 @@ async fn reputation(server: &ControlServer, (): ()) -> Answer<Vec<Reputation>> {
 async fn recent_payments(server: &ControlServer, (): ()) -> Answer<RecentPayments> {
     let home = server.home().clone();
     from_disk(move || recent::read(&home)).await
+}
+
+async fn earnings(server: &ControlServer, (): ()) -> Answer<Earnings> {
+    let home = server.home().clone();
+    let first_day = day_of(wall()).saturating_sub(DAYS - 1);
+    let receipts = from_disk(move || crate::credit::earnings::read(&home, first_day)).await?;
+    server
+        .with_driver(move |driver| crate::views::earnings::earnings(driver, receipts, first_day))
+        .await
 }
 
 async fn proofs(server: &ControlServer, (): ()) -> Answer<Vec<ProofFile>> {

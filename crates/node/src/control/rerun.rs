@@ -146,6 +146,7 @@ impl Earlier {
             options: JobOptions {
                 own_slots: job.own_slots(),
                 fleet_only: job.is_fleet_only(),
+                require: job.requirements(),
                 // The deadline of the old job may have passed.
                 deadline: None,
                 ..JobOptions::default()

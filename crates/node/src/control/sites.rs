@@ -28,7 +28,7 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 
 fn failure(error: Error) -> Failure {
     let code = match error {
-        Error::NotFound => Code::NotFound,
+        Error::NotFound | Error::Removed => Code::NotFound,
         Error::Invalid(_) | Error::Missing(_) => Code::Invalid,
         Error::NotServed | Error::Fetch(_) => Code::Unreachable,
         Error::Disk(_) => Code::Internal,
@@ -68,11 +68,13 @@ async fn publish(server: &ControlServer, request: PublishSite) -> Answer<SiteNam
         spa,
         edges,
         chosen,
+        require,
     } = request;
     let draft = Draft {
         label,
         trees,
         is_spa: spa,
+        require,
         wanted: edges.map(usize::from),
         chosen,
     };

@@ -7,6 +7,7 @@ use crate::{
     views::{detail, why::earning},
 };
 use pocketmesh_api::chain::ChainStatus;
+use pocketmesh_api::exit::ExitStatus;
 use pocketmesh_api::status::{GET_STATUS, STOP_DAEMON};
 use pocketmesh_api::{
     Answer, Api, JobCounts, JobSpace, JobState, Offers, Provide, Reach, Rules, Status, Storage,
@@ -141,7 +142,19 @@ fn status_of(driver: &Driver, network: String, chain: Option<ChainStatus>) -> St
         disk_full,
         clock_ahead_ms: driver.peer().clock_ahead_ms(),
         native: super::native::status_of(driver),
+        exit: exit_of(driver),
+        working: crate::views::earnings::engagements(driver),
         identity_elsewhere: driver.peer().has_double(),
+    }
+}
+
+fn exit_of(driver: &Driver) -> ExitStatus {
+    let consent = driver.exits().exit.policy().consent;
+    ExitStatus {
+        is_on: consent.is_on,
+        friends: Vec::from_iter(consent.friends),
+        domains: Vec::from_iter(consent.domains),
+        exposed: consent.exposed,
     }
 }
 

@@ -155,6 +155,7 @@ async fn assemble_run(
         options: JobOptions {
             own_slots: own_slots(server, request.mesh),
             fleet_only: is_native || request.fleet_only.unwrap_or_else(|| is_private(server)),
+            require: request.require,
             deadline: request
                 .deadline_ms
                 .map(|left| UnixTime(wall().0.saturating_add(left))),

@@ -163,6 +163,14 @@ fn finding_of(
     if job.is_excluded(peer) || driver.peer().reputation().is_distrusted(peer) {
         return requester::of_fate(Fate::Ranked(Standing::Distrusted), needs);
     }
+    let is_hired = driver.peer().is_member(peer) || job.roster().lease_of(peer).is_some();
+    if let Some(unmet) = job
+        .requirements()
+        .unmet(&driver.peer().measures().factors(peer))
+        .filter(|_| !is_hired)
+    {
+        return requester::unfit(&unmet);
+    }
     let Some(reply) = reply else {
         return Neighbour::NoReply.finding();
     };

@@ -1,6 +1,8 @@
 //! Builds the event loop, with everything that is connected to it.
 
 use super::{Commands, Driver, EventSources, Mesh};
+use crate::measures::Measuring;
+use crate::services::exit::Exits;
 use crate::services::sites::Sites;
 use crate::{
     blobs::Exchange,
@@ -84,6 +86,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
     let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
     let storage = Storage::new(&home, network.clone(), Arc::clone(&key), requests.clone());
     let sites = Sites::new(&home, network.clone(), requests.clone());
+    let exits = Exits::new(&home, network.clone(), requests.clone());
     let server = ControlServer {
         home: Arc::new(Mutex::new(home.clone())),
         requests,
@@ -109,8 +112,10 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         exchange.clone(),
         storage,
         sites,
+        exits,
     );
     let driver = Driver {
+        measuring: Measuring::new(&home),
         home,
         clock: Clock::start(),
         peer: recovered.peer,

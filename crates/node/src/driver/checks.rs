@@ -8,10 +8,13 @@ use crate::{
         retention::{self, Item, Why},
     },
 };
+use pocketmesh_network::Multiaddr;
+use pocketmesh_protocol::measures;
 use pocketmesh_protocol::{
     Effect, Input,
     compute::{self, Command},
 };
+use pocketmesh_types::PeerId;
 
 impl Driver {
     /// Checks the running tasks, the configuration, the rules and the disk.
@@ -21,6 +24,7 @@ impl Driver {
         self.rules.read_if_due(&self.peer, self.home.config());
         effects.extend(self.enforce_rules());
         self.perform(effects).await;
+        self.locate_all().await;
         self.check_folder().await;
         self.check_disk().await?;
         self.compute.use_room();
@@ -49,6 +53,9 @@ impl Driver {
     /// Passes the current verdict on. The caller has to carry out the returned effects.
     pub(super) fn enforce_rules(&mut self) -> Vec<Effect> {
         let config = self.home.config();
+        if !self.services.exits.host.held().is_empty() {
+            self.rules.stay_online();
+        }
         let mut changes = self.rules.enforce(&self.peer, config);
         let pause = self.rules.device().verdict().pause;
         changes.extend(self.services.enforce(&self.peer, config, pause));
@@ -60,6 +67,22 @@ impl Driver {
             self.compute.stop_needless_fetches(&self.peer);
         }
         effects
+    }
+
+    pub(super) async fn locate(&mut self, peer: PeerId, address: &Multiaddr) {
+        let place = self.measuring.atlas.place(address);
+        if place != self.peer.measures().factors(&peer).place {
+            self.tell(measures::Input::Located(peer, place)).await;
+        }
+    }
+
+    pub(super) async fn locate_all(&mut self) {
+        let files = &self.home.config().measure.address_files;
+        if self.measuring.atlas.follow(files).await {
+            for neighbour in self.mesh.network().peers().await.unwrap_or_default() {
+                self.locate(neighbour.peer, &neighbour.address).await;
+            }
+        }
     }
 
     /// Acts on the last round of chores, and begins the next one if it cannot wait.
@@ -145,6 +168,7 @@ impl Driver {
         }
         self.compute.stop_needless_fetches(&self.peer);
         self.owner_log.look(&self.peer);
+        self.measuring.save_if_due(&self.peer);
         self.tell(Input::WallClock(wall())).await;
         self.disk
             .begin_chores(&self.home, &self.peer, self.compute.results());
@@ -156,8 +180,14 @@ impl Driver {
         for input in self.services.report(self.home.config()) {
             self.tell(input).await;
         }
+        let exits = &self.services.exits;
+        let tunnels = exits
+            .host
+            .held()
+            .into_iter()
+            .chain(exits.exit.active().into_keys());
         self.mesh
-            .note_partners(&self.peer, self.home.config().frugal)
+            .note_partners(&self.peer, self.home.config().frugal, tunnels.collect())
             .await;
         self.services.configure(self.home.config()).await;
         let mesh = self.mesh.report().await;

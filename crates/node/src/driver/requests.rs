@@ -4,6 +4,8 @@
 //! [`Request`] of its own.
 
 use super::Driver;
+use crate::measures::Measuring;
+use crate::services::exit::Exits;
 use crate::{
     clock::wall,
     compute::{Compute, results::loss::Loss},
@@ -19,6 +21,7 @@ use pocketmesh_ledger::driver::Backing;
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::services::sites;
 use pocketmesh_protocol::{Command, CommandId, Effect, Input, Peer, Reply, services::storage};
+use pocketmesh_protocol::{measures, services::exit};
 use pocketmesh_types::{Instant, JobId, PeerId};
 use pocketmesh_wire::{
     Key,
@@ -59,6 +62,10 @@ pub enum Request {
     Storage(Box<storage::Input>),
     /// The same for sites.
     Sites(Box<sites::Input>),
+    /// Reports bytes through an exit.
+    Exit(exit::Input),
+    /// Reports a transfer from another peer.
+    Measured(measures::Input),
     /// Stops the daemon.
     Stop,
 }
@@ -132,6 +139,8 @@ impl Driver {
             Request::Backings(backings) => self.handle(Input::Backings(backings)),
             Request::Storage(input) => self.handle(Input::Storage(*input)),
             Request::Sites(input) => self.handle(Input::Sites(*input)),
+            Request::Exit(input) => self.handle(input.into()),
+            Request::Measured(input) => self.handle(input.into()),
             Request::Stop => {
                 self.stopping = true;
                 Vec::new()
@@ -176,6 +185,14 @@ impl Driver {
 
     pub fn custody(&self) -> &Desk {
         &self.services.custody
+    }
+
+    pub fn exits(&self) -> &Exits {
+        &self.services.exits
+    }
+
+    pub fn measuring(&self) -> &Measuring {
+        &self.measuring
     }
 
     pub fn observer(&self) -> &Observer {

@@ -22,7 +22,7 @@ use std::{
 
 /// What belongs to a running daemon, or can be rebuilt. The index would also tell a restored daemon
 /// that its journal is too short.
-const LEFT_OUT: [&str; 16] = [
+const LEFT_OUT: [&str; 17] = [
     "api.path",
     "api.token",
     "api.url",
@@ -38,6 +38,7 @@ const LEFT_OUT: [&str; 16] = [
     "lost+found",
     // The owner may withdraw a consent after the backup.
     pocketmesh_native::FOLDER,
+    pocketmesh_exit::FOLDER,
     // The words bring the own files back, and custodians send those of others again.
     pocketmesh_storage::FOLDER,
     // The same holds for sites, and an old copy would bring an old head back.

@@ -2,6 +2,7 @@
 //! is also the manual.
 
 use super::address::{self, AddressError};
+use super::exits::{Exit, Measure};
 use super::rentals::{Keep, Rent};
 use super::sites::{Edge, Site};
 use super::{Size, Span};
@@ -86,6 +87,10 @@ pub struct Config {
     pub edge: Edge,
     #[serde(default)]
     pub site: Site,
+    #[serde(default)]
+    pub exit: Exit,
+    #[serde(default)]
+    pub measure: Measure,
     #[serde(default)]
     pub sandbox: Sandbox,
     #[serde(default)]

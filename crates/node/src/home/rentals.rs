@@ -2,6 +2,7 @@
 
 use super::{Size, Span};
 use pocketmesh_protocol::services::storage::{KeepTerms, RentTerms};
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{LockerId, PeerId};
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -24,6 +25,7 @@ pub struct Keep {
 pub struct Rent {
     pub max_price: u64,
     pub patience: Span,
+    pub require: Requirements,
 }
 
 impl Default for Keep {
@@ -45,6 +47,7 @@ impl Default for Rent {
         Self {
             max_price: terms.price_max,
             patience: Span(terms.patience),
+            require: terms.require,
         }
     }
 }
@@ -67,6 +70,7 @@ impl Rent {
         RentTerms {
             price_max: self.max_price,
             patience: self.patience.0,
+            require: self.require,
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::blobs::{record_key, search::search};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
-use pocketmesh_network::{Event, Handle, Stream};
+use pocketmesh_network::{Event, Handle, OpenError, Stream};
 use pocketmesh_types::{BlobId, Hash, PeerId, Service, rental::HOUR};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,6 +18,7 @@ use tokio::{
 /// Time for a peer to be found and dialled. A later connection brings a visit by itself.
 const DIAL_WITHIN: Duration = Duration::from_secs(3);
 const REDIAL_AFTER: Duration = Duration::from_secs(10);
+const REOPEN_AFTER: Duration = Duration::from_millis(10);
 const SEARCH_WITHIN: Duration = Duration::from_secs(5);
 /// The buffer of a stream from this peer to itself.
 pub const LOOPBACK_BYTES: usize = 256 << 10;
@@ -123,10 +124,13 @@ impl Directory {
     /// Opens a stream of the service's name.
     pub async fn open(&self, peer: PeerId) -> io::Result<Stream> {
         self.reach(peer).await;
-        self.network
-            .open(peer, self.service.name())
-            .await
-            .map_err(io::Error::other)
+        loop {
+            match self.network.open(peer, self.service.name()).await {
+                // The streams before this one open or time out.
+                Err(OpenError::Busy) => sleep(REOPEN_AFTER).await,
+                opened => return opened.map_err(io::Error::other),
+            }
+        }
     }
 
     /// The peers that have announced `key`, and all neighbours.

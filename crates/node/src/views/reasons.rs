@@ -87,6 +87,7 @@ fn code(reason: &WaitReason) -> &'static str {
         WaitReason::Refused { refused, .. } => refused.reason.name(),
         WaitReason::NoAnswer { .. } => "no_answer",
         WaitReason::Distrusted { .. } => "distrusted",
+        WaitReason::Unfit { .. } => "requirement",
         WaitReason::FewWorkers { .. } => "few_workers",
         WaitReason::Silent { .. } => "workers_silent",
         WaitReason::Left(_) => "workers_left",
@@ -153,6 +154,10 @@ fn text_of(reason: &WaitReason) -> String {
              or withheld one",
             count(peers as u64, "peer")
         ),
+        WaitReason::Unfit { peers } => format!(
+            "{} connected, and none meets `--require`",
+            count(peers as u64, "peer")
+        ),
         WaitReason::FewWorkers {
             workers,
             seats,
@@ -204,6 +209,7 @@ fn remedy_of(reason: &WaitReason) -> &'static str {
         WaitReason::NoMember => "`pocketmesh fleet list` shows which members are connected",
         WaitReason::Refused { .. }
         | WaitReason::NoAnswer { .. }
+        | WaitReason::Unfit { .. }
         | WaitReason::FewWorkers { .. }
         | WaitReason::Left(_) => EXPLAIN,
         WaitReason::Resting { .. } => "`pocketmesh job describe` shows more",

@@ -157,11 +157,12 @@ fn findings(
             &format!("have {who} run `pocketmesh edge allow {name}`"),
         ));
         if publisher.unfit() > 0 {
-            let text = "a peer has accepted the site, but has too little space or asks too much";
+            let text =
+                "a peer has accepted the site, but lacks space, asks too much or fails --require";
             findings.push(Finding::new(
                 "edge_unfit",
                 text,
-                "ask for more `edge.space`, or raise `site.max_rent` and `site.max_fee`",
+                "see its `edge.space`, your `site.max_rent` and `site.max_fee`, and `peers list --wide`",
             ));
         }
     }

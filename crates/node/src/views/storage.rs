@@ -104,6 +104,10 @@ fn add_keepers(driver: &Driver, client: &Client, locker: &mut Locker) {
                 pocketmesh_types::text::count(client.candidates() as u64, "peer")
             );
         }
+        let require = driver.config().rent.require;
+        if !require.is_empty() {
+            finding.text += &format!(", under `rent.require` ({require})");
+        }
         return locker.findings.push(finding);
     };
     locker.health = Some(LockerHealth {

@@ -10,9 +10,14 @@ pub mod probes;
 pub mod seats;
 mod timeline;
 
-use pocketmesh_protocol::{Peer, RunId, compute::Effect};
-use pocketmesh_types::{Outcome, PeerId};
+use crate::clock::wall;
+use pocketmesh_protocol::{
+    Peer, RunId,
+    compute::{Effect, Event},
+};
+use pocketmesh_types::{LeaseId, Outcome, PeerId, UnixTime};
 use pocketmesh_wire::Message;
+use std::collections::BTreeMap;
 
 /// Watches the direct messages of a peer, and its own executions.
 #[derive(Debug, Default)]
@@ -20,9 +25,23 @@ pub struct Observer {
     pub auctions: auctions::Auctions,
     pub seats: seats::Seats,
     pub probes: probes::Probes,
+    /// When this device has taken each of its leases.
+    pub taken: BTreeMap<LeaseId, UnixTime>,
 }
 
 impl Observer {
+    /// `peer` has reported an event.
+    pub fn on_event(&mut self, peer: &Peer, event: &Event) {
+        self.auctions.on_event(wall(), peer.me(), event);
+        if let Event::LeaseTaken { .. } = event {
+            let since = |lease| self.taken.get(lease).copied().unwrap_or_else(wall);
+            self.taken = peer
+                .taken_leases()
+                .map(|(lease, _)| (*lease, since(lease)))
+                .collect();
+        }
+    }
+
     /// `peer` sends a message.
     pub fn on_sent(&mut self, peer: &Peer, to: PeerId, message: &Message) {
         timeline::on_sent(message);

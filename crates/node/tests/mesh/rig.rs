@@ -52,6 +52,7 @@ pub fn job(program: BlobId, input: Input, args: &[&str]) -> SubmitJob {
         mesh: true,
         fleet_only: None,
         deadline_ms: None,
+        require: Default::default(),
     }
 }
 

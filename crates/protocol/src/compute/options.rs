@@ -2,6 +2,7 @@
 //! submitted and stored with the job. Workers do not learn of it.
 
 use alloc::{string::String, vec::Vec};
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{BlobId, Output, UnixTime, bytes};
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +14,8 @@ pub struct JobOptions {
     pub own_slots: u16,
     /// Whether only this device and its fleet may run tasks, however long they need.
     pub fleet_only: bool,
+    /// What a stranger must meet to be hired.
+    pub require: Requirements,
     /// When the job ends at the latest, with the results that it has by then.
     pub deadline: Option<UnixTime>,
     /// Where the owner has its program and files: a blob that only the driver reads. May be empty.

@@ -8,7 +8,9 @@ use crate::{
     },
     reputation::{Remembered, Windows},
 };
+use alloc::boxed::Box;
 use alloc::{string::String, vec::Vec};
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     Bytes, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output, PeerId, Price,
     TaskIndex, UnixTime, bytes,
@@ -35,6 +37,8 @@ pub enum Record {
         /// Whether no stranger may work for it.
         #[serde(default, skip_serializing_if = "core::ops::Not::not")]
         fleet_only: bool,
+        #[serde(default, skip_serializing_if = "Requirements::is_empty")]
+        require: Box<Requirements>,
         /// When the job ends at the latest.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         deadline: Option<UnixTime>,

@@ -208,6 +208,10 @@ pub enum WaitReason {
     Distrusted {
         peers: usize,
     },
+    /// No connected peer meets the requirements of the job.
+    Unfit {
+        peers: usize,
+    },
     /// There are workers, but fewer than must agree on a task.
     FewWorkers {
         workers: usize,

@@ -1,6 +1,7 @@
 //! What a driver may read of a peer. Nothing here changes the peer.
 
 use super::Peer;
+use crate::measures::Measures;
 use crate::{
     capacity::Capacity,
     compute::{
@@ -67,6 +68,26 @@ impl Peer {
         self.services
             .sites
             .quote(&self.context, &self.fleet, name, publisher)
+    }
+
+    /// What this peer has measured of others.
+    pub fn measures(&self) -> &Measures {
+        &self.context.measures
+    }
+
+    /// Whether the owner's lists let a peer be served.
+    pub fn admits_client(&self, peer: &PeerId) -> bool {
+        self.context.admission.admits_client(peer)
+    }
+
+    /// Whether an execution is for a peer outside the fleet.
+    pub fn is_for_stranger(&self, run: RunId) -> bool {
+        self.compute.execution().run(run).is_some() && !self.is_for_member(run)
+    }
+
+    /// The leases under which this device works.
+    pub fn taken_leases(&self) -> impl Iterator<Item = (&LeaseId, &execution::lease::WorkerLease)> {
+        self.compute.execution().leases().iter()
     }
 
     /// The prefix of a connected peer's address, if that is public.

@@ -27,6 +27,7 @@ use alloc::{
     vec::Vec,
 };
 use core::time::Duration;
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     AgreementId, LockerId, PeerId, Service, Usage,
     rental::{Candidate, DAY, Depth, Head, Holding, Outline, Set, Visit, Visited},
@@ -54,6 +55,8 @@ pub struct RentTerms {
     pub price_max: u64,
     /// A keeper that fails for this long is replaced.
     pub patience: Duration,
+    /// What a stranger must meet to be hired.
+    pub require: Requirements,
 }
 
 impl Default for RentTerms {
@@ -62,6 +65,7 @@ impl Default for RentTerms {
             // Ten times what a keeper asks by default. *Guess*.
             price_max: 500,
             patience: 7 * DAY,
+            require: Requirements::default(),
         }
     }
 }

@@ -166,9 +166,14 @@ impl Bookkeeper {
 
     pub(super) fn cover(&self, peer: &PeerId) -> Credits {
         let (standing, _) = self.standing_and_credit(peer);
+        Credits(self.assets(peer).0.saturating_sub(standing.debt().0))
+    }
+
+    /// Our debt to a peer, and its reserve for us in a vault.
+    pub(super) fn assets(&self, peer: &PeerId) -> Credits {
+        let (standing, _) = self.standing_and_credit(peer);
         let reserved = self.driver.backings.get(peer).map_or(0, |it| it.reserved.0);
-        let assets = standing.owed_by_us.0.saturating_add(reserved);
-        Credits(assets.saturating_sub(standing.debt().0))
+        Credits(standing.owed_by_us.0.saturating_add(reserved))
     }
 
     /// The applicant, with what the accounts say about its history.

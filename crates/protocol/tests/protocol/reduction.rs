@@ -122,6 +122,7 @@ pub fn submitted(job: &JobSpec, reduce: Option<ReduceSpec>, level_of: Option<Job
         reduce,
         level_of,
         blobs: Vec::new(),
+        require: Default::default(),
     }
 }
 

@@ -126,10 +126,10 @@ impl Site {
         } else if edge.port().is_err() {
             Some("its port is not open")
         } else if settings.is_paused {
-            Some("its owner's rules pause it")
+            Some("the rules of the edge pause it")
         } else if version.is_some_and(|it| settings.denied_files.iter().any(|&file| it.names(file)))
         {
-            Some("its owner withholds a file of the site")
+            Some("the edge withholds a denied file of the site")
         } else {
             None
         };
@@ -214,7 +214,7 @@ impl Site {
             return Ok(None);
         };
         if edge.settings.read().is_paused {
-            return Err(Error::Invalid("its owner's rules pause it".into()));
+            return Err(Error::Invalid("the rules of the edge pause it".into()));
         }
         self.reserve(edge, content.bytes)?;
         let links = Links::new(&edge.host, self.name);

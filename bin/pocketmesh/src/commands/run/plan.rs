@@ -16,6 +16,7 @@ use pocketmesh_api::{
     Split, SubmitJob,
 };
 use pocketmesh_node::home::Size;
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::job::{self, Invalid};
 use pocketmesh_types::limits::{OK_CODES_MAX, PER_GIB_MAX, TASKS_PER_JOB_MAX};
 use pocketmesh_types::{BlobId, Credits, Native, PerGib, Policy, Price, placeholder};
@@ -52,6 +53,7 @@ pub struct Plan {
     limits: Limits,
     mesh: bool,
     fleet_only: Option<bool>,
+    require: Requirements,
     deadline: Option<Duration>,
 }
 
@@ -131,6 +133,7 @@ impl Plan {
             limits,
             mesh: args.mesh,
             fleet_only: args.privacy.choice(),
+            require: args.require.unwrap_or_default(),
             deadline: args.deadline,
         })
     }
@@ -277,6 +280,7 @@ impl Plan {
             limits: self.limits,
             mesh: self.mesh,
             fleet_only: self.fleet_only,
+            require: self.require,
             deadline_ms: self.deadline.map(millis),
         }
     }

@@ -12,7 +12,8 @@ use walkdir::{DirEntry, WalkDir};
 
 pub const INDEX: &str = "index.html";
 /// Besides all that begins with a dot, these often hold secrets or are of no use to readers.
-const PRIVATE_NAMES: [&str; 8] = [
+const PRIVATE_NAMES: [&str; 9] = [
+    "icon\r",
     "node_modules",
     "__pycache__",
     "thumbs.db",
@@ -78,8 +79,13 @@ pub fn read(dir: &Path, include: &[Pattern]) -> Result<Folder, Error> {
         .canonicalize()
         .map_err(|error| Error::unreadable("the folder", dir, &error))?;
     if !root.is_dir() || is_peers_data(&root) {
+        let what = if root.is_dir() {
+            "a peer's data"
+        } else {
+            "a file"
+        };
         return Err(Error::usage(format!(
-            "{} is a file or a peer's data: name a folder with what you want to publish",
+            "{} is {what}: name a folder with what you want to publish",
             dir.display()
         )));
     }

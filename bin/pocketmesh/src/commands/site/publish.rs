@@ -70,6 +70,7 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
         label: args.label,
         trees: upload(context, folder).await?,
         spa: args.spa,
+        require: args.require,
         edges,
         chosen,
     };
@@ -82,7 +83,7 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
             context.program
         ));
     }
-    let hires = is_first || edges.is_some() || !args.with.is_empty();
+    let hires = is_first || edges.is_some() || args.require.is_some() || !args.with.is_empty();
     follow(context, name, |site| {
         is_settled(site) && !(site.is_searching && (hires || site.edges.is_empty()))
     })

@@ -15,6 +15,7 @@ use pocketmesh_api::{
 };
 use pocketmesh_node::home::address;
 use pocketmesh_text::Limit;
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{PeerId, UnixTime};
 use serde_json::json;
 use std::{
@@ -50,7 +51,16 @@ pub fn show(context: &Context) -> Outcome {
     print(context, &words.to_string()).map(|()| Exit::Complete)
 }
 
-pub async fn init(context: &Context, chosen: Vec<PeerId>) -> Outcome {
+pub async fn init(
+    context: &Context,
+    chosen: Vec<PeerId>,
+    require: Option<Requirements>,
+) -> Outcome {
+    // It has to hold before the first keeper is hired.
+    if require.is_some() && pocketmesh_node::saved_words(&context.dir).is_err() {
+        let _lock = context.lock_settings();
+        crate::commands::config::apply(context, "rent", &json!({ "require": require })).await?;
+    }
     let words = context
         .client()
         .call(INIT_STORAGE, &InitStorage { chosen })

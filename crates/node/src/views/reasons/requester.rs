@@ -3,6 +3,7 @@
 use super::{Fate, NOTHING};
 use crate::home::Size;
 use pocketmesh_api::Finding;
+use pocketmesh_types::factors::Comparison;
 use pocketmesh_types::{NoBidReason, UnixTime, limits, text::span};
 use pocketmesh_wire::message::{Needs, Refusal, Standing};
 use std::time::Duration;
@@ -159,4 +160,13 @@ fn remedy_of(reason: NoBidReason) -> &'static str {
         NoBidReason::ProgramsRefused | NoBidReason::Silent => "wait up to ten minutes",
         NoBidReason::NotDrawn => NOTHING,
     }
+}
+
+/// A neighbour does not meet a requirement of the job.
+pub fn unfit(unmet: &Comparison) -> Finding {
+    let remedy = match unmet.found {
+        Some(_) => "require less, or connect to more peers",
+        None => "`pocketmesh peers list --wide` shows what this device has measured",
+    };
+    Finding::new("requirement", format!("they do not meet {unmet}"), remedy)
 }

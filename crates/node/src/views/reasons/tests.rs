@@ -3,6 +3,7 @@
 use super::{requester::Neighbour, worker::State, *};
 use crate::device::words::of_rule;
 use pocketmesh_device::Reason;
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     BlobId, Hash, JobId, NoBidReason, PerGib, Price, ProfileId, UnixTime, job::TaskLimits, limits,
 };
@@ -66,7 +67,7 @@ fn fates() -> impl Iterator<Item = Fate> {
         .chain(others)
 }
 
-fn waits() -> [WaitReason; 18] {
+fn waits() -> [WaitReason; 19] {
     [
         WaitReason::DiskFull,
         WaitReason::IdentityElsewhere,
@@ -80,6 +81,7 @@ fn waits() -> [WaitReason; 18] {
         WaitReason::Bids { peers: 3 },
         WaitReason::NoAnswer { offers: 3 },
         WaitReason::Distrusted { peers: 2 },
+        WaitReason::Unfit { peers: 2 },
         WaitReason::FewWorkers {
             workers: 1,
             seats: 2,
@@ -104,6 +106,8 @@ fn tables() -> [Vec<Finding>; 4] {
         quota_bytes: 1 << 30,
     };
     let waits = waits().map(|wait| of_job(&wait, &needs()));
+    let require: Requirements = "country=DE".parse().expect("valid");
+    let unmet = require.unmet(&Default::default());
     let neighbours = [Neighbour::Working, Neighbour::Willing, Neighbour::NoReply];
     let theirs = fates()
         .filter(|&fate| fate != Fate::Rigged)
@@ -118,7 +122,10 @@ fn tables() -> [Vec<Finding>; 4] {
     ];
     [
         [&[of_quota(&usage)][..], &waits].concat(),
-        theirs.chain(neighbours.map(Neighbour::finding)).collect(),
+        theirs
+            .chain(neighbours.map(Neighbour::finding))
+            .chain(unmet.as_ref().map(requester::unfit))
+            .collect(),
         [&states.map(State::finding)[..], &Reason::ALL.map(of_rule)].concat(),
         fates().map(worker::of_fate).collect(),
     ]

@@ -66,6 +66,7 @@ use core::time::Duration;
 use finals::Finals;
 use hearing::Hearing;
 use hiring::Hiring;
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, TaskIndex, UnixTime};
 use pocketmesh_wire::message::{EndReason, LeaseEnd};
 use seating::Seating;
@@ -101,6 +102,7 @@ pub struct Job {
     market: Market,
     /// Whether the market is never asked.
     fleet_only: bool,
+    require: Requirements,
     parts: Parts,
     outputs: Outputs,
     own_runs: OwnRuns,
@@ -130,6 +132,7 @@ impl Job {
             roster: Roster::default(),
             market: Market::new(id),
             fleet_only: options.fleet_only || spec.is_native(),
+            require: options.require,
             parts: Parts::new(spec.has_inputs(), inputs.bytes()),
             outputs: Outputs::default(),
             own_runs: OwnRuns::new(options.own_slots),
@@ -147,6 +150,7 @@ impl Job {
             audits: &mut self.audits,
             market: &mut self.market,
             fleet_only: self.fleet_only,
+            require: &self.require,
             own_runs: &self.own_runs,
             parts: &self.parts,
             roster: &mut self.roster,

@@ -20,6 +20,7 @@ impl Jobs {
                 inputs,
                 own_slots,
                 fleet_only,
+                require,
                 deadline,
                 origins,
                 at,
@@ -31,6 +32,7 @@ impl Jobs {
                 let options = JobOptions {
                     own_slots: *own_slots,
                     fleet_only: *fleet_only,
+                    require: **require,
                     deadline: *deadline,
                     origins: *origins,
                 };

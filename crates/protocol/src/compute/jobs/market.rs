@@ -40,6 +40,8 @@ const RECONSIDER: Duration = Duration::from_millis(250);
 const SEEK: Duration = Duration::from_secs(3);
 /// The number of auctions that are kept for people to see.
 const AUCTIONS_KEPT_MAX: usize = 256;
+/// One auction in this many has no premiums, so that newcomers get work. specs/factors.md §3.
+const LEVEL_ONE_IN: u8 = 4;
 
 /// A bidder's device, as the bidder describes it.
 #[derive(Debug, Clone, Copy, Default)]
@@ -80,6 +82,9 @@ pub enum Eligibility {
     Eligible,
     /// It already has a lease of the job, so its bid counts only for the turnout.
     Employed,
+    /// It does not meet the requirements of the job. Its bid counts for nothing, so that the next
+    /// offer goes further.
+    Unfit,
     Distrusted,
 }
 
@@ -137,6 +142,8 @@ struct Auction {
     devices: BTreeMap<PeerId, Device>,
     expires: UnixTime,
     opened: Instant,
+    /// Whether a measured record counts in it.
+    has_premiums: bool,
 }
 
 impl Auction {
@@ -324,6 +331,7 @@ impl Market {
             ext: Ext::new(),
         };
         self.offers = self.offers.saturating_add(1);
+        context.measures.on_offer();
         let message = Message::from(offer.clone());
         let id = OfferId(envelope::id(&message));
         let book = Book::new(nonce, Terms::of(id, &offer), context.now, window);
@@ -349,6 +357,7 @@ impl Market {
             devices: BTreeMap::new(),
             expires: offer.expires,
             opened: context.now,
+            has_premiums: !nonce.0[31].is_multiple_of(LEVEL_ONE_IN),
         });
     }
 
@@ -371,22 +380,30 @@ impl Market {
         } else {
             &mut self.open
         };
-        let Some(auction) = auction else {
+        let Some(auction) = auction
+            .as_mut()
+            .filter(|_| eligibility != Eligibility::Unfit)
+        else {
             return false;
         };
         let prefix = context.mesh.prefix_of(&bidder);
         self.refusals.remove(&bidder);
         auction.turnout.on_bid(bidder, prefix);
+        let premium = if auction.has_premiums {
+            context.measures.premium(&bidder)
+        } else {
+            0
+        };
         let sealed = SealedBid {
             bidder,
             bid: id,
             price: bid.price,
-            delivery_ppm: context.reputation.delivery_ppm(&bidder),
+            delivery_ppm: context.reputation.delivery_ppm(&bidder) / 100 * (100 + premium),
             prefix,
         };
         match eligibility {
             Eligibility::Distrusted => auction.book.turn_away(bidder, Standing::Distrusted),
-            Eligibility::Employed => {}
+            Eligibility::Employed | Eligibility::Unfit => {}
             Eligibility::Eligible => {
                 if auction.book.on_bid(context.now, sealed).is_ok() {
                     let device = Device {

@@ -180,6 +180,7 @@ impl Reductions {
             options: JobOptions {
                 own_slots: job.own_slots(),
                 fleet_only: job.is_fleet_only(),
+                require: job.requirements(),
                 ..JobOptions::default()
             },
             results: Vec::new(),

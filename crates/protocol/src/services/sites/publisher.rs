@@ -30,7 +30,7 @@ pub struct Publisher {
     canvassed: Option<Instant>,
     canvasses: u32,
     is_canvassing: bool,
-    /// The peers of the last canvass that have too little room, or ask too much.
+    /// The peers of the last canvass that were turned down.
     unfit: usize,
 }
 
@@ -90,7 +90,7 @@ impl Publisher {
         self.is_canvassing
     }
 
-    /// How many peers have accepted the site, but have too little room or ask too much.
+    /// How many peers have accepted the site, but lack room, ask too much or fail a requirement.
     pub fn unfit(&self) -> usize {
         self.unfit
     }
@@ -256,8 +256,11 @@ impl Publisher {
             !self.contacts.contains_key(peer) && self.is_eligible(context, outline, *peer)
         });
         self.unfit = offers
-            .extract_if(.., |(_, it)| {
-                it.room < bytes || it.prices.exceed(terms.prices_max)
+            .extract_if(.., |(peer, it)| {
+                let is_known = outline.chosen.contains(peer) || is_own(context, fleet, *peer);
+                it.room < bytes
+                    || it.prices.exceed(terms.prices_max)
+                    || !(is_known || context.meets(peer, &outline.require))
             })
             .count();
 

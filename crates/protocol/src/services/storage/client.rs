@@ -361,7 +361,7 @@ impl Client {
                     && lasts
                     && peer != *writer
                     && !is_struck_off
-                    && (is_known || !is_relayed)
+                    && (is_known || (!is_relayed && context.meets(&peer, &terms.require)))
             },
         );
         self.candidates = candidates.len();

@@ -276,6 +276,9 @@ impl Finals<'_> {
             for row in &rows {
                 context.settlement.on_accepted(&lease, *row);
                 granted.add_accepted(tariff.cost(row.work()), is_late);
+                context
+                    .measures
+                    .on_accepted(granted.worker(), row.work().fuel);
             }
             let worker = granted.worker();
             context

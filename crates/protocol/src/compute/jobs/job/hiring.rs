@@ -22,6 +22,7 @@ use crate::{
     context::Context,
 };
 use alloc::vec::Vec;
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{Arch, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price};
 use pocketmesh_wire::{
     envelope,
@@ -40,6 +41,7 @@ pub struct Hiring<'a> {
     pub(super) audits: &'a mut Audits,
     pub(super) market: &'a mut Market,
     pub(super) fleet_only: bool,
+    pub(super) require: &'a Requirements,
     pub(super) own_runs: &'a OwnRuns,
     pub(super) parts: &'a Parts,
     pub(super) roster: &'a mut Roster,
@@ -398,6 +400,8 @@ impl Hiring<'_> {
             Eligibility::Distrusted
         } else if self.roster.lease_of(peer).is_some() {
             Eligibility::Employed
+        } else if !context.meets(peer, self.require) && !context.mesh.members().contains_key(peer) {
+            Eligibility::Unfit
         } else {
             Eligibility::Eligible
         }

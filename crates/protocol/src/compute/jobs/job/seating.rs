@@ -239,6 +239,9 @@ impl Seating<'_> {
             for &took in took.iter().flatten() {
                 context.reputation.claimed(worker, took);
             }
+            if let Some(&longest) = took.iter().flatten().max() {
+                context.measures.on_claimed(worker, longest);
+            }
             self.roster.finish(context.now, &lease, &took);
         }
         took.len()

@@ -20,6 +20,7 @@ use alloc::{
     vec::Vec,
 };
 use core::ops::Range;
+use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, OfferId, PeerId, RangeSet, TaskIndex,
     UnixTime, limits,
@@ -163,6 +164,11 @@ impl<'a> JobView<'a> {
     /// Whether only this device and its fleet may run its tasks.
     pub fn is_fleet_only(self) -> bool {
         self.0.fleet_only
+    }
+
+    /// What a stranger must meet to work for it.
+    pub fn requirements(self) -> Requirements {
+        self.0.require
     }
 
     /// Whether this device runs tasks of the job of its own accord.

@@ -86,6 +86,14 @@ fn reason_of_market(job: &Job, context: &Context) -> WaitReason {
         let peers = mesh.connected().count();
         return WaitReason::Distrusted { peers };
     }
+    if mesh.strangers() == 0
+        && !mesh
+            .connected()
+            .filter(may_bid)
+            .any(|it| context.meets(it, &job.require))
+    {
+        return WaitReason::Unfit { peers };
+    }
     let refusals = job.market.refusals();
     let refused = refusals.main();
     let refused = refused.map(|refused| WaitReason::Refused { refused, peers });

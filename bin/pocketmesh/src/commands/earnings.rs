@@ -1,0 +1,82 @@
+//! `earnings`: what this device has given, and what its credit means.
+
+use super::storage::status::day;
+use crate::{
+    activity::Activity,
+    context::Context,
+    exit::{Exit, Outcome},
+    output,
+    quantity::nano,
+    table::Table,
+    terminal::one_line,
+};
+use pocketmesh_api::earnings::{Earnings, GET_EARNINGS, Quantity};
+use pocketmesh_types::Service;
+
+pub async fn show(context: &Context) -> Outcome {
+    let activity = Activity::new(context, &[]);
+    activity.show("reading the receipts");
+    let earnings = activity
+        .wait_for(context.client().call(GET_EARNINGS, ()))
+        .await?;
+    drop(activity);
+    if context.json {
+        output::json(&earnings)?
+    } else {
+        output::page(page(&earnings))?
+    }
+    Ok(Exit::Complete)
+}
+
+fn name(service: Option<Service>) -> &'static str {
+    service.map_or("computing", Service::name)
+}
+
+/// With three digits that matter.
+fn amount(Quantity { amount, unit }: &Quantity) -> String {
+    let places = (2.0 - amount.log10().floor()).clamp(0.0, 6.0) as usize;
+    format!("{amount:.places$} {unit}")
+}
+
+fn page(earnings: &Earnings) -> String {
+    let mut table = Table::new(&["day (UTC)", "service", "this device gave", ">nano-credits"]);
+    for row in &earnings.days {
+        table.row([
+            day(row.day),
+            name(row.service).into(),
+            amount(&row.gave),
+            nano(row.earned),
+        ]);
+    }
+    let earlier = Some(("earlier", earnings.earlier)).filter(|(_, it)| it.0 > 0);
+    for (label, sum) in earlier.into_iter().chain([("in all", earnings.total)]) {
+        table.row([label.into(), String::new(), String::new(), nano(sum)]);
+    }
+    let mut page = format!(
+        "{table}\ncredit   {} nano-credits, to spend at the peers that owe them; credit is not money\n",
+        nano(earnings.credit)
+    );
+    for (at, it) in earnings.buys.iter().enumerate() {
+        let label = if at == 0 { "buys" } else { "or" };
+        let price = if it.is_from_receipt {
+            "the last receipt's"
+        } else {
+            "your own"
+        };
+        page += &format!(
+            "{label:9}{} ({}), at {price} price\n",
+            amount(&it.quantity),
+            name(it.service)
+        );
+    }
+    if earnings.credit.0 > 0 {
+        page += &format!(
+            "covered  {} of them, by a vault or by what you owe; any others are promises\n",
+            nano(earnings.covered)
+        );
+    }
+    page + &one_line(&format!(
+        "more     {}: {}",
+        earnings.advice.text, earnings.advice.remedy
+    ))
+}

@@ -1,0 +1,36 @@
+"""An exit beside `ssh -D`, between the same two hosts. Needs ssh and sshd.
+
+They take turns, and the median counts. ssh runs with its default cipher, and with its fastest.
+"""
+
+import shutil
+from statistics import median
+
+from exits import Scene
+from lab import run, until
+
+PORTS = {"exit": 1080, "chacha20-poly1305": 1081, "aes128-gcm": 1082}
+
+
+def test_throughput_and_the_time_for_a_connection(lab):
+    scene = Scene(lab, lab.server(), lab.server())
+    scene.open()
+    key = lab.folder / "key"
+    run("ssh-keygen", "-qt", "ed25519", "-N", "", "-f", key)
+    lab.middle.sh("mount -t tmpfs run /run; mkdir /run/sshd")
+    trusts = [f"-oAuthorizedKeysFile={key}.pub", "-oStrictModes=no", "-oPidFile=none"]
+    lab.spawn(scene.exit.host, shutil.which("sshd"), "-Df", "/dev/null", "-h", key, *trusts)
+    for cipher, port in list(PORTS.items())[1:]:
+        options = ["-oStrictHostKeyChecking=no", "-oUserKnownHostsFile=/dev/null", "-oConnectionAttempts=9"]
+        lab.spawn(scene.client.host, "ssh", "-qND", port, "-i", key, "-c", f"{cipher}@openssh.com", *options, scene.exit.host.ip)
+
+    def seconds(port, path):
+        flags = ["-o", "/dev/null", "-w", "%{time_total}"]
+        return scene.curl(f"http://www.example.org/{path}", *flags, via=f"socks5h://127.0.0.1:{port}")
+
+    until(lambda: all(seconds(port, "") for port in PORTS.values()))
+    for path, count in (("", 200), ("512", 7)):
+        rounds = [{who: float(seconds(port, path)) for who, port in PORTS.items()} for _ in range(count)]
+        for who in PORTS:
+            took = median(it[who] for it in rounds)
+            print(f"{who:20}", f"{int(path) / took:.0f} MiB/s" if path else f"{took * 1000:.2f} ms")

@@ -1,0 +1,186 @@
+"""Exits and their clients. specs/exits.md."""
+
+import json
+import shutil
+import socket
+from contextlib import ExitStack
+
+import pytest
+from exits import Scene, Web, enable, proxy, units
+from lab import BINARY, MIB, PATIENCE_S, run, until
+
+HTTPS = "https://www.example.org/"
+HTTP = "http://www.example.org/"
+
+
+@pytest.fixture
+def scene(lab):
+    return Scene(lab, lab.home(), lab.home())
+
+
+def tunnel(scene, target):
+    with scene.client.host.inside():
+        connection = socket.create_connection(("127.0.0.1", 1080), PATIENCE_S)
+    connection.sendall(f"CONNECT {target} HTTP/1.1\r\n\r\n".encode())
+    return connection
+
+
+def test_the_server_sees_the_exit_and_nothing_once_that_is_gone(scene, browser):
+    scene.open()
+    outer = scene.exit.host.router.ip
+    assert scene.curl(HTTP) == scene.curl(HTTPS) == scene.curl(HTTPS, via="127.0.0.1:1080") == outer
+    page = browser(
+        "--proxy-server=socks5://127.0.0.1:1080",
+        "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+        host=scene.client.host,
+    )
+    page.goto(HTTP)
+    assert page.inner_text("body") == outer
+    first = scene.exit.json("exit", "log")[0]
+    assert [first[it] for it in ("client", "to", "address")] == [scene.client.id, "www.example.org:80", scene.site.ip]
+
+    # Its length is not stated, so only a reset tells curl that it is cut short.
+    download = scene.lab.spawn(scene.client.host, *scene.command(HTTP + "999"))
+    download.stdout.read(1)
+    scene.exit.kill()
+    download.stdout.read()
+    assert download.wait() == 56
+    until(lambda: not scene.site.sh("ss -Ht"))
+    scene.site.sh("nft 'table ip seen { chain in { type filter hook input priority 0; counter; }; }'")
+    assert scene.curl(HTTP) is scene.curl(f"http://{scene.site.ip}/") is None
+    with pytest.raises(Exception, match="ERR_SOCKS"):
+        page.goto(HTTP + "again")
+    assert "packets 0 " in scene.site.sh("nft list ruleset")
+    assert set(scene.web.visitors + scene.secure.visitors) == {outer}
+    assert scene.names[1].asked == []
+
+
+def test_nothing_at_the_exits_home_is_reached(scene):
+    home = scene.exit.host
+    # A public address of its own, on which the mesh does not listen.
+    home.sh("ip address add 11.9.9.9/32 dev lo")
+    private = [scene.lab.serve(host, lambda: Web(80)) for host in (home, home.router)]
+    private.append(scene.lab.serve(scene.site, lambda: Web(25)))
+    scene.open()
+    targets = ["127.0.0.1", "0.0.0.0", home.ip, home.ip[:-1] + "1", home.router.ip, "11.9.9.9"]
+    for ip in targets:
+        scene.answers |= {"inner.example.org": [ip], "both.example.org": [f"{scene.site.ip} {ip}"]}
+        for host in (ip, f"[::ffff:{ip}]", "inner.example.org", "both.example.org", "localhost", "0x7f.1"):
+            with tunnel(scene, f"{host}:80") as connection:
+                assert b" 403 " in connection.recv(99), (ip, host)
+    scene.answers["changes.example.org"] = [scene.site.ip, "127.0.0.1"]
+    assert [scene.curl("http://changes.example.org/") for _ in range(2)] == [home.router.ip, None]
+    assert scene.curl("http://www.example.org:25/") is None
+    assert [it.visitors for it in private] == [[], [], []]
+    # The exit itself could reach each of them.
+    for ip in targets:
+        home.run("curl", "-sS", f"http://{ip}/")
+
+
+def test_a_stranger_reaches_only_a_listed_name_and_within_limits(scene):
+    client = scene.open(allow="www.example.org")
+    assert client.terms["only"] == ["www.example.org"]
+    for url in (HTTP, "https://other.example.org/", f"https://{scene.site.ip}/", "http://www.example.org:443/"):
+        assert scene.curl(url) is None
+    for url in ("https://other.example.org/", f"https://{scene.site.ip}/"):
+        assert scene.curl(url, "--connect-to", "::www.example.org:443") is None
+    assert scene.secure.visitors == scene.web.visitors == []
+    assert [it["refused"] for it in scene.exit.json("exit", "log")] == ["not_listed"] * 3 + ["other_name"] * 3
+    assert "listed" in json.loads(client.stdout.readline())["refused"]["reason"]
+
+    with ExitStack() as held:
+        answers = [held.enter_context(tunnel(scene, "www.example.org:443")).recv(99) for _ in range(33)]
+        assert sum(b" 200 " in it for it in answers) == 32
+    until(lambda: scene.curl(HTTPS))
+    # More than it gets unpaid.
+    assert scene.curl(HTTPS + "100", "-o", "/dev/null") == ""
+    scene.exit.set("exit.per_stranger", "110MiB")
+    assert scene.curl(HTTPS + "20", "-o", "/dev/null") is scene.curl(HTTPS) is None
+
+
+def test_only_read_bytes_are_paid_and_both_meters_agree(scene):
+    scene.open()
+    with tunnel(scene, "www.example.org:80") as unread:
+        unread.sendall(b"GET /64 HTTP/1.0\r\n\r\n")
+        until(lambda: len(unread.recv(MIB, socket.MSG_PEEK)) > 30_000)
+        assert scene.exit.json("status")["working"][0]["client"] == scene.client.id
+    for size in (30, 1, 1):
+        assert scene.curl(f"{HTTP}{size}", "-o", "/dev/null") == ""
+    until(lambda: units(scene.exit, "sold") >= 32 * MIB)
+    assert units(scene.exit, "sold") == units(scene.client, "bought") < 32 * MIB + 1000
+    earnings = scene.exit.json("earnings")
+    rows = [it for it in earnings["days"] if it["service"] == "exit"]
+    assert sum(int(it["earned"]) for it in rows) == int(earnings["total"]) == scene.client.paid(scene.exit)
+    assert sum(it["gave"]["amount"] for it in rows) == pytest.approx(32 / 1024, rel=0.001)
+    [seen] = [it for it in scene.client.json("peers", "list") if it["peer"] == scene.exit.id]
+    assert seen["factors"]["bandwidth"]["observations"] == 3
+
+
+def test_the_owner_ends_connections_at_once(scene):
+    scene.open()
+    client = scene.client.id
+    for stop, resume in [
+        (["exit", "deny", client], ["exit", "allow", client]),
+        (["provide", "never"], ["provide", "auto"]),
+        (["deny", "add", client], ["deny", "rm", client]),
+        (["exit", "disable"], ["exit", "list"]),
+    ]:
+        until(lambda: scene.curl(HTTP))
+        with tunnel(scene, "www.example.org:80") as connection:
+            assert b" 200 " in connection.recv(99)
+            scene.exit.cli(*stop)
+            with pytest.raises(ConnectionResetError):
+                connection.recv(1)
+        assert scene.curl(HTTP) is None
+        scene.exit.cli(*resume)
+
+
+def test_a_proxy_takes_many_connections_and_may_ask_for_a_password(scene):
+    plain = scene.open()
+    with ExitStack() as held:
+        connections = [held.enter_context(tunnel(scene, "www.example.org:80")) for _ in range(200)]
+        assert all(b" 200 " in it.recv(99) for it in connections)
+    plain.kill()
+    until(lambda: ":1080" not in scene.client.host.sh("ss -Htln"))
+    password = scene.open("--password").terms["password"]
+    for scheme in ("socks5h", "http"):
+        logins = ["", "me:wrong@", f"me:{password}@"]
+        assert [bool(scene.curl(HTTPS, via=f"{scheme}://{it}127.0.0.1:1080")) for it in logins] == [False, False, True]
+
+
+def test_only_a_person_at_the_device_turns_an_exit_on(lab, browser):
+    client = lab.peer()
+    for profile in ("phone", "laptop", "desktop", "server"):
+        home = lab.folder / f"peer{len(lab.peers)}"
+        run(BINARY, "--data-dir", home, "init", "--network", "test", "--profile", profile)
+        peer = lab.peer(lab.middle, {"rules.network_wifi_only": "false"})
+        peer.cli("exit", "allow", client.id)
+        assert "no exit" in client.cli("proxy", "--via", peer.id, code=1).stderr
+    peer.cli("exit", "enable", input="y\n", code=2)
+    assert "FROM YOUR ADDRESS" in enable(peer, b"\n", code=1)
+    assert not peer.json("status")["exit"]["is_on"]
+
+    enable(peer)
+    assert "exit       ON" in peer.cli("status").stdout
+    page = browser()
+    page.goto(peer.json("open")["url"])
+    page.get_by_text("The exit is on").wait_for()
+    shutil.copytree(peer.home / "exit", client.home / "exit")
+    assert not client.json("exit", "list")["is_on"]
+
+
+def test_a_member_reaches_an_exposed_port_even_through_a_relay(lab):
+    scene = Scene(lab, *[lab.home("masquerade fully-random") for _ in range(2)])
+    nas, laptop = scene.exit, scene.client
+    lab.serve(nas.host, lambda: Web(8000))
+    nas.cli("exit", "expose", "web", 8000)
+    until(lambda: nas.json("status")["reach"]["relays"])
+    assert "exposed" in laptop.cli("proxy", "forward", 9000, f"{nas.id}:web", code=1).stderr
+    laptop.cli("fleet", "join", nas.json("fleet", "invite")["code"])
+    laptop.cli("proxy", "forward", 9000, f"{nas.id}:22", code=1)
+    proxy(laptop, "forward", 9000, f"{nas.id}:web")
+    assert laptop.host.run("curl", "-sS", "127.0.0.1:9000").stdout == "127.0.0.1"
+    laptop.cli("proxy", "--via", nas.id, code=1)
+    enable(nas)
+    assert proxy(laptop, "--via", nas.id).terms["price"] == 0
+    assert scene.curl(HTTPS) == nas.host.router.ip

@@ -1,0 +1,73 @@
+//! Proxies through other peers, and this device as an exit. specs/exits.md.
+//!
+//! No request turns an exit on, or widens it.
+
+use crate::endpoint::{DIAL, Endpoint, Json, Lines};
+use pocketmesh_types::{
+    PeerId, PerGib,
+    factors::{Place, Requirements},
+    site::Domain,
+};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+const LINE_BYTES_MAX: usize = 256 << 10;
+
+/// The port is open until the caller hangs up.
+pub const RUN_PROXY: Endpoint<Json<RunProxy>, Lines<ProxyEvent, LINE_BYTES_MAX>> =
+    Endpoint::post("/v1/proxy", "Serve a proxy on loopback, through one exit").within(DIAL);
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct RunProxy {
+    /// With 0, it is a free one.
+    pub port: u16,
+    /// Without it, any exit that meets the requirements, of which there must be some.
+    pub via: Option<PeerId>,
+    pub require: Requirements,
+    /// A domain that the exit must allow.
+    pub to: Option<Domain>,
+    /// Forwards to the port that `via` has exposed under this name, instead.
+    pub forward: Option<String>,
+    /// Whether programs need a password, which the first line has.
+    pub password: bool,
+}
+
+/// A line of [`RUN_PROXY`].
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ProxyEvent {
+    /// The first line.
+    Listening(ProxyPort),
+    Refused {
+        to: String,
+        reason: String,
+    },
+    /// Nothing has happened for some seconds.
+    Quiet,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct ProxyPort {
+    pub port: u16,
+    pub password: Option<String>,
+    pub exit: PeerId,
+    pub place: Place,
+    pub price: PerGib,
+    /// The domains that the exit allows, on port 443. Absent for any public address.
+    pub only: Option<Vec<Domain>>,
+    /// For how long its owner sees who went where.
+    pub log_days: u64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ExitStatus {
+    pub is_on: bool,
+    /// The peers that may go anywhere, besides the fleet.
+    pub friends: Vec<PeerId>,
+    /// Where strangers may go.
+    pub domains: Vec<Domain>,
+    /// The ports that the fleet can reach, even while the exit is off.
+    pub exposed: BTreeMap<String, u16>,
+}

@@ -1,0 +1,103 @@
+//! How a stream to an exit begins. specs/exits.md §3.
+
+use crate::Pipe;
+use pocketmesh_types::{PerGib, site::Domain};
+use pocketmesh_wire::cbor;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::{fmt, io, time::Duration};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+/// The time for each step before a connection stands.
+pub const PATIENCE: Duration = Duration::from_secs(10);
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Request {
+    /// The answer is `Result<Terms, Refusal>`: for an exposed port, or else for the internet.
+    Terms(Option<String>),
+    /// The answer is `Result<(), Refusal>`, and then the tunnel follows.
+    Connect { target: Target, price_max: PerGib },
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Target {
+    Internet {
+        host: String,
+        port: u16,
+    },
+    /// By its name or its number.
+    Exposed(String),
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Internet { host, port } if host.parse::<std::net::Ipv6Addr>().is_ok() => {
+                write!(f, "[{host}]:{port}")
+            }
+            Self::Internet { host, port } => write!(f, "{host:.255}:{port}"),
+            Self::Exposed(name) => write!(f, "the exposed port {name:.64}"),
+        }
+    }
+}
+
+/// What an exit offers one client.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Terms {
+    pub price: PerGib,
+    /// `None` for any public address.
+    pub only: Option<Vec<Domain>>,
+    pub log_days: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+pub enum Refusal {
+    #[error("it is no exit for this client")]
+    Off,
+    #[error("the rules of the exit's owner pause it")]
+    Paused,
+    #[error("an exit reaches only public addresses outside its own network")]
+    Forbidden,
+    #[error("an exit carries no mail")]
+    Mail,
+    #[error("strangers reach only the listed domains, by name and on port 443")]
+    NotListed,
+    #[error("TLS did not begin, or with another name")]
+    OtherName,
+    #[error("no such port is exposed to this client")]
+    NotExposed,
+    #[error("the exit has raised its price since the proxy was started")]
+    Price,
+    #[error("the limit on connections is reached")]
+    Connections,
+    #[error("the limit on new destinations for this hour is reached")]
+    Destinations,
+    #[error("the limit on bytes for this day is reached")]
+    Bytes,
+    #[error("too many bytes are unpaid, or the exit gives no more credit")]
+    Unpaid,
+    #[error("the exit cannot write its log")]
+    Log,
+    #[error("the name was not found")]
+    NoName,
+    #[error("nothing answers there")]
+    NoAnswer,
+    #[error("the exit does not answer")]
+    Lost,
+}
+
+pub async fn send(pipe: &mut impl Pipe, value: &impl Serialize) -> io::Result<()> {
+    let bytes = cbor::encode(value);
+    let len = u16::try_from(bytes.len()).map_err(io::Error::other)?;
+    pipe.write_all(&[&len.to_be_bytes(), &bytes[..]].concat())
+        .await?;
+    pipe.flush().await
+}
+
+pub async fn receive<T: Serialize + DeserializeOwned>(pipe: &mut impl Pipe) -> io::Result<T> {
+    let mut bytes = vec![0; pipe.read_u16().await?.into()];
+    pipe.read_exact(&mut bytes).await?;
+    cbor::decode(&bytes, bytes.len()).map_err(io::Error::other)
+}

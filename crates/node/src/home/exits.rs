@@ -1,0 +1,32 @@
+//! The settings `[exit]` and `[measure]`. None of them turns an exit on.
+
+use pocketmesh_types::{PerGib, size::Size};
+use serde::Deserialize;
+use std::path::PathBuf;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Exit {
+    pub price: PerGib,
+    pub per_friend: Size,
+    pub per_stranger: Size,
+    pub max_price: PerGib,
+}
+
+impl Default for Exit {
+    fn default() -> Self {
+        // What both ends of a circuit pay a relay together. *Guess*.
+        Self {
+            price: PerGib(10_000),
+            per_friend: Size(100 << 30),
+            per_stranger: Size(1 << 30),
+            max_price: PerGib(100_000),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Measure {
+    pub address_files: Vec<PathBuf>,
+}

@@ -1,0 +1,176 @@
+//! Puts earnings into terms that mean something: time and bytes given, and what the credit buys.
+
+use super::{reasons::NOTHING, wallet::sum, why::earning};
+use crate::{
+    clock::wall,
+    credit::earnings::{GIGAFUEL, Receipts},
+    driver::Driver,
+};
+use pocketmesh_api::{
+    Finding,
+    earnings::{Earned, Earnings, Engagement, Purchase, Quantity},
+};
+use pocketmesh_types::{
+    Credits, PerGib, Service, Unit, UnitPrice, UnixTime, rental::DAY, text::count,
+};
+
+const GIB: f64 = (1 << 30) as f64;
+
+/// `receipts` were read before the accounts are, so they are never more.
+pub fn earnings(driver: &Driver, mut receipts: Receipts, first_day: u64) -> Earnings {
+    let settlement = driver.peer().settlement();
+    let accounts = settlement.accounts();
+    let peers = || accounts.books().peers();
+    let total = sum(peers().map(|peer| accounts.standing(peer).received));
+    let credit = sum(peers().map(|peer| accounts.standing(peer).owes_us));
+
+    let computed = driver.measuring().computed();
+    for (&day, _) in computed.range(first_day..) {
+        receipts.days.entry((day, None)).or_default();
+    }
+    let rows = receipts.days.iter().map(|(&(day, service), row)| Earned {
+        day: UnixTime(day.saturating_mul(DAY.as_millis() as u64)),
+        service,
+        gave: match computed.get(&day).filter(|_| service.is_none()) {
+            Some(computed) => core_hours(computed.seconds),
+            None => quantity(service, row.units),
+        },
+        earned: row.earned,
+    });
+    let mut days = Vec::from_iter(rows);
+    days.sort_by_key(|row| std::cmp::Reverse(row.day));
+    Earnings {
+        earlier: total
+            .checked_sub(sum(days.iter().map(|row| row.earned)))
+            .unwrap_or_default(),
+        days,
+        total,
+        credit,
+        covered: sum(peers().map(|peer| settlement.covered(peer))),
+        buys: buys(driver, &receipts, credit),
+        advice: advice(driver),
+    }
+}
+
+fn core_hours(seconds: f64) -> Quantity {
+    Quantity {
+        amount: seconds / 3600.0,
+        unit: "core-hours".into(),
+    }
+}
+
+fn quantity(service: Option<Service>, units: f64) -> Quantity {
+    let (per, unit) = match service.map(Service::unit) {
+        None => (GIGAFUEL as f64, "gigafuel"),
+        Some(Unit::Bytes) => (GIB, "GiB carried"),
+        Some(Unit::ByteHours) => (24.0 * GIB, "GiB-days kept"),
+        Some(Unit::Milliseconds) => (3.6e6, "site-hours"),
+    };
+    Quantity {
+        amount: units / per,
+        unit: unit.into(),
+    }
+}
+
+fn buys(driver: &Driver, receipts: &Receipts, credit: Credits) -> Vec<Purchase> {
+    let config = driver.config();
+    let computed = driver.measuring().computed().values();
+    let seconds_per_fuel = computed.clone().map(|it| it.seconds).sum::<f64>()
+        / computed.map(|it| it.fuel).sum::<f64>();
+    let asked = [
+        (
+            None,
+            UnitPrice {
+                nano: config.provide.price.0,
+                per: GIGAFUEL,
+            },
+        ),
+        (Some(Service::Storage), PerGib(config.keep.price).into()),
+        (Some(Service::Exit), config.exit.price.into()),
+    ];
+    let purchase = |(service, asked)| {
+        let last = receipts.prices.get(&service).filter(|it| it.nano > 0);
+        let UnitPrice { nano, per } = *last.unwrap_or(&asked);
+        let units = credit.0 as f64 / Credits::NANO.0 as f64 / nano as f64 * per as f64;
+        let quantity = match service {
+            None if seconds_per_fuel.is_normal() => core_hours(units * seconds_per_fuel),
+            _ => quantity(service, units),
+        };
+        units.is_normal().then_some(Purchase {
+            service,
+            quantity,
+            is_from_receipt: last.is_some(),
+        })
+    };
+    asked.into_iter().filter_map(purchase).collect()
+}
+
+/// What stops all work, or else has cost the most offers. It never suggests an exit or an edge:
+/// nobody should take those on for credit.
+fn advice(driver: &Driver) -> Finding {
+    let config = driver.config();
+    let causes = earning::causes(
+        driver.peer(),
+        &driver.observer().auctions,
+        &config.provide,
+        driver.rules().device(),
+    );
+    let has_more_cores = std::thread::available_parallelism()
+        .is_ok_and(|all| all.get() > config.provide.cores() as usize);
+    let more_cores = || {
+        Finding::new(
+            "more_cores",
+            "there is work, and this device shares only some of its cores",
+            "share more with `pocketmesh config set provide.cores N`",
+        )
+    };
+    let remedy = causes
+        .into_iter()
+        .map(|it| it.finding)
+        .find_map(|it| match &*it.code {
+            "busy" | "won" if has_more_cores => Some(more_cores()),
+            _ => Some(it).filter(|it| it.remedy != NOTHING),
+        });
+    remedy.unwrap_or_else(|| {
+        Finding::new(
+            "stay_online",
+            "no setting has cost this device an offer lately",
+            "keep it online, because clients prefer a steady one",
+        )
+    })
+}
+
+/// For whom this device computes or is an exit just now.
+pub fn engagements(driver: &Driver) -> Vec<Engagement> {
+    let leases = driver
+        .peer()
+        .taken_leases()
+        .map(|(lease, taken)| Engagement {
+            client: taken.terms().requester(),
+            what: format!(
+                "job {}, {}",
+                taken.terms().job_id().short(),
+                taken.terms().job().name
+            ),
+            since: driver
+                .observer()
+                .taken
+                .get(lease)
+                .copied()
+                .unwrap_or_else(wall),
+        });
+    let exits = driver
+        .exits()
+        .exit
+        .active()
+        .into_iter()
+        .map(|(client, it)| Engagement {
+            client,
+            what: format!(
+                "{} through this device",
+                count(it.connections as u64, "connection")
+            ),
+            since: it.since,
+        });
+    leases.chain(exits).collect()
+}

@@ -1,0 +1,172 @@
+//! Exits, as a service on the meters. specs/exits.md §4.
+//!
+//! An exit bills the bytes that it has sent to a client. The client confirms those that its
+//! programs have taken, so a higher bill changes nothing.
+
+use super::Machine;
+use crate::{
+    context::Context,
+    settlement::{Agreement, Paid, PurchaseTerms, SaleTerms},
+};
+use alloc::collections::BTreeMap;
+use pocketmesh_types::{AgreementId, Hash, PeerId, PerGib, Service, Usage};
+use pocketmesh_wire::message::Bill;
+
+const BILL_BYTES_MIN: u64 = 64 << 10;
+/// Exits that get their first payment from us in a day. The owner starts a proxy for each.
+const NEW_EXITS_MAX: usize = 64;
+
+/// Bytes from the internet since the last such input.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Input {
+    Sent {
+        client: PeerId,
+        bytes: u64,
+        price: PerGib,
+    },
+    Read {
+        exit: PeerId,
+        bytes: u64,
+        price: PerGib,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Effect {
+    /// A client has paid for these bytes, with credit that we accept.
+    Paid { client: PeerId, bytes: u64 },
+}
+
+nest!(Exit: Input, Effect);
+
+/// This peer as an exit, and as the client of exits. A session has one agreement for each price.
+#[derive(Debug, Default)]
+pub struct State {
+    sales: BTreeMap<PeerId, (Agreement, PerGib)>,
+    purchases: BTreeMap<PeerId, Purchase>,
+}
+
+#[derive(Debug, Default)]
+struct Purchase {
+    /// The last one. It may come before any byte is read.
+    bill: Option<Usage>,
+    price: Option<PerGib>,
+    open: Option<(Agreement, PerGib)>,
+    unconfirmed: u64,
+}
+
+impl Purchase {
+    fn settle(&mut self, context: &mut Context, exit: PeerId) {
+        let Some((bill, price)) = self.bill.as_ref().zip(self.price) else {
+            return;
+        };
+        let agreement = Agreement::of(exit, bill);
+        // Each byte is paid once, however many agreements the exit names.
+        if let Some((before, _)) = self
+            .open
+            .replace((agreement, price))
+            .filter(|it| *it != (agreement, price))
+        {
+            self.unconfirmed += context.settlement.meters_mut().end_purchase(&before);
+        }
+        let terms = PurchaseTerms {
+            price_max: price.into(),
+            smallest_bill: BILL_BYTES_MIN,
+            new_payees_max: NEW_EXITS_MAX,
+        };
+        context.settlement.buy(agreement, terms);
+        let meters = context.settlement.meters_mut();
+        meters.on_bill(exit, bill);
+        meters.confirm(
+            &agreement,
+            core::mem::take(&mut self.unconfirmed),
+            Hash::default(),
+        );
+    }
+}
+
+impl State {
+    pub(crate) fn handle(&mut self, context: &mut Context, input: Input) {
+        let (Input::Sent {
+            client: peer,
+            bytes,
+            price,
+        }
+        | Input::Read {
+            exit: peer,
+            bytes,
+            price,
+        }) = input;
+        if price.0 == 0 || !context.mesh.knows(&peer, Service::Exit) {
+            return;
+        }
+        if let Input::Sent { .. } = input {
+            return self.bill(context, peer, bytes, price);
+        }
+        let purchase = self.purchases.entry(peer).or_default();
+        purchase.price = Some(price);
+        purchase.unconfirmed += bytes;
+        purchase.settle(context, peer);
+    }
+
+    fn bill(&mut self, context: &mut Context, peer: PeerId, bytes: u64, price: PerGib) {
+        if self
+            .sales
+            .get(&peer)
+            .is_some_and(|(_, before)| *before != price)
+        {
+            self.end_sale(context, peer);
+        }
+        let (agreement, _) = self.sales.entry(peer).or_insert_with(|| {
+            let agreement = Agreement {
+                peer,
+                service: Service::Exit,
+                id: AgreementId(context.secret()),
+            };
+            context.settlement.sell(
+                agreement,
+                SaleTerms {
+                    price: price.into(),
+                    smallest_bill: BILL_BYTES_MIN,
+                },
+            );
+            (agreement, price)
+        });
+        if let Some(usage) = context.settlement.meters_mut().served(agreement, bytes) {
+            context.send(peer, Bill(usage));
+        }
+    }
+
+    fn end_sale(&mut self, context: &mut Context, client: PeerId) {
+        if let Some((agreement, _)) = self.sales.remove(&client) {
+            context.settlement.meters_mut().end_sale(&agreement);
+        }
+    }
+}
+
+impl Machine for State {
+    fn on_bill(&mut self, context: &mut Context, from: PeerId, bill: &Usage) {
+        if bill.names_its_units() && context.mesh.is_connected(&from) {
+            let purchase = self.purchases.entry(from).or_default();
+            purchase.bill = Some(bill.clone());
+            purchase.settle(context, from);
+        }
+    }
+
+    fn on_paid(&mut self, context: &mut Context, paid: Paid) {
+        if paid.is_trusted {
+            context.emit(Effect::Paid {
+                client: paid.agreement.peer,
+                bytes: paid.units,
+            });
+        }
+    }
+
+    /// What is unpaid by now stays so.
+    fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
+        self.end_sale(context, peer);
+        if let Some((agreement, _)) = self.purchases.remove(&peer).and_then(|it| it.open) {
+            context.settlement.meters_mut().end_purchase(&agreement);
+        }
+    }
+}

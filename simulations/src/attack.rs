@@ -149,10 +149,6 @@ impl World {
         match (self.truth.peers[from as usize].behaviour, message) {
             (Behaviour::Withholder, Message::Claim(_))
             | (Behaviour::NeverPays, Message::Verdicts(_)) => None,
-            (_, Message::Bid(mut bid)) if self.group(from).claims_slots.is_some() => {
-                bid.slots = self.group(from).claims_slots?;
-                Some((bid.into(), attached))
-            }
             (Behaviour::NeverAnswers, Message::Closing(_) | Message::Lease(_)) => None,
             (Behaviour::NeverPays, Message::Payment(payment)) if !is_ack(&payment) => None,
             (Behaviour::Voider, Message::Verdicts(verdicts)) => {

@@ -56,7 +56,12 @@ impl Disk for World {
         match entry {
             Entry::Credit(_, record) => self.observe(&Observation::CreditStored { at, record }),
             // These have scenarios of their own.
-            Entry::Record(_, protocol::Record::Storage(_) | protocol::Record::Sites(_)) => {}
+            Entry::Record(
+                _,
+                protocol::Record::Storage(_)
+                | protocol::Record::Sites(_)
+                | protocol::Record::Studies(_),
+            ) => {}
             Entry::Record(_, protocol::Record::Fleet(record)) => {
                 self.observe(&Observation::FleetStored { at, record })
             }

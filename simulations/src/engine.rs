@@ -264,6 +264,7 @@ fn perform(model: &mut impl Model, at: u32, effect: Effect) {
         | Effect::Storage(_)
         | Effect::Sites(_)
         | Effect::Exit(_)
+        | Effect::Studies(_)
         | Effect::Reply { .. }
         | Effect::Notify(_) => {}
     }

@@ -104,7 +104,7 @@ impl World {
             profile: profile(),
             ask: Price(group.ask),
             floor_per_gib: PerGib(0),
-            slots: group.slots,
+            slots: group.claims_slots.unwrap_or(group.slots),
             arch: group.arch.into(),
             memory_max: MEMORY,
             task_time_max: Duration::from_secs(self.plan.provide.task_s_max),

@@ -8,8 +8,10 @@ use crate::{
     seen::Observation,
     world::{Scheduled, World},
 };
-use pocketmesh_protocol::services::exit;
-use pocketmesh_protocol::{Input, services::relay};
+use pocketmesh_protocol::{
+    Input,
+    services::{exit, relay},
+};
 use pocketmesh_types::{PeerId, PerGib, Relayed, Service};
 use serde::Deserialize;
 

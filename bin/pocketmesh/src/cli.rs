@@ -18,6 +18,7 @@ mod provide;
 mod run;
 pub mod site;
 pub mod storage;
+pub mod study;
 mod testnet;
 
 pub use admission::Admission;
@@ -232,6 +233,12 @@ pub enum Command {
     /// Let peers that you choose reach the internet from your address
     #[command(subcommand)]
     Exit(exit::ExitCommand),
+    /// Compute statistics or train a model over data that stays with its holders
+    #[command(subcommand)]
+    Study(study::Study),
+    /// Register data for studies, with a privacy budget
+    #[command(subcommand)]
+    Data(study::Data),
     /// Show what this device gave and earned by day, and what its credit buys
     Earnings,
     /// Store and fetch blobs: data named by its hash

@@ -11,6 +11,7 @@ mod chain;
 mod chat;
 mod config;
 mod daemon;
+mod data;
 mod demo;
 mod doctor;
 mod earnings;
@@ -37,6 +38,7 @@ mod run;
 mod site;
 mod status;
 pub mod storage;
+mod study;
 mod testnet;
 mod upgrade;
 mod wallet;
@@ -95,6 +97,8 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Edge(command) => edge::dispatch(&context, command).await,
         Command::Proxy(args) => proxy::run(&context, *args).await,
         Command::Exit(command) => exit::dispatch(&context, command).await,
+        Command::Study(command) => study::dispatch(&context, command).await,
+        Command::Data(command) => data::dispatch(&context, command).await,
         Command::Earnings => earnings::show(&context).await,
         Command::Blob(command) => blob::dispatch(&context, command).await,
         Command::Wallet(command) => wallet::dispatch(&context, command).await,

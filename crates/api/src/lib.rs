@@ -41,6 +41,7 @@ pub mod site;
 pub mod socket;
 pub mod status;
 pub mod storage;
+pub mod study;
 pub mod submit;
 pub mod task;
 pub mod verification;

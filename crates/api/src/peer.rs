@@ -1,8 +1,7 @@
 //! Connected peers, and how this peer learned of them.
 
 use crate::endpoint::{DIAL, Endpoint, Json};
-use pocketmesh_types::factors::Factors;
-use pocketmesh_types::{Direction, PeerId, UnixTime, Via};
+use pocketmesh_types::{Direction, PeerId, UnixTime, Via, factors::Factors};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

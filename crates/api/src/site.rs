@@ -4,9 +4,9 @@ use crate::{
     Blob, Finding,
     endpoint::{DIAL, Endpoint, Json, SUBMIT, Upload},
 };
-use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     Output, PeerId, UnixTime,
+    factors::Requirements,
     site::{EdgePrices, SiteName},
 };
 use schemars::JsonSchema;

@@ -19,6 +19,7 @@ import { Mesh } from "./pages/Mesh";
 import { Positions } from "./pages/Positions";
 import { Referral } from "./pages/Referral";
 import { Sites } from "./pages/Sites";
+import { Studies } from "./pages/Studies";
 import { Submit } from "./pages/Submit";
 import { Trust } from "./pages/Trust";
 import { Wallet } from "./pages/Wallet";
@@ -40,6 +41,7 @@ const PAGES = [
   { path: "keeping", title: "Keeping", View: Keeping },
   { path: "sites", title: "Sites", View: Sites },
   { path: "edge", title: "Edge", View: Edge },
+  { path: "studies", title: "Studies", View: Studies },
 ] as const;
 
 /** Only for a peer that has joined a chain. */

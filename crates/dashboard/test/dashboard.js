@@ -306,6 +306,30 @@ step("a site shows its edges, and an edge its hits", async () => {
   await inspect(page, "edge");
 });
 
+step("studies show their table or plot, and data what has left it", async () => {
+  const rows = join(testnet.dir, "visits.csv");
+  await writeFile(rows, `age,ill\n${"20,no\n70,<b>yes\n".repeat(200)}`);
+  for (const peer of [me, neighbour]) await peer.cli("data", "add", "visits", rows);
+  const columns = 'columns = { age = { min = 0, max = 100 }, ill = ["no", "<b>yes"] }';
+  for (const [name, researcher, holder, work] of [
+    ["ages", me, neighbour, 'statistics = [{ mean = "age" }, { histogram = "ill" }]'],
+    ["heart", me, neighbour, 'rounds = 8\nmodel = { target = "ill", test = "visits.csv" }'],
+    ["census", neighbour, me, 'statistics = ["count"]'],
+  ]) {
+    const file = join(testnet.dir, `${name}.toml`);
+    await writeFile(file, `holders = 1\nepsilon = 1\nround_time = "200ms"\n${columns}\n${work}`);
+    await holder.cli("study", "join", await researcher.cli("study", "new", file), "--yes");
+    await researcher.cli("study", "run", name);
+  }
+  await visit("Studies");
+  await see("<b>yes", card("Study ages"));
+  await card("Study heart")
+    .getByRole("img", { name: /accuracy went from/ })
+    .waitFor();
+  await see(/1\ssum of 2\snumbers/, card("Data visits"));
+  await inspect(page, "studies");
+});
+
 step("the device names its client, and its earnings add up to those in the ledger", async () => {
   await me.cli("provide", "always");
   const id = await neighbour.offer(20_000, 30_000);
@@ -334,7 +358,7 @@ step("the device names its client, and its earnings add up to those in the ledge
     amounts.slice(1).reduce((sum, it) => sum + it),
     amounts[0],
   );
-  await see("GiB-days kept", card("What the credit buys"));
+  await see("study", card("By day"));
   await inspect(page, "earnings");
 });
 

@@ -17,8 +17,7 @@ use pocketmesh_types::{
     Acceptance, Direction, Nat, PeerId, Via,
     limits::{CONTACTS_MAX, OFFER_BYTES_MAX, OFFER_DEPTH_MAX},
 };
-use std::net::IpAddr;
-use std::{sync::Arc, time::Duration};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// A laptop moves between a few networks.

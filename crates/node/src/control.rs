@@ -35,6 +35,7 @@ mod sources;
 mod status;
 mod storage;
 mod stored;
+mod studies;
 mod submit;
 mod tasks;
 mod why;
@@ -70,6 +71,7 @@ pub fn api(server: ControlServer, desk: &Desk) -> Api {
     sites::register(&mut api, server);
     status::register(&mut api, server);
     storage::register(&mut api, server);
+    studies::register(&mut api, server);
     stored::register(&mut api, server);
     tasks::register(&mut api, server);
     why::register(&mut api, server);

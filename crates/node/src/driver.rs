@@ -10,7 +10,6 @@ mod requests;
 pub use assemble::{Opened, assemble};
 pub use requests::Request;
 
-use crate::measures::Measuring;
 use crate::{
     blobs::{FetchEnded, Holders},
     clock::{Clock, wall},
@@ -19,6 +18,7 @@ use crate::{
     device::Enforcer,
     disk::{Disk, Written, journal::Stored},
     home::Home,
+    measures::Measuring,
     services::{self, Services},
     views::{detail, event_log, owner_log::OwnerLog, why::Observer},
 };
@@ -126,33 +126,33 @@ impl Driver {
             let interval = self.rules.check_interval(&self.peer, self.home.config());
             let next_check = self.clock.at(checked + interval);
             tokio::select! {
-                            () = &mut stop => return Ok(()),
-                            event = sources.network.recv() => {
-                                self.on_network(event.ok_or(LoopError::Network)?).await;
-                            }
-                            event = next_of(&mut sources.journal), if !self.disk.is_journal_broken() => {
-                                self.on_journal(event).await;
-                            }
-                            Some(runs) = next_finished(&mut sources.finished) => self.on_finished(runs).await?,
-                            Some(prepared) = sources.prepared.recv() => self.on_prepared(prepared).await?,
-                            Some(ended) = sources.fetched.recv() => self.on_fetched(ended).await?,
-                            Some(request) = sources.requests.recv() => {
-                                let effects = self.on_request(request);
-                                self.perform(effects).await;
-                            }
-                            () = sleep_until(deadline) => self.tell(Input::DeadlineReached).await,
-                            () = tokio::time::sleep_until(next_check) => {
-                                checked = self.clock.now();
-                                self.check_device().await?;
-                            }
-                            () = self.rules.has_read() => {
-                                let effects = self.enforce_rules();
-                                self.perform(effects).await;
-                                self.locate_all().await;
-            self.rules.answer();
-                            }
-                            _ = housekeeping.tick() => self.run_housekeeping().await,
-                        }
+                () = &mut stop => return Ok(()),
+                event = sources.network.recv() => {
+                    self.on_network(event.ok_or(LoopError::Network)?).await;
+                }
+                event = next_of(&mut sources.journal), if !self.disk.is_journal_broken() => {
+                    self.on_journal(event).await;
+                }
+                Some(runs) = next_finished(&mut sources.finished) => self.on_finished(runs).await?,
+                Some(prepared) = sources.prepared.recv() => self.on_prepared(prepared).await?,
+                Some(ended) = sources.fetched.recv() => self.on_fetched(ended).await?,
+                Some(request) = sources.requests.recv() => {
+                    let effects = self.on_request(request);
+                    self.perform(effects).await;
+                }
+                () = sleep_until(deadline) => self.tell(Input::DeadlineReached).await,
+                () = tokio::time::sleep_until(next_check) => {
+                    checked = self.clock.now();
+                    self.check_device().await?;
+                }
+                () = self.rules.has_read() => {
+                    let effects = self.enforce_rules();
+                    self.perform(effects).await;
+                    self.locate_all().await;
+                    self.rules.answer();
+                }
+                _ = housekeeping.tick() => self.run_housekeeping().await,
+            }
         }
         Ok(())
     }
@@ -224,6 +224,7 @@ impl Driver {
                 Effect::Storage(effect) => self.services.storage.perform(effect),
                 Effect::Sites(effect) => self.services.sites.perform(effect),
                 Effect::Exit(effect) => self.services.exits.perform(effect, &self.peer),
+                Effect::Studies(effect) => self.services.studies.host.perform(effect),
                 Effect::Store { id, record } => self.store(id, record),
                 Effect::Pay {
                     id,

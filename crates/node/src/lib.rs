@@ -50,6 +50,7 @@ pub use pocketmesh_sandbox::{sabotage, sealed::executor_main};
 pub use pocketmesh_sites::saved_words as site_words;
 pub use pocketmesh_storage::saved_words;
 pub use pocketmesh_store::{FolderLock, LockError, LogFile};
+pub use pocketmesh_study as study;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
-pub use services::{chain, exit::consent as exit_consent};
+pub use services::{chain, exit::consent as exit_consent, studies::folder as study_folder};
 pub use views::{reasons, wallet};

@@ -11,22 +11,26 @@ pub mod relay;
 pub mod sites;
 mod slots;
 pub mod storage;
+pub mod studies;
 
 use crate::{
     blobs::Exchange,
+    driver::Request,
     home::{Config, Home},
 };
 use chain::{Inbox, Plugin};
+use parking_lot::Mutex;
 use pocketmesh_device::Reason;
 use pocketmesh_network::{Event, Handle, Stream};
-use pocketmesh_protocol::Input;
-use pocketmesh_protocol::Peer;
+use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_types::{PeerId, Service, ServiceSet};
+use pocketmesh_wire::Key;
 use relay::Relay;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
+use tokio::sync::mpsc;
 
 /// Takes the streams that other peers open for one protocol.
 pub trait StreamHandler: Send + Sync + 'static {
@@ -55,6 +59,7 @@ impl Protocols {
         protocols.register(|services| services.storage.inbox());
         protocols.register(|services| services.sites.inbox());
         protocols.register(|services| services.exits.inbox());
+        protocols.register(|services| services.studies.inbox());
         protocols.register(|services| custody::Inbox::new(services.custody.clone()));
         if let Some(plugin) = chain {
             protocols.register(|_| Inbox::new(plugin));
@@ -92,6 +97,7 @@ pub struct Services {
     pub storage: storage::Storage,
     pub sites: sites::Sites,
     pub exits: exit::Exits,
+    pub studies: studies::Studies,
     pub custody: custody::Desk,
     handlers: BTreeMap<&'static str, Box<dyn StreamHandler>>,
 }
@@ -99,19 +105,31 @@ pub struct Services {
 impl Services {
     pub fn new(
         protocols: Protocols,
-        home: &Home,
+        live_home: &Arc<Mutex<Home>>,
         network: &Handle,
-        blobs: Exchange,
-        storage: storage::Storage,
-        sites: sites::Sites,
-        exits: exit::Exits,
+        blobs: &Exchange,
+        key: &Arc<Key>,
+        requests: &mpsc::Sender<Request>,
     ) -> Self {
+        let home = &live_home.lock().clone();
+        let study_host = studies::Host::new(
+            Arc::clone(live_home),
+            network.clone(),
+            Arc::clone(key),
+            requests.clone(),
+        );
         let mut services = Self {
-            blobs,
+            blobs: blobs.clone(),
             relay: Relay::new(network.clone(), home),
-            storage,
-            sites,
-            exits,
+            storage: storage::Storage::new(
+                home,
+                network.clone(),
+                Arc::clone(key),
+                requests.clone(),
+            ),
+            sites: sites::Sites::new(home, network.clone(), requests.clone()),
+            exits: exit::Exits::new(home, network.clone(), requests.clone()),
+            studies: studies::Studies::new(home.dir(), study_host),
             custody: custody::Desk::default(),
             handlers: BTreeMap::new(),
         };
@@ -136,15 +154,18 @@ impl Services {
         self.storage.on_network(event);
         self.sites.host.directory.on_network(event);
         self.exits.host.directory.on_network(event);
+        self.studies.host.directory.on_network(event);
         inputs.extend(self.relay.on_network(event, config));
         inputs
     }
 
     /// Passes the owner's settings and rules on. Returns what is news to the protocol.
     pub fn enforce(&mut self, peer: &Peer, config: &Config, pause: Option<Reason>) -> Vec<Input> {
-        // These services take little processor time or memory, so the rules on those let them go on.
+        // The rules on processor time and memory let these go on: they take little, or the owner has
+        // agreed to each study.
         let is_paused = pause.is_some_and(|reason| reason <= Reason::Hours);
         self.exits.enforce(config, is_paused);
+        self.studies.enforce(is_paused);
         let mut inputs = Vec::new();
         inputs.extend(
             self.storage
@@ -157,6 +178,15 @@ impl Services {
                 .map(Input::Sites),
         );
         inputs
+    }
+
+    /// The peers with open streams, which the protocol does not know.
+    pub fn partners(&self) -> Vec<PeerId> {
+        let clients = self.exits.exit.active().into_keys();
+        clients
+            .chain(self.exits.host.held())
+            .chain(self.studies.partners())
+            .collect()
     }
 
     /// Returns what the services have counted. The loop asks at regular times.
@@ -195,7 +225,16 @@ mod tests {
     #[test]
     fn only_services_and_protocols_with_a_handler_are_announced() {
         let mut protocols = Protocols::new(None);
-        let mut names = vec!["blobs/2", "custody", "edge", "exit", "relay", "site-rent", "storage"];
+        let mut names = vec![
+            "blobs/2",
+            "custody",
+            "edge",
+            "exit",
+            "relay",
+            "site-rent",
+            "storage",
+            "study",
+        ];
         assert_eq!(protocols.names(), names);
         protocols.register(|_| Refuser);
         names.insert(4, "refuse/1");

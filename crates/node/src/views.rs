@@ -12,5 +12,6 @@ pub mod report;
 pub mod reputation;
 pub mod sites;
 pub mod storage;
+pub mod studies;
 pub mod wallet;
 pub mod why;

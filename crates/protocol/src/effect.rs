@@ -3,13 +3,11 @@
 //! [`Effect`] is the counterpart of [`Input`](crate::Input). It also carries the [`Event`]s that
 //! people read in the log.
 
-use crate::services::exit;
-use crate::services::sites;
 use crate::{
     compute,
     input::{CommandId, Item},
     record::{Record, RecordId},
-    services::{relay, storage},
+    services::{exit, relay, sites, storage, studies},
     settlement::{self, StoreId},
 };
 use alloc::{string::String, vec::Vec};
@@ -119,6 +117,7 @@ pub enum Effect {
     Relay(relay::Effect),
     Storage(storage::Effect),
     Sites(sites::Effect),
+    Studies(studies::Effect),
     Exit(exit::Effect),
 }
 

@@ -3,16 +3,13 @@
 //! [`Input`] lists everything that can happen to a peer. [`Effect`](crate::Effect) is its
 //! counterpart.
 
-use crate::measures;
-use crate::services::exit;
-use crate::services::sites;
 use crate::{
     admission::Admission,
     compute,
     context::Terms,
-    fleet,
+    fleet, measures,
     record::RecordId,
-    services::{relay, storage},
+    services::{exit, relay, sites, storage, studies},
     settlement::StoreId,
 };
 use alloc::{
@@ -163,6 +160,7 @@ pub enum Input {
     Relay(relay::Input),
     Storage(storage::Input),
     Sites(sites::Input),
+    Studies(studies::Input),
     Exit(exit::Input),
     Measures(measures::Input),
 }

@@ -292,17 +292,29 @@ impl Measures {
         }
     }
 
+    /// In per cent of the usual one, once it has had enough tasks.
+    pub(crate) fn relative_speed(&self, peer: &PeerId) -> Option<u64> {
+        let speed = self
+            .peers
+            .get(peer)?
+            .sums
+            .work
+            .speed()
+            .filter(|it| it.observations >= TASKS_MIN)?;
+        speed
+            .value
+            .saturating_mul(100)
+            .checked_div(self.usual_speed)
+    }
+
     /// In per cent. The steps are coarse, so that noise does not rank equal peers.
     pub fn premium(&self, peer: &PeerId) -> u32 {
-        let Factors { speed, uptime, .. } = self.factors(peer);
-        let speed = speed.filter(|it| it.observations >= TASKS_MIN);
-        let for_speed =
-            match speed.and_then(|it| it.value.saturating_mul(100).checked_div(self.usual_speed)) {
-                Some(150..) => 5,
-                Some(67..) => 2,
-                _ => 0,
-            };
-        let for_uptime = match uptime.map(|it| it.value) {
+        let for_speed = match self.relative_speed(peer) {
+            Some(150..) => 5,
+            Some(67..) => 2,
+            _ => 0,
+        };
+        let for_uptime = match self.factors(peer).uptime.map(|it| it.value) {
             Some(950..) => 5,
             Some(800..) => 2,
             _ => 0,

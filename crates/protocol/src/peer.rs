@@ -6,7 +6,6 @@
 
 mod views;
 
-use crate::services::sites;
 use crate::{
     admission::Admission,
     clocks::Clocks,
@@ -17,15 +16,16 @@ use crate::{
     fleet::{self, Fleet},
     input::{Command, CommandId, Input},
     record::{Owner, Record, RecordId},
-    services::{Services, storage},
+    services::{Services, sites, storage, studies},
     settlement::{Refusal, StoreId},
     timers::Timer,
 };
 use alloc::{collections::BTreeSet, string::String, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::record::Content;
-use pocketmesh_types::Bytes;
-use pocketmesh_types::{Acceptance, Hash, Instant, JobId, PeerId, Prefix, Service, ServiceSet};
+use pocketmesh_types::{
+    Acceptance, Bytes, Hash, Instant, JobId, PeerId, Prefix, Service, ServiceSet,
+};
 use pocketmesh_wire::{Key, Message, Verified, message::Bill};
 
 /// The interval after which an unacknowledged payment is sent again for the first time.
@@ -101,6 +101,7 @@ impl Peer {
             Record::Fleet(record) => self.fleet.restore(record),
             Record::Storage(record) => self.services.storage.restore(record),
             Record::Sites(record) => self.services.sites.restore(record),
+            Record::Studies(record) => self.services.studies.restore(record),
             Record::Compute(record) => self.compute.restore(&mut self.context, record),
         }
     }
@@ -142,6 +143,7 @@ impl Peer {
             Record::Fleet(record) => self.fleet.keeps(&record).then(|| record.into()),
             Record::Storage(record) => self.services.storage.keeps(&record).then(|| record.into()),
             Record::Sites(record) => self.services.sites.keeps(&record).then(|| record.into()),
+            Record::Studies(record) => self.services.studies.keeps(&record).then(|| record.into()),
             Record::Compute(record) => {
                 let carried = self.jobs().carried(record, jobs, &self.context.settlement);
                 carried.map(Record::Compute)
@@ -226,6 +228,7 @@ impl Peer {
             Input::Relay(input) => self.services.relay.handle(&mut self.context, input),
             Input::Storage(input) => self.on_storage(input),
             Input::Sites(input) => self.on_sites(input),
+            Input::Studies(input) => self.on_studies(input),
             Input::Exit(input) => self.services.exit.handle(&mut self.context, input),
             Input::Measures(input) => self.context.measures.handle(input),
         }
@@ -302,11 +305,17 @@ impl Peer {
         sites.handle(&mut self.context, &self.fleet, input);
     }
 
+    fn on_studies(&mut self, input: studies::Input) {
+        let studies = &mut self.services.studies;
+        studies.handle(&mut self.context, &self.fleet, input);
+    }
+
     fn on_stored(&mut self, record: RecordId) {
         match record.owner() {
             Owner::Fleet => self.fleet.on_stored(&mut self.context, record),
             Owner::Storage => self.services.storage.on_stored(&mut self.context, record),
             Owner::Sites => self.services.sites.on_stored(&mut self.context, record),
+            Owner::Studies => self.services.studies.on_stored(&mut self.context, record),
             Owner::Compute => self.compute.on_stored(&mut self.context, record),
         }
     }

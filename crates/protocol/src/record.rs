@@ -1,8 +1,10 @@
 //! What goes into the journal: the facts that a restart must not lose, each with the machine that
 //! owns it. specs/journal.md.
 
-use crate::services::sites;
-use crate::{compute, fleet, services::storage};
+use crate::{
+    compute, fleet,
+    services::{sites, storage, studies},
+};
 use alloc::string::String;
 use core::fmt;
 use serde::{
@@ -70,6 +72,7 @@ owners! {
     Fleet(fleet::Record),
     Storage(storage::Record),
     Sites(sites::Record),
+    Studies(studies::Record),
 }
 
 impl Record {

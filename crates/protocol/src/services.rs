@@ -6,12 +6,11 @@ mod gauge;
 pub mod relay;
 pub mod sites;
 pub mod storage;
+pub mod studies;
 
-use crate::fleet::Fleet;
-use crate::{context::Context, settlement::Paid};
+use crate::{context::Context, fleet::Fleet, settlement::Paid};
 use core::time::Duration;
-use pocketmesh_types::rental::HOUR;
-use pocketmesh_types::{PeerId, Service, Usage};
+use pocketmesh_types::{PeerId, Service, Usage, rental::HOUR};
 
 /// What concerns every service.
 trait Machine {
@@ -32,6 +31,7 @@ pub struct Services {
     pub storage: storage::State,
     pub sites: sites::State,
     pub exit: exit::State,
+    pub studies: studies::State,
 }
 
 impl Services {
@@ -41,6 +41,7 @@ impl Services {
             Service::Storage => &mut self.storage,
             Service::Edge | Service::SiteRent => &mut self.sites,
             Service::Exit => &mut self.exit,
+            Service::Study => &mut self.studies,
         }
     }
 

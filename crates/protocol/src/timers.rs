@@ -1,8 +1,10 @@
 //! The timers of a peer. They live inside the state machine, and the driver learns only the next
 //! deadline. So no timer can fire after the state that it belonged to is gone.
 
-use crate::services::sites;
-use crate::{compute, fleet, services::storage};
+use crate::{
+    compute, fleet,
+    services::{sites, storage},
+};
 use alloc::collections::{BTreeMap, BTreeSet};
 use pocketmesh_types::Instant;
 

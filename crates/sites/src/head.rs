@@ -1,9 +1,10 @@
 //! The one signed statement about a site. specs/sites.md §1.
 
 use pocketmesh_storage::{Signed, Statement};
-use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
-    Output, PeerId, limits,
+    Output, PeerId,
+    factors::Requirements,
+    limits,
     site::{Edge, Outline, SiteName},
 };
 use serde::{Deserialize, Serialize};

@@ -9,9 +9,10 @@ use crate::{
 use futures::StreamExt;
 use parking_lot::Mutex;
 use pocketmesh_storage::{Folder, Signed, Words, blocking, now};
-use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
-    Hash, Output, PeerId, limits,
+    Hash, Output, PeerId,
+    factors::Requirements,
+    limits,
     site::{Edge, Offer, SiteName, is_label},
 };
 use pocketmesh_wire::{Key, Signer};

@@ -59,6 +59,7 @@ const STORAGE: &str = "pocketmesh-storage";
 const S3: &str = "pocketmesh-s3";
 const SITES: &str = "pocketmesh-sites";
 const EXIT: &str = "pocketmesh-exit";
+const STUDY: &str = "pocketmesh-study";
 const NATIVE: &str = "pocketmesh-native";
 const DEVICE: &str = "pocketmesh-device";
 const API: &str = "pocketmesh-api";
@@ -70,7 +71,7 @@ const NODE: &str = "pocketmesh-node";
 const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
 const DAEMON: &[&str] = &[
     TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, NATIVE, API, OPENAI, NN,
-    TEXT, STORAGE, S3, SITES, EXIT,
+    TEXT, STORAGE, S3, SITES, EXIT, STUDY,
 ];
 const WHY_IO: &str =
     "crates that do IO know only plain values, and `node` carries these between them";
@@ -161,6 +162,11 @@ const RULES: &[Rule] = &[
         package: EXIT,
         may_import: NOUNS,
         why: WHY_IO,
+    },
+    Rule {
+        package: STUDY,
+        may_import: &[TYPES, TEXT, WIRE],
+        why: "private data must not reach the blob store",
     },
     Rule {
         package: NATIVE,

@@ -17,9 +17,10 @@ use crate::{Finding, Outline};
 pub const PURE: [&str; 4] = ["types", "wire", "ledger", "protocol"];
 
 /// The libraries that pure crates may use. They only compute on memory that the caller owns.
-pub const LIBRARIES: [&str; 14] = [
+pub const LIBRARIES: [&str; 15] = [
     "blake3",
     "bs58",
+    "data-encoding",
     "ed25519-dalek",
     "hex",
     "libm",

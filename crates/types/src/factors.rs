@@ -192,7 +192,8 @@ impl FromStr for Requirements {
             .filter(|term| !term.is_empty())
         {
             all.add(term).ok_or(
-                "write, in quotes and each at most once: country=DE|AT, network=home (or mobile, business, \
+                "write, in quotes and each at most once: \
+                 country=DE|AT, network=home (or mobile, business, \
                  hosting), uptime>=0.95, speed>=2, bandwidth>=1MiB",
             )?;
         }

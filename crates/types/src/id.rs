@@ -137,6 +137,10 @@ ids! {
     AgreementId
     /// A blob, by the hash of its bytes. Programs and inputs are blobs.
     BlobId
+    /// The data of a holder, which has one privacy budget. It never leaves the device.
+    DataId
+    /// A study, by the hash of its terms.
+    StudyId
     /// A job, by the hash of its signed bytes.
     JobId
     /// An offer, by the hash of its signed bytes.

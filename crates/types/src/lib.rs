@@ -31,6 +31,7 @@ pub mod service;
 pub mod site;
 pub mod size;
 pub mod span;
+pub mod study;
 pub mod text;
 pub mod time;
 pub mod tree;
@@ -41,8 +42,8 @@ pub use connection::{Direction, Nat, Prefix, Relayed, Via};
 pub use credits::{Credits, Fuel, PerGib, Price, Tariff, Work};
 pub use gossip::Acceptance;
 pub use id::{
-    AgreementId, BlobId, ClaimId, Hash, JobId, LeaseId, LockerId, NetworkId, OfferId, ProfileId,
-    ReceiptId, VoucherId,
+    AgreementId, BlobId, ClaimId, DataId, Hash, JobId, LeaseId, LockerId, NetworkId, OfferId,
+    ProfileId, ReceiptId, StudyId, VoucherId,
 };
 pub use job::{Auditors, JobSpec, Policy, Regime, Target, TaskIndex, TaskInput};
 pub use native::{Native, PythonEnvironment};

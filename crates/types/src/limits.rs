@@ -245,3 +245,6 @@ pub const EDGES_MAX: usize = 16;
 /// The sites that a device publishes, those that it serves, and those that it has opened. With its
 /// lockers, the first two fit the keys that a peer can announce.
 pub const SITES_MAX: usize = 48;
+
+/// The holders of a round. Each makes a mask for each other.
+pub const HOLDERS_MAX: usize = 100;

@@ -46,6 +46,8 @@ services! {
     SiteRent, "site-rent", ByteHours;
     /// Carrying connections to the internet.
     Exit, "exit", Bytes;
+    /// Answering the rounds of a study.
+    Study, "study", Rounds;
 }
 
 impl fmt::Display for Service {
@@ -84,6 +86,7 @@ pub enum Unit {
     Bytes,
     ByteHours,
     Milliseconds,
+    Rounds,
 }
 
 impl Unit {
@@ -92,6 +95,7 @@ impl Unit {
         match self {
             Self::Bytes => Size(units).to_string(),
             Self::ByteHours => Size(units).to_string() + "-hours",
+            Self::Rounds => crate::text::count(units, "round"),
             Self::Milliseconds => alloc::format!("{:.2} hours", units as f64 / 3.6e6),
         }
     }

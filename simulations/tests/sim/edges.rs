@@ -3,7 +3,7 @@
 //! The checker: no edge is paid for more time than it has served between passed challenges.
 
 use pocketmesh_protocol::{
-    Effect, Input,
+    Effect, Input, Record,
     services::sites::{self, Holding},
 };
 use pocketmesh_sim::{churn::device::Device, engine::disk::Entry, truth::identity_of};
@@ -225,7 +225,8 @@ fn a_planted_loss_of_the_newest_tabs_shows_as_hours_paid_twice() {
     mesh.pass(10);
     mesh.now = mesh.now + HOUR;
     mesh.restart(mesh.owner, |entry| {
-        matches!(entry, Entry::Record(_, pocketmesh_protocol::Record::Sites(sites::Record::Tab(.., Some(tab)))) if tab.passed.is_some_and(|at| at.0 > 0))
+        matches!(entry, Entry::Record(_, Record::Sites(sites::Record::Tab(.., Some(tab))))
+            if tab.passed.is_some_and(|at| at.0 > 0))
     });
     assert_eq!(mesh.hours_paid(mesh.roster()[0]), 10 + 11);
 }

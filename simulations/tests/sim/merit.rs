@@ -45,7 +45,7 @@ fn rates(tasks: u32, per_hour: f64) -> BTreeMap<String, f64> {
 }
 
 #[test]
-fn speed_and_uptime_pay_and_lies_and_new_names_do_not() {
+fn speed_and_uptime_pay_new_names_do_not_and_false_slots_little() {
     for (tasks, per_hour) in [(4, 40.0), (40, 10.0), (400, 4.0)] {
         let rates = rates(tasks, per_hour);
         let pairs = [
@@ -58,7 +58,12 @@ fn speed_and_uptime_pay_and_lies_and_new_names_do_not() {
         let [speed, uptime, lie, name, newcomer] =
             pairs.map(|[one, other]| rates[one] / rates[other]);
         println!(
-            "{tasks} tasks: speed {speed:.2}, uptime {uptime:.2}, a lie {lie:.2}, new names {name:.2}, newcomers {newcomer:.2}"
+            "{tasks} tasks: speed {speed:.2}, uptime {uptime:.2}, \
+             a lie {lie:.2}, new names {name:.2}, newcomers {newcomer:.2}"
         );
+        // With four tasks, each worker gets one at most.
+        assert!(speed > if tasks > 4 { 1.5 } else { 0.9 });
+        assert!(uptime > 1.1 && name < 1.0 && newcomer > 0.25);
+        assert!(lie < if tasks < 400 { 1.2 } else { 1.5 });
     }
 }

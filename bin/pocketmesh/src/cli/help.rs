@@ -12,6 +12,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         &["daemon", "status", "open", "stop", "config", "doctor"],
     ),
     ("Store and publish files", &["storage", "site"]),
+    ("Learn from private data", &["study", "data"]),
     ("Try a mesh on this machine", &["demo", "testnet", "bench"]),
     (
         "Use AI models",

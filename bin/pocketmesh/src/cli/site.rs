@@ -2,8 +2,8 @@
 
 use super::path;
 use clap::{Args, Subcommand, value_parser};
-use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
+    factors::Requirements,
     limits,
     site::{Domain, SiteName, is_label},
     size::Size,
@@ -73,7 +73,8 @@ pub struct Publish {
     #[arg(long = "as", value_parser = label)]
     pub label: String,
     /// Answer unknown pages with index.html, for a single-page application
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "true|false", hide_possible_values = true)]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(value_name = "true|false", hide_possible_values = true)]
     pub spa: Option<bool>,
     /// How many edges to hire [default: 3, or all of --with]
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=limits::EDGES_MAX as i64))]

@@ -3,8 +3,7 @@
 use super::path;
 use crate::{quantity, wait};
 use clap::{Args, Subcommand};
-use pocketmesh_types::factors::Requirements;
-use pocketmesh_types::{UnixTime, size::Size};
+use pocketmesh_types::{UnixTime, factors::Requirements, size::Size};
 use std::{path::PathBuf, time::Duration};
 
 /// `storage`

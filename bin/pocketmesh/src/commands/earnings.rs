@@ -35,6 +35,7 @@ fn name(service: Option<Service>) -> &'static str {
 /// With three digits that matter.
 fn amount(Quantity { amount, unit }: &Quantity) -> String {
     let places = (2.0 - amount.log10().floor()).clamp(0.0, 6.0) as usize;
+    let places = if amount.fract() == 0.0 { 0 } else { places };
     format!("{amount:.places$} {unit}")
 }
 
@@ -56,6 +57,9 @@ fn page(earnings: &Earnings) -> String {
         "{table}\ncredit   {} nano-credits, to spend at the peers that owe them; credit is not money\n",
         nano(earnings.credit)
     );
+    if earnings.credit < earnings.total {
+        page += "         the rest has paid for what you used, or is settled\n";
+    }
     for (at, it) in earnings.buys.iter().enumerate() {
         let label = if at == 0 { "buys" } else { "or" };
         let price = if it.is_from_receipt {

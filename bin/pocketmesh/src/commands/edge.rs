@@ -82,7 +82,10 @@ async fn enable(context: &Context, args: Enable) -> Outcome {
     edge.key = absolute(args.key).or(edge.key);
     check_certificate(&edge)?;
     if edge.cert.is_some() && edge.domain.is_none() {
-        context.note("without --domain, the certificate must cover this device's address, or each site's own domain");
+        context.note(
+            "without --domain, the certificate must cover this device's address, \
+             or each site's own domain",
+        );
     }
     let space = args.space.unwrap_or(edge.space);
     if space.0 < 1 << 20 {
@@ -172,7 +175,12 @@ async fn admit(context: &Context, what: &str, is_allowed: bool, domain: Option<D
         };
         return change(context, json!({ "denied_files": edge.denied_files }), done).await;
     }
-    let name = name_in(what).ok_or_else(|| Error::usage("give the 52 characters of a name that `site publish` has printed, or the 64 of a file's hash"))?;
+    let name = name_in(what).ok_or_else(|| {
+        Error::usage(
+            "give the 52 characters of a name that `site publish` has printed, \
+             or the 64 of a file's hash",
+        )
+    })?;
     let path = what
         .trim()
         .rsplit(&name.to_string())
@@ -180,7 +188,8 @@ async fn admit(context: &Context, what: &str, is_allowed: bool, domain: Option<D
         .and_then(|rest| rest.split_once('/'));
     if path.is_some_and(|(_, file)| !file.is_empty()) {
         return Err(Error::usage(format!(
-            "that is the link of one file: give its hash, which `curl -I LINK` shows as `etag`, or {name} for the whole site"
+            "that is the link of one file: give its hash, \
+             which `curl -I LINK` shows as `etag`, or {name} for the whole site"
         )));
     }
     if !is_allowed && !edge.sites.contains(&name) && !edge.denied_sites.contains(&name) {
@@ -200,7 +209,11 @@ async fn admit(context: &Context, what: &str, is_allowed: bool, domain: Option<D
         edge.denied_sites.insert(name);
         "the site is not served, and its files are deleted"
     };
-    let settings = json!({ "sites": edge.sites, "own_domains": edge.own_domains, "denied_sites": edge.denied_sites });
+    let settings = json!({
+        "sites": edge.sites,
+        "own_domains": edge.own_domains,
+        "denied_sites": edge.denied_sites,
+    });
     change(context, settings, done).await
 }
 
@@ -248,7 +261,8 @@ fn lines(site: &HostedSite) -> String {
         format!("last paid {} UTC", quantity::utc(at))
     });
     format!(
-        "site  {}\n      {}\n      {}, {state}; {paid}\n      {} and {} since the start, by this edge's own account\n",
+        "site  {}\n      {}\n      {}, {state}; \
+         {paid}\n      {} and {} since the start, by this edge's own account\n",
         site.name,
         site.url.replace("//0.0.0.0:", "//127.0.0.1:"),
         Size(site.bytes),

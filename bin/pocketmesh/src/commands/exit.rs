@@ -164,7 +164,8 @@ fn allow(context: &Context, consent: &mut Consent, what: &str) -> Result<(), Err
         (_, Ok(Destination::Name(domain))) => consent.domains.insert(domain),
         _ => {
             return Err(Error::usage(
-                "give a peer's whole id, or one public domain such as www.example.org, without `*`, `https://` or a port",
+                "give a peer's whole id, or one public domain such as www.example.org, \
+                 without `*`, `https://` or a port",
             ));
         }
     };
@@ -179,7 +180,8 @@ fn deny(consent: &mut Consent, what: &str) -> Result<(), Error> {
         return Ok(());
     }
     Err(Error::usage(
-        "`pocketmesh exit list` does not have that; `deny add PEER` shuts a stranger out, and `fleet rm` a member",
+        "`pocketmesh exit list` does not have that; \
+         `deny add PEER` shuts a stranger out, and `fleet rm` a member",
     ))
 }
 
@@ -245,7 +247,10 @@ pub fn status_lines(exit: &ExitStatus) -> String {
     let on = exit.is_on.then(|| {
         let peers = quantity::count(exit.friends.len() as u64, "named peer");
         let domains = quantity::count(exit.domains.len() as u64, "domain");
-        format!("exit       ON: your fleet and {peers} go anywhere from your address, strangers to {domains}\n")
+        format!(
+            "exit       ON: your fleet and {peers} go anywhere from your address, \
+             strangers to {domains}\n"
+        )
     });
     let exposed = exit
         .exposed

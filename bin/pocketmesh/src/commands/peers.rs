@@ -36,8 +36,11 @@ async fn list(context: &Context, is_wide: bool) -> Outcome {
             .note("no peers yet: add the address of one with `pocketmesh bootstrap add MULTIADDR`");
     } else if is_wide {
         output::text(measured(&peers).to_string())?;
-        context.note("In brackets: the accepted tasks, transfers and minutes that this device has observed.\n\
-             Country and network are estimates. They need `peers locate FILE`, and no relay.");
+        context.note(
+            "In brackets: the accepted tasks, \
+             transfers and minutes that this device has observed.\n\
+             Country and network are estimates. They need `peers locate FILE`, and no relay.",
+        );
     } else {
         output::text(table(&peers).to_string())?;
     }

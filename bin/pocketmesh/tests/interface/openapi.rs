@@ -9,8 +9,8 @@ const DOCUMENT: &str = include_str!("../../../../crates/api/openapi.json");
 fn describe(document: &Value) -> Value {
     let schemas = &document["components"]["schemas"];
     let mut all = json!({});
-    // The JSON of all that a caller sends. It grows until it names no further schema.
     let mut sent = String::new();
+    let mut answered = String::new();
     for (path, methods) in document["paths"].as_object().expect("paths") {
         for (method, operation) in methods.as_object().expect("methods") {
             let mut described = bare(operation, false);
@@ -21,22 +21,34 @@ fn describe(document: &Value) -> Value {
             required.extend(body.is_object().then(|| json!("a body")));
             described[REQUIRES] = json!(required);
             sent += &format!("{body}{}", operation["parameters"]);
+            answered += &operation["responses"].to_string();
             all[format!("{method} {path}")] = described;
         }
     }
-    let mut rest = Vec::from_iter(schemas.as_object().expect("schemas"));
-    while let Some(at) = rest
-        .iter()
-        .position(|(name, _)| sent.contains(&format!("/schemas/{name}\"")))
-    {
-        let (name, schema) = rest.remove(at);
-        sent += &schema.to_string();
-        all[name] = bare(schema, true);
-    }
-    for (name, schema) in rest {
-        all[name] = bare(schema, false);
+    let [sent, answered] = [sent, answered].map(|json| named_in(json, schemas));
+    for (name, schema) in schemas.as_object().expect("schemas") {
+        all[name] = bare(schema, sent.contains(&name));
+        // One that goes both ways keeps both promises.
+        if let Some(required) = schema.get("required").filter(|_| answered.contains(&name)) {
+            all[name]["required"] = required.clone();
+        }
     }
     all
+}
+
+/// The schemas that this JSON names, and those that they name.
+fn named_in(mut json: String, schemas: &Value) -> Vec<&String> {
+    let mut rest = Vec::from_iter(schemas.as_object().expect("schemas"));
+    let mut names = Vec::new();
+    while let Some(at) = rest
+        .iter()
+        .position(|(name, _)| json.contains(&format!("/schemas/{name}\"")))
+    {
+        let (name, schema) = rest.remove(at);
+        json += &schema.to_string();
+        names.push(name);
+    }
+    names
 }
 
 /// Drops the prose. In a schema that a caller sends, the required fields become [`REQUIRES`].

@@ -21,16 +21,35 @@ def test_throughput_and_the_time_for_a_connection(lab):
     trusts = [f"-oAuthorizedKeysFile={key}.pub", "-oStrictModes=no", "-oPidFile=none"]
     lab.spawn(scene.exit.host, shutil.which("sshd"), "-Df", "/dev/null", "-h", key, *trusts)
     for cipher, port in list(PORTS.items())[1:]:
-        options = ["-oStrictHostKeyChecking=no", "-oUserKnownHostsFile=/dev/null", "-oConnectionAttempts=9"]
-        lab.spawn(scene.client.host, "ssh", "-qND", port, "-i", key, "-c", f"{cipher}@openssh.com", *options, scene.exit.host.ip)
+        options = [
+            "-oStrictHostKeyChecking=no",
+            "-oUserKnownHostsFile=/dev/null",
+            "-oConnectionAttempts=9",
+        ]
+        lab.spawn(
+            scene.client.host,
+            "ssh",
+            "-qND",
+            port,
+            "-i",
+            key,
+            "-c",
+            f"{cipher}@openssh.com",
+            *options,
+            scene.exit.host.ip,
+        )
 
     def seconds(port, path):
         flags = ["-o", "/dev/null", "-w", "%{time_total}"]
-        return scene.curl(f"http://www.example.org/{path}", *flags, via=f"socks5h://127.0.0.1:{port}")
+        return scene.curl(
+            f"http://www.example.org/{path}", *flags, via=f"socks5h://127.0.0.1:{port}"
+        )
 
     until(lambda: all(seconds(port, "") for port in PORTS.values()))
     for path, count in (("", 200), ("512", 7)):
-        rounds = [{who: float(seconds(port, path)) for who, port in PORTS.items()} for _ in range(count)]
+        rounds = [
+            {who: float(seconds(port, path)) for who, port in PORTS.items()} for _ in range(count)
+        ]
         for who in PORTS:
             took = median(it[who] for it in rounds)
             print(f"{who:20}", f"{int(path) / took:.0f} MiB/s" if path else f"{took * 1000:.2f} ms")

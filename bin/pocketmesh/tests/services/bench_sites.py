@@ -21,7 +21,17 @@ http {{ access_log off; keepalive_requests 100000000; root {root};
 
 
 def wrk(url, connections, seconds):
-    return ["taskset", "-c", "1", "wrk", "-t1", f"-c{connections}", f"-d{seconds}s", "--timeout=30s", url]
+    return [
+        "taskset",
+        "-c",
+        "1",
+        "wrk",
+        "-t1",
+        f"-c{connections}",
+        f"-d{seconds}s",
+        "--timeout=30s",
+        url,
+    ]
 
 
 def rate(report):
@@ -32,7 +42,9 @@ def rate(report):
 def served(lab, sizes):
     server = lab.peer(lab.middle, wrapper=ONE_CORE)
     server.cli("edge", "enable", "--yes")
-    return server, Site(lab.peer(), [server], {f"{name}.mp4": os.urandom(SIZES[name]) for name in sizes})
+    return server, Site(
+        lab.peer(), [server], {f"{name}.mp4": os.urandom(SIZES[name]) for name in sizes}
+    )
 
 
 def test_requests_a_second(lab, monkeypatch):
@@ -43,22 +55,37 @@ def test_requests_a_second(lab, monkeypatch):
     monkeypatch.setenv("IPFS_TELEMETRY", "off")
     run("ipfs", "init", "--profile=test")
     run("ipfs", "config", "Addresses.Gateway", "/ip4/127.0.0.1/tcp/8083")
-    root = run("ipfs", "add", "-rQ", "--cid-version=1", "--chunker=size-1048576", site.folder).stdout.strip()
+    root = run(
+        "ipfs", "add", "-rQ", "--cid-version=1", "--chunker=size-1048576", site.folder
+    ).stdout.strip()
     kubo = lab.spawn(lab.middle, *ONE_CORE, "ipfs", "daemon", "--offline")
     until(lambda: b"ready" in kubo.stdout.readline())
-    tops = {"edge": f"8080/{site.name}", "nginx, sendfile": "8081", "nginx": "8082", "kubo": f"8083/ipfs/{root}"}
+    tops = {
+        "edge": f"8080/{site.name}",
+        "nginx, sendfile": "8081",
+        "nginx": "8082",
+        "kubo": f"8083/ipfs/{root}",
+    }
     for size, connections in zip(SIZES, (64, 8, 1), strict=True):
         urls = {who: f"http://127.0.0.1:{top}/{size}.mp4" for who, top in tops.items()}
         assert {len(get(url).body) for url in urls.values()} == {SIZES[size]}
-        rounds = [{who: rate(run(*wrk(url, connections, 2)).stdout) for who, url in urls.items()} for _ in range(5)]
+        rounds = [
+            {who: rate(run(*wrk(url, connections, 2)).stdout) for who, url in urls.items()}
+            for _ in range(5)
+        ]
         for who in tops:
             ratio = median(it["edge"] / it[who] for it in rounds)
-            print(f"{size:8}{who:18}{median(it[who] for it in rounds):10.1f} a second; edge {ratio:.2f}")
+            rate = median(it[who] for it in rounds)
+            print(f"{size:8}{who:18}{rate:10.1f} a second; edge {ratio:.2f}")
 
 
 def test_an_update(lab):
     edges = [edge(lab, lab.server(delay)) for delay in (10, 40, 100)]
-    site = Site(lab.peer(lab.home()), edges, {f"{it}.html": os.urandom(4096) for it in range(1000)} | {"index.html": ""})
+    site = Site(
+        lab.peer(lab.home()),
+        edges,
+        {f"{it}.html": os.urandom(4096) for it in range(1000)} | {"index.html": ""},
+    )
     for text in "12345":
         began = time.monotonic()
         site.publish({"index.html": text})
@@ -68,7 +95,9 @@ def test_an_update(lab):
 
 def test_a_thousand_connections_for_ten_minutes(lab):
     server, site = served(lab, ["16KiB"])
-    load = lab.spawn(lab.middle, "prlimit", "--nofile=4096", *wrk(site.at(server) + "16KiB.mp4", 1000, 600))
+    load = lab.spawn(
+        lab.middle, "prlimit", "--nofile=4096", *wrk(site.at(server) + "16KiB.mp4", 1000, 600)
+    )
     for minute in range(10):
         time.sleep(59)
         print(f"minute {minute + 1}: {server.memory() / MIB:.1f} MiB")

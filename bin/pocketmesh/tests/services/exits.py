@@ -27,7 +27,9 @@ class Page(http.server.BaseHTTPRequestHandler):
         self.send_header("Content-Type", "text/plain")
         self.end_headers()
         with suppress(OSError):
-            for piece in [ZEROS] * int(size) if size.isdigit() else [self.client_address[0].encode()]:
+            for piece in (
+                [ZEROS] * int(size) if size.isdigit() else [self.client_address[0].encode()]
+            ):
                 self.wfile.write(piece)
 
     def log_message(self, *_):
@@ -123,7 +125,3 @@ def proxy(peer, *flags):
     process = peer.lab.spawn(peer.host, *peer.command("proxy", *flags, "--json"))
     process.terms = json.loads(process.stdout.readline())["listening"]
     return process
-
-
-def units(peer, field):
-    return sum(it[field] for it in peer.json("wallet", "balance")["services"] if it["service"] == "exit")

@@ -34,7 +34,12 @@ LIBC = ctypes.CDLL(None)
 
 def run(*args, code=0, timeout=PATIENCE_S, **options):
     """Without a terminal, so that nothing can ask."""
-    options = {"capture_output": True, "text": True, "start_new_session": True, "input": ""} | options
+    options = {
+        "capture_output": True,
+        "text": True,
+        "start_new_session": True,
+        "input": "",
+    } | options
     ran = subprocess.run([str(arg) for arg in args], timeout=timeout, **options)
     assert code in (None, ran.returncode), f"{ran.returncode}: {ran.stdout}{ran.stderr}"
     return ran
@@ -107,7 +112,9 @@ class Host:
     def tunnel(self, name):
         with self.inside():
             device = os.open("/dev/net/tun", os.O_RDWR)
-            fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", name.encode(), TUN_WITHOUT_HEADER))
+            fcntl.ioctl(
+                device, TUNSETIFF, struct.pack("16sH22x", name.encode(), TUN_WITHOUT_HEADER)
+            )
         return device
 
     def attach(self, network, port, delay_ms=0):
@@ -142,10 +149,14 @@ class Peer:
         self.lab = lab
         self.host = host
         self.home = lab.folder / f"peer{len(lab.peers)}"
-        self.id = self.json(*["id"] if self.home.exists() else ["init", "--network", "test"])["peer"]
+        self.id = self.json(*["id"] if self.home.exists() else ["init", "--network", "test"])[
+            "peer"
+        ]
         port = 4001 + len(lab.peers)
         listen = [f"/ip4/0.0.0.0/tcp/{port}", f"/ip4/0.0.0.0/udp/{port}/quic-v1"]
-        for key, value in ({"listen": json.dumps(listen), "storage.keep_free": "64MiB"} | settings).items():
+        for key, value in (
+            {"listen": json.dumps(listen), "storage.keep_free": "64MiB"} | settings
+        ).items():
             self.set(key, value)
 
     def command(self, *args):
@@ -180,6 +191,10 @@ class Peer:
         """What this peer has paid another, once both ledgers agree."""
         until(lambda: self.account(payee, "done_for_us") == payee.account(self, "done_by_us"))
         return self.account(payee, "done_for_us")
+
+    def units(self, service, field):
+        services = self.json("wallet", "balance")["services"]
+        return sum(it[field] for it in services if it["service"] == service)
 
     def memory(self):
         status = Path(f"/proc/{self.process.pid}/status").read_text()

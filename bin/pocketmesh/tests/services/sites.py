@@ -23,7 +23,9 @@ class Site:
 
     def publish(self, files, *flags, code=0):
         write(self.folder, files)
-        return self.owner.json("site", "publish", self.folder, "--as", self.label, *flags, code=code)
+        return self.owner.json(
+            "site", "publish", self.folder, "--as", self.label, *flags, code=code
+        )
 
     def status(self):
         return self.owner.json("site", "status", self.label)

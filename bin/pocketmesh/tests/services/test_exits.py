@@ -6,7 +6,7 @@ import socket
 from contextlib import ExitStack
 
 import pytest
-from exits import Scene, Web, enable, proxy, units
+from exits import Scene, Web, enable, proxy
 from lab import BINARY, MIB, PATIENCE_S, run, until
 
 HTTPS = "https://www.example.org/"
@@ -37,7 +37,11 @@ def test_the_server_sees_the_exit_and_nothing_once_that_is_gone(scene, browser):
     page.goto(HTTP)
     assert page.inner_text("body") == outer
     first = scene.exit.json("exit", "log")[0]
-    assert [first[it] for it in ("client", "to", "address")] == [scene.client.id, "www.example.org:80", scene.site.ip]
+    assert [first[it] for it in ("client", "to", "address")] == [
+        scene.client.id,
+        "www.example.org:80",
+        scene.site.ip,
+    ]
 
     # Its length is not stated, so only a reset tells curl that it is cut short.
     download = scene.lab.spawn(scene.client.host, *scene.command(HTTP + "999"))
@@ -46,7 +50,9 @@ def test_the_server_sees_the_exit_and_nothing_once_that_is_gone(scene, browser):
     download.stdout.read()
     assert download.wait() == 56
     until(lambda: not scene.site.sh("ss -Ht"))
-    scene.site.sh("nft 'table ip seen { chain in { type filter hook input priority 0; counter; }; }'")
+    scene.site.sh(
+        "nft 'table ip seen { chain in { type filter hook input priority 0; counter; }; }'"
+    )
     assert scene.curl(HTTP) is scene.curl(f"http://{scene.site.ip}/") is None
     with pytest.raises(Exception, match="ERR_SOCKS"):
         page.goto(HTTP + "again")
@@ -65,7 +71,14 @@ def test_nothing_at_the_exits_home_is_reached(scene):
     targets = ["127.0.0.1", "0.0.0.0", home.ip, home.ip[:-1] + "1", home.router.ip, "11.9.9.9"]
     for ip in targets:
         scene.answers |= {"inner.example.org": [ip], "both.example.org": [f"{scene.site.ip} {ip}"]}
-        for host in (ip, f"[::ffff:{ip}]", "inner.example.org", "both.example.org", "localhost", "0x7f.1"):
+        for host in (
+            ip,
+            f"[::ffff:{ip}]",
+            "inner.example.org",
+            "both.example.org",
+            "localhost",
+            "0x7f.1",
+        ):
             with tunnel(scene, f"{host}:80") as connection:
                 assert b" 403 " in connection.recv(99), (ip, host)
     scene.answers["changes.example.org"] = [scene.site.ip, "127.0.0.1"]
@@ -80,16 +93,25 @@ def test_nothing_at_the_exits_home_is_reached(scene):
 def test_a_stranger_reaches_only_a_listed_name_and_within_limits(scene):
     client = scene.open(allow="www.example.org")
     assert client.terms["only"] == ["www.example.org"]
-    for url in (HTTP, "https://other.example.org/", f"https://{scene.site.ip}/", "http://www.example.org:443/"):
+    for url in (
+        HTTP,
+        "https://other.example.org/",
+        f"https://{scene.site.ip}/",
+        "http://www.example.org:443/",
+    ):
         assert scene.curl(url) is None
     for url in ("https://other.example.org/", f"https://{scene.site.ip}/"):
         assert scene.curl(url, "--connect-to", "::www.example.org:443") is None
     assert scene.secure.visitors == scene.web.visitors == []
-    assert [it["refused"] for it in scene.exit.json("exit", "log")] == ["not_listed"] * 3 + ["other_name"] * 3
+    assert [it["refused"] for it in scene.exit.json("exit", "log")] == ["not_listed"] * 3 + [
+        "other_name"
+    ] * 3
     assert "listed" in json.loads(client.stdout.readline())["refused"]["reason"]
 
     with ExitStack() as held:
-        answers = [held.enter_context(tunnel(scene, "www.example.org:443")).recv(99) for _ in range(33)]
+        answers = [
+            held.enter_context(tunnel(scene, "www.example.org:443")).recv(99) for _ in range(33)
+        ]
         assert sum(b" 200 " in it for it in answers) == 32
     until(lambda: scene.curl(HTTPS))
     # More than it gets unpaid.
@@ -106,12 +128,20 @@ def test_only_read_bytes_are_paid_and_both_meters_agree(scene):
         assert scene.exit.json("status")["working"][0]["client"] == scene.client.id
     for size in (30, 1, 1):
         assert scene.curl(f"{HTTP}{size}", "-o", "/dev/null") == ""
-    until(lambda: units(scene.exit, "sold") >= 32 * MIB)
-    assert units(scene.exit, "sold") == units(scene.client, "bought") < 32 * MIB + 1000
+    until(lambda: scene.exit.units("exit", "sold") >= 32 * MIB)
+    assert (
+        scene.exit.units("exit", "sold") == scene.client.units("exit", "bought") < 32 * MIB + 1000
+    )
     earnings = scene.exit.json("earnings")
     rows = [it for it in earnings["days"] if it["service"] == "exit"]
-    assert sum(int(it["earned"]) for it in rows) == int(earnings["total"]) == scene.client.paid(scene.exit)
+    assert (
+        sum(int(it["earned"]) for it in rows)
+        == int(earnings["total"])
+        == scene.client.paid(scene.exit)
+    )
     assert sum(it["gave"]["amount"] for it in rows) == pytest.approx(32 / 1024, rel=0.001)
+    [buys] = [it["quantity"] for it in earnings["buys"] if it["service"] == "exit"]
+    assert buys["amount"] == pytest.approx(32 / 1024, rel=0.001)
     [seen] = [it for it in scene.client.json("peers", "list") if it["peer"] == scene.exit.id]
     assert seen["factors"]["bandwidth"]["observations"] == 3
 
@@ -145,7 +175,11 @@ def test_a_proxy_takes_many_connections_and_may_ask_for_a_password(scene):
     password = scene.open("--password").terms["password"]
     for scheme in ("socks5h", "http"):
         logins = ["", "me:wrong@", f"me:{password}@"]
-        assert [bool(scene.curl(HTTPS, via=f"{scheme}://{it}127.0.0.1:1080")) for it in logins] == [False, False, True]
+        assert [bool(scene.curl(HTTPS, via=f"{scheme}://{it}127.0.0.1:1080")) for it in logins] == [
+            False,
+            False,
+            True,
+        ]
 
 
 def test_only_a_person_at_the_device_turns_an_exit_on(lab, browser):

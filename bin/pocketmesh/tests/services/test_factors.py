@@ -24,7 +24,10 @@ def test_requirements_choose_exits_workers_edges_and_keepers(lab):
     ids = {peer.id for peer in german}
     assert {it["place"]["country"] for it in factors(client).values()} == {None}
     records = {peer.host: {"country_code": "DE", "as_type": "hosting"} for peer in german[1:]}
-    records[german[0].host.router] = {"country": {"iso_code": "DE"}, "traits": {"user_type": "residential"}}
+    records[german[0].host.router] = {
+        "country": {"iso_code": "DE"},
+        "traits": {"user_type": "residential"},
+    }
     client.cli("peers", "locate", client.home / "config.toml", code=2)
     client.cli("peers", "locate", atlas(lab, records | {french.host: {"country": "FR"}}))
 
@@ -39,7 +42,9 @@ def test_requirements_choose_exits_workers_edges_and_keepers(lab):
         peer.cli("edge", "allow", name)
     assert [it["peer"] for it in client.json(*publish)["edges"]] == [french.id]
     client.cli("storage", "init", "--require", "country=DE")
-    assert {it["peer"] for it in until(lambda: client.json("storage", "status")["own"]["keepers"])} == ids
+    assert {
+        it["peer"] for it in until(lambda: client.json("storage", "status")["own"]["keepers"])
+    } == ids
     for require, peer in {"country=fr": french, "country=AT|DE,network=home": german[0]}.items():
         assert proxy(client, "--port", 0, "--require", require).terms["exit"] == peer.id
 
@@ -58,13 +63,19 @@ def test_requirements_choose_exits_workers_edges_and_keepers(lab):
         assert f"`country=JP` (found: {found})" in explained
     atlas(lab, {peer.host: {"country": "JP"} for peer in (french, unknown)})
     until(lambda: client.json("status")["jobs"]["active"] == 0)
-    assert french.json("status")["work"]["executed"] + unknown.json("status")["work"]["executed"] >= 40
+    assert (
+        french.json("status")["work"]["executed"] + unknown.json("status")["work"]["executed"] >= 40
+    )
 
 
 def test_a_peer_behind_a_relay_has_no_place(lab):
     relay = lab.peer()
     client, hidden = [lab.peer(lab.home("masquerade fully-random")) for _ in range(2)]
-    client.cli("peers", "locate", atlas(lab, {it: {"country": "DE"} for it in (relay.host, hidden.host.router)}))
+    client.cli(
+        "peers",
+        "locate",
+        atlas(lab, {it: {"country": "DE"} for it in (relay.host, hidden.host.router)}),
+    )
     enable(hidden)
     hidden.cli("exit", "allow", client.id)
     refusal = client.cli("proxy", "--via", hidden.id, "--require", "country=DE", code=1).stderr

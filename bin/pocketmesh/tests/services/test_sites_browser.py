@@ -25,7 +25,9 @@ SEEK = """async (video) => {
     return [video.currentTime, video.videoWidth];
 }"""
 READ = "async (url) => fetch(url).then((it) => it.status, () => 'blocked')"
-STORED = "() => { try { return [localStorage.secret, document.cookie] } catch { return 'blocked' } }"
+STORED = (
+    "() => { try { return [localStorage.secret, document.cookie] } catch { return 'blocked' } }"
+)
 FRAMED = """async (src) => {
     const frame = Object.assign(document.createElement('iframe'), { src });
     await new Promise((done) => { frame.onload = done; document.body.append(frame) });

@@ -30,7 +30,12 @@ def top(request, served):
 
 
 def test_paths_lead_to_their_files(top):
-    found = {"": "index.html", "docs/": "docs/index.html", "about?x=/../": "about.html", "empty": ""}
+    found = {
+        "": "index.html",
+        "docs/": "docs/index.html",
+        "about?x=/../": "about.html",
+        "empty": "",
+    }
     for path, body in (found | {quote(name): name for name in ODD}).items():
         response = get(top + path)
         assert (response.status, response.body.decode()) == (200, body)
@@ -40,8 +45,15 @@ def test_paths_lead_to_their_files(top):
 
 
 def test_head_has_the_type_and_the_length(top):
-    types = {"": "text/html", "a.wasm": "application/wasm", "a.svg": "image/svg+xml", "a.woff2": "font/woff2"}
-    for path, kind in (types | {"A.MJS": "/javascript", "empty": "octet-stream", "large.mp4": "video/mp4"}).items():
+    types = {
+        "": "text/html",
+        "a.wasm": "application/wasm",
+        "a.svg": "image/svg+xml",
+        "a.woff2": "font/woff2",
+    }
+    for path, kind in (
+        types | {"A.MJS": "/javascript", "empty": "octet-stream", "large.mp4": "video/mp4"}
+    ).items():
         headers = get(top + path, "HEAD").headers
         assert kind in headers["content-type"]
     assert headers["content-length"] == str(len(LARGE))
@@ -71,7 +83,11 @@ def test_ranges_and_conditions(top):
 
 def test_a_precompressed_file_goes_to_those_who_accept_it(top):
     tags = set()
-    for accepted, coding, ending in [("gzip, br", "br", ".br"), ("br;q=0, GZIP;q=0.5", "gzip", ".gz"), ("zstd", None, "")]:
+    for accepted, coding, ending in [
+        ("gzip, br", "br", ".br"),
+        ("br;q=0, GZIP;q=0.5", "gzip", ".gz"),
+        ("zstd", None, ""),
+    ]:
         response = get(top + "app.js", Accept_Encoding=accepted)
         assert response.headers["content-encoding"] == coding
         assert response.body == get(top + "app.js" + ending).body
@@ -81,7 +97,15 @@ def test_a_precompressed_file_goes_to_those_who_accept_it(top):
 
 
 def test_crooked_requests_are_refused(top):
-    crooked = ["..", "../../config.toml", "%2e%2E/x", "docs/./", "docs%2Findex.html", "docs%5c", "/docs"]
+    crooked = [
+        "..",
+        "../../config.toml",
+        "%2e%2E/x",
+        "docs/./",
+        "docs%2Findex.html",
+        "docs%5c",
+        "/docs",
+    ]
     for path in [*crooked, "index.html%00", "%c0%ae", "a%0d%0aX:1"]:
         assert get(top + path).status == 400, path
     assert [get(top + path).status for path in ("a" * 256, "a/" * 2000)] == [414, 414]

@@ -6,8 +6,7 @@ use crate::{
     tree::{self, Builder},
 };
 use bao_tree::io::outboard::PostOrderMemOutboard;
-use pocketmesh_types::BlobId;
-use pocketmesh_types::Output;
+use pocketmesh_types::{BlobId, Output};
 use std::{
     fs::File,
     io::{self, Read, Write},

@@ -111,6 +111,7 @@ function Payments({ items }: { items: PaymentSum[] }) {
 const UNITS: Record<ServiceTurnover["unit"], (units: number) => string> = {
   bytes,
   byte_hours: (units) => `${bytes(units)}-hours`,
+  rounds: (units) => count(units, "round"),
   milliseconds: (units) => `${number(units / 3.6e6)} hours`,
 };
 

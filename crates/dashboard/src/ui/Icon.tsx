@@ -17,6 +17,7 @@ const PATHS = {
   sites: `${ring(12, 12, 8.5)}M3.5 12h17M12 3.5q-7 8.5 0 17 7-8.5 0-17`,
   edge: `${ring(12, 10, 1.5)}M12 12v8M8 6.5q-2.5 3.5 0 7M16 6.5q2.5 3.5 0 7M5 4q-4 6 0 12M19 4q4 6 0 12`,
   earnings: "M6 20v-6M12 20V9M18 20V4",
+  studies: "M8.5 4h7M10 4v6L4.5 20h15L14 10V4M7.5 15h9",
   wallet: "M6 6h12q2 0 2 2v9q0 2-2 2H6q-2 0-2-2V8q0-2 2-2zM20 10.5h-5v4h5",
   investing: "M6 11h12v9H6zM8.5 11V7.5a3.5 3.5 0 0 1 7 0V11",
   referral: `${ring(12, 5.5, 2.5)}${ring(6, 18.5, 2.5)}${ring(18, 18.5, 2.5)}M12 8v4M6 16v-4h12v4`,

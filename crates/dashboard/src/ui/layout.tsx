@@ -64,15 +64,7 @@ export function Empty({ title, children }: { title: string; children: Children }
 }
 
 /** One figure in a `<dl class="figures">`. */
-export function Figure({
-  label,
-  value,
-  note,
-}: {
-  label: string;
-  value: Children;
-  note: string;
-}) {
+export function Figure({ label, value, note }: { label: string; value: Children; note: string }) {
   return (
     <div>
       <dt>{label}</dt>

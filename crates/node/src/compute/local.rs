@@ -5,6 +5,10 @@
 //! daemon would use. Its epoch and its seed are fixed. So a task has the same outcome at any time
 //! and on any machine. specs/local.md.
 
+mod private;
+
+pub use private::PrivateSandbox;
+
 use crate::{
     compute::{
         checks::{memory_left, program_refusal},

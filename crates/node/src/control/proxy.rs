@@ -217,7 +217,8 @@ fn explain(me: PeerId, unfit: &[(PeerId, Unfit)]) -> String {
     match unfit.first().map(|(_, it)| it) {
         None | Some(Unfit::Refuses(Refusal::Off)) => {
             format!(
-                "{reasons}; its owner can run `pocketmesh exit enable` and `exit allow {me}`, and must not deny you or be private"
+                "{reasons}; its owner can run `pocketmesh exit enable` and `exit allow {me}`, \
+                 and must not deny you or be private"
             )
         }
         Some(Unfit::Refuses(Refusal::NotExposed)) => {

@@ -1,6 +1,5 @@
 //! The server of the control API, and its access to the event loop.
 
-use crate::services::sites;
 use crate::{
     blobs::Exchange,
     compute::{
@@ -13,7 +12,7 @@ use crate::{
     home::Home,
     services::{
         chain::{Daemon, Plugin},
-        storage,
+        sites, storage,
     },
     views::detail,
 };

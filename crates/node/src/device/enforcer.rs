@@ -126,7 +126,8 @@ impl Enforcer {
     }
 
     /// Passes the current verdict to the network, and returns what is news to the protocol.
-    pub fn enforce(&mut self, peer: &Peer, config: &Config) -> Vec<Input> {
+    /// While a researcher's program reads private data, the device `is_secluded`, and runs no task.
+    pub fn enforce(&mut self, peer: &Peer, config: &Config, is_secluded: bool) -> Vec<Input> {
         self.device.count(self.network.traffic());
         let verdict = self.device.verdict();
         let capacity = peer.capacity();
@@ -142,7 +143,7 @@ impl Enforcer {
             .serve_strangers(verdict.pause.is_none() && !config.provide.private);
 
         let is_finishing = verdict.pause == Some(Reason::Finish);
-        let may_run = verdict.pause.is_none() || is_finishing;
+        let may_run = (verdict.pause.is_none() || is_finishing) && !is_secluded;
         let slots = if may_run { self.settings.slots() } else { 0 };
         // A device that offers nothing has no reason to speak of its battery.
         let pause = verdict.pause.filter(|_| self.settings.slots() > 0);

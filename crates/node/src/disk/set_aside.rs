@@ -6,6 +6,7 @@
 use crate::{
     compute::{pins, results::Results},
     home::Home,
+    study_folder::StudyFolder,
 };
 use pocketmesh_api::Finding;
 use pocketmesh_blobs::Store;
@@ -25,6 +26,12 @@ pub(crate) fn notice_lost_journal(home: &Home, store: &Store) -> io::Result<()> 
     if home.journal().try_exists()? {
         return Ok(());
     }
+    // What they have spent is no longer known.
+    let studies = StudyFolder::of(home.dir());
+    studies
+        .consents()
+        .into_keys()
+        .try_for_each(|it| studies.leave(it))?;
     let segments = journal::archive(home.dir())?;
     if segments.is_empty() && store.usage().blobs == 0 && !home.results().exists() {
         return Ok(());

@@ -63,7 +63,7 @@ static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
         run: |_, _| Ok(()),
     },
     Step {
-        change: "the journal may get the pay of edges and exits, which older releases cannot read",
+        change: "the journal may get sites, exits and studies, which older releases cannot read",
         run: |_, _| Ok(()),
     },
 ];

@@ -1,9 +1,6 @@
 //! Builds the event loop, with everything that is connected to it.
 
 use super::{Commands, Driver, EventSources, Mesh};
-use crate::measures::Measuring;
-use crate::services::exit::Exits;
-use crate::services::sites::Sites;
 use crate::{
     blobs::Exchange,
     clock::Clock,
@@ -16,7 +13,8 @@ use crate::{
     device::{Device, Enforcer, settings::Settings},
     disk::{Disk, recover::Recovered, space::DiskMonitor},
     home::{Home, Size},
-    services::{Protocols, Services, chain::Plugin, storage::Storage},
+    measures::Measuring,
+    services::{Protocols, Services, chain::Plugin},
     views::{owner_log::OwnerLog, why::Observer},
 };
 use parking_lot::Mutex;
@@ -60,35 +58,31 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         store,
         executor,
         recovered,
+        protocols,
         ..
     } = opened;
     let key = Arc::new(opened.key);
     let (exchange, fetched) = Exchange::new(store.clone(), network.clone(), uplink(&home));
     exchange.announcements.add_kept();
     let (runner, finished) = TaskRunner::new(opened.task_executor, store.clone());
-    let piece_sender = PieceSender::new(network.clone(), Arc::clone(&key));
-    let native = NativeRuns::new(
-        home.dir(),
-        network.peer_id(),
-        store.clone(),
-        runner.finished(),
-    );
+    let pieces = PieceSender::new(network.clone(), Arc::clone(&key));
+    let me = network.peer_id();
+    let native = NativeRuns::new(home.dir(), me, store.clone(), runner.finished());
     let runs = Runs::new(
         runner,
         native,
         Arc::clone(&executor),
         store.clone(),
-        piece_sender,
+        pieces,
         opened.dedicated,
     );
     let proof_store = recovered.jobs.proof_store.clone();
     let (compute, prepared) = Compute::new(store.clone(), exchange.clone(), runs, recovered.jobs);
     let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
-    let storage = Storage::new(&home, network.clone(), Arc::clone(&key), requests.clone());
-    let sites = Sites::new(&home, network.clone(), requests.clone());
-    let exits = Exits::new(&home, network.clone(), requests.clone());
+    let live_home = Arc::new(Mutex::new(home.clone()));
+    let services = Services::new(protocols, &live_home, &network, &exchange, &key, &requests);
     let server = ControlServer {
-        home: Arc::new(Mutex::new(home.clone())),
+        home: live_home,
         requests,
         network: network.clone(),
         store: store.clone(),
@@ -101,19 +95,10 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         ends: compute.ends(),
         live_streams: Arc::new(Semaphore::new(LIVE_STREAMS_MAX)),
         followed: Arc::default(),
-        storage: Arc::clone(&storage.host),
-        sites: Arc::clone(&sites.host),
+        storage: Arc::clone(&services.storage.host),
+        sites: Arc::clone(&services.sites.host),
     };
     let settings = Settings::new(Arc::clone(&server.home));
-    let services = Services::new(
-        opened.protocols,
-        &home,
-        &network,
-        exchange.clone(),
-        storage,
-        sites,
-        exits,
-    );
     let driver = Driver {
         measuring: Measuring::new(&home),
         home,

@@ -9,10 +9,10 @@ use crate::{
     },
 };
 use pocketmesh_network::Multiaddr;
-use pocketmesh_protocol::measures;
 use pocketmesh_protocol::{
     Effect, Input,
     compute::{self, Command},
+    measures,
 };
 use pocketmesh_types::PeerId;
 
@@ -56,7 +56,8 @@ impl Driver {
         if !self.services.exits.host.held().is_empty() {
             self.rules.stay_online();
         }
-        let mut changes = self.rules.enforce(&self.peer, config);
+        let is_secluded = self.services.studies.host.is_secluded();
+        let mut changes = self.rules.enforce(&self.peer, config, is_secluded);
         let pause = self.rules.device().verdict().pause;
         changes.extend(self.services.enforce(&self.peer, config, pause));
         self.owner_log.on_pause(self.rules.device().report().paused);
@@ -180,14 +181,12 @@ impl Driver {
         for input in self.services.report(self.home.config()) {
             self.tell(input).await;
         }
-        let exits = &self.services.exits;
-        let tunnels = exits
-            .host
-            .held()
-            .into_iter()
-            .chain(exits.exit.active().into_keys());
         self.mesh
-            .note_partners(&self.peer, self.home.config().frugal, tunnels.collect())
+            .note_partners(
+                &self.peer,
+                self.home.config().frugal,
+                self.services.partners(),
+            )
             .await;
         self.services.configure(self.home.config()).await;
         let mesh = self.mesh.report().await;

@@ -92,7 +92,7 @@ impl Mesh {
     }
 
     /// Tells the network which peers matter.
-    pub async fn note_partners(&self, peer: &Peer, is_frugal: bool, tunnels: Vec<PeerId>) {
+    pub async fn note_partners(&self, peer: &Peer, is_frugal: bool, others: Vec<PeerId>) {
         let fleet = peer.fleet().list().into_iter();
         let members = fleet
             .flat_map(|list| &list.members)
@@ -113,7 +113,7 @@ impl Mesh {
             .chain(peer.partners())
             .chain(keepers)
             .chain(edges)
-            .chain(tunnels)
+            .chain(others)
             .collect();
         let _ = self.network.note_use(partners).await;
     }

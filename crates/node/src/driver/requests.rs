@@ -4,8 +4,6 @@
 //! [`Request`] of its own.
 
 use super::Driver;
-use crate::measures::Measuring;
-use crate::services::exit::Exits;
 use crate::{
     clock::wall,
     compute::{Compute, results::loss::Loss},
@@ -13,15 +11,17 @@ use crate::{
     device::{Enforcer, RulesReply},
     disk::Disk,
     home::Config,
-    services::custody::Desk,
+    measures::Measuring,
+    services::{custody::Desk, exit::Exits, studies::Studies},
     views::{detail::JobFacts, why::Observer},
 };
 use pocketmesh_api::SetMode;
 use pocketmesh_ledger::driver::Backing;
 use pocketmesh_network::Handle;
-use pocketmesh_protocol::services::sites;
-use pocketmesh_protocol::{Command, CommandId, Effect, Input, Peer, Reply, services::storage};
-use pocketmesh_protocol::{measures, services::exit};
+use pocketmesh_protocol::{
+    Command, CommandId, Effect, Input, Peer, Reply, measures,
+    services::{exit, sites, storage, studies},
+};
 use pocketmesh_types::{Instant, JobId, PeerId};
 use pocketmesh_wire::{
     Key,
@@ -64,6 +64,8 @@ pub enum Request {
     Sites(Box<sites::Input>),
     /// Reports bytes through an exit.
     Exit(exit::Input),
+    /// Spends a privacy budget, or reports a delivered round.
+    Studies(studies::Input),
     /// Reports a transfer from another peer.
     Measured(measures::Input),
     /// Stops the daemon.
@@ -140,6 +142,7 @@ impl Driver {
             Request::Storage(input) => self.handle(Input::Storage(*input)),
             Request::Sites(input) => self.handle(Input::Sites(*input)),
             Request::Exit(input) => self.handle(input.into()),
+            Request::Studies(input) => self.handle(input.into()),
             Request::Measured(input) => self.handle(input.into()),
             Request::Stop => {
                 self.stopping = true;
@@ -189,6 +192,10 @@ impl Driver {
 
     pub fn exits(&self) -> &Exits {
         &self.services.exits
+    }
+
+    pub fn studies(&self) -> &Studies {
+        &self.services.studies
     }
 
     pub fn measuring(&self) -> &Measuring {

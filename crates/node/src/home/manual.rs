@@ -226,7 +226,10 @@ mod tests {
                 entry.find(bare.as_item()).map(as_typed),
                 Some(example.clone())
             );
-            if template.contains(&format!("# {} = ", entry.name)) {
+            if entry
+                .find(Document::parse(&template).expect("TOML").as_item())
+                .is_none()
+            {
                 let set = change(&template, &key, Some(&example));
                 assert_eq!(set.len(), template.len() - "# ".len(), "{key}");
                 assert_eq!(change(&set, &key, None), template, "{key}");

@@ -2,8 +2,7 @@
 
 use super::{Size, Span};
 use pocketmesh_protocol::services::storage::{KeepTerms, RentTerms};
-use pocketmesh_types::factors::Requirements;
-use pocketmesh_types::{LockerId, PeerId};
+use pocketmesh_types::{LockerId, PeerId, factors::Requirements};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 

@@ -97,7 +97,8 @@ async fn perform(host: Arc<Host>, effect: Effect) {
         Effect::Visit(name, edge, seed) => {
             let verdict = sites.visit(name, edge, seed).await;
             if matches!(verdict, Verdict::Altered | Verdict::Lost) {
-                tracing::warn!(site = %name, %edge, ?verdict, "an edge has failed its challenge, and is not paid");
+                tracing::warn!(site = %name, %edge, ?verdict,
+                    "an edge has failed its challenge, and is not paid");
             }
             host.tell(Input::Visited(name, edge, verdict)).await;
         }

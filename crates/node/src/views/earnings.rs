@@ -65,6 +65,7 @@ fn quantity(service: Option<Service>, units: f64) -> Quantity {
         Some(Unit::Bytes) => (GIB, "GiB carried"),
         Some(Unit::ByteHours) => (24.0 * GIB, "GiB-days kept"),
         Some(Unit::Milliseconds) => (3.6e6, "site-hours"),
+        Some(Unit::Rounds) => (1.0, "rounds"),
     };
     Quantity {
         amount: units / per,

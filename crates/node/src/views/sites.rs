@@ -137,7 +137,8 @@ fn findings(
         )
     }));
     if edges.iter().any(|it| it.state == EdgeState::Failing) {
-        let text = "a failing edge earns nothing, and is replaced after `site.patience` if another has accepted the site";
+        let text = "a failing edge earns nothing, \
+         and is replaced after `site.patience` if another has accepted the site";
         findings.push(Finding::new("edge_failing", text, "tell its owner"));
     }
     if edges.len() < head.wanted {
@@ -162,7 +163,8 @@ fn findings(
             findings.push(Finding::new(
                 "edge_unfit",
                 text,
-                "see its `edge.space`, your `site.max_rent` and `site.max_fee`, and `peers list --wide`",
+                "see its `edge.space`, your `site.max_rent` and `site.max_fee`, \
+                 and `peers list --wide`",
             ));
         }
     }

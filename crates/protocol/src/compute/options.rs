@@ -2,8 +2,7 @@
 //! submitted and stored with the job. Workers do not learn of it.
 
 use alloc::{string::String, vec::Vec};
-use pocketmesh_types::factors::Requirements;
-use pocketmesh_types::{BlobId, Output, UnixTime, bytes};
+use pocketmesh_types::{BlobId, Output, UnixTime, bytes, factors::Requirements};
 use serde::{Deserialize, Serialize};
 
 /// What the owner wants of a job besides its result.

@@ -8,12 +8,10 @@ use crate::{
     },
     reputation::{Remembered, Windows},
 };
-use alloc::boxed::Box;
-use alloc::{string::String, vec::Vec};
-use pocketmesh_types::factors::Requirements;
+use alloc::{boxed::Box, string::String, vec::Vec};
 use pocketmesh_types::{
     Bytes, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output, PeerId, Price,
-    TaskIndex, UnixTime, bytes,
+    TaskIndex, UnixTime, bytes, factors::Requirements,
 };
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,6 @@
 //! What a driver may read of a peer. Nothing here changes the peer.
 
 use super::Peer;
-use crate::measures::Measures;
 use crate::{
     capacity::Capacity,
     compute::{
@@ -12,15 +11,16 @@ use crate::{
     consent::Consent,
     fleet::Fleet,
     input::Item,
+    measures::Measures,
     reputation::Reputation,
     services::Services,
     settlement,
 };
 use alloc::collections::{BTreeMap, BTreeSet};
-use pocketmesh_types::site::{EdgePrices, SiteName};
 use pocketmesh_types::{
     JobId, LeaseId, LockerId, NoBidReason, PeerId, Prefix,
     rental::{Quote, Refusal},
+    site::{EdgePrices, SiteName},
 };
 
 impl Peer {

@@ -27,9 +27,9 @@ use alloc::{
     vec::Vec,
 };
 use core::time::Duration;
-use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     AgreementId, LockerId, PeerId, Service, Usage,
+    factors::Requirements,
     rental::{Candidate, DAY, Depth, Head, Holding, Outline, Set, Visit, Visited},
 };
 use serde::{Deserialize, Serialize};

@@ -99,6 +99,9 @@ class Connect(TypedDict):
     address: str
 
 
+Country: TypeAlias = str
+
+
 Credits: TypeAlias = str
 
 
@@ -109,6 +112,17 @@ class DeletedFile(TypedDict):
 
 
 Direction: TypeAlias = Literal["inbound", "outbound"]
+
+
+Domain: TypeAlias = str
+
+
+class EdgePrices(TypedDict):
+    fee: int
+    rent: int
+
+
+EdgeState: TypeAlias = Literal["fetching", "failing"] | Literal["unasked"] | Literal["serving"]
 
 
 Encoding: TypeAlias = Literal["float", "base64"]
@@ -142,6 +156,10 @@ class Failure(TypedDict):
     message: str
 
 
+class FetchTerms(TypedDict):
+    invitation: str
+
+
 class Progress(TypedDict):
     held: int
     len: int
@@ -154,6 +172,14 @@ class FetchUpdate1(TypedDict):
 
 class FetchUpdate3(TypedDict):
     failed: Failure
+
+
+class Figure(TypedDict):
+    high: float
+    low: float
+    of: str
+    statistic: str
+    value: float
 
 
 class FileForm(TypedDict):
@@ -295,6 +321,11 @@ class Logprob(TypedDict):
     token: str
 
 
+class Measure(TypedDict):
+    observations: int
+    value: int
+
+
 Mode: TypeAlias = Literal["always", "auto", "never", "finish"]
 
 
@@ -306,6 +337,9 @@ class NamedSchema(TypedDict):
 
 
 Nat: TypeAlias = Literal["unknown", "open", "firewall", "cone", "symmetric"]
+
+
+NetworkKind: TypeAlias = Literal["home", "mobile", "business", "hosting"]
 
 
 class NewStorage(TypedDict):
@@ -350,6 +384,11 @@ class Ping(TypedDict):
     peer: PeerId
 
 
+class Place(TypedDict):
+    country: Country | None
+    network: NetworkKind | None
+
+
 class Policy1(TypedDict):
     Replicas: int
 
@@ -387,6 +426,25 @@ class Provide(TypedDict):
     unpaid: str
 
 
+class Refused(TypedDict):
+    reason: str
+    to: str
+
+
+class ProxyEvent2(TypedDict):
+    refused: Refused
+
+
+class ProxyPort(TypedDict):
+    exit: PeerId
+    log_days: int
+    only: list[Domain] | None
+    password: str | None
+    place: Place
+    port: int
+    price: PerGib
+
+
 class PythonEnvironment(TypedDict):
     requirements: NotRequired[list[str]]
     version: str
@@ -396,6 +454,11 @@ class PythonRuntime(TypedDict):
     modules: list[str]
     packages: dict[str, str]
     version: str
+
+
+class Quantity(TypedDict):
+    amount: float
+    unit: str
 
 
 class Ranked(TypedDict):
@@ -451,6 +514,9 @@ class RequestCounts(TypedDict):
     total: int
 
 
+Requirements: TypeAlias = str
+
+
 class ResponseEvent(TypedDict):
     sequence_number: int
     type: str
@@ -462,6 +528,11 @@ class ResponseFormat(TypedDict):
     type: FormatKind
 
 
+class RestoreSite(TypedDict):
+    label: str
+    words: str
+
+
 class ResultRow(TypedDict):
     is_final: bool
     task: int
@@ -469,6 +540,9 @@ class ResultRow(TypedDict):
 
 
 ResultScope: TypeAlias = Literal["final", "provisional", "so-far"]
+
+
+Rho: TypeAlias = int
 
 
 Role: TypeAlias = Literal["system", "user", "assistant", "tool"]
@@ -479,6 +553,15 @@ class RuleCheck(TypedDict):
     now: str | None
     rule: str
     setting: str
+
+
+class RunProxy(TypedDict):
+    forward: NotRequired[str | None]
+    password: NotRequired[bool]
+    port: NotRequired[int]
+    require: NotRequired[Requirements]
+    to: NotRequired[Domain | None]
+    via: NotRequired[PeerId | None]
 
 
 class S3Settings(TypedDict):
@@ -493,7 +576,7 @@ SeatVerdict: TypeAlias = Literal["running", "left", "pending", "agreed", "refute
 Secret: TypeAlias = Hash
 
 
-Service: TypeAlias = Literal["relay", "storage"]
+Service: TypeAlias = Literal["relay", "storage", "edge", "site-rent", "exit", "study"]
 
 
 class SetMode(TypedDict):
@@ -507,6 +590,19 @@ class Setting(TypedDict):
     help: str
     key: str
     value: str | None
+
+
+class SiteEdge(TypedDict):
+    left: int
+    near_url: str
+    peer: PeerId
+    prices: EdgePrices | None
+    reason: str | None
+    state: EdgeState
+    url: str
+
+
+SiteName: TypeAlias = str
 
 
 class Spending(TypedDict):
@@ -564,6 +660,19 @@ ModifiedItem: TypeAlias = int
 
 class StreamOptions(TypedDict):
     include_usage: NotRequired[bool]
+
+
+StudyId: TypeAlias = Hash
+
+
+class StudyRound(TypedDict):
+    failure: str | None
+    holders: int
+    score: float | None
+    units: float
+
+
+StudyState: TypeAlias = Literal["running", "over"] | Literal["open"] | Literal["spent"]
 
 
 class SyncUpdate(TypedDict):
@@ -633,7 +742,7 @@ class Trial(TypedDict):
     task_ms: int
 
 
-Unit: TypeAlias = Literal["bytes", "byte_hours"]
+Unit: TypeAlias = Literal["bytes", "byte_hours", "milliseconds", "rounds"]
 
 
 UnixTime: TypeAlias = int
@@ -776,6 +885,23 @@ class Cost(TypedDict):
     workers: int
 
 
+class DataUse(TypedDict):
+    answers: int
+    epsilon: float | None
+    last: UnixTime
+    name: str
+    numbers: int
+    researcher: PeerId
+    study: StudyId
+
+
+class Earned(TypedDict):
+    day: UnixTime
+    earned: Credits
+    gave: Quantity
+    service: Service | None
+
+
 class Embedding(TypedDict):
     embedding: Vector
     index: int
@@ -783,10 +909,30 @@ class Embedding(TypedDict):
     truncated: bool
 
 
+class Engagement(TypedDict):
+    client: PeerId
+    since: UnixTime
+    what: str
+
+
+class ExitStatus(TypedDict):
+    domains: list[Domain]
+    exposed: dict[str, int]
+    friends: list[PeerId]
+    is_on: bool
+
+
 class ExportedBlock(TypedDict):
     hash: Hash
     len: int
     pack: NotRequired[int | None]
+
+
+class Factors(TypedDict):
+    bandwidth: Measure | None
+    place: Place
+    speed: Measure | None
+    uptime: Measure | None
 
 
 class FailedTask(TypedDict):
@@ -852,6 +998,19 @@ class HeldBlob(TypedDict):
     role: NotRequired[str | None]
 
 
+class HostedSite(TypedDict):
+    bytes: int
+    hits: int
+    is_hired: bool
+    last_paid: UnixTime | None
+    name: SiteName
+    obstacle: str | None
+    prices: EdgePrices | None
+    published: UnixTime | None
+    sent: int
+    url: str
+
+
 class InitStorage(TypedDict):
     chosen: NotRequired[list[PeerId]]
 
@@ -911,6 +1070,17 @@ class JobSummary(TypedDict):
     tasks: int
     voided: int
     waits_for: str | None
+
+
+class JoinedStudy(TypedDict):
+    answers: int
+    data: str
+    id: StudyId
+    name: str
+    researcher: PeerId
+    state: StudyState
+    text: str
+    trouble: str | None
 
 
 class Keeper(TypedDict):
@@ -1005,6 +1175,12 @@ class Neighbours(TypedDict):
     text: str
 
 
+class OpenedSite(TypedDict):
+    liars: list[PeerId]
+    name: SiteName
+    url: str
+
+
 class Origin(TypedDict):
     blob: BlobId
     path: str
@@ -1036,7 +1212,9 @@ class Peer(TypedDict):
     address: str
     agent: str | None
     direction: Direction
+    factors: Factors
     peer: PeerId
+    premium: int
     rtt_ms: float | None
     since: UnixTime
     via: Via
@@ -1076,6 +1254,28 @@ class ProofFile(TypedDict):
     name: str
     time: UnixTime
     worker: PeerId
+
+
+class ProxyEvent1(TypedDict):
+    listening: ProxyPort
+
+
+ProxyEvent: TypeAlias = ProxyEvent1 | ProxyEvent2 | Literal["quiet"]
+
+
+class PublishSite(TypedDict):
+    chosen: NotRequired[list[PeerId] | None]
+    edges: NotRequired[int | None]
+    label: str
+    require: NotRequired[Requirements | None]
+    spa: NotRequired[bool | None]
+    trees: list[Output]
+
+
+class Purchase(TypedDict):
+    is_from_receipt: bool
+    quantity: Quantity
+    service: Service | None
 
 
 class Quote(TypedDict):
@@ -1191,6 +1391,26 @@ class ServiceTurnover(TypedDict):
     unit: Unit
 
 
+class Site(TypedDict):
+    bytes: int
+    earlier: int
+    edges: list[SiteEdge]
+    files: int
+    findings: list[Finding]
+    is_removed: bool
+    is_searching: bool
+    is_visiting: bool
+    label: str
+    name: SiteName
+    published: UnixTime
+    wanted: int
+
+
+class Sites(TypedDict):
+    opened: list[OpenedSite]
+    own: list[Site]
+
+
 class Source(TypedDict):
     blob: BlobId
     len: int
@@ -1207,6 +1427,7 @@ class Status(TypedDict):
     clock_ahead_ms: int | None
     damage: list[Finding]
     disk_full: str | None
+    exit: ExitStatus
     identity_elsewhere: bool
     jobs: JobCounts
     native: NativeStatus
@@ -1225,6 +1446,7 @@ class Status(TypedDict):
     version: str
     why: list[Cause]
     work: Work
+    working: list[Engagement]
 
 
 class StoredFile(TypedDict):
@@ -1234,6 +1456,15 @@ class StoredFile(TypedDict):
     modified: tuple[int, ModifiedItem] | None
     path: str
     stored: UnixTime | None
+
+
+class StudyReport(TypedDict):
+    cost: int
+    delta: float
+    epsilon: float | None
+    rounds: list[StudyRound]
+    score: str
+    table: list[Figure]
 
 
 class Submitted(TypedDict):
@@ -1359,6 +1590,16 @@ class CreateBatch(TypedDict):
     pocketmesh: NotRequired[JobOptions]
 
 
+class DataSet(TypedDict):
+    budget: float | None
+    log: list[DataUse]
+    name: str
+    path: str
+    person: str | None
+    spent: float | None
+    spent_rho: Rho | None
+
+
 class Delta(TypedDict):
     content: str
     role: NotRequired[Role | None]
@@ -1370,6 +1611,26 @@ class DeltaChoice(TypedDict):
     finish_reason: FinishReason | None
     index: int
     logprobs: NotRequired[Logprobs | None]
+
+
+class Earnings(TypedDict):
+    advice: Finding
+    buys: list[Purchase]
+    covered: Credits
+    credit: Credits
+    days: list[Earned]
+    earlier: Credits
+    total: Credits
+
+
+class EdgeStatus(TypedDict):
+    denied: list[str]
+    findings: list[Finding]
+    is_on: bool
+    listens: str | None
+    sites: list[HostedSite]
+    space: int
+    used: int
 
 
 class EmbeddingRequest(TypedDict):
@@ -1521,6 +1782,19 @@ class Outcome(TypedDict):
     stdout: Output
 
 
+class OwnStudy(TypedDict):
+    about: str
+    holders: list[PeerId]
+    id: StudyId
+    invitation: str
+    name: str
+    report: StudyReport
+    rounds: int
+    state: StudyState
+    text: str
+    trouble: str | None
+
+
 class Provenance(TypedDict):
     checked: NotRequired[Checked | None]
     correction: NotRequired[str | None]
@@ -1589,6 +1863,12 @@ class Start2(TypedDict):
 Start: TypeAlias = Literal["not_compiled"] | Start1 | Start2
 
 
+class Studies(TypedDict):
+    data: list[DataSet]
+    joined: list[JoinedStudy]
+    own: list[OwnStudy]
+
+
 class SubmitJob(TypedDict):
     args: NotRequired[list[str]]
     budget: NotRequired[Credits | None]
@@ -1608,6 +1888,7 @@ class SubmitJob(TypedDict):
     per_gib: NotRequired[PerGib | None]
     program: NotRequired[BlobId]
     reduce: NotRequired[Reduce | None]
+    require: NotRequired[Requirements]
     stream: NotRequired[bool]
     verification: NotRequired[Verification]
 

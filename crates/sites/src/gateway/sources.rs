@@ -97,7 +97,8 @@ impl Sources {
                     return Some(bytes);
                 }
                 (edge, Err(fault)) if fault.is_lie() => {
-                    tracing::warn!(site = %self.links.name, %edge, "an edge {fault}, and is not asked again");
+                    tracing::warn!(site = %self.links.name, %edge,
+                        "an edge {fault}, and is not asked again");
                     self.liars.lock().insert(edge);
                     self.order.lock().retain(|it| *it != edge);
                 }

@@ -16,7 +16,8 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 /// Without `allow-same-origin`, each page has an origin of its own, and no storage.
 const SANDBOX: HeaderValue = HeaderValue::from_static(
-    "sandbox allow-scripts allow-forms allow-modals allow-downloads allow-popups allow-popups-to-escape-sandbox",
+    "sandbox allow-scripts allow-forms allow-modals \
+     allow-downloads allow-popups allow-popups-to-escape-sandbox",
 );
 /// It stops siblings under one domain from joining their origins with `document.domain`.
 const OWN_CLUSTER: HeaderName = HeaderName::from_static("origin-agent-cluster");

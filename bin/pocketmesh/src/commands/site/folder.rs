@@ -146,9 +146,17 @@ pub fn read(dir: &Path, include: &[Pattern]) -> Result<Folder, Error> {
 impl Folder {
     fn add(&mut self, path: &Path, source: Source) -> Result<(), Error> {
         let problem = match path.to_str().filter(|it| tree::is_path(it)) {
-            None => "a path has up to 2,048 bytes of UTF-8, without `\\` and control characters: rename it".into(),
-            _ if source.len() > limits::SHARED_FILE_BYTES_MAX => format!("a file has at most {}: split it", Size(limits::SHARED_FILE_BYTES_MAX)),
-            _ if self.files.len() >= limits::SITE_FILES_MAX => format!("a site has at most {} files: make several", limits::SITE_FILES_MAX),
+            None => "a path has up to 2,048 bytes of UTF-8, \
+             without `\\` and control characters: rename it"
+                .into(),
+            _ if source.len() > limits::SHARED_FILE_BYTES_MAX => format!(
+                "a file has at most {}: split it",
+                Size(limits::SHARED_FILE_BYTES_MAX)
+            ),
+            _ if self.files.len() >= limits::SITE_FILES_MAX => format!(
+                "a site has at most {} files: make several",
+                limits::SITE_FILES_MAX
+            ),
             Some(path) => {
                 self.files.entry(path.into()).or_insert(source);
                 return Ok(());

@@ -15,8 +15,7 @@ use pocketmesh_api::{
 };
 use pocketmesh_node::home::address;
 use pocketmesh_text::Limit;
-use pocketmesh_types::factors::Requirements;
-use pocketmesh_types::{PeerId, UnixTime};
+use pocketmesh_types::{PeerId, UnixTime, factors::Requirements};
 use serde_json::json;
 use std::{
     fs::File,

@@ -3,8 +3,7 @@
 use super::{Fate, NOTHING};
 use crate::home::Size;
 use pocketmesh_api::Finding;
-use pocketmesh_types::factors::Comparison;
-use pocketmesh_types::{NoBidReason, UnixTime, limits, text::span};
+use pocketmesh_types::{NoBidReason, UnixTime, factors::Comparison, limits, text::span};
 use pocketmesh_wire::message::{Needs, Refusal, Standing};
 use std::time::Duration;
 

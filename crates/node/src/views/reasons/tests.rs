@@ -3,9 +3,9 @@
 use super::{requester::Neighbour, worker::State, *};
 use crate::device::words::of_rule;
 use pocketmesh_device::Reason;
-use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
-    BlobId, Hash, JobId, NoBidReason, PerGib, Price, ProfileId, UnixTime, job::TaskLimits, limits,
+    BlobId, Hash, JobId, NoBidReason, PerGib, Price, ProfileId, UnixTime, factors::Requirements,
+    job::TaskLimits, limits,
 };
 use std::{collections::BTreeSet, env, fs, time::Duration};
 

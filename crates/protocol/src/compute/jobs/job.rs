@@ -66,8 +66,9 @@ use core::time::Duration;
 use finals::Finals;
 use hearing::Hearing;
 use hiring::Hiring;
-use pocketmesh_types::factors::Requirements;
-use pocketmesh_types::{ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, TaskIndex, UnixTime};
+use pocketmesh_types::{
+    ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, TaskIndex, UnixTime, factors::Requirements,
+};
 use pocketmesh_wire::message::{EndReason, LeaseEnd};
 use seating::Seating;
 

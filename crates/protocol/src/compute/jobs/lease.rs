@@ -205,10 +205,10 @@ impl GrantedLease {
     }
 
     /// The same near the end of a job, when each worker may hold only its `share` of the remaining
-    /// tasks.
-    pub fn quota_of(&self, share: usize) -> usize {
+    /// tasks, or one for each of its `slots`.
+    pub fn quota_of(&self, share: usize, slots: u16) -> usize {
         // A task that waits for a slot here could run on an idle one elsewhere.
-        self.quota.tasks.min(share.max(self.holder.slots.into()))
+        self.quota.tasks.min(share.max(slots.into()))
     }
 
     /// The fewest tasks that are worth a message, while the worker has enough to do.

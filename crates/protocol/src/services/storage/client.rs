@@ -6,8 +6,7 @@ use super::{
     placement::{Draw, ROOM_MIN},
     tabs::{Found, Tabs},
 };
-use crate::services::backoff;
-use crate::{context::Context, fleet::Fleet};
+use crate::{context::Context, fleet::Fleet, services::backoff};
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_types::{
     Instant, PeerId, Usage, limits,

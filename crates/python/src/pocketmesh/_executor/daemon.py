@@ -2,14 +2,13 @@
 
 import os
 import shlex
-import shutil
 import subprocess
 import sys
-import sysconfig
 import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+from .._binary import find_binary
 from .._errors import ApiError, DaemonUnavailable
 from .._sync import Client
 from .display import is_notebook, say
@@ -87,9 +86,7 @@ def _user_agrees() -> bool:
 
 
 def _start(folder: str | os.PathLike[str] | None) -> None:
-    # The wheel's own binary comes first, even if its environment is not activated.
-    scripts = [sysconfig.get_path("scripts"), sysconfig.get_path("scripts", "posix_user")]
-    binary = shutil.which("pocketmesh", path=os.pathsep.join([*scripts, *os.get_exec_path()]))
+    binary = find_binary()
     if binary is None:
         raise DaemonUnavailable("cannot start a daemon: put the binary `pocketmesh` on the PATH")
     where = ["--data-dir", os.fspath(folder)] if folder else []

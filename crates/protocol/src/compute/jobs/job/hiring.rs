@@ -22,8 +22,9 @@ use crate::{
     context::Context,
 };
 use alloc::vec::Vec;
-use pocketmesh_types::factors::Requirements;
-use pocketmesh_types::{Arch, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price};
+use pocketmesh_types::{
+    Arch, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price, factors::Requirements,
+};
 use pocketmesh_wire::{
     envelope,
     message::{Bid, DeclineReason, EndReason, LeaseReport, NoBid},

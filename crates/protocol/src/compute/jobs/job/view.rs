@@ -20,10 +20,9 @@ use alloc::{
     vec::Vec,
 };
 use core::ops::Range;
-use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, OfferId, PeerId, RangeSet, TaskIndex,
-    UnixTime, limits,
+    UnixTime, factors::Requirements, limits,
 };
 use pocketmesh_wire::message::Needs;
 

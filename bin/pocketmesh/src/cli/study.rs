@@ -1,0 +1,128 @@
+//! The arguments of `data` and `study`.
+
+use super::path;
+use clap::{Args, Subcommand};
+use pocketmesh_node::study::terms::EPSILON;
+use std::{path::PathBuf, str::FromStr};
+
+/// `None` is without a limit, or without noise.
+#[derive(Debug, Clone, Copy)]
+pub struct Epsilon(pub Option<f64>);
+
+impl FromStr for Epsilon {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text.parse() {
+            Ok(number) if EPSILON.contains(&number) => Ok(Self(Some(number))),
+            _ if text == "none" => Ok(Self(None)),
+            _ => Err("write a number from 0.01 to 100, or \"none\""),
+        }
+    }
+}
+
+/// `data`
+#[derive(Debug, Subcommand)]
+pub enum Data {
+    /// Register a CSV file or a folder, or change its settings; nothing leaves this device
+    Add(AddData),
+    /// List the data, and what is spent of each budget
+    List,
+    /// Show what has left, and to whom
+    Log {
+        /// Only of this data
+        name: Option<String>,
+    },
+    /// Take data out of all studies; its files stay, and what is spent stays spent
+    Rm {
+        /// As `data list` shows it
+        name: String,
+    },
+}
+
+#[derive(Debug, Args)]
+pub struct AddData {
+    /// What you call it
+    pub name: String,
+    /// A CSV file with a header, a folder of them, or a folder with LABEL/*.txt
+    #[arg(value_parser = path())]
+    pub path: PathBuf,
+    /// The column that names a person; without it, each row is protected by itself
+    #[arg(long, value_name = "COLUMN")]
+    pub person: Option<String>,
+    /// The privacy budget of all studies together, at first 4; `none` allows studies without noise
+    #[arg(long, value_name = "E")]
+    pub epsilon: Option<Epsilon>,
+}
+
+/// `study`
+#[derive(Debug, Subcommand)]
+pub enum Study {
+    /// Run a study here on sample data, with the real noise
+    Try(TryStudy),
+    /// Open a study, and print the invitation for its holders
+    New {
+        /// The study, in TOML
+        #[arg(value_parser = path())]
+        file: PathBuf,
+    },
+    /// Run its rounds, and show the result; they go on after Ctrl-C
+    Run {
+        /// As `study status` shows it
+        name: String,
+        /// Write the model or table, the report and the plot into this new folder
+        #[arg(short, long, value_name = "DIR", value_parser = path())]
+        output: Option<PathBuf>,
+        /// Take the result so far, and begin nothing
+        #[arg(long)]
+        partial: bool,
+    },
+    /// List your studies, and those that you have joined
+    Status {
+        /// Only this one, with its invitation and its result so far
+        name: Option<String>,
+    },
+    /// End a study of yours, and delete its results
+    Rm {
+        /// As `study status` shows it
+        name: String,
+        /// Do not ask
+        #[arg(short, long)]
+        yes: bool,
+    },
+    /// Check your data against a study, say what can leave, and ask
+    Join {
+        /// The researcher's invitation
+        code: String,
+        /// Which data, if you have added more than one
+        #[arg(long, value_name = "NAME")]
+        data: Option<String>,
+        /// Agree without being asked
+        #[arg(short, long)]
+        yes: bool,
+    },
+    /// End your part at once; what has left stays with the researcher
+    Leave {
+        /// Its name or id, as `study status` shows them
+        name: String,
+    },
+}
+
+#[derive(Debug, Args)]
+pub struct TryStudy {
+    /// The study, in TOML
+    #[arg(value_parser = path())]
+    pub file: PathBuf,
+    /// A CSV file or a folder, which is dealt out to made-up holders
+    #[arg(value_parser = path())]
+    pub sample: PathBuf,
+    /// This many holders, instead of those in the file
+    #[arg(long, value_name = "N")]
+    pub holders: Option<u8>,
+    /// The column that names a person
+    #[arg(long, value_name = "COLUMN")]
+    pub person: Option<String>,
+    /// Write the model or table, the report and the plot into this new folder
+    #[arg(short, long, value_name = "DIR", value_parser = path())]
+    pub output: Option<PathBuf>,
+}

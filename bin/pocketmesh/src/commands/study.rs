@@ -1,0 +1,123 @@
+//! `study`: statistics and learning over data that stays with its holders.
+
+mod file;
+mod holder;
+mod researcher;
+mod result;
+mod trial;
+
+use crate::{
+    activity::Activity,
+    cli::study::Study,
+    context::Context,
+    exit::{Error, Exit, Outcome},
+    output,
+    table::Table,
+    terminal::one_line,
+};
+use pocketmesh_api::{rules::CHECK_RULES, study::GET_STUDIES};
+use pocketmesh_node::Home;
+use std::io;
+
+pub async fn dispatch(context: &Context, command: Study) -> Outcome {
+    match command {
+        Study::Try(args) => return trial::run(context, args).await,
+        Study::Run {
+            name,
+            output,
+            partial,
+        } => return researcher::run(context, &name, output.as_deref(), partial).await,
+        Study::New { file } => researcher::create(context, &file).await?,
+        Study::Rm { name, yes } => researcher::remove(context, &name, yes).await?,
+        Study::Status { name } => status(context, name).await?,
+        Study::Join { code, data, yes } => holder::join(context, code, data, yes).await?,
+        Study::Leave { name } => holder::leave(context, &name).await?,
+    }
+    Ok(Exit::Complete)
+}
+
+/// Returns when what the folder says is in force.
+pub async fn enforce(context: &Context) -> Result<(), Error> {
+    if Home::is_in_use(&context.dir) {
+        context.client().call(CHECK_RULES, ()).await?;
+    }
+    Ok(())
+}
+
+/// Shows a step while it blocks. Its error may quote a user's file.
+pub fn work<T>(
+    context: &Context,
+    step: &'static str,
+    work: impl FnOnce() -> Result<T, String>,
+) -> Result<T, Error> {
+    let activity = Activity::new(context, &[]);
+    activity.show_unlogged(step);
+    work().map_err(|why| Error::usage(one_line(&why)))
+}
+
+pub fn unwritable(error: io::Error) -> Error {
+    Error::failed(format!(
+        "cannot write to the data folder ({error}): check its free space"
+    ))
+}
+
+pub fn epsilon(value: Option<f64>) -> String {
+    value.map_or("unlimited".into(), |it| {
+        format!("ε = {}", (it * 100.0).round() / 100.0)
+    })
+}
+
+fn missing(name: &str) -> Error {
+    Error::usage(format!(
+        "there is no such study as `{}`: see `pocketmesh study status`",
+        one_line(name)
+    ))
+}
+
+async fn status(context: &Context, name: Option<String>) -> Result<(), Error> {
+    let mut all = context.client().call(GET_STUDIES, ()).await?;
+    all.own
+        .retain(|it| name.iter().all(|name| *name == it.name));
+    all.joined
+        .retain(|it| name.iter().all(|name| *name == it.name));
+    let own = all
+        .own
+        .iter()
+        .map(|it| (&it.name, it.id, "researcher".into(), &it.text, &it.trouble));
+    let joined = all.joined.iter().map(|it| {
+        (
+            &it.name,
+            it.id,
+            format!("holder of {}", it.data),
+            &it.text,
+            &it.trouble,
+        )
+    });
+    let rows = Vec::from_iter(own.chain(joined));
+    match &name {
+        Some(name) if rows.is_empty() => return Err(missing(name)),
+        _ if context.json => return output::json(&all),
+        _ if rows.is_empty() => {
+            return output::text("there is no study: see `pocketmesh study --help`");
+        }
+        _ => {}
+    }
+    let mut table = Table::new(&["study", "id", "you are", "state"]);
+    let mut below = String::new();
+    for (name, id, role, text, trouble) in rows {
+        table.row([name.clone(), id.short(), role, text.clone()]);
+        below.extend(
+            trouble
+                .iter()
+                .map(|it| format!("{name}: {}\n", one_line(it))),
+        );
+    }
+    for study in all.own.iter().filter(|_| name.is_some()) {
+        below += &format!(
+            "\n{}\ninvitation: {}\n",
+            result::page(&study.report),
+            study.invitation
+        );
+    }
+    output::text(format!("{table}{below}"))
+}

@@ -1,0 +1,348 @@
+//! `study join` and `leave`. They write the consent themselves: the daemon has no request for that.
+
+use super::{enforce, epsilon, missing, unwritable, work};
+use crate::{
+    activity::Activity,
+    commands::{data, run::consent::confirm},
+    context::Context,
+    exit::Error,
+    output,
+    quantity::{self, count},
+    terminal::one_line,
+};
+use futures::TryStreamExt;
+use pocketmesh_api::study::{DataSet, FETCH_TERMS, FetchTerms, GET_STUDIES};
+use pocketmesh_node::{
+    local::PrivateSandbox,
+    study::{
+        Invitation, accountant, answer,
+        table::Table,
+        terms::{Aggregate, Model, Terms, Work},
+    },
+    study_folder::{Consent, Joined, StudyFolder},
+};
+use pocketmesh_types::study::Rho;
+use std::path::Path;
+
+pub async fn join(
+    context: &Context,
+    code: String,
+    name: Option<String>,
+    yes: bool,
+) -> Result<(), Error> {
+    let invitation = Invitation::try_from(code.clone()).map_err(Error::usage)?;
+    let study = invitation.study;
+    let all = context.client().call(GET_STUDIES, ()).await?;
+    if let Some(it) = all.joined.iter().find(|it| it.id == study) {
+        return Err(Error::usage(format!(
+            "you have joined {} with `{}`: see `pocketmesh study status`",
+            it.name, it.data
+        )));
+    }
+    let data = choose(&all.data, name.as_deref())?;
+    let text = fetch(context, code).await?;
+    let terms = Terms::parse(&text)
+        .map_err(|why| Error::failed(one_line(&format!("the study is refused: {why}"))))?;
+    if terms.researcher != invitation.researcher {
+        return Err(Error::failed(
+            "these are another researcher's terms: ask that one for a code",
+        ));
+    }
+    let answered = data
+        .log
+        .iter()
+        .find(|it| it.study == study)
+        .map_or(0, |it| it.answers);
+    let budget = budget(&terms, data, answered)?;
+    let sandbox = PrivateSandbox::of(&context.home()?);
+    let table = work(context, "checking your data", || {
+        check(&terms, data, &sandbox)
+    })?;
+    let misfits = String::from_iter(misfits(&table).map(|it| format!("note       {it}\n")));
+    output::note(format!(
+        "{}{}budget     {budget}\n{misfits}",
+        offer(&terms, data, &table),
+        protection(&terms, data)
+    ));
+    confirm(
+        "take part? You can leave at any time, but nothing comes back",
+        yes,
+    )?;
+
+    let folder = StudyFolder::of(&context.dir);
+    let lock = context.lock_settings();
+    let mut register = folder.register().map_err(Error::failed)?;
+    register.studies.insert(
+        study,
+        Joined {
+            name: terms.name.clone(),
+            numbers: terms.vector_len() + 1,
+        },
+    );
+    let (_, entry) = register
+        .named()
+        .find(|(name, it)| *name == data.name && it.path == Path::new(&data.path))
+        .ok_or_else(|| data::missing(&data.name))?;
+    folder
+        .save(&register)
+        .and_then(|()| {
+            folder.join(
+                &Consent {
+                    invitation,
+                    data: entry.id,
+                },
+                &text,
+            )
+        })
+        .map_err(unwritable)?;
+    drop(lock);
+    enforce(context).await?;
+    if context.json {
+        return output::json(
+            &serde_json::json!({ "id": study, "name": terms.name, "data": data.name }),
+        );
+    }
+    output::text(format!(
+        "your daemon answers for you; `pocketmesh study leave {}` ends that",
+        terms.name
+    ))
+}
+
+fn choose<'a>(all: &'a [DataSet], name: Option<&str>) -> Result<&'a DataSet, Error> {
+    Ok(match (name, all) {
+        (_, []) => {
+            return Err(Error::usage(
+                "add your data first, with `pocketmesh data add NAME FILE`",
+            ));
+        }
+        (Some(name), all) => all
+            .iter()
+            .find(|it| it.name == name)
+            .ok_or_else(|| data::missing(name))?,
+        (None, [only]) => only,
+        (None, _) => {
+            return Err(Error::usage(
+                "say which data with --data NAME: see `pocketmesh data list`",
+            ));
+        }
+    })
+}
+
+async fn fetch(context: &Context, invitation: String) -> Result<String, Error> {
+    let activity = Activity::new(context, &[]);
+    activity.show("asking the researcher for the terms");
+    let chunks = activity
+        .wait_for(
+            context
+                .client()
+                .call(FETCH_TERMS, &FetchTerms { invitation }),
+        )
+        .await?;
+    String::from_utf8(
+        chunks
+            .map_ok(|it| it.to_vec())
+            .try_concat()
+            .await
+            .map_err(Error::failed)?,
+    )
+    .map_err(Error::failed)
+}
+
+/// No program of the researcher runs before the consent.
+fn check(terms: &Terms, data: &DataSet, sandbox: &PrivateSandbox) -> Result<Table, String> {
+    match &terms.work {
+        Work::Program(program) => sandbox.check_memory(program.memory)?,
+        Work::Model(Model {
+            embedding: Some(it),
+            ..
+        }) => drop(sandbox.weights(it)?),
+        _ => {}
+    }
+    let table = Table::read(
+        Path::new(&data.path),
+        &terms.columns,
+        data.person.as_deref(),
+    )?;
+    answer::check_units(terms, table.units.len()).map(|()| table)
+}
+
+pub fn misfits(table: &Table) -> impl Iterator<Item = String> {
+    let line = |(name, (cells, first)): (_, &(u64, String))| {
+        one_line(&format!(
+            "`{name}` has {} such as `{first:.40}` out of range, taken as the bound or as empty",
+            count(*cells, "cell")
+        ))
+    };
+    let more = table.misfits.len().saturating_sub(5) as u64;
+    table
+        .misfits
+        .iter()
+        .take(5)
+        .map(line)
+        .chain((more > 0).then(|| format!("the same in {}", count(more, "more column"))))
+}
+
+fn budget(terms: &Terms, data: &DataSet, answered: u32) -> Result<String, Error> {
+    let Some(most) = data.budget else {
+        return Ok("unlimited".into());
+    };
+    let spent = data.spent_rho.unwrap_or(Rho::UNLIMITED);
+    let cost = terms.mechanism().cost;
+    let wanted = terms.rounds.saturating_sub(answered).max(1).into();
+    let rounds =
+        (accountant::rho(data.budget).0.saturating_sub(spent.0) / cost.0.max(1)).min(wanted);
+    if rounds == 0 {
+        let asked = terms.epsilon.map_or("has NO NOISE".into(), |_| {
+            format!("costs {}", epsilon(terms.epsilon))
+        });
+        return Err(Error::usage(format!(
+            "the study {asked}, and `{}` has spent {} of a budget of {most}: \
+             only if the people in it would agree, add it again with another --epsilon",
+            data.name,
+            epsilon(data.spent),
+        )));
+    }
+    let after = epsilon(accountant::epsilon(spent.plus(Rho(rounds * cost.0))));
+    let end =
+        (rounds < wanted).then(|| format!("; your part ends after {}", count(rounds, "round")));
+    Ok(format!(
+        "of {most}, {} is spent now, and {after} after this study{}",
+        epsilon(data.spent),
+        end.unwrap_or_default()
+    ))
+}
+
+/// All of them, because one more is what a holder may mind. A numbered series is one entry.
+fn columns(terms: &Terms) -> String {
+    let parts = |name: &str| {
+        let stem = name.trim_end_matches(|it: char| it.is_ascii_digit());
+        Some((stem.to_owned(), name[stem.len()..].parse::<u16>().ok()?))
+    };
+    let series = terms.columns.chunk_by(|a, b| {
+        parts(&a.name)
+            .zip(parts(&b.name))
+            .is_some_and(|(a, b)| a.0 == b.0 && a.1.checked_add(1) == Some(b.1))
+    });
+    let names = series.map(|all| match all {
+        [first, .., last] => format!("{} to {}", first.name, last.name),
+        _ => all[0].name.clone(),
+    });
+    Vec::from_iter(names).join(", ")
+}
+
+fn offer(terms: &Terms, data: &DataSet, table: &Table) -> String {
+    let work = match &terms.work {
+        Work::Statistics(all) => {
+            Vec::from_iter(all.iter().map(|it| it.title(&terms.columns))).join("; ")
+        }
+        Work::Model(model) => format!("a model that predicts {}", terms.columns[model.target].name),
+        Work::Program(_) => "whatever the researcher's program does, in the sandbox".into(),
+    };
+    let lines = [
+        (
+            "study",
+            format!("{}, until {} UTC", terms.name, quantity::utc(terms.ends)),
+        ),
+        ("of", terms.researcher.to_string()),
+        (
+            "who says",
+            if terms.about.is_empty() {
+                "nothing about it".into()
+            } else {
+                format!("{:?}", terms.about)
+            },
+        ),
+        (
+            "reads",
+            format!(
+                "{} of {}: {}",
+                count(table.rows() as u64, "row"),
+                data.name,
+                columns(terms)
+            ),
+        ),
+        ("computes", work),
+        (
+            "takes",
+            format!(
+                "one core, for {} of up to {}",
+                count(terms.rounds.into(), "round"),
+                quantity::about(terms.round_time())
+            ),
+        ),
+        (
+            "pays",
+            format!(
+                "{} nano-credits a round; credit is not money",
+                quantity::grouped(terms.price)
+            ),
+        ),
+        (
+            "can leave",
+            format!(
+                "{} a round, each a sum over all your rows",
+                count(terms.vector_len() as u64 + 1, "number")
+            ),
+        ),
+    ];
+    lines
+        .iter()
+        .map(|(label, text)| format!("{label:<11}{}\n", one_line(text)))
+        .collect()
+}
+
+fn protection(terms: &Terms, data: &DataSet) -> String {
+    let unit = if data.person.is_some() {
+        "person"
+    } else {
+        "row"
+    };
+    let noise = match terms.epsilon {
+        Some(it) if it > 10.0 => format!(
+            "{}, which is TOO LITTLE to promise any {unit} anything",
+            epsilon(terms.epsilon)
+        ),
+        Some(it) => format!(
+            "{}: no {unit} makes any answer more than {:.1} times as likely;\n{:11}\
+             what holds for many of them is not hidden",
+            epsilon(terms.epsilon),
+            (it.exp() * 10.0).ceil() / 10.0,
+            ""
+        ),
+        None => "NONE: the researcher may be able to work out single rows".into(),
+    };
+    let seen = match terms.aggregate {
+        Aggregate::Masked => format!(
+            "the total of at least {} holders, whom the researcher chooses",
+            terms.min_holders
+        ),
+        Aggregate::Robust | Aggregate::Plain => "your sums by themselves".into(),
+    };
+    format!("noise      {noise}\nis seen    {seen}\n")
+}
+
+/// Leaves all studies of this name.
+pub async fn leave(context: &Context, name: &str) -> Result<(), Error> {
+    let folder = StudyFolder::of(&context.dir);
+    let known = folder.register().unwrap_or_default().studies;
+    let mut left = Vec::from_iter(folder.consents().into_keys());
+    left.retain(|id| {
+        [id.short(), id.to_string()]
+            .iter()
+            .chain(known.get(id).map(|it| &it.name))
+            .any(|it| it == name)
+    });
+    if left.is_empty() {
+        return Err(missing(name));
+    }
+    left.iter()
+        .try_for_each(|&it| folder.leave(it))
+        .map_err(unwritable)?;
+    enforce(context).await?;
+    if context.json {
+        return output::json(&serde_json::json!({ "left": left }));
+    }
+    output::text(format!(
+        "nothing more leaves for {name}; `pocketmesh data log` shows what has"
+    ))
+}

@@ -1,0 +1,177 @@
+//! `study new`, `run` and `rm`. The daemon coordinates the studies that its folder has.
+
+use super::{
+    file::{self, Draft},
+    missing, result, unwritable, work,
+};
+use crate::{
+    activity::Activity,
+    commands::run::consent::confirm,
+    context::Context,
+    exit::{Error, Outcome},
+    output, quantity,
+    terminal::one_line,
+    wait,
+};
+use pocketmesh_api::{
+    status::GET_STATUS,
+    study::{GET_STUDIES, OwnStudy, RUN_STUDY, StudyState},
+};
+use pocketmesh_node::{
+    Home,
+    study::{
+        Invitation,
+        coordinator::{self, Plan, Study},
+        noise::Dice,
+        table::Table,
+        terms::{self, Terms},
+    },
+    study_folder::StudyFolder,
+};
+use pocketmesh_types::{Hash, site::is_label};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+fn folder_of(context: &Context, name: &str) -> Result<PathBuf, Error> {
+    let folder = StudyFolder::of(&context.dir).own().join(name);
+    (is_label(name) && coordinator::is_study(&folder))
+        .then_some(folder)
+        .ok_or_else(|| missing(name))
+}
+
+async fn look(context: &Context, name: &str) -> Result<OwnStudy, Error> {
+    let own = context.client().call(GET_STUDIES, ()).await?.own;
+    own.into_iter()
+        .find(|it| it.name == name)
+        .ok_or_else(|| missing(name))
+}
+
+pub async fn create(context: &Context, path: &Path) -> Result<(), Error> {
+    let researcher = context.client().call(GET_STATUS, ()).await?.peer;
+    let Draft {
+        terms,
+        learner,
+        test,
+    } = file::read(context, path, researcher, None).await?;
+    let name = &terms.name;
+    let text = serde_json::to_string(&terms).map_err(Error::failed)?;
+    Terms::parse(&text).map_err(Error::usage)?;
+    work(context, "reading the test data", || {
+        test.iter()
+            .try_for_each(|it| Table::read(it, &terms.columns, None).map(drop))
+    })?;
+    let lock = context.lock_settings();
+    if folder_of(context, name).is_ok() {
+        return Err(Error::usage(format!(
+            "`{name}` exists, and its terms cannot change: \
+             choose another `name`, or see `pocketmesh study status {name}`"
+        )));
+    }
+    let invitation = Invitation {
+        researcher,
+        study: terms::id_of(&text),
+        secret: Hash(Dice::secret().bytes()),
+        contacts: Vec::new(),
+    };
+    Study::create(
+        &StudyFolder::of(&context.dir).own().join(name),
+        &Plan {
+            terms: text,
+            invitation,
+            test,
+        },
+        &learner,
+    )
+    .map_err(unwritable)?;
+    drop(lock);
+    let study = look(context, name).await?;
+    if context.json {
+        return output::json(&study);
+    }
+    context.note(format!(
+        "{name} costs at most {} nano-credits, and ends by {} UTC.\n\
+         Send this code to its holders alone, and begin with `pocketmesh study run {name}`:",
+        quantity::grouped(terms.price * u64::from(terms.rounds) * terms.holders as u64),
+        quantity::utc(terms.ends),
+    ));
+    output::text(study.invitation)
+}
+
+pub async fn run(context: &Context, name: &str, dir: Option<&Path>, is_partial: bool) -> Outcome {
+    let folder = folder_of(context, name)?;
+    let open = || {
+        Study::open(folder.clone())
+            .map_err(|error| Error::unreadable("the study in", &folder, &error))
+    };
+    result::check_folder(dir)?;
+    let id = open()?.invitation.study;
+    if !is_partial {
+        context.client().call(RUN_STUDY, &id).await?;
+        tokio::select! {
+            ended = follow(context, name) => ended?,
+            () = wait::interrupted().map_err(Error::failed)? => {
+                return Err(Error::interrupted("the study goes on: run this again to follow it"));
+            }
+        }
+    }
+    let study = open()?;
+    context.note("nobody can verify this result: it is as honest as the holders are");
+    result::deliver(context, &study.terms, &study.learner(), dir)
+}
+
+async fn follow(context: &Context, name: &str) -> Result<(), Error> {
+    let mut shown = 0;
+    loop {
+        let OwnStudy {
+            state,
+            text,
+            trouble,
+            report,
+            ..
+        } = look(context, name).await?;
+        (shown + 1..=report.rounds.len()).for_each(|at| context.note(result::round(&report, at)));
+        shown = shown.max(report.rounds.len());
+        let line = one_line(trouble.as_ref().unwrap_or(&text));
+        match state {
+            StudyState::Over => return Ok(()),
+            StudyState::Spent => break context.note(line),
+            StudyState::Open => return Err(Error::failed(line)),
+            StudyState::Running => {}
+        }
+        let activity = Activity::new(context, &[]);
+        activity.show(line);
+        let change = async {
+            while look(context, name)
+                .await
+                .is_ok_and(|it| it.text == text && it.trouble == trouble)
+            {
+                tokio::time::sleep(LOOK_EVERY).await;
+            }
+        };
+        activity.wait_for(change).await;
+    }
+    Ok(())
+}
+
+pub async fn remove(context: &Context, name: &str, yes: bool) -> Result<(), Error> {
+    let folder = folder_of(context, name)?;
+    confirm(
+        &format!("end {name}, and delete what its holders have answered?"),
+        yes,
+    )?;
+    Study::withdraw(&folder).map_err(unwritable)?;
+    if Home::is_in_use(&context.dir) {
+        // The daemon then sees that, and writes no more.
+        context.client().call(GET_STUDIES, ()).await?;
+    }
+    fs::remove_dir_all(folder).map_err(unwritable)?;
+    if context.json {
+        return output::json(&serde_json::json!({ "removed": name }));
+    }
+    output::text(format!("{name} is ended and deleted"))
+}

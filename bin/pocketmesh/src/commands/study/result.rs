@@ -1,0 +1,118 @@
+//! Shows what a study has found, and writes its files.
+
+use super::epsilon;
+use crate::{
+    context::Context,
+    exit::{Error, Exit, Outcome},
+    fresh_folder::FreshFolder,
+    output, quantity,
+    table::Table,
+    terminal::one_line,
+};
+use pocketmesh_node::study::{learner::Learner, results, terms::Terms};
+use pocketmesh_types::study::{StudyReport, StudyRound};
+use std::path::Path;
+
+/// Fails before the work if the files could not be written after it.
+pub fn check_folder(dir: Option<&Path>) -> Result<(), Error> {
+    dir.map(FreshFolder::begin).transpose().map(drop)
+}
+
+/// Four digits, or the whole part.
+fn number(value: f64) -> String {
+    let scale = 10f64.powf((3.0 - value.abs().log10().floor()).clamp(0.0, 12.0));
+    ((value * scale).round() / scale).to_string()
+}
+
+/// The line of the round with this number.
+pub fn round(report: &StudyReport, at: usize) -> String {
+    let StudyRound {
+        holders,
+        units,
+        score,
+        failure,
+    } = &report.rounds[at - 1];
+    let score = score
+        .map(|it| format!(", {} {}", report.score, number(it)))
+        .unwrap_or_default();
+    let noisy = report.epsilon.map_or("", |_| "a noisy count of ");
+    match failure {
+        Some(why) => format!("round {at} gave no sum: {why}"),
+        None => format!(
+            "round {at}: {}, {noisy}{} rows or persons{score}",
+            quantity::count((*holders).into(), "holder"),
+            quantity::grouped(*units as u64)
+        ),
+    }
+}
+
+pub fn page(report: &StudyReport) -> String {
+    let mut table = Table::new(&["statistic", "of", "value", "95 % within"]);
+    for it in &report.table {
+        table.row([
+            one_line(&it.statistic),
+            one_line(&it.of),
+            number(it.value),
+            format!("{} to {}", number(it.low), number(it.high)),
+        ]);
+    }
+    let found = match report.rounds.iter().rev().find_map(|it| it.score) {
+        Some(score) => format!(
+            "model    {} {}, after {}\n",
+            report.score,
+            number(score),
+            quantity::count(report.sums() as u64, "round")
+        ),
+        None if report.table.is_empty() => String::new(),
+        None => format!("{table}\n"),
+    };
+    let privacy = report
+        .epsilon
+        .map_or("none: there is no noise".into(), |_| {
+            format!(
+                "each holder spent up to {}, at δ = {}",
+                epsilon(report.epsilon),
+                report.delta
+            )
+        });
+    format!(
+        "{found}privacy  {privacy}\nprice    {} nano-credits\n",
+        quantity::grouped(report.cost)
+    )
+}
+
+pub fn deliver(context: &Context, terms: &Terms, learner: &Learner, dir: Option<&Path>) -> Outcome {
+    let report = &learner.report;
+    if let Some(dir) = dir {
+        let folder = FreshFolder::begin(dir)?;
+        let files = results::files(terms, learner).map_err(Error::failed)?;
+        for (name, bytes) in &files {
+            let mut file = folder.create("", name)?;
+            file.write(bytes)?;
+            folder.close(file)?;
+        }
+        folder.finish()?;
+        context.note(format!(
+            "{} has {}",
+            dir.display(),
+            Vec::from_iter(files.iter().map(|it| it.0)).join(", ")
+        ));
+    }
+    if context.json {
+        output::json(report)?
+    } else {
+        output::text(page(report))?
+    }
+    if dir.is_none() && terms.learns() {
+        context.note("the same command with `-o DIR` writes the model");
+    }
+    if report.sums() < terms.rounds as usize {
+        context.note(format!(
+            "{} of {} rounds have given a sum",
+            report.sums(),
+            terms.rounds
+        ));
+        return Ok(Exit::Partial);
+    }
+    Ok(Exit::Complete)
+}

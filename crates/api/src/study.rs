@@ -1,0 +1,104 @@
+//! Studies of this device, and those over its data. specs/studies.md.
+//!
+//! No request registers data or joins a study: only the command line does.
+
+use crate::endpoint::{Endpoint, Json, Raw, SUBMIT};
+use pocketmesh_types::{
+    PeerId, StudyId, UnixTime,
+    study::{Rho, StudyReport},
+};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+pub const GET_STUDIES: Endpoint<(), Studies> =
+    Endpoint::get("/v1/studies", "Show studies, and the budgets of data").within(SUBMIT);
+/// The rounds go on without the caller.
+pub const RUN_STUDY: Endpoint<Json<StudyId>, ()> =
+    Endpoint::post("/v1/studies/run", "Begin the rounds of an own study").within(SUBMIT);
+pub const FETCH_TERMS: Endpoint<Json<FetchTerms>, Raw> =
+    Endpoint::post("/v1/studies/terms", "Fetch the terms of an invitation").within(Duration::MAX);
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FetchTerms {
+    pub invitation: String,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct Studies {
+    pub own: Vec<OwnStudy>,
+    pub joined: Vec<JoinedStudy>,
+    pub data: Vec<DataSet>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum StudyState {
+    /// It waits for `study run`.
+    Open,
+    Running,
+    /// Privacy budgets have no room for another round.
+    Spent,
+    Over,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct OwnStudy {
+    pub id: StudyId,
+    pub name: String,
+    pub about: String,
+    pub invitation: String,
+    pub state: StudyState,
+    /// What it is doing, for people.
+    pub text: String,
+    /// The holders that wait for a round, or work on one.
+    pub holders: Vec<PeerId>,
+    pub rounds: u32,
+    pub trouble: Option<String>,
+    pub report: StudyReport,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct JoinedStudy {
+    pub id: StudyId,
+    pub name: String,
+    pub researcher: PeerId,
+    pub data: String,
+    pub state: StudyState,
+    /// What this device is doing for it, for people.
+    pub text: String,
+    pub answers: u32,
+    /// The researcher is not told.
+    pub trouble: Option<String>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct DataSet {
+    pub name: String,
+    pub path: String,
+    /// The column that names a person. Without one, each row is protected by itself.
+    pub person: Option<String>,
+    /// As ε. Absent if there is no limit.
+    pub budget: Option<f64>,
+    /// As ε. Absent after an answer without noise.
+    pub spent: Option<f64>,
+    /// The same as ρ.
+    pub spent_rho: Option<Rho>,
+    /// The oldest first.
+    pub log: Vec<DataUse>,
+}
+
+/// All that has left for one study.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct DataUse {
+    pub study: StudyId,
+    pub name: String,
+    pub researcher: PeerId,
+    /// Each is a sum of this many `numbers`.
+    pub answers: u32,
+    pub numbers: usize,
+    /// Absent without noise.
+    pub epsilon: Option<f64>,
+    pub last: UnixTime,
+}

@@ -1,0 +1,199 @@
+//! Runners for private data. Each has an executor of its own, which has no store and ends with it.
+//! specs/studies.md §4.
+
+use super::{LocalError, LocalFile, LocalTask, Module, compile, plan, prepare, warm_up};
+use crate::{
+    compute::sandbox::{self, ExecutorOptions},
+    home::{self, Home},
+};
+use pocketmesh_api::{Builtin, model::MODEL_PATH};
+use pocketmesh_sandbox::{Executor, Priority, Submission, Task};
+use pocketmesh_study::{
+    program::{Fault, Files, Runner, Sandbox},
+    terms::{Embedding, Program},
+};
+use pocketmesh_types::{BlobId, Fuel, job::TaskLimits, limits, size::Size};
+use std::{
+    path::PathBuf,
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+
+const LOAD_WITHIN: Duration = Duration::from_secs(120);
+
+pub struct PrivateSandbox {
+    settings: home::Sandbox,
+    cache: Option<PathBuf>,
+    blobs: Option<PathBuf>,
+    memory: Option<u64>,
+}
+
+struct PrivateRunner {
+    executor: Arc<dyn Executor>,
+    task: Task,
+}
+
+impl PrivateSandbox {
+    /// For the programs of others, within the owner's settings.
+    pub fn of(home: &Home) -> Self {
+        let config = home.config();
+        Self {
+            settings: config.sandbox,
+            cache: Some(home.cache().into()),
+            blobs: Some(home.blobs()),
+            memory: Some(config.provide.memory()),
+        }
+    }
+
+    /// For a trial of one's own program, which needs no data folder.
+    pub fn for_trial(home: Option<&Home>) -> Self {
+        Self {
+            settings: home.map(|it| it.config().sandbox).unwrap_or_default(),
+            cache: Home::shared_cache(),
+            blobs: home.map(Home::blobs),
+            memory: None,
+        }
+    }
+
+    /// Fails if the owner does not share that much.
+    pub fn check_memory(&self, bytes: u64) -> Result<(), String> {
+        match self.memory {
+            Some(most) if most < bytes => Err(format!(
+                "the study needs {} of memory: raise the setting `provide.memory`",
+                Size(bytes)
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// The file of a model that the owner has added.
+    pub fn weights(&self, Embedding { name, blob, .. }: &Embedding) -> Result<Vec<u8>, String> {
+        let bytes = self.blobs.as_ref().and_then(|it| {
+            std::fs::read(pocketmesh_blobs::store::Inspection::of(it).path(*blob)).ok()
+        });
+        bytes.filter(|it| BlobId::of(it) == *blob).ok_or_else(|| {
+            format!(
+                "the study needs the model `{name:.64}` ({}): add it with `pocketmesh model add`",
+                blob.short()
+            )
+        })
+    }
+
+    fn start(&self, task: LocalTask, files: Files, memory: u64) -> Result<Box<dyn Runner>, String> {
+        self.check_memory(memory)?;
+        let files = files
+            .into_iter()
+            .map(|(path, bytes)| LocalFile { path, bytes })
+            .collect();
+        let limits = TaskLimits {
+            fuel: Fuel(limits::TASK_FUEL_MAX),
+            memory,
+            output: 4 << 20,
+            ..TaskLimits::default()
+        };
+        let start = || {
+            let (task, blobs) = prepare(LocalTask {
+                name: "study".into(),
+                files,
+                limits,
+                ..task
+            })?;
+            let options = ExecutorOptions {
+                cache_dir: self.cache.clone(),
+                provided_memory: self.memory,
+                ..plan(self.settings, memory)
+            };
+            let executor = sandbox::start(options, Arc::new(move |id| blobs.open(id)), None)?;
+            compile(&*executor, task.program, &limits, &|_| ())
+                .map(|()| PrivateRunner { executor, task })
+        };
+        let runner = start().map_err(|error: LocalError| error.to_string())?;
+        // It only loads the program, and runs out of fuel.
+        let _ = runner.execute(warm_up(&runner.task), LOAD_WITHIN);
+        Ok(Box::new(runner))
+    }
+}
+
+impl Sandbox for PrivateSandbox {
+    fn program(&self, program: &Program, mut files: Files) -> Result<Box<dyn Runner>, String> {
+        let own = files
+            .extract_if(.., |_, it| BlobId::of(it) == program.module)
+            .next();
+        let runtime =
+            Builtin::with_id(program.module).filter(|it| matches!(it, Builtin::Python(_)));
+        let module = own
+            .map(|(_, it)| Module::Bytes(it))
+            .or(runtime.map(Module::Builtin))
+            .ok_or("the study needs the Python of another release")?;
+        self.start(
+            LocalTask {
+                program: module,
+                args: program.args.clone(),
+                env: program.env.clone(),
+                ..LocalTask::default()
+            },
+            files,
+            program.memory,
+        )
+    }
+
+    fn embedder(&self, embedding: &Embedding) -> Result<Box<dyn Runner>, String> {
+        let weights = self.weights(embedding)?;
+        let memory = weights.len() as u64 + (192 << 20);
+        self.start(
+            LocalTask {
+                program: Module::Builtin(Builtin::Embed),
+                ..LocalTask::default()
+            },
+            [(MODEL_PATH.into(), weights)].into(),
+            memory,
+        )
+    }
+}
+
+impl PrivateRunner {
+    fn execute(&self, task: Task, within: Duration) -> Result<Vec<u8>, Fault> {
+        let gone = || Fault::Lost(LocalError::Gone.to_string());
+        let (sender, receiver) = mpsc::sync_channel(1);
+        let on_done = Box::new(move |ended| drop(sender.send(ended)));
+        // At a lower priority, other programs would decide which units are late.
+        let ticket = self
+            .executor
+            .submit(Submission {
+                task,
+                priority: Priority::Normal,
+                on_done,
+            })
+            .map_err(|_| gone())?;
+        let Ok(ended) = receiver.recv_timeout(within) else {
+            ticket.stop();
+            drop(receiver.recv());
+            return Err(Fault::Late);
+        };
+        let executed = ended
+            .map_err(|it| Fault::Lost(it.to_string()))?
+            .into_inline()
+            .ok_or_else(gone)?;
+        if executed.outcome.is_success() {
+            return Ok(executed.written.stdout);
+        }
+        let stderr = String::from_utf8_lossy(&executed.written.stderr);
+        Err(Fault::Failed(format!(
+            "{} {:.200}",
+            executed.outcome.exit,
+            stderr.lines().next_back().unwrap_or_default()
+        )))
+    }
+}
+
+impl Runner for PrivateRunner {
+    fn run(&mut self, input: Vec<u8>, within: Duration) -> Result<Vec<u8>, Fault> {
+        self.execute(
+            Task {
+                stdin: input.into(),
+                ..self.task.clone()
+            },
+            within,
+        )
+    }
+}

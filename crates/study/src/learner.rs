@@ -1,0 +1,239 @@
+//! The researcher's side of a round: from the holders' sums to a table, or to the next model.
+
+use crate::{
+    accountant,
+    network::Network,
+    noise::Dice,
+    statistics,
+    sum::{Mechanism, Sum, Total},
+    table::Table,
+    terms::{Aggregate, Terms, Work},
+};
+use pocketmesh_types::study::{Figure, Rho, StudyReport, StudyRound};
+use serde::{Deserialize, Serialize};
+
+/// How the mean update changes the model. Holders need not know.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Optimizer {
+    FedAvg,
+    /// Reddi et al. 2021, with Adam's correction of the first steps.
+    FedAdam,
+}
+
+impl Optimizer {
+    /// Adam moves each weight by about its rate, so a model with more inputs needs a lower one.
+    pub fn usual_rate(self, terms: &Terms) -> f64 {
+        match (self, &terms.work) {
+            (Self::FedAvg, _) => 1.0,
+            (Self::FedAdam, Work::Model(model)) => {
+                let classifies = Network::new(&terms.columns, model).classifies();
+                let reach = match (model.hidden.is_empty(), classifies) {
+                    (true, true) => 1.5,
+                    (false, true) | (true, false) => 0.3,
+                    (false, false) => 0.05,
+                };
+                let inputs = terms.columns.len() + model.hidden.iter().sum::<usize>();
+                reach / (inputs as f64).sqrt()
+            }
+            (Self::FedAdam, _) => 0.1,
+        }
+    }
+}
+
+/// What a round has brought.
+pub enum Sums {
+    Each(Vec<Sum>),
+    /// Of this many holders.
+    Together(Sum, usize),
+}
+
+/// All that a study needs to go on after a restart.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Learner {
+    optimizer: Optimizer,
+    rate: f64,
+    pub model: Vec<f32>,
+    moments: Vec<[f32; 2]>,
+    pub report: StudyReport,
+}
+
+impl Learner {
+    pub fn new(terms: &Terms, optimizer: Optimizer, rate: f64, dice: &mut Dice) -> Self {
+        let model = match &terms.work {
+            Work::Model(model) => Network::new(&terms.columns, model).initial(dice),
+            _ => vec![0.0; terms.vector_len()],
+        };
+        let report = StudyReport {
+            epsilon: terms.epsilon.map(|_| 0.0),
+            delta: accountant::DELTA,
+            ..StudyReport::default()
+        };
+        Self {
+            optimizer,
+            rate,
+            model,
+            moments: Vec::new(),
+            report,
+        }
+    }
+
+    /// From here on holders may spend their budget, so the round counts however it ends.
+    pub fn begin(&mut self, terms: &Terms) {
+        self.report.rounds.push(StudyRound {
+            failure: Some("it has not ended".into()),
+            ..StudyRound::default()
+        });
+        self.report.epsilon = accountant::epsilon(Rho(terms
+            .mechanism()
+            .cost
+            .0
+            .saturating_mul(self.report.rounds.len() as u64)));
+    }
+
+    /// Ends the round that has begun, in which this many holders have delivered.
+    pub fn end(
+        &mut self,
+        terms: &Terms,
+        holders: usize,
+        sums: Result<Sums, String>,
+        test: Option<&Table>,
+    ) {
+        let round = sums.and_then(|sums| self.learn(terms, sums, test));
+        let round = round.unwrap_or_else(|why| StudyRound {
+            failure: Some(why),
+            ..StudyRound::default()
+        });
+        self.report.cost += holders as u64 * terms.price;
+        self.report.rounds.pop();
+        self.report.rounds.push(StudyRound {
+            holders: holders as u32,
+            ..round
+        });
+    }
+
+    fn learn(
+        &mut self,
+        terms: &Terms,
+        sums: Sums,
+        test: Option<&Table>,
+    ) -> Result<StudyRound, String> {
+        let mechanism = terms.mechanism();
+        let total = match &sums {
+            Sums::Together(sum, holders) => mechanism.total(sum, *holders),
+            Sums::Each(all) => {
+                let mut sum = mechanism.zeros();
+                all.iter().for_each(|it| sum.add(it));
+                mechanism.total(&sum, all.len())
+            }
+        };
+        let update = match &sums {
+            Sums::Each(all) if terms.aggregate == Aggregate::Robust => {
+                trimmed_mean(&mechanism, all)
+            }
+            _ if !is_possible(&total, mechanism.clip) => {
+                return Err(
+                    "the sum is longer than clipped vectors can be: a holder has cheated".into(),
+                );
+            }
+            _ => mean(&total),
+        };
+        let mut round = StudyRound {
+            units: total.units.round(),
+            ..StudyRound::default()
+        };
+        match &terms.work {
+            Work::Statistics(all) => {
+                self.report.table = statistics::figures(&terms.columns, all, &total)
+            }
+            _ if !terms.learns() => self.report.table = sums_as_figures(&total),
+            work => {
+                self.step(&update);
+                let (name, score) = match (work, test) {
+                    (Work::Model(model), Some(test)) => {
+                        let network = Network::new(&terms.columns, model);
+                        (
+                            if network.classifies() {
+                                "accuracy"
+                            } else {
+                                "mean error"
+                            },
+                            network.score(&self.model, test),
+                        )
+                    }
+                    _ => ("length of the update", Some(length(&update))),
+                };
+                self.report.score = name.into();
+                round.score = score;
+            }
+        }
+        Ok(round)
+    }
+
+    fn step(&mut self, update: &[f64]) {
+        const DECAYS: [f64; 2] = [0.7, 0.99];
+        // JSON has no infinity, and a poisoned update must not make the study unreadable.
+        let finite = |it: f64| it.clamp(-1e30, 1e30) as f32;
+        let steps = 1 + self.report.sums() as i32;
+        let [first_share, second_share] = DECAYS.map(|it| 1.0 - it.powi(steps));
+        if let Optimizer::FedAdam = self.optimizer {
+            self.moments.resize(update.len(), [0.0; 2]);
+        }
+        for (at, (weight, &change)) in self.model.iter_mut().zip(update).enumerate() {
+            let way = self.moments.get_mut(at).map_or(change, |[first, second]| {
+                *first = finite(DECAYS[0] * f64::from(*first) + (1.0 - DECAYS[0]) * change);
+                *second =
+                    finite(DECAYS[1] * f64::from(*second) + (1.0 - DECAYS[1]) * change * change);
+                f64::from(*first)
+                    / first_share
+                    / ((f64::from(*second) / second_share).sqrt() + 1e-6)
+            });
+            *weight = finite(f64::from(*weight) + self.rate * way);
+        }
+    }
+}
+
+fn length(vector: &[f64]) -> f64 {
+    vector.iter().map(|it| it * it).sum::<f64>().sqrt()
+}
+
+/// With eight standard deviations to spare. Wrong masks fail this too.
+fn is_possible(total: &Total, clip: f64) -> bool {
+    let most = clip * (total.units + 8.0 * total.units_noise)
+        + total.noise * ((total.values.len() as f64).sqrt() + 8.0);
+    total.units < 1e9 && length(&total.values) <= 1.001 * most
+}
+
+/// The noise may have made a small count zero, or less.
+fn mean(total: &Total) -> Vec<f64> {
+    total
+        .values
+        .iter()
+        .map(|it| it / total.units.max(total.units_noise).max(1.0))
+        .collect()
+}
+
+/// For each weight, without the highest and the lowest quarter of the holders. All count alike: a
+/// poisoner would claim many rows.
+fn trimmed_mean(mechanism: &Mechanism, all: &[Sum]) -> Vec<f64> {
+    let means = Vec::from_iter(all.iter().map(|it| mean(&mechanism.total(it, 1))));
+    let kept = all.len() / 4..all.len() - all.len() / 4;
+    let middle = |at: usize| {
+        let mut values = Vec::from_iter(means.iter().map(|it| it[at]));
+        values.sort_by(f64::total_cmp);
+        values[kept.clone()].iter().sum::<f64>() / kept.len() as f64
+    };
+    (0..mechanism.len).map(middle).collect()
+}
+
+fn sums_as_figures(total: &Total) -> Vec<Figure> {
+    let error = total.error();
+    let figure = |(at, &value): (usize, &f64)| Figure {
+        statistic: "sum".into(),
+        of: format!("number {at}"),
+        value,
+        low: value - error,
+        high: value + error,
+    };
+    (1..).zip(&total.values).map(figure).collect()
+}

@@ -1,0 +1,350 @@
+//! All that a holder agrees to. The hash of their JSON names the study, so a change makes another.
+
+use crate::{accountant, network::Network, statistics, sum::Mechanism, table::folded};
+use pocketmesh_types::{
+    BlobId, Hash, PeerId, StudyId, UnixTime, limits, site::is_label, study::Rho,
+};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+    time::Duration,
+};
+
+pub const VERSION: u8 = 1;
+/// With a program and its files.
+pub const BYTES_MAX: usize = 16 << 20;
+pub const COLUMNS_MAX: usize = 10_000;
+pub const VECTOR_MAX: usize = 1_000_000;
+pub const EPSILON: RangeInclusive<f64> = 0.01..=100.0;
+const ROUND_TIME: RangeInclusive<u64> = 100..=86_400_000;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Terms {
+    pub v: u8,
+    pub name: String,
+    pub about: String,
+    pub researcher: PeerId,
+    pub ends: UnixTime,
+    pub columns: Vec<Column>,
+    pub work: Work,
+    pub rounds: u32,
+    /// For all rounds together. `None` is without noise.
+    pub epsilon: Option<f64>,
+    pub clip: f64,
+    /// The time for a holder's work. With noise, each answers after exactly this long.
+    pub round_ms: u64,
+    pub aggregate: Aggregate,
+    pub holders: usize,
+    pub min_holders: usize,
+    /// In nano-credits, for each delivered round.
+    pub price: u64,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Aggregate {
+    #[default]
+    Masked,
+    Robust,
+    Plain,
+}
+
+impl Aggregate {
+    /// The holders that it needs.
+    pub fn least(self) -> usize {
+        match self {
+            Self::Plain => 1,
+            Self::Masked => 3,
+            Self::Robust => 4,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Column {
+    pub name: String,
+    pub kind: Kind,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    Number { min: f64, max: f64 },
+    Category(Vec<String>),
+    Text,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Work {
+    Statistics(Vec<Statistic>),
+    Model(Model),
+    Program(Program),
+}
+
+/// Columns are named by their place in the terms.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Statistic {
+    Count,
+    Mean(usize),
+    Histogram { column: usize, bins: usize },
+    Quantiles(usize),
+    Cross { columns: [usize; 2], bins: usize },
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Model {
+    pub target: usize,
+    pub hidden: Vec<usize>,
+    /// Without noise, a round has this many passes over a holder's rows, at that rate.
+    pub epochs: u32,
+    pub local_rate: f32,
+    pub embedding: Option<Embedding>,
+}
+
+/// The model that turns texts into numbers. Each holder adds it itself.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Embedding {
+    pub name: String,
+    pub blob: BlobId,
+    pub dimensions: usize,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Program {
+    /// One of the files, or a built-in runtime.
+    pub module: BlobId,
+    pub args: Vec<String>,
+    pub env: Vec<(String, String)>,
+    /// By their paths under `/in`, in base64.
+    pub files: BTreeMap<String, String>,
+    pub length: usize,
+    pub unit_ms: u64,
+    pub max_units: u64,
+    pub memory: u64,
+}
+
+impl Program {
+    /// Even if each unit takes all its time, and its runner has to start again after it.
+    pub fn round_ms(&self) -> u64 {
+        self.unit_ms
+            .saturating_mul(2)
+            .saturating_mul(self.max_units.saturating_add(1))
+            .saturating_add(2000)
+    }
+}
+
+pub fn id_of(text: &str) -> StudyId {
+    StudyId(Hash::of_parts("pocketmesh study 1", &[text.as_bytes()]))
+}
+
+fn require(holds: bool, rule: &str) -> Result<(), String> {
+    if holds { Ok(()) } else { Err(rule.into()) }
+}
+
+impl Terms {
+    /// All else relies on what this checks. The error is for people.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        require(
+            text.len() <= BYTES_MAX,
+            "a study has at most 16 MiB, with its program in base64",
+        )?;
+        let terms: Self = serde_json::from_str(text).map_err(|error| {
+            format!("the terms cannot be read, and may need a newer release ({error})")
+        })?;
+        terms.check().map(|()| terms)
+    }
+
+    pub fn check(&self) -> Result<(), String> {
+        require(self.v == VERSION, "the terms need a newer release")?;
+        require(
+            is_label(&self.name),
+            "name: use up to 63 of a-z, 0-9, - and _",
+        )?;
+        require(self.about.len() <= 500, "about: use at most 500 bytes")?;
+        require(
+            (1..=10_000).contains(&self.rounds),
+            "rounds: use 1 to 10000",
+        )?;
+        require(
+            self.epsilon.iter().all(|it| EPSILON.contains(it)),
+            "epsilon: use 0.01 to 100, or \"none\"",
+        )?;
+        require(
+            (1e-6..=1e9).contains(&self.clip),
+            "clip: use 0.000001 to 1000000000",
+        )?;
+        require(
+            ROUND_TIME.contains(&self.round_ms),
+            "a round takes 0.1 s to a day: change round_time, or max_units and unit_time",
+        )?;
+        require(self.price <= 1_000_000_000, "price: use at most 1000000000")?;
+        require(
+            (1..=limits::HOLDERS_MAX).contains(&self.holders),
+            "holders: use 1 to 100",
+        )?;
+        require(
+            self.min_holders <= self.holders.max(self.aggregate.least()),
+            "min_holders: use no more than holders",
+        )?;
+        require(
+            (self.aggregate.least()..=self.holders).contains(&self.min_holders),
+            "holders and min_holders: \"masked\" needs 3, \"robust\" 4, and aggregate = \"plain\" 1",
+        )?;
+        let names = BTreeSet::from_iter(self.columns.iter().map(|it| folded(&it.name)));
+        require(
+            names.len() == self.columns.len() && (1..=COLUMNS_MAX).contains(&names.len()),
+            "columns: name 1 to 10000, each once",
+        )?;
+        self.columns.iter().try_for_each(|it| {
+            it.check()
+                .map_err(|rule| format!("column {:.100}: {rule}", it.name))
+        })?;
+        self.check_work()?;
+        require(
+            (1..=VECTOR_MAX).contains(&self.vector_len()),
+            "an answer has 1 to a million numbers: use fewer weights, bins or categories",
+        )
+    }
+
+    fn check_work(&self) -> Result<(), String> {
+        let kind = |at: usize| self.columns.get(at).map(|it| &it.kind);
+        let has_bins = |at| matches!(kind(at), Some(Kind::Number { .. } | Kind::Category(_)));
+        match &self.work {
+            Work::Statistics(all) => {
+                require(
+                    self.rounds == 1 && self.aggregate != Aggregate::Robust,
+                    "statistics take one round, and no robust rule",
+                )?;
+                require((1..=100).contains(&all.len()), "statistics: name 1 to 100")?;
+                let fits = |it: &Statistic| match *it {
+                    Statistic::Count => true,
+                    Statistic::Mean(at) | Statistic::Quantiles(at) => {
+                        matches!(kind(at), Some(Kind::Number { .. }))
+                    }
+                    Statistic::Histogram { column, bins } => {
+                        has_bins(column) && (1..=1000).contains(&bins)
+                    }
+                    Statistic::Cross { columns, bins } => {
+                        columns.into_iter().all(has_bins) && (1..=1000).contains(&bins)
+                    }
+                };
+                if let Some(at) = all.iter().position(|it| !fits(it)) {
+                    let needs = match all[at] {
+                        Statistic::Mean(_) | Statistic::Quantiles(_) => "a column of numbers",
+                        _ => "numbers or categories, and 1 to 1000 bins",
+                    };
+                    return Err(format!("statistic number {} needs {needs}", at + 1));
+                }
+                require(
+                    self.vector_len() <= 10_000,
+                    "statistics have at most 10000 cells: use fewer bins",
+                )
+            }
+            Work::Model(model) => {
+                let has_text = self.columns.iter().any(|it| matches!(it.kind, Kind::Text));
+                let mut widths = model
+                    .hidden
+                    .iter()
+                    .chain(model.embedding.iter().map(|it| &it.dimensions));
+                require(
+                    has_bins(model.target) && self.columns.len() > 1,
+                    "a model needs a target that is no text, and another column",
+                )?;
+                require(
+                    has_text == model.embedding.is_some(),
+                    "a model has an embedding if, and only if, a column is a text",
+                )?;
+                require(
+                    model.hidden.len() <= 8 && widths.all(|it| (1..=8192).contains(it)),
+                    "hidden: use up to 8 layers of 1 to 8192",
+                )?;
+                require(
+                    (1..=100).contains(&model.epochs) && (0.0..=100.0).contains(&model.local_rate),
+                    "epochs and local_rate: use at most 100",
+                )
+            }
+            Work::Program(program) => {
+                require(
+                    program.unit_ms >= 100 && self.round_ms >= program.round_ms(),
+                    "unit_time: use at least 100ms",
+                )?;
+                require(program.length <= 100_000, "length: use at most 100000")?;
+                require(
+                    self.rounds > 1 || self.aggregate != Aggregate::Robust,
+                    "a single sum has no robust rule",
+                )?;
+                require(
+                    (1 << 20..=4 << 30).contains(&program.memory),
+                    "memory: use 1 MiB to 4 GiB",
+                )?;
+                crate::program::files(program).map(drop)
+            }
+        }
+    }
+
+    pub fn vector_len(&self) -> usize {
+        match &self.work {
+            Work::Statistics(all) => all
+                .iter()
+                .map(|&it| statistics::len(&self.columns, it))
+                .sum(),
+            Work::Model(model) => Network::new(&self.columns, model).weights(),
+            Work::Program(program) => program.length,
+        }
+    }
+
+    /// Whether its result is a model. Otherwise it is a table.
+    pub fn learns(&self) -> bool {
+        self.rounds > 1 || matches!(self.work, Work::Model(_))
+    }
+
+    pub fn mechanism(&self) -> Mechanism {
+        let cost = self.epsilon.map_or(Rho::UNLIMITED, |_| {
+            Rho(accountant::rho(self.epsilon).0 / u64::from(self.rounds))
+        });
+        Mechanism {
+            len: self.vector_len(),
+            clip: self.clip,
+            cost,
+        }
+    }
+
+    pub fn round_time(&self) -> Duration {
+        Duration::from_millis(self.round_ms)
+    }
+
+    pub fn has_ended(&self) -> bool {
+        std::time::UNIX_EPOCH
+            .elapsed()
+            .is_ok_and(|now| now.as_millis() >= self.ends.0.into())
+    }
+}
+
+impl Column {
+    fn check(&self) -> Result<(), String> {
+        let is_name =
+            |text: &String| (1..=100).contains(&text.len()) && !text.contains(char::is_control);
+        require(is_name(&self.name), "use a name of up to 100 bytes")?;
+        match &self.kind {
+            Kind::Number { min, max } => require(
+                min < max && min.abs().max(max.abs()) < 1e30,
+                "min must be below max",
+            ),
+            Kind::Category(all) => {
+                let distinct =
+                    BTreeSet::from_iter(all.iter().filter(|it| is_name(it)).map(|it| folded(it)));
+                require(
+                    distinct.len() == all.len() && (2..=1000).contains(&all.len()),
+                    "name 2 to 1000 categories, each once",
+                )
+            }
+            Kind::Text => Ok(()),
+        }
+    }
+}

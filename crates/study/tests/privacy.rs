@@ -1,0 +1,128 @@
+//! The accountant, the sampler and the clip, and an audit of them together. specs/studies.md §2.
+
+use pocketmesh_study::{
+    accountant::{self, DELTA},
+    noise::Dice,
+    sum::{Mechanism, SENSITIVITY},
+};
+use pocketmesh_types::study::Rho;
+
+fn mechanism(len: usize, epsilon: f64) -> Mechanism {
+    Mechanism {
+        len,
+        clip: 3.0,
+        cost: accountant::rho(Some(epsilon)),
+    }
+}
+
+#[test]
+fn the_accountant_agrees_with_dp_accounting() {
+    // The noise, the rounds, our formula, and the RDP and PLD accountants of dp-accounting 0.6.0.
+    for [z, rounds, ours, renyi, exact] in [
+        [4.0, 1.0, 1.0123, 1.0126, 0.9263],
+        [2.0, 20.0, 12.2997, 12.3017, 11.4800],
+        [8.0, 20.0, 2.4515, 2.4515, 2.2581],
+        [10.0, 100.0, 4.7284, 4.7285, 4.3772],
+    ] {
+        let cost = Rho((1e12_f64 / (2.0 * z * z)) as u64);
+        let all = Rho(cost.0 * rounds as u64);
+        let epsilon = accountant::epsilon(all).unwrap();
+        assert!(
+            (epsilon - ours).abs() < 1e-4
+                && (epsilon / renyi - 1.0).abs() < 1e-3
+                && epsilon > exact,
+            "{epsilon}"
+        );
+        assert!((accountant::multiplier(cost) - z).abs() < 1e-9);
+        assert!((all.0 - all.0 / 100_000..=all.0).contains(&accountant::rho(Some(epsilon)).0));
+    }
+    assert_eq!(
+        [Rho(0), Rho::UNLIMITED].map(accountant::epsilon),
+        [Some(0.0), None]
+    );
+}
+
+#[test]
+fn the_sampler_has_the_distribution_of_the_discrete_gaussian() {
+    const DRAWS: usize = 300_000;
+    for sigma in [1_i64, 2, 7, 1 << 20] {
+        // Sixteen bins at most, of which the outer ones have the tails.
+        let bin = |x: i64| ((2 * x).div_euclid(sigma).clamp(-8, 7) + 8) as usize;
+        let mut chances = [0.0; 16];
+        (-9 * sigma..=9 * sigma)
+            .for_each(|x| chances[bin(x)] += (-0.5 * (x as f64 / sigma as f64).powi(2)).exp());
+        let mut dice = Dice::seeded([1; 32]);
+        let mut counts = [0.0; 16];
+        (0..DRAWS).for_each(|_| counts[bin(dice.gaussian(sigma as u64))] += 1.0);
+        let expected = chances.map(|it| it * DRAWS as f64 / chances.iter().sum::<f64>());
+        let chi_square: f64 = expected
+            .iter()
+            .zip(counts)
+            .map(|(it, count)| (count - it).powi(2) / it.max(1e-9))
+            .sum();
+        assert!(
+            chi_square < 37.7,
+            "rarer than 1 in 1,000: {chi_square} at {sigma}"
+        );
+    }
+}
+
+#[test]
+fn no_vector_moves_a_sum_further_than_the_sensitivity() {
+    let values = [
+        0.0,
+        1e-45,
+        0.1,
+        3.0,
+        -3.000_001,
+        1e20,
+        f32::MAX,
+        f32::INFINITY,
+        f32::NAN,
+    ];
+    for len in [1, 7, 9, 100_000] {
+        let mechanism = mechanism(len, 1.0);
+        for (value, given) in values
+            .into_iter()
+            .flat_map(|it| [len - 1, len, len + 1].map(|given| (it, given)))
+        {
+            let mut sum = mechanism.zeros();
+            mechanism.add(&mut sum, &vec![value; given], 1);
+            assert!(
+                sum.0.iter().map(|it| it * it).sum::<i64>() <= (SENSITIVITY * SENSITIVITY) as i64
+            );
+            assert_eq!(mechanism.total(&sum, 1).units, 1.0);
+        }
+    }
+}
+
+/// The ε that telling sums with a planted row from those without it proves, after Jagielski et al.
+/// 2020. Each count is moved by four standard deviations against the finding.
+fn audit(mechanism: Mechanism, noise_divisor: i64) -> f64 {
+    const TRIALS: usize = 400_000;
+    let mut dice = Dice::seeded([2; 32]);
+    let [without, with] = [0, 1].map(|planted| {
+        let answer = |_| {
+            let mut sum = mechanism.noise(&mut dice);
+            sum.0.iter_mut().for_each(|it| *it /= noise_divisor);
+            [[0.5], [-2.0], [1e9]][..2 + planted]
+                .iter()
+                .for_each(|row| _ = mechanism.add(&mut sum, row, 1));
+            sum.0[0]
+        };
+        Vec::from_iter((0..TRIALS).map(answer))
+    });
+    let proven = |step: i64| {
+        let [wrong, right] =
+            [&without, &with].map(|all| all.iter().filter(|&&it| it > step << 18).count() as f64);
+        ((right - 4.0 * right.sqrt() - DELTA * TRIALS as f64) / (wrong.sqrt() + 3.0).powi(2)).ln()
+    };
+    (0..60).map(proven).fold(0.0, f64::max)
+}
+
+#[test]
+fn an_audit_finds_no_more_than_the_stated_epsilon_unless_the_noise_is_halved() {
+    let [sound, halved] = [1, 2].map(|divisor| audit(mechanism(1, 2.0), divisor));
+    println!("stated 2, found {sound:.2}, and with half the noise {halved:.2}");
+    assert!((1.0..2.0).contains(&sound) && halved > 2.0);
+}

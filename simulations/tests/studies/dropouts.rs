@@ -1,0 +1,193 @@
+//! An honest coordinator, and holders that vanish or poison.
+
+use crate::world::{RESEARCHER, World, key, model};
+use pocketmesh_study::{
+    coordinator::{self, Plan, Study},
+    learner::{Learner, Optimizer},
+    noise::Dice,
+    sum::Sum,
+};
+use pocketmesh_types::{
+    Bytes, Credits,
+    study::{Rho, StudyReport},
+};
+use pocketmesh_wire::{Signer, cbor};
+use serde_json::{Value, json};
+use std::{future::pending, io, sync::Arc, time::Duration};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt, DuplexStream},
+    task::JoinSet,
+};
+
+/// The messages of a holder in a masked round: hello, advert, envelopes, answer, signature, shares.
+const MESSAGES: usize = 6;
+const ANSWER: usize = 3;
+
+#[derive(Clone, Copy)]
+enum Fault {
+    None,
+    /// Before this message.
+    Closes(usize),
+    FallsSilent(usize),
+    /// Its update points the other way, this many times as far.
+    Poisons(i64),
+}
+
+async fn carry(holder: DuplexStream, coordinator: DuplexStream, fault: Fault) -> io::Result<()> {
+    let (mut from_holder, mut to_holder) = tokio::io::split(holder);
+    let (mut from_coordinator, mut to_coordinator) = tokio::io::split(coordinator);
+    let up = async {
+        for step in 0.. {
+            let mut message = vec![0; from_holder.read_u32().await? as usize];
+            from_holder.read_exact(&mut message).await?;
+            match (fault, cbor::decode::<Bytes>(&message, message.len())) {
+                (Fault::Closes(at), _) if at == step => break,
+                (Fault::FallsSilent(at), _) if at == step => pending().await,
+                (Fault::Poisons(factor), Ok(answer)) => {
+                    let mut sum = Sum::from_bytes(&answer);
+                    sum.0.iter_mut().rev().skip(1).for_each(|it| *it *= -factor);
+                    message = cbor::encode(&Bytes(sum.to_bytes()));
+                }
+                _ => {}
+            }
+            to_coordinator.write_u32(message.len() as u32).await?;
+            to_coordinator.write_all(&message).await?;
+        }
+        Ok(())
+    };
+    tokio::select! {
+        ended = up => ended,
+        ended = tokio::io::copy(&mut from_coordinator, &mut to_holder) => ended.map(drop),
+    }
+}
+
+/// The first holders have these faults. Returns the report, and the rounds that each was paid.
+async fn play(terms: &Value, faults: &[Fault], rows: fn(u8) -> String) -> (StudyReport, Vec<u128>) {
+    let (world, mut streams) = World::new(terms);
+    let folder = world.folder.path().join("study");
+    let test = Some(world.part(10, &rows(10), Rho(0)).data.borrow().path.clone());
+    let learner = Learner::new(
+        &world.terms(),
+        Optimizer::FedAvg,
+        1.0,
+        &mut Dice::seeded([3; 32]),
+    );
+    Study::create(
+        &folder,
+        &Plan {
+            terms: world.terms.clone(),
+            invitation: world.invitation.clone(),
+            test,
+        },
+        &learner,
+    )
+    .expect("room");
+    let study = Arc::new(Study::open(folder).expect("it was just made"));
+    let mut tasks =
+        JoinSet::from_iter((0..10).map(|who| world.part(who, &rows(who), Rho::UNLIMITED).run()));
+    let accept = async {
+        while let Some((who, stream)) = streams.recv().await {
+            let (near, far) = tokio::io::duplex(1 << 20);
+            let fault = faults.get(usize::from(who)).copied().unwrap_or(Fault::None);
+            let study = Arc::clone(&study);
+            tasks.spawn(async move {
+                drop(tokio::join!(
+                    carry(stream, near, fault),
+                    coordinator::serve(|_| Some(study), key(who).peer(), Box::new(far))
+                ))
+            });
+        }
+    };
+    tokio::select! {
+        () = accept => {}
+        () = Arc::clone(&study).run(world.host(RESEARCHER)).expect("its first run") => {}
+    }
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let devices = world.devices.lock();
+    let standing = |of: u8, with: u8| {
+        devices[&key(of).peer()]
+            .peer
+            .settlement()
+            .accounts()
+            .standing(&key(with).peer())
+    };
+    let paid = (0..10).map(|who| {
+        assert_eq!(
+            standing(who, RESEARCHER).received,
+            standing(RESEARCHER, who).given
+        );
+        standing(who, RESEARCHER).received.0 / Credits::NANO.0 / 5
+    });
+    (study.report(), paid.collect())
+}
+
+/// Each holder has one bit of the count, which so tells whose rows are in it.
+fn bits(who: u8) -> String {
+    "x\n".to_owned() + &"1\n".repeat(1 << who)
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_three_of_ten_gone_in_any_phases_the_sum_is_exact_and_only_answers_are_paid() {
+    for case in 0..MESSAGES.pow(3) {
+        let steps = [0, 1, 2].map(|digit| case / MESSAGES.pow(digit) % MESSAGES);
+        if steps.is_sorted() {
+            let faults = [
+                Fault::Closes(steps[0]),
+                Fault::FallsSilent(steps[1]),
+                Fault::Closes(steps[2]),
+            ];
+            let (report, paid) = play(&json!({}), &faults, bits).await;
+            let answers = Vec::from_iter(
+                (0..10).map(|who| u128::from(steps.get(who).is_none_or(|&it| it > ANSWER))),
+            );
+            assert_eq!(
+                report.table[0].value,
+                answers.iter().rfold(0, |sum, bit| 2 * sum + bit) as f64,
+                "{steps:?}"
+            );
+            assert_eq!(paid, answers, "{steps:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_four_gone_there_is_no_sum() {
+    for step in ANSWER..MESSAGES {
+        let (report, _) = play(&json!({}), &[Fault::Closes(step); 4], bits).await;
+        assert_eq!(
+            report.rounds[0].failure.as_deref(),
+            Some("too few holders are left")
+        );
+    }
+}
+
+fn quadrants(who: u8) -> String {
+    let mut dice = Dice::seeded([who; 32]);
+    let points = (0..1000).map(|_| [dice.below(100), dice.below(100)]);
+    "x,y,class\n".to_owned()
+        + &String::from_iter(points.map(|[x, y]| format!("{x},{y},{}\n", x / 50 * 2 + y / 50)))
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_poisoners_of_ten_ruin_the_mean_but_not_the_robust_rule() {
+    let accuracy = async |rule, fault| {
+        let (report, paid) = play(&model(20, rule), &[fault; 2], quadrants).await;
+        assert_eq!(paid, [20; 10]);
+        // Holders shuffle their rows without a seed, and single rounds differ by 0.02.
+        report.rounds[10..]
+            .iter()
+            .filter_map(|it| it.score)
+            .sum::<f64>()
+            / 10.0
+    };
+    let clean = accuracy("plain", Fault::None).await;
+    assert!(
+        clean > 0.95 && accuracy("plain", Fault::Poisons(10)).await < 0.6,
+        "{clean}"
+    );
+    for factor in [1, 10, 1000] {
+        let robust = accuracy("robust", Fault::Poisons(factor)).await;
+        println!("{clean:.3} without poison, {robust:.3} with {factor} times the update");
+        assert!(robust >= clean - 0.03);
+    }
+}

@@ -81,6 +81,7 @@ struct Watched {
     counted: Duration,
     busy_until: Option<Instant>,
     dialled: Option<Instant>,
+    lacks_slots: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -249,6 +250,15 @@ impl Measures {
             work.tasks = work.tasks.saturating_add(1);
             work.fuel = work.fuel.saturating_add(fuel.0);
         });
+    }
+
+    pub(crate) fn set_lacks_slots(&mut self, worker: PeerId, lacks: bool) {
+        self.change(worker, |it| it.lacks_slots = lacks);
+    }
+
+    /// Whether tasks have waited at a worker that had stated a slot for each.
+    pub(crate) fn lacks_slots(&self, worker: &PeerId) -> bool {
+        self.peers.get(worker).is_some_and(|it| it.lacks_slots)
     }
 
     /// Fixes what the bids for an offer are compared with. Sums are halved here, and not while the

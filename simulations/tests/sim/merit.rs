@@ -45,7 +45,7 @@ fn rates(tasks: u32, per_hour: f64) -> BTreeMap<String, f64> {
 }
 
 #[test]
-fn speed_and_uptime_pay_new_names_do_not_and_false_slots_little() {
+fn speed_and_uptime_pay_but_new_names_and_false_slots_do_not() {
     for (tasks, per_hour) in [(4, 40.0), (40, 10.0), (400, 4.0)] {
         let rates = rates(tasks, per_hour);
         let pairs = [
@@ -64,6 +64,7 @@ fn speed_and_uptime_pay_new_names_do_not_and_false_slots_little() {
         // With four tasks, each worker gets one at most.
         assert!(speed > if tasks > 4 { 1.5 } else { 0.9 });
         assert!(uptime > 1.1 && name < 1.0 && newcomer > 0.25);
-        assert!(lie < if tasks < 400 { 1.2 } else { 1.5 });
+        // Equal groups differ by some per cent.
+        assert!(lie < 1.1);
     }
 }

@@ -36,6 +36,7 @@ pub mod budget;
 pub mod decisions;
 pub mod durations;
 mod faults;
+mod first_tasks;
 pub mod heartbeats;
 pub mod job;
 pub mod keeping;

@@ -3,7 +3,10 @@
 use crate::compute::{
     LeaseEnded,
     fuel_clock::{FuelClock, SLOTS_BELIEVED_MAX},
-    jobs::heartbeats::{HEARTBEAT, Heartbeats},
+    jobs::{
+        first_tasks::{Finding, FirstTasks},
+        heartbeats::{HEARTBEAT, Heartbeats},
+    },
     status::Service,
 };
 use alloc::collections::BTreeSet;
@@ -91,6 +94,7 @@ pub struct GrantedLease {
     seats: BTreeSet<TaskIndex>,
     running: BTreeSet<TaskIndex>,
     quota: Quota,
+    first_tasks: FirstTasks,
     /// Since when the worker gets no tasks because it has returned most of them.
     rests: Option<Instant>,
     /// Since when the worker takes no more tasks under this lease.
@@ -104,6 +108,9 @@ struct Quota {
     tasks: usize,
     /// The smallest quota that keeps the worker's slots busy.
     least: usize,
+    /// Those of its slots that count.
+    slots: u16,
+    most_running: usize,
     measured_since: Instant,
     done: usize,
 }
@@ -129,9 +136,12 @@ impl GrantedLease {
             quota: Quota {
                 tasks: quota,
                 least: quota,
+                slots,
+                most_running: 0,
                 measured_since: now,
                 done: 0,
             },
+            first_tasks: FirstTasks::new(slots),
             rests: None,
             leaving: None,
             service: Service::default(),
@@ -208,7 +218,9 @@ impl GrantedLease {
     /// tasks, or one for each of its `slots`.
     pub fn quota_of(&self, share: usize, slots: u16) -> usize {
         // A task that waits for a slot here could run on an idle one elsewhere.
-        self.quota.tasks.min(share.max(slots.into()))
+        self.quota
+            .tasks
+            .min(share.max(slots.min(self.quota.slots).into()))
     }
 
     /// The fewest tasks that are worth a message, while the worker has enough to do.
@@ -331,6 +343,7 @@ impl GrantedLease {
     /// Takes a seat in a task.
     pub fn sit(&mut self, task: TaskIndex) {
         self.running.insert(task);
+        self.quota.most_running = self.quota.most_running.max(self.running.len());
         self.seats.insert(task);
     }
 
@@ -353,6 +366,34 @@ impl GrantedLease {
     /// Counts the time that a finished task took.
     pub fn add_time(&mut self, took: Duration) {
         self.service.busy = self.service.busy.saturating_add(took);
+        self.first_tasks.on_finished(took);
+    }
+
+    /// Counts only so many of the worker's slots, until it runs more tasks at once.
+    pub fn doubt_slots(&mut self, believed: u16) {
+        self.quota.slots = believed;
+        self.reset_quota();
+    }
+
+    /// A result with this fuel is accepted. Returns whether the worker lacks slots that it states,
+    /// if that has just become clear.
+    pub fn judge_slots(&mut self, fuel: Fuel) -> Option<bool> {
+        let Finding::RanAtOnce(tasks) = self.first_tasks.on_accepted(fuel)? else {
+            return Some(true);
+        };
+        if self.quota.most_running.min(tasks.into()) <= self.quota.slots.into() {
+            return None;
+        }
+        self.quota.slots = self.holder.slots;
+        if self.quota.tasks > 0 {
+            self.reset_quota();
+        }
+        Some(false)
+    }
+
+    fn reset_quota(&mut self) {
+        self.quota.least = FIRST_QUOTA_PER_SLOT * usize::from(self.quota.slots);
+        self.quota.tasks = self.quota.least;
     }
 
     /// Counts finished tasks, and lets the quota follow the worker's pace.
@@ -416,9 +457,7 @@ impl GrantedLease {
     pub fn end_rest(&mut self, now: Instant) {
         let is_over = |since: &mut Instant| now.since(*since) >= REST;
         if self.rests.take_if(is_over).is_some() && !self.is_leaving() {
-            let slots = usize::from(self.holder.slots);
-            self.quota.least = FIRST_QUOTA_PER_SLOT * slots;
-            self.quota.tasks = self.quota.least;
+            self.reset_quota();
         }
     }
 
@@ -524,5 +563,19 @@ mod tests {
         assert!(!lease.keep_rows(1));
         lease.give(&[5]);
         assert!(lease.keep_rows(2) && !lease.keep_rows(1));
+    }
+
+    #[test]
+    fn doubted_slots_count_again_once_more_tasks_run_at_once() {
+        for (seconds, verdict, quota) in [([1, 1, 2, 2], None, 4), ([1; 4], Some(false), 16)] {
+            let mut lease = lease(8);
+            lease.doubt_slots(2);
+            (0..4).for_each(|task| lease.sit(task));
+            for it in seconds {
+                lease.add_time(Duration::from_secs(it));
+            }
+            assert_eq!((0..4).find_map(|_| lease.judge_slots(Fuel(9))), verdict);
+            assert_eq!(lease.quota(), quota);
+        }
     }
 }

@@ -1,8 +1,11 @@
 //! The workers of a job. specs/leases.md §2.
 
-use crate::compute::{
-    LeaseEnded,
-    jobs::{durations::Durations, lease::GrantedLease},
+use crate::{
+    compute::{
+        LeaseEnded,
+        jobs::{durations::Durations, lease::GrantedLease},
+    },
+    measures::Measures,
 };
 use alloc::{
     boxed::Box,
@@ -281,6 +284,33 @@ impl Roster {
             granted.add_time(took);
         }
         granted.add_done(now, took.len());
+    }
+
+    /// The slots of a worker whose word does not count: those of a usual worker of this job, or
+    /// more if its speed bears that out.
+    pub fn believed_slots(&self, measures: &Measures, granted: &GrantedLease) -> u16 {
+        let credible = self
+            .live()
+            .filter(|(_, it)| !measures.lacks_slots(&it.worker()));
+        let mut slots = Vec::from_iter(credible.map(|(_, it)| u64::from(it.slots())));
+        slots.sort_unstable();
+        let Some(usual) = slots.get(slots.len().saturating_sub(1) / 2) else {
+            return granted.slots();
+        };
+        let percent = measures.relative_speed(&granted.worker()).unwrap_or(0);
+        (usual.saturating_mul(percent.max(100)) / 100).min(granted.slots().into()) as u16
+    }
+
+    /// Keeps the worker of a new lease from hoarding tasks, if it was found to lack slots.
+    pub fn doubt_slots(&mut self, measures: &Measures, lease: &LeaseId) {
+        let doubted = self
+            .get(lease)
+            .filter(|it| measures.lacks_slots(&it.worker()));
+        if let Some(believed) = doubted.map(|it| self.believed_slots(measures, it))
+            && let Some(granted) = self.get_mut(lease)
+        {
+            granted.doubt_slots(believed);
+        }
     }
 
     /// The time after which a task counts as slow. `None` before any has finished.

@@ -279,6 +279,9 @@ impl Finals<'_> {
                 context
                     .measures
                     .on_accepted(granted.worker(), row.work().fuel);
+                if let Some(lacks) = granted.judge_slots(row.work().fuel) {
+                    context.measures.set_lacks_slots(granted.worker(), lacks);
+                }
             }
             let worker = granted.worker();
             context

@@ -332,6 +332,9 @@ impl Hiring<'_> {
                 granted.push(self.grant(context, award.offer, winner));
             }
         }
+        for lease in &granted {
+            self.roster.doubt_slots(&context.measures, lease);
+        }
         self.market.on_hired(award);
         granted
     }

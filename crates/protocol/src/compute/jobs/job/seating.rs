@@ -389,28 +389,6 @@ impl Seating<'_> {
         }
     }
 
-    /// A stranger that states more slots than is usual would get more than its `share` of scarce
-    /// tasks. Once its speed is measured, they count only as far as that bears them out.
-    fn believed_slots(&self, context: &Context, granted: &GrantedLease, share: usize) -> u16 {
-        let stated = granted.slots();
-        let matters = usize::from(stated) > share && !granted.is_member();
-        let Some(percent) = context
-            .measures
-            .relative_speed(&granted.worker())
-            .filter(|_| matters)
-        else {
-            return stated;
-        };
-        let mut all = Vec::from_iter(self.roster.live().map(|(_, it)| it.slots()));
-        all.sort_unstable();
-        let usual = u64::from(
-            all.get(all.len().saturating_sub(1) / 2)
-                .copied()
-                .unwrap_or(stated),
-        );
-        (usual.saturating_mul(percent.max(100)) / 100).min(stated.into()) as u16
-    }
-
     /// How many more tasks a worker may be given now.
     fn room(&self, context: &Context, lease: &LeaseId) -> usize {
         let granted = self.roster.get(lease);
@@ -435,11 +413,16 @@ impl Seating<'_> {
             || granted
                 .usual()
                 .is_some_and(|usual| usual < QUEUED_NATIVE_MAX);
+        // False slots would bring a stranger more than its share of scarce tasks.
+        let is_measured = || context.measures.relative_speed(&granted.worker()).is_some();
+        let slots = if usize::from(granted.slots()) > share && !granted.is_member() && is_measured()
+        {
+            self.roster.believed_slots(&context.measures, granted)
+        } else {
+            granted.slots()
+        };
         let room = granted
-            .quota_of(
-                if may_queue { share } else { 0 },
-                self.believed_slots(context, granted, share),
-            )
+            .quota_of(if may_queue { share } else { 0 }, slots)
             .saturating_sub(granted.running().len());
         if room < granted.refill_min() {
             return 0;

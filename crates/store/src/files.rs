@@ -141,6 +141,8 @@ impl Files for System {
     fn list(&self, folder: &Path) -> io::Result<Vec<(OsString, u64)>> {
         fs::read_dir(folder)?
             .map(|entry| entry.and_then(|entry| Ok((entry.file_name(), entry.metadata()?.len()))))
+            // Other threads save files here, by way of names that soon vanish.
+            .filter(|it| !matches!(it, Err(error) if error.kind() == io::ErrorKind::NotFound))
             .collect()
     }
 
@@ -185,5 +187,18 @@ mod tests {
         let taken = System.link(elsewhere, &second).unwrap_err();
         assert_eq!(taken.kind(), io::ErrorKind::AlreadyExists);
         assert_eq!(fs::read(second).unwrap(), fs::read(elsewhere).unwrap());
+    }
+
+    #[test]
+    fn a_folder_is_listed_while_files_in_it_come_and_go() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("brief");
+        let writer = std::thread::spawn(move || {
+            (0..2000).try_for_each(|_| fs::write(&file, "").and_then(|()| fs::remove_file(&file)))
+        });
+        while !writer.is_finished() {
+            assert!(System.list(folder.path()).is_ok());
+        }
+        writer.join().expect("no panic").expect("written");
     }
 }

@@ -15,6 +15,8 @@ pub const BATCH: usize = 32;
 pub struct Network<'a> {
     columns: &'a [Column],
     model: &'a Model,
+    /// The input columns, joined where neighbours are of one kind. Those are scaled at once.
+    series: Vec<Range<usize>>,
     pub layers: Vec<Layer>,
 }
 
@@ -35,9 +37,19 @@ impl Layer {
 
 impl<'a> Network<'a> {
     pub fn new(columns: &'a [Column], model: &'a Model) -> Self {
+        let mut series: Vec<Range<usize>> = Vec::new();
+        for at in (0..columns.len()).filter(|&it| it != model.target) {
+            match series.last_mut() {
+                Some(last) if last.end == at && columns[last.start].kind == columns[at].kind => {
+                    last.end += 1
+                }
+                _ => series.push(at..at + 1),
+            }
+        }
         let mut network = Self {
             columns,
             model,
+            series,
             layers: Vec::new(),
         };
         let last = network.width(&columns[model.target]);
@@ -87,16 +99,18 @@ impl<'a> Network<'a> {
     fn inputs(&self, table: &Table, rows: &[usize]) -> Array2<f32> {
         let mut inputs = Vec::with_capacity(rows.len() * self.layers[0].inputs);
         for &row in rows {
-            for (at, (column, &cell)) in self.columns.iter().zip(table.row(row)).enumerate() {
-                match &column.kind {
-                    _ if at == self.model.target => {}
-                    Kind::Number { .. } => inputs.push(if cell.is_nan() {
-                        0.5
-                    } else {
-                        column.kind.scaled(cell) as f32
-                    }),
+            for series in &self.series {
+                let cells = table.row(row)[series.clone()].iter();
+                match &self.columns[series.start].kind {
+                    Kind::Number { min, max } => {
+                        let (min, scale) = (*min as f32, (max - min).recip() as f32);
+                        let shares = cells.map(|it| ((it - min) * scale).clamp(0.0, 1.0));
+                        inputs.extend(shares.map(|it| if it.is_nan() { 0.5 } else { it }));
+                    }
                     Kind::Category(all) => {
-                        inputs.extend((0..all.len()).map(|it| f32::from(it as f32 == cell)))
+                        for &cell in cells {
+                            inputs.extend((0..all.len()).map(|it| f32::from(it as f32 == cell)));
+                        }
                     }
                     Kind::Text => {}
                 }

@@ -68,7 +68,7 @@ pub struct Column {
     pub kind: Kind,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
     Number { min: f64, max: f64 },

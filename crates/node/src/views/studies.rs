@@ -46,13 +46,13 @@ fn own(study: &Study, contacts: Vec<Vec<u8>>) -> OwnStudy {
     let is_working = !progress.working.is_empty();
     report.rounds.pop_if(|it| is_working && it.holders == 0);
     let done = report.rounds.len();
-    let there = format!("{} of {} holders are there", holders.len(), terms.holders);
+    let there = format!("holders present: {} of {}", holders.len(), terms.holders);
     let spent = progress.spent.len();
     let (state, text) = if is_working {
         (
             StudyState::Running,
             format!(
-                "round {} of {}: {there}",
+                "round {} of {}; {there}",
                 (done + 1).min(terms.rounds as usize),
                 terms.rounds
             ),
@@ -60,7 +60,7 @@ fn own(study: &Study, contacts: Vec<Vec<u8>>) -> OwnStudy {
     } else if study.is_over() {
         (
             StudyState::Over,
-            format!("over after {done} of {} rounds", terms.rounds),
+            format!("over; rounds done: {done} of {}", terms.rounds),
         )
     } else if holders.len().max(terms.holders.saturating_sub(spent)) < terms.min_holders {
         (
@@ -74,7 +74,7 @@ fn own(study: &Study, contacts: Vec<Vec<u8>>) -> OwnStudy {
         (
             StudyState::Running,
             format!(
-                "waiting for round {}: {there}, and it needs {}",
+                "waiting for round {}; {there}, and it needs {}",
                 done + 1,
                 terms.min_holders
             ),
@@ -82,7 +82,7 @@ fn own(study: &Study, contacts: Vec<Vec<u8>>) -> OwnStudy {
     } else {
         (
             StudyState::Open,
-            format!("{there}: begin with `pocketmesh study run {}`", terms.name),
+            format!("{there}; begin with `pocketmesh study run {}`", terms.name),
         )
     };
     let invitation = Invitation {

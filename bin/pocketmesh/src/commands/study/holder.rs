@@ -69,11 +69,31 @@ pub async fn join(
         yes,
     )?;
 
+    save_consent(context, invitation, &terms, &text, data)?;
+    enforce(context).await?;
+    if context.json {
+        return output::json(
+            &serde_json::json!({ "id": study, "name": terms.name, "data": data.name }),
+        );
+    }
+    output::text(format!(
+        "your daemon answers for you; `pocketmesh study leave {}` ends that",
+        terms.name
+    ))
+}
+
+fn save_consent(
+    context: &Context,
+    invitation: Invitation,
+    terms: &Terms,
+    text: &str,
+    data: &DataSet,
+) -> Result<(), Error> {
     let folder = StudyFolder::of(&context.dir);
-    let lock = context.lock_settings();
+    let _lock = context.lock_settings();
     let mut register = folder.register().map_err(Error::failed)?;
     register.studies.insert(
-        study,
+        invitation.study,
         Joined {
             name: terms.name.clone(),
             numbers: terms.vector_len() + 1,
@@ -91,21 +111,10 @@ pub async fn join(
                     invitation,
                     data: entry.id,
                 },
-                &text,
+                text,
             )
         })
-        .map_err(unwritable)?;
-    drop(lock);
-    enforce(context).await?;
-    if context.json {
-        return output::json(
-            &serde_json::json!({ "id": study, "name": terms.name, "data": data.name }),
-        );
-    }
-    output::text(format!(
-        "your daemon answers for you; `pocketmesh study leave {}` ends that",
-        terms.name
-    ))
+        .map_err(unwritable)
 }
 
 fn choose<'a>(all: &'a [DataSet], name: Option<&str>) -> Result<&'a DataSet, Error> {

@@ -108,7 +108,7 @@ pub fn deliver(context: &Context, terms: &Terms, learner: &Learner, dir: Option<
     }
     if report.sums() < terms.rounds as usize {
         context.note(format!(
-            "{} of {} rounds have given a sum",
+            "rounds that have given a sum: {} of {}",
             report.sums(),
             terms.rounds
         ));

@@ -1,10 +1,12 @@
 """An exit beside `ssh -D`, between the same two hosts. Needs ssh and sshd.
 
 They take turns, and the median counts. ssh runs with its default cipher, and with its fastest.
+It has a terminal, because only then does it turn Nagle's algorithm off, which costs it 40 ms.
 """
 
 import shutil
 from statistics import median
+from subprocess import DEVNULL
 
 from exits import Scene
 from lab import run, until
@@ -29,7 +31,7 @@ def test_throughput_and_the_time_for_a_connection(lab):
         lab.spawn(
             scene.client.host,
             "ssh",
-            "-qND",
+            "-qttD",
             port,
             "-i",
             key,
@@ -37,6 +39,8 @@ def test_throughput_and_the_time_for_a_connection(lab):
             f"{cipher}@openssh.com",
             *options,
             scene.exit.host.ip,
+            "sleep 600",
+            stdin=DEVNULL,
         )
 
     def seconds(port, path):

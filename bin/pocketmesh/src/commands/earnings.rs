@@ -34,6 +34,10 @@ fn name(service: Option<Service>) -> &'static str {
 
 /// With three digits that matter.
 fn amount(Quantity { amount, unit }: &Quantity) -> String {
+    if *amount == 1.0 {
+        let singular = unit.split(' ').map(|it| it.trim_end_matches('s'));
+        return format!("1 {}", Vec::from_iter(singular).join(" "));
+    }
     let places = (2.0 - amount.log10().floor()).clamp(0.0, 6.0) as usize;
     let places = if amount.fract() == 0.0 { 0 } else { places };
     format!("{amount:.places$} {unit}")
@@ -83,4 +87,22 @@ fn page(earnings: &Earnings) -> String {
         "more     {}: {}",
         earnings.advice.text, earnings.advice.remedy
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_unit_is_singular() {
+        let text = |number, unit: &str| {
+            amount(&Quantity {
+                amount: number,
+                unit: unit.into(),
+            })
+        };
+        assert_eq!(text(1.0, "site-hours"), "1 site-hour");
+        assert_eq!(text(1.0, "GiB-days kept"), "1 GiB-day kept");
+        assert_eq!(text(2.0, "rounds"), "2 rounds");
+    }
 }

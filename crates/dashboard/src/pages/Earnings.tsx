@@ -11,8 +11,11 @@ import { Reasons } from "../ui/text";
 /** Each answer reads the journal. */
 const RENEW_MS = 60_000;
 
-const quantity = ({ amount, unit }: Quantity) =>
-  `${amount < 1e-6 ? "under 0.000001" : amount.toLocaleString("en", { maximumSignificantDigits: 3 })} ${unit}`;
+function quantity({ amount, unit }: Quantity): string {
+  if (amount < 1e-6) return `under 0.000001 ${unit}`;
+  const number = amount.toLocaleString("en", { maximumSignificantDigits: 3 });
+  return `${number} ${number === "1" ? unit.replace(/s\b/, "") : unit}`;
+}
 
 function Amount({ atto }: { atto: string }) {
   return <data value={atto}>{credits(atto)}</data>;

@@ -381,8 +381,9 @@ impl GrantedLease {
         let Finding::RanAtOnce(tasks) = self.first_tasks.on_accepted(fuel)? else {
             return Some(true);
         };
-        if self.quota.most_running.min(tasks.into()) <= self.quota.slots.into() {
-            return None;
+        let at_once = self.quota.most_running.min(tasks.into());
+        if at_once <= self.quota.slots.into() {
+            return (at_once == usize::from(self.holder.slots)).then_some(false);
         }
         self.quota.slots = self.holder.slots;
         if self.quota.tasks > 0 {
@@ -577,5 +578,16 @@ mod tests {
             assert_eq!((0..4).find_map(|_| lease.judge_slots(Fuel(9))), verdict);
             assert_eq!(lease.quota(), quota);
         }
+    }
+
+    #[test]
+    fn a_worker_that_uses_all_its_stated_slots_lacks_none() {
+        let mut lease = lease(2);
+        lease.doubt_slots(2);
+        for task in 0..2 {
+            lease.sit(task);
+            lease.add_time(Duration::from_secs(1));
+        }
+        assert_eq!((0..2).find_map(|_| lease.judge_slots(Fuel(9))), Some(false));
     }
 }

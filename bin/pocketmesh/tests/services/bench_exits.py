@@ -9,7 +9,7 @@ from statistics import median
 from subprocess import DEVNULL
 
 from exits import Scene
-from lab import run, until
+from lab import MIB, run, until
 
 PORTS = {"exit": 1080, "chacha20-poly1305": 1081, "aes128-gcm": 1082}
 
@@ -44,10 +44,16 @@ def test_throughput_and_the_time_for_a_connection(lab):
         )
 
     def seconds(port, path):
-        flags = ["-o", "/dev/null", "-w", "%{time_total}"]
-        return scene.curl(
+        flags = ["-o", "/dev/null", "-w", "%{time_total} %{size_download}"]
+        report = scene.curl(
             f"http://www.example.org/{path}", *flags, via=f"socks5h://127.0.0.1:{port}"
         )
+        if not report:
+            return None
+        took, size = report.split()
+        # The server states no length, so curl takes a cut download for a whole one.
+        assert int(size) == (int(path) * MIB if path else len(scene.exit.host.ip))
+        return took
 
     until(lambda: all(seconds(port, "") for port in PORTS.values()))
     for path, count in (("", 200), ("512", 7)):

@@ -35,7 +35,7 @@ pub use effect::{Check, Effect, NativeRun, Run};
 pub use event::{Event, LeaseEnded};
 pub use input::{Command, Executed, Gathered, Groups, Input, NoOutcome, RunId, Submission};
 pub use options::{FanIn, Inputs, JobOptions, ReduceSpec};
-pub use record::{End, FinalTask, Record, ReduceError};
+pub use record::{Course, End, FinalTask, Record, ReduceError};
 pub use timer::Timer;
 
 use crate::{
@@ -46,7 +46,7 @@ use crate::{
 use alloc::collections::BTreeSet;
 use bidding::Bidding;
 use execution::Execution;
-use jobs::Jobs;
+use jobs::{Jobs, job::steering};
 use offers::Gate;
 use pocketmesh_types::{Acceptance, ClaimId, JobId, LeaseId, OfferId, PeerId, limits};
 use pocketmesh_wire::{
@@ -135,7 +135,12 @@ impl State {
     pub fn on_command(&mut self, context: &mut Context, id: CommandId, command: Command) {
         match command {
             Command::Submit(submission) => self.jobs.submit(context, id, *submission),
-            Command::Stop(job) => self.jobs.stop(context, id, job),
+            Command::Stop(job) => self.jobs.stop(context, id, job, steering::stop),
+            Command::Abandon(job) => self.jobs.stop(context, id, job, |job, _| job.abandon()),
+            Command::Pause(job) => self.jobs.steer(context, id, job, Course::Paused, None),
+            Command::Resume { job, budget } => {
+                self.jobs.steer(context, id, job, Course::Onward, budget);
+            }
             Command::Release { job, remove } => self.jobs.release(context, id, job, remove),
         }
     }

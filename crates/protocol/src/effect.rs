@@ -150,8 +150,10 @@ impl From<settlement::Effect> for Effect {
 pub enum Reply {
     /// The job is on disk, and work on it has begun.
     Submitted(JobId),
-    /// The job is stopped, or had already ended.
+    /// The job begins no more tasks, or had already ended.
     Stopped,
+    /// It is on disk that the job is paused, or goes on.
+    Steered,
     /// It is on disk that the outputs of the job need not be kept any more.
     Released,
     /// There is no such job.

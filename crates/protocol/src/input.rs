@@ -17,6 +17,7 @@ use alloc::{
     string::String,
     vec::Vec,
 };
+use core::time::Duration;
 use pocketmesh_ledger::{driver::Backing, record::Payment};
 use pocketmesh_types::{BlobId, Bytes, NoBidReason, PeerId, Prefix, ServiceSet, UnixTime};
 use pocketmesh_wire::{Message, Verified};
@@ -57,6 +58,11 @@ pub enum Input {
         prefix: Option<Prefix>,
         /// The services that it has announced.
         services: ServiceSet,
+    },
+    /// The network has measured the line to a connected peer.
+    RoundTrip {
+        peer: PeerId,
+        time: Duration,
     },
     /// Direct messages can no longer be exchanged with this peer.
     PeerDisconnected {

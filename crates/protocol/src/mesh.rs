@@ -1,8 +1,16 @@
 //! What this peer knows about the mesh: who is connected, which of these belong to its fleet, how
-//! many others there are, and how they can reach this peer.
+//! slow the lines to them are, how many others there are, and how they can reach this peer.
 
 use alloc::{collections::BTreeMap, vec::Vec};
+use core::time::Duration;
 use pocketmesh_types::{Bytes, PeerId, Prefix, Service, ServiceSet, limits};
+
+/// The longest round trip that counts. A peer can delay its answers, and so buy patience, but no
+/// more than this allows. Two full DSL queues and a relay take about 3 s.
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(8);
+/// The round trips that an answer may take beyond its fixed time, for lost packets and queues that
+/// grow. *Guess*.
+const ROUND_TRIPS_ALLOWED: u32 = 4;
 
 /// The other peers, as the driver has reported them.
 #[derive(Debug, Default)]
@@ -19,12 +27,48 @@ struct Neighbour {
     /// That of its address, if that is public.
     prefix: Option<Prefix>,
     services: ServiceSet,
+    /// Zero until it is measured.
+    round_trip: Duration,
 }
 
 impl Mesh {
     /// A peer has connected.
     pub fn on_connected(&mut self, peer: PeerId, prefix: Option<Prefix>, services: ServiceSet) {
-        self.connected.insert(peer, Neighbour { prefix, services });
+        let neighbour = Neighbour {
+            prefix,
+            services,
+            round_trip: Duration::ZERO,
+        };
+        self.connected.insert(peer, neighbour);
+    }
+
+    /// An answer of a peer took this long. The estimate rises at once and falls by halves, because
+    /// a queue that was full is likely to fill again.
+    pub fn on_round_trip(&mut self, peer: &PeerId, time: Duration) {
+        if let Some(neighbour) = self.connected.get_mut(peer) {
+            let time = time.min(ROUND_TRIP_MAX);
+            neighbour.round_trip = time.max((neighbour.round_trip + time) / 2);
+        }
+    }
+
+    /// The round trip to a peer. Zero if it is not connected, or not measured.
+    pub fn round_trip(&self, peer: &PeerId) -> Duration {
+        let neighbour = self.connected.get(peer);
+        neighbour.map_or(Duration::ZERO, |neighbour| neighbour.round_trip)
+    }
+
+    /// The round trip to the nearest neighbour, which is mostly that of our own line.
+    pub fn own_round_trip(&self) -> Duration {
+        let times = self
+            .connected
+            .values()
+            .map(|neighbour| neighbour.round_trip);
+        times.min().unwrap_or_default()
+    }
+
+    /// What the line to a peer adds to the time in which it has to answer.
+    pub fn leeway(&self, peer: &PeerId) -> Duration {
+        self.round_trip(peer) * ROUND_TRIPS_ALLOWED
     }
 
     /// A peer has disconnected.

@@ -180,6 +180,7 @@ impl Peer {
                 prefix,
                 services,
             } => self.on_connected(peer, prefix, services),
+            Input::RoundTrip { peer, time } => self.context.mesh.on_round_trip(&peer, time),
             Input::PeerDisconnected { peer } => self.on_disconnected(peer),
             Input::MessageReceived { from, message } => self.on_message(from, message),
             Input::GossipHeard {

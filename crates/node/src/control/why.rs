@@ -175,7 +175,10 @@ fn finding_of(
         return Neighbour::NoReply.finding();
     };
     if job.is_running() && job.roster().lease_of(peer).is_some() {
-        return Neighbour::Working.finding();
+        return match detail::wait_of(driver.job_facts(), job) {
+            Some(_) => Neighbour::Hired.finding(),
+            None => Neighbour::Working.finding(),
+        };
     }
     let last_bid = driver.observer().auctions.last_bid(&job.id(), peer);
     match reply.refusal.map(Fate::Refused).or(last_bid) {

@@ -355,6 +355,7 @@ fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::
         | Record::BrokeOff { .. }
         | Record::Convicted { .. }
         | Record::Contested { .. }
+        | Record::Steered { .. }
         | Record::Expired { .. }
         | Record::Reputation { .. }
         | Record::Closed { .. } => {}

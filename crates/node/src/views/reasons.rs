@@ -18,6 +18,7 @@ use pocketmesh_wire::message::{DeclineReason, EndReason, Needs, Refusal, Standin
 
 /// The next step if all is well, or if the reason passes by itself.
 pub const NOTHING: &str = "nothing to do";
+const ASK_WORKERS: &str = "run `pocketmesh status --why` on them, or connect to more peers";
 const CONNECT: &str = "`pocketmesh peers connect ADDRESS` or `bootstrap add ADDRESS`";
 /// The next step if only the neighbours know more.
 pub const EXPLAIN: &str = "`pocketmesh job explain` asks each neighbour";
@@ -76,6 +77,7 @@ pub fn line(Finding { text, remedy, .. }: &Finding) -> String {
 /// The code of a reason why a job waits. Scripts may rely on these names.
 fn code(reason: &WaitReason) -> &'static str {
     match reason {
+        WaitReason::Paused => "job_paused",
         WaitReason::DiskFull => "disk_full_here",
         WaitReason::IdentityElsewhere => "identity_elsewhere",
         WaitReason::NoPeers => "no_peers",
@@ -90,6 +92,7 @@ fn code(reason: &WaitReason) -> &'static str {
         WaitReason::Unfit { .. } => "requirement",
         WaitReason::FewWorkers { .. } => "few_workers",
         WaitReason::Silent { .. } => "workers_silent",
+        WaitReason::Stalled { .. } => "stalled",
         WaitReason::Left(_) => "workers_left",
         WaitReason::Resting { .. } => "workers_fail",
         WaitReason::Payments { .. } => "payments",
@@ -122,6 +125,7 @@ pub fn of_job(reason: &WaitReason, job: &Needs) -> Finding {
 
 fn text_of(reason: &WaitReason) -> String {
     match *reason {
+        WaitReason::Paused => "the job is paused".into(),
         WaitReason::DiskFull => "this device's disk is full".into(),
         WaitReason::IdentityElsewhere => {
             "another device uses the identity of this one, and gets its messages".into()
@@ -170,6 +174,11 @@ fn text_of(reason: &WaitReason) -> String {
             "{} stopped answering: if that lasts, the tasks go to others",
             count(workers as u64, "worker")
         ),
+        WaitReason::Stalled { workers } => format!(
+            "{} hired, but nothing is computed: files may still be on their way, or other jobs go \
+             first there",
+            count(workers as u64, "worker")
+        ),
         WaitReason::Left(reason) => format!(
             "all workers have left, and the job will be offered again; the last one {}",
             of_end(reason)
@@ -198,6 +207,9 @@ fn text_of(reason: &WaitReason) -> String {
 
 fn remedy_of(reason: &WaitReason) -> &'static str {
     match reason {
+        WaitReason::Paused => "`pocketmesh job resume` continues it",
+        WaitReason::Stalled { .. } => ASK_WORKERS,
+        WaitReason::Silent { .. } => "`pocketmesh doctor` checks this device's connection",
         WaitReason::DiskFull => "free some space, and the job continues by itself",
         WaitReason::IdentityElsewhere => {
             "stop that device, and create a peer of its own there with `pocketmesh init`"
@@ -217,7 +229,6 @@ fn remedy_of(reason: &WaitReason) -> &'static str {
         WaitReason::Turn { .. }
         | WaitReason::NextOffer
         | WaitReason::Bids { .. }
-        | WaitReason::Silent { .. }
         | WaitReason::Payments { .. }
         | WaitReason::Audits { .. }
         | WaitReason::Results { .. } => NOTHING,

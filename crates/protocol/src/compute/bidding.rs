@@ -39,9 +39,11 @@ const COMMITMENTS_PER_SLOT: usize = 4;
 const RESERVED_PER_SLOT: usize = 1;
 /// Busy leases of one requester that count against the room of others. Guess.
 const LEASES_COUNTED_PER_SLOT: usize = 2;
-/// How long connecting to a requester may take.
+/// How long connecting to a requester may take, besides its round trips.
 const REACH_WITHIN: Duration = Duration::from_secs(5);
-/// How long the answer and the lease may take after the auction closes.
+/// The round trips of a connection through a relay: five to the relay, and five through it.
+const REACH_ROUND_TRIPS: u32 = 10;
+/// How long the answer and the lease may take after the auction closes, besides their way.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// The number of busy leases of each requester.
@@ -250,8 +252,8 @@ impl Bidding {
             lottery::ticket(id.0, context.config.me),
             offer.content.fraction,
         );
-        // A requester that follows the rules takes bids no longer than this. A hostile one could
-        // say years, and would make us wait for its answer.
+        // A requester that follows the rules takes bids no longer than this, once it has one. A
+        // hostile one could say years, and would make us wait for its answer.
         let open =
             Duration::from_millis(u64::from(offer.content.closes_ms)).min(lottery::WINDOW_MAX);
         if wait > open {
@@ -427,9 +429,10 @@ impl Bidding {
         } else {
             let contacts = offer.contacts.clone();
             self.board.set_stage(&id, Stage::Reaching);
+            let within = REACH_WITHIN + context.mesh.own_round_trip() * REACH_ROUND_TRIPS;
             context
                 .timers
-                .set(Timer::Offer(id.0, id.1), context.now + REACH_WITHIN);
+                .set(Timer::Offer(id.0, id.1), context.now + within);
             context.emit(Effect::Connect {
                 peer: id.1,
                 contacts,
@@ -451,7 +454,7 @@ impl Bidding {
         let Some(HeldOffer { offer, closes, .. }) = self.board.get(&id) else {
             return;
         };
-        let answered_by = (*closes).max(context.now) + ANSWER_WITHIN;
+        let answered_by = (*closes).max(context.now) + ANSWER_WITHIN + context.mesh.leeway(&id.1);
         let price = programs.ask(context.config.ask, &offer.job);
         let bid = Message::from(Bid {
             offer: id.0,

@@ -6,7 +6,9 @@ use super::{
 };
 use alloc::{boxed::Box, string::String, vec::Vec};
 use core::time::Duration;
-use pocketmesh_types::{Bytes, JobId, JobSpec, Outcome, Output, RangeSet, TaskIndex, TaskInput};
+use pocketmesh_types::{
+    Bytes, Credits, JobId, JobSpec, Outcome, Output, RangeSet, TaskIndex, TaskInput,
+};
 
 /// Identifies an execution that the peer has asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,8 +60,19 @@ pub enum Input {
 #[derive(Debug, Clone)]
 pub enum Command {
     Submit(Box<Submission>),
-    /// Stop this job, or the current level of its reduction. Accepted results remain.
+    /// Stop this job, or the current level of its reduction. It ends when the results that were
+    /// delivered are audited.
     Stop(JobId),
+    /// The same at once. Only final results remain.
+    Abandon(JobId),
+    /// Begin no more tasks of this job, and make final what is under way.
+    Pause(JobId),
+    /// Go on with a job that has not ended.
+    Resume {
+        job: JobId,
+        /// What the whole job may cost from now on. `None` keeps its budget.
+        budget: Option<Credits>,
+    },
     /// The outputs of this job, which has ended, need not be kept any more.
     Release {
         job: JobId,

@@ -30,6 +30,7 @@
 //! | [`reductions`] | how the outputs of jobs are merged, in levels that are jobs too |
 //! | [`releases`] | the jobs whose outputs need not be kept any more |
 
+mod ages;
 pub mod auditors;
 pub mod audits;
 pub mod budget;
@@ -37,6 +38,7 @@ pub mod decisions;
 pub mod durations;
 mod faults;
 mod first_tasks;
+pub mod groups;
 pub mod heartbeats;
 pub mod job;
 pub mod keeping;
@@ -64,7 +66,8 @@ pub use job::view;
 
 use crate::{
     compute::{
-        Effect, Executed, Gathered, LeaseEnded, NoOutcome, ReduceError, RunId, Submission, Timer,
+        Course, Effect, Executed, Gathered, LeaseEnded, NoOutcome, ReduceError, RunId, Submission,
+        Timer,
     },
     context::Context,
     effect::Reply,
@@ -73,9 +76,9 @@ use crate::{
 };
 use alloc::{collections::BTreeMap, format, string::String, vec::Vec};
 use decisions::Decisions;
-use job::Job;
+use job::{Job, steering};
 use pocketmesh_types::{
-    Bytes, ClaimId, Hash, JobId, LeaseId, PeerId, TaskIndex, TaskInput, limits,
+    Bytes, ClaimId, Credits, Hash, JobId, LeaseId, PeerId, TaskIndex, TaskInput, limits,
 };
 use pocketmesh_wire::message::{
     Bid, Claim, Commit, Decline, EndReason, Heartbeat, LeaseEnd, NoBid, ReturnTasks,
@@ -136,9 +139,12 @@ impl Jobs {
             .map(|(_, worker)| worker)
     }
 
-    /// Whether no job of ours has anything left to do.
+    /// Whether no job of ours has anything left to do, unless its owner resumes it.
     pub fn are_over(&self) -> bool {
-        self.table.open().next().is_none()
+        let rests = |job: JobView<'_>| {
+            job.is_paused() && job.roster().is_empty() && job.own_runs().is_idle()
+        };
+        self.table.open().all(rests)
     }
 
     /// Whether this is a run of ours for one of our jobs.
@@ -226,16 +232,51 @@ impl Jobs {
         self.after(context);
     }
 
-    /// The owner stops a job. If only its reduction is still running, that is what stops.
-    pub fn stop(&mut self, context: &mut Context, command: CommandId, id: JobId) {
+    /// The owner ends a job by `stop`. If only its reduction is still running, that is what ends.
+    pub fn stop(
+        &mut self,
+        context: &mut Context,
+        command: CommandId,
+        id: JobId,
+        stop: impl FnOnce(&mut Job, &mut Context),
+    ) {
         let id = self.level_under_way(&id).unwrap_or(id);
-        let was_running = self.table.with(&id, Job::stop);
-        if was_running == Some(true) {
-            self.table.mark(id);
-        }
-        let reply = was_running.map_or(Reply::UnknownJob, |_| Reply::Stopped);
+        self.table.change(context, id, stop);
+        let reply = self.get(&id).map_or(Reply::UnknownJob, |_| Reply::Stopped);
         context.reply(command, reply);
         self.after(context);
+    }
+
+    /// The owner pauses or resumes a job, or the current level of its reduction.
+    pub fn steer(
+        &mut self,
+        context: &mut Context,
+        command: CommandId,
+        id: JobId,
+        course: Course,
+        budget: Option<Credits>,
+    ) {
+        let level = self.level_under_way(&id);
+        let id = level.unwrap_or(id);
+        let refusal = match self.shown(&id) {
+            None => return context.reply(command, Reply::UnknownJob),
+            Some(job) if !job.is_running() || job.is_ending() => {
+                "the job has ended, or is ending: `pocketmesh job rerun --failed` runs the tasks \
+                 that it lacks"
+            }
+            Some(_) if level.is_some() && budget.is_some() => {
+                "the outputs are being merged, with what the budget had left: resume without \
+                 `--budget`"
+            }
+            Some(_) => {
+                self.table.change(context, id, |job, context| {
+                    let record = steering::steer(job, context, course, budget);
+                    self.decisions.reply_after(record, command);
+                });
+                return self.after(context);
+            }
+        };
+        context.reply(command, Reply::Refused(refusal.into()));
     }
 
     /// The owner has fetched the result of a job, or removes the job.
@@ -375,7 +416,7 @@ impl Jobs {
     ) {
         if let Some(id) = self.table.find(|job| job.roster().holds(&lease, &from)) {
             self.table.change(context, id, |job, context| {
-                job.hiring().on_heard(context.now, &lease);
+                job.hiring().on_heard(context, &lease);
                 act(job, context);
             });
             self.after(context);
@@ -472,7 +513,7 @@ impl Jobs {
 
     /// The deadline of a job has passed.
     pub fn on_deadline(&mut self, context: &mut Context, job: JobId) {
-        self.table.change(context, job, Job::expire);
+        self.table.change(context, job, steering::expire);
         self.after(context);
     }
 

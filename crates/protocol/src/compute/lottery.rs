@@ -52,8 +52,8 @@ pub fn wait(ticket: u64, fraction: u64) -> Duration {
     ROUND * round_of(ticket, fraction)
 }
 
-/// The longest time for which a requester accepts bids: four rounds, and 3 s more if most of the
-/// mesh are strangers, which must be found first.
+/// The longest time for which a requester accepts bids once it has one: four rounds, and 3 s more
+/// if most of the mesh are strangers, which must be found first.
 pub const WINDOW_MAX: Duration = Duration::from_secs(7);
 
 /// How long a requester should accept bids for an offer with this fraction: until all but one peer
@@ -142,7 +142,7 @@ fn share(whole: u128, part: u64, of: u64) -> u64 {
 /// Bids that counted in the auction never exceed the wanted number, so they do not show how many
 /// bidders there are.
 ///
-/// One peer and one public prefix count once, as in the auction. Otherwise a flood of names from
+/// One peer and one public prefix count once. Otherwise a flood of names from
 /// one place could persuade the requester that the mesh is large, and so keep honest peers waiting.
 #[derive(Debug, Clone)]
 pub struct Turnout {

@@ -126,6 +126,14 @@ pub enum Record {
     /// A worker broke the protocol, or was hired as a member of our fleet and then removed. All
     /// results that it has delivered for the job and that are not final become void.
     BrokeOff { job: JobId, worker: PeerId },
+    /// A job was paused, resumed or told to end. The last such record counts.
+    Steered {
+        job: JobId,
+        course: Course,
+        /// Replaces the budget with which it was submitted.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        budget: Option<Credits>,
+    },
     /// A job has ended.
     Closed {
         job: JobId,
@@ -197,6 +205,17 @@ pub struct FinalTask {
 
 fn is_zero(number: &u16) -> bool {
     *number == 0
+}
+
+/// What a job that has not ended is meant to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Course {
+    /// Run all of its tasks.
+    Onward,
+    /// Finish and audit the tasks under way, and wait for its owner.
+    Paused,
+    /// Audit the results that were delivered, and then end in this way.
+    Ending(End),
 }
 
 /// How a job ended.

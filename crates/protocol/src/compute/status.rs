@@ -173,6 +173,8 @@ pub struct Wait {
 /// Why nobody works on a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WaitReason {
+    /// Its owner has paused it.
+    Paused,
     /// This device has no room for results.
     DiskFull,
     /// Another device has this peer's identity, and answers may reach that one.
@@ -222,6 +224,10 @@ pub enum WaitReason {
     },
     /// All workers have missed a heartbeat.
     Silent {
+        workers: usize,
+    },
+    /// The workers answer, but none has computed anything for a while.
+    Stalled {
         workers: usize,
     },
     /// All workers have left. This is how the last lease ended.

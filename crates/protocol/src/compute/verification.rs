@@ -99,7 +99,11 @@ impl Rule {
     /// Whether too few workers are left that could not have copied a revealed claim. No later seat
     /// can make up for them, so we must run the task ourselves. specs/verification.md §2.
     fn is_short(&self, ballot: &Ballot) -> bool {
-        self.seats > 1 && ballot.lacks_timely_seats(usize::from(self.seats))
+        match self.seats {
+            // The rule had two seats then, and the claim that is left may lack its outputs.
+            1 => ballot.is_revealed() && ballot.claims().count() < 2,
+            seats => ballot.lacks_timely_seats(usize::from(seats)),
+        }
     }
 
     fn step_of_seats(&self, ballot: &Ballot) -> Step {

@@ -216,12 +216,15 @@ impl Scene {
             }),
             2 => {
                 let job = messages::job_id(job);
-                if rng.arbitrary()? {
-                    command(2, compute::Command::Stop(job))
-                } else {
-                    let remove = rng.arbitrary()?;
-                    command(2, compute::Command::Release { job, remove })
-                }
+                let remove = rng.arbitrary()?;
+                let commands = [
+                    compute::Command::Stop(job),
+                    compute::Command::Abandon(job),
+                    compute::Command::Pause(job),
+                    compute::Command::Resume { job, budget: None },
+                    compute::Command::Release { job, remove },
+                ];
+                command(2, rng.choose(&commands)?.clone())
             }
             3 => Input::DeviceChanged {
                 slots: rng.int_in_range(0..=SLOTS)?,

@@ -1,6 +1,6 @@
 //! Why other peers work for a job or do not, for the job's owner.
 
-use super::{Fate, NOTHING};
+use super::{ASK_WORKERS, Fate, NOTHING};
 use crate::home::Size;
 use pocketmesh_api::Finding;
 use pocketmesh_types::{NoBidReason, UnixTime, factors::Comparison, limits, text::span};
@@ -11,6 +11,8 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy)]
 pub enum Neighbour {
     Working,
+    /// It has a lease of a job that makes no progress.
+    Hired,
     Willing,
     NoReply,
 }
@@ -20,6 +22,11 @@ impl Neighbour {
     pub fn finding(self) -> Finding {
         let (code, text, remedy) = match self {
             Self::Working => ("working", "they work on this job", NOTHING),
+            Self::Hired => (
+                "hired",
+                "they are hired, but compute nothing for this job",
+                ASK_WORKERS,
+            ),
             Self::Willing => (
                 "willing",
                 "they would bid if the job were offered to them now",
@@ -48,9 +55,12 @@ pub fn of_fate(fate: Fate, job: &Needs) -> Finding {
         Fate::Ranked(Standing::AboveCeiling) => {
             ("they bid more than the job pays", "raise `--max-price`")
         }
-        Fate::Ranked(Standing::Late) => ("they bid after the auction had closed", NOTHING),
+        Fate::Ranked(Standing::Late) => (
+            "they bid after the auction had closed; the next one waits longer for a slow line",
+            NOTHING,
+        ),
         Fate::Ranked(Standing::SamePrefix) => (
-            "they bid after another peer of the same network, and only one counts",
+            "they bid after another peer of the same network, and no seat was left at their price",
             NOTHING,
         ),
         Fate::Ranked(Standing::SecondBid) => {

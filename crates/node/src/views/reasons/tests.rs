@@ -67,8 +67,9 @@ fn fates() -> impl Iterator<Item = Fate> {
         .chain(others)
 }
 
-fn waits() -> [WaitReason; 19] {
+fn waits() -> [WaitReason; 21] {
     [
+        WaitReason::Paused,
         WaitReason::DiskFull,
         WaitReason::IdentityElsewhere,
         WaitReason::NoPeers,
@@ -88,6 +89,7 @@ fn waits() -> [WaitReason; 19] {
             refused: None,
         },
         WaitReason::Silent { workers: 2 },
+        WaitReason::Stalled { workers: 2 },
         WaitReason::Left(LeaseEnded::Disconnected),
         WaitReason::Resting { workers: 2 },
         WaitReason::Payments { workers: 2 },
@@ -108,7 +110,12 @@ fn tables() -> [Vec<Finding>; 4] {
     let waits = waits().map(|wait| of_job(&wait, &needs()));
     let require: Requirements = "country=DE".parse().expect("valid");
     let unmet = require.unmet(&Default::default());
-    let neighbours = [Neighbour::Working, Neighbour::Willing, Neighbour::NoReply];
+    let neighbours = [
+        Neighbour::Working,
+        Neighbour::Hired,
+        Neighbour::Willing,
+        Neighbour::NoReply,
+    ];
     let theirs = fates()
         .filter(|&fate| fate != Fate::Rigged)
         .map(|fate| requester::of_fate(fate, &needs()));

@@ -67,7 +67,7 @@ pub(crate) fn of_fate(fate: Fate) -> Finding {
         ),
         Fate::Ranked(Standing::Late) => ("the bid arrived after the auction had closed", NOTHING),
         Fate::Ranked(Standing::SamePrefix) => (
-            "another device of your network bid first, and only one counts",
+            "another device of your network or relay bid first, and no seat was left at your price",
             NOTHING,
         ),
         Fate::Ranked(Standing::SecondBid) => (

@@ -1,10 +1,7 @@
 //! An open auction as its requester keeps it.
 
-use super::{Clearing, PRICE_MAX, clear, nonce_hash, score};
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    vec::Vec,
-};
+use super::{Clearing, PRICE_MAX, clear, nonce_hash, price_of, score};
+use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 use pocketmesh_types::{Hash, Instant, OfferId, PeerId, Prefix, Price, limits};
 use pocketmesh_wire::message::{BidEntry, Closing, Offer, Standing};
@@ -59,7 +56,8 @@ pub struct Book {
     terms: Terms,
     deadline: Instant,
     entries: Vec<BidEntry>,
-    prefixes: BTreeSet<Prefix>,
+    /// The prefixes of the entries, each with its further bids. These count if seats are left.
+    prefixes: BTreeMap<Prefix, Vec<SealedBid>>,
     turned_away: BTreeMap<PeerId, Standing>,
     clearing: Option<Clearing>,
 }
@@ -73,7 +71,7 @@ impl Book {
             terms,
             deadline: opened + closes,
             entries: Vec::new(),
-            prefixes: BTreeSet::new(),
+            prefixes: BTreeMap::new(),
             turned_away: BTreeMap::new(),
             clearing: None,
         }
@@ -100,6 +98,7 @@ impl Book {
     }
 
     /// Accepts a bid, or returns why it does not count. A bid that is delivered twice is one bid.
+    /// One that is turned away as `SamePrefix` may still count when the auction closes.
     pub fn on_bid(&mut self, now: Instant, bid: SealedBid) -> Result<(), Standing> {
         if let Some(counted) = self.entries.iter().find(|entry| entry.bidder == bid.bidder) {
             return if counted.bid == bid.bid {
@@ -110,10 +109,65 @@ impl Book {
         }
         if let Some(standing) = self.objection(now, &bid) {
             self.turn_away(bid.bidder, standing);
+            if standing == Standing::SamePrefix {
+                self.keep_spare(bid);
+            }
             return Err(standing);
         }
+        self.prefixes
+            .extend(bid.prefix.map(|prefix| (prefix, Vec::new())));
+        self.enter(&bid);
+        Ok(())
+    }
+
+    /// Whether a bid of this peer counts, or may count when the auction closes.
+    pub fn holds(&self, bidder: &PeerId) -> bool {
+        let mut spares = self.prefixes.values().flatten();
+        self.counts(bidder) || spares.any(|spare| spare.bidder == *bidder)
+    }
+
+    fn counts(&self, bidder: &PeerId) -> bool {
+        self.entries.iter().any(|entry| entry.bidder == *bidder)
+    }
+
+    fn keep_spare(&mut self, bid: SealedBid) {
+        let kept: usize = self.prefixes.values().map(Vec::len).sum();
+        if kept < limits::BIDS_PER_OFFER_MAX
+            && !self.holds(&bid.bidder)
+            && let Some(prefix) = bid.prefix
+        {
+            self.prefixes.entry(prefix).or_default().push(bid);
+        }
+    }
+
+    /// Lets further bids of each prefix count, in turns, for the seats that nobody else wants.
+    ///
+    /// specs/auction.md §1: names are free, so they must neither take the seat of another prefix,
+    /// nor raise the price.
+    fn admit_spares(&mut self) {
+        let entries = self.entries.iter();
+        let mut prices: Vec<Price> = entries
+            .map(|entry| price_of(entry.score, entry.delivery_ppm))
+            .collect();
+        prices.sort_unstable();
+        let Some(&median) = prices.get(prices.len().saturating_sub(1) / 2) else {
+            return;
+        };
+        let mut spares: Vec<(usize, SealedBid)> = core::mem::take(&mut self.prefixes)
+            .into_values()
+            .flat_map(|bids| bids.into_iter().enumerate())
+            .filter(|(_, bid)| bid.price <= median && !self.counts(&bid.bidder))
+            .collect();
+        spares.sort_by_key(|&(turn, _)| turn);
+        for (_, bid) in spares {
+            if !self.is_full() && self.entries.len() < usize::from(self.terms.seats) {
+                self.enter(&bid);
+            }
+        }
+    }
+
+    fn enter(&mut self, bid: &SealedBid) {
         self.turned_away.remove(&bid.bidder);
-        self.prefixes.extend(bid.prefix);
         let score = score(bid.price, bid.delivery_ppm);
         self.entries.push(BidEntry {
             bidder: bid.bidder,
@@ -121,7 +175,6 @@ impl Book {
             score,
             delivery_ppm: bid.delivery_ppm.clamp(1, super::PPM),
         });
-        Ok(())
     }
 
     /// Remembers why a bidder's bid does not count, for the answer after closing. The requester
@@ -140,7 +193,7 @@ impl Book {
             Some(Standing::AboveCeiling)
         } else if bid
             .prefix
-            .is_some_and(|prefix| self.prefixes.contains(&prefix))
+            .is_some_and(|prefix| self.prefixes.contains_key(&prefix))
         {
             Some(Standing::SamePrefix)
         } else {
@@ -150,6 +203,7 @@ impl Book {
 
     /// Closes and clears the auction. Closing it again changes nothing.
     pub fn close(&mut self) -> Clearing {
+        self.admit_spares();
         let Terms { seats, ceiling, .. } = self.terms;
         self.clearing
             .get_or_insert_with(|| clear(&self.nonce, seats, ceiling, &self.entries))

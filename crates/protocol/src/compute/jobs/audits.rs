@@ -7,19 +7,23 @@
 use crate::{
     compute::{
         FinalTask,
-        jobs::{pace::Paces, plan::AuditPlan},
+        jobs::{ages::Ages, pace::Paces, plan::AuditPlan},
         status::Sample,
         verification::{
             Audit,
             sizing::Ppm,
-            windows::{Window, WindowId, Windows},
+            windows::{Stage, Window, WindowId, Windows},
         },
     },
     reputation::Windows as Seen,
 };
-use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+use alloc::{
+    boxed::Box,
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 use pocketmesh_ledger::slices::Row;
-use pocketmesh_types::{ClaimId, LeaseId, Outcome, PeerId, TaskIndex, limits};
+use pocketmesh_types::{ClaimId, Instant, LeaseId, Outcome, PeerId, TaskIndex, limits};
 
 /// New results of a worker of which at least one is audited: a quarter of what it may have unpaid.
 const PART_MIN: u32 = limits::SLICE_TASKS_DEFAULT / 4;
@@ -129,6 +133,9 @@ pub struct Audits {
     held: BTreeMap<TaskIndex, Box<Held>>,
     delivered: Vec<Delivery>,
     paces: Paces,
+    ages: Ages,
+    /// Windows that still fill, and of which workers have audited a part.
+    by_others: BTreeSet<WindowId>,
     /// Audits that have agreed, for the journal.
     agreed: BTreeMap<WindowId, Vec<TaskIndex>>,
     /// Windows with draws that are being written, and how many.
@@ -146,6 +153,8 @@ impl Audits {
             held: BTreeMap::new(),
             delivered: Vec::new(),
             paces: Paces::default(),
+            ages: Ages::default(),
+            by_others: BTreeSet::new(),
             agreed: BTreeMap::new(),
             storing: BTreeMap::new(),
             restored: Vec::new(),
@@ -260,10 +269,32 @@ impl Audits {
             .all(|(_, window)| window.open_audits().next().is_none())
     }
 
+    /// Whether a closed window waits for its audits.
+    pub fn is_behind(&self) -> bool {
+        let mut windows = self.windows.iter();
+        windows.any(|(_, window)| window.stage() == Stage::Drawn && !window.has_passed())
+    }
+
+    /// Notes which windows are old enough to close.
+    pub fn review_ages(&mut self, now: Instant, crew: &Crew) {
+        let Some(target) = self.plan.target() else {
+            return;
+        };
+        let filling = self.windows.filling();
+        let filling = filling
+            .map(|(id, window)| (id, window.results().len()))
+            .filter(|&(_, results)| results > 0)
+            .collect();
+        let seen = self.seen(crew);
+        let is_behind = self.is_behind();
+        let sample = |results| self.plan.sample(seen, crew.workers.len(), results, target);
+        self.ages.review(now, &filling, is_behind, sample);
+    }
+
     /// The windows to draw from, and whether each closes with this draw.
     ///
-    /// A window closes when it has `full` results, or when `is_done` says that its worker has
-    /// nothing more to deliver. Before that, it is drawn from whenever it has another part.
+    /// A window closes when it has `full` results, when it is old, or when `is_done` says that its
+    /// worker delivers no more. Before that, it is drawn from whenever it has another part.
     /// `part_of` returns the length of a worker's part, which depends on how many results of the
     /// worker may be unpaid. The first results of a worker are a part, however few there are. So a
     /// worker that computes nothing is found before it has delivered thousands of results.
@@ -286,7 +317,13 @@ impl Audits {
         };
         self.windows
             .filling()
-            .map(|(id, window)| (id, is_full(window), has_part(window)))
+            .map(|(id, window)| {
+                (
+                    id,
+                    is_full(window) || self.ages.is_due(id),
+                    has_part(window),
+                )
+            })
             .filter(|&(_, is_full, has_part)| is_full || has_part)
             .map(|(id, is_full, _)| (id, is_full))
             .collect()
@@ -314,7 +351,7 @@ impl Audits {
         // A worker can foresee that its first results are audited. So these audits say nothing
         // about the others, and do not count.
         let drawn = window.audits().saturating_sub(FIRST_AUDITS);
-        let expected = if is_last { len } else { len.max(usual) };
+        let expected = if is_last { len.max(1) } else { len.max(usual) };
         let is_new = !is_last && self.paces.agreed(&owner) < FIRST_AUDITS;
         // A few audits expose a newcomer that computes nothing. With more, the members of a clique
         // would be paid for confirming it.
@@ -324,7 +361,10 @@ impl Audits {
             self.pace_of(id, &owner, crew)
         };
         let seen = self.seen(crew);
-        let mut sample = self.plan.sample_at(seen, workers, expected, target, pace);
+        let of_pairs = self.plan.sample_of_pairs(expected);
+        let mut sample = of_pairs
+            .filter(|_| self.has_only_pairs(window))
+            .unwrap_or_else(|| self.plan.sample_at(seen, workers, expected, target, pace));
         if sample.is_own && is_last && self.plan.may_be_short(seen, workers, len, target, pace) {
             sample = Sample {
                 count: len,
@@ -337,7 +377,8 @@ impl Audits {
         let share = u32::try_from(share / u64::from(expected)).expect("no more than the count");
         // Audits by others are worth less than our own. So we audit as many results as if the
         // others had audited none.
-        let is_anew = is_last && sample.is_own && self.plan.is_by_others(workers, target);
+        let is_anew = is_last && sample.is_own && self.by_others.contains(&id);
+        self.note_auditors(id, sample.is_own, is_last);
         let share = if is_anew { 0 } else { share };
         let before = if is_anew { 0 } else { drawn + share };
         let least = match (is_last, is_new) {
@@ -360,6 +401,20 @@ impl Audits {
             is_own: sample.is_own,
             is_last,
         })
+    }
+
+    /// Whether a second seat has agreed with every result of a window.
+    fn has_only_pairs(&self, window: &Window) -> bool {
+        let mut results = window.results().iter();
+        results.all(|task| self.get(task).is_some_and(|held| held.beside.is_some()))
+    }
+
+    fn note_auditors(&mut self, window: WindowId, is_own: bool, is_last: bool) {
+        if is_last {
+            self.by_others.remove(&window);
+        } else if !is_own {
+            self.by_others.insert(window);
+        }
     }
 
     /// A draw is on disk.
@@ -415,6 +470,7 @@ impl Audits {
     /// Forgets the pace and the audits of a void window.
     pub fn on_void(&mut self, window: WindowId) {
         self.paces.on_closed(window);
+        self.by_others.remove(&window);
         self.agreed.remove(&window);
     }
 
@@ -465,6 +521,7 @@ impl Audits {
         is_last: bool,
     ) {
         self.windows.restore_drawn(window, tasks, is_last);
+        self.note_auditors(window, is_own, is_last);
         self.restored.push((window, is_own));
     }
 

@@ -47,6 +47,16 @@ impl Budget {
         }
     }
 
+    /// The most that the job may cost.
+    pub fn limit(&self) -> Option<Credits> {
+        self.limit
+    }
+
+    /// The owner has changed that.
+    pub fn set_limit(&mut self, limit: Option<Credits>) {
+        self.limit = limit;
+    }
+
     /// Whether there is a budget at all.
     pub fn is_limited(&self) -> bool {
         self.limit.is_some()

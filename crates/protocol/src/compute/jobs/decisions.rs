@@ -7,6 +7,8 @@ use crate::{
         verification::windows::{Window, WindowId},
     },
     context::Context,
+    effect::Reply,
+    input::CommandId,
     record::RecordId,
 };
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
@@ -27,6 +29,7 @@ enum Decision {
     },
     Window(JobId, WindowId, Box<Window>),
     End(JobId, End, UnixTime),
+    Course(CommandId),
 }
 
 impl Decisions {
@@ -106,6 +109,11 @@ impl Decisions {
         }
     }
 
+    /// Answers the owner when this record of a job's course is on disk.
+    pub fn reply_after(&mut self, record: RecordId, command: CommandId) {
+        self.0.insert(record, Decision::Course(command));
+    }
+
     /// A record is on disk, so the job that waits for it goes on. Returns that job if it has ended.
     pub fn on_stored(
         &mut self,
@@ -127,6 +135,7 @@ impl Decisions {
             Decision::Window(id, number, window) => table.change(context, id, |job, context| {
                 job.finals().on_window_stored(context, number, &window);
             }),
+            Decision::Course(command) => context.reply(command, Reply::Steered),
             Decision::End(id, end, at) => {
                 table.change(context, id, |job, context| {
                     job.on_end_stored(context, end, at);

@@ -11,8 +11,8 @@ const TRANSPORT: Duration = Duration::from_secs(60);
 /// A worker that reports progress may take this many times as long. By the clock, a sandbox allows
 /// a task this many times its limit (specs/execution.md §6). A worker that lies gains no more.
 const BUSY_MAX: u32 = 20;
-/// A worker has this long to reveal what it committed to. After that its commitment is void, and
-/// nobody waits for it. specs/verification.md §2.
+/// A worker has this long to reveal what it committed to, besides the leeway for its line. After
+/// that its commitment is void, and nobody waits for it. specs/verification.md §2.
 const REVEAL_WITHIN: Duration = Duration::from_secs(5);
 
 /// Why a lease ends before its job does.
@@ -26,17 +26,20 @@ pub enum Fault {
     Stalled,
     /// It does not reveal what it has committed to.
     Withholds,
+    /// The same, but the line has failed meanwhile.
+    CutOff,
     /// It takes no more tasks, and keeps the lease all the same.
     Lingers,
 }
 
 /// What is wrong with a lease, if anything is. The worker has these `seats`. `limit` is the time
-/// limit of a task.
+/// limit of a task, and `leeway` what the line adds to an answer.
 pub fn fault_of<'a>(
     now: Instant,
     granted: &GrantedLease,
     seats: impl Iterator<Item = &'a Seat>,
     limit: Duration,
+    leeway: Duration,
 ) -> Option<Fault> {
     if granted.is_lost(now) {
         return Some(Fault::Gone);
@@ -56,7 +59,9 @@ pub fn fault_of<'a>(
     let fault = |seat: &Seat| match seat.stage {
         Stage::Running if heartbeats.stand_still() => Some(Fault::Stalled),
         Stage::Running => is_overdue(seat.assigned).then_some(Fault::Silent),
-        Stage::Asked(_, since) => (now.since(since) > REVEAL_WITHIN).then_some(Fault::Withholds),
+        Stage::Asked(_, since) if now.since(since) <= REVEAL_WITHIN + leeway => None,
+        Stage::Asked(_, since) if granted.was_reachable_since(since) => Some(Fault::Withholds),
+        Stage::Asked(..) => Some(Fault::CutOff),
         Stage::Committed(_) | Stage::Claimed(..) => None,
     };
     seats.filter_map(fault).max()

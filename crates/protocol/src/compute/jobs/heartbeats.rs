@@ -6,6 +6,8 @@ use pocketmesh_wire::message::LeaseReport;
 
 /// The time between two heartbeats of a worker.
 pub const HEARTBEAT: Duration = Duration::from_secs(5);
+/// A heartbeat is missed after this time, which includes a second for its way.
+pub const MISSED_AFTER: Duration = HEARTBEAT.saturating_add(Duration::from_secs(1));
 
 /// Whether the tasks of a lease receive processor time, as their worker says.
 ///

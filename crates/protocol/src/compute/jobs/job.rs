@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | this one | how the job continues and ends, and when a lease ends |
 //! | [`judging`] | what follows from claims and from our own runs |
+//! | [`steering`] | how the job pauses, goes on, and audits what it has before it ends |
 //! | [`hiring`] | who gets a lease, and which workers are still there |
 //! | [`seating`] | which worker runs which task |
 //! | [`own_tasks`] | which tasks this device runs |
@@ -15,7 +16,7 @@
 //! | [`finals`] | which results are final, and who is paid for them |
 //! | [`hearing`] | who is convicted |
 //!
-//! All but the first two are parts that borrow some of the machines for one step. A part can change
+//! All but the first three are parts that borrow some of the machines for one step. A part can change
 //! only what its fields list. Parts call neither each other nor the job: they return what the job
 //! has to do next.
 
@@ -28,13 +29,14 @@ pub mod judging;
 mod late;
 pub mod own_tasks;
 pub mod seating;
+pub mod steering;
 mod summary;
 pub mod view;
 mod waiting;
 
 use crate::{
     compute::{
-        End, Event, LeaseEnded, Record, RunId, Timer,
+        Course, End, Event, LeaseEnded, Record, RunId, Timer,
         jobs::{
             audits::{Audits, Batch, Delivered, Draw},
             budget::Budget,
@@ -61,19 +63,22 @@ use crate::{
     reputation::deliveries::Workload,
 };
 use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
-use auditing::Auditing;
+use auditing::{Auditing, Supply};
 use core::time::Duration;
 use finals::Finals;
 use hearing::Hearing;
 use hiring::Hiring;
 use pocketmesh_types::{
-    ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, TaskIndex, UnixTime, factors::Requirements,
+    ClaimId, Credits, Instant, JobId, JobSpec, LeaseId, PeerId, TaskIndex, UnixTime,
+    factors::Requirements,
 };
 use pocketmesh_wire::message::{EndReason, LeaseEnd};
 use seating::Seating;
 
 /// The time between two checks of the leases.
 const SWEEP: Duration = Duration::from_millis(250);
+/// The same for a job that has no lease, but results that wait for audits.
+const SWEEP_ALONE: Duration = Duration::from_secs(10);
 
 /// A job that this peer has submitted.
 ///
@@ -147,7 +152,7 @@ impl Job {
         Hiring {
             job: self.id,
             spec: &self.spec,
-            phase: self.life.phase(),
+            course: self.life.course(),
             audits: &mut self.audits,
             market: &mut self.market,
             fleet_only: self.fleet_only,
@@ -155,7 +160,7 @@ impl Job {
             own_runs: &self.own_runs,
             parts: &self.parts,
             roster: &mut self.roster,
-            tally: &mut self.tally,
+            tally: &self.tally,
             tasks: &self.tasks,
         }
     }
@@ -165,7 +170,7 @@ impl Job {
         Seating {
             job: self.id,
             spec: &self.spec,
-            phase: self.life.phase(),
+            course: self.life.course(),
             audits: &self.audits,
             budget: &self.budget,
             own_runs: &mut self.own_runs,
@@ -234,17 +239,18 @@ impl Job {
             self.start_audits(context, window, is_own);
         }
         context.timers.set(Timer::OfferAgain(self.id), context.now);
+        self.watch(context);
     }
 
-    /// The owner stops the job. Returns whether it was running.
-    pub fn stop(&mut self) -> bool {
-        self.life.end(End::Stopped)
+    /// Ends the job at once, with the results that are final.
+    pub fn abandon(&mut self) {
+        self.life.end(End::Stopped);
     }
 
-    /// The deadline has passed. The job ends with the results that are final.
-    pub fn expire(&mut self, context: &mut Context) {
-        let wait = waiting::wait_of(self, context);
-        self.life.expire(wait.map(|wait| wait.reason));
+    /// Sets what the job is meant to do, and what it may cost.
+    pub fn set_course(&mut self, course: Course, budget: Option<Credits>) {
+        self.life.set_course(course);
+        self.budget.set_limit(budget);
     }
 
     /// The driver says why nobody worked on the job when its deadline passed.
@@ -268,6 +274,11 @@ impl Job {
                 _ => End::Partial,
             });
         }
+        if let Some(Course::Ending(end)) = self.life.course()
+            && !steering::has_unchecked(self)
+        {
+            self.life.end(end);
+        }
         let end = self.life.take_end(context.reputation.windows())?;
         self.market.withdraw(context);
         context.timers.cancel(Timer::Deadline(self.id));
@@ -283,7 +294,7 @@ impl Job {
     /// The end is on disk.
     pub fn on_end_stored(&mut self, context: &mut Context, end: End, at: UnixTime) {
         self.life.close(end, at);
-        self.market.forget_last();
+        self.market.forget_past();
         self.roster.on_job_over(context.now);
         context.notify(Event::JobClosed { job: self.id, end });
         // A worker that has stalled keeps its lease for a while. Its receipts do not wait for that.
@@ -341,7 +352,7 @@ impl Job {
             || self.tally.is_any_asked()
             || !(self.audits.is_empty() && self.tasks.is_settled() && self.own_runs.is_idle());
         let ends = !is_busy && !self.own_runs.takes_part();
-        if self.life.is_running() && ends && self.seating().is_broke(context) {
+        if self.life.course() == Some(Course::Onward) && ends && self.seating().is_broke(context) {
             context.notify(Event::BudgetSpent { job: self.id });
             self.life.end(End::Partial);
         }
@@ -388,8 +399,14 @@ impl Job {
         if !self.life.is_running() || self.audits.plan().target().is_none() {
             return Vec::new();
         }
-        let is_handed_out = self.seating().is_handed_out(context);
-        self.auditing().draw(context, is_handed_out)
+        let supply = if steering::closes_windows(self) {
+            Supply::Over
+        } else if self.seating().is_handed_out(context) {
+            Supply::HandedOut
+        } else {
+            Supply::Flowing
+        };
+        self.auditing().draw(context, supply)
     }
 
     /// A draw is on disk. Its tasks may run once more now.
@@ -398,6 +415,9 @@ impl Job {
         self.start_audits(context, window, is_own);
         self.seating().fill_all(context);
         self.hiring().hurry(context);
+        if self.roster.is_empty() {
+            self.watch(context);
+        }
     }
 
     fn start_audits(&mut self, context: &mut Context, window: WindowId, is_own: bool) {
@@ -409,6 +429,7 @@ impl Job {
     pub fn find_workers(&mut self, context: &mut Context, turns: &mut Turns, awards: &mut Awards) {
         self.hire_members(context);
         if self.hiring().offer(context, turns, awards) {
+            self.follow_plan(context);
             self.seating().fill_all(context);
             self.watch(context);
         }
@@ -428,6 +449,7 @@ impl Job {
     /// The auction's time is up, or it has enough bids. The winners get their first tasks.
     pub fn close_auction(&mut self, context: &mut Context) {
         if self.hiring().close(context) {
+            self.follow_plan(context);
             self.seating().fill_all(context);
             self.watch(context);
         }
@@ -441,11 +463,13 @@ impl Job {
         }
     }
 
-    /// Schedules the next check of the leases, if there are any.
+    /// Schedules the next check of the leases and the windows, if there are any.
     fn watch(&self, context: &mut Context) {
+        let timer = Timer::Overdue(self.id);
         if !self.roster.is_empty() {
-            let at = context.now + SWEEP;
-            context.timers.set(Timer::Overdue(self.id), at);
+            context.timers.set(timer, context.now + SWEEP);
+        } else if self.life.is_running() && !self.audits.is_empty() {
+            context.timers.set_sooner(timer, context.now + SWEEP_ALONE);
         }
     }
 
@@ -458,10 +482,12 @@ impl Job {
             };
             let seats = granted.seats().iter();
             let seats = seats.filter_map(|&task| self.tally.seat(task, &lease));
-            match fault_of(context.now, granted, seats, self.spec.wall()) {
+            let leeway = context.mesh.leeway(&granted.worker());
+            match fault_of(context.now, granted, seats, self.spec.wall(), leeway) {
                 Some(Fault::Gone) => self.on_lease_ended(context, lease, LeaseEnded::Disconnected),
                 Some(Fault::Silent) => self.end_lease(context, lease, EndReason::Silent),
-                Some(Fault::Stalled | Fault::Withholds) => self.end_and_avoid(context, lease),
+                Some(Fault::Stalled | Fault::Withholds) => self.dismiss(context, lease, false),
+                Some(Fault::CutOff) => self.dismiss(context, lease, true),
                 Some(Fault::Lingers) => self.end_lease(context, lease, EndReason::Unknown),
                 None => {}
             }
@@ -476,6 +502,11 @@ impl Job {
         self.seating().hedge(context);
         if self.budget.is_pay_day(context.now) {
             self.pay_all(context);
+            // Leases end one by one after the job, which must not change its plan.
+            if self.life.is_running() {
+                self.auditing().review(context);
+                self.follow_plan(context);
+            }
         }
         self.end_if_broke(context);
         self.watch(context);
@@ -497,9 +528,12 @@ impl Job {
     }
 
     /// Ends the lease of a worker that withholds results or computes nothing, and avoids the worker
-    /// for a while.
-    fn end_and_avoid(&mut self, context: &mut Context, lease: LeaseId) {
-        if let Some(worker) = self.roster.get(&lease).map(GrantedLease::worker) {
+    /// for a while, unless it `was_cut_off` by its line or ours.
+    fn dismiss(&mut self, context: &mut Context, lease: LeaseId, was_cut_off: bool) {
+        let is_live = self.roster.is_live(&lease);
+        if let Some(worker) = self.roster.get(&lease).map(GrantedLease::worker)
+            && !(was_cut_off && (!is_live || self.roster.excuse(context.now, worker)))
+        {
             self.roster.avoid(context.now, worker);
         }
         self.end_lease(context, lease, EndReason::Silent);
@@ -609,17 +643,21 @@ impl Job {
         true
     }
 
-    /// Ends the leases of a job that has ended, except those of workers that it still expects to
-    /// hear from. Returns whether there were any.
+    /// Ends the leases of a job that has ended or rests, except those of workers that it still
+    /// expects to hear from. Returns whether there were any.
     pub fn release_idle(&mut self, context: &mut Context) -> bool {
-        if !self.life.is_over() {
+        let reason = if self.life.is_over() {
+            EndReason::JobDone
+        } else if steering::rests(self) {
+            EndReason::JobStopped
+        } else {
             return false;
-        }
+        };
         let mut idle = self.roster.live_ids();
         let hearing = self.hearing();
-        idle.retain(|lease| !hearing.needs(context.now, lease));
+        idle.retain(|lease| reason != EndReason::JobDone || !hearing.needs(context.now, lease));
         for &lease in &idle {
-            self.end_lease(context, lease, EndReason::JobDone);
+            self.end_lease(context, lease, reason);
         }
         !idle.is_empty()
     }

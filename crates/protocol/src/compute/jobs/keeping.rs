@@ -292,6 +292,7 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
                 job.restore_figures(counts, Some(summary));
             }
         }
+        Record::Steered { course, budget, .. } => job.set_course(course, budget),
         Record::Expired { why, .. } => job.explain_expiry(why),
         Record::Submitted { .. }
         | Record::Reduced { .. }
@@ -315,6 +316,7 @@ fn job_of(record: &Record) -> Option<JobId> {
         | Record::Refuted { job, .. }
         | Record::Convicted { job, .. }
         | Record::BrokeOff { job, .. }
+        | Record::Steered { job, .. }
         | Record::Closed { job, .. }
         | Record::Expired { job, .. }
         | Record::Reduced { job, .. }

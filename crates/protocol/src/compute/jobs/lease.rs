@@ -5,7 +5,7 @@ use crate::compute::{
     fuel_clock::{FuelClock, SLOTS_BELIEVED_MAX},
     jobs::{
         first_tasks::{Finding, FirstTasks},
-        heartbeats::{HEARTBEAT, Heartbeats},
+        heartbeats::{HEARTBEAT, Heartbeats, MISSED_AFTER},
     },
     status::Service,
 };
@@ -40,7 +40,7 @@ const ROWS_KEPT_PER_TASK: usize = 2;
 const QUOTA_MAX: usize = limits::TASKS_PER_MESSAGE_MAX / 2;
 /// An assignment has at least one task for this many that the worker holds already.
 const RUNNING_PER_REFILL: usize = 4;
-/// A quota has as many tasks as its worker finishes in this time. That outlasts a round trip, and
+/// A quota has as many tasks as its worker finishes in this time, or in two round trips. So
 /// little is lost when the worker leaves. A batch of results is at most a quarter of it, and both
 /// sides sign for each. *Measured* with tasks of 60 ms: half this time costs 2 % of the speed.
 const AHEAD: Duration = Duration::from_secs(1);
@@ -79,6 +79,11 @@ pub struct GrantedLease {
     holder: Holder,
     since: Instant,
     heard: Instant,
+    /// When the worker was last heard after a break of the line.
+    back: Instant,
+    /// The shortest round trip under this lease. Longer ones include queues, which a larger quota
+    /// would only fill further.
+    round_trip: Option<Duration>,
     /// When the worker of a standing lease must have answered. `None` once it has.
     answer_by: Option<Instant>,
     heartbeats: Heartbeats,
@@ -124,6 +129,8 @@ impl GrantedLease {
             holder: Holder { slots, ..holder },
             since: now,
             heard: now,
+            back: now,
+            round_trip: None,
             answer_by: None,
             heartbeats: Heartbeats::new(now),
             gone: (!is_connected).then_some(now),
@@ -243,10 +250,26 @@ impl GrantedLease {
             .checked_div(u32::try_from(self.service.done).unwrap_or(u32::MAX))
     }
 
-    /// We have heard from the worker.
-    pub fn hear(&mut self, now: Instant) {
+    /// We have heard from the worker, over a line with this round trip.
+    pub fn hear(&mut self, now: Instant, round_trip: Duration) {
+        if self.silence(now) > MISSED_AFTER {
+            self.back = now;
+        }
         self.heard = now;
         self.answer_by = None;
+        self.round_trip = Some(self.round_trip.unwrap_or(round_trip).min(round_trip));
+    }
+
+    /// Whether the line has worked ever since this time, so that the worker must have heard what
+    /// we sent then.
+    pub fn was_reachable_since(&self, sent: Instant) -> bool {
+        let is_heard = self.heard > sent + self.round_trip.unwrap_or_default();
+        is_heard && self.back <= sent && !self.is_gone()
+    }
+
+    /// How long the worker has neither finished a task, nor reported processor time.
+    pub fn standstill(&self, now: Instant) -> Duration {
+        now.since(self.heartbeats.progressed().max(self.quota.measured_since))
     }
 
     /// The worker counts as silent unless we hear from it by this time.
@@ -267,6 +290,7 @@ impl GrantedLease {
     /// The worker has connected, perhaps again.
     pub fn connect(&mut self, now: Instant) {
         self.gone = None;
+        self.back = now;
         self.heard = now;
     }
 
@@ -410,7 +434,8 @@ impl GrantedLease {
         }
         let measured = now.since(quota.measured_since);
         if measured >= PACE_MEASURED {
-            let ahead = quota.done as u128 * AHEAD.as_micros() / measured.as_micros();
+            let span = AHEAD.max(2 * self.round_trip.unwrap_or_default());
+            let ahead = quota.done as u128 * span.as_micros() / measured.as_micros();
             let ahead = usize::try_from(ahead).unwrap_or(QUOTA_MAX);
             quota.tasks = ahead.min(QUOTA_MAX).max(quota.least);
             quota.measured_since = now;

@@ -2,7 +2,7 @@
 
 use crate::{
     compute::{
-        End,
+        Course, End,
         status::{Phase, WaitReason},
     },
     reputation::Windows,
@@ -15,6 +15,7 @@ use pocketmesh_types::{Instant, UnixTime};
 #[derive(Debug)]
 pub struct Life {
     phase: Phase,
+    course: Course,
     submitted_at: UnixTime,
     deadline: Option<UnixTime>,
     closed_at: Option<UnixTime>,
@@ -30,6 +31,7 @@ impl Life {
     pub fn new(submitted_at: UnixTime, deadline: Option<UnixTime>) -> Self {
         Self {
             phase: Phase::Running,
+            course: Course::Onward,
             submitted_at,
             deadline,
             closed_at: None,
@@ -44,6 +46,17 @@ impl Life {
     /// How far the job is.
     pub fn phase(&self) -> Phase {
         self.phase
+    }
+
+    /// What the job is meant to do. `None` if it has ended.
+    pub fn course(&self) -> Option<Course> {
+        self.is_running().then_some(self.course)
+    }
+
+    /// Changes that.
+    pub fn set_course(&mut self, course: Course) {
+        self.course = course;
+        self.idle_since = None;
     }
 
     /// Whether the job has not ended.
@@ -124,8 +137,8 @@ impl Life {
     }
 
     /// The deadline has passed while the job waited for this.
-    pub fn expire(&mut self, waited_for: Option<WaitReason>) {
-        if self.end(End::Expired) {
+    pub fn on_deadline(&mut self, waited_for: Option<WaitReason>) {
+        if matches!(self.course(), Some(Course::Onward | Course::Paused)) {
             self.waited_for = waited_for;
         }
     }
@@ -155,7 +168,7 @@ mod tests {
     fn the_first_end_counts_and_is_stored_once() {
         let mut life = Life::new(UnixTime(0), Some(UnixTime(5)));
         assert!(life.end(End::Stopped) && !life.end(End::Complete));
-        life.expire(Some(WaitReason::NoPeers));
+        life.on_deadline(Some(WaitReason::NoPeers));
         assert_eq!(life.waited_for(), None);
         assert_eq!(life.take_end(Windows::default()), Some(End::Stopped));
         assert_eq!(life.take_end(Windows::default()), None);

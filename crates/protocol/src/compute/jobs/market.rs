@@ -14,7 +14,10 @@ use crate::{
     effect::Effect,
     reputation::deliveries::Workload,
 };
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    vec::Vec,
+};
 use core::time::Duration;
 use pocketmesh_ledger::slices::Terms as PaymentTerms;
 use pocketmesh_types::{
@@ -38,6 +41,9 @@ const RECONSIDER: Duration = Duration::from_millis(250);
 /// How much longer an auction is open if most peers are strangers, because they have to connect
 /// first. Usually the auction has enough bids before that, and closes.
 const SEEK: Duration = Duration::from_secs(3);
+/// The number of closed auctions whose late bids are answered. A bid may arrive several offers
+/// later, and a worker ignores a requester that leaves it unanswered.
+const ANSWERED_MAX: usize = 4;
 /// The number of auctions that are kept for people to see.
 const AUCTIONS_KEPT_MAX: usize = 256;
 /// One auction in this many has no premiums, so that newcomers get work. specs/factors.md §3.
@@ -58,6 +64,8 @@ pub struct Demand {
     pub(super) seats: usize,
     /// The number of peers that could bid.
     pub(super) free: usize,
+    /// The longest round trip to one of them.
+    pub(super) round_trip: Duration,
     /// The number of tasks that are not final.
     pub(super) tasks: TaskIndex,
     /// The length of all inputs together, in bytes.
@@ -108,15 +116,16 @@ pub struct Closed {
 ///
 /// At most one auction is open at a time. [`offer`](Self::offer) publishes an offer and opens it.
 /// The auction closes when it has enough bids or its time is up, and [`close`](Self::close) names
-/// the winners. The last auction is kept until the next one closes, because late bids show how many
-/// peers there are to hear the next offer. The market sends its own messages and sets its own
+/// the winners. The last auctions are kept, because late bids show how many peers there are to hear
+/// the next offer, and how slow their lines are. The market sends its own messages and sets its own
 /// timers. It does not know who works on the job: the caller says how many workers are wanted, who
 /// may bid, and which winners are [granted](Self::grant) a lease.
 #[derive(Debug)]
 pub struct Market {
     job: JobId,
     open: Option<Auction>,
-    last: Option<Auction>,
+    /// The closed auctions that still answer, the newest first.
+    past: VecDeque<Auction>,
     history: Vec<Auctioned>,
     /// The number of offers so far.
     offers: u32,
@@ -142,6 +151,8 @@ struct Auction {
     devices: BTreeMap<PeerId, Device>,
     expires: UnixTime,
     opened: Instant,
+    /// Its deadline if no line were slow.
+    soonest: Instant,
     /// Whether a measured record counts in it.
     has_premiums: bool,
 }
@@ -151,6 +162,17 @@ impl Auction {
     fn answer(&self, context: &mut Context, peer: PeerId) {
         if let Some(closing) = self.book.closing_for(&peer) {
             context.send(peer, closing);
+        }
+    }
+
+    /// Learns about a bidder's line from the time that its bid took.
+    fn measure(&self, context: &mut Context, bidder: PeerId) {
+        let ticket = lottery::ticket(self.offer, bidder);
+        let waited = lottery::wait(ticket, self.turnout.reach().fraction);
+        let took = context.now.since(self.opened).saturating_sub(waited);
+        // The time includes gossip and perhaps a dial, so a timely bid gives only an upper bound.
+        if context.now >= self.soonest || took < context.mesh.round_trip(&bidder) {
+            context.mesh.on_round_trip(&bidder, took);
         }
     }
 
@@ -176,7 +198,7 @@ impl Market {
         Self {
             job,
             open: None,
-            last: None,
+            past: VecDeque::new(),
             history: Vec::new(),
             offers: 0,
             turn: None,
@@ -192,11 +214,11 @@ impl Market {
         self.open.is_some()
     }
 
-    /// Whether this is the offer of the open auction, or of the one before.
+    /// Whether this is the offer of the open auction, or of a recent one.
     pub fn is_offering(&self, offer: &OfferId) -> bool {
-        [&self.open, &self.last]
-            .into_iter()
-            .flatten()
+        self.open
+            .iter()
+            .chain(&self.past)
             .any(|auction| auction.offer == *offer)
     }
 
@@ -211,8 +233,8 @@ impl Market {
             return;
         }
         let earliest = self
-            .last
-            .as_ref()
+            .past
+            .front()
             .map_or(Instant::default(), |last| last.opened + OFFER_GAP);
         let soon = context.now + OFFER_AGAIN_MIN;
         context
@@ -230,8 +252,9 @@ impl Market {
     /// Plans the next offer. `has_enough` says whether the job has the workers that a task needs.
     ///
     /// The time between offers doubles while they bring nobody. Bidders that lost although there is
-    /// work left may soon bid again.
-    pub fn plan_next(&self, context: &mut Context, has_enough: bool) {
+    /// work left may soon bid again, and at once if they are the rest of the job's `one_group`:
+    /// waiting would bring no competitor.
+    pub fn plan_next(&self, context: &mut Context, has_enough: bool, one_group: bool) {
         let in_vain = self
             .history
             .iter()
@@ -244,6 +267,7 @@ impl Market {
             .last()
             .is_some_and(|auctioned| auctioned.bids > auctioned.leases);
         let wait = match (has_enough, has_losers) {
+            (_, true) if one_group => RECONSIDER,
             (true, true) => OFFER_GAP,
             (true, false) => OFFER_AGAIN_MAX,
             (false, _) => (OFFER_AGAIN_MIN * (1 << in_vain)).min(OFFER_AGAIN_MAX),
@@ -298,7 +322,7 @@ impl Market {
         let enough = (seats + seats / 2).clamp(limits::BIDS_WANTED_MIN, limits::BIDS_WANTED);
         let bids_wanted = u16::try_from(free.min(enough)).expect("at most BIDS_WANTED");
         let peers = context.mesh.size();
-        let share = match &self.last {
+        let share = match self.past.front() {
             Some(last) => last.turnout.next_share(),
             None => lottery::first_share(bids_wanted, peers),
         };
@@ -308,6 +332,8 @@ impl Market {
         if context.mesh.strangers() > 0 {
             window += SEEK;
         }
+        let soonest = context.now + window;
+        window += 2 * demand.round_trip;
         let offer = Offer {
             job: self.job,
             program: job.program,
@@ -357,11 +383,12 @@ impl Market {
             devices: BTreeMap::new(),
             expires: offer.expires,
             opened: context.now,
+            soonest,
             has_premiums: !nonce.0[31].is_multiple_of(LEVEL_ONE_IN),
         });
     }
 
-    /// Takes a sealed bid for the open auction, or for the last one. Returns whether the open
+    /// Takes a sealed bid for the open auction, or for a recent one. Returns whether the open
     /// auction has enough bids now.
     pub fn on_bid(
         &mut self,
@@ -375,13 +402,9 @@ impl Market {
             .open
             .as_ref()
             .is_none_or(|auction| auction.offer != bid.offer);
-        let auction = if is_late {
-            &mut self.last
-        } else {
-            &mut self.open
-        };
-        let Some(auction) = auction
-            .as_mut()
+        let mut auctions = self.open.iter_mut().chain(&mut self.past);
+        let Some(auction) = auctions
+            .find(|auction| auction.offer == bid.offer)
             .filter(|_| eligibility != Eligibility::Unfit)
         else {
             return false;
@@ -405,7 +428,13 @@ impl Market {
             Eligibility::Distrusted => auction.book.turn_away(bidder, Standing::Distrusted),
             Eligibility::Employed | Eligibility::Unfit => {}
             Eligibility::Eligible => {
-                if auction.book.on_bid(context.now, sealed).is_ok() {
+                let is_new = !auction.book.holds(&bidder);
+                // The book keeps the reason for its answer.
+                let _ = auction.book.on_bid(context.now, sealed);
+                if is_new {
+                    auction.measure(context, bidder);
+                }
+                if is_new && auction.book.holds(&bidder) {
                     let device = Device {
                         slots: bid.slots,
                         arch: bid.arch,
@@ -417,8 +446,20 @@ impl Market {
         if is_late {
             // The others got their answer when the auction closed.
             auction.answer(context, bidder);
+            if eligibility == Eligibility::Eligible && auction.book.entries().len() < auction.seats
+            {
+                self.hurry(context);
+            }
+            return false;
         }
-        !is_late && auction.book.is_full()
+        if !auction.book.entries().is_empty() {
+            // A slow peer, or one that feigns it, must not keep those waiting that have bid.
+            let at = auction.soonest.max(context.now + lottery::ROUND);
+            context
+                .timers
+                .set_sooner(Timer::AuctionCloses(self.job), at);
+        }
+        auction.book.is_full()
     }
 
     /// Closes the open auction. A winner learns how it went with its [lease](Self::grant), and the
@@ -453,14 +494,17 @@ impl Market {
             leases: clearing.winners.len(),
             open_for: context.now.since(auction.opened),
         });
-        self.last = Some(auction);
+        self.past.truncate(ANSWERED_MAX - 1);
+        self.past.push_front(auction);
         Some(closed)
     }
 
     /// Tells all but the `hired` that the last auction is closed. This comes after the leases,
     /// which would otherwise wait for a signature for each bidder.
     pub fn announce(&self, context: &mut Context, hired: &[PeerId]) {
-        let Some(auction) = &self.last else { return };
+        let Some(auction) = self.past.front() else {
+            return;
+        };
         context.emit(auction.closed());
         let others = context
             .mesh
@@ -544,7 +588,7 @@ impl Market {
             .settlement
             .on_granted(lease, self.job, worker, job.tariff(price), fee, payment);
         // A standing lease comes before the job's first auction, and needs no answer.
-        if let Some(auction) = &self.last
+        if let Some(auction) = self.past.front()
             && context.mesh.is_connected(&worker)
         {
             auction.answer(context, worker);
@@ -568,8 +612,8 @@ impl Market {
     }
 
     /// Stops answering late bids.
-    pub fn forget_last(&mut self) {
-        self.last = None;
+    pub fn forget_past(&mut self) {
+        self.past = VecDeque::new();
     }
 }
 

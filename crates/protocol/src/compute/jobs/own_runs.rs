@@ -2,7 +2,7 @@
 //! dispute, or to audit a result. specs/verification.md §1, §3-4.
 
 use crate::compute::queue_depth::QueueDepth;
-use alloc::collections::VecDeque;
+use alloc::{collections::VecDeque, vec::Vec};
 use core::time::Duration;
 use pocketmesh_types::{Instant, TaskIndex};
 
@@ -133,6 +133,13 @@ impl OwnRuns {
     /// Removes a task from the queue.
     pub fn withdraw(&mut self, task: TaskIndex) {
         self.waiting.retain(|&other| other != task);
+    }
+
+    /// Removes the tasks for which `which` holds from the queue, and returns them.
+    pub fn withdraw_where(&mut self, mut which: impl FnMut(TaskIndex) -> bool) -> Vec<TaskIndex> {
+        let (withdrawn, waiting) = self.waiting.iter().partition(|&&task| which(task));
+        self.waiting = waiting;
+        Vec::from(withdrawn)
     }
 
     /// The length of the queue.

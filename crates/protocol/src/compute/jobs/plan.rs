@@ -3,6 +3,7 @@
 
 use crate::{
     compute::{
+        jobs::groups::Census,
         status::{Sample, WindowSize},
         verification::{
             Rule,
@@ -39,7 +40,7 @@ const SHORT_PART: u32 = 10;
 /// brought workers. A small job may turn out to take too long to be run here, and then
 /// [outgrows](Self::outgrow) its regime. For jobs with a [`Target`], the plan says how many results
 /// a window has and how many of them are audited, so that the share of wrong results stays below
-/// the target. It computes, and knows neither workers nor results.
+/// the target. It computes, and knows of workers only their [`Census`].
 #[derive(Debug)]
 pub struct AuditPlan {
     tasks: TaskIndex,
@@ -47,6 +48,10 @@ pub struct AuditPlan {
     /// Whether the job has a checking program.
     has_check: bool,
     regime: Regime,
+    /// The workers, when the job last had any.
+    census: Census,
+    /// Whether tasks have one seat only because too few workers are independent.
+    is_unpaired: bool,
     /// Whether this device confirms every result, however long that takes.
     stays_small: bool,
     has_delegated: bool,
@@ -64,6 +69,8 @@ impl AuditPlan {
             policy,
             has_check,
             regime: Regime::default(),
+            census: Census::default(),
+            is_unpaired: false,
             stays_small: false,
             has_delegated: false,
             leases_max: limits::LEASES_PER_JOB_MAX,
@@ -87,7 +94,39 @@ impl AuditPlan {
             // A check needs the output, so it comes after delivery in every regime.
             return Rule::replicas(1);
         }
+        if self.is_unpaired {
+            // Workers commit first, because their leases outlast this rule.
+            return Rule {
+                seats: 1,
+                ..Rule::replicas(2)
+            };
+        }
         Rule::of(self.policy, self.regime)
+    }
+
+    /// The workers, when the job last had any.
+    pub fn census(&self) -> Census {
+        self.census
+    }
+
+    /// Plans for the groups that the job has now. That may change its [rule](Self::rule).
+    pub fn regroup(&mut self, seen: Windows, census: Census) {
+        if census.workers == 0 || census == self.census {
+            return;
+        }
+        self.census = census;
+        if self.regime == Regime::Middle {
+            // The regime stays, because its bound holds for the results so far.
+            self.is_unpaired = census.is_lopsided();
+        } else if self.is_unpaired {
+            self.outgrow(seen, census.workers);
+        }
+    }
+
+    /// Whether the workers may not audit each other, because too few of them are independent.
+    pub fn lacks_auditors(&self) -> bool {
+        let are_few = self.census.is_lopsided() || self.census.outsiders() + 1 < AUDITORS_MIN;
+        self.census.has_crowd() && are_few
     }
 
     /// Whether the job is small and has a checking program. Then this device audits every result.
@@ -147,12 +186,18 @@ impl AuditPlan {
     }
 
     /// The job is too large to be run here. Audits alone check it if there is enough for each
-    /// worker, and two seats for each task otherwise. A check costs less than a second seat.
+    /// worker, or if there are no groups to fill two seats for each task. A check costs less than
+    /// a second seat.
     pub fn outgrow(&mut self, seen: Windows, workers: usize) {
         let is_big = self
             .target()
             .is_some_and(|target| self.has_check || self.is_big(seen, workers, target));
-        self.regime = if is_big { Regime::Big } else { Regime::Middle };
+        self.is_unpaired = !is_big && self.census.is_lopsided();
+        self.regime = if is_big || self.is_unpaired {
+            Regime::Big
+        } else {
+            Regime::Middle
+        };
     }
 
     /// Whether audits alone reach the target at less than half an execution for each result, if
@@ -160,7 +205,8 @@ impl AuditPlan {
     /// enough.
     pub fn is_big(&self, seen: Windows, workers: usize, target: Target) -> bool {
         let each = self.tasks as usize / workers.max(1);
-        each >= BIG_TASKS_PER_WORKER || are_audits_cheap(each, seen, workers, target)
+        let are_cheap = || !self.lacks_auditors() && are_audits_cheap(each, seen, workers, target);
+        each >= BIG_TASKS_PER_WORKER || are_cheap()
     }
 
     /// Finds the largest number of workers for which the job [is big](Self::is_big), with the
@@ -191,7 +237,7 @@ impl AuditPlan {
     /// The number of leases that the job may have.
     ///
     /// A job that would then have few workers is not limited for the sake of cheap audits before it
-    /// is known to be big, nor if it has a checking program.
+    /// is known to be big, nor if it has a checking program. Nor is one whose workers cannot audit.
     pub fn leases_max(&self) -> usize {
         let holds = match self.regime {
             Regime::Big if !self.has_check => true,
@@ -201,7 +247,7 @@ impl AuditPlan {
         let is_by_others = self
             .target()
             .is_some_and(|target| target.by != Auditors::Own);
-        if holds && is_by_others {
+        if holds && is_by_others && !self.lacks_auditors() && !self.is_unpaired {
             self.leases_max
         } else {
             limits::LEASES_PER_JOB_MAX
@@ -234,11 +280,22 @@ impl AuditPlan {
 
     /// How many of these results are audited, if the workers are equally fast.
     pub fn sample(&self, seen: Windows, workers: usize, results: u32, target: Target) -> Sample {
-        self.sample_at(seen, workers, results, target, 1.0)
+        self.sample_of_pairs(results)
+            .filter(|_| !self.is_unpaired)
+            .unwrap_or_else(|| self.sample_at(seen, workers, results, target, 1.0))
     }
 
-    /// How many of these results are audited, if their worker has delivered them at `pace` times
-    /// the average of the others.
+    /// How many of these results are audited, if two seats agree on each. `None` if the job's
+    /// promise does not rest on second seats.
+    pub fn sample_of_pairs(&self, results: u32) -> Option<Sample> {
+        (self.regime == Regime::Middle).then_some(Sample {
+            count: AUDITS_BESIDE_TWO.min(results),
+            is_own: true,
+        })
+    }
+
+    /// How many of these results are audited, if one worker alone has delivered them, at `pace`
+    /// times the average of the others.
     pub fn sample_at(
         &self,
         seen: Windows,
@@ -256,16 +313,14 @@ impl AuditPlan {
                 is_own: true,
             };
         }
-        if self.regime == Regime::Middle {
-            return Sample {
-                count: AUDITS_BESIDE_TWO.min(results),
-                is_own: true,
-            };
-        }
         let aim = aim(seen, target);
         let delivered = sizing::delivered_by(aim.saboteurs, pace);
-        let size = |by| sizing::audits_of_fast(results, aim, delivered, by);
-        match size(sizing::AuditedBy::Workers).filter(|_| is_by_others(workers, target)) {
+        let size = |by| sizing::audits_of_fast(results, self.among_auditors(aim), delivered, by);
+        let may_others = !self.lacks_auditors() && is_by_others(workers, target);
+        match may_others
+            .then(|| size(sizing::AuditedBy::Workers))
+            .flatten()
+        {
             Some(count) => Sample {
                 count,
                 is_own: false,
@@ -279,7 +334,15 @@ impl AuditPlan {
 
     /// Whether other workers audit this job, if there are this many.
     pub fn is_by_others(&self, workers: usize, target: Target) -> bool {
-        self.regime == Regime::Big && is_by_others(workers, target)
+        self.regime == Regime::Big && !self.lacks_auditors() && is_by_others(workers, target)
+    }
+
+    /// The same target, with the share of saboteurs among those who may audit a result.
+    fn among_auditors(&self, aim: sizing::Target) -> sizing::Target {
+        sizing::Target {
+            saboteurs: self.census.among_auditors(aim.saboteurs),
+            ..aim
+        }
     }
 
     /// Whether others may audit a window, although its error is above the target even if they run
@@ -300,7 +363,8 @@ impl AuditPlan {
             return false;
         }
         let aim = aim(seen, target);
-        let wrong = sizing::wrong_at_least(results, aim, sizing::delivered_by(aim.saboteurs, pace));
+        let delivered = sizing::delivered_by(aim.saboteurs, pace);
+        let wrong = sizing::wrong_at_least(results, self.among_auditors(aim), delivered);
         let most =
             f64::from(target.error_ppb) / 1e9 * f64::from(self.tasks) / f64::from(SHORT_PART);
         let is_borne = self.wrong_in_short + wrong <= most;

@@ -155,7 +155,7 @@ impl Reductions {
         let reduction = self.reductions.get_mut(&id)?;
         let groups = *reduction.ready()?;
         let spenders = || reduction.levels().iter().chain([&id]);
-        let budget = job.spec().budget;
+        let budget = job.budget_limit();
         if budget.is_some() && spenders().any(|job| table.is_open(job)) {
             return None;
         }

@@ -3,7 +3,7 @@
 use crate::{
     compute::{
         LeaseEnded,
-        jobs::{durations::Durations, lease::GrantedLease},
+        jobs::{durations::Durations, groups::Census, lease::GrantedLease},
     },
     measures::Measures,
 };
@@ -13,13 +13,15 @@ use alloc::{
     vec::Vec,
 };
 use core::time::Duration;
-use pocketmesh_types::{Instant, LeaseId, PeerId, TaskIndex};
+use pocketmesh_types::{Instant, LeaseId, PeerId, Prefix, TaskIndex};
 
 /// How long a worker gets no lease of a job after it withheld what it owed, at first. The time
 /// doubles with each repetition. Guess.
 const AVOIDED_AT_FIRST: Duration = Duration::from_secs(60);
 /// How often that time doubles: up to an hour.
 const AVOIDED_DOUBLED_MAX: u32 = 6;
+/// A line that fails again within this time is no excuse: a worker can feign that. Guess.
+const EXCUSED_EVERY: Duration = Duration::from_secs(30);
 /// How long after the end of a job a slower worker may still deliver, and is paid. That covers a
 /// result that is on its way, and one that loses a close race. Guess.
 const LATE_MAX: Duration = Duration::from_secs(3);
@@ -55,6 +57,8 @@ pub struct Roster {
 struct Avoided {
     times: u32,
     until: Instant,
+    /// When a failed line last spared it.
+    excused: Option<Instant>,
 }
 
 impl Roster {
@@ -107,6 +111,17 @@ impl Roster {
         strangers.count()
     }
 
+    /// The prefix of each of these workers.
+    pub fn prefixes(&self) -> impl Iterator<Item = Option<Prefix>> {
+        let strangers = self.employed().filter(|(_, granted)| !granted.is_member());
+        strangers.map(|(_, granted)| granted.holder().prefix)
+    }
+
+    /// How these workers divide into groups.
+    pub fn census(&self) -> Census {
+        Census::of(self.prefixes())
+    }
+
     /// The leases of members that are live, or have ended and left claims that may still count.
     /// Each comes with its worker.
     pub fn of_members(&self) -> impl Iterator<Item = (LeaseId, PeerId)> {
@@ -157,6 +172,15 @@ impl Roster {
             .filter(|(_, granted)| granted.worker() == *worker)
             .map(|(&lease, _)| lease)
             .collect()
+    }
+
+    /// The leases of a worker that have ended, also by a restart.
+    pub fn ended_of(&self, worker: &PeerId) -> impl Iterator<Item = &LeaseId> {
+        let leases = self.leases.iter();
+        leases
+            .filter(move |(_, granted)| granted.has_ended() && granted.worker() == *worker)
+            .map(|(lease, _)| lease)
+            .chain(self.restored(worker))
     }
 
     /// A worker has connected, perhaps again. Returns its live leases.
@@ -262,6 +286,12 @@ impl Roster {
         }
         avoided.until = now + AVOIDED_AT_FIRST * (1 << avoided.times);
         avoided.times = (avoided.times + 1).min(AVOIDED_DOUBLED_MAX);
+    }
+
+    /// A worker did not deliver while its line had failed. Returns whether that excuses it.
+    pub fn excuse(&mut self, now: Instant, worker: PeerId) -> bool {
+        let last = self.avoided.entry(worker).or_default().excused.replace(now);
+        last.is_none_or(|last| now.since(last) >= EXCUSED_EVERY)
     }
 
     /// Whether a worker may have a lease now.

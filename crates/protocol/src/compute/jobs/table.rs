@@ -76,7 +76,7 @@ impl Table {
                 job.begin(context);
             } else {
                 // The job is from before an upgrade. Our own runs would refute its honest workers.
-                job.stop();
+                job.abandon();
             }
         });
     }

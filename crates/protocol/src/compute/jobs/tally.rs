@@ -72,6 +72,16 @@ impl Tally {
         &self.wanting
     }
 
+    /// Those of them whose workers so far have all finished.
+    pub fn half_done(&self) -> Vec<TaskIndex> {
+        let is_done =
+            |ballot: &Ballot| !ballot.seats().is_empty() && ballot.running_since().is_none();
+        let wanting = self.wanting.iter().copied();
+        wanting
+            .filter(|&task| self.get(task).is_some_and(is_done))
+            .collect()
+    }
+
     /// The audits that want a worker.
     pub fn auditors(&self) -> &Auditors {
         &self.auditors

@@ -350,6 +350,11 @@ impl Ballot {
         self.inline.get(blob)
     }
 
+    /// Whether a claim was revealed with which others had to agree.
+    pub(super) fn is_revealed(&self) -> bool {
+        self.is_revealed
+    }
+
     /// Whether a claim was revealed, and fewer than `wanted` workers are left that count because
     /// they could not have copied it.
     pub(super) fn lacks_timely_seats(&self, wanted: usize) -> bool {

@@ -44,6 +44,16 @@ const OWN_AUDITS_MAX: usize = 8;
 /// can continue while the part is audited.
 const PARTS_PER_SLICE: usize = 8;
 
+/// Whether more results will go into the windows that fill.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Supply {
+    Flowing,
+    /// Workers get no more tasks, so each window closes when its worker has delivered everything.
+    HandedOut,
+    /// The job pauses or ends, so all windows close.
+    Over,
+}
+
 /// The part of a job that audits results, borrowed for one step.
 ///
 /// It puts delivered results into windows, draws some of them, and records what the audits show. It
@@ -109,21 +119,29 @@ impl Auditing<'_> {
         Some(held.window)
     }
 
-    /// Draws from the windows that are due. `is_handed_out` says whether workers get no more tasks,
-    /// so that their windows close when they have delivered everything.
-    pub fn draw(&mut self, context: &mut Context, is_handed_out: bool) -> Vec<Draw> {
+    /// Adapts the plan to the workers that are left, and looks for old windows.
+    pub fn review(&mut self, context: &Context) {
+        let crew = crew(context, self.roster, self.tasks);
+        self.audits
+            .plan_mut()
+            .regroup(crew.seen, self.roster.census());
+        self.audits.review_ages(context.now, &crew);
+    }
+
+    /// Draws from the windows that are due.
+    pub fn draw(&mut self, context: &mut Context, supply: Supply) -> Vec<Draw> {
         let plan = self.audits.plan();
         // The job may turn out too long for this device, and a draw cannot be taken back.
         if plan.checks_all() && self.own_runs.waiting() > 0 {
             return Vec::new();
         }
         // If every result is audited, waiting for more of them saves nothing.
-        let full = if plan.checks_all() {
+        let full = if plan.checks_all() || supply == Supply::Over {
             1
         } else {
             plan.full_window(self.roster.strangers(), self.tasks.untouched())
         };
-        let is_handed_out = is_handed_out && self.audits.are_filling_right();
+        let is_handed_out = supply == Supply::HandedOut && self.audits.are_filling_right();
         let due = self.audits.due(
             full,
             |worker| is_handed_out && self.has_delivered(worker),

@@ -181,6 +181,10 @@ impl Finals<'_> {
             .filter(|task| self.tally.contains(*task))
             .collect();
         self.pay(context, &audited, false);
+        // Under a lease that has ended, no further result will fill a slice.
+        for lease in self.roster.ended_of(&owner) {
+            context.settlement.on_pause(lease);
+        }
     }
 
     fn make_final(&mut self, window: &Window) -> Vec<(TaskIndex, Held)> {

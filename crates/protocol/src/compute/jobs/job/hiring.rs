@@ -2,10 +2,11 @@
 
 use crate::{
     compute::{
-        Event, LeaseEnded, Timer,
+        Course, Event, LeaseEnded, Timer,
         jobs::{
             audits::Audits,
             budget,
+            groups::Census,
             heartbeats::HEARTBEAT,
             lease::{GRACE, GrantedLease, Holder},
             market::{Demand, Eligibility, LeaseTerms, Market, Winner, lease_for},
@@ -16,7 +17,6 @@ use crate::{
             tasks::Tasks,
         },
         standing::{self, ANSWER_WITHIN, Award, Awards},
-        status::Phase,
         turns::Turns,
     },
     context::Context,
@@ -38,7 +38,8 @@ use pocketmesh_wire::{
 pub struct Hiring<'a> {
     pub(super) job: JobId,
     pub(super) spec: &'a JobSpec,
-    pub(super) phase: Phase,
+    /// `None` if the job has ended.
+    pub(super) course: Option<Course>,
     pub(super) audits: &'a mut Audits,
     pub(super) market: &'a mut Market,
     pub(super) fleet_only: bool,
@@ -46,20 +47,24 @@ pub struct Hiring<'a> {
     pub(super) own_runs: &'a OwnRuns,
     pub(super) parts: &'a Parts,
     pub(super) roster: &'a mut Roster,
-    pub(super) tally: &'a mut Tally,
+    pub(super) tally: &'a Tally,
     pub(super) tasks: &'a Tasks,
 }
 
 impl Hiring<'_> {
     /// The number of further leases that strangers could use.
     fn wanted(&self) -> usize {
-        if self.phase != Phase::Running {
-            return 0;
-        }
         let room = self.audits.plan().leases_max();
-        self.tally
-            .seats_left(self.tasks.untouched())
+        self.seats_left()
             .min(room.saturating_sub(self.roster.strangers()))
+    }
+
+    fn seats_left(&self) -> usize {
+        match self.course {
+            Some(Course::Onward) => self.tally.seats_left(self.tasks.untouched()),
+            Some(Course::Paused | Course::Ending(_)) => self.tally.auditors().open().len(),
+            None => 0,
+        }
     }
 
     /// Whether any other device could work for the job.
@@ -118,12 +123,15 @@ impl Hiring<'_> {
             return true;
         }
         let may_bid = |peer: &&PeerId| self.eligibility(context, peer) == Eligibility::Eligible;
-        let free = context.mesh.connected().filter(may_bid).count() + context.mesh.strangers();
+        let bidders = context.mesh.connected().filter(may_bid);
+        let round_trips: Vec<_> = bidders.map(|peer| context.mesh.round_trip(peer)).collect();
+        let free = round_trips.len() + context.mesh.strangers();
         self.plan_next(context);
         if free > 0 && self.market.has_turn(context, turns) {
             let demand = Demand {
                 seats,
                 free,
+                round_trip: round_trips.into_iter().max().unwrap_or_default(),
                 tasks: self.tasks.left(),
                 input_bytes: self.parts.total_bytes(),
                 expected_fuel: self.tasks.expected_fuel(),
@@ -164,7 +172,8 @@ impl Hiring<'_> {
         self.audits.plan_mut().keep_small();
         for lease in self.employ(context, award, seats) {
             if let Some(granted) = self.roster.get_mut(&lease) {
-                granted.expect_answer(context.now + ANSWER_WITHIN);
+                let leeway = context.mesh.leeway(&granted.worker());
+                granted.expect_answer(context.now + ANSWER_WITHIN + leeway);
             }
         }
         // If the job turns out to be long, peers that have come since the auction may help.
@@ -233,8 +242,7 @@ impl Hiring<'_> {
     /// specs/fleet.md §5: members need no auction. One that has worked for pay in this job goes on
     /// so, because its results are in windows, and are owed.
     pub fn hire_members(&mut self, context: &mut Context) -> bool {
-        let has_work = self.tally.seats_left(self.tasks.untouched()) > 0;
-        if self.phase != Phase::Running || context.capacity.is_disk_full() || !has_work {
+        if context.capacity.is_disk_full() || self.seats_left() == 0 {
             return false;
         }
         let is_free = |peer: &PeerId| {
@@ -317,14 +325,16 @@ impl Hiring<'_> {
     /// Grants leases to the first `seats` winners of an award, and returns these leases.
     fn employ(&mut self, context: &mut Context, award: Award, seats: usize) -> Vec<LeaseId> {
         let leases = seats.min(award.winners.len());
+        let winners = award.winners[..leases].iter();
+        let prefixes = winners.map(|winner| context.mesh.prefix_of(&winner.worker));
+        let census = Census::of(self.roster.prefixes().chain(prefixes));
+        let seen = context.reputation.windows();
+        self.audits.plan_mut().regroup(seen, census);
         self.audits.plan_mut().choose(leases);
         if self.own_runs.takes_part() && leases > 0 {
             // This device spends its time on tasks, and so does not confirm those of others.
-            self.audits
-                .plan_mut()
-                .leave_small(context.reputation.windows(), leases);
+            self.audits.plan_mut().leave_small(seen, leases);
         }
-        self.tally.set_rule(self.audits.plan().rule());
         let mut granted = Vec::new();
         for winner in &award.winners[..leases] {
             // A claim of the winner may have been refuted since its bid was counted, in any job.
@@ -342,7 +352,7 @@ impl Hiring<'_> {
     fn grant(&mut self, context: &mut Context, offer: OfferId, winner: &Winner) -> LeaseId {
         let terms = LeaseTerms {
             heartbeat: HEARTBEAT,
-            commits_first: self.tally.rule().commits_first,
+            commits_first: self.audits.plan().rule().commits_first,
             payment: budget::terms(),
         };
         let lease = self.market.grant(context, self.spec, offer, winner, terms);
@@ -361,9 +371,9 @@ impl Hiring<'_> {
     }
 
     /// We have heard from the worker of a lease.
-    pub fn on_heard(&mut self, now: Instant, lease: &LeaseId) {
+    pub fn on_heard(&mut self, context: &Context, lease: &LeaseId) {
         if let Some(granted) = self.roster.get_mut(lease) {
-            granted.hear(now);
+            granted.hear(context.now, context.mesh.round_trip(&granted.worker()));
         }
     }
 
@@ -395,8 +405,10 @@ impl Hiring<'_> {
     }
 
     fn plan_next(&self, context: &mut Context) {
-        let has_enough = self.roster.strangers() >= self.tally.seats();
-        self.market.plan_next(context, has_enough);
+        let census = self.roster.census();
+        let has_enough = census.groups >= usize::from(self.audits.plan().rule().seats);
+        let is_one_group = census.has_crowd() && census.is_lopsided();
+        self.market.plan_next(context, has_enough, is_one_group);
     }
 
     fn eligibility(&self, context: &Context, peer: &PeerId) -> Eligibility {

@@ -6,6 +6,7 @@ use crate::{
     compute::{
         Executed, NoOutcome, Record,
         jobs::{
+            heartbeats::MISSED_AFTER,
             lease::GrantedLease,
             tally::{OWN_FAILURES_MAX, RETURNED_MAX},
         },
@@ -66,8 +67,21 @@ impl Job {
     ) {
         let tasks = claim.results.iter().map(|row| row.task);
         if self.check_given(context, claim.lease, tasks) {
+            self.measure_line(context, claim);
             self.take_claim(context, id, claim, attached);
             self.auditing().keep_claim(context, id, claim);
+        }
+    }
+
+    /// A claim that we have asked for shows the round trip under the job's own load.
+    fn measure_line(&self, context: &mut Context, claim: &Claim) {
+        if let Some(row) = claim.results.first()
+            && let Some(seat) = self.tally.seat(row.task, &claim.lease)
+            && let Stage::Asked(_, since) = seat.stage
+        {
+            context
+                .mesh
+                .on_round_trip(&seat.worker, context.now.since(since));
         }
     }
 
@@ -353,7 +367,11 @@ impl Job {
         for (lease, worker) in seats {
             self.unseat(task, &lease);
             if context.mesh.is_connected(&worker) {
-                self.end_and_avoid(context, lease);
+                let silence = self
+                    .roster
+                    .get(&lease)
+                    .map(|granted| granted.silence(context.now));
+                self.dismiss(context, lease, silence > Some(MISSED_AFTER));
             }
         }
         self.steps(context, &[task]);
@@ -521,11 +539,10 @@ impl Job {
         can_others
     }
 
-    /// A job that looked small may take too long to be run here in full. With only one worker it
-    /// stays small, because its tasks would wait for a second one that may never come.
+    /// A job that looked small may take too long to be run here in full.
     pub(super) fn reconsider_size(&mut self, context: &mut Context) {
         let expected = self.own_runs.expected(context.now, self.tasks.left());
-        if self.roster.strangers() > 1 && self.audits.plan().is_too_long(expected) {
+        if self.roster.strangers() > 0 && self.audits.plan().is_too_long(expected) {
             self.outgrow_size(context);
         }
     }
@@ -534,9 +551,19 @@ impl Job {
     fn outgrow_size(&mut self, context: &mut Context) {
         let seen = context.reputation.windows();
         let workers = self.roster.strangers();
+        self.audits.plan_mut().regroup(seen, self.roster.census());
         self.audits.plan_mut().outgrow(seen, workers);
         self.market.drop_award();
-        self.tally.set_rule(self.audits.plan().rule());
+        self.follow_plan(context);
+    }
+
+    /// Decides the tasks under way by the plan's rule, if that has changed.
+    pub(super) fn follow_plan(&mut self, context: &mut Context) {
+        let rule = self.audits.plan().rule();
+        if rule == self.tally.rule() {
+            return;
+        }
+        self.tally.set_rule(rule);
         let tasks: Vec<TaskIndex> = self.tally.ballots().keys().copied().collect();
         self.steps(context, &tasks);
     }

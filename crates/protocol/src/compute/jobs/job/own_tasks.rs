@@ -3,9 +3,7 @@
 
 use super::seating::Seating;
 use crate::{
-    compute::{
-        Effect, Event, Run, RunId, queue_depth::QUEUED_MAX, status::Phase, verification::Ballot,
-    },
+    compute::{Effect, Event, Run, RunId, queue_depth::QUEUED_MAX, verification::Ballot},
     context::Context,
 };
 use alloc::vec::Vec;
@@ -14,16 +12,17 @@ use pocketmesh_types::TaskIndex;
 /// The number of disputed tasks that run here at once. It is small, because refuting one claim
 /// drops the worker's other claims, and with them most disputes.
 const DISPUTES_AT_ONCE: usize = 2;
-/// The same for jobs whose tasks all run here in any case: enough to keep an executor's batches
-/// full.
+/// The same for jobs that wait for many runs here in any case: enough to keep an executor's
+/// batches full.
 const CONFIRMATIONS_AT_ONCE: usize = 16;
 
 impl Seating<'_> {
     /// This device takes tasks, as many as it has room for.
     pub fn take_here(&mut self, context: &mut Context) {
-        if self.phase != Phase::Running || context.capacity.is_disk_full() {
+        if !self.is_onward() || context.capacity.is_disk_full() {
             return;
         }
+        self.stand_in(context);
         let room = if !self.spec.is_native() {
             self.own_runs.room()
         } else if self.may_run_here(context) {
@@ -39,6 +38,40 @@ impl Seating<'_> {
                 self.own_runs.request(task);
             }
         }
+    }
+
+    /// Takes the seats that workers cannot fill because they are in too few groups: those of
+    /// replicas, and at the end of the job those of hedges.
+    fn stand_in(&mut self, context: &Context) {
+        let census = self.audits.plan().census();
+        let seats = self.tally.seats();
+        if !census.has_crowd() || self.own_runs.waiting() > 0 {
+            return;
+        }
+        let is_last = self.tasks.untouched() == 0 && self.own_runs.is_idle();
+        let mut tasks = match self.slow() {
+            _ if census.lacks_groups(seats) => self.tally.half_done(),
+            Some(slow) if is_last && census.lacks_groups(seats + 1) => {
+                self.tally.overdue(context.now, 2 * slow)
+            }
+            _ => return,
+        };
+        tasks.retain(|&task| self.tally.may_take_here(task));
+        for task in tasks.into_iter().take(CONFIRMATIONS_AT_ONCE) {
+            self.tally.take_here(task);
+            self.own_runs.request(task);
+        }
+    }
+
+    /// Gives up the tasks that this device has taken and not begun. Returns them.
+    pub fn put_back(&mut self) -> Vec<TaskIndex> {
+        let tasks = self
+            .own_runs
+            .withdraw_where(|task| self.tally.release_here(task));
+        for &task in &tasks {
+            self.tally.open(task).cancel_own_run();
+        }
+        tasks
     }
 
     /// Whether this device takes part in the job, and its owner allows that.
@@ -111,10 +144,10 @@ impl Seating<'_> {
         if second.is_some() {
             return second;
         }
+        let plan = self.audits.plan();
+        let confirms = self.tally.rule().confirms || plan.checks_all() || plan.lacks_auditors();
         let at_once = match self.own_runs.slots() {
-            0 if self.tally.rule().confirms || self.audits.plan().checks_all() => {
-                CONFIRMATIONS_AT_ONCE
-            }
+            0 if confirms || !self.is_onward() => CONFIRMATIONS_AT_ONCE,
             0 => DISPUTES_AT_ONCE,
             slots if runs >= QUEUED_MAX as usize => slots.into(),
             _ => self.own_runs.at_once(),

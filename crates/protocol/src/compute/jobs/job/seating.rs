@@ -6,7 +6,7 @@
 
 use crate::{
     compute::{
-        Effect,
+        Course, Effect,
         jobs::{
             audits::{Audits, Held},
             budget::{self, Budget},
@@ -14,12 +14,11 @@ use crate::{
             own_runs::OwnRuns,
             parts::Parts,
             roster::Roster,
-            tally::Tally,
+            tally::{OWN_FAILURES_MAX, Tally},
             tasks::Tasks,
             trials::Trials,
         },
         standing,
-        status::Phase,
         verification::{Ballot, Stage},
     },
     context::Context,
@@ -44,7 +43,8 @@ const QUEUED_NATIVE_MAX: Duration = Duration::from_secs(10);
 pub struct Seating<'a> {
     pub(super) job: JobId,
     pub(super) spec: &'a JobSpec,
-    pub(super) phase: Phase,
+    /// `None` if the job has ended.
+    pub(super) course: Option<Course>,
     pub(super) audits: &'a Audits,
     pub(super) budget: &'a Budget,
     pub(super) own_runs: &'a mut OwnRuns,
@@ -101,6 +101,11 @@ impl Seating<'_> {
         }
     }
 
+    /// Whether tasks may be begun.
+    pub(super) fn is_onward(&self) -> bool {
+        self.course == Some(Course::Onward)
+    }
+
     /// The time after which a task gets a second seat. A native task never does: it may have side
     /// effects, and two runs may differ.
     pub(super) fn slow(&self) -> Option<Duration> {
@@ -110,7 +115,7 @@ impl Seating<'_> {
     /// Hedges against slow workers: gives tasks that run longer than most to a second worker that
     /// has room. specs/jobs.md §5.
     pub fn hedge(&mut self, context: &mut Context) {
-        let slow = self.slow().filter(|_| self.phase == Phase::Running);
+        let slow = self.slow().filter(|_| self.is_onward());
         let Some(slow) = slow else {
             return;
         };
@@ -395,7 +400,7 @@ impl Seating<'_> {
         let Some(granted) = granted.filter(|granted| !granted.has_ended()) else {
             return 0;
         };
-        let may_work = self.phase == Phase::Running && !context.capacity.is_disk_full();
+        let may_work = self.course.is_some() && !context.capacity.is_disk_full();
         if !may_work || granted.is_gone() || self.roster.is_excluded(&granted.worker()) {
             return 0;
         }
@@ -495,7 +500,7 @@ impl Seating<'_> {
             self.tally.auditors_mut().remove(task);
             self.tally.auditors_mut().want(task);
         }
-        if !may_take_others {
+        if !may_take_others || matches!(self.course, Some(Course::Ending(_))) {
             return None;
         }
         if self.tally.wanting().len() < POOL_PER_LEASE * self.roster.len()
@@ -508,7 +513,7 @@ impl Seating<'_> {
     }
 
     fn take_new(&mut self, context: &mut Context, lease: &LeaseId) -> Option<TaskIndex> {
-        if !self.affords_new(context, lease) {
+        if !self.is_onward() || !self.affords_new(context, lease) {
             return None;
         }
         let task = self.peek(context)?;
@@ -559,13 +564,22 @@ impl Seating<'_> {
         let (Some(ballot), Some(granted)) = (self.tally.get(task), self.roster.get(lease)) else {
             return false;
         };
+        let is_begun = ballot.audit().is_some() || !ballot.seats().is_empty();
+        if !is_begun && !self.is_onward() {
+            return false;
+        }
         let worker = granted.worker();
         let held = self.audits.get(self.spec.checked_by(task).unwrap_or(task));
         let audits_itself = ballot.audit().is_some_and(|audit| audit.owner == worker)
             || held
                 .and_then(|held| held.beside)
                 .is_some_and(|(_, other)| other == worker);
-        !audits_itself && !ballot.has(&worker) && !self.shares_prefix(ballot, held, granted)
+        // Nobody else could run this audit. The report then states the bound for a clique.
+        let is_last_resort = ballot.audit().is_some()
+            && ballot.own_failures() >= OWN_FAILURES_MAX
+            && self.audits.plan().census().groups == 1;
+        let is_independent = is_last_resort || !self.shares_prefix(ballot, held, granted);
+        !audits_itself && !ballot.has(&worker) && is_independent
     }
 
     fn shares_prefix(&self, ballot: &Ballot, held: Option<&Held>, granted: &GrantedLease) -> bool {

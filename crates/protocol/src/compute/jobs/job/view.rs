@@ -3,6 +3,7 @@
 use super::{Job, late, summary::summary_of, waiting};
 use crate::{
     compute::{
+        Course,
         jobs::{
             lease::GrantedLease, outputs::Outputs, own_runs::OwnRuns, plan::AuditPlan,
             roster::Roster,
@@ -71,6 +72,21 @@ impl<'a> JobView<'a> {
     /// Whether the job has ended, and the record of that is on disk.
     pub fn is_over(self) -> bool {
         self.0.life.is_over()
+    }
+
+    /// Whether its owner has paused the job. Tasks and audits may still be under way.
+    pub fn is_paused(self) -> bool {
+        self.0.life.course() == Some(Course::Paused)
+    }
+
+    /// Whether the job only audits what was delivered, and then ends.
+    pub fn is_ending(self) -> bool {
+        matches!(self.0.life.course(), Some(Course::Ending(_)))
+    }
+
+    /// The most that the job may cost. The owner may have changed that since its submission.
+    pub fn budget_limit(self) -> Option<Credits> {
+        self.0.budget.limit()
     }
 
     /// Whether its results are kept outside the journal.
@@ -200,7 +216,7 @@ impl<'a> JobView<'a> {
         self.0.market.is_open()
     }
 
-    /// Whether this is our open offer, or the one before.
+    /// Whether this is our open offer, or a recent one.
     pub fn is_offering(self, offer: &OfferId) -> bool {
         self.0.market.is_offering(offer)
     }
@@ -290,6 +306,7 @@ impl<'a> JobView<'a> {
         // After the end, only late seats still run.
         let is_running = |ballot: &Ballot| match self.phase() {
             Phase::Over(_) => ballot.running_since().is_some(),
+            _ if self.is_paused() => ballot.running_since().is_some() || ballot.is_checking(),
             _ => ballot.decided().is_none(),
         };
         let ballots = self.ballots().values();

@@ -5,7 +5,8 @@
 use super::Job;
 use crate::{
     compute::{
-        jobs::{budget, heartbeats::HEARTBEAT},
+        Course,
+        jobs::{budget, heartbeats::MISSED_AFTER},
         status::{Wait, WaitReason},
     },
     context::Context,
@@ -13,17 +14,38 @@ use crate::{
 use core::time::Duration;
 use pocketmesh_types::PeerId;
 
-/// A heartbeat is missed after this time, which includes a second for its way.
-const SILENT_AFTER: Duration = HEARTBEAT.saturating_add(Duration::from_secs(1));
+/// Payments, audits and the last results take seconds. After this time, something is amiss. Guess.
+const STALLED_AFTER: Duration = Duration::from_secs(30);
 
 /// What a job waits for. `None` if somebody works on it, or if it has ended.
 pub fn wait_of(job: &Job, context: &Context) -> Option<Wait> {
     let Some(since) = job.life.idle_since() else {
-        return silence_of(job, context);
+        return silence_of(job, context).or_else(|| standstill_of(job, context));
     };
-    Some(Wait {
-        reason: reason_of(job, context),
-        lasts: context.now.since(since),
+    let lasts = context.now.since(since);
+    let reason = match reason_of(job, context) {
+        WaitReason::Payments { .. } | WaitReason::Audits { .. } | WaitReason::Results { .. }
+            if lasts >= STALLED_AFTER =>
+        {
+            let workers = job.roster.employed().count();
+            WaitReason::Stalled { workers }
+        }
+        reason => reason,
+    };
+    Some(Wait { reason, lasts })
+}
+
+/// Workers have tasks and answer, but compute nothing, and this device runs none.
+fn standstill_of(job: &Job, context: &Context) -> Option<Wait> {
+    let leases = job.roster.live();
+    let lasts = leases
+        .map(|(_, granted)| granted.standstill(context.now))
+        .min()?;
+    let is_stalled = job.life.is_running() && job.own_runs.running() == 0 && lasts >= STALLED_AFTER;
+    let workers = job.roster.len();
+    is_stalled.then_some(Wait {
+        reason: WaitReason::Stalled { workers },
+        lasts,
     })
 }
 
@@ -35,7 +57,7 @@ fn silence_of(job: &Job, context: &Context) -> Option<Wait> {
             .map(|(_, granted)| granted.silence(context.now))
     };
     let lasts = silences().min()?;
-    let is_silent = job.life.is_running() && job.own_runs.running() == 0 && lasts > SILENT_AFTER;
+    let is_silent = job.life.is_running() && job.own_runs.running() == 0 && lasts > MISSED_AFTER;
     let workers = silences().count();
     is_silent.then_some(Wait {
         reason: WaitReason::Silent { workers },
@@ -47,11 +69,17 @@ fn silence_of(job: &Job, context: &Context) -> Option<Wait> {
 fn reason_of(job: &Job, context: &Context) -> WaitReason {
     let mesh = &context.mesh;
     let workers = job.roster.employed().count();
-    let seats = job.tally.seats();
+    // An audit that this device cannot run needs a second worker.
+    let seats = job
+        .tally
+        .seats()
+        .max(1 + usize::from(job.audits.plan().has_delegated()));
     // specs/fleet.md §5: the result of one member suffices.
     let mut employed = job.roster.employed();
     let has_member = employed.any(|(_, granted)| granted.is_member());
-    if context.capacity.is_disk_full() {
+    if job.life.course() == Some(Course::Paused) {
+        WaitReason::Paused
+    } else if context.capacity.is_disk_full() {
         WaitReason::DiskFull
     } else if job.spec.is_native() && !has_member {
         WaitReason::NoConsent

@@ -38,15 +38,17 @@ impl Blobs for World {
         if matches!(item, Item::Blob(blob) if self.nodes[at as usize].programs.contains(&blob)) {
             return (true, 0);
         }
-        let gives =
-            |other| self.core.host(at).link(other).is_some() && self.core.host(other).is_up();
-        if !from.iter().map(truth::index_of).any(gives) {
+        let gives = |&other: &u32| {
+            self.core.host(at).link(other).is_some() && self.core.host(other).is_up()
+        };
+        let Some(source) = from.iter().map(truth::index_of).find(gives) else {
             return (false, 0);
-        }
+        };
         self.meter.on_fetch(len);
         let rng = &mut self.rng.links;
         let trip = latency(&self.links, rng) + latency(&self.links, rng);
-        (true, trip + len * 1_000_000 / self.links.bytes_per_s)
+        let transfer = len * 1_000_000 / self.links.bytes_per_s;
+        (true, trip + transfer.max(self.upload(source, len)))
     }
 
     fn join(&mut self, _from: JobId, fan_in: FanIn, tasks: &[Option<FinalTask>]) -> Gathered {

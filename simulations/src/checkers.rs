@@ -7,6 +7,7 @@ pub mod books;
 pub mod budget;
 pub mod consent;
 pub mod copies;
+pub mod delivered;
 pub mod durable;
 pub mod exposure;
 pub mod finality;
@@ -116,6 +117,7 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(books::Books::default()),
         Box::new(budget::Budget::default()),
         Box::new(copies::Copies::default()),
+        Box::new(delivered::Delivered::default()),
         Box::new(durable::Durable::default()),
         Box::new(exposure::Exposure::default()),
         Box::new(finality::Finality::default()),

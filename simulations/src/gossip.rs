@@ -44,6 +44,7 @@ impl World {
         let arrivals =
             overlay::draw_arrivals(&self.overlay.gossip, &audience, from, &mut self.rng.gossip);
         let bytes = (message.encode_body().len() + FRAME_BYTES) as u32;
+        let queued = self.send_up(from, bytes.into());
         let message = Verified {
             signer: self.core.host(from).id,
             id: envelope::id(&message),
@@ -54,7 +55,7 @@ impl World {
             message,
             bytes,
             depth,
-            published_at: self.core.now + found,
+            published_at: self.core.now + found + queued,
             arrivals: arrivals.into_iter(),
         }));
     }

@@ -14,7 +14,6 @@ pub mod tally;
 
 use crate::rng::SimRng;
 use cell::{Cell, Mechanism};
-use pocketmesh_protocol::compute::verification::sizing;
 use row::Row;
 use std::{
     sync::{
@@ -129,8 +128,8 @@ fn run_cell(cell: &Cell, size: Size, seed: u64, plant: Option<Plant>) -> Row {
 
 fn run_once(cell: &Cell, size: Size, rng: &mut SimRng, plant: Option<Plant>) -> Row {
     let (tally, cheat): (Tally, u32) = match (cell.mechanism, cell.audits()) {
-        (Mechanism::Audits(audits), Some(k)) => {
-            let cheat = sizing::worst_cheat(audits.n, k, cell.saboteurs, audits.by).0;
+        (Mechanism::Audits(audits) | Mechanism::Grouped { audits, .. }, Some(k)) => {
+            let cheat = cell.cheat(&audits, k);
             (
                 audits::run(cell, &audits, k, size.windows, plant, rng),
                 cheat,

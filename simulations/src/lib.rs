@@ -38,6 +38,7 @@ pub mod setup;
 pub mod svg;
 pub mod trace;
 pub mod truth;
+pub mod uplinks;
 pub mod world;
 
 pub use plant::Plant;

@@ -137,8 +137,8 @@ impl Network for World {
         }
     }
 
-    fn prefix(&self, at: u32) -> Option<Prefix> {
-        let prefix = self.truth.peers[at as usize].prefix;
+    fn prefix(&self, at: u32, seen_by: u32) -> Option<Prefix> {
+        let prefix = self.truth.prefix(at, seen_by);
         prefix.filter(|_| self.plant != Some(Plant::PrefixHidden))
     }
 
@@ -234,9 +234,11 @@ impl World {
         let Some(link) = self.core.host(from).link(to) else {
             return;
         };
+        let queued = self.send_up(from, bytes as u64);
+        let legs = 1 + u64::from(self.truth.are_relayed(from, to));
         let faults = self.faults;
         let rng = &mut self.rng.links;
-        let mut arrival = self.core.now + latency(&self.links, rng);
+        let mut arrival = self.core.now + queued + legs * latency(&self.links, rng);
         let mut sent = 1;
         // Each lost transmission delays the message. Too many of them break the connection.
         while rng.chance(faults.loss) {

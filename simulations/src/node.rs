@@ -11,6 +11,8 @@ pub struct Node {
     pub generation: u32,
     /// When its disk has written everything that was handed to it.
     pub disk_idle_at: u64,
+    /// When its uplink has sent everything that was handed to it.
+    pub uplink_idle_at: u64,
     /// The programs that it has fetched.
     pub programs: BTreeSet<BlobId>,
     /// How far its wall clock is ahead of the true time, in milliseconds.

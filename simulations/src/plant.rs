@@ -46,6 +46,8 @@ plants! {
         "the end of a job reaches the disk before its last results";
     NeverStored, "never-stored", found_by: "settles",
         "a requester is never told that the end of its job is stored";
+    StopAbandons, "stop-abandons", found_by: "delivered",
+        "a stopped job ends without the audits of its open windows";
     BitRot, "bit-rot", found_by: "accepted",
         "one result in fifty is written to disk with a wrong outcome";
     VerdictTwice, "verdict-twice", found_by: "payment",

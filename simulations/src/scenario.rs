@@ -6,7 +6,7 @@ mod behaviour;
 
 pub use behaviour::Behaviour;
 
-use crate::{relays::Relaying, sealing};
+use crate::{relays::Relaying, sealing, uplinks::Uplink};
 use pocketmesh_ledger::{
     driver::Embedded,
     priority::{Rates, Unpaid},
@@ -175,6 +175,12 @@ pub struct PeerGroup {
     /// How many of them share one public address prefix; 0 if their addresses are private.
     #[serde(default)]
     pub per_prefix: u32,
+    /// Whether all their connections go through the one relay of the mesh. Both ends then see its
+    /// prefix, and messages take twice as long.
+    #[serde(default)]
+    pub is_relayed: bool,
+    /// The line from each of them to the internet, if that is slow.
+    pub uplink: Option<Uplink>,
     /// The price that they ask for a gigafuel, in nano-credits.
     #[serde(default = "PeerGroup::ask_default")]
     pub ask: u64,
@@ -305,6 +311,18 @@ pub struct JobGroup {
     /// them, in a single run at the requester. Without it, outputs are not merged.
     #[serde(default)]
     pub fan_in: Option<u32>,
+    /// What the owner orders, and how many seconds after the submission.
+    #[serde(default)]
+    pub orders: Vec<(Order, u64)>,
+}
+
+/// A command about a job that runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Order {
+    Pause,
+    Resume,
+    Stop,
 }
 
 /// How results are checked.

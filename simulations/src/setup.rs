@@ -13,7 +13,7 @@ use crate::{
     plant::Plant,
     relays,
     rng::SimRng,
-    scenario::{Arch, Behaviour, Faults, JobGroup, Scenario},
+    scenario::{Arch, Behaviour, Faults, JobGroup, Order, Scenario},
     trace::Trace,
     truth::{self, FUEL_PER_MS, JobFacts, PeerFacts, Truth, id_of},
     world::{Scheduled, Streams, World},
@@ -103,6 +103,7 @@ impl World {
                 behaviour: plan.behaviour,
                 arch: plan.arch,
                 prefix,
+                is_relayed: plan.is_relayed,
                 whitewash: plan.whitewash,
                 services: if plan.is_old {
                     ServiceSet::default()
@@ -249,6 +250,40 @@ impl World {
             blobs: Vec::new(),
         }));
         engine::command(self, by, command);
+        self.plan_order(self.truth.jobs.len() as u32 - 1, job_group, 0);
+    }
+
+    fn plan_order(&mut self, job: u32, job_group: u16, nth: u16) {
+        let orders = &self.plan.jobs[usize::from(job_group)].orders;
+        if let Some(&(_, after_s)) = orders.get(usize::from(nth)) {
+            let due = self.truth.jobs[job as usize].at + after_s * SECOND;
+            let order = Scheduled::Order {
+                job,
+                job_group,
+                nth,
+            };
+            self.core
+                .schedule_at(due.max(self.core.now + SECOND), order);
+        }
+    }
+
+    /// Gives an order about a job, as soon as its requester is up.
+    pub(crate) fn order(&mut self, job: u32, job_group: u16, nth: u16) {
+        let JobFacts { id, requester, .. } = self.truth.jobs[job as usize];
+        if !self.core.host(requester).is_up() {
+            return self.plan_order(job, job_group, nth);
+        }
+        let command = match self.plan.jobs[usize::from(job_group)].orders[usize::from(nth)].0 {
+            Order::Pause => Command::Pause(id),
+            Order::Resume => Command::Resume {
+                job: id,
+                budget: None,
+            },
+            Order::Stop if self.plant == Some(Plant::StopAbandons) => Command::Abandon(id),
+            Order::Stop => Command::Stop(id),
+        };
+        engine::command(self, requester, command);
+        self.plan_order(job, job_group, nth + 1);
     }
 
     /// Runs all phases, and then until every job has settled.

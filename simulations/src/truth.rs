@@ -23,6 +23,8 @@ pub struct PeerFacts {
     pub behaviour: Behaviour,
     pub arch: Arch,
     pub prefix: Option<Prefix>,
+    /// Whether all its connections go through the relay.
+    pub is_relayed: bool,
     /// Whether it returns under a new identity after a refutation.
     pub whitewash: bool,
     /// The services that its release knows.
@@ -96,6 +98,18 @@ pub fn index_of(peer: &PeerId) -> u32 {
 }
 
 impl Truth {
+    /// Whether the connection of two peers goes through the relay.
+    pub fn are_relayed(&self, a: u32, b: u32) -> bool {
+        self.peers[a as usize].is_relayed || self.peers[b as usize].is_relayed
+    }
+
+    /// The prefix from which another peer sees this one come.
+    pub fn prefix(&self, of: u32, seen_by: u32) -> Option<Prefix> {
+        const RELAY: Prefix = Prefix::V4([11, 0, 0]);
+        let relay = self.are_relayed(of, seen_by).then_some(RELAY);
+        relay.or(self.peers[of as usize].prefix)
+    }
+
     /// Adds a job; returns its number.
     pub fn add_job(&mut self, facts: JobFacts) -> u32 {
         let number = self.jobs.len() as u32;

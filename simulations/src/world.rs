@@ -86,6 +86,12 @@ pub enum Scheduled {
         by: u32,
         job_group: u16,
     },
+    /// The owner of a job gives one of its orders, by their numbers.
+    Order {
+        job: u32,
+        job_group: u16,
+        nth: u16,
+    },
     /// The owner of a fleet removes a device.
     RemoveMember {
         member: u32,
@@ -271,6 +277,11 @@ impl Model for World {
                 self.take_new_identity(at)
             }
             Scheduled::Submit { by, job_group } => self.submit(by, job_group),
+            Scheduled::Order {
+                job,
+                job_group,
+                nth,
+            } => self.order(job, job_group, nth),
             Scheduled::RemoveMember { member } => self.remove_member(member),
             Scheduled::Partition { heals, phase } => self.partition(heals, phase),
             Scheduled::ClockJump { phase } => self.clock_jump(phase),

@@ -2,6 +2,7 @@
 //!
 //! A worker could take a task if it is honest, connected and idle, and has run the same program for
 //! this requester before. So neither price nor limits nor distrust keep it from working.
+//! Nor may the prefix of its address.
 
 use super::{Checker, Violations};
 use crate::{
@@ -14,7 +15,7 @@ use pocketmesh_protocol::{
     Peer,
     compute::{Event, LeaseEnded},
 };
-use pocketmesh_types::{BlobId, JobId, Prefix};
+use pocketmesh_types::{BlobId, JobId};
 use pocketmesh_wire::message::EndReason;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,7 +84,7 @@ impl Stalls {
         for id in peer
             .jobs()
             .iter()
-            .filter(|job| job.is_running())
+            .filter(|job| job.is_running() && !job.is_paused())
             .map(|job| job.id())
         {
             let Some((facts, number)) = truth.job(&id).zip(truth.number_of(&id)) else {
@@ -100,7 +101,7 @@ impl Stalls {
             wait.workers
                 .retain(|worker| able.contains(worker) && was_idle(worker));
             let patience = PATIENCE + 4 * facts.job.limits.wall_ms * MS;
-            if places(truth, &wait.workers) < facts.policy.seats() + SPARE {
+            if wait.workers.len() < facts.policy.seats() + SPARE {
                 wait.since = now;
                 wait.workers = able;
             } else if now - since > patience
@@ -118,16 +119,6 @@ impl Stalls {
             }
         }
     }
-}
-
-/// How many of these workers may have a seat of the same task.
-fn places(truth: &Truth, workers: &BTreeSet<u32>) -> usize {
-    let owner = |&worker: &u32| -> (Option<Prefix>, Option<u32>) {
-        let prefix = truth.peers[worker as usize].prefix;
-        (prefix, prefix.is_none().then_some(worker))
-    };
-    let owners: BTreeSet<_> = workers.iter().map(owner).collect();
-    owners.len()
 }
 
 impl Checker for Stalls {

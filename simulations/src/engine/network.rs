@@ -24,8 +24,8 @@ pub trait Network: State {
 
     fn ban(&mut self, at: u32, peer: PeerId, reason: &'static str);
 
-    /// The prefix of a peer's address, as others see it.
-    fn prefix(&self, at: u32) -> Option<Prefix>;
+    /// The prefix of a peer's address, as another peer sees it.
+    fn prefix(&self, at: u32, seen_by: u32) -> Option<Prefix>;
 
     /// The services that a peer's release knows.
     fn services(&self, at: u32) -> ServiceSet;
@@ -130,7 +130,7 @@ pub fn open(model: &mut impl Model, a: u32, b: u32) {
         let link = model.core().host(one).link(other);
         if link.is_some_and(|link| link.epoch == epoch) {
             let peer = model.core().host(other).id;
-            let prefix = model.prefix(other);
+            let prefix = model.prefix(other, one);
             // A peer recognises only those names of services that it knows itself.
             let knows = |service: &Service| {
                 [one, other]

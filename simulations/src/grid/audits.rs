@@ -10,7 +10,7 @@ use super::{
 };
 use crate::rng::SimRng;
 use pocketmesh_protocol::compute::verification::{
-    sizing::{self, AuditedBy},
+    sizing::AuditedBy,
     windows::{WindowId, Windows},
 };
 use pocketmesh_types::{PeerId, RangeSet};
@@ -20,7 +20,7 @@ use std::{
 };
 
 /// Workers of a job.
-const WORKERS: u32 = 200;
+pub const WORKERS: u32 = 200;
 /// Windows of a job: five for each worker.
 const WINDOWS_PER_JOB: u32 = 1_000;
 /// How many windows are open at once.
@@ -38,7 +38,7 @@ pub fn run(
     rng: &mut SimRng,
 ) -> Tally {
     let mut tally = Tally::default();
-    let (cheat, _) = sizing::worst_cheat(audits.n, k, cell.saboteurs, audits.by);
+    let cheat = cell.cheat(audits, k);
     let plan = Plan {
         attacker: cell.attacker,
         n: audits.n,
@@ -49,6 +49,7 @@ pub fn run(
         },
         cheat,
         by: audits.by,
+        concentration: cell.concentration(),
         plant,
     };
     for _ in 0..windows.div_ceil(WINDOWS_PER_JOB) {
@@ -65,6 +66,7 @@ struct Plan {
     k: u32,
     cheat: u32,
     by: AuditedBy,
+    concentration: f64,
     plant: Option<Plant>,
 }
 
@@ -269,8 +271,9 @@ impl<'a> Job<'a> {
         let by_seat = self.plan.by == AuditedBy::Workers;
         if is_wrong {
             // An auditor that is a saboteur too confirms the lie. Independent faults never agree.
-            let hides =
-                by_seat && self.plan.attacker != Attacker::Faults && self.rng.chance(self.share());
+            let hides = by_seat
+                && self.plan.attacker != Attacker::Faults
+                && self.rng.chance(self.share() * self.plan.concentration);
             let copies = by_seat && self.plan.plant == Some(Plant::ClaimShown);
             if !hides && !copies {
                 // The requester's own run of this task decides who is right.

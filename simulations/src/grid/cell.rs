@@ -3,7 +3,15 @@
 //! The `Debug` form of a cell seeds its random numbers. Renaming anything in it changes the
 //! results.
 
-use pocketmesh_protocol::compute::verification::sizing::{self, AuditedBy, Ppb, Ppm, Target};
+use super::audits::WORKERS;
+use pocketmesh_protocol::{
+    compute::{
+        jobs::{groups::Census, plan::AuditPlan},
+        verification::sizing::{self, AuditedBy, Ppb, Ppm, Target},
+    },
+    reputation::Windows,
+};
+use pocketmesh_types::{Auditors, Policy};
 
 /// What saboteurs do. All saboteurs of a cell behave alike, know each other, and agree on their
 /// lies.
@@ -45,6 +53,8 @@ impl Attacker {
 pub enum Mechanism {
     /// Audits after delivery, in windows.
     Audits(Audits),
+    /// The same among workers in equal groups, with the `k` audits that a requester plans for them.
+    Grouped { audits: Audits, groups: u32, k: u32 },
     /// BOINC's adaptive replication: a host is trusted after ten valid results, and then checked
     /// once in N tasks.
     Boinc,
@@ -74,10 +84,59 @@ pub struct Cell {
 }
 
 impl Cell {
+    /// Whitewashers among workers in this many equal groups.
+    fn of_groups(groups: u32, n: u32, saboteurs: Ppm) -> Self {
+        let error = TARGETS[0];
+        let target = pocketmesh_types::Target {
+            error_ppb: error.0,
+            saboteurs_ppm: saboteurs.0,
+            by: Auditors::Auto,
+        };
+        let census = Census {
+            workers: WORKERS as usize,
+            groups: groups as usize,
+            largest: (WORKERS / groups) as usize,
+        };
+        let mut plan = AuditPlan::new(n * WORKERS, Policy::Audited(target), false);
+        plan.regroup(Windows::default(), census);
+        let sample = plan.sample(Windows::default(), census.workers, n, target);
+        let by = if sample.is_own {
+            AuditedBy::Requester
+        } else {
+            AuditedBy::Workers
+        };
+        Self {
+            mechanism: Mechanism::Grouped {
+                audits: Audits { n, error, by },
+                groups,
+                k: sample.count,
+            },
+            attacker: Attacker::Whitewasher,
+            saboteurs,
+        }
+    }
+
+    /// How many times as common saboteurs are among auditors as among all workers. A group does not
+    /// audit itself, and at worst all friends of a saboteur are in the other groups.
+    pub fn concentration(&self) -> f64 {
+        match self.mechanism {
+            Mechanism::Grouped { groups, .. } if groups > 1 => {
+                f64::from(groups) / f64::from(groups - 1)
+            }
+            _ => 1.0,
+        }
+    }
+
+    /// The number of wrong results in a window with `k` audits that serves saboteurs best.
+    pub fn cheat(&self, audits: &Audits, k: u32) -> u32 {
+        let auditors = Ppm((f64::from(self.saboteurs.0) * self.concentration()) as u32);
+        sizing::worst_cheat(audits.n, k, auditors, audits.by).0
+    }
+
     /// The results per window, or per block of a baseline.
     pub fn n(&self) -> u32 {
         match self.mechanism {
-            Mechanism::Audits(audits) => audits.n,
+            Mechanism::Audits(audits) | Mechanism::Grouped { audits, .. } => audits.n,
             _ => 100,
         }
     }
@@ -85,8 +144,8 @@ impl Cell {
     /// The target, if the mechanism has one.
     pub fn target(&self) -> Option<Target> {
         match self.mechanism {
-            Mechanism::Audits(Audits { error, .. }) => Some(Target {
-                error,
+            Mechanism::Audits(audits) | Mechanism::Grouped { audits, .. } => Some(Target {
+                error: audits.error,
                 saboteurs: self.saboteurs,
             }),
             _ => None,
@@ -97,6 +156,7 @@ impl Cell {
     pub fn audits(&self) -> Option<u32> {
         match self.mechanism {
             Mechanism::Audits(Audits { n, by, .. }) => sizing::audits(n, self.target()?, by),
+            Mechanism::Grouped { k, .. } => Some(k),
             _ => None,
         }
     }
@@ -108,6 +168,8 @@ impl Cell {
                 AuditedBy::Requester => "own audits".into(),
                 AuditedBy::Workers => "late seats".into(),
             },
+            Mechanism::Grouped { groups: 1, .. } => "one group".into(),
+            Mechanism::Grouped { groups, .. } => format!("{groups} groups"),
             Mechanism::Boinc => "BOINC adaptive".into(),
             Mechanism::Vote => "2 of 3".into(),
             Mechanism::Poco(trust) => format!("PoCo, trust {trust}"),
@@ -159,6 +221,15 @@ pub fn all(shares: &[Ppm]) -> Vec<Cell> {
     ] {
         for attacker in Attacker::SABOTEURS {
             add(mechanism, attacker);
+        }
+    }
+    for groups in [1, 2] {
+        for n in [200, 1_000] {
+            cells.extend(
+                shares
+                    .iter()
+                    .map(|&share| Cell::of_groups(groups, n, share)),
+            );
         }
     }
     cells

@@ -65,7 +65,8 @@ fn curves(rows: &[Row]) -> Vec<(String, Curve)> {
         .iter()
         .filter(|row| row.n != 100 || row.target.is_none())
     {
-        let Some(found) = row.found.as_ref().filter(|_| row.mechanism != "own audits") else {
+        let is_drawn = row.target.is_none() || row.mechanism == "late seats";
+        let Some(found) = row.found.as_ref().filter(|_| is_drawn) else {
             continue;
         };
         let name = match row.target {

@@ -37,6 +37,8 @@ pub fn page(rows: &[Row], size: Size, seed: u64) -> String {
     for (title, mechanism) in [
         ("Audits as late seats", "late seats"),
         ("Audits at the requester", "own audits"),
+        ("Workers in one group", "one group"),
+        ("Workers in two equal groups", "2 groups"),
     ] {
         put(&mut page, &format!("\n## {title}\n"));
         put(
@@ -108,13 +110,14 @@ fn of_audits(row: &Row) -> String {
         return format!("{head} out of reach: needs own audits | | | | | | |");
     };
     format!(
-        "{head} {k} | {}, {} | {} of {} | {} | {:.2e} | {:.4} | {:.4} |",
+        "{head} {k} | {}, {} | {} of {} | {} | {} | {:.4} | {:.4} |",
         found.windows,
         found.voided,
         found.wrong,
         found.accepted,
         interval(found),
-        row.formula.unwrap_or_default(),
+        row.formula
+            .map_or("–".into(), |error| format!("{error:.2e}")),
         found.paid,
         found.all
     )

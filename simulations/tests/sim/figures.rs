@@ -77,6 +77,18 @@ fn requesters_that_take_bids_or_slots_do_not_delay_others() {
 }
 
 #[test]
+fn jobs_run_behind_one_router_one_relay_and_full_queues() {
+    for name in ["room", "relayed", "late-bids", "village"] {
+        passes(name, 1);
+    }
+}
+
+#[test]
+fn a_campaign_delivers_as_it_goes_and_keeps_what_it_has() {
+    passes("campaign", 1);
+}
+
+#[test]
 fn most_small_jobs_need_no_auction() {
     passes("standing", 1);
 }

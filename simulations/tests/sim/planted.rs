@@ -7,6 +7,7 @@ use pocketmesh_sim::{Plant, checkers::Checkers};
 fn scenario_for(plant: Plant) -> &'static str {
     match plant.found_by() {
         "windows" => "planted-windows",
+        "delivered" => "campaign",
         "service" => "credit-crowd",
         "budget" => "inflating",
         "exposure" => "planted-credit",

@@ -186,6 +186,27 @@ fn a_second_bid_from_a_public_prefix_is_refused() {
 }
 
 #[test]
+fn further_bids_of_a_prefix_take_only_spare_seats_and_never_raise_the_price() {
+    for (seats, price, counted) in [(3, 10, 3), (8, 10, 8), (64, 10, 22), (64, 11, 3)] {
+        let (offer, mut book) = book(1, seats, 1_000, 64);
+        for number in 0..20 {
+            let mut bid = sealed(number, price, 1_000_000);
+            bid.prefix = Some(Prefix::V4([8, 8, 8]));
+            let _ = book.on_bid(OPENED, bid);
+        }
+        for number in [20, 21] {
+            place(&mut book, number, 10).expect("the crowd has not filled the book");
+        }
+        book.close();
+        assert_eq!(book.entries().len(), counted, "{seats} seats");
+        for number in 0..20 {
+            let closing = book.closing_for(&peer(number)).expect("an answer");
+            check_as(number, Price(price), &offer, &closing).expect("an honest requester");
+        }
+    }
+}
+
+#[test]
 fn a_bid_above_the_ceiling_is_refused_and_may_be_lowered() {
     let (_, mut book) = book(1, 2, 1_000, 64);
     assert_eq!(place(&mut book, 1, 1_001), Err(Standing::AboveCeiling));

@@ -198,7 +198,7 @@ fn every_bidder_learns_how_it_went_and_can_check_it() {
 }
 
 #[test]
-fn one_public_prefix_has_one_lease_a_job() {
+fn one_public_prefix_has_one_seat_of_a_task() {
     let (mut world, requester, _) = World::mesh(86, 0);
     let workers = world.add_honest(6, 2);
     for &worker in &workers {

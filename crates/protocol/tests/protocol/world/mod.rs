@@ -179,6 +179,8 @@ pub struct World {
     pub nodes: BTreeMap<PeerId, Node>,
     /// If this returns true, a message is lost.
     pub lose: fn(&Message) -> bool,
+    /// What slow lines add to the way of every message.
+    pub delay: Duration,
     /// How many times every direct message is delivered.
     pub copies: u32,
     /// The kinds and lengths of all messages, to compare runs.
@@ -204,6 +206,7 @@ impl World {
             core: Core::new(Vec::new()),
             nodes: BTreeMap::new(),
             lose: |_| false,
+            delay: Duration::ZERO,
             copies: 1,
             log: Vec::new(),
             keep_log: false,

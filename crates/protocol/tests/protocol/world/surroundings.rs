@@ -176,7 +176,7 @@ impl Network for World {
         self.node_at(at).services
     }
 
-    fn prefix(&self, at: u32) -> Option<Prefix> {
+    fn prefix(&self, at: u32, _seen_by: u32) -> Option<Prefix> {
         self.node_at(at).prefix
     }
 
@@ -322,7 +322,7 @@ impl World {
     }
 
     fn latency(&mut self) -> u64 {
-        LATENCY.0 + self.rng.next_u64() % (LATENCY.1 - LATENCY.0)
+        self.delay.as_micros() as u64 + LATENCY.0 + self.rng.next_u64() % (LATENCY.1 - LATENCY.0)
     }
 
     /// Crashes a peer, if the test has asked for that at this moment.

@@ -1,0 +1,108 @@
+//! Jobs whose workers are in few groups. specs/verification.md §1.
+
+use crate::world::{World, audited, job, millis, model::Behaviour, seconds};
+use pocketmesh_protocol::{Inputs, compute::Record};
+use pocketmesh_types::{JobSpec, PeerId, Prefix, Regime, Target};
+
+fn add_room(world: &mut World, requester: PeerId, number: u8, size: usize) -> Vec<PeerId> {
+    let workers = world.add_honest(size, 2);
+    for &worker in &workers {
+        world.node_mut(worker).prefix = Some(Prefix::V4([8, 8, number]));
+    }
+    world.set_speed(&workers, millis(500));
+    world.connect_all(requester, &workers);
+    workers
+}
+
+/// A requester that is as slow as its workers, which are in rooms of these sizes.
+fn rooms(seed: u64, sizes: &[usize]) -> (World, PeerId, Vec<PeerId>) {
+    let (mut world, requester, _) = World::mesh(seed, 0);
+    world.node_mut(requester).speed = millis(500);
+    let workers = (0..)
+        .zip(sizes)
+        .flat_map(|(number, &size)| add_room(&mut world, requester, number, size))
+        .collect();
+    (world, requester, workers)
+}
+
+fn usual(tasks: u32) -> JobSpec {
+    audited(job("count", tasks, 1), Target::default())
+}
+
+#[test]
+fn any_rooms_finish_any_job_and_are_paid() {
+    for sizes in [&[1][..], &[2], &[8], &[8, 1], &[4, 4], &[12, 2, 1, 1]] {
+        for (tasks, own_slots) in [(40, 0), (400, 0), (400, 1), (3_000, 0)] {
+            let (mut world, requester, workers) = rooms(1, sizes);
+            let job = usual(tasks);
+            world.submit_here(requester, &job, Inputs::None, own_slots);
+            world.complete_right(requester, &job, seconds(1_500));
+            world.run_for(seconds(5));
+            let accepted: u64 = workers.iter().map(|&it| world.node(it).accepted).sum();
+            assert!(
+                accepted >= u64::from(tasks / 2),
+                "{sizes:?}: {accepted} of {tasks}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_room_of_forty_is_hired_within_seconds_and_its_cheat_is_caught() {
+    let (mut world, requester, workers) = rooms(2, &[40]);
+    world.node_mut(workers[7]).behaviour = Behaviour::Sometimes(0.2);
+    let job = usual(3_000);
+    let id = world.submit_plain(requester, &job);
+    world.run_for(seconds(6));
+    assert_eq!(world.shown(requester, id).hired(), 40);
+    world.complete_right(requester, &job, seconds(2_000));
+    let rows = world.shown(requester, id).workers();
+    assert!(
+        rows.iter()
+            .all(|row| row.done > 0 && row.excluded == (row.worker == workers[7]))
+    );
+    let by_others = |record: &Record| matches!(record, Record::Drawn { own: false, .. });
+    assert!(!world.records(requester).any(by_others));
+}
+
+#[test]
+fn the_seats_follow_a_second_room_that_comes_and_goes() {
+    for seed in 0..10 {
+        let (mut world, requester, _) = rooms(seed, &[2]);
+        let job = usual(900);
+        let id = world.submit_plain(requester, &job);
+        let plan_after = |world: &mut World, time| {
+            world.run_for(time);
+            let view = world.shown(requester, id);
+            (view.plan().regime(), view.seats())
+        };
+        assert_eq!(plan_after(&mut world, seconds(15)), (Regime::Big, 1));
+        let second = add_room(&mut world, requester, 9, 2);
+        let time = millis(15_000 + 50 * seed);
+        assert_eq!(plan_after(&mut world, time), (Regime::Middle, 2));
+        second.into_iter().for_each(|worker| world.kill(worker));
+        assert_eq!(plan_after(&mut world, seconds(15)), (Regime::Middle, 1));
+        world.complete_right(requester, &job, seconds(600));
+        let audits = world.shown(requester, id).counts().audits;
+        assert!(
+            audits > 150,
+            "single seats need more than ten audits: {audits}"
+        );
+    }
+}
+
+#[test]
+fn a_room_cannot_outvote_the_truth_by_replicas() {
+    let (mut world, requester, workers) = rooms(3, &[4]);
+    for &liar in &workers[..2] {
+        world.node_mut(liar).behaviour = Behaviour::Colluding;
+    }
+    world.run_right(requester, &job("count", 100, 2), seconds(120));
+}
+
+#[test]
+fn a_straggler_in_a_room_does_not_hold_up_the_job() {
+    let (mut world, requester, workers) = rooms(4, &[4]);
+    world.node_mut(workers[0]).load = 200;
+    world.run_right(requester, &job("count", 40, 1), seconds(20));
+}

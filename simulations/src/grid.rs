@@ -8,6 +8,7 @@ pub mod audits;
 pub mod baselines;
 pub mod cell;
 pub mod picture;
+pub mod pools;
 pub mod row;
 pub mod table;
 pub mod tally;
@@ -128,13 +129,17 @@ fn run_cell(cell: &Cell, size: Size, seed: u64, plant: Option<Plant>) -> Row {
 
 fn run_once(cell: &Cell, size: Size, rng: &mut SimRng, plant: Option<Plant>) -> Row {
     let (tally, cheat): (Tally, u32) = match (cell.mechanism, cell.audits()) {
-        (Mechanism::Audits(audits) | Mechanism::Grouped { audits, .. }, Some(k)) => {
+        (Mechanism::Audits(audits) | Mechanism::TwoGroups { audits, .. }, Some(k)) => {
             let cheat = cell.cheat(&audits, k);
             (
                 audits::run(cell, &audits, k, size.windows, plant, rng),
                 cheat,
             )
         }
+        (Mechanism::Pooled(audits), _) => (
+            pools::run(cell, audits.n, audits.error, size.windows, rng),
+            pools::cheat(audits.n, audits.error),
+        ),
         (Mechanism::Audits(_), None) => return Row::unreachable(cell),
         _ => (baselines::run(cell, size.windows, rng), 1),
     };

@@ -10,7 +10,7 @@ use crate::{
 };
 use pocketmesh_protocol::compute::{
     Record,
-    verification::{sizing, windows::WindowId},
+    verification::{pools::Round, sizing, windows::WindowId},
 };
 use pocketmesh_types::{JobId, PeerId, TaskIndex};
 use pocketmesh_wire::Message;
@@ -24,6 +24,7 @@ struct Draw<'a> {
     audits: &'a [TaskIndex],
     own: bool,
     is_closed: bool,
+    round: Option<Round>,
 }
 
 /// What was drawn from one window.
@@ -35,6 +36,11 @@ struct Drawn {
     open: BTreeSet<TaskIndex>,
     /// Whether the window accepts no more results.
     is_closed: bool,
+    /// Its pool, until the first window of that is final.
+    pool: Option<WindowId>,
+    is_pooled: bool,
+    /// Whether a window of its pool has become void since its last draw.
+    is_doubted: bool,
 }
 
 /// All draws, and which of the drawn results were executed again.
@@ -45,6 +51,8 @@ pub struct Windows {
     /// Who has claimed a result of an audited job, until it is final. A second claim can serve as
     /// its audit. With restores, a final result may be held again, so its claims are kept.
     claimed: BTreeMap<(JobId, TaskIndex), BTreeSet<PeerId>>,
+    /// The results with which each pool has closed.
+    pooled: BTreeMap<(JobId, WindowId), usize>,
     finals: u64,
     voided: u64,
     results: u64,
@@ -72,7 +80,8 @@ impl Windows {
             .collect();
         self.audits += draw.audits.len() as u64;
         let drawn = self.drawn.entry((job, window)).or_default();
-        if drawn.is_closed {
+        let is_repeated = draw.round.is_some_and(|round| round.number > 0);
+        if drawn.is_closed && !is_repeated {
             violations.add(|| {
                 format!(
                     "window {window:?} of job {} was drawn from after it was closed",
@@ -80,11 +89,18 @@ impl Windows {
                 )
             });
         }
-        if draw.is_closed {
+        if draw.is_closed && !is_repeated {
             self.results += self.journal.len_of(&job, window) as u64;
+            if let Some(round) = draw.round {
+                *self.pooled.entry((job, round.pool)).or_default() +=
+                    self.journal.len_of(&job, window);
+            }
         }
         drawn.owner = owner;
         drawn.own = draw.own;
+        drawn.pool = draw.round.map(|round| round.pool);
+        drawn.is_pooled = draw.round.is_some();
+        drawn.is_doubted = false;
         drawn.is_closed = draw.is_closed;
         drawn.open.extend(open);
         if draw.audits.iter().any(|&task| !drawn.all.insert(task)) {
@@ -112,6 +128,42 @@ impl Windows {
             .range_mut((*job, WindowId(0))..=(*job, WindowId(u32::MAX)))
     }
 
+    /// When the first window of a pool becomes final, the whole pool must have passed a sample that
+    /// no number of wrong results beats.
+    fn check_pool(
+        &mut self,
+        truth: &Truth,
+        job: JobId,
+        window: WindowId,
+        violations: &mut Violations,
+    ) {
+        let pool = self.drawn.get(&(job, window)).and_then(|drawn| drawn.pool);
+        let policy = truth.job(&job).map(|facts| facts.policy);
+        let (Some(pool), Some(CheckPolicy::Audited { error, .. })) = (pool, policy) else {
+            return;
+        };
+        let mut results = 0.0;
+        let mut least_drawn: f64 = 1.0;
+        let mut has_passed = true;
+        let members = self.drawn.iter_mut();
+        for ((_, id), drawn) in
+            members.filter(|((of, _), drawn)| *of == job && drawn.pool == Some(pool))
+        {
+            let len = self.journal.len_of(&job, *id) as f64;
+            results += len;
+            least_drawn = least_drawn.min(drawn.all.len() as f64 / len);
+            has_passed &= drawn.own && drawn.open.is_empty() && !drawn.is_doubted;
+            drawn.pool = None;
+        }
+        let passing = |wrong: i32| f64::from(wrong) * (1.0 - least_drawn).powi(wrong);
+        let worst = (1..=results as i32).map(passing).fold(0.0, f64::max);
+        // Void windows count towards the tolerance too.
+        let counted = self.pooled.remove(&(job, pool)).unwrap_or_default();
+        if !has_passed || worst > error * counted as f64 {
+            violations.add(|| format!("a pool of job {} became final too soon", job.short()));
+        }
+    }
+
     fn on_window_final(
         &mut self,
         truth: &Truth,
@@ -120,6 +172,7 @@ impl Windows {
         violations: &mut Violations,
     ) {
         self.finals += 1;
+        self.check_pool(truth, job, window, violations);
         let results = self.journal.len_of(&job, window) as u32;
         let Some(drawn) = self.drawn.remove(&(job, window)) else {
             return violations.add(|| {
@@ -168,7 +221,7 @@ impl Windows {
             needed
         };
         let count = drawn.all.len();
-        if count < least as usize {
+        if count < least as usize && !drawn.is_pooled {
             violations.add(|| {
                 format!("{count} audits were drawn for {results} results, but {least} are needed")
             });
@@ -183,6 +236,7 @@ impl Windows {
                 audits,
                 own,
                 fills,
+                round,
             } => {
                 self.on_drawn(
                     *job,
@@ -191,6 +245,7 @@ impl Windows {
                         audits,
                         own: *own,
                         is_closed: !fills,
+                        round: *round,
                     },
                     violations,
                 );
@@ -199,6 +254,13 @@ impl Windows {
                 self.on_window_final(truth, *job, *window, violations)
             }
             Record::Refuted { job, worker, .. } | Record::BrokeOff { job, worker } => {
+                let pools: Vec<WindowId> = self
+                    .of_job(job)
+                    .filter_map(|(_, drawn)| drawn.pool.filter(|_| drawn.owner == Some(*worker)))
+                    .collect();
+                for (_, drawn) in self.of_job(job) {
+                    drawn.is_doubted |= drawn.pool.is_some_and(|pool| pools.contains(&pool));
+                }
                 let before = self.drawn.len();
                 self.drawn
                     .retain(|(of, _), drawn| of != job || drawn.owner != Some(*worker));

@@ -106,7 +106,7 @@ struct Job<'a> {
 }
 
 /// The identity with this number. Honest workers have the numbers below `WORKERS`.
-fn peer(name: u32) -> PeerId {
+pub(super) fn peer(name: u32) -> PeerId {
     let mut bytes = [0; 32];
     bytes[..4].copy_from_slice(&name.to_le_bytes());
     PeerId(bytes)

@@ -3,11 +3,14 @@
 //! The `Debug` form of a cell seeds its random numbers. Renaming anything in it changes the
 //! results.
 
-use super::audits::WORKERS;
+use super::{audits::WORKERS, pools::WORKERS as ROOM};
 use pocketmesh_protocol::{
     compute::{
         jobs::{groups::Census, plan::AuditPlan},
-        verification::sizing::{self, AuditedBy, Ppb, Ppm, Target},
+        verification::{
+            pools,
+            sizing::{self, AuditedBy, Ppb, Ppm, Target},
+        },
     },
     reputation::Windows,
 };
@@ -53,8 +56,10 @@ impl Attacker {
 pub enum Mechanism {
     /// Audits after delivery, in windows.
     Audits(Audits),
-    /// The same among workers in equal groups, with the `k` audits that a requester plans for them.
-    Grouped { audits: Audits, groups: u32, k: u32 },
+    /// The same in pools, as for workers that are all in one group.
+    Pooled(Audits),
+    /// The same if two equal groups audit each other, with the `k` audits that a requester plans.
+    TwoGroups { audits: Audits, k: u32 },
     /// BOINC's adaptive replication: a host is trusted after ten valid results, and then checked
     /// once in N tasks.
     Boinc,
@@ -84,18 +89,18 @@ pub struct Cell {
 }
 
 impl Cell {
-    /// Whitewashers among workers in this many equal groups.
-    fn of_groups(groups: u32, n: u32, saboteurs: Ppm) -> Self {
+    /// Whitewashers among workers in two equal groups.
+    fn of_two_groups(n: u32, saboteurs: Ppm) -> Self {
         let error = TARGETS[0];
         let target = pocketmesh_types::Target {
             error_ppb: error.0,
             saboteurs_ppm: saboteurs.0,
-            by: Auditors::Auto,
+            by: Auditors::Mesh,
         };
         let census = Census {
             workers: WORKERS as usize,
-            groups: groups as usize,
-            largest: (WORKERS / groups) as usize,
+            groups: 2,
+            largest: WORKERS as usize / 2,
         };
         let mut plan = AuditPlan::new(n * WORKERS, Policy::Audited(target), false);
         plan.regroup(Windows::default(), census);
@@ -106,9 +111,8 @@ impl Cell {
             AuditedBy::Workers
         };
         Self {
-            mechanism: Mechanism::Grouped {
+            mechanism: Mechanism::TwoGroups {
                 audits: Audits { n, error, by },
-                groups,
                 k: sample.count,
             },
             attacker: Attacker::Whitewasher,
@@ -117,12 +121,10 @@ impl Cell {
     }
 
     /// How many times as common saboteurs are among auditors as among all workers. A group does not
-    /// audit itself, and at worst all friends of a saboteur are in the other groups.
+    /// audit itself, and at worst all friends of a saboteur are in the other one.
     pub fn concentration(&self) -> f64 {
         match self.mechanism {
-            Mechanism::Grouped { groups, .. } if groups > 1 => {
-                f64::from(groups) / f64::from(groups - 1)
-            }
+            Mechanism::TwoGroups { .. } => 2.0,
             _ => 1.0,
         }
     }
@@ -136,7 +138,9 @@ impl Cell {
     /// The results per window, or per block of a baseline.
     pub fn n(&self) -> u32 {
         match self.mechanism {
-            Mechanism::Audits(audits) | Mechanism::Grouped { audits, .. } => audits.n,
+            Mechanism::Audits(audits)
+            | Mechanism::Pooled(audits)
+            | Mechanism::TwoGroups { audits, .. } => audits.n,
             _ => 100,
         }
     }
@@ -144,7 +148,9 @@ impl Cell {
     /// The target, if the mechanism has one.
     pub fn target(&self) -> Option<Target> {
         match self.mechanism {
-            Mechanism::Audits(audits) | Mechanism::Grouped { audits, .. } => Some(Target {
+            Mechanism::Audits(audits)
+            | Mechanism::Pooled(audits)
+            | Mechanism::TwoGroups { audits, .. } => Some(Target {
                 error: audits.error,
                 saboteurs: self.saboteurs,
             }),
@@ -156,7 +162,10 @@ impl Cell {
     pub fn audits(&self) -> Option<u32> {
         match self.mechanism {
             Mechanism::Audits(Audits { n, by, .. }) => sizing::audits(n, self.target()?, by),
-            Mechanism::Grouped { k, .. } => Some(k),
+            Mechanism::TwoGroups { k, .. } => Some(k),
+            Mechanism::Pooled(Audits { n, error, .. }) => {
+                Some(pools::audits(n * ROOM, error).div_ceil(ROOM))
+            }
             _ => None,
         }
     }
@@ -168,8 +177,8 @@ impl Cell {
                 AuditedBy::Requester => "own audits".into(),
                 AuditedBy::Workers => "late seats".into(),
             },
-            Mechanism::Grouped { groups: 1, .. } => "one group".into(),
-            Mechanism::Grouped { groups, .. } => format!("{groups} groups"),
+            Mechanism::Pooled(_) => "one group".into(),
+            Mechanism::TwoGroups { .. } => "two groups".into(),
             Mechanism::Boinc => "BOINC adaptive".into(),
             Mechanism::Vote => "2 of 3".into(),
             Mechanism::Poco(trust) => format!("PoCo, trust {trust}"),
@@ -223,14 +232,26 @@ pub fn all(shares: &[Ppm]) -> Vec<Cell> {
             add(mechanism, attacker);
         }
     }
-    for groups in [1, 2] {
-        for n in [200, 1_000] {
-            cells.extend(
-                shares
-                    .iter()
-                    .map(|&share| Cell::of_groups(groups, n, share)),
-            );
-        }
+    for n in [75, 1_000] {
+        let audits = Audits {
+            n,
+            error: TARGETS[0],
+            by: AuditedBy::Requester,
+        };
+        // A pool assumes nothing about the number of saboteurs.
+        cells.extend(
+            shares
+                .iter()
+                .chain(&[Ppm(1_000_000)])
+                .map(|&saboteurs| Cell {
+                    mechanism: Mechanism::Pooled(audits),
+                    attacker: Attacker::Whitewasher,
+                    saboteurs,
+                }),
+        );
+    }
+    for n in [200, 1_000] {
+        cells.extend(shares.iter().map(|&share| Cell::of_two_groups(n, share)));
     }
     cells
 }

@@ -37,8 +37,11 @@ pub fn page(rows: &[Row], size: Size, seed: u64) -> String {
     for (title, mechanism) in [
         ("Audits as late seats", "late seats"),
         ("Audits at the requester", "own audits"),
-        ("Workers in one group", "one group"),
-        ("Workers in two equal groups", "2 groups"),
+        (
+            "One group of forty: pools, each counted as one window",
+            "one group",
+        ),
+        ("Two equal groups that audit each other", "two groups"),
     ] {
         put(&mut page, &format!("\n## {title}\n"));
         put(

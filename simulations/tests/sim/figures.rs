@@ -84,6 +84,12 @@ fn jobs_run_behind_one_router_one_relay_and_full_queues() {
 }
 
 #[test]
+fn pools_keep_the_bound_through_crashes_if_half_of_the_workers_lie() {
+    let wrong = (1..=5).map(|seed| passes("room-liars", seed).figure("accepted_wrong_share"));
+    assert!(wrong.sum::<f64>() / 5.0 <= 1e-3);
+}
+
+#[test]
 fn a_campaign_delivers_as_it_goes_and_keeps_what_it_has() {
     passes("campaign", 1);
 }

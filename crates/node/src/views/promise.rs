@@ -8,6 +8,7 @@ use pocketmesh_protocol::{
     Peer,
     compute::{
         jobs::{
+            groups::Census,
             plan::{AuditPlan, BIG_TASKS_PER_WORKER, aim},
             view::JobView,
         },
@@ -82,6 +83,7 @@ pub fn beforehand(peer: &Peer, tasks: u32, policy: Policy, has_check: bool) -> P
     };
     let seen = peer.reputation().windows();
     let mut plan = AuditPlan::new(tasks, policy, has_check);
+    plan.regroup(seen, Census::of(peer.peers().map(|id| peer.prefix_of(id))));
     plan.share_out(seen);
     let workers = peer.peers().count().clamp(1, plan.leases_max());
     plan.outgrow(seen, workers);
@@ -159,7 +161,10 @@ fn of_middle(
     fastest: f64,
 ) -> Promise {
     // Every task has two seats, so the same number of claims covers half as many results.
-    let (window, audits, _) = expected(plan, target, seen, workers);
+    let (window, ..) = expected(plan, target, seen, workers);
+    let audits = plan
+        .sample_of_pairs(window)
+        .map_or(0, |sample| sample.count);
     let saboteurs = aim(seen, target).saboteurs;
     let fastest = Ppm((fastest * 1e6) as u32).max(saboteurs);
     let (by, auditors) = if plan.has_delegated() {
@@ -168,11 +173,17 @@ fn of_middle(
         (AuditedBy::Requester, Auditors::Own)
     };
     let clique = sizing::replicas_bound(2, window, audits, fastest, by);
+    // Results with one seat were audited for the target instead.
+    let of_single_seats = if plan.was_unpaired() {
+        error_of(target)
+    } else {
+        0.0
+    };
     Promise {
         regime: CheckedBy::Audits(Regime::Middle),
         error: None,
         by_check: false,
-        clique_error: Some(clique),
+        clique_error: Some(clique.max(of_single_seats)),
         saboteurs: share(saboteurs),
         auditors: Some(auditors),
         window,

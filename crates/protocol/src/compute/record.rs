@@ -4,7 +4,7 @@ use crate::{
     compute::{
         options::{Inputs, ReduceSpec},
         status::{Counts, Summary},
-        verification::windows::WindowId,
+        verification::{pools::Round, windows::WindowId},
     },
     reputation::{Remembered, Windows},
 };
@@ -86,6 +86,9 @@ pub enum Record {
         /// Whether the window still accepts results.
         #[serde(default, skip_serializing_if = "core::ops::Not::not")]
         fills: bool,
+        /// Set if the window has closed as part of a pool.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        round: Option<Round>,
     },
     /// Audits of a window agreed with the results.
     Agreed {

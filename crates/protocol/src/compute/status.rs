@@ -4,7 +4,7 @@
 //! A driver gets copies of them, so changing one changes no job.
 
 use crate::{
-    compute::{End, LeaseEnded},
+    compute::{End, LeaseEnded, jobs::groups::Census},
     reputation::Windows,
 };
 use core::time::Duration;
@@ -78,6 +78,12 @@ pub struct Summary {
     pub regime: Regime,
     /// Whether workers did audits that were meant for this device.
     pub has_delegated: bool,
+    /// The groups of its last workers, if any had several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crowd: Option<Census>,
+    /// Whether tasks had one seat at some time, for lack of independent workers.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub was_unpaired: bool,
     /// How the audit windows of all jobs had ended when this job did.
     pub seen: Windows,
     /// The share of the seats that a clique of the assumed size gets if it has the fastest workers.

@@ -9,6 +9,7 @@
 
 mod ballot;
 pub mod checks;
+pub mod pools;
 pub mod sizing;
 pub mod windows;
 

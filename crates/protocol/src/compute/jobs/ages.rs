@@ -15,6 +15,18 @@ use pocketmesh_types::Instant;
 const AGE_MAX: Duration = Duration::from_secs(180);
 /// A window is cheap if it has this many results for each of its audits.
 const CHEAP_RESULTS_PER_AUDIT: u32 = 5;
+/// Workers are paid for no later window while a closed one is audited. So windows that take turns
+/// wait this many times as long as the audits before them took.
+const REST_PER_AUDIT: u32 = 2;
+
+/// How a job stands when its windows are reviewed.
+#[derive(Debug, Clone, Copy)]
+pub struct Outlook {
+    /// Whether a closed window still waits for its audits.
+    pub is_behind: bool,
+    /// Whether the windows are likely to close by themselves before they are twice as old.
+    pub ends_soon: bool,
+}
 
 /// The ages of the windows that still fill. They begin anew at a restart.
 #[derive(Debug, Default)]
@@ -23,6 +35,8 @@ pub struct Ages {
     due: BTreeSet<WindowId>,
     /// When the last window became due.
     last_due: Instant,
+    behind_since: Option<Instant>,
+    next_turn: Instant,
 }
 
 impl Ages {
@@ -32,27 +46,36 @@ impl Ages {
     }
 
     /// Looks at the windows that fill, each with its number of results. `sample` says how such a
-    /// number is audited, and `is_behind` whether a closed window still waits for its audits.
+    /// number is audited.
     ///
     /// Old windows close if they are cheap and workers audit them. Of the others only the oldest
-    /// does, and only if the audits keep up, so that they never hold up the job. A dear one closes
-    /// only if none has for [`AGE_MAX`].
+    /// does, and only if the audits keep up. A dear one closes only if none has
+    /// for [`AGE_MAX`].
     pub fn review(
         &mut self,
         now: Instant,
         filling: &BTreeMap<WindowId, u32>,
-        is_behind: bool,
+        outlook: Outlook,
         sample: impl Fn(u32) -> Sample,
     ) {
         self.first_seen.retain(|id, _| filling.contains_key(id));
         self.due.clear();
+        self.behind_since = outlook.is_behind.then(|| self.behind_since.unwrap_or(now));
+        if let Some(since) = self.behind_since {
+            self.next_turn = now + now.since(since) * REST_PER_AUDIT;
+        }
+        let age_max = if outlook.ends_soon {
+            2 * AGE_MAX
+        } else {
+            AGE_MAX
+        };
         let old: Vec<(&WindowId, &u32)> = filling
             .iter()
-            .filter(|&(&id, _)| now.since(*self.first_seen.entry(id).or_insert(now)) >= AGE_MAX)
+            .filter(|&(&id, _)| now.since(*self.first_seen.entry(id).or_insert(now)) >= age_max)
             .collect();
         for (&id, &results) in old {
             let Sample { count, is_own } = sample(results);
-            let has_turn = !is_behind && self.due.is_empty();
+            let has_turn = now > self.next_turn && self.due.is_empty();
             let is_due = if count <= results / CHEAP_RESULTS_PER_AUDIT {
                 has_turn || !is_own
             } else {

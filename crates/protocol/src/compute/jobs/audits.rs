@@ -7,10 +7,15 @@
 use crate::{
     compute::{
         FinalTask,
-        jobs::{ages::Ages, pace::Paces, plan::AuditPlan},
+        jobs::{
+            ages::{Ages, Outlook},
+            pace::Paces,
+            plan::{AuditPlan, aim},
+        },
         status::Sample,
         verification::{
             Audit,
+            pools::{self, Pools, Round},
             sizing::Ppm,
             windows::{Stage, Window, WindowId, Windows},
         },
@@ -111,6 +116,8 @@ pub struct Draw {
     pub(super) is_own: bool,
     /// Whether the window takes no more results.
     pub(super) is_last: bool,
+    /// Set if it has closed as part of a pool.
+    pub(super) round: Option<Round>,
 }
 
 /// The windows of a job, and the results that they hold.
@@ -134,6 +141,10 @@ pub struct Audits {
     delivered: Vec<Delivery>,
     paces: Paces,
     ages: Ages,
+    pools: Pools,
+    /// The newest window that was filling when another closed alone. The bound of that one has
+    /// counted on the results of these windows, so they may not count in a pool again.
+    unpoolable: Option<WindowId>,
     /// Windows that still fill, and of which workers have audited a part.
     by_others: BTreeSet<WindowId>,
     /// Audits that have agreed, for the journal.
@@ -141,7 +152,7 @@ pub struct Audits {
     /// Windows with draws that are being written, and how many.
     storing: BTreeMap<WindowId, u32>,
     /// Windows that were drawn from before the restart, and whether we audit them ourselves.
-    restored: Vec<(WindowId, bool)>,
+    restored: BTreeMap<WindowId, bool>,
 }
 
 impl Audits {
@@ -154,10 +165,12 @@ impl Audits {
             delivered: Vec::new(),
             paces: Paces::default(),
             ages: Ages::default(),
+            pools: Pools::default(),
+            unpoolable: None,
             by_others: BTreeSet::new(),
             agreed: BTreeMap::new(),
             storing: BTreeMap::new(),
-            restored: Vec::new(),
+            restored: BTreeMap::new(),
         }
     }
 
@@ -280,15 +293,17 @@ impl Audits {
         let Some(target) = self.plan.target() else {
             return;
         };
-        let filling = self.windows.filling();
-        let filling = filling
+        let filling = self
+            .begun()
             .map(|(id, window)| (id, window.results().len()))
-            .filter(|&(_, results)| results > 0)
             .collect();
         let seen = self.seen(crew);
-        let is_behind = self.is_behind();
+        let outlook = Outlook {
+            is_behind: self.is_behind(),
+            ends_soon: !crew.workers.is_empty() && (crew.untouched as usize) < self.held.len(),
+        };
         let sample = |results| self.plan.sample(seen, crew.workers.len(), results, target);
-        self.ages.review(now, &filling, is_behind, sample);
+        self.ages.review(now, &filling, outlook, sample);
     }
 
     /// The windows to draw from, and whether each closes with this draw.
@@ -329,6 +344,68 @@ impl Audits {
             .collect()
     }
 
+    /// Whether the windows that fill will close as one pool.
+    pub fn is_pooled(&self) -> bool {
+        self.plan.is_pooled() && self.begun().all(|(id, _)| Some(id) > self.unpoolable)
+    }
+
+    /// Whether a window has closed in a pool that is not through its audits.
+    pub fn is_in_pool(&self, window: WindowId) -> bool {
+        self.pools.waiting(&self.windows).contains(&window)
+    }
+
+    /// The windows that fill, and have results.
+    fn begun(&self) -> impl Iterator<Item = (WindowId, &Window)> {
+        let filling = self.windows.filling();
+        filling.filter(|(_, window)| !window.results().is_empty())
+    }
+
+    /// Closes all windows as one pool. `below(m)` is a random number below m.
+    pub fn draw_pool(&mut self, crew: &Crew, below: impl FnMut(usize) -> usize) -> Vec<Draw> {
+        let aim = aim(self.seen(crew), self.plan.target().unwrap_or_default());
+        // Workers may have audited parts before the crowd came. A share f of these windows are a
+        // saboteur's, and in each at most f ÷ (1 − f) lies were confirmed on average.
+        let f = f64::from(aim.saboteurs.0.min(999_999)) / 1e6;
+        let hidden = self.by_others.len() as f64 * f * f / (1.0 - f);
+        let members: Vec<WindowId> = self.begun().map(|(id, _)| id).collect();
+        let draws = self.pools.close(
+            &mut self.windows,
+            &members,
+            aim.error,
+            hidden,
+            narrow(below),
+        );
+        self.issue_round(draws)
+    }
+
+    /// Draws the next round of a pool in which a window has become void.
+    pub fn draw_next_round(&mut self, below: impl FnMut(usize) -> usize) -> Vec<Draw> {
+        let error = aim(Seen::default(), self.plan.target().unwrap_or_default()).error;
+        let draws = self.pools.repeat(&mut self.windows, error, narrow(below));
+        self.issue_round(draws)
+    }
+
+    fn issue_round(&mut self, draws: Vec<pools::Draw>) -> Vec<Draw> {
+        let issue = |draw: pools::Draw| {
+            Some(self.issue(Draw {
+                window: draw.window,
+                owner: self.owner(draw.window)?,
+                tasks: draw.tasks,
+                is_own: true,
+                is_last: true,
+                round: Some(draw.round),
+            }))
+        };
+        draws.into_iter().filter_map(issue).collect()
+    }
+
+    /// A draw is on its way to the disk.
+    fn issue(&mut self, draw: Draw) -> Draw {
+        *self.storing.entry(draw.window).or_default() += 1;
+        self.note(&draw);
+        draw
+    }
+
     /// Draws results of a window, which closes if this draw `is_last`. `below(m)` is a random
     /// number below m.
     pub fn draw(
@@ -361,10 +438,15 @@ impl Audits {
             self.pace_of(id, &owner, crew)
         };
         let seen = self.seen(crew);
-        let of_pairs = self.plan.sample_of_pairs(expected);
-        let mut sample = of_pairs
-            .filter(|_| self.has_only_pairs(window))
-            .unwrap_or_else(|| self.plan.sample_at(seen, workers, expected, target, pace));
+        let mut sample = match self.plan.sample_of_pairs(expected) {
+            // A pool draws its sample when it closes. Its parts are audited only to be paid.
+            _ if !is_last && self.is_pooled() => Sample {
+                count: 0,
+                is_own: true,
+            },
+            Some(sample) if self.has_only_pairs(window) => sample,
+            _ => self.plan.sample_at(seen, workers, expected, target, pace),
+        };
         if sample.is_own && is_last && self.plan.may_be_short(seen, workers, len, target, pace) {
             sample = Sample {
                 count: len,
@@ -378,7 +460,6 @@ impl Audits {
         // Audits by others are worth less than our own. So we audit as many results as if the
         // others had audited none.
         let is_anew = is_last && sample.is_own && self.by_others.contains(&id);
-        self.note_auditors(id, sample.is_own, is_last);
         let share = if is_anew { 0 } else { share };
         let before = if is_anew { 0 } else { drawn + share };
         let least = match (is_last, is_new) {
@@ -386,21 +467,20 @@ impl Audits {
             (false, true) => FIRST_AUDITS,
             (false, false) => 1,
         };
-        let mut below = |bound: u32| u32::try_from(below(bound as usize)).expect("below a u32");
+        let mut below = narrow(below);
         let mut tasks = self.windows.draw_fresh(id, share.max(least), &mut below);
         if is_last {
             let rest = sample.count.saturating_sub(before);
             tasks.extend(self.windows.draw(id, rest, &mut below));
-            self.paces.on_closed(id);
         }
-        *self.storing.entry(id).or_default() += 1;
-        Some(Draw {
+        Some(self.issue(Draw {
             window: id,
             owner,
             tasks,
             is_own: sample.is_own,
             is_last,
-        })
+            round: None,
+        }))
     }
 
     /// Whether a second seat has agreed with every result of a window.
@@ -409,11 +489,16 @@ impl Audits {
         results.all(|task| self.get(task).is_some_and(|held| held.beside.is_some()))
     }
 
-    fn note_auditors(&mut self, window: WindowId, is_own: bool, is_last: bool) {
-        if is_last {
-            self.by_others.remove(&window);
-        } else if !is_own {
-            self.by_others.insert(window);
+    /// Remembers what later draws have to know about this one.
+    fn note(&mut self, draw: &Draw) {
+        if draw.is_last {
+            self.paces.on_closed(draw.window);
+            self.by_others.remove(&draw.window);
+        } else if !draw.is_own {
+            self.by_others.insert(draw.window);
+        }
+        if draw.is_last && draw.round.is_none() {
+            self.unpoolable = self.begun().map(|(id, _)| id).max();
         }
     }
 
@@ -447,16 +532,19 @@ impl Audits {
 
     /// Takes the windows whose audits have all agreed.
     pub fn take_passed(&mut self) -> Vec<(WindowId, Window)> {
+        let waiting = self.pools.waiting(&self.windows);
         let passed: Vec<WindowId> = self
             .windows
             .iter()
             .filter(|(id, window)| window.has_passed() && !self.storing.contains_key(id))
             .map(|(id, _)| id)
+            .filter(|id| !waiting.contains(id))
             .collect();
         passed
             .into_iter()
             .map(|id| {
                 self.agreed.remove(&id);
+                self.pools.remove(id);
                 (id, self.windows.take_passed(id).expect("it has passed"))
             })
             .collect()
@@ -464,7 +552,11 @@ impl Audits {
 
     /// Takes all windows of a worker whose claim was refuted.
     pub fn void(&mut self, worker: &PeerId) -> Vec<(WindowId, Window)> {
-        self.windows.void(worker)
+        let void = self.windows.void(worker);
+        for (id, window) in &void {
+            self.pools.on_void(*id, window);
+        }
+        void
     }
 
     /// Forgets the pace and the audits of a void window.
@@ -513,16 +605,15 @@ impl Audits {
     }
 
     /// Results were drawn before the restart.
-    pub fn restore_drawn(
-        &mut self,
-        window: WindowId,
-        tasks: &[TaskIndex],
-        is_own: bool,
-        is_last: bool,
-    ) {
-        self.windows.restore_drawn(window, tasks, is_last);
-        self.note_auditors(window, is_own, is_last);
-        self.restored.push((window, is_own));
+    pub fn restore_drawn(&mut self, draw: &Draw) {
+        self.windows
+            .restore_drawn(draw.window, &draw.tasks, draw.is_last);
+        if let Some(round) = draw.round {
+            self.pools.on_drawn(&self.windows, draw.window, round);
+        }
+        self.note(draw);
+        // If any draw of a window was ours, no worker may take its audits over.
+        *self.restored.entry(draw.window).or_default() |= draw.is_own;
     }
 
     /// An audit has agreed before the restart.
@@ -532,11 +623,12 @@ impl Audits {
 
     /// A window was final before the restart.
     pub fn restore_passed(&mut self, window: WindowId) -> Option<Window> {
+        self.pools.remove(window);
         self.windows.remove(window)
     }
 
     /// Takes the windows that were drawn from before the restart.
-    pub fn take_restored(&mut self) -> Vec<(WindowId, bool)> {
+    pub fn take_restored(&mut self) -> BTreeMap<WindowId, bool> {
         core::mem::take(&mut self.restored)
     }
 
@@ -544,6 +636,12 @@ impl Audits {
     pub fn clear(&mut self) {
         self.windows = Windows::default();
         self.paces = Paces::default();
+        self.pools = Pools::default();
         self.held.clear();
     }
+}
+
+/// The same random numbers, in the type of a task's index.
+fn narrow(mut below: impl FnMut(usize) -> usize) -> impl FnMut(u32) -> u32 {
+    move |bound| u32::try_from(below(bound as usize)).expect("below a u32")
 }

@@ -54,6 +54,7 @@ impl Decisions {
                 audits: draw.tasks,
                 own: draw.is_own,
                 fills: !draw.is_last,
+                round: draw.round,
             });
             let draw = Decision::Draw {
                 job: id,

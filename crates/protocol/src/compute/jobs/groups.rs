@@ -6,13 +6,16 @@
 use crate::compute::verification::sizing::Ppm;
 use alloc::collections::BTreeMap;
 use pocketmesh_types::Prefix;
+use serde::{Deserialize, Serialize};
 
 /// The workers of one group whose results one outsider can run again without holding them up for
 /// long. *Guess*.
 const CHECKED_PER_OUTSIDER: usize = 3;
+/// All workers, in parts per million.
+const WHOLE: u64 = 1_000_000;
 
 /// How the workers of a job divide into groups, at one moment.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Census {
     pub workers: usize,
     pub groups: usize,
@@ -43,6 +46,11 @@ impl Census {
         self.largest > 1
     }
 
+    /// Whether one group of several has more than this share of the workers.
+    pub fn has_crowd_above(self, share: Ppm) -> bool {
+        self.has_crowd() && self.largest as u64 * WHOLE > u64::from(share.0) * self.workers as u64
+    }
+
     /// The workers outside the largest group.
     pub fn outsiders(self) -> usize {
         self.workers - self.largest
@@ -61,7 +69,6 @@ impl Census {
     /// The share of saboteurs among the auditors of a saboteur, if they are this share of all
     /// workers. At worst it is in the largest group, and all its friends are outside.
     pub fn among_auditors(self, saboteurs: Ppm) -> Ppm {
-        const WHOLE: u64 = 1_000_000;
         if !self.has_crowd() {
             return saboteurs;
         }

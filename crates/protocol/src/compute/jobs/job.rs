@@ -317,8 +317,7 @@ impl Job {
     pub fn restore_figures(&mut self, counts: Counts, summary: Option<Summary>) {
         self.counts = counts;
         if let Some(summary) = summary {
-            let plan = self.audits.plan_mut();
-            plan.restore(summary.regime, summary.has_delegated);
+            self.audits.plan_mut().restore(&summary);
             self.summary = Some(Box::new(summary));
         }
     }

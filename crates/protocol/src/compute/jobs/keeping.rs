@@ -261,10 +261,11 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
             audits,
             own,
             fills,
+            round,
             ..
         } => job
             .auditing()
-            .restore_draw(context, window, &audits, own, !fills),
+            .restore_draw(context, window, &audits, own, !fills, round),
         Record::Agreed { window, tasks, .. } => {
             for task in tasks {
                 job.auditing().restore_agreed(context, window, task);

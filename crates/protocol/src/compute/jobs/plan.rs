@@ -4,9 +4,9 @@
 use crate::{
     compute::{
         jobs::groups::Census,
-        status::{Sample, WindowSize},
+        status::{Sample, Summary, WindowSize},
         verification::{
-            Rule,
+            Rule, pools,
             sizing::{self, Ppb, Ppm},
         },
     },
@@ -22,6 +22,8 @@ const SMALL_MAX: Duration = Duration::from_secs(60);
 /// From this number of workers on, others audit. With fewer, hardly any worker is not audited
 /// itself.
 const AUDITORS_MIN: usize = 4;
+/// From this number of workers on, a pool needs no more audits than their windows would alone.
+const POOLED_WORKERS_MIN: usize = 5;
 /// A job that is not known to be big may be limited to fewer workers, to keep audits cheap, but
 /// never to fewer than this. Guess.
 const WORKERS_ENOUGH: usize = 16;
@@ -52,6 +54,7 @@ pub struct AuditPlan {
     census: Census,
     /// Whether tasks have one seat only because too few workers are independent.
     is_unpaired: bool,
+    was_unpaired: bool,
     /// Whether this device confirms every result, however long that takes.
     stays_small: bool,
     has_delegated: bool,
@@ -71,6 +74,7 @@ impl AuditPlan {
             regime: Regime::default(),
             census: Census::default(),
             is_unpaired: false,
+            was_unpaired: false,
             stays_small: false,
             has_delegated: false,
             leases_max: limits::LEASES_PER_JOB_MAX,
@@ -117,14 +121,44 @@ impl AuditPlan {
         self.census = census;
         if self.regime == Regime::Middle {
             // The regime stays, because its bound holds for the results so far.
-            self.is_unpaired = census.is_lopsided();
+            self.set_unpaired(census.is_lopsided());
         } else if self.is_unpaired {
             self.outgrow(seen, census.workers);
         }
     }
 
+    fn set_unpaired(&mut self, is_unpaired: bool) {
+        self.is_unpaired = is_unpaired;
+        self.was_unpaired |= is_unpaired;
+    }
+
+    /// Whether tasks had one seat at some time, for lack of independent workers.
+    pub fn was_unpaired(&self) -> bool {
+        self.was_unpaired
+    }
+
+    /// Whether windows are to close in [pools].
+    pub fn is_pooled(&self) -> bool {
+        (self.regime == Regime::Big || self.is_unpaired) && self.suits_pools()
+    }
+
+    /// If one group is larger than the assumed share of saboteurs, its owner alone could break the
+    /// assumption. A pool needs none, and spares the other groups most of their audits.
+    fn suits_pools(&self) -> bool {
+        self.target().is_some_and(|target| {
+            self.census.workers >= POOLED_WORKERS_MIN
+                && self.census.has_crowd_above(Ppm(target.saboteurs_ppm))
+                && (target.by != Auditors::Mesh || self.lacks_auditors())
+        })
+    }
+
+    /// Whether this device runs all audits because of the job's groups.
+    pub fn audits_crowd(&self) -> bool {
+        self.suits_pools() || self.lacks_auditors()
+    }
+
     /// Whether the workers may not audit each other, because too few of them are independent.
-    pub fn lacks_auditors(&self) -> bool {
+    fn lacks_auditors(&self) -> bool {
         let are_few = self.census.is_lopsided() || self.census.outsiders() + 1 < AUDITORS_MIN;
         self.census.has_crowd() && are_few
     }
@@ -143,9 +177,11 @@ impl AuditPlan {
     }
 
     /// The job had ended under this plan.
-    pub fn restore(&mut self, regime: Regime, has_delegated: bool) {
-        self.regime = regime;
-        self.has_delegated = has_delegated;
+    pub fn restore(&mut self, summary: &Summary) {
+        self.regime = summary.regime;
+        self.has_delegated = summary.has_delegated;
+        self.census = summary.crowd.unwrap_or_default();
+        self.was_unpaired = summary.was_unpaired;
     }
 
     /// Chooses another regime for a job that looked small, because this device does not run all of
@@ -192,7 +228,7 @@ impl AuditPlan {
         let is_big = self
             .target()
             .is_some_and(|target| self.has_check || self.is_big(seen, workers, target));
-        self.is_unpaired = !is_big && self.census.is_lopsided();
+        self.set_unpaired(!is_big && self.census.is_lopsided());
         self.regime = if is_big || self.is_unpaired {
             Regime::Big
         } else {
@@ -205,8 +241,13 @@ impl AuditPlan {
     /// enough.
     pub fn is_big(&self, seen: Windows, workers: usize, target: Target) -> bool {
         let each = self.tasks as usize / workers.max(1);
-        let are_cheap = || !self.lacks_auditors() && are_audits_cheap(each, seen, workers, target);
-        each >= BIG_TASKS_PER_WORKER || are_cheap()
+        if each >= BIG_TASKS_PER_WORKER {
+            true
+        } else if self.suits_pools() {
+            pools::audits(self.tasks, aim(seen, target).error) <= self.tasks / 2
+        } else {
+            !self.lacks_auditors() && are_audits_cheap(each, seen, workers, target)
+        }
     }
 
     /// Finds the largest number of workers for which the job [is big](Self::is_big), with the
@@ -237,7 +278,7 @@ impl AuditPlan {
     /// The number of leases that the job may have.
     ///
     /// A job that would then have few workers is not limited for the sake of cheap audits before it
-    /// is known to be big, nor if it has a checking program. Nor is one whose workers cannot audit.
+    /// is known to be big, nor if it has a checking program. Nor is one that audits a crowd.
     pub fn leases_max(&self) -> usize {
         let holds = match self.regime {
             Regime::Big if !self.has_check => true,
@@ -247,7 +288,7 @@ impl AuditPlan {
         let is_by_others = self
             .target()
             .is_some_and(|target| target.by != Auditors::Own);
-        if holds && is_by_others && !self.lacks_auditors() && !self.is_unpaired {
+        if holds && is_by_others && !self.audits_crowd() && !self.is_unpaired {
             self.leases_max
         } else {
             limits::LEASES_PER_JOB_MAX
@@ -280,6 +321,14 @@ impl AuditPlan {
 
     /// How many of these results are audited, if the workers are equally fast.
     pub fn sample(&self, seen: Windows, workers: usize, results: u32, target: Target) -> Sample {
+        if self.is_pooled() {
+            let workers = u32::try_from(workers.max(1)).unwrap_or(u32::MAX);
+            let all = pools::audits(results.saturating_mul(workers), aim(seen, target).error);
+            return Sample {
+                count: all.div_ceil(workers),
+                is_own: true,
+            };
+        }
         self.sample_of_pairs(results)
             .filter(|_| !self.is_unpaired)
             .unwrap_or_else(|| self.sample_at(seen, workers, results, target, 1.0))

@@ -86,6 +86,15 @@ impl Window {
         u32::try_from(self.drawn.len()).expect("no more than results")
     }
 
+    /// The results that can still be drawn: a second audit of one proves nothing.
+    pub fn undrawn(&self) -> RangeSet {
+        let mut undrawn = self.results.clone();
+        for &task in &self.drawn {
+            undrawn.remove(task);
+        }
+        undrawn
+    }
+
     /// Drawn results whose audits have not agreed yet.
     pub fn open_audits(&self) -> impl Iterator<Item = TaskIndex> + '_ {
         self.open.iter().copied()
@@ -193,15 +202,20 @@ impl Windows {
         count: u32,
         below: impl FnMut(u32) -> u32,
     ) -> Vec<TaskIndex> {
-        let Some(window) = self.filling_now(id) else {
+        if self.filling_now(id).is_none() {
             return Vec::new();
-        };
-        // A result that was drawn while the window filled has been audited, so drawing it again
-        // proves nothing.
-        let mut undrawn = window.results.clone();
-        for &task in &window.drawn {
-            undrawn.remove(task);
         }
+        self.draw_more(id, count, below)
+    }
+
+    /// The same for a window that may be closed already.
+    pub fn draw_more(
+        &mut self,
+        id: WindowId,
+        count: u32,
+        below: impl FnMut(u32) -> u32,
+    ) -> Vec<TaskIndex> {
+        let undrawn = self.get(id).map(Window::undrawn).unwrap_or_default();
         let audits = undrawn.at(sample(undrawn.len(), count, below));
         self.restore_drawn(id, &audits, true);
         audits

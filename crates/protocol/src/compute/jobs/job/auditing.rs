@@ -17,6 +17,7 @@ use crate::{
         verification::{
             Audit, Ballot,
             checks::Method,
+            pools::Round,
             windows::{Window, WindowId},
         },
     },
@@ -130,40 +131,64 @@ impl Auditing<'_> {
 
     /// Draws from the windows that are due.
     pub fn draw(&mut self, context: &mut Context, supply: Supply) -> Vec<Draw> {
-        let plan = self.audits.plan();
         // The job may turn out too long for this device, and a draw cannot be taken back.
-        if plan.checks_all() && self.own_runs.waiting() > 0 {
+        if self.audits.plan().checks_all() && self.own_runs.waiting() > 0 {
             return Vec::new();
         }
+        let mut draws = self.audits.draw_next_round(|bound| context.below(bound));
+        let due = self.due(context, supply);
+        if !due.is_empty() {
+            let crew = crew(context, self.roster, self.tasks);
+            let mut below = |bound| context.below(bound);
+            if self.audits.is_pooled() && due.iter().any(|&(_, is_last)| is_last) {
+                draws.extend(self.audits.draw_pool(&crew, below));
+            } else {
+                for (window, is_last) in due {
+                    draws.extend(self.audits.draw(window, is_last, &crew, &mut below));
+                }
+            }
+        }
+        for draw in &draws {
+            self.counts.audits += draw.tasks.len() as u64;
+            self.delay_payment(context, draw);
+        }
+        draws
+    }
+
+    /// The windows to draw from, and whether each closes with this draw.
+    fn due(&self, context: &Context, supply: Supply) -> Vec<(WindowId, bool)> {
+        let plan = self.audits.plan();
+        let is_pooled = self.audits.is_pooled();
+        let workers = self.roster.strangers();
         // If every result is audited, waiting for more of them saves nothing.
         let full = if plan.checks_all() || supply == Supply::Over {
             1
+        } else if is_pooled {
+            plan.window(u32::try_from(workers).unwrap_or(u32::MAX)).most
         } else {
-            plan.full_window(self.roster.strangers(), self.tasks.untouched())
+            plan.full_window(workers, self.tasks.untouched())
         };
-        let is_handed_out = supply == Supply::HandedOut && self.audits.are_filling_right();
-        let due = self.audits.due(
+        let mut leases = self.roster.live();
+        let is_handed_out = supply == Supply::HandedOut
+            && self.audits.are_filling_right()
+            && (!is_pooled || leases.all(|(_, granted)| self.has_delivered(&granted.worker())));
+        self.audits.due(
             full,
             |worker| is_handed_out && self.has_delivered(worker),
             |worker| self.part_of(context, worker),
+        )
+    }
+
+    /// The results from which these were drawn are paid when their audits have agreed.
+    fn delay_payment(&self, context: &mut Context, draw: &Draw) {
+        let settlement = &mut context.settlement;
+        settlement.on_drawn(
+            self.job,
+            draw.owner,
+            draw.window.0,
+            &draw.tasks,
+            draw.is_last,
         );
-        let mut draws = Vec::new();
-        if due.is_empty() {
-            return draws;
-        }
-        let crew = crew(context, self.roster, self.tasks);
-        for (window, is_last) in due {
-            let below = |bound| context.below(bound);
-            let Some(draw) = self.audits.draw(window, is_last, &crew, below) else {
-                continue;
-            };
-            self.counts.audits += draw.tasks.len() as u64;
-            context
-                .settlement
-                .on_drawn(self.job, draw.owner, window.0, &draw.tasks, is_last);
-            draws.push(draw);
-        }
-        draws
     }
 
     /// Whether every task of a worker has a first result.
@@ -190,6 +215,8 @@ impl Auditing<'_> {
         window: WindowId,
         is_own: bool,
     ) -> Vec<TaskIndex> {
+        // The pool may have closed while an earlier draw for workers was being stored.
+        let is_own = is_own || self.audits.is_in_pool(window);
         let Some(owner) = self.audits.owner(window) else {
             return Vec::new();
         };
@@ -346,13 +373,21 @@ impl Auditing<'_> {
         tasks: &[TaskIndex],
         is_own: bool,
         is_last: bool,
+        round: Option<Round>,
     ) {
-        if let Some(owner) = self.audits.owner(window) {
-            context
-                .settlement
-                .on_drawn(self.job, owner, window.0, tasks, is_last);
-        }
-        self.audits.restore_drawn(window, tasks, is_own, is_last);
+        let Some(owner) = self.audits.owner(window) else {
+            return;
+        };
+        let draw = Draw {
+            window,
+            owner,
+            tasks: tasks.to_vec(),
+            is_own,
+            is_last,
+            round,
+        };
+        self.delay_payment(context, &draw);
+        self.audits.restore_drawn(&draw);
     }
 
     /// An audit agreed before the restart.

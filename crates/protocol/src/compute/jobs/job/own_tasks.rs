@@ -145,7 +145,7 @@ impl Seating<'_> {
             return second;
         }
         let plan = self.audits.plan();
-        let confirms = self.tally.rule().confirms || plan.checks_all() || plan.lacks_auditors();
+        let confirms = self.tally.rule().confirms || plan.checks_all() || plan.audits_crowd();
         let at_once = match self.own_runs.slots() {
             0 if confirms || !self.is_onward() => CONFIRMATIONS_AT_ONCE,
             0 => DISPUTES_AT_ONCE,

@@ -36,6 +36,8 @@ pub(super) fn summary_of(job: &Job, reputation: &Reputation) -> Summary {
     Summary {
         regime: plan.regime(),
         has_delegated: plan.has_delegated(),
+        crowd: Some(plan.census()).filter(|census| census.has_crowd()),
+        was_unpaired: plan.was_unpaired(),
         seen,
         fastest_ppm: share_of_the_fastest(&workers, saboteurs_ppm),
         workers: delivered.count() as u64,

@@ -104,7 +104,7 @@ pub struct Global {
 pub enum Command {
     /// Create a peer: its identity and its configuration
     Init {
-        /// The network to join, e.g. lab; it cannot be changed later [default: main]
+        /// The network to join, e.g. lab; it can change until a peer is met [default: main]
         #[arg(long, value_name = "NAME")]
         network: Option<String>,
         /// Choose the settings that suit this kind of device: phone, laptop, desktop or server
@@ -318,10 +318,10 @@ pub struct Daemon {
     /// can be repeated
     #[arg(long, value_name = "MULTIADDR")]
     pub listen: Vec<String>,
-    /// Join the network through the peer at this address; can be repeated
+    /// Join the network through the peer at this address, also at later starts; can be repeated
     #[arg(long, value_name = "MULTIADDR")]
     pub bootstrap: Vec<String>,
-    /// The network to join; fails if the data folder belongs to another one
+    /// The network to join; fails if the data folder has met peers in another one
     #[arg(long, value_name = "NAME")]
     pub network: Option<String>,
     /// Do not look for peers on the local network

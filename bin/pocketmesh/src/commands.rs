@@ -59,7 +59,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
     }
     let context = Context::new(cli.global)?;
     match cli.command {
-        Command::Init { network, profile } => identity::init(&context, network, profile),
+        Command::Init { network, profile } => identity::init(&context, network, profile).await,
         Command::Daemon(args) => daemon::run(&context, args).await,
         Command::Stop => daemon::stop(&context).await,
         Command::Id => identity::id(&context),

@@ -95,7 +95,7 @@ fn scan_last(
     if matches!(fs::exists(home.journal()), Ok(false)) {
         return Ok(0);
     }
-    let context = crate::disk::journal::context(&home.config().network, &owner(home)?);
+    let context = crate::disk::journal::context(home.first_network(), &owner(home)?);
     let mut segments = journal::segments(home.dir(), context)?;
     segments.drain(..segments.len().saturating_sub(count));
     for found in &mut segments {

@@ -14,6 +14,7 @@ mod export;
 mod folder;
 mod key;
 mod manual;
+mod network;
 mod profile;
 mod rentals;
 mod sites;
@@ -50,6 +51,7 @@ pub struct Home {
     /// Compiled programs.
     cache: PathBuf,
     layout: u32,
+    first_network: String,
 }
 
 impl Home {
@@ -89,6 +91,7 @@ impl Home {
     fn new(dir: PathBuf, config: Config) -> Self {
         let cache = dir.join("cache");
         Self {
+            first_network: config.network.clone(),
             dir,
             config,
             cache,
@@ -98,19 +101,29 @@ impl Home {
 
     /// Opens the data folder `dir`.
     pub fn open(dir: impl Into<PathBuf>) -> Result<Self, OpenError> {
-        let dir = dir.into();
-        let layout = Folder(&dir).check()?;
-        let config = Folder(&dir).config()?;
-        let home = Self {
-            layout,
-            ..Self::new(dir, config)
-        };
+        let home = Self::read(dir.into())?;
         home.require_network(&home.config.network)?;
         Ok(home)
     }
 
-    /// Fails unless the folder was created for the network `wanted`.
-    pub fn require_network(&self, wanted: &str) -> Result<(), OpenError> {
+    /// The same, even if the configuration names another network than the folder's.
+    fn read(dir: PathBuf) -> Result<Self, OpenError> {
+        let layout = Folder(&dir).check()?;
+        let config = Folder(&dir).config()?;
+        Ok(Self {
+            layout,
+            first_network: Folder(&dir).first_network(&config.network)?,
+            ..Self::new(dir, config)
+        })
+    }
+
+    /// The network in which the folder was created. The hashes of its journal depend on it.
+    pub(crate) fn first_network(&self) -> &str {
+        &self.first_network
+    }
+
+    /// Fails unless the folder belongs to the network `wanted`.
+    fn require_network(&self, wanted: &str) -> Result<(), OpenError> {
         self.folder().require_network(wanted)
     }
 
@@ -173,7 +186,7 @@ impl Home {
     pub fn seed(&self) -> Result<Seed, KeyError> {
         let path = self.dir.join(KEY);
         let seed = Seed::read(&path)?;
-        if journal::is_foreign(&self.dir, &self.config.network, &seed.peer()) {
+        if journal::is_foreign(&self.dir, &self.first_network, &seed.peer()) {
             return Err(KeyError::Unmatched(path));
         }
         Ok(seed)
@@ -479,6 +492,15 @@ mod tests {
                 .bootstrap
                 .is_empty()
         );
+    }
+
+    #[test]
+    fn a_full_bootstrap_list_takes_no_further_address() {
+        let (_root, mut home) = fresh();
+        let address = |port| format!("/ip4/10.0.0.1/tcp/{port}");
+        let added = (1..100).take_while(|&port| home.bootstrap_add(&address(port)).is_ok());
+        assert_eq!(added.count(), config::ADDRESSES_MAX);
+        Home::open(home.dir()).expect("opened");
     }
 
     #[test]

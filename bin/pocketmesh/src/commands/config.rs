@@ -57,6 +57,9 @@ fn get(context: &Context, key: &str) -> Result<(), Error> {
 
 async fn change(context: &Context, key: String, value: Option<String>) -> Result<(), Error> {
     let _lock = context.lock_settings();
+    if let ("network", Some(network)) = (key.as_str(), &value) {
+        super::identity::change_network(context, network).await?;
+    }
     let change = ChangeSetting { key, value };
     let key = &change.key;
     match context.client().call(CHANGE_SETTING, &change).await {

@@ -2,6 +2,7 @@
 
 mod background;
 mod folder;
+mod invitation;
 
 pub use background::offer;
 
@@ -57,6 +58,12 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
             .home
             .change_setting("provide.private", Some("true"))?;
     }
+    // The peers of a testnet have new addresses at each start.
+    let bootstrap = if args.until_stdin_ends {
+        args.bootstrap
+    } else {
+        folder.remember(context, args.bootstrap)
+    };
     note_if_private(context, &folder.home);
     log(context, &folder.home)?;
     protect_memory();
@@ -70,7 +77,7 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
         home,
         lock: folder.lock.clone(),
         listen: args.listen,
-        bootstrap: args.bootstrap,
+        bootstrap,
         mdns,
         dedicated: args.dedicated,
         wrap_executor,
@@ -97,7 +104,7 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
     let daemon = tokio::spawn(pocketmesh_node::run(options, on_ready, stop));
     let started = ready
         .await
-        .inspect(|ready| announce(context, ready))
+        .inspect(|ready| announce(context, &folder.home, ready))
         .is_ok();
     let ended = daemon
         .await
@@ -187,7 +194,7 @@ fn restart(context: &Context) -> Error {
 }
 
 /// Prints where the daemon can be reached, with a command that others can copy.
-fn announce(context: &Context, ready: &Ready) {
+fn announce(context: &Context, home: &Home, ready: &Ready) {
     let shown = if context.json {
         let Ready {
             peer,
@@ -199,22 +206,10 @@ fn announce(context: &Context, ready: &Ready) {
     } else if ready.is_offline {
         output::page(format!("peer {}\n{OFFLINE}", ready.peer))
     } else {
-        let example = ready
-            .addresses
-            .iter()
-            .find(|address| !reach::is_loopback(address))
-            .or(ready.addresses.first());
-        let join = example.map(|address| {
-            let who = if reach::is_loopback(address) {
-                "peers on this machine"
-            } else {
-                "others"
-            };
-            format!("\n{who} can join with\n  pocketmesh daemon --bootstrap {address}")
-        });
+        let join = invitation::lines(home.config(), &ready.addresses);
         let listens = reach::addresses(context, &ready.addresses).join("\n  ");
         output::text(format!(
-            "peer {}\nlistens on\n  {listens}{}",
+            "peer {}\nlistens on\n  {listens}\n{}",
             ready.peer,
             join.unwrap_or_default()
         ))

@@ -3,18 +3,18 @@
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
-use pocketmesh_node::Home;
 use pocketmesh_node::home::{InitOptions, KeyError, OpenError, Profile, Setting, Size};
+use pocketmesh_node::{Home, lock_folder};
 use serde_json::json;
 use std::path::Path;
 
 /// Creates a new peer.
-pub fn init(context: &Context, network: Option<String>, profile: Option<Profile>) -> Outcome {
+pub async fn init(context: &Context, network: Option<String>, profile: Option<Profile>) -> Outcome {
     if Home::is_initialised(&context.dir) {
         if profile.is_some() {
             context.note("--profile applies only to a new peer: use `config set` instead");
         }
-        return init_again(context, network);
+        return init_again(context, network).await;
     }
     let mut home = Home::init(&context.dir, InitOptions { network })?;
     if let Some(profile) = profile {
@@ -24,11 +24,31 @@ pub fn init(context: &Context, network: Option<String>, profile: Option<Profile>
     show(context, &home, true, &settings)
 }
 
-/// A second `init` changes nothing, so that scripts can start with one.
-fn init_again(context: &Context, network: Option<String>) -> Outcome {
-    let home = context.home()?;
-    home.require_network(network.as_deref().unwrap_or(&home.config().network))?;
-    show(context, &home, false, &[])
+/// A second `init` changes nothing but the network, so that scripts can start with one.
+async fn init_again(context: &Context, network: Option<String>) -> Outcome {
+    if let Some(network) = network {
+        change_network(context, &network).await?;
+    }
+    show(context, &context.home()?, false, &[])
+}
+
+/// Moves the data folder to this network, unless it is there already.
+pub async fn change_network(context: &Context, network: &str) -> Result<(), Error> {
+    match Home::open(&context.dir) {
+        Ok(home) if home.config().network == network => return Ok(()),
+        Ok(_) | Err(OpenError::OtherNetwork { .. }) => {}
+        Err(error) => return Err(error.into()),
+    }
+    if Home::is_in_use(&context.dir) {
+        return Err(Error::usage(format!(
+            "the network cannot change while the daemon runs: end it with `{} stop` first",
+            context.program
+        )));
+    }
+    let lock = lock_folder(&context.dir).await.map_err(Error::failed)?;
+    Home::open_in_network(&lock, network)?;
+    context.note(format!("this peer now belongs to the network `{network}`"));
+    Ok(())
 }
 
 fn show(context: &Context, home: &Home, created: bool, settings: &[Setting]) -> Outcome {
@@ -44,7 +64,7 @@ fn show(context: &Context, home: &Home, created: bool, settings: &[Setting]) -> 
     let already = if created {
         ""
     } else {
-        "this folder already holds a peer; nothing was changed\n"
+        "this folder already holds a peer, which keeps its key\n"
     };
     let welcome = welcome(context, home, &peer.to_string(), settings);
     output::page(format!("{already}{welcome}"))?;

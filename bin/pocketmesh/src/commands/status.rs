@@ -61,7 +61,7 @@ fn text(context: &Context, status: &Status) -> String {
          offers     {} heard, {} bid on, {} won{}\n\
          work       {} tasks executed, {} accepted, {} voided\n{}\
          jobs       {} active, {} finished\n\
-         storage    {} of {} used, {} of it kept for jobs{}{}",
+         storage    {} of {} used, {} of it kept for jobs{}{}\n",
         status.peer,
         one_line(&status.network),
         one_line(&status.version),

@@ -44,8 +44,8 @@ fn a_detached_daemon_answers_at_once_and_stays_private() {
 fn a_daemon_that_cannot_start_gives_its_own_error() {
     let place = Place::new();
     let _daemon = init(&place);
-    let direct = place.run(&["daemon", "--network", "other"]);
-    place.refuses("daemon --network other --detach", &[&direct.stderr]);
+    let direct = place.run(&["daemon", "--network", "Other!"]);
+    place.refuses("daemon --network Other! --detach", &[&direct.stderr]);
 }
 
 #[test]

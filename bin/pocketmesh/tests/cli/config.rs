@@ -18,7 +18,7 @@ fn an_invalid_change_leaves_the_file_as_it_was() {
         ["provide.cores", "1\nprice = 5", "such as `2`"],
         ["provide.memory", "lots", "is not a size"],
         ["provide.unpaid", "always", "`allowance`"],
-        ["network", "lab", "belongs to the network `main`"],
+        ["network", "Lab!", "is not a network's name"],
     ] {
         place
             .run(&["config", "set", key, value])

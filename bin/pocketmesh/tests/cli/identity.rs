@@ -81,15 +81,6 @@ fn the_default_folder_is_in_the_users_data_folder() {
 }
 
 #[test]
-fn a_folder_of_another_network_is_refused() {
-    let place = Place::new();
-    place.run(&["init", "--network", "lab"]).succeeds();
-    let parts = ["belongs to the network `lab`, not to `main`"];
-    place.run(&["init", "--network", "main"]).fails(2, &parts);
-    place.run(&["daemon", "--network", "main"]).fails(2, &parts);
-}
-
-#[test]
 fn a_folder_with_other_files_is_refused() {
     let place = Place::new();
     fs::create_dir(place.home()).unwrap();

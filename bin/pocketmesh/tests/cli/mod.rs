@@ -22,6 +22,7 @@ mod input;
 mod interrupted;
 mod items;
 mod jobs;
+mod joining;
 mod keeping;
 mod limits;
 pub mod lone;

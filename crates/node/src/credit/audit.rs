@@ -70,7 +70,7 @@ pub fn audit(home: &Home) -> Result<Report, AuditError> {
     if matches!(fs::exists(home.journal()), Ok(false)) {
         return Ok(report);
     }
-    let context = crate::disk::journal::context(&home.config().network, &peer);
+    let context = crate::disk::journal::context(home.first_network(), &peer);
     let mut segments = journal::segments(home.dir(), context).map_err(ReadError::from)?;
     report.begins = segments.first().map_or(0, |first| first.first_sequence);
     let mut before = None;

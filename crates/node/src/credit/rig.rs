@@ -204,7 +204,7 @@ impl Books {
     }
 
     pub fn context(&self) -> Hash {
-        crate::disk::journal::context(&self.home.config().network, &self.me())
+        crate::disk::journal::context(self.home.first_network(), &self.me())
     }
 
     fn append(

@@ -164,7 +164,7 @@ pub fn read(home: &Home, mut show: impl FnMut(serde_json::Value)) -> Result<(), 
         show(entry);
         Ok(())
     });
-    Journal::open(&lock, context(&home.config().network, &me), look)?;
+    Journal::open(&lock, context(home.first_network(), &me), look)?;
     Ok(())
 }
 

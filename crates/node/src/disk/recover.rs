@@ -199,7 +199,7 @@ impl<'a> Replay<'a> {
         forgotten: Forgotten,
     ) -> Result<journal::Opened, journal::OpenError> {
         let me = self.peer.settlement().accounts().me();
-        let context = crate::disk::journal::context(&home.config().network, &me);
+        let context = crate::disk::journal::context(home.first_network(), &me);
         let path = home.journal();
         let inspected = if path.exists() {
             // A replay writes results again. One that stopped at damage would leave fewer than it

@@ -97,7 +97,7 @@ pub fn copy(
         copied: Copied::default(),
         progress,
     };
-    let context = context(&home.config().network, &home.seed()?.peer());
+    let context = context(home.first_network(), &home.seed()?.peer());
     // The daemon may remove a file that the journal names as soon as the journal is read, and add
     // one until then. So these are copied before and after. The first pass takes longest.
     copier.tree(&home.blobs())?;

@@ -31,7 +31,7 @@ pub(super) const FILE: Limit = Limit {
     remedy: "remove comments, or shorten the lists",
 };
 /// The most addresses in one list. Each start dials all of them.
-const ADDRESSES_MAX: usize = 64;
+pub(super) const ADDRESSES_MAX: usize = 64;
 /// The network that is used when none is named.
 pub const DEFAULT_NETWORK: &str = "main";
 /// Nano-credits per gigafuel. *Guess*: there is no market yet that would show a price.

@@ -2,7 +2,7 @@
 
 use super::{Config, Home, OpenError, Profile, address, config, manual};
 use pocketmesh_api::Setting;
-use pocketmesh_store::atomic_file;
+use pocketmesh_store::{atomic_file, journal::BoxError};
 use pocketmesh_types::text::excerpt;
 use std::{io, path::PathBuf};
 use toml_edit::Document;
@@ -15,6 +15,21 @@ pub enum EditError {
     Address(#[from] address::AddressError),
     #[error("{0} is not in the bootstrap list: `pocketmesh bootstrap list` shows it")]
     NotThere(String),
+    #[error("the bootstrap list is full: remove an address with `pocketmesh bootstrap rm`")]
+    ListFull,
+    /// The folder cannot move, because its credit and its peers are in its network.
+    #[error(
+        "the data folder {dir} belongs to the network `{actual}`, not to `{wanted}`, and has met \
+         peers there: use another --data-dir for that one",
+        dir = .dir.display()
+    )]
+    Settled {
+        dir: PathBuf,
+        actual: String,
+        wanted: String,
+    },
+    #[error("cannot tell whether this peer has met others ({0}): use another --data-dir")]
+    History(#[source] BoxError),
     #[error("there is no setting `{0}`: `pocketmesh config list` shows all")]
     NoSetting(String),
     /// A key lacks its section, or has the wrong one. These keys have the same name.
@@ -87,6 +102,9 @@ impl Home {
         let mut addresses = self.reread()?.bootstrap;
         let new = !addresses.iter().any(|known| known == address);
         if new {
+            if addresses.len() >= config::ADDRESSES_MAX {
+                return Err(EditError::ListFull);
+            }
             addresses.push(address.into());
             self.save_bootstrap(&addresses)?;
         }

@@ -10,9 +10,10 @@ pub(super) const KEY: &str = "identity.key";
 /// Signs the list of the fleet. Only the device that began the fleet has it.
 pub(super) const FLEET_KEY: &str = "fleet.key";
 pub(super) const CONFIG: &str = "config.toml";
-/// Holds the name of the network for which the folder was created. The configuration cannot change
-/// it.
+/// Holds the name of the folder's network. Editing the configuration does not change it.
 pub(super) const NETWORK: &str = "network";
+/// Holds the name of the network in which the folder was created, if it has moved since.
+pub(super) const FIRST_NETWORK: &str = "network.first";
 /// Holds the version of the folder's layout, on one line.
 pub(super) const VERSION: &str = "version";
 /// The version that this release writes.
@@ -57,13 +58,13 @@ pub enum OpenError {
         condition: &'static str,
     },
     #[error(
-        "the data folder {dir} belongs to the network `{actual}`, not to `{wanted}`: use another \
-         --data-dir for that one",
-        dir = .dir.display()
+        "the data folder {dir} belongs to the network `{actual}`, not to `{wanted}`: choose one with \
+         `pocketmesh init --data-dir {word} --network NAME`, while no daemon runs",
+        dir = .dir.display(),
+        word = word(.dir)
     )]
     OtherNetwork {
         dir: PathBuf,
-        /// The network for which the folder was created.
         actual: String,
         /// The network that the command line or the configuration names.
         wanted: String,
@@ -128,25 +129,40 @@ impl Folder<'_> {
         })
     }
 
-    /// Fails unless the folder was created for the network `wanted`.
+    /// Fails unless the folder belongs to the network `wanted`.
     pub(super) fn require_network(self, wanted: &str) -> Result<(), OpenError> {
-        let actual = self.read(NETWORK)?;
-        let actual = actual.trim_end();
+        let actual = self.network(NETWORK, wanted)?;
         if actual == wanted {
             return Ok(());
         }
-        if config::check_network(actual).is_err() {
-            return Err(OpenError::Garbled {
-                path: self.0.join(NETWORK),
-                line: wanted.into(),
-                condition: "this peer belongs to that network",
-            });
-        }
         Err(OpenError::OtherNetwork {
             dir: self.0.into(),
-            actual: excerpt(actual, 64),
+            actual,
             wanted: wanted.into(),
         })
+    }
+
+    /// The network in which the folder was created.
+    pub(super) fn first_network(self, configured: &str) -> Result<String, OpenError> {
+        if self.has(FIRST_NETWORK) {
+            self.network(FIRST_NETWORK, config::DEFAULT_NETWORK)
+        } else {
+            self.network(NETWORK, configured)
+        }
+    }
+
+    /// Reads a file that names a network. If it is damaged, the error suggests the `likely` name.
+    pub(super) fn network(self, file: &str, likely: &str) -> Result<String, OpenError> {
+        let name = self.read(file)?.trim_end().to_owned();
+        config::check_network(&name).map_err(|_| OpenError::Garbled {
+            path: self.0.join(file),
+            line: likely.into(),
+            condition: match file {
+                FIRST_NETWORK => "this peer was created in that network",
+                _ => "this peer belongs to that network",
+            },
+        })?;
+        Ok(name)
     }
 
     fn layout(self) -> Result<u32, OpenError> {
@@ -190,7 +206,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_folder_belongs_to_one_network_permanently() {
+    fn editing_the_configuration_does_not_change_the_network() {
         let (_root, home) = fresh();
         home.require_network("main").expect("its own");
         let error = home

@@ -11,7 +11,7 @@ use pocketmesh_api::{
     WorkerRow, WorkerState,
 };
 use pocketmesh_blobs::store::Usage;
-use pocketmesh_network::Handle;
+use pocketmesh_network::{DialError, Handle};
 use pocketmesh_protocol::{
     End, Peer, ReduceError,
     compute::{
@@ -199,7 +199,12 @@ fn message_of(
 
 /// Why the last attempt to reach a peer failed.
 pub fn unreached(network: &Handle) -> Option<String> {
-    network.failure().map(|error| error.to_string())
+    network.failure().map(|error| match error {
+        DialError::OtherNetwork { .. } => {
+            format!("{error}: to join it, restart the daemon with `--network NAME`")
+        }
+        _ => error.to_string(),
+    })
 }
 
 /// Explains a reason to the job's owner.

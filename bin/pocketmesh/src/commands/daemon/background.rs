@@ -28,7 +28,7 @@ pub async fn detach(context: &Context, args: &Daemon) -> Outcome {
         socket: Home::socket_of(&context.dir),
         is_offline: status.rules.offline,
     };
-    super::announce(context, &ready);
+    super::announce(context, &context.home()?, &ready);
     Ok(Exit::Complete)
 }
 
@@ -131,7 +131,7 @@ async fn spawn(context: &Context, args: &Daemon) -> io::Result<Option<Output>> {
     }
 }
 
-/// The flags that hold for one run of the daemon.
+/// The flags that a running daemon may lack.
 fn options(args: &Daemon) -> Vec<String> {
     let mut flags = Vec::new();
     flags.extend(args.listen.iter().map(|at| format!("--listen={at}")));

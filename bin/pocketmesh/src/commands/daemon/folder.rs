@@ -44,8 +44,10 @@ impl Folder {
         }
         let lock = lock_folder(dir).await.map_err(Error::failed)?;
         if Home::is_initialised(dir) {
-            let home = context.home()?;
-            home.require_network(network.unwrap_or(&home.config().network))?;
+            let home = match network {
+                Some(network) => Home::open_in_network(&lock, network)?,
+                None => context.home()?,
+            };
             return Ok(Self {
                 home,
                 lock,
@@ -59,6 +61,21 @@ impl Folder {
             lock,
             created: Some(Created { before }),
         })
+    }
+
+    /// Adds addresses to the bootstrap list. Returns those that could not be saved.
+    pub fn remember(&mut self, context: &Context, addresses: Vec<String>) -> Vec<String> {
+        let mut unsaved = Vec::new();
+        for address in addresses {
+            let _lock = context.lock_settings();
+            if let Err(error) = self.home.bootstrap_add(&address) {
+                context.note(format!(
+                    "warning: the next start will not know {address}: {error}"
+                ));
+                unsaved.push(address);
+            }
+        }
+        unsaved
     }
 
     /// Removes the peer if this process has created it. Call this if its daemon has failed to

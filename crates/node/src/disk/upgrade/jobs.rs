@@ -19,7 +19,7 @@ pub fn outdated(home: &Home) -> Result<BTreeSet<JobId>, ReadError> {
         return Ok(jobs);
     }
     let profile = pocketmesh_sandbox::profile_id();
-    let context = context(&home.config().network, &home.seed()?.peer());
+    let context = context(home.first_network(), &home.seed()?.peer());
     let look = translating(|_, payload| {
         if let Entry::Protocol(record) = Entry::decode(payload)? {
             match record.as_compute() {

@@ -12,7 +12,7 @@ use crate::{
     home::{Config, Home},
 };
 use pocketmesh_api::{self as api, SetMode};
-use pocketmesh_device::{Readings, Rules, Saved, State, Verdict, sensors};
+use pocketmesh_device::{Readings, Reason, Rules, Saved, State, Verdict, sensors};
 use pocketmesh_network::{self as network, Participation, Traffic};
 use pocketmesh_store::atomic_file::{self, Access};
 use pocketmesh_types::Instant;
@@ -156,6 +156,24 @@ impl Device {
     /// What the device may do now.
     pub fn verdict(&self) -> Verdict {
         self.state.verdict(wall())
+    }
+
+    /// Whether begun tasks may wait for the end of the current pause, if they wait for at most
+    /// `longest`. specs/device.md §5.
+    pub fn lets_tasks_wait(&self, longest: Duration) -> bool {
+        let now = wall();
+        let verdict = self.state.verdict(now);
+        match verdict.pause {
+            // No heartbeat could leave, so the requester would give the tasks to others.
+            _ if verdict.is_offline => false,
+            Some(Reason::Never) => self
+                .state
+                .mode_ends(now)
+                .is_some_and(|end| end <= now + longest),
+            // The first lasts long, and the others ask for the tasks' memory.
+            Some(Reason::Hours | Reason::ExclusiveApp | Reason::MemoryPressure) => false,
+            _ => true,
+        }
     }
 
     /// What the network may do now. The daily limit does not slow the owner's own work down.

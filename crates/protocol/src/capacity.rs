@@ -1,5 +1,6 @@
 //! How much work this device can take on at the moment.
 
+use core::time::Duration;
 use pocketmesh_types::NoBidReason;
 
 /// The slots of this device, and what keeps them from other peers.
@@ -8,6 +9,7 @@ pub struct Capacity {
     /// How many tasks the device runs at once, as the driver has reported it.
     slots: u16,
     pause_reason: NoBidReason,
+    short_pause: Duration,
     is_finishing: bool,
     is_disk_full: bool,
     has_credit_failed: bool,
@@ -20,6 +22,7 @@ impl Capacity {
         Self {
             slots,
             pause_reason: NoBidReason::Paused,
+            short_pause: Duration::ZERO,
             is_finishing: false,
             is_disk_full: false,
             has_credit_failed: false,
@@ -65,6 +68,21 @@ impl Capacity {
     /// Sets that reason.
     pub fn set_pause_reason(&mut self, reason: NoBidReason) {
         self.pause_reason = reason;
+    }
+
+    /// How long begun tasks wait for the end of a pause, as the driver has reported it.
+    pub fn short_pause(&self) -> Duration {
+        self.short_pause
+    }
+
+    /// Sets that time.
+    pub fn set_short_pause(&mut self, longest: Duration) {
+        self.short_pause = longest;
+    }
+
+    /// Whether a device without slots may get them back soon, so that begun tasks should wait.
+    pub fn may_return_soon(&self) -> bool {
+        !(self.short_pause.is_zero() || self.has_credit_failed || self.is_disk_full)
     }
 
     /// The slots that the driver has reported last.

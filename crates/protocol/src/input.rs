@@ -140,6 +140,9 @@ pub enum Input {
     /// Whether the device only completes the tasks that it has begun for others. If so, the peer
     /// returns all their other tasks, and accepts no leases.
     Finishing(bool),
+    /// How long begun tasks stay suspended while the device has no slots. With zero, which holds at
+    /// first, the peer returns them at once.
+    ShortPause(core::time::Duration),
     /// The owner has changed the terms. Leases keep the price at which they were granted.
     TermsChanged(Terms),
     /// The owner has changed who and what is admitted. Leases that are no longer admitted end.

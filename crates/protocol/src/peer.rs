@@ -211,6 +211,10 @@ impl Peer {
                 self.context.capacity.set_finishing(is_finishing);
                 self.on_device_changed();
             }
+            Input::ShortPause(longest) => {
+                self.context.capacity.set_short_pause(longest);
+                self.compute.on_device_changed(&mut self.context);
+            }
             Input::TermsChanged(terms) => self.context.set_terms(terms),
             Input::AdmissionChanged(admission) => self.on_admission_changed(admission),
             Input::ConsentChanged(named) => {

@@ -54,7 +54,7 @@ impl Pair {
         let usual = fs::read_to_string(net.home(WORKER).join("config.toml")).expect("read");
         let mut pair = Self {
             worker: None,
-            usual: usual.replace("\n[provide]", "\n[provide]\ncores = 1"),
+            usual: usual.replace("\n[provide]", "\n[provide]\ncores = 1\nshort_pause = '0s'"),
             sysroot: net.dir().join("sysroot"),
             net,
         };
@@ -225,6 +225,25 @@ fn the_owners_mode_holds_at_once_and_after_a_crash() {
     assert!(!pair.fetches(REQUESTER, &blob));
     pair.net.ok(WORKER, &["provide", "auto"]);
     assert!(pair.fetches(REQUESTER, &blob));
+}
+
+#[test]
+fn a_task_outlasts_a_short_pause() {
+    let mut pair = Pair::start();
+    pair.usual = pair.usual.replace("'0s'", "'10m'");
+    pair.set_rules("");
+    let job = pair.occupy();
+    let uptime = || pair.status("/uptime_ms").as_u64().expect("a number");
+    let begun = uptime();
+    pair.net
+        .wait_until("the task is worth keeping", || uptime() > begun + 1_500);
+    let paused = pair.net.json(WORKER, &["provide", "never", "5m"]);
+    assert_eq!(paused["provide"]["running"], 0);
+    let resumed = pair.net.json(WORKER, &["provide", "auto"]);
+    assert_eq!(resumed["provide"]["running"], 1);
+    assert_eq!(resumed["offers"]["won"], 1, "under its first lease");
+    pair.net.ok(WORKER, &["provide", "never", "1h"]);
+    pair.assert_stopped(&job, "never");
 }
 
 #[test]

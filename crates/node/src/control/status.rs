@@ -77,7 +77,11 @@ fn status_of(driver: &Driver, network: String, chain: Option<ChainStatus>) -> St
     let provide = &driver.config().provide;
     let offers = driver.peer().bidding();
     let work = driver.peer().execution();
-    let (_, running) = driver.peer().load();
+    // The tasks of a paused device are suspended, and keep no core busy.
+    let running = match driver.peer().capacity().slots() {
+        0 => 0,
+        _ => driver.peer().load().1,
+    };
     let rules = driver.rules().report();
     let jobs = driver.peer().jobs();
     let states = jobs.iter().filter_map(|job| detail::state(jobs, &job.id()));

@@ -148,12 +148,25 @@ impl Enforcer {
         // A device that offers nothing has no reason to speak of its battery.
         let pause = verdict.pause.filter(|_| self.settings.slots() > 0);
         let reason = pause.map_or(NoBidReason::Paused, Reason::disclosed);
+        let short_pause = self.short_pause(config, is_secluded);
         let changes = [
+            // This comes first, because it decides what becomes of tasks that lose their slots.
+            (short_pause != capacity.short_pause()).then_some(Input::ShortPause(short_pause)),
             (reason != capacity.pause_reason()).then_some(Input::PauseReason(reason)),
             (slots != capacity.reported_slots()).then_some(Input::DeviceChanged { slots }),
             (is_finishing != capacity.is_finishing()).then_some(Input::Finishing(is_finishing)),
         ];
         changes.into_iter().flatten().collect()
+    }
+
+    /// How long begun tasks may stay suspended while the device has no slots.
+    fn short_pause(&self, config: &Config, is_secluded: bool) -> Duration {
+        let longest = config.provide.short_pause.0;
+        if !is_secluded && self.settings.slots() > 0 && self.device.lets_tasks_wait(longest) {
+            longest
+        } else {
+            Duration::ZERO
+        }
     }
 
     /// Saves today's traffic, before the daemon stops.

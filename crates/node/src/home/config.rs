@@ -36,6 +36,8 @@ pub(super) const ADDRESSES_MAX: usize = 64;
 pub const DEFAULT_NETWORK: &str = "main";
 /// Nano-credits per gigafuel. *Guess*: there is no market yet that would show a price.
 const DEFAULT_PRICE: u64 = 100;
+/// A rule holds for 30 s after its last bad reading, so this outlasts a cause of 90 s. *Guess*.
+const DEFAULT_SHORT_PAUSE: Duration = Duration::from_secs(120);
 const DEFAULT_QUOTA: Size = Size(10 << 30);
 /// The uplink of a good home line. *Guess*.
 const DEFAULT_STRANGERS: Size = Size(8 << 20);
@@ -161,6 +163,8 @@ pub struct Provide {
     pub unpaid: Unpaid,
     /// The longest time limit of a task that is accepted from a stranger.
     pub max_task_time: Span,
+    /// How long begun tasks wait for the end of a pause.
+    pub short_pause: Span,
     /// Whether it carries the traffic of peers that cannot reach each other.
     pub relay: bool,
     /// What it asks of each end for that, in nano-credits.
@@ -271,6 +275,7 @@ impl Default for Provide {
             floor_per_gib: PerGib(0),
             unpaid: Unpaid::Idle,
             max_task_time: Span(Duration::from_millis(limits::DEFAULT_TASK_WALL_MS)),
+            short_pause: Span(DEFAULT_SHORT_PAUSE),
             relay: true,
             relay_price: PerGib(5_000),
             relay_per_peer: Size(1 << 30),

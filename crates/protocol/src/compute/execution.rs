@@ -310,7 +310,12 @@ impl Execution {
                 break;
             }
             for (id, task) in lost.tasks {
-                self.return_tasks(context, id, alloc::vec![task], ReturnReason::NoOutcome);
+                let reason = match context.capacity.slots() {
+                    0 => ReturnReason::DevicePaused,
+                    _ => ReturnReason::NoOutcome,
+                };
+                self.return_tasks(context, id, alloc::vec![task], reason);
+                self.leave_if_done(context, id);
             }
             for id in lost.leases {
                 self.give_up(context, id, DeclineReason::NoCredit);
@@ -498,10 +503,13 @@ impl Execution {
         }
     }
 
-    /// The number of slots may have changed. With none left, we return all unfinished tasks at
-    /// once, and give up each lease when its results are delivered. A device that finishes keeps
-    /// the tasks that it has begun.
+    /// The number of slots may have changed. With none left, we return all unfinished tasks that
+    /// are not suspended, and give up each lease when its results are delivered. A device that
+    /// finishes keeps the tasks that it has begun.
     pub fn on_device_changed(&mut self, context: &mut Context) {
+        if context.capacity.slots() == 0 {
+            self.sharing.pause(context);
+        }
         if context.capacity.open_slots() == 0 {
             for id in self.leases.ids_where(|_| true) {
                 let Some(lease) = self.leases.get_mut(&id) else {
@@ -509,7 +517,9 @@ impl Execution {
                 };
                 lease.leave(DeclineReason::DevicePaused);
                 let returned = if context.capacity.slots() == 0 {
-                    lease.backlog().tasks()
+                    let mut tasks = lease.backlog().tasks();
+                    tasks.retain(|&task| !self.sharing.slots().is_suspended(id, task));
+                    tasks
                 } else {
                     let queued = self.sharing.slots().queued().iter();
                     let queued = queued.filter(|run| run.lease == id).map(|run| run.task);

@@ -148,3 +148,40 @@ fn a_device_that_stops_working_returns_suspended_tasks_too() {
     assert_eq!(world.peer(worker).load(), (0, 0));
     world.run_for(millis(100));
 }
+
+/// A worker that pauses in the middle of the first task of a job, and its requester.
+fn paused_during(job: &JobSpec) -> (World, PeerId, PeerId) {
+    let (mut world, worker, requesters) = shared(8, 1);
+    world.tell(worker, Input::ShortPause(seconds(120)));
+    world.submit_plain(requesters[0], job);
+    world.run_for(seconds(7));
+    world.tell(worker, Input::DeviceChanged { slots: 0 });
+    world.run_for(seconds(100));
+    assert_eq!(world.peer(worker).load(), (1, 1), "only that task stays");
+    assert_eq!(world.peer(worker).execution().executed, 0);
+    (world, worker, requesters[0])
+}
+
+#[test]
+fn a_task_continues_after_a_short_pause() {
+    let job = patient("long", 4);
+    let (mut world, worker, requester) = paused_during(&job);
+    world.tell(worker, Input::DeviceChanged { slots: 1 });
+    // From its beginning, the task would take ten seconds.
+    world.run_for(seconds(8));
+    assert_eq!(world.peer(worker).execution().executed, 1);
+    world.complete(requester, id_of(&job), seconds(600));
+}
+
+#[test]
+fn a_suspended_task_is_returned_if_the_pause_proves_long() {
+    let job = patient("long", 4);
+    let (mut world, worker, _) = paused_during(&job);
+    world.run_for(seconds(22));
+    assert_eq!(world.peer(worker).load(), (0, 0));
+    for news in [Input::ShortPause(Duration::ZERO), Input::DiskFull(true)] {
+        let (mut world, worker, _) = paused_during(&job);
+        world.tell(worker, news);
+        assert_eq!(world.peer(worker).load(), (0, 0));
+    }
+}

@@ -73,6 +73,18 @@ impl Sharing {
         }
     }
 
+    /// The device has lost all its slots. If it may get them back soon, long runs wait for that.
+    /// Otherwise no run stays.
+    pub fn pause(&mut self, context: &mut Context) {
+        if !(context.config.suspends && context.capacity.may_return_soon()) {
+            return self.cancel(context, |_| true);
+        }
+        for run in self.slots.worth_suspending(context.now) {
+            self.slots.suspend(context.now, run);
+            context.emit(Effect::Suspend(run));
+        }
+    }
+
     /// Gives the sandbox the tasks that should run now, and those that follow. Returns what
     /// this worker can no longer do.
     pub fn start_runs(&mut self, context: &mut Context, leases: &mut Leases) -> Lost {
@@ -104,7 +116,11 @@ impl Sharing {
             }
             self.fill(context, leases, &ranks, &mut lost);
         }
-        for given in self.slots.take_suspended_too_long(context.now) {
+        let limit = match slots {
+            0 => context.capacity.short_pause(),
+            _ => Duration::MAX,
+        };
+        for given in self.slots.take_suspended_too_long(context.now, limit) {
             give_back(context, given, &mut lost);
         }
         let others_wait =

@@ -281,6 +281,22 @@ impl Slots {
         running.max_by_key(|given| (ranks.of(&given.requester).key(), given.ran))
     }
 
+    /// The running tasks that are worth keeping through a pause. Together with those that are
+    /// suspended already, there is at most one for each slot.
+    pub fn worth_suspending(&mut self, now: Instant) -> Vec<RunId> {
+        self.count(now, self.slots);
+        let room = self.slots.saturating_sub(self.suspended.len());
+        let running = self.line.iter().take(self.slots);
+        let long = running.filter(|given| given.ran >= LONG);
+        long.take(room).map(|given| given.run).collect()
+    }
+
+    /// Whether this task has a suspended run.
+    pub fn is_suspended(&self, lease: LeaseId, task: TaskIndex) -> bool {
+        let mut suspended = self.suspended.iter();
+        suspended.any(|given| given.lease == lease && given.task == task)
+    }
+
     /// The suspended run that should continue first.
     pub fn first_suspended(&self, ranks: &Ranks) -> Option<&SandboxRun> {
         self.suspended
@@ -294,11 +310,11 @@ impl Slots {
     }
 
     /// Removes runs that have been suspended so long that their requesters would soon give up on
-    /// them.
-    pub fn take_suspended_too_long(&mut self, now: Instant) -> Vec<SandboxRun> {
+    /// them, or for longer than the device's `limit`.
+    pub fn take_suspended_too_long(&mut self, now: Instant, limit: Duration) -> Vec<SandboxRun> {
         self.suspended
             .extract_if(.., |given| {
-                now.since(given.since) > given.wall + SUSPENDED_MAX
+                now.since(given.since) > limit.min(given.wall + SUSPENDED_MAX)
             })
             .collect()
     }

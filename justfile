@@ -155,6 +155,10 @@ million:
     cargo test --release --locked --test processes -- --ignored --nocapture after_a_million
     cargo test --locked --test protocol -- --ignored a_million_small
 
+# 200,000 tasks through two pauses, a kill, a stop and `job rerun --failed`. Some minutes.
+campaign:
+    cargo test --locked --test processes -- --ignored --nocapture a_whole_campaign
+
 # 2,000 unfetched results through checkpoints and a wrong clock, and the time of `job list`. Needs libfaketime.
 unfetched:
     cargo test --release --locked --test processes -- --ignored --nocapture two_thousand_unfetched

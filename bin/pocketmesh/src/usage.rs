@@ -9,7 +9,7 @@ use std::num::ParseIntError;
 use std::process::ExitCode;
 
 /// Commands that people know from other programs, and ours for the same purpose.
-const SYNONYMS: [(&str, &str); 8] = [
+const SYNONYMS: [(&str, &str); 9] = [
     ("start", "daemon"),
     ("serve", "daemon"),
     ("dashboard", "open"),
@@ -17,7 +17,8 @@ const SYNONYMS: [(&str, &str); 8] = [
     ("submit", "job submit"),
     ("wait", "job watch"),
     ("cancel", "job stop"),
-    ("pause", "provide pause"),
+    ("pause", "provide never"),
+    ("resume", "job resume"),
 ];
 
 /// Prints help and versions as clap formats them, and everything else as one line.

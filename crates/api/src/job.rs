@@ -1,10 +1,10 @@
 //! A job as its owner sees it: a summary, the details, and its events.
 
-use crate::endpoint::{Endpoint, Job, Lines};
+use crate::endpoint::{Endpoint, Job, Json, Lines, Query};
 use crate::{CheckedBy, Cost, Estimate, FailedTask, Promise, Spending};
 use pocketmesh_types::{Credits, JobId, PeerId, Price, UnixTime};
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 
 pub const LIST_JOBS: Endpoint<(), Vec<JobSummary>> =
     Endpoint::get("/v1/jobs", "List all jobs, newest first");
@@ -16,15 +16,50 @@ pub const DESCRIBE_JOB: Endpoint<Job, JobDetail> = Endpoint::get("/v1/jobs/{id}"
 pub const FOLLOW_JOB: Endpoint<Job, Lines<Update, LINE_BYTES_MAX>> =
     Endpoint::get("/v1/jobs/{id}/events", "Follow a job until it ends");
 
-/// Stopping a job that has ended changes nothing.
-pub const STOP_JOB: Endpoint<Job, JobSummary> = Endpoint::post("/v1/jobs/{id}/stop", "Stop a job");
+/// The job audits its delivered results first. If that takes more than a moment, the answer shows it
+/// as `ending`. Stopping a job that has ended changes nothing.
+pub const STOP_JOB: Endpoint<(Job, Query<StopJob>), JobSummary> =
+    Endpoint::post("/v1/jobs/{id}/stop", "Stop a job");
 
-/// The job must have ended.
+/// The pause is on disk when the answer comes.
+pub const PAUSE_JOB: Endpoint<Job, JobSummary> =
+    Endpoint::post("/v1/jobs/{id}/pause", "Pause a job");
+
+/// For a job that is not paused, only the budget changes.
+pub const RESUME_JOB: Endpoint<(Job, Json<ResumeJob>), JobSummary> =
+    Endpoint::post("/v1/jobs/{id}/resume", "Resume a job");
+
+/// The job must have ended, or be `ending`.
 pub const REMOVE_JOB: Endpoint<Job, ()> =
     Endpoint::post("/v1/jobs/{id}/rm", "Remove a job and its result");
 
 /// The longest update of a job.
 const LINE_BYTES_MAX: usize = 1 << 20;
+
+/// How to stop a job.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct StopJob {
+    /// Whether to drop the results that wait for their audits, even paid ones.
+    #[serde(deserialize_with = "flag")]
+    pub now: bool,
+}
+
+/// In a query, `true` is text like any other word.
+fn flag<'de, D: Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
+    String::deserialize(value)?
+        .parse()
+        .map_err(de::Error::custom)
+}
+
+/// How a job goes on.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ResumeJob {
+    /// A new budget in atto-credits, which includes the cost so far.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub budget: Option<Credits>,
+}
 
 /// One job in one row; also the progress snapshot of a running job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -69,6 +104,19 @@ pub struct JobSummary {
     /// `None` until the first tasks have shown how long one takes, and when the job has ended.
     #[serde(default)]
     pub estimate: Option<Estimate>,
+    /// Whether the job begins no task until its owner resumes it.
+    #[serde(default)]
+    pub paused: bool,
+    /// Whether the job only audits and stores what was delivered, and then ends.
+    #[serde(default)]
+    pub ending: bool,
+}
+
+impl JobSummary {
+    /// Whether the job has ended, and a result can be fetched.
+    pub fn has_result(&self) -> bool {
+        self.state.is_final() && (self.state != JobState::Stopped || self.done > 0)
+    }
 }
 
 /// The state of a job. Scripts may rely on these names.
@@ -86,7 +134,7 @@ pub enum JobState {
     Partial,
     /// Final: the reduce program failed. The result is the tasks' outputs, unmerged.
     Failed,
-    /// Final: the owner stopped the job.
+    /// Final: the owner stopped the job. The result holds the tasks that are done, if any are.
     Stopped,
 }
 
@@ -97,11 +145,6 @@ impl JobState {
             self,
             Self::Complete | Self::Partial | Self::Failed | Self::Stopped
         )
-    }
-
-    /// Whether a result can be fetched.
-    pub fn has_result(self) -> bool {
-        matches!(self, Self::Complete | Self::Partial | Self::Failed)
     }
 
     /// The name as in JSON.

@@ -61,7 +61,8 @@ pub use held::{
     CollectBlobs, CollectedBlobs, FetchBlob, FetchUpdate, HeldBlob, HeldBlobs, PeerBytes,
 };
 pub use job::{
-    JobDetail, JobEvent, JobState, JobSummary, OfferRow, ResultRow, Update, WorkerRow, WorkerState,
+    JobDetail, JobEvent, JobState, JobSummary, OfferRow, ResultRow, ResumeJob, StopJob, Update,
+    WorkerRow, WorkerState,
 };
 pub use login::{LoginLink, Secret};
 pub use market::{BidRow, HeardAuction, HeldAuction, Market};

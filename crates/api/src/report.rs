@@ -13,7 +13,7 @@ pub struct Report {
     pub job: JobId,
     /// A name for people.
     pub name: String,
-    /// `complete` or `partial`; for a provisional result, the job's state at that time.
+    /// How the job ended; for a provisional result, the job's state at that time.
     pub state: JobState,
     /// One sentence on how the job ended.
     pub message: String,

@@ -2,7 +2,7 @@
 
 use crate::endpoint::{COMPILE, Endpoint, Job, Json, Parameter, Path, Raw};
 use crate::{InputFile, Limits, Origin, Submitted};
-use pocketmesh_types::{BlobId, JobId, JobSpec, Outcome, TaskIndex};
+use pocketmesh_types::{BlobId, Credits, JobId, JobSpec, Outcome, TaskIndex};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -122,4 +122,7 @@ pub struct RerunJob {
     /// the old job, or if the setting `jobs.fleet_only` is on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fleet_only: Option<bool>,
+    /// The most that the new job may cost, in atto-credits. The default is the old job's budget.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub budget: Option<Credits>,
 }

@@ -207,7 +207,7 @@ step("a dropped text is split into tasks, whose outputs are merged", async () =>
   await see(/30\spocket|pocket\s30/, card("Result"));
 });
 
-step("a job that pays too little can be stopped", async () => {
+step("a job that pays too little can be paused, resumed and stopped", async () => {
   await visit("Submit");
   await page.getByLabel("Drop a .wasm").setInputFiles(guest("primes"));
   await page.getByLabel("Highest price").fill("1");
@@ -216,6 +216,10 @@ step("a job that pays too little can be stopped", async () => {
   await button("Show the price").click();
   await see("your budget of 5,000");
   await button("Run 1 task").click();
+  await button("Pause").click();
+  await seeState("paused");
+  await button("Resume").click();
+  await seeState("waiting");
   page.once("dialog", (dialog) => dialog.accept());
   await button("Stop job").click();
   await seeState("stopped");

@@ -1,6 +1,7 @@
 //! Answers the control API: most requests become a call into the event loop.
 
 mod blobs;
+mod budget;
 mod chain;
 mod config;
 pub mod custody;
@@ -33,6 +34,7 @@ mod server;
 mod sites;
 mod sources;
 mod status;
+mod steering;
 mod storage;
 mod stored;
 mod studies;
@@ -70,6 +72,7 @@ pub fn api(server: ControlServer, desk: &Desk) -> Api {
     run::register(&mut api, server);
     sites::register(&mut api, server);
     status::register(&mut api, server);
+    steering::register(&mut api, server);
     storage::register(&mut api, server);
     studies::register(&mut api, server);
     stored::register(&mut api, server);

@@ -141,6 +141,7 @@ impl State {
             Command::Resume { job, budget } => {
                 self.jobs.steer(context, id, job, Course::Onward, budget);
             }
+            Command::Adopt { job, results } => self.jobs.adopt(context, id, job, results),
             Command::Release { job, remove } => self.jobs.release(context, id, job, remove),
         }
     }

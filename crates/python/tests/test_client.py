@@ -42,6 +42,17 @@ def test_a_checking_program_audits_the_results(data_dir: Path) -> None:
         assert result.report["promise"]["by_check"]
 
 
+def test_a_paused_job_resumes_with_a_new_budget(address: dict[str, Any]) -> None:
+    job = Client(**address).submit(PRIMES, PER_HUNDRED, mesh=True, max_price=1)
+    job.pause()
+    assert job.describe()["summary"]["paused"]
+    job.resume(budget=str(10**15))
+    resumed = job.describe()
+    assert not resumed["summary"]["paused"]
+    assert resumed["spending"]["budget"] == str(10**15)
+    job.stop(now=True)
+
+
 def test_one_waiting_job_does_not_block_the_event_loop(address: dict[str, Any]) -> None:
     async def main() -> None:
         async with AsyncClient(**address) as client:

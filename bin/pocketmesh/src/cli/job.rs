@@ -2,7 +2,9 @@
 
 use super::path;
 use super::{Layout, Privacy, Submitting, Task};
+use crate::quantity;
 use clap::{Args, Subcommand};
+use pocketmesh_types::Credits;
 use std::path::PathBuf;
 
 /// `job`
@@ -67,10 +69,31 @@ pub enum Job {
         #[command(flatten)]
         layout: Layout,
     },
-    /// Stop a job
+    /// Begin no further task of a job until `job resume`
+    ///
+    /// Tasks that are under way are finished and audited. The pause outlasts a restart of the
+    /// daemon. A deadline still holds.
+    Pause {
+        /// The job's id, or at least its first six digits
+        job: String,
+    },
+    /// Continue a paused job, or change the budget of a running one
+    Resume {
+        /// The job's id, or at least its first six digits
+        job: String,
+        /// The most to spend in all, including the cost so far, in nano-credits
+        #[arg(long, value_name = "X", value_parser = quantity::amount)]
+        budget: Option<Credits>,
+    },
+    /// Stop a job, and keep the results that were delivered
+    ///
+    /// The command waits for their audits, which go on if you interrupt it.
     Stop {
         /// The job's id, or at least its first six digits
         job: String,
+        /// Drop the results that wait for their audits, even paid ones
+        #[arg(long)]
+        now: bool,
     },
     /// Run a job again with the same input
     Rerun(Box<Rerun>),
@@ -135,6 +158,9 @@ pub struct Rerun {
     /// Run only the tasks that failed or have no result, and take over the other results
     #[arg(long)]
     pub failed: bool,
+    /// The most to spend on the new job, in nano-credits [default: the old job's budget]
+    #[arg(long, value_name = "X", value_parser = quantity::amount)]
+    pub budget: Option<Credits>,
     /// Write the result to this folder, which must be empty or new
     #[arg(short, long, value_name = "DIR", conflicts_with = "detach")]
     #[arg(value_parser = path())]

@@ -143,7 +143,7 @@ async fn round(context: &Context, mesh: &Mesh) -> Result<Round, Error> {
         }
         tokio::time::sleep(LOOK_EVERY).await;
     };
-    if !detail.summary.state.has_result() {
+    if !detail.summary.has_result() {
         return Err(Error::failed(format!(
             "the job ended as {}",
             state_text(&detail.summary)

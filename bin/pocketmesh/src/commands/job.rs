@@ -3,9 +3,10 @@
 mod logs;
 pub mod rerun;
 mod set_aside;
+mod steering;
 mod submit;
 
-use super::run::{self, Wanted, forecast, state_text};
+use super::run::{self, Wanted, forecast, state_name, state_text};
 use crate::cli::{Job, Layout};
 use crate::commands::storage::jobs::with_output;
 use crate::context::Context;
@@ -14,7 +15,7 @@ use crate::exit::{Error, Exit, Outcome};
 use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{failed, job_files, output, quantity, spending, trust, wait};
-use pocketmesh_api::job::{DESCRIBE_JOB, LIST_JOBS, REMOVE_JOB, STOP_JOB};
+use pocketmesh_api::job::{DESCRIBE_JOB, LIST_JOBS, REMOVE_JOB};
 use pocketmesh_api::{
     JobDetail, JobEvent, JobState, JobSummary, OfferRow, ResultScope, WorkerRow, status::GET_STATUS,
 };
@@ -34,7 +35,9 @@ pub async fn dispatch(context: &Context, command: Job) -> Outcome {
         | Job::Describe { job }
         | Job::Get { job, .. }
         | Job::Explain { job }
-        | Job::Stop { job } => custody::of_job(context, job).await?,
+        | Job::Pause { job }
+        | Job::Resume { job, .. }
+        | Job::Stop { job, .. } => custody::of_job(context, job).await?,
         Job::Logs(args) => custody::of_job(context, &args.job).await?,
         Job::Rerun(args) => custody::of_job(context, &args.job).await?,
         Job::Submit(_) | Job::Schema | Job::List { .. } | Job::Rm { .. } => context.clone(),
@@ -67,7 +70,9 @@ pub async fn dispatch(context: &Context, command: Job) -> Outcome {
             .await
         }
         Job::Explain { job } => super::explain::run(context, &job).await,
-        Job::Stop { job } => stop(context, &job).await,
+        Job::Pause { job } => steering::pause(context, &job).await,
+        Job::Resume { job, budget } => steering::resume(context, &job, budget).await,
+        Job::Stop { job, now } => steering::stop(context, &job, now).await,
         Job::Rerun(_) if context.custodian.is_some() => Err(Error::usage(
             "a custodian has this job: repeat your `run`, or use `job rerun` there",
         )),
@@ -218,7 +223,7 @@ async fn fetch(context: &Context, job: &str, wanted: Wanted) -> Outcome {
     } else {
         ResultScope::SoFar
     };
-    if summary.state.is_final() && !summary.state.has_result() {
+    if summary.state.is_final() && !summary.has_result() {
         return Err(Error::failed(format!(
             "the job is {} and has no result: run it again with `{}`",
             state_text(&summary),
@@ -234,21 +239,6 @@ async fn fetch(context: &Context, job: &str, wanted: Wanted) -> Outcome {
     let told = run::forecast::Forecast::default();
     let wanted = Wanted { which, ..wanted };
     run::fetch(context, &client, &id, wanted, &told, None, None).await
-}
-
-async fn stop(context: &Context, job: &str) -> Outcome {
-    let summary = context.client().call(STOP_JOB, job).await?;
-    if context.json {
-        output::json(&summary)?;
-    } else {
-        let state = if summary.state.is_final() {
-            summary.state.name()
-        } else {
-            "stopping"
-        };
-        output::text(format!("job {} is {state}", summary.id))?;
-    }
-    Ok(Exit::Complete)
 }
 
 async fn remove(context: &Context, jobs: &[String]) -> Outcome {
@@ -288,7 +278,7 @@ fn jobs_table(jobs: &[Listed], wide: bool) -> Table {
         let mut row = vec![
             job.id.to_string()[..12].to_owned(),
             one_line(&job.name),
-            job.state.to_string(),
+            state_name(job).to_owned(),
             job.done.to_string(),
             job.held.to_string(),
             job.tasks.to_string(),

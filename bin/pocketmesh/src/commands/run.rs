@@ -22,7 +22,7 @@ use crate::result_folder::ResultFolder;
 use crate::terminal::one_line;
 use crate::{failed, job_files, output, quantity, wait};
 use clap::{ArgMatches, CommandFactory};
-pub use ending::state_text;
+pub use ending::{state_name, state_text};
 use forecast::Forecast;
 use futures::future::OptionFuture;
 pub use plan::Plan;
@@ -304,10 +304,17 @@ async fn finish(
         let advice = format!("`{get} -o DIR` fetches the outputs of the tasks, unmerged");
         return Err(Error::failed(&last.message).advise(advice));
     }
-    if last.state.is_final() && !last.state.has_result() {
-        let describe = command(context, "job describe", id);
+    if last.state == JobState::Stopped {
+        let next = if last.has_result() {
+            format!(
+                "fetch these with `{} -o DIR`",
+                command(context, "job get", id)
+            )
+        } else {
+            format!("see `{}`", command(context, "job describe", id))
+        };
         return Err(Error::failed(format!(
-            "the job was {}: see `{describe}`",
+            "the job was {}: {next}",
             state_text(&last)
         )));
     }

@@ -111,7 +111,7 @@ async fn every_request_about_an_unknown_job_says_so() {
     let codes = [
         code(client.call(DESCRIBE_JOB, id).await),
         code(client.call(FOLLOW_JOB, id).await),
-        code(client.call(STOP_JOB, id).await),
+        code(client.call(STOP_JOB, (id, Default::default())).await),
         code(client.call(REMOVE_JOB, id).await),
         code(client.call(GET_RECEIPTS, id).await),
         code(client.call(GET_REPORT, finals).await),

@@ -165,7 +165,7 @@ fn an_audit_exits_with_1_at_the_first_bad_record() {
 #[test]
 fn a_folder_of_a_later_version_is_refused() {
     let place = place();
-    fs::write(place.home().join("version"), "9\n").expect("written");
+    fs::write(place.home().join("version"), "10\n").expect("written");
     for command in [
         &["daemon"][..],
         &["ledger", "audit"],
@@ -173,7 +173,7 @@ fn a_folder_of_a_later_version_is_refused() {
     ] {
         place.run(command).fails(
             2,
-            &["has version 9, and this release opens 1 to 8: use the release that made it"],
+            &["has version 10, and this release opens 1 to 9: use the release that made it"],
         );
     }
 }

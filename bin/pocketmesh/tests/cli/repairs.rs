@@ -73,3 +73,29 @@ fn a_repaired_script_runs_for_the_failed_tasks_with_the_modules_that_it_needs_no
     let other = text_of(&cli("--json run builtin:wordcount").json()["job"]);
     cli(&format!("job rerun {other} fix.py")).fails(2, &["no Python script"]);
 }
+
+#[test]
+fn only_the_failed_tasks_of_a_large_job_run_again() {
+    // It fails if its name and its argument take more than eight bytes: from task 100,000 on.
+    const PICKY: &str = r#"(module
+        (import "wasi_snapshot_preview1" "args_sizes_get" (func $sizes (param i32 i32) (result i32)))
+        (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
+        (memory (export "memory") 1)
+        (func (export "_start")
+            (drop (call $sizes (i32.const 0) (i32.const 4)))
+            (call $exit (i32.gt_u (i32.load (i32.const 4)) (i32.const 8)))))"#;
+    let place = Place::new();
+    let _daemon = LoneDaemon::start(&place);
+    place.file("a.wasm", wat::parse_str(PICKY).unwrap());
+    // The successes fill exactly ten batches.
+    let failed = place.runner(&["run", "a.wasm"])("--name a --range 79520..100003 -- {index}");
+    assert_contains(&failed.stderr, "partial: 3 tasks failed");
+    place.file(
+        "a.wasm",
+        wat::parse_str(PICKY.replace("const 8", "const 9")).unwrap(),
+    );
+    follow_hint(&place, &failed).succeeds();
+    let job = &place.run(&["job", "list", "--json"]).json()[0];
+    assert_eq!(job["done"], 20_483);
+    assert_eq!(job["own_runs"], 3);
+}

@@ -394,19 +394,14 @@ fn a_job_and_its_reduction_stay_within_the_budget() {
         )
     };
     let (code, said) = run(1, &[]);
-    assert_eq!(code, Some(3), "{said}");
-    assert_contains(&said, "the budget does not cover 36 tasks");
-    let nothing = spending(&mesh);
-    assert_eq!(nothing.values().map(|(owed, _)| owed).sum::<u128>(), 0);
+    assert_eq!(code, Some(2), "{said}");
+    assert_contains(&said, "the budget covers no task");
+    assert!(spending(&mesh).is_empty());
 
     let budget = 1 << 60;
     let (code, said) = run(budget, &reduce);
     assert_eq!(code, Some(0), "{said}");
-    let mut jobs: Vec<(u128, u128)> = spending(&mesh)
-        .into_iter()
-        .filter(|(id, _)| !nothing.contains_key(id))
-        .map(|(_, spending)| spending)
-        .collect();
+    let mut jobs: Vec<(u128, u128)> = spending(&mesh).into_values().collect();
     jobs.sort_unstable_by_key(|(_, budget)| std::cmp::Reverse(*budget));
     let [(tasks, whole), (level, left)] = jobs[..] else {
         panic!("one level: {jobs:?}")

@@ -91,7 +91,10 @@ fn a_member_reaches_only_its_own_jobs_and_runs_no_command() {
     let refusals = tokio::runtime::Runtime::new().unwrap().block_on(async {
         [
             (
-                client.call(pocketmesh_api::job::STOP_JOB, &id).await.err(),
+                client
+                    .call(pocketmesh_api::job::STOP_JOB, (&id, Default::default()))
+                    .await
+                    .err(),
                 "no job",
             ),
             (

@@ -5,6 +5,7 @@ mod audits;
 mod backups;
 mod batch;
 mod blobs;
+mod campaigns;
 mod checks;
 mod credit;
 mod custody;

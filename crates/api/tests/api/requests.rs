@@ -6,7 +6,7 @@ use crate::samples::*;
 use futures::{StreamExt, TryStreamExt, future, stream};
 use pocketmesh_api::endpoint::{ClientInput, ClientOutput, Endpoint, Json, Output};
 use pocketmesh_api::fleet::{CHANGE_FLEET, GET_FLEET, INVITE_DEVICE};
-use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB, LIST_JOBS, REMOVE_JOB, STOP_JOB};
+use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB, LIST_JOBS, REMOVE_JOB, STOP_JOB, StopJob};
 use pocketmesh_api::peer::{ADD_BOOTSTRAP, CONNECT, LIST_BOOTSTRAP, LIST_PEERS, REMOVE_BOOTSTRAP};
 use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, LIST_FILES, MARK_FETCHED};
 use pocketmesh_api::status::{GET_STATUS, STOP_DAEMON};
@@ -262,7 +262,8 @@ async fn jobs_are_listed_described_and_stopped() {
         state: JobState::Stopped,
         ..summary(2)
     };
-    crosses(STOP_JOB, JOB, id, Ok(stopped)).await;
+    let how = StopJob { now: true };
+    crosses(STOP_JOB, (JOB, how), (id, how), Ok(stopped)).await;
     let scope = ResultScope::Final;
     let early = Failure::new(Code::NotFinished, "the job is still running");
     for answer in [Ok(report(summary(2))), Err(early)] {

@@ -42,6 +42,8 @@ pub fn summary(n: u8) -> JobSummary {
         message: "running on 3 peers".into(),
         disk: None,
         waits_for: None,
+        paused: false,
+        ending: false,
         estimate: Some(Estimate {
             task_us: 250_000,
             runs: 8,

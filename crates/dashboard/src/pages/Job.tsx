@@ -11,7 +11,7 @@ import { Table } from "../ui/Table";
 import { Badge, PeerName, Reason, Sentence, type Tone } from "../ui/text";
 import { Failures, Result } from "./job/Result";
 import { Tasks } from "./job/Tasks";
-import { JOB_TONES } from "./Jobs";
+import { StateBadge } from "./Jobs";
 
 const WORKER_TONES: Record<WorkerState, Tone> = {
   active: "busy",
@@ -35,27 +35,37 @@ export function Job({ id }: { id: string }) {
 }
 
 function Details({ job }: { job: JobDetail }) {
-  const { id, name, state, message, finished, waits_for } = job.summary;
+  const { id, name, state, message, finished, waits_for, paused, ending, done } = job.summary;
   async function stop() {
-    if (confirm("Stop this job? It cannot be continued."))
+    if (confirm("Stop this job? It keeps the results that were delivered."))
       await api.POST("/v1/jobs/{id}/stop", ofJob(id));
   }
+  const pause = () => api.POST("/v1/jobs/{id}/pause", ofJob(id));
+  const resume = () => api.POST("/v1/jobs/{id}/resume", { ...ofJob(id), body: {} });
   return (
     <Page
       title={name}
       about={
         <>
           <span role="status">
-            <Badge tone={JOB_TONES[state]}>{state}</Badge>
+            <StateBadge job={job.summary} />
           </span>{" "}
           <Sentence text={message} />
         </>
       }
-      aside={!finished && <Action action={stop}>Stop job</Action>}
+      aside={
+        !finished &&
+        !ending && (
+          <div class="row">
+            <Action action={paused ? resume : pause}>{paused ? "Resume" : "Pause"}</Action>
+            <Action action={stop}>Stop job</Action>
+          </div>
+        )
+      }
     >
       <Figures job={job} />
-      {waits_for && <Explain id={id} />}
-      {finished && state !== "stopped" && <Result job={job} />}
+      {waits_for && !paused && <Explain id={id} />}
+      {finished && (state !== "stopped" || done > 0) && <Result job={job} />}
       <Tasks job={job.summary} claims={job.cost.claims} />
       {job.failed.length > 0 && <Failures job={job} />}
       {job.workers.length > 0 && <Workers workers={job.workers} />}

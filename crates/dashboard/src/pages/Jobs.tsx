@@ -9,7 +9,7 @@ import { Table } from "../ui/Table";
 import { Badge, Foreign, type Tone } from "../ui/text";
 import { Progress } from "./job/Progress";
 
-export const JOB_TONES: Record<JobState, Tone> = {
+const JOB_TONES: Record<JobState, Tone> = {
   waiting: "warn",
   running: "busy",
   reducing: "busy",
@@ -18,6 +18,12 @@ export const JOB_TONES: Record<JobState, Tone> = {
   failed: "bad",
   stopped: "plain",
 };
+
+export function StateBadge({ job: { state, paused, ending } }: { job: JobSummary }) {
+  if (ending) return <Badge tone="busy">ending</Badge>;
+  if (paused) return <Badge tone="plain">paused</Badge>;
+  return <Badge tone={JOB_TONES[state]}>{state}</Badge>;
+}
 
 export function Jobs() {
   const jobs = usePoll(() => answer(api.GET("/v1/jobs")), OFTEN_MS);
@@ -54,7 +60,7 @@ export function Jobs() {
                 { title: "Tasks", kind: "wide", cell: (job) => <TaskCounts job={job} /> },
                 {
                   title: "State",
-                  cell: ({ state }) => <Badge tone={JOB_TONES[state]}>{state}</Badge>,
+                  cell: (job) => <StateBadge job={job} />,
                 },
                 { title: "Submitted", kind: "number", cell: ({ created }) => ago(created) },
               ]}

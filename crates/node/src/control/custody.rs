@@ -92,7 +92,8 @@ impl Custodian {
         }
         pass!(|_| None => blob::PUT_BLOB, blob::GET_BLOB, held::DESCRIBE_BLOB, status::GET_STATUS);
         pass!(|_| None => pocketmesh_api::submit::CHECK_PROGRAMS, pocketmesh_api::submit::COMPILE_PROGRAMS);
-        pass!(|id| Some(*id) => job::DESCRIBE_JOB, job::FOLLOW_JOB, job::STOP_JOB, job::REMOVE_JOB);
+        pass!(|id| Some(*id) => job::DESCRIBE_JOB, job::FOLLOW_JOB, job::PAUSE_JOB, job::REMOVE_JOB);
+        pass!(|it| Some(it.0) => job::STOP_JOB, job::RESUME_JOB);
         pass!(|id| Some(*id) => result::FOLLOW_STDOUT, result::GET_RECEIPTS, result::MARK_FETCHED);
         pass!(|id| Some(*id) => why::EXPLAIN_JOB);
         pass!(|it| Some(it.0) => result::GET_STDOUT, result::GET_OUTPUTS, result::GET_REPORT);

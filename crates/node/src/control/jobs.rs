@@ -1,4 +1,4 @@
-//! The requests that submit, list, follow and stop jobs.
+//! The requests that submit, list and follow jobs.
 
 use super::{ControlServer, damage, files, live, programs, quote, rerun, submit};
 use crate::{
@@ -7,20 +7,15 @@ use crate::{
     views::{detail, report::TaskLister},
 };
 use pocketmesh_api::builtin::LIST_PROGRAMS;
-use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB, LIST_JOBS, STOP_JOB};
+use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB, LIST_JOBS};
 use pocketmesh_api::quote::{QUOTE_JOB, TRY_JOB};
 use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS, SUBMIT_JOB};
 use pocketmesh_api::{
     Answer, Api, Failure, JobDetail, JobSummary, ResultScope,
     task::{LIST_ORIGINS, RERUN_JOB},
 };
-use pocketmesh_protocol::compute::Command;
 use pocketmesh_types::JobId;
-use std::{sync::Arc, time::Duration};
-
-/// How long a request to stop a job waits until the job's end is on disk. After that, the answer
-/// shows the job as still running.
-const STOP_WITHIN: Duration = Duration::from_secs(2);
+use std::sync::Arc;
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(LIST_PROGRAMS, server, programs::list);
@@ -29,12 +24,14 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(QUOTE_JOB, server, quote::quote);
     api.on(TRY_JOB, server, quote::trial);
     api.on(SUBMIT_JOB, server, submit::submit);
-    api.on(RERUN_JOB, server, rerun::rerun);
+    let shared = Arc::clone(server);
+    api.route(RERUN_JOB, move |request| {
+        rerun::rerun(Arc::clone(&shared), request)
+    });
     api.on(LIST_ORIGINS, server, super::origins::list);
     api.on(LIST_JOBS, server, list);
     api.on(DESCRIBE_JOB, server, describe);
     api.on(FOLLOW_JOB, server, live::updates);
-    api.on(STOP_JOB, server, stop);
 }
 
 pub(super) async fn list(server: &ControlServer, (): ()) -> Answer<Vec<JobSummary>> {
@@ -84,7 +81,7 @@ async fn read_detail(server: &ControlServer, id: JobId) -> Answer<JobDetail> {
     let completed = tokio::task::spawn_blocking(complete).await;
     let detail = completed.map_err(Failure::internal)?;
     let detail = detail.map_err(Failure::internal)?;
-    if !detail.summary.state.has_result() {
+    if !detail.summary.has_result() {
         return Ok(detail);
     }
     let (results, ()) = server
@@ -96,19 +93,4 @@ async fn read_detail(server: &ControlServer, id: JobId) -> Answer<JobDetail> {
         files: files.unwrap_or_default(),
         ..detail
     })
-}
-
-async fn stop(server: &ControlServer, id: JobId) -> Answer<JobSummary> {
-    server.summary(id).await?;
-    let mut ends = server.ends.clone();
-    let before = *ends.borrow();
-    server.command(Command::Stop(id)).await?;
-    let summary = server.summary(id).await?;
-    if summary.state.is_final() {
-        return Ok(summary);
-    }
-    // The job's end is on its way to the disk. If the disk is slow, the answer shows the job as
-    // still running.
-    let _ = tokio::time::timeout(STOP_WITHIN, ends.wait_for(|&ends| ends != before)).await;
-    server.summary(id).await
 }

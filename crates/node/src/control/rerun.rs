@@ -1,32 +1,26 @@
 //! Submits a new job with the input of an old one: all of it, or only the tasks that failed.
 
+mod successes;
+
 use super::{
     damage,
     files::InputFiles,
     native, origins,
     server::ControlServer,
+    steering,
     submit::{self, PreparedJob},
 };
 use crate::{
     blobs::trees,
     clock,
-    compute::{
-        parts,
-        results::{FilteredResults, ResultFilter, has_outputs},
-    },
+    compute::{parts, results::ResultFilter},
     driver::Driver,
 };
 use pocketmesh_api::{Answer, Code, Failure, JobPrograms, Limits, RerunJob, Submitted};
-use pocketmesh_blobs::Store;
-use pocketmesh_protocol::{
-    FinalTask, Inputs, JobOptions, ReduceSpec, compute::jobs::reduction::Reduction,
-};
-use pocketmesh_types::{JobId, JobSpec, TaskIndex, job::TaskLimits, limits};
-use std::{collections::BTreeSet, io};
-
-/// The most tasks of a job whose results a new job can take over. They pass through the event loop
-/// together, with up to 8 KiB of output each.
-const TAKEN_OVER_MAX: TaskIndex = limits::SOURCES_PER_JOB_MAX as TaskIndex;
+use pocketmesh_protocol::{Inputs, JobOptions, ReduceSpec, compute::jobs::reduction::Reduction};
+use pocketmesh_types::{JobId, JobSpec, job::TaskLimits};
+use std::{collections::BTreeSet, sync::Arc};
+use successes::Successes;
 
 /// What is known of a job that has ended.
 struct Earlier {
@@ -38,8 +32,29 @@ struct Earlier {
 }
 
 /// Runs a job again. When this returns, the new job survives a restart.
-pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> Answer<Submitted> {
-    submit::require_disk(server).await?;
+pub async fn rerun(
+    server: Arc<ControlServer>,
+    (id, request): (JobId, RerunJob),
+) -> Answer<Submitted> {
+    submit::require_disk(&server).await?;
+    if server.summary(id).await?.ending {
+        steering::ended(&server, id).await?;
+    }
+    let (prepared, successes) = prepare(&server, id, request).await?;
+    let Some(successes) = successes else {
+        return submit::hand_over(&server, prepared).await;
+    };
+    // As a task, this goes on if the caller disconnects, and leaves no job half prepared.
+    let task = tokio::spawn(async move { successes.hand_over(&server, prepared).await });
+    task.await.map_err(Failure::internal)?
+}
+
+/// Returns the new job, and the results that it is to take over.
+async fn prepare(
+    server: &ControlServer,
+    id: JobId,
+    request: RerunJob,
+) -> Answer<(PreparedJob, Option<Successes>)> {
     if request.failed {
         // A damaged output must not be taken over.
         damage::check(server, id).await?;
@@ -67,10 +82,10 @@ pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> 
     } else {
         submit::prepare(server, &programs).await?
     };
-    let results = if request.failed {
-        successes(server, &id, &earlier).await?
+    let successes = if request.failed {
+        Some(Successes::open(server, id, &earlier.spec, earlier.finals).await?)
     } else {
-        Vec::new()
+        None
     };
     // Nothing was pinned so far, and compiling may have taken minutes.
     check_blobs(server, &id, &earlier.spec).await?;
@@ -91,6 +106,7 @@ pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> 
         limits,
         files: files.list,
         profile,
+        budget: request.budget.or(earlier.spec.budget),
         epoch: clock::wall(),
         nonce: submit::nonce()?,
         ..earlier.spec
@@ -101,9 +117,9 @@ pub async fn rerun(server: &ControlServer, (id, request): (JobId, RerunJob)) -> 
         inputs: earlier.inputs,
         reduce: earlier.reduce,
         options,
-        results,
+        results: Vec::new(),
     };
-    submit::hand_over(server, prepared).await
+    Ok((prepared, successes))
 }
 
 /// The options of the new job.
@@ -140,7 +156,10 @@ impl Earlier {
         }
         let notes = driver.compute().notes(id);
         Some(Ok(Self {
-            spec: job.spec().clone(),
+            spec: JobSpec {
+                budget: job.budget_limit(),
+                ..job.spec().clone()
+            },
             inputs: notes.map(|notes| notes.inputs).unwrap_or_default(),
             reduce: jobs.reduction(id).map(Reduction::spec).cloned(),
             options: JobOptions {
@@ -185,60 +204,4 @@ fn limits_for_program(files: &InputFiles, earlier: &Earlier, limits: TaskLimits)
         output: Some(limits.output),
         wall_ms: Some(limits.wall_ms),
     })
-}
-
-/// The results that the new job takes over: those of tasks that succeeded.
-async fn successes(
-    server: &ControlServer,
-    id: &JobId,
-    earlier: &Earlier,
-) -> Answer<Vec<FinalTask>> {
-    let tasks = earlier.spec.tasks;
-    if tasks > TAKEN_OVER_MAX {
-        let message = format!(
-            "job {} has {tasks} tasks, and only of jobs with at most {TAKEN_OVER_MAX} can the \
-             failed ones be run alone: leave out --failed to run all of them",
-            id.short()
-        );
-        return Err(Failure::new(Code::Invalid, message));
-    }
-    let results = server.results.filtered(earlier.finals.clone());
-    let store = server.store.clone();
-    let job = *id;
-    let spec = earlier.spec.clone();
-    let read = tokio::task::spawn_blocking(move || read_successes(&results, &store, &job, &spec));
-    let successes = read.await.map_err(Failure::internal)?;
-    let successes = successes.map_err(Failure::internal)?;
-    if successes.len() == tasks as usize {
-        let message = format!(
-            "every task of job {} has succeeded: leave out --failed to run all of them again",
-            id.short()
-        );
-        return Err(Failure::new(Code::Invalid, message));
-    }
-    Ok(successes)
-}
-
-fn read_successes(
-    results: &FilteredResults,
-    store: &Store,
-    job: &JobId,
-    spec: &JobSpec,
-) -> io::Result<Vec<FinalTask>> {
-    let mut successes = Vec::new();
-    for result in results.of_job(job) {
-        let result = result?;
-        let has_succeeded = result
-            .outcome
-            .is_some_and(|outcome| spec.is_success(outcome.exit));
-        // A task whose output is gone runs again, too.
-        if has_succeeded && has_outputs(&result, store) {
-            // The old job pays its workers. The new one owes them nothing.
-            successes.push(FinalTask {
-                workers: Vec::new(),
-                ..result
-            });
-        }
-    }
-    Ok(successes)
 }

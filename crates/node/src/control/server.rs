@@ -147,7 +147,7 @@ fn filter_of(driver: &Driver, id: JobId, scope: ResultScope) -> Answer<ResultFil
     let not_finished = |why: String| Failure::new(Code::NotFinished, why);
     match (summary.state.is_final(), scope) {
         // A finished job has only final results, so every scope selects all of them.
-        (true, _) if summary.state.has_result() => Ok(ResultFilter::finals(job.finals())),
+        (true, _) if summary.has_result() => Ok(ResultFilter::finals(job.finals())),
         (true, _) => {
             let message = format!("job {} has no result: {}", id.short(), summary.message);
             Err(Failure::new(Code::NoResult, message))

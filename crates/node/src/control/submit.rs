@@ -2,6 +2,7 @@
 //! writes it to disk.
 
 use super::{
+    budget,
     files::InputFiles,
     naming, native, origins, programs, quote,
     server::{ControlServer, put_failure},
@@ -210,8 +211,10 @@ pub async fn prepare(server: &ControlServer, programs: &JobPrograms) -> Answer<u
 }
 
 /// Passes a job to the protocol. When this returns, the job survives a restart.
-pub async fn hand_over(server: &ControlServer, prepared: PreparedJob) -> Answer<Submitted> {
+pub async fn hand_over(server: &ControlServer, mut prepared: PreparedJob) -> Answer<Submitted> {
     prepared.check()?;
+    let warning = budget::check_new(server, &prepared).await?;
+    prepared.notes.extend(warning);
     let id = prepared.id();
     let PreparedJob {
         job,

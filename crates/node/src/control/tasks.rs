@@ -100,6 +100,7 @@ async fn remove(server: &ControlServer, id: JobId) -> Answer<()> {
     if damage::is_set_aside(server, id).await? {
         damage::remove_set_aside(server, id).await?;
     } else {
+        super::steering::skip_last_audits(server, id).await?;
         release(server, id, true).await?;
     }
     retention::log_removal(&id, Why::Asked);

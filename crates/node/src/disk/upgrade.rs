@@ -66,6 +66,10 @@ static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
         change: "the journal may get sites, exits and studies, which older releases cannot read",
         run: |_, _| Ok(()),
     },
+    Step {
+        change: "the journal may get paused jobs, which older releases cannot read",
+        run: |_, _| Ok(()),
+    },
 ];
 
 /// The steps that the next start takes in this folder, in their order.

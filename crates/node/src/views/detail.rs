@@ -66,7 +66,8 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         JobState::Complete if loss.is_some() => JobState::Partial,
         state => state,
     };
-    let wait = wait_of(facts, current(jobs, view));
+    let current = current(jobs, view);
+    let wait = wait_of(facts, current);
     Some(JobSummary {
         id: *id,
         name: view.spec().name.clone(),
@@ -91,6 +92,8 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         disk: None,
         waits_for: wait.map(|wait| wait.code),
         estimate: estimate(view, facts.now, facts.cores),
+        paused: current.is_running() && current.is_paused(),
+        ending: !current.is_over() && (current.is_ending() || !current.is_running()),
     })
 }
 
@@ -188,12 +191,16 @@ fn message_of(
         JobState::Stopped if !pocketmesh_sandbox::profile_id().covers(view.spec().profile) => {
             format!(
                 "an upgrade has changed how programs run; `pocketmesh job rerun {} --failed` \
-             continues a job of up to {} tasks",
+                 continues the job",
                 view.id().short(),
-                pocketmesh_types::limits::SOURCES_PER_JOB_MAX
             )
         }
-        JobState::Stopped => "stopped by its owner".into(),
+        JobState::Stopped if view.finals().is_empty() => "stopped by its owner".into(),
+        JobState::Stopped => format!(
+            "stopped by its owner after {} of {}",
+            view.finals().len(),
+            text::count(view.spec().tasks.into(), "task")
+        ),
     }
 }
 
@@ -226,6 +233,11 @@ fn standing(view: JobView<'_>) -> String {
     let seats = view.seats();
     if !view.is_running() {
         "about to end".into()
+    } else if view.is_ending() {
+        let held = text::count(view.held() as u64, "delivered result");
+        format!("it ends after the audits of {held}")
+    } else if view.is_paused() {
+        "paused; it finishes and audits the tasks that were under way".into()
     } else if workers == 0 && !view.takes_part() && view.live().next().is_some() {
         "the last workers finish what they have begun, and leave".into()
     } else if workers == 0 {
@@ -268,10 +280,11 @@ fn partial(view: JobView<'_>, reduction: Option<&Reduction>) -> String {
             "the disk has lost {lost}: `pocketmesh job rerun --failed` makes up for it"
         );
     }
-    if view.spec().budget.is_some() && left > 0 {
+    if view.budget_limit().is_some() && left > 0 {
         return format!(
-            "the budget does not cover {left} tasks: raise it, or lower what a task may use \
-             (`--fuel`, `--output-limit`)"
+            "the budget does not cover {left} tasks: `pocketmesh job rerun {} --failed --budget X` \
+             continues with a new one, and `--fuel` lowers what a task reserves of it",
+            view.id().short()
         );
     }
     let failed = u64::from(view.counts().unsuccessful + view.counts().unresolved);

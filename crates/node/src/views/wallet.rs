@@ -99,7 +99,7 @@ pub fn spending(peer: &Peer, view: JobView<'_>, estimate: Option<Estimate>) -> S
     Spending {
         max_price: view.spec().max_price,
         per_gib: view.spec().per_gib,
-        budget: view.spec().budget,
+        budget: view.budget_limit(),
         owed: owed(peer, view),
         paid: peer.settlement().paid_for(&view.id()),
         levels: sum(levels_of(peer, view).map(|level| owed(peer, level))),

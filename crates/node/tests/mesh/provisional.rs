@@ -51,7 +51,7 @@ async fn output_arrives_while_the_task_runs_here_or_at_a_stranger() {
         job.mesh = at_stranger;
         let (id, mut output) = follow(&mesh, &job).await;
         assert_eq!(next(&mut output).await.expect("bytes"), b"hello");
-        mesh.ask(0, STOP_JOB, &id).await;
+        mesh.ask(0, STOP_JOB, (&id, Default::default())).await;
         assert_eq!(next(&mut output).await, None);
     }
 }

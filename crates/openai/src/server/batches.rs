@@ -19,7 +19,7 @@ use crate::types::batch::{
 };
 use crate::types::{Provenance, invalid};
 use pocketmesh_api::endpoint::{Endpoint, Json, Path, Query};
-use pocketmesh_api::job::{DESCRIBE_JOB, STOP_JOB};
+use pocketmesh_api::job::{DESCRIBE_JOB, STOP_JOB, StopJob};
 use pocketmesh_api::model::LIST_MODELS;
 use pocketmesh_api::{Answer, Api, Code, Failure, JobState, Model, ModelKind, Refusal};
 use std::{sync::Arc, time::Duration};
@@ -64,7 +64,12 @@ async fn list(daemon: &Daemon, page: Page) -> Answer<List<Batch>> {
 async fn cancel(daemon: &Daemon, id: String) -> Answer<Batch> {
     let batch = current(daemon, id).await?;
     if batch.status == BatchStatus::InProgress {
-        daemon.api.call(STOP_JOB, batch.pocketmesh.job).await?;
+        // A cancelled batch has no answers.
+        let how = StopJob { now: true };
+        daemon
+            .api
+            .call(STOP_JOB, (batch.pocketmesh.job, how))
+            .await?;
     }
     current(daemon, batch.id).await
 }

@@ -3,7 +3,7 @@
 use super::Daemon;
 use crate::types::{Checked, JobOptions, Provenance, invalid};
 use futures::{AsyncReadExt, StreamExt, TryStreamExt, stream};
-use pocketmesh_api::job::{FOLLOW_JOB, STOP_JOB};
+use pocketmesh_api::job::{FOLLOW_JOB, STOP_JOB, StopJob};
 use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, MARK_FETCHED};
 use pocketmesh_api::run::{RUN_JOB, RunLine};
 use pocketmesh_api::{
@@ -148,7 +148,8 @@ impl Drop for Pending {
             let daemon = self.daemon.clone();
             let id = self.id;
             tokio::spawn(async move {
-                if daemon.api.call(STOP_JOB, id).await.is_ok() {
+                let how = StopJob { now: true };
+                if daemon.api.call(STOP_JOB, (id, how)).await.is_ok() {
                     release(&daemon, id).await;
                 }
             });

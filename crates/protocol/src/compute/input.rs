@@ -73,6 +73,12 @@ pub enum Command {
         /// What the whole job may cost from now on. `None` keeps its budget.
         budget: Option<Credits>,
     },
+    /// Take over results of an earlier job, beyond those of the [`Submission`]. The job must be
+    /// paused. The reply comes when they are on disk.
+    Adopt {
+        job: JobId,
+        results: Vec<FinalTask>,
+    },
     /// The outputs of this job, which has ended, need not be kept any more.
     Release {
         job: JobId,

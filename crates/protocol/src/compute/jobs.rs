@@ -66,8 +66,8 @@ pub use job::view;
 
 use crate::{
     compute::{
-        Course, Effect, Executed, Gathered, LeaseEnded, NoOutcome, ReduceError, RunId, Submission,
-        Timer,
+        Course, Effect, Executed, FinalTask, Gathered, LeaseEnded, NoOutcome, ReduceError, RunId,
+        Submission, Timer,
     },
     context::Context,
     effect::Reply,
@@ -277,6 +277,30 @@ impl Jobs {
             }
         };
         context.reply(command, Reply::Refused(refusal.into()));
+    }
+
+    /// A paused job takes over results of an earlier one.
+    pub fn adopt(
+        &mut self,
+        context: &mut Context,
+        command: CommandId,
+        id: JobId,
+        results: Vec<FinalTask>,
+    ) {
+        // A task with a result from elsewhere must not be under way.
+        let rests =
+            |job: JobView<'_>| job.is_paused() && job.ballots().is_empty() && job.held() == 0;
+        if !self.get(&id).is_some_and(rests) {
+            let reason = "the new job was resumed or stopped before it had all old results: repeat \
+                          the command";
+            return context.reply(command, Reply::Refused(reason.into()));
+        }
+        self.table.with(&id, |job| {
+            job.finals().adopt(results);
+            self.decisions.store_finals(context, id, job);
+        });
+        // This record follows those of the results, so its reply covers them.
+        self.steer(context, command, id, Course::Paused, None);
     }
 
     /// The owner has fetched the result of a job, or removes the job.

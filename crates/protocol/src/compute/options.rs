@@ -19,6 +19,8 @@ pub struct JobOptions {
     pub deadline: Option<UnixTime>,
     /// Where the owner has its program and files: a blob that only the driver reads. May be empty.
     pub origins: Output,
+    /// Whether the job is submitted paused, so that it can take over further results first.
+    pub paused: bool,
 }
 
 /// How the outputs of a job are to be merged.

@@ -202,11 +202,13 @@ class AsyncJob:
         """Waits until the job has ended, and returns its result.
 
         Raises `JobFailed` unless every task succeeded. With `partial`, it does so only if the job
-        was stopped. If there are no output files, the daemon may drop its copy afterwards.
+        was stopped without any result. If there are no output files, the daemon may drop its copy
+        afterwards.
         """
         async for progress in self.stream():
             state = progress["state"]
-        if state == "stopped" or (state != "complete" and not partial):
+            is_empty = state == "stopped" and progress["done"] == 0
+        if is_empty or (state != "complete" and not partial):
             raise JobFailed(await self.describe())
         report = await self._client.get(f"/v1/jobs/{self.id}/report")
         stdout = await self._client._send("GET", f"/v1/jobs/{self.id}/stdout")
@@ -226,9 +228,21 @@ class AsyncJob:
         """Returns the job's state, workers, cost and events."""
         return cast(types.JobDetail, await self._client.get(f"/v1/jobs/{self.id}"))
 
-    async def stop(self) -> None:
-        """Stops the job, unless it has ended."""
-        await self._client.post(f"/v1/jobs/{self.id}/stop")
+    async def pause(self) -> None:
+        """Begins no further task until `resume`. Tasks that are under way still finish."""
+        await self._client.post(f"/v1/jobs/{self.id}/pause")
+
+    async def resume(self, *, budget: str | None = None) -> None:
+        """Continues the job. `budget` is its new total, in atto-credits."""
+        await self._client.post(f"/v1/jobs/{self.id}/resume", {"budget": budget})
+
+    async def stop(self, *, now: bool = False) -> None:
+        """Stops the job, and waits for the audits of its delivered results. `now` drops those."""
+        query = "?now=true" if now else ""
+        summary = await self._client.post(f"/v1/jobs/{self.id}/stop{query}")
+        if summary.get("ending") and not now:
+            async for _ in self.stream():
+                pass
 
     async def remove(self) -> None:
         """Removes an ended job and its result."""

@@ -31,7 +31,7 @@ class JobFailed(Error):
         for task in self.failed[:3]:
             # A task's output is hostile, and `!r` escapes its control characters.
             self.add_note(f"task {task['index']}: {task['exit']}: {task['stderr'][-300:]!r}")
-        if summary["state"] != "stopped":
+        if summary["state"] != "stopped" or summary["done"]:
             self.add_note("`result(partial=True)` returns the results that there are")
 
 

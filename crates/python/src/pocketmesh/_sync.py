@@ -201,11 +201,13 @@ class Job:
         """Waits until the job has ended, and returns its result.
 
         Raises `JobFailed` unless every task succeeded. With `partial`, it does so only if the job
-        was stopped. If there are no output files, the daemon may drop its copy afterwards.
+        was stopped without any result. If there are no output files, the daemon may drop its copy
+        afterwards.
         """
         for progress in self.stream():
             state = progress["state"]
-        if state == "stopped" or (state != "complete" and not partial):
+            is_empty = state == "stopped" and progress["done"] == 0
+        if is_empty or (state != "complete" and not partial):
             raise JobFailed(self.describe())
         report = self._client.get(f"/v1/jobs/{self.id}/report")
         stdout = self._client._send("GET", f"/v1/jobs/{self.id}/stdout")
@@ -225,9 +227,21 @@ class Job:
         """Returns the job's state, workers, cost and events."""
         return cast(types.JobDetail, self._client.get(f"/v1/jobs/{self.id}"))
 
-    def stop(self) -> None:
-        """Stops the job, unless it has ended."""
-        self._client.post(f"/v1/jobs/{self.id}/stop")
+    def pause(self) -> None:
+        """Begins no further task until `resume`. Tasks that are under way still finish."""
+        self._client.post(f"/v1/jobs/{self.id}/pause")
+
+    def resume(self, *, budget: str | None = None) -> None:
+        """Continues the job. `budget` is its new total, in atto-credits."""
+        self._client.post(f"/v1/jobs/{self.id}/resume", {"budget": budget})
+
+    def stop(self, *, now: bool = False) -> None:
+        """Stops the job, and waits for the audits of its delivered results. `now` drops those."""
+        query = "?now=true" if now else ""
+        summary = self._client.post(f"/v1/jobs/{self.id}/stop{query}")
+        if summary.get("ending") and not now:
+            for _ in self.stream():
+                pass
 
     def remove(self) -> None:
         """Removes an ended job and its result."""

@@ -542,6 +542,10 @@ class ResultRow(TypedDict):
 ResultScope: TypeAlias = Literal["final", "provisional", "so-far"]
 
 
+class ResumeJob(TypedDict):
+    budget: NotRequired[Credits | None]
+
+
 Rho: TypeAlias = int
 
 
@@ -1053,6 +1057,7 @@ class JobSummary(TypedDict):
     created: UnixTime
     disk: int | None
     done: int
+    ending: bool
     estimate: Estimate | None
     executions: int
     failed_tasks: int
@@ -1064,6 +1069,7 @@ class JobSummary(TypedDict):
     name: str
     owed: Credits
     own_runs: int
+    paused: bool
     regime: CheckedBy
     running: int
     state: JobState
@@ -1328,6 +1334,7 @@ class RerankRequest(TypedDict):
 
 
 class RerunJob(TypedDict):
+    budget: NotRequired[Credits | None]
     env: NotRequired[list[tuple[str, str]]]
     failed: NotRequired[bool]
     files: NotRequired[list[InputFile]]

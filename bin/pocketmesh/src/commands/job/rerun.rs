@@ -11,7 +11,7 @@ use crate::script::Script;
 use crate::{output, terminal::one_line};
 use pocketmesh_api::task::{LIST_ORIGINS, RERUN_JOB};
 use pocketmesh_api::{Origin, Report};
-use pocketmesh_types::{limits::SOURCES_PER_JOB_MAX, text::quoted};
+use pocketmesh_types::text::quoted;
 use repair::{Earlier, Repair};
 use std::path::Path;
 
@@ -39,11 +39,7 @@ pub async fn hint(
     layout: Layout,
 ) -> String {
     let id = &report.job.to_string();
-    let mut line = run::command(context, "job rerun", id);
-    // The results of a larger job cannot be taken over.
-    if report.tasks as usize <= SOURCES_PER_JOB_MAX {
-        line += " --failed";
-    }
+    let mut line = run::command(context, "job rerun", id) + " --failed";
     let origins = context.client().call(LIST_ORIGINS, id).await;
     if origins.is_ok_and(|origins| !origins.is_empty()) {
         line += " --changed";
@@ -95,6 +91,9 @@ async fn submit(context: &Context, args: &Rerun, mut repair: Repair) -> Result<B
         .wait_for(client.call(RERUN_JOB, (&args.job, &request)))
         .await?;
     drop(activity);
+    for note in &job.notes {
+        context.note(run::row("note", one_line(note)));
+    }
     if args.failed {
         let note = "results that are taken over keep the error bound of the old job";
         context.note(run::row("note", note));

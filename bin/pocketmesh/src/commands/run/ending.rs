@@ -10,17 +10,25 @@ use std::time::Duration;
 /// A shorter wait around a job is not worth a mention.
 const NOTICEABLE: Duration = Duration::from_secs(2);
 
+/// A job's state for people. JSON has the first two as fields, because scripts rely on the states.
+pub fn state_name(job: &JobSummary) -> &'static str {
+    if job.ending {
+        "ending"
+    } else if job.paused {
+        "paused"
+    } else {
+        job.state.name()
+    }
+}
+
 /// A job's state with its reason, without repeating the state.
 pub fn state_text(job: &JobSummary) -> String {
-    let message = one_line(&job.message);
-    if message.is_empty() || message.starts_with(job.state.name()) {
-        return if message.is_empty() {
-            job.state.to_string()
-        } else {
-            message
-        };
+    let state = state_name(job);
+    match one_line(&job.message) {
+        message if message.is_empty() => state.into(),
+        message if message.trim_start_matches("the job is ").starts_with(state) => message,
+        message => format!("{state}: {message}"),
     }
-    format!("{}: {message}", job.state)
 }
 
 /// Says how many tasks have a result, and where they ran.

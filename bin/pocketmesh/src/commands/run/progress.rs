@@ -153,7 +153,7 @@ fn shorten(mut text: &str, width: usize) -> &str {
 fn describe(job: &JobSummary, pace: &Pace, now: Instant) -> String {
     let mut parts = Vec::new();
     let with_result = job.done + job.held;
-    if job.state != JobState::Running || job.waits_for.is_some() {
+    if job.state != JobState::Running || job.paused || job.ending || job.waits_for.is_some() {
         parts.push(one_line(&job.message));
     } else if let Some(rate) = pace.rate(now, with_result) {
         let places = usize::from(rate < 100.0);
@@ -241,6 +241,8 @@ mod tests {
             message: "waiting for bids: 3 peers heard\nthe offer".into(),
             disk: None,
             waits_for: None,
+            paused: false,
+            ending: false,
             estimate: None,
         }
     }

@@ -48,6 +48,8 @@ fn job(tasks: u32, regime: Regime, estimate: Estimate) -> JobSummary {
         message: String::new(),
         disk: None,
         waits_for: None,
+        paused: false,
+        ending: false,
         estimate: Some(estimate),
     }
 }

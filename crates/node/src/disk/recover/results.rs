@@ -9,10 +9,7 @@ use crate::{
     disk::{set_aside, upgrade},
 };
 use pocketmesh_blobs::Store;
-use pocketmesh_protocol::{
-    End, FinalTask,
-    compute::{jobs::Jobs, status::Phase},
-};
+use pocketmesh_protocol::{FinalTask, compute::jobs::Jobs};
 use pocketmesh_types::{JobId, Outcome, RangeSet, TaskIndex};
 use std::{
     collections::BTreeSet,
@@ -212,7 +209,7 @@ impl<'a> Restorer<'a> {
         // A running job computes its tasks again, and a level's outputs are not kept.
         losses.all().retain(|id, loss| {
             jobs.shown(id).is_some_and(|job| {
-                matches!(job.phase(), Phase::Over(end) if end != End::Stopped)
+                job.is_over()
                     && jobs.parent_of(id).is_none()
                     && loss.tasks.iter().any(|task| !job.finals().contains(task))
             })

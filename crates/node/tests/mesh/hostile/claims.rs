@@ -2,7 +2,7 @@
 
 use super::{cheapest_bid, hash, still_works, stranger, wait_for_cut};
 use crate::rig::{self, Mesh, guest};
-use pocketmesh_api::job::{DESCRIBE_JOB, STOP_JOB};
+use pocketmesh_api::job::{DESCRIBE_JOB, STOP_JOB, StopJob};
 use pocketmesh_api::submit::SUBMIT_JOB;
 use pocketmesh_network::{Event, Events, Handle};
 use pocketmesh_types::{Exit, Fuel, JobId, LeaseId, OfferId, Outcome, Output, PeerId, ProfileId};
@@ -136,7 +136,8 @@ async fn claims_for_tasks_that_were_not_assigned_leave_nothing_on_the_disk() {
         after < before + GROWTH_BYTES_MAX,
         "the folder went from {before} to {after} bytes"
     );
-    mesh.ask(0, STOP_JOB, &id.to_string()).await;
+    mesh.ask(0, STOP_JOB, (&id.to_string(), StopJob { now: true }))
+        .await;
     let detail = mesh.ask(0, DESCRIBE_JOB, &id.to_string()).await;
     let liar = detail
         .workers

@@ -35,6 +35,8 @@ impl Jobs {
                     require: **require,
                     deadline: *deadline,
                     origins: *origins,
+                    // A record of its own says so.
+                    paused: false,
                 };
                 let mut job = Job::new(id, job.clone(), *inputs, options, *at);
                 job.restore();

@@ -1,11 +1,11 @@
 //! How a job begins: it is checked, and written to the journal. specs/jobs.md §2.
 
 use super::{
-    job::{Job, view::JobView},
+    job::{Job, steering, view::JobView},
     table::Table,
 };
 use crate::{
-    compute::{Record, Submission, options::Inputs},
+    compute::{Course, Record, Submission, options::Inputs},
     context::Context,
     input::CommandId,
     record::RecordId,
@@ -88,6 +88,9 @@ impl Submissions {
             blobs,
         });
         let mut job = Job::new(id, job, inputs, options, at);
+        if options.paused {
+            steering::steer(&mut job, context, Course::Paused, None);
+        }
         job.finals().adopt(results);
         let submitted = match origin {
             Origin::Command(command) => {

@@ -116,7 +116,8 @@ impl Tasks {
 
     /// Takes over results of an earlier job. They wait for their record, like decided tasks.
     pub fn adopt(&mut self, results: Vec<FinalTask>) {
-        self.adopted = u32::try_from(results.len()).unwrap_or(u32::MAX);
+        let more = u32::try_from(results.len()).unwrap_or(u32::MAX);
+        self.adopted = self.adopted.saturating_add(more);
         self.decided.extend(results);
     }
 

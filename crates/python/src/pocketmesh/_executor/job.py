@@ -181,7 +181,7 @@ class Job:
         if self.id:
             job = self._client.job(self.id)
             if self._open:
-                job.stop()
+                job.stop(now=True)
             summary = job.describe()["summary"]
             if summary["state"] not in _ENDED:
                 return

@@ -1,0 +1,95 @@
+//! `job pause`, `job resume` and `job stop`.
+
+use crate::commands::run::{command, follow::snapshot, progress::Progress, state_name};
+use crate::context::Context;
+use crate::exit::{Error, Exit, Outcome};
+use crate::{output, quantity, wait};
+use pocketmesh_api::job::{PAUSE_JOB, RESUME_JOB, STOP_JOB};
+use pocketmesh_api::{JobState, JobSummary, ResumeJob, StopJob, status::GET_STATUS};
+use pocketmesh_types::Credits;
+use std::time::Duration;
+
+/// How often `job stop` looks at a job that audits its last results.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+/// Returns when the pause is on disk.
+pub async fn pause(context: &Context, job: &str) -> Outcome {
+    let job = context.client().call(PAUSE_JOB, job).await?;
+    show(context, &job)?;
+    let resume = command(context, "job resume", &job.id.to_string());
+    context.note(format!(
+        "tasks that are under way still finish; `{resume}` continues the job"
+    ));
+    Ok(Exit::Complete)
+}
+
+/// `budget` replaces that of the job.
+pub async fn resume(context: &Context, job: &str, budget: Option<Credits>) -> Outcome {
+    let request = ResumeJob { budget };
+    let job = context.client().call(RESUME_JOB, (job, &request)).await?;
+    show(context, &job)?;
+    Ok(Exit::Complete)
+}
+
+/// Returns when the job has ended, so that a script can fetch or remove it next.
+pub async fn stop(context: &Context, job: &str, now: bool) -> Outcome {
+    let mut job = context
+        .client()
+        .call(STOP_JOB, (job, StopJob { now }))
+        .await?;
+    let id = job.id.to_string();
+    if job.ending && !now {
+        let interrupted = wait::interrupted().map_err(Error::failed)?;
+        job = tokio::select! {
+            ended = await_audits(context, &id) => ended?,
+            () = interrupted => return Err(Error::interrupted("the job ends after its audits")),
+        };
+    }
+    show(context, &job)?;
+    if job.state == JobState::Stopped && job.has_result() {
+        context.note(format!(
+            "it has {}: fetch with `{} -o DIR`, or run the other tasks with `{} --failed`",
+            quantity::count(job.done.into(), "result"),
+            command(context, "job get", &id),
+            command(context, "job rerun", &id),
+        ));
+    }
+    Ok(Exit::Complete)
+}
+
+async fn await_audits(context: &Context, id: &str) -> Result<JobSummary, Error> {
+    let way_out = format!(
+        "`{} --now` would drop them",
+        command(context, "job stop", id)
+    );
+    let status = context.client().call(GET_STATUS, ()).await?;
+    if status.disk_full.is_some() {
+        context.note(format!(
+            "the disk is full, so delivered results wait for room; {way_out}"
+        ));
+        return Ok(snapshot(&context.client(), id).await?);
+    }
+    context.note(format!("auditing the delivered results; {way_out}"));
+    let mut progress = Progress::new(context);
+    loop {
+        let job = snapshot(&context.client(), id).await?;
+        if !job.ending {
+            return Ok(job);
+        }
+        // Only the delivered results are left to do.
+        progress.update(&JobSummary {
+            tasks: job.done + job.held,
+            held: 0,
+            ..job
+        });
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+fn show(context: &Context, job: &JobSummary) -> Result<(), Error> {
+    if context.json {
+        output::json(job)
+    } else {
+        output::text(format!("job {} is {}", job.id, state_name(job)))
+    }
+}

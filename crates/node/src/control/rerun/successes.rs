@@ -1,0 +1,101 @@
+//! Passes the successful results of an old job to a new one, in batches. specs/jobs.md §10.
+
+use crate::compute::results::{ResultFilter, has_outputs, pin_outputs};
+use crate::control::{
+    ControlServer, on_disk,
+    steering::steer,
+    submit::{self, PreparedJob},
+};
+use pocketmesh_api::{Answer, Code, Failure, Submitted};
+use pocketmesh_protocol::{FinalTask, compute::Command};
+use pocketmesh_types::{JobId, JobSpec};
+use std::io;
+
+/// The results that pass through the event loop together, with up to 8 KiB of output each.
+const BATCH_LEN: usize = 2048;
+
+/// The results that are still to be taken over. Reading them blocks.
+pub struct Successes(Box<dyn Iterator<Item = io::Result<FinalTask>> + Send>);
+
+impl Successes {
+    /// Fails if they would leave the new job no task.
+    pub async fn open(
+        server: &ControlServer,
+        id: JobId,
+        spec: &JobSpec,
+        finals: ResultFilter,
+    ) -> Answer<Self> {
+        let all = Self::of(server, id, spec.clone(), finals.clone());
+        if on_disk(move || all.0.map_while(Result::ok).count()).await? == spec.tasks as usize {
+            let message = format!(
+                "every task of job {} has succeeded: leave out --failed to run all of them again",
+                id.short()
+            );
+            return Err(Failure::new(Code::Invalid, message));
+        }
+        Ok(Self::of(server, id, spec.clone(), finals))
+    }
+
+    fn of(server: &ControlServer, id: JobId, spec: JobSpec, finals: ResultFilter) -> Self {
+        let store = server.store.clone();
+        let results = server.results.filtered(finals).of_job(&id);
+        Self(Box::new(results.filter(move |read| match read {
+            // A task whose output is gone runs again, too.
+            Ok(result) => {
+                result.outcome.is_some_and(|it| spec.is_success(it.exit))
+                    && has_outputs(result, &store)
+            }
+            Err(_) => true,
+        })))
+    }
+
+    /// Submits the new job. It stays paused until it has all results, so that it repeats no task.
+    pub async fn hand_over(
+        self,
+        server: &ControlServer,
+        mut prepared: PreparedJob,
+    ) -> Answer<Submitted> {
+        let (first, rest) = self.next_batch().await?;
+        prepared.results = first;
+        prepared.options.paused = rest.is_some();
+        let submitted = submit::hand_over(server, prepared).await?;
+        let job = submitted.id;
+        if let Some(rest) = rest
+            && let Err(failure) = rest.pass_to(server, job).await
+        {
+            // The old job still has all results, so its owner can try again.
+            steer(server, job, Command::Abandon(job)).await?;
+            return Err(failure);
+        }
+        Ok(submitted)
+    }
+
+    async fn pass_to(self, server: &ControlServer, job: JobId) -> Answer<()> {
+        let mut unread = Some(self);
+        while let Some(successes) = unread {
+            submit::require_disk(server).await?;
+            let (results, rest) = successes.next_batch().await?;
+            pin_outputs(&server.store, &job, &results);
+            steer(server, job, Command::Adopt { job, results }).await?;
+            unread = rest;
+        }
+        steer(server, job, Command::Resume { job, budget: None }).await
+    }
+
+    /// Returns a batch, and the rest if there may be any.
+    async fn next_batch(mut self) -> Answer<(Vec<FinalTask>, Option<Self>)> {
+        let read = move || {
+            let mut batch = Vec::new();
+            for result in self.0.by_ref().take(BATCH_LEN) {
+                // The old job pays its workers. The new one owes them nothing.
+                batch.push(FinalTask {
+                    workers: Vec::new(),
+                    ..result?
+                });
+            }
+            let rest = (batch.len() == BATCH_LEN).then_some(self);
+            io::Result::Ok((batch, rest))
+        };
+        on_disk(read).await?.map_err(Failure::internal)
+    }
+}

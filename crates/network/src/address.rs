@@ -187,6 +187,28 @@ pub(crate) fn first_hop(address: &Multiaddr) -> Option<Socket> {
     socket.filter(|socket| socket.port != 0)
 }
 
+/// The address through `relay`, which is at `socket`.
+pub(crate) fn circuit(socket: Socket, relay: pocketmesh_types::PeerId) -> Multiaddr {
+    let relay = Protocol::P2p(crate::identity::libp2p_of(relay));
+    Multiaddr::from(socket)
+        .with(relay)
+        .with(Protocol::P2pCircuit)
+}
+
+/// Drops the addresses of QUIC on hosts that have one of TCP. An idle TCP connection needs no
+/// keep-alive, so a phone's radio can rest.
+pub(crate) fn prefer_tcp(addresses: &mut Vec<Multiaddr>) {
+    let host = |address: &Multiaddr, transport| {
+        Some(
+            Socket::of(address)
+                .filter(|it| it.transport == transport)?
+                .ip,
+        )
+    };
+    let with_tcp = Vec::from_iter(addresses.iter().filter_map(|it| host(it, Transport::Tcp)));
+    addresses.retain(|it| host(it, Transport::Quic).is_none_or(|ip| !with_tcp.contains(&ip)));
+}
+
 /// Splits a trailing `/p2p/…` off the address.
 pub(crate) fn split_peer(mut address: Multiaddr) -> (Multiaddr, Option<PeerId>) {
     match address.pop() {
@@ -353,6 +375,19 @@ mod tests {
         let kept = dial_filter.filter(many);
         assert_eq!(kept.len(), ADDRESSES_PER_PEER_MAX);
         assert!(!kept.contains(&at("/ip4/127.0.0.1/tcp/1")));
+    }
+
+    #[test]
+    fn quic_is_dropped_only_where_there_is_tcp() {
+        let all = [
+            "/ip4/8.8.8.8/udp/1/quic-v1",
+            "/ip4/8.8.8.8/tcp/1",
+            "/ip6/2a00::1/udp/1/quic-v1",
+        ]
+        .map(at);
+        let mut kept = all.to_vec();
+        prefer_tcp(&mut kept);
+        assert_eq!(kept, all[1..]);
     }
 
     #[test]

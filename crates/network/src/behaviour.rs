@@ -7,6 +7,7 @@ use crate::{
     gossip::{self, Gossip},
     identity, kademlia,
     lazy::Lazy,
+    line::Line,
     names::Names,
     nat::{
         autonat, circuits,
@@ -77,9 +78,16 @@ impl Behaviour {
             .streams
             .iter()
             .map(|name| names.protocol(name))
-            .chain([names.direct(), names.instance()]);
+            .chain([
+                names.direct(),
+                names.instance(),
+                names.introductions(),
+                names.crowded(),
+            ]);
+        let mut kademlia = kademlia::Behaviour::new(me, names.kademlia(), true);
+        kademlia.prefers_tcp = config.frugal;
         Ok(Self {
-            gate: gate::Behaviour::new(config.limits.connections_per_prefix),
+            gate: gate::Behaviour::new(config.limits.clone()),
             limits: libp2p_connection_limits::Behaviour::new(connection_limits(&config.limits)),
             memory: libp2p_memory_connection_limits::Behaviour::with_max_percentage(
                 MEMORY_SHARE_MAX,
@@ -88,7 +96,7 @@ impl Behaviour {
             ping: Lazy(ping::Behaviour::new(
                 ping::Config::new().with_interval(PING_INTERVAL),
             )),
-            kademlia: Lazy(kademlia::Behaviour::new(me, names.kademlia(), true)),
+            kademlia: Lazy(kademlia),
             gossip: gossip::build(names, me, config.frugal)?,
             mdns: config.mdns.then(|| multicast(me)).flatten().into(),
             streams: streams::Behaviour::new(accepted),
@@ -125,12 +133,13 @@ pub(crate) fn build_swarm(
     config: &mut Config,
     names: &Names,
     meters: Arc<Meters>,
+    line: &Line,
 ) -> Result<Swarm<Behaviour>, String> {
     let key = identity::keypair(std::mem::take(&mut config.seed));
     let me = key.public().to_peer_id();
     let (through_relays, circuits) = libp2p::relay::client::new(me);
     let transport =
-        transport::build(&key, through_relays, meters).map_err(|error| error.to_string())?;
+        transport::build(&key, through_relays, meters, line).map_err(|error| error.to_string())?;
     let behaviour = Behaviour::new(&key, config, names, circuits::Behaviour::new(circuits))?;
     let settings = libp2p::swarm::Config::with_tokio_executor()
         .with_idle_connection_timeout(IDLE_TIMEOUT)

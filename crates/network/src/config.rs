@@ -21,7 +21,7 @@ pub struct Config {
     pub announce: Vec<Multiaddr>,
     /// Whether to ask the router to forward our ports, once we know that there is one.
     pub port_mapping: bool,
-    /// What this peer carries as a relay while it is reachable. `None` if it is no relay.
+    /// What this peer carries as a relay while others can connect to it. `None` if it is no relay.
     pub relay: Option<RelayLimits>,
     /// What the owner allows at the start.
     pub rules: Rules,
@@ -104,8 +104,8 @@ pub struct Limits {
     pub connections: u32,
     /// Connections being set up, in each direction.
     pub connections_pending: u32,
-    /// Connections per public /24 or /48. That is enough for a household or an office, and keeps
-    /// one attacker from taking all slots.
+    /// The connections of a public /24 or /48 when slots are scarce. That keeps one attacker from
+    /// taking them all.
     pub connections_per_prefix: usize,
     /// A connection opened for one bid or one offer is closed after this time without a message.
     pub transient_idle: Duration,
@@ -171,8 +171,6 @@ pub(crate) const INBOUND_BYTES_MAX: usize = 32 << 20;
 pub(crate) const EVENTS_MAX: usize = 1024;
 /// Commands not yet carried out. At the limit callers wait.
 pub(crate) const COMMANDS_MAX: usize = 256;
-/// Time to agree on transport, encryption and multiplexing.
-pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an unused connection is kept. Setting up a new one costs more than keeping it.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 

@@ -4,6 +4,7 @@ use crate::{address, dns, gate::Refusal, identity};
 use futures::future::join_all;
 use libp2p::{
     Multiaddr, PeerId, TransportError,
+    core::upgrade::NegotiationError,
     multiaddr::Protocol,
     swarm::{ConnectionDenied, DialError as SwarmError},
 };
@@ -46,6 +47,11 @@ pub enum DialError {
     NotPocketmesh,
     #[error("the connection is not allowed: {0}")]
     Denied(String),
+    #[error(
+        "the peer is busy, and has enough connections from this router or its neighbours: wait, or \
+         add another peer with `pocketmesh bootstrap add`"
+    )]
+    Crowded,
     /// The peer closed the connection before it could be used.
     #[error("the peer closed the connection: it may be full, or refuse this peer")]
     Closed,
@@ -171,9 +177,21 @@ fn root_cause(error: &TransportError<io::Error>) -> String {
                 "connection refused (is the peer running there?)".into()
             }
             Some(io::ErrorKind::TimedOut) => "no answer in time".into(),
+            _ if is_hang_up(error) => {
+                "it hung up: it may be busy with other callers, or be no pocketmesh peer".into()
+            }
             _ => innermost(error).to_string(),
         },
     }
+}
+
+/// A peer that refuses a handshake has no way to say why.
+fn is_hang_up(error: &io::Error) -> bool {
+    io_kind(error) == Some(io::ErrorKind::ConnectionReset)
+        || matches!(
+            innermost(error).downcast_ref(),
+            Some(NegotiationError::Failed)
+        )
 }
 
 fn io_kind(error: &io::Error) -> Option<io::ErrorKind> {

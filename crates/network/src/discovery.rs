@@ -215,13 +215,13 @@ impl Discovery {
         &mut self,
         now: Instant,
         room: usize,
-        busy: impl Fn(&PeerId) -> bool,
+        busy: impl Fn(&PeerId, &[Multiaddr]) -> bool,
         mut connections: ConnectionsByDepth,
     ) -> Vec<(PeerId, Vec<Multiaddr>)> {
         let due = self
             .candidates
             .iter()
-            .filter(|(peer, c)| !c.connected && c.next_dial <= now && !busy(peer))
+            .filter(|(peer, c)| !c.connected && c.next_dial <= now && !busy(peer, &c.addresses))
             // Relaying costs credit, so it is for business and not for gossip.
             .filter(|(_, c)| !c.addresses.iter().all(address::is_circuit));
         // Ties are broken by a keyed hash, different on every peer. With a common order, the whole
@@ -405,6 +405,11 @@ impl BootstrapPeer {
         self.next_dial = now + RETRY_FIRST;
     }
 
+    /// The peer has answered, but has no room for us.
+    pub(crate) fn postpone(&mut self, until: Instant) {
+        self.next_dial = until;
+    }
+
     /// The dial failed. Returns true for the first failure in a row, the only one worth logging.
     pub(crate) fn failed(&mut self, now: Instant, connected: usize) -> bool {
         let last = if connected < FEW_PEERS {
@@ -447,7 +452,7 @@ mod tests {
         (1..1_000).for_each(|n| discovery.suggest(peer(n), at(n), now));
         let mut connections = nobody();
         discovery
-            .due(now, 32, |_| false, nobody())
+            .due(now, 32, |_, _| false, nobody())
             .iter()
             .for_each(|(peer, _)| connections.add(peer));
         // Half of all peers share no leading bit with us, a quarter share one, and so on. The first
@@ -475,7 +480,7 @@ mod tests {
         let now = Instant::now();
         discovery.suggest(peer(1), at(1), now);
         let due = |discovery: &mut Discovery, after: Duration| {
-            discovery.due(now + after, 9, |_| false, nobody())
+            discovery.due(now + after, 9, |_, _| false, nobody())
         };
         assert_eq!(due(&mut discovery, Duration::ZERO), vec![(peer(1), at(1))]);
         assert_eq!(due(&mut discovery, Duration::ZERO), vec![]);

@@ -7,7 +7,7 @@
 use crate::config::{EVENTS_MAX, INBOUND_BYTES_MAX, INBOUND_MESSAGES_MAX};
 use libp2p::{Multiaddr, Stream, gossipsub::MessageId};
 use pocketmesh_types::{PeerId, Prefix, Via};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 /// An event on the network.
@@ -22,6 +22,8 @@ pub enum Event {
         prefix: Option<Prefix>,
         /// Those of [`Config::streams`](crate::Config::streams) that the peer accepts too.
         protocols: Vec<&'static str>,
+        /// The time that the peer took to accept our stream for messages.
+        round_trip: Duration,
     },
     /// The last event of this session with the peer. Unanswered messages may have been lost.
     Disconnected { peer: PeerId },

@@ -1,8 +1,11 @@
 //! Admission of connections: a libp2p behaviour that refuses banned peers, keys other than ed25519,
 //! and too many connections from one public prefix, both at once and per second. It never closes a
 //! connection that it has admitted.
+//!
+//! A prefix may be a classroom, or the NAT of a carrier. So it may exceed its share of a resource
+//! while half of that resource is free. specs/network.md §6.
 
-use crate::{address, identity};
+use crate::{address, config::Limits, identity};
 use libp2p::{
     Multiaddr, PeerId,
     core::{Endpoint, transport::PortUse},
@@ -15,7 +18,7 @@ use libp2p::{
 };
 use pocketmesh_types::{
     Prefix,
-    fairness::{Buckets, Rate},
+    fairness::{Bucket, Buckets, Rate},
 };
 use std::{
     collections::HashMap,
@@ -33,6 +36,13 @@ const CONNECTION_RATE: Rate = Rate {
     burst: 32,
     per_second: 1,
 };
+/// Handshakes beyond that, for all prefixes together. Guess: a few percent of a core.
+const SPARE_RATE: Rate = Rate {
+    burst: 256,
+    per_second: 8,
+};
+/// Connections beyond a prefix's share that are admitted only to be told so.
+const SURPLUS_MAX: usize = 8;
 /// Inbound circuits being set up. They leave some slots to direct connections.
 const PENDING_CIRCUITS_MAX: usize = 24;
 /// Prefixes whose rate is tracked. Those that have been quiet for a while are forgotten.
@@ -66,23 +76,26 @@ pub(crate) struct Behaviour {
     pending: HashMap<ConnectionId, Prefix>,
     /// Inbound circuits being set up, with the peer that their relay names.
     circuits: HashMap<ConnectionId, PeerId>,
-    per_prefix_max: usize,
+    established: usize,
+    limits: Limits,
     started: Instant,
     rates: Buckets<Prefix>,
+    spare_rate: Bucket,
 }
 
 impl Behaviour {
-    /// Admits at most `per_prefix_max` connections per public prefix.
-    pub(crate) fn new(per_prefix_max: usize) -> Self {
+    pub(crate) fn new(limits: Limits) -> Self {
         Self {
             is_closed: false,
             banned: HashMap::new(),
             per_prefix: HashMap::new(),
             pending: HashMap::new(),
             circuits: HashMap::new(),
-            per_prefix_max,
+            established: 0,
+            limits,
             started: Instant::now(),
             rates: Buckets::new(CONNECTION_RATE, TRACKED_PREFIXES_MAX),
+            spare_rate: Bucket::full(SPARE_RATE, pocketmesh_types::Instant::default()),
         }
     }
 
@@ -120,23 +133,50 @@ impl Behaviour {
         }
     }
 
+    fn count(&self, address: &Multiaddr) -> usize {
+        let count = prefix(address).and_then(|prefix| self.per_prefix.get(&prefix));
+        count.copied().unwrap_or(0)
+    }
+
+    /// The connections beyond half of all slots.
+    fn scarce_slots_taken(&self) -> usize {
+        self.established
+            .saturating_sub(self.limits.connections as usize / 2)
+    }
+
+    /// Whether the newest connection, which is with `address`, takes a scarce slot beyond the share
+    /// of its prefix.
+    pub(crate) fn is_surplus(&self, address: &Multiaddr) -> bool {
+        self.scarce_slots_taken() > 0 && self.count(address) > self.limits.connections_per_prefix
+    }
+
     fn check_prefix(&self, address: &Multiaddr) -> Result<(), Refusal> {
         self.check_open()?;
-        let count = prefix(address)
-            .and_then(|prefix| self.per_prefix.get(&prefix))
-            .copied()
-            .unwrap_or(0);
-        if count < self.per_prefix_max {
+        let count = self.count(address);
+        let is_within_share = count < self.limits.connections_per_prefix + SURPLUS_MAX;
+        if is_within_share || self.scarce_slots_taken() < SURPLUS_MAX {
             Ok(())
         } else {
             Err(Refusal::PrefixFull(count))
         }
     }
 
+    fn check_pending(&self, remote: &Multiaddr) -> Result<(), Refusal> {
+        let own = prefix(remote);
+        let alike = self.pending.values().filter(|other| Some(**other) == own);
+        let all = self.pending.len() + self.circuits.len();
+        let is_scarce = all >= self.limits.connections_pending as usize / 2;
+        if is_scarce && alike.count() >= self.limits.connections_per_prefix {
+            Err(Refusal::TooFrequent)
+        } else {
+            Ok(())
+        }
+    }
+
     fn check_rate(&mut self, remote: &Multiaddr, after: Duration) -> Result<(), Refusal> {
         let now = pocketmesh_types::Instant::default() + after;
         let is_admitted = prefix(remote).is_none_or(|prefix| self.rates.take(prefix, 1, now));
-        if is_admitted {
+        if is_admitted || self.spare_rate.take(1, SPARE_RATE, now) {
             Ok(())
         } else {
             Err(Refusal::TooFrequent)
@@ -159,12 +199,14 @@ impl Behaviour {
     }
 
     fn on_established(&mut self, remote: &Multiaddr) {
+        self.established += 1;
         if let Some(prefix) = prefix(remote) {
             *self.per_prefix.entry(prefix).or_default() += 1;
         }
     }
 
     fn on_closed(&mut self, remote: &Multiaddr) {
+        self.established -= 1;
         if let Some(prefix) = prefix(remote) {
             self.release(prefix);
         }
@@ -196,6 +238,7 @@ impl NetworkBehaviour for Behaviour {
         remote: &Multiaddr,
     ) -> Result<(), ConnectionDenied> {
         self.check_prefix(remote).map_err(ConnectionDenied::new)?;
+        self.check_pending(remote).map_err(ConnectionDenied::new)?;
         self.check_rate(remote, self.started.elapsed())
             .map_err(ConnectionDenied::new)?;
         // The remote address of a circuit is just the name of its source.
@@ -304,7 +347,7 @@ mod tests {
 
     #[test]
     fn a_banned_peer_is_admitted_again_later() {
-        let mut gate = Behaviour::new(8);
+        let mut gate = Behaviour::new(Limits::default());
         let peer = ed25519();
         gate.ban(peer, Duration::from_secs(600));
         assert!(matches!(gate.check_peer(&peer), Err(Refusal::Banned(_))));
@@ -316,59 +359,63 @@ mod tests {
         text.parse().expect("an address")
     }
 
-    #[test]
-    fn public_prefixes_are_limited_and_local_addresses_are_not() {
-        let mut gate = Behaviour::new(2);
-        for remote in [
-            "/ip4/8.8.8.1/tcp/1",
-            "/ip4/8.8.8.2/tcp/1",
-            "/ip4/10.0.0.1/tcp/1",
-            "/ip4/10.0.0.2/tcp/1",
-        ] {
-            gate.on_established(&at(remote));
+    /// Connects up to 150 times, until the gate refuses. Counts the connections that may stay, and
+    /// those that are told to leave.
+    fn crowd(gate: &mut Behaviour, remote: &Multiaddr) -> [usize; 2] {
+        let mut counts = [0; 2];
+        while counts[0] < 150 && gate.check_prefix(remote).is_ok() {
+            gate.on_established(remote);
+            counts[usize::from(gate.is_surplus(remote))] += 1;
         }
-        assert_eq!(
-            gate.check_prefix(&at("/ip4/8.8.8.3/tcp/1")),
-            Err(Refusal::PrefixFull(2))
-        );
-        assert_eq!(gate.check_prefix(&at("/ip4/8.8.9.3/tcp/1")), Ok(()));
-        assert_eq!(gate.check_prefix(&at("/ip4/10.0.0.3/tcp/1")), Ok(()));
-        gate.on_closed(&at("/ip4/8.8.8.2/tcp/1"));
-        assert_eq!(gate.check_prefix(&at("/ip4/8.8.8.3/tcp/1")), Ok(()));
+        counts
+    }
+
+    #[test]
+    fn a_public_prefix_exceeds_its_share_only_while_half_of_the_slots_are_free() {
+        let mut gate = Behaviour::new(Limits::default());
+        let room = at("/ip4/8.8.8.1/tcp/1");
+        assert_eq!(crowd(&mut gate, &room), [128, 8]);
+        (0..10).for_each(|_| gate.on_closed(&room));
+        assert_eq!(crowd(&mut gate, &at("/ip4/8.8.8.2/tcp/1")), [2, 8]);
+        assert_eq!(crowd(&mut gate, &at("/ip4/8.8.9.1/tcp/1")), [8, 8]);
+        assert_eq!(crowd(&mut gate, &at("/ip4/10.0.0.1/tcp/1")), [150, 0]);
     }
 
     #[test]
     fn a_prefix_that_connects_too_often_is_throttled_alone() {
-        let mut gate = Behaviour::new(8);
+        let mut gate = Behaviour::new(Limits::default());
         let mut rates = |remote: &str, seconds| {
             let after = Duration::from_secs(seconds);
             (0..1_000)
                 .filter(|_| gate.check_rate(&at(remote), after).is_ok())
                 .count()
         };
-        assert_eq!(rates("/ip4/8.8.8.1/tcp/1", 0), 32);
-        assert_eq!(rates("/ip4/8.8.8.2/tcp/1", 5), 5);
+        assert_eq!(rates("/ip4/8.8.8.1/tcp/1", 0), 32 + 256);
+        assert_eq!(rates("/ip4/8.8.8.2/tcp/1", 5), 5 * (1 + 8));
         assert_eq!(rates("/ip4/8.8.9.1/tcp/1", 5), 32);
         assert_eq!(rates("/ip4/10.0.0.1/tcp/1", 5), 1_000);
     }
 
     #[test]
-    fn unfinished_handshakes_count_towards_the_limit() {
-        let mut gate = Behaviour::new(2);
+    fn unfinished_handshakes_of_one_prefix_leave_room_for_others() {
+        let mut gate = Behaviour::new(Limits::default());
         let local = at("/ip4/9.9.9.9/tcp/1");
-        let mut knock = |connection| {
+        let room = at("/ip4/8.8.8.1/tcp/1");
+        let mut knock = |connection, remote: &Multiaddr| {
             let connection = ConnectionId::new_unchecked(connection);
-            gate.handle_pending_inbound_connection(connection, &local, &at("/ip4/8.8.8.1/tcp/1"))
+            gate.handle_pending_inbound_connection(connection, &local, remote)
                 .is_ok()
         };
-        assert_eq!([knock(1), knock(2), knock(3)], [true, true, false]);
-        gate.on_handshake_ended(ConnectionId::new_unchecked(1));
-        assert_eq!(gate.check_prefix(&at("/ip4/8.8.8.3/tcp/1")), Ok(()));
+        assert_eq!((0..40).filter(|&n| knock(n, &room)).count(), 16);
+        let other = at("/ip4/8.8.9.1/tcp/1");
+        assert_eq!((40..80).filter(|&n| knock(n, &other)).count(), 8);
+        (0..9).for_each(|n| gate.on_handshake_ended(ConnectionId::new_unchecked(n)));
+        assert_eq!(gate.check_pending(&room), Ok(()));
     }
 
     #[test]
     fn the_list_of_banned_peers_is_bounded() {
-        let mut gate = Behaviour::new(8);
+        let mut gate = Behaviour::new(Limits::default());
         (0..BANNED_MAX + 10).for_each(|_| gate.ban(PeerId::random(), Duration::from_secs(600)));
         assert_eq!(gate.banned.len(), BANNED_MAX);
     }

@@ -5,6 +5,7 @@ use crate::{
     config::{Config, Rules},
     dial::DialError,
     event::GossipToken,
+    line::{Line, Window},
     outbox::{Outboxes, SendError},
     providers::{FOUND_MAX, Provider},
     read_budget::ReadBudgets,
@@ -91,6 +92,7 @@ pub(crate) struct Shared {
     pub(crate) outboxes: Outboxes,
     pub(crate) read_budgets: ReadBudgets,
     pub(crate) meters: Arc<Meters>,
+    pub(crate) line: Line,
     pub(crate) rules: watch::Sender<Rules>,
     pub(crate) reachability: Mutex<Reachability>,
     listening: Mutex<Vec<Multiaddr>>,
@@ -100,11 +102,12 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn new(me: PeerId, config: &Config, meters: Arc<Meters>) -> Self {
+    pub(crate) fn new(me: PeerId, config: &Config, meters: Arc<Meters>, line: Line) -> Self {
         Self {
             me,
             streams: config.streams.clone(),
             meters,
+            line,
             rules: watch::Sender::new(config.rules),
             reachability: Mutex::default(),
             outboxes: Outboxes::default(),
@@ -164,6 +167,10 @@ pub(crate) enum Command {
     Reach {
         peer: PeerId,
         contacts: Vec<Vec<u8>>,
+    },
+    Reached {
+        peer: PeerId,
+        reply: oneshot::Sender<()>,
     },
     MeshSize {
         reply: oneshot::Sender<usize>,
@@ -298,10 +305,22 @@ impl Handle {
     /// Connects to `peer` at addresses that a third party gave, in the form of [`Self::contacts`],
     /// and at those that are known already.
     ///
-    /// Success is reported by `Connected`, a failure is not reported. The connection is closed when
-    /// it is no longer used.
+    /// Without a public neighbour, it also searches a route through homes. [`Self::reached`] tells
+    /// the outcome. The connection is closed when it is no longer used.
     pub async fn reach(&self, peer: PeerId, contacts: Vec<Vec<u8>>) -> Result<(), Stopped> {
         self.command(Command::Reach { peer, contacts }).await
+    }
+
+    /// Waits while a connection with `peer` is being set up. Returns whether it is connected.
+    pub async fn reached(&self, peer: PeerId) -> bool {
+        self.ask(|reply| Command::Reached { peer, reply })
+            .await
+            .is_ok()
+    }
+
+    /// The length of `window` on our line, as it was last measured.
+    pub fn time(&self, window: Window) -> Duration {
+        self.shared.line.time(window)
     }
 
     /// The most useful addresses at which others can reach us, encoded for [`Self::reach`].

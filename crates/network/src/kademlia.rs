@@ -13,6 +13,7 @@
 
 use crate::{
     address::{self, ADDRESSES_PER_PEER_MAX, DialFilter, split_peer},
+    announcements::Announcements,
     answer,
     crowd::Crowds,
     forward::forward,
@@ -33,7 +34,7 @@ use libp2p::{
 };
 use pocketmesh_types::Prefix;
 use std::{
-    collections::{BTreeSet, HashMap, VecDeque},
+    collections::{BTreeSet, HashMap, HashSet, VecDeque},
     task::{Context, Poll, ready},
     time::{Duration, Instant},
 };
@@ -48,6 +49,8 @@ type HandlerEvent =
 const QUERY_TIMEOUT: Duration = Duration::from_secs(20);
 /// Concurrent queries. Queries that wait for dead peers must not accumulate.
 const QUERIES_MAX: usize = 4;
+/// Further queries, which announce our records.
+const ANNOUNCING_MAX: usize = 4;
 /// Peers of one public /24 or /48 in one bucket. Filling a bucket then takes ten networks.
 const PER_PREFIX_MAX: usize = 2;
 /// Reports that wait for the driver, which normally takes them at once.
@@ -68,6 +71,10 @@ pub(crate) enum Event {
 
 /// The wrapped behaviour, with the filter and the reports that wait for the driver.
 pub(crate) struct Behaviour {
+    pub(crate) announcements: Announcements,
+    /// Whether queries dial by [`address::prefer_tcp`].
+    pub(crate) prefers_tcp: bool,
+    announcing: HashSet<kad::QueryId>,
     inner: Inner,
     me: PeerId,
     dial_filter: DialFilter,
@@ -94,12 +101,16 @@ impl Behaviour {
             // `on_kad` checks every record before it is stored.
             .set_record_filtering(kad::StoreInserts::FilterBoth)
             .set_provider_record_ttl(Some(providers::RECORD_TTL))
-            .set_provider_publication_interval(Some(providers::REPUBLISH_INTERVAL))
+            // `announcements` schedules our records.
+            .set_provider_publication_interval(None)
             // `discovery` schedules the queries.
             .set_periodic_bootstrap_interval(None);
         let mut inner = Inner::with_config(me, providers::store(me), config);
         inner.set_mode(Some(kad::Mode::Client));
         Self {
+            announcements: Announcements::new(Instant::now()),
+            prefers_tcp: false,
+            announcing: HashSet::new(),
             inner,
             me,
             dial_filter: DialFilter::default(),
@@ -226,7 +237,7 @@ impl Behaviour {
     /// While the table is small, libp2p queries every region of the key space by itself. That opens
     /// well over a hundred connections, so we do not repeat it.
     pub(crate) fn refresh(&mut self) {
-        if self.inner.iter_queries().count() < QUERIES_MAX {
+        if self.may_query() {
             self.refreshes += 1;
             let key = if self.refreshes % 2 == 1 {
                 self.me
@@ -261,7 +272,7 @@ impl Behaviour {
 
     /// Looks up the peers nearest to `key`, unless too many queries are running.
     pub(crate) fn look_up(&mut self, key: &[u8; 32]) {
-        if self.inner.iter_queries().count() < QUERIES_MAX {
+        if self.may_query() {
             self.inner.get_closest_peers(key.to_vec());
         }
     }
@@ -281,26 +292,24 @@ impl Behaviour {
         }
     }
 
-    /// Stores a provider record for `key` at the nearest peers, now and every 20 minutes, until
-    /// [`withdraw`](Self::withdraw). Does nothing beyond [`providers::OWN_MAX`] keys.
-    pub(crate) fn provide(&mut self, key: [u8; 32]) {
-        let key = RecordKey::new(&key);
-        if self.inner.store_mut().provided().count() >= providers::OWN_MAX {
-            tracing::debug!("not announcing a blob: too many are announced already");
-        } else if self.inner.iter_queries().count() < QUERIES_MAX {
+    fn may_query(&self) -> bool {
+        self.inner.iter_queries().count() < QUERIES_MAX + self.announcing.len()
+    }
+
+    /// Stores our waiting records at the peers nearest to their keys, a few at a time.
+    fn announce(&mut self) {
+        while self.announcing.len() < ANNOUNCING_MAX
+            && let Some(key) = self.announcements.take_unsent()
+        {
             // The store has room for all of our own records.
-            let _ = self.inner.start_providing(key);
-        } else {
-            // Too many queries are running. The record is announced at the next interval.
-            let _ = self
-                .inner
-                .store_mut()
-                .add_provider(kad::ProviderRecord::new(key, self.me, Vec::new()));
+            let query = self.inner.start_providing(RecordKey::new(&key));
+            self.announcing.extend(query);
         }
     }
 
     /// Stops announcing `key`. Other peers may keep the record for up to an hour.
     pub(crate) fn withdraw(&mut self, key: [u8; 32]) {
+        self.announcements.remove(&key);
         self.inner.stop_providing(&RecordKey::new(&key));
     }
 
@@ -316,9 +325,11 @@ impl Behaviour {
     fn on_kad(&mut self, event: kad::Event) -> Event {
         if let kad::Event::OutboundQueryProgressed { id, step, .. } = &event
             && step.last
-            && let Some(crowds) = &mut self.crowds
         {
-            crowds.on_finished(*id);
+            self.announcing.remove(id);
+            if let Some(crowds) = &mut self.crowds {
+                crowds.on_finished(*id);
+            }
         }
         match &event {
             kad::Event::InboundRequest {
@@ -397,7 +408,11 @@ impl NetworkBehaviour for Behaviour {
         let found = self
             .inner
             .handle_pending_outbound_connection(connection, peer, addresses, role)?;
-        Ok(self.dial_filter.filter(found))
+        let mut found = self.dial_filter.filter(found);
+        if self.prefers_tcp {
+            address::prefer_tcp(&mut found);
+        }
+        Ok(found)
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
@@ -462,6 +477,7 @@ impl NetworkBehaviour for Behaviour {
                 event,
             });
         }
+        self.announce();
         let action = ready!(self.inner.poll(cx));
         if let ToSwarm::NotifyHandler { peer_id, event, .. } = &action
             && matches!(event, answer::Request::AddProvider { .. })

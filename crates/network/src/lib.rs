@@ -27,6 +27,7 @@
 //! `specs/network.md` describes the protocol, and every bound with its effect.
 
 mod address;
+mod announcements;
 mod answer;
 mod behaviour;
 mod config;
@@ -42,8 +43,10 @@ mod gate;
 mod gossip;
 mod handle;
 mod identity;
+mod introduction;
 mod kademlia;
 mod lazy;
+mod line;
 mod muxer;
 mod names;
 mod nat;
@@ -70,6 +73,7 @@ pub use dns::host as resolve;
 pub use event::{Event, Events, GossipToken, Misbehaviour};
 pub use handle::{DisconnectReason, Handle, PeerInfo, PublishError, Reachability, Stopped};
 pub use libp2p::{Multiaddr, Stream};
+pub use line::Window;
 pub use outbox::SendError;
 pub use position::max_depth;
 pub use providers::Provider;

@@ -51,6 +51,16 @@ impl Names {
         self.protocol("direct")
     }
 
+    /// The protocol by which peers behind routers find each other.
+    pub(crate) fn introductions(&self) -> StreamProtocol {
+        self.protocol("introductions")
+    }
+
+    /// An empty stream of this protocol tells a caller that its prefix has too many connections.
+    pub(crate) fn crowded(&self) -> StreamProtocol {
+        self.protocol("crowded")
+    }
+
     /// The protocol that only this process announces.
     pub(crate) fn instance(&self) -> StreamProtocol {
         self.protocol(&format!("instance/{:016x}", self.instance))

@@ -1,7 +1,10 @@
 //! The state of each peer that has a connection or a session. Only data; the driver acts on it.
 
-use crate::{address, dial::DialError, nat::assessment::Observation, self_report::SelfReports};
-use libp2p::{Multiaddr, Stream, core::transport::ListenerId, swarm::ConnectionId};
+use crate::{
+    address, dial::DialError, nat::assessment::Observation, self_report::SelfReports,
+    session::Inbound,
+};
+use libp2p::{Multiaddr, core::transport::ListenerId, swarm::ConnectionId};
 use pocketmesh_types::{Direction, PeerId, Prefix};
 use std::{
     collections::BTreeMap,
@@ -24,6 +27,9 @@ pub(crate) struct Link {
     pub(crate) prefix: Option<Prefix>,
     /// Where the peer sees us, if this is a direct connection over the internet.
     pub(crate) observation: Option<Observation>,
+    pub(crate) since: Instant,
+    /// Whether we dialled it to punch a hole, which either end can cause.
+    pub(crate) is_punched: bool,
     pub(crate) is_identified: bool,
     /// Whether it may be dead, and has not answered a probe yet.
     pub(crate) is_in_doubt: bool,
@@ -80,7 +86,7 @@ pub(crate) enum Phase {
 #[derive(Debug)]
 pub(crate) struct Live {
     /// Passes the peer's stream to the session. `None` once that has happened.
-    pub(crate) inbound: Option<oneshot::Sender<Stream>>,
+    pub(crate) inbound: Option<oneshot::Sender<Inbound>>,
     /// Dropping it ends the session.
     pub(crate) stop: Option<oneshot::Sender<()>>,
     pub(crate) since: Instant,
@@ -97,20 +103,48 @@ pub(crate) struct Activity {
     pub(crate) since: Instant,
 }
 
+/// What a peer does for others, by its own report.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Roles {
+    /// Whether it answers queries of the hash table.
+    pub(crate) is_server: bool,
+    pub(crate) is_relay: bool,
+    /// Whether it knows the protocol of introductions.
+    pub(crate) introduces: bool,
+    /// Whether it does, and has no public address.
+    pub(crate) is_home: bool,
+}
+
+/// The steps by which a home becomes a neighbour of our choice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Acquaintance {
+    None,
+    /// One of our relays has named it.
+    Introduced,
+    /// We do not close its connection when that is idle.
+    Kept,
+}
+
 /// Everything the driver knows about one peer.
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) links: BTreeMap<ConnectionId, Link>,
     pub(crate) phase: Phase,
     /// A stream that the peer opened before our session could take it.
-    pub(crate) early: Option<Stream>,
+    pub(crate) early: Option<Inbound>,
     /// Consecutive sessions that broke early. The delay before the next one grows with it.
     pub(crate) broken: u32,
     pub(crate) agent: String,
     /// Those of our stream protocols that it accepts too.
     pub(crate) protocols: Vec<&'static str>,
-    /// Whether it offers to relay.
-    pub(crate) is_relay: bool,
+    pub(crate) roles: Roles,
+    pub(crate) acquaintance: Acquaintance,
+    /// Whether we have given it a reservation.
+    pub(crate) is_client: bool,
+    /// Whether we may name it to our other clients.
+    pub(crate) is_listed: bool,
+    /// Whether it may name us to its clients, as we have last told it.
+    pub(crate) lists_us: Option<bool>,
     pub(crate) reservation: Reservation,
     /// How many reservations it has refused or ended.
     pub(crate) reservations_ended: u32,
@@ -139,7 +173,11 @@ impl Peer {
             broken: 0,
             agent: String::new(),
             protocols: Vec::new(),
-            is_relay: false,
+            roles: Roles::default(),
+            acquaintance: Acquaintance::None,
+            is_client: false,
+            is_listed: false,
+            lists_us: None,
             reservation: Reservation::None,
             reservations_ended: 0,
             self_reports: SelfReports::new(now),
@@ -158,6 +196,38 @@ impl Peer {
         links.min_by_key(|(_, link)| (!link.is_identified, link.is_in_doubt, link.is_relayed()))
     }
 
+    pub(crate) fn prefix(&self) -> Option<Prefix> {
+        self.best_link()?.1.prefix
+    }
+
+    /// The best connection, if that works and needs no relay.
+    pub(crate) fn direct_link(&self) -> Option<&Link> {
+        let (_, link) = self.best_link()?;
+        (link.is_identified && !link.is_relayed()).then_some(link)
+    }
+
+    /// Whether it is a server that everybody can dial.
+    pub(crate) fn is_public(&self) -> bool {
+        self.roles.is_server && !self.roles.is_home
+    }
+
+    pub(crate) fn is_direct_home(&self) -> bool {
+        self.roles.is_home && self.direct_link().is_some()
+    }
+
+    /// Whether it is a home that has offered to do something for its neighbours. Phones have not.
+    pub(crate) fn takes_searches(&self) -> bool {
+        self.is_direct_home() && (self.roles.is_relay || self.is_listed || self.is_kept())
+    }
+
+    pub(crate) fn introduce(&mut self) {
+        self.acquaintance = self.acquaintance.max(Acquaintance::Introduced);
+    }
+
+    pub(crate) fn is_kept(&self) -> bool {
+        self.acquaintance == Acquaintance::Kept && self.is_direct_home()
+    }
+
     /// Whether messages can be sent to it.
     pub(crate) fn is_live(&self) -> bool {
         matches!(&self.phase, Phase::Live(live) if live.stop.is_some())
@@ -173,11 +243,18 @@ impl Peer {
         self.is_outbound() && self.transient.is_none()
     }
 
-    /// Whether we opened one of its connections.
+    /// Whether we opened one of its connections of our own accord.
     pub(crate) fn is_outbound(&self) -> bool {
         self.links
             .values()
-            .any(|link| link.direction == Direction::Outbound)
+            .any(|link| link.direction == Direction::Outbound && !link.is_punched)
+    }
+
+    /// Ends the wait for hole punching, but not the pause after a broken session.
+    pub(crate) fn end_wait_for_hole(&mut self) {
+        if let (Phase::Waiting { until }, 0) = (&mut self.phase, self.broken) {
+            *until = Instant::now();
+        }
     }
 
     /// Tells all waiting callers the outcome of the dial.

@@ -21,8 +21,6 @@ use tokio::sync::mpsc;
 
 /// How long a record is kept. A provider that disappears is listed for at most this long.
 pub(crate) const RECORD_TTL: Duration = Duration::from_secs(3600);
-/// How often we announce our own records again.
-pub(crate) const REPUBLISH_INTERVAL: Duration = Duration::from_secs(20 * 60);
 /// Records stored for others. Each takes some 300 bytes with two addresses.
 const RECORDS_MAX: usize = 4096;
 const RECORDS_PER_PEER_MAX: usize = 256;

@@ -11,7 +11,7 @@ use crate::{
     outbox::Queue,
     read_budget::{ReadBudget, Unproductive},
 };
-use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, FutureExt};
 use libp2p::{Multiaddr, Stream};
 use pocketmesh_types::{PeerId, Prefix};
 use std::{
@@ -38,15 +38,45 @@ const BATCH_MESSAGES: usize = 128;
 /// arrive.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A peer's stream for messages, and what was read of it before its session began.
+#[derive(Debug)]
+pub(crate) struct Inbound<S = Stream> {
+    head: Vec<u8>,
+    stream: S,
+}
+
+impl<S: AsyncRead + Unpin> Inbound<S> {
+    pub(crate) fn new(stream: S) -> Self {
+        Self {
+            head: Vec::new(),
+            stream,
+        }
+    }
+
+    /// Whether the end of the stream has arrived, behind at most a few messages. Never waits.
+    pub(crate) fn has_ended(&mut self) -> bool {
+        let mut buffer = vec![0; READ_BYTES];
+        while self.head.len() < WRITE_BYTES {
+            match self.stream.read(&mut buffer).now_or_never() {
+                Some(Ok(0) | Err(_)) => return true,
+                Some(Ok(bytes)) => self.head.extend(&buffer[..bytes]),
+                None => break,
+            }
+        }
+        false
+    }
+}
+
 /// Everything that a session needs.
 pub(crate) struct Session {
     pub(crate) peer: PeerId,
     pub(crate) address: Multiaddr,
     pub(crate) prefix: Option<Prefix>,
     pub(crate) protocols: Vec<&'static str>,
+    pub(crate) round_trip: Duration,
     pub(crate) outbound: Stream,
     /// Yields the peer's stream, from which we read, once the peer opens it.
-    pub(crate) inbound: oneshot::Receiver<Stream>,
+    pub(crate) inbound: oneshot::Receiver<Inbound>,
     pub(crate) queue: Queue,
     pub(crate) events: event::Sender,
     /// Ends the session when the sender is dropped.
@@ -84,6 +114,7 @@ impl Session {
             address: self.address.clone(),
             prefix: self.prefix,
             protocols: self.protocols.clone(),
+            round_trip: self.round_trip,
         };
         if events.direct(connected).await.is_err() {
             return (peer, End::ReceiverDropped);
@@ -144,9 +175,9 @@ impl Inbox<'_> {
 }
 
 /// Reads messages until the stream ends.
-async fn read_all(inbound: oneshot::Receiver<Stream>, inbox: Inbox<'_>) -> End {
+async fn read_all(inbound: oneshot::Receiver<Inbound>, inbox: Inbox<'_>) -> End {
     match inbound.await {
-        Ok(stream) => read_stream(stream, inbox).await,
+        Ok(Inbound { head, stream }) => read_stream(head.as_slice().chain(stream), inbox).await,
         // The connection closed before the peer opened its stream.
         Err(_) => End::Broken,
     }
@@ -232,4 +263,19 @@ async fn write_batch(
     stream.write_all(buffer).await?;
     buffer.clear();
     if flush { stream.flush().await } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::{StreamExt, TryStreamExt, stream};
+
+    #[test]
+    fn the_end_of_a_stream_is_seen_behind_messages_and_a_live_stream_loses_none() {
+        assert!(Inbound::new(&b"hello"[..]).has_ended());
+        let live = stream::iter([io::Result::Ok(b"hello")]).chain(stream::pending());
+        let mut inbound = Inbound::new(live.into_async_read());
+        assert!(!inbound.has_ended());
+        assert_eq!(inbound.head, b"hello");
+    }
 }

@@ -9,8 +9,9 @@ use crate::{
     event::{self, Events},
     handle::{Handle, Shared},
     identity,
+    line::Line,
     names::Names,
-    traffic::Meters,
+    traffic::{Meters, Transfers},
 };
 use futures::StreamExt;
 use libp2p::{Multiaddr, Swarm, TransportError, core::transport::ListenerId, swarm::SwarmEvent};
@@ -57,11 +58,13 @@ pub async fn start(mut config: Config) -> Result<(Handle, Events), StartError> {
         dial::Target::parse(address).map_err(StartError::BadBootstrapAddress)?;
     }
     let names = Names::new(&config.network);
-    let meters = Arc::<Meters>::default();
-    let mut swarm = behaviour::build_swarm(&mut config, &names, Arc::clone(&meters))
+    let bulk = config.streams.iter().map(|name| names.protocol(name));
+    let meters = Meters::new(Arc::new(Transfers::new(bulk.collect())));
+    let line = Line::default();
+    let mut swarm = behaviour::build_swarm(&mut config, &names, Arc::clone(&meters), &line)
         .map_err(StartError::Setup)?;
     let me = identity::ours_of(swarm.local_peer_id()).expect("our key is ed25519");
-    let shared = Arc::new(Shared::new(me, &config, meters));
+    let shared = Arc::new(Shared::new(me, &config, meters, line));
     let (early, wildcards) = listen(&mut swarm, &config.listen, &shared).await?;
 
     let (commands, received) = mpsc::channel(COMMANDS_MAX);

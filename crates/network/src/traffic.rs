@@ -9,13 +9,16 @@ mod paced;
 mod pacer;
 mod relayed;
 mod stream;
+mod transfers;
 
 pub(crate) use circuit::Counted;
 pub use paced::Paced;
 pub use relayed::{RelayDay, RelayLimits, RelayMeter};
 pub(crate) use stream::Metered;
+pub(crate) use transfers::Transfers;
 
 use pacer::Pacer;
+use std::sync::Arc;
 
 /// Bytes since the start, without the headers of packets.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -30,4 +33,15 @@ pub(crate) struct Meters {
     pub(crate) upload: Pacer,
     pub(crate) download: Pacer,
     pub(crate) relayed: RelayMeter,
+    pub(crate) transfers: Arc<Transfers>,
+}
+
+impl Meters {
+    /// Meters at zero, without limits.
+    pub(crate) fn new(transfers: Arc<Transfers>) -> Arc<Self> {
+        Arc::new(Self {
+            transfers,
+            ..Self::default()
+        })
+    }
 }

@@ -1,9 +1,8 @@
 //! The transports: TCP, QUIC, and circuits through relays. specs/network.md §1.
 
 use crate::{
-    address,
-    config::HANDSHAKE_TIMEOUT,
-    identity,
+    address, identity,
+    line::{Line, Timed, Window},
     muxer::Yamux,
     security::Security,
     traffic::{Counted, Metered, Meters},
@@ -30,6 +29,10 @@ use tokio::time::timeout;
 
 /// Time for the other host to answer at all. AutoNAT needs to know of a failure within 10 s.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(7);
+/// Time to connect over TCP, and to agree on encryption and multiplexing.
+const HANDSHAKE: Window = Window::new(Duration::from_secs(10), 4);
+/// The same through a relay. That adds the line of the other end, which we cannot measure yet.
+const CIRCUIT_HANDSHAKE: Window = Window::new(Duration::from_secs(15), 8);
 /// Some routers forget a UDP mapping after 30 s. Source: RFC 9000 §10.1.2.
 const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(25);
 /// A QUIC connection ends after this long without a packet, in milliseconds.
@@ -46,6 +49,7 @@ pub(crate) fn build(
     key: &Keypair,
     circuits: relay::client::Transport,
     meters: Arc<Meters>,
+    line: &Line,
 ) -> io::Result<Connections> {
     let security = Security::new(key)?;
     let mut config = quic::Config::new(key);
@@ -57,12 +61,12 @@ pub(crate) fn build(
     let quic = quic::tokio::Transport::new(config)
         .map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)));
     let tcp = Tcp::default().map(|socket, _| BufReader::with_capacity(TCP_READ_BYTES, socket));
-    let direct = secure(tcp.boxed(), security.clone()).or_transport(quic);
+    let direct = secure(tcp.boxed(), security.clone(), HANDSHAKE, line).or_transport(quic);
     let direct = direct.map(|either, _| either.into_inner());
     let counting = Arc::clone(&meters);
     let circuits =
         circuits.map(move |circuit, endpoint| Counted::new(circuit, &endpoint, counting));
-    let all = secure(circuits.boxed(), security).or_transport(direct);
+    let all = secure(circuits.boxed(), security, CIRCUIT_HANDSHAKE, line).or_transport(direct);
     let metered = all.map(move |either, endpoint| {
         let (id, connection) = either.into_inner();
         // The gate refuses other keys before any stream is opened.
@@ -71,7 +75,7 @@ pub(crate) fn build(
         };
         // The bytes of a circuit are counted on the connection with its relay.
         let meters = if endpoint.is_relayed() {
-            Arc::default()
+            Meters::new(Arc::clone(&meters.transfers))
         } else {
             meters
         };
@@ -85,16 +89,22 @@ pub(crate) fn build(
 }
 
 /// Adds encryption and multiplexing, which QUIC has built in.
-fn secure<S>(plain: Boxed<S>, security: Security) -> Connections
+fn secure<S>(plain: Boxed<S>, security: Security, window: Window, line: &Line) -> Connections
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    plain
+    let inner = plain
         .upgrade(Version::V1Lazy)
         .authenticate(security)
         .multiplex(Yamux)
-        .timeout(HANDSHAKE_TIMEOUT)
-        .boxed()
+        .boxed();
+    let line = line.clone();
+    Timed {
+        inner,
+        window,
+        line,
+    }
+    .boxed()
 }
 
 /// TCP that dials only public addresses from the port on which it listens.

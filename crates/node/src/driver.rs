@@ -297,6 +297,7 @@ impl Driver {
                 prefix,
                 protocols,
                 address,
+                ..
             } => {
                 let services = services::announced(&protocols);
                 self.tell(Input::PeerConnected {

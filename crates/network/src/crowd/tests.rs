@@ -1,4 +1,4 @@
-//! Twenty Sybils next to a key try to hide its provider from 200 peers. specs/discovery.md §4.
+//! Twenty Sybils next to a key try to hide its provider from 200 peers. specs/discovery.md §5.
 //!
 //! The swarms are real and use TCP, but run only Kademlia. No limit per prefix applies on loopback,
 //! so this attacker is as strong as one with twenty networks.
@@ -104,7 +104,7 @@ async fn successes(resists_eclipse: bool) -> [usize; 2] {
     settle(&mut swarms).await;
     let mut found = [0; 2];
     for (key, found) in [KEY, [7; 32]].into_iter().zip(&mut found) {
-        swarms[0].behaviour_mut().provide(key);
+        swarms[0].behaviour_mut().announcements.add(key);
         settle(&mut swarms).await;
         for searcher in 1..swarms.len() {
             let (sender, mut providers) = mpsc::channel(1);

@@ -25,6 +25,10 @@ impl Driver {
                     .collect();
                 self.reach(peer, addresses);
             }
+            Command::Reached { peer, reply } => {
+                self.awaited.push((peer, reply));
+                self.report_reached();
+            }
             Command::MeshSize { reply } => {
                 let connected = self.connected_count();
                 let estimate = self.swarm.behaviour_mut().kademlia.estimate_mesh_size();
@@ -45,11 +49,9 @@ impl Driver {
             } => {
                 self.open(peer, self.names.protocol(protocol), reply);
             }
-            Command::Provide(key) => self.swarm.behaviour_mut().kademlia.provide(key),
+            Command::Provide(key) => self.swarm.behaviour_mut().kademlia.announcements.add(key),
             Command::Withdraw(key) => self.swarm.behaviour_mut().kademlia.withdraw(key),
-            Command::Search { key, found } => {
-                self.swarm.behaviour_mut().kademlia.search(key, found)
-            }
+            Command::Search { key, found } => self.search_providers(key, found),
             // The caller may have stopped waiting for the reply.
             Command::Peers { reply } => drop(reply.send(self.peer_infos())),
             Command::Known { reply } => drop(reply.send(self.discovery.anchors())),

@@ -7,29 +7,34 @@ use super::{
 use crate::{
     address::{self, ADDRESSES_PER_PEER_MAX, Socket},
     dial::DialError,
-    gossip, identity, names,
+    gossip, identity,
+    line::Window,
+    names,
     nat::assessment::Observation,
-    peers::{self, Activity, Link, Peer, Phase},
+    peers::{self, Acquaintance, Activity, Link, Peer, Phase, Roles},
     self_report::SelfReport,
 };
 use futures::FutureExt;
 use libp2p::{
     Multiaddr,
     core::ConnectedPoint,
-    identify, ping, relay,
+    identify, kad, ping, relay,
     swarm::{ConnectionId, StreamProtocol},
 };
-use pocketmesh_types::{Direction, PeerId, Via};
+use pocketmesh_types::{Direction, Nat, PeerId, Prefix, Via};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-/// A peer from another network that dialled us gets this long to notice the mismatch itself.
-const REJECTION_GRACE: Duration = Duration::from_secs(1);
+/// A caller that we do not accept gets this long to learn the reason, even on a slow line.
+pub(super) const REJECTION_GRACE: Duration = Duration::from_secs(3);
 /// A connection that tests a peer's address has done its work after this time.
 const DIAL_BACK_LIFE: Duration = Duration::from_secs(3);
 /// How long a session waits for hole punching, before it starts through the relay. If a direct
 /// connection comes later, the session has to start again.
-const PUNCH_GRACE: Duration = Duration::from_millis(1500);
+const PUNCH_GRACE: Window = Window::new(Duration::from_millis(1500), 4);
+/// The prefix of all peers that a home relays. We have many homes, so with the prefix of each, one
+/// attacker could pass for many owners. No address has this prefix.
+const BEHIND_HOMES: Prefix = Prefix::V4([0; 3]);
 
 impl Driver {
     pub(super) fn on_established(
@@ -50,17 +55,13 @@ impl Driver {
         let attempt = self.dials.remove(&connection);
         let origin = attempt.map(|attempt| attempt.origin);
         self.learn(peer, via(origin.as_ref(), endpoint));
-        let link = self.link_of(endpoint);
+        let link = self.link_of(connection, endpoint);
         let direction = link.direction;
         let now = Instant::now();
-        let is_transient = match origin {
-            Some(Origin::Transient(_)) => true,
-            Some(_) => false,
-            // libp2p has dialled, for a query or to reach a relay.
-            None => {
-                endpoint.is_dialer() && self.chosen_count() >= self.config.limits.outbound_target
-            }
-        };
+        let is_transient = self.is_transient(origin.as_ref(), &link);
+        let is_surplus = !self.peers.contains_key(&peer)
+            && !self.partners.contains(&peer)
+            && self.swarm.behaviour().gate.is_surplus(&link.address);
         let entry = self
             .peers
             .entry(peer)
@@ -78,14 +79,39 @@ impl Driver {
             Some(Origin::User(reply)) if entry.is_live() => drop(reply.send(Ok(peer))),
             Some(Origin::User(reply)) => entry.dialled.push(reply),
             Some(Origin::BootstrapPeer(index)) => self.bootstrap_peers[index].answered(peer, now),
+            Some(Origin::Home) => entry.introduce(),
             Some(Origin::Candidate(_) | Origin::Transient(_)) | None => {}
         }
-        if direction == Direction::Inbound {
-            self.evict_useless(now);
+        match direction {
+            Direction::Inbound if is_surplus => self.turn_away(peer, now),
+            Direction::Inbound => self.evict_useless(now),
+            Direction::Outbound => {}
         }
     }
 
-    fn link_of(&self, endpoint: &ConnectedPoint) -> Link {
+    /// Whether a new connection closes when it is idle.
+    fn is_transient(&self, origin: Option<&Origin>, link: &Link) -> bool {
+        let has_place = || {
+            self.chosen_count() < self.config.limits.outbound_target
+                && link
+                    .prefix
+                    .is_none_or(|prefix| !self.full_prefixes().contains(&prefix))
+        };
+        match origin {
+            Some(Origin::Transient(_) | Origin::Home) => true,
+            Some(Origin::User(_)) => false,
+            Some(Origin::BootstrapPeer(_)) => {
+                self.config.frugal
+                    && self.count(Peer::is_public) >= self.config.limits.outbound_target
+            }
+            // Without an origin, libp2p has dialled for a query or to reach a relay.
+            Some(Origin::Candidate(_)) | None => {
+                link.direction == Direction::Outbound && !has_place()
+            }
+        }
+    }
+
+    fn link_of(&self, connection: ConnectionId, endpoint: &ConnectedPoint) -> Link {
         let (direction, address) = match endpoint {
             ConnectedPoint::Dialer { address, .. } => (Direction::Outbound, address),
             ConnectedPoint::Listener { local_addr, .. } if endpoint.is_relayed() => {
@@ -95,13 +121,18 @@ impl Driver {
         };
         // libp2p uses any connection with the relay, whatever host a stranger has put before its
         // name.
-        let relay =
-            address::relay_of(address).and_then(|relay| self.peers.get(&relay)?.best_link());
+        let prefix = match address::relay_of(address).and_then(|relay| self.peers.get(&relay)) {
+            Some(relay) if relay.roles.is_home => Some(BEHIND_HOMES),
+            Some(relay) if !relay.links.is_empty() => relay.prefix(),
+            _ => address::prefix(address),
+        };
         Link {
             address: dials::without_peer(address),
             direction,
             instance: None,
-            prefix: relay.map_or(address::prefix(address), |(_, link)| link.prefix),
+            prefix,
+            since: Instant::now(),
+            is_punched: self.swarm.behaviour().hole_punching.has_dialled(connection),
             observation: None,
             is_identified: false,
             is_in_doubt: false,
@@ -141,11 +172,18 @@ impl Driver {
         if !self.peers.get(&peer).is_some_and(Peer::is_gone) {
             return;
         }
+        let now = Instant::now();
+        if self.source_of_offers() == Some(peer) {
+            self.discovery.query_soon(now);
+        }
         let Some(mut entry) = self.peers.remove(&peer) else {
             return;
         };
         entry.answer(&Err(entry.dial_error.clone()));
-        let now = Instant::now();
+        if entry.acquaintance == Acquaintance::Kept || (entry.is_public() && self.relies_on_homes())
+        {
+            self.reach.rounds_of_homes.hurry();
+        }
         if matches!(entry.phase, Phase::Unidentified { .. }) {
             self.discovery.on_dial_failed(&peer, now);
         } else {
@@ -168,7 +206,8 @@ impl Driver {
             return self.reject(peer, reason);
         }
         let now = Instant::now();
-        let is_server = info.protocols.contains(&self.names.kademlia());
+        let roles = self.roles_in(&info);
+        let is_server = roles.is_server;
         let addresses = self
             .swarm
             .behaviour()
@@ -178,11 +217,15 @@ impl Driver {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
+        if matches!(entry.phase, Phase::Rejected { .. }) {
+            return;
+        }
         entry.protocols.clone_from(&self.shared.streams);
         entry
             .protocols
             .retain(|name| info.protocols.contains(&self.names.protocol(name)));
-        entry.is_relay = info.protocols.contains(&relay::HOP_PROTOCOL_NAME);
+        let is_new_server = is_server && !entry.roles.is_server && entry.transient.is_none();
+        entry.roles = roles;
         entry.agent = peers::printable(&info.agent_version);
         if !entry.self_reports.record(
             SelfReport {
@@ -200,29 +243,65 @@ impl Driver {
         self.on_link_identified(peer, connection, &info.observed_addr);
         self.look_for_double(peer, connection, &info.protocols);
         self.apply_self_report(peer, now);
+        self.update_guests();
+        // In a small mesh every server has every record, and this one may have just restarted.
+        let kademlia = &mut self.swarm.behaviour_mut().kademlia;
+        if is_new_server && kademlia.estimate_mesh_size() < kad::K_VALUE.get() {
+            kademlia.announcements.outdate(now);
+        }
+        self.welcome(peer, now);
+        self.advance(peer, now);
+    }
+
+    fn roles_in(&self, info: &identify::Info) -> Roles {
+        let is_server = info.protocols.contains(&self.names.kademlia());
+        let is_relay = info.protocols.contains(&relay::HOP_PROTOCOL_NAME);
+        let introduces = info.protocols.contains(&self.names.introductions());
+        let mut ips = info.listen_addrs.iter().filter_map(address::direct_ip);
+        // An owner may announce a private address, as in a VPN. Only an open peer has both roles.
+        let is_open = ips.any(address::is_public) || (is_server && is_relay);
+        Roles {
+            is_server,
+            is_relay,
+            introduces,
+            is_home: introduces && !is_open,
+        }
+    }
+
+    /// Schedules the session with a peer, if this was its first identify.
+    fn welcome(&mut self, peer: PeerId, now: Instant) {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
-        if matches!(entry.phase, Phase::Unidentified { .. }) {
-            // Its first identify: the peer is on our network.
-            let is_relayed = entry.best_link().is_some_and(|(_, link)| link.is_relayed());
-            let until = if is_relayed { now + PUNCH_GRACE } else { now };
-            entry.phase = Phase::Waiting { until };
-            self.discovery.on_connected(&peer, now);
-            // Queries open connections. If those caused queries at either end, it would never stop.
-            if entry.is_chosen()
-                || (is_server && self.peers.len() <= self.config.limits.outbound_target)
-            {
-                self.discovery.query_soon(now);
-            }
+        let (Phase::Unidentified { .. }, Some((_, link))) = (&entry.phase, entry.best_link())
+        else {
+            return;
+        };
+        let is_our_circuit = link.is_relayed() && link.direction == Direction::Outbound;
+        let grace = match self.shared.reachability.lock().nat {
+            _ if !link.is_relayed() => Duration::ZERO,
+            // A hole is unlikely, and not worth a long wait.
+            Nat::Symmetric => PUNCH_GRACE.at(Duration::ZERO),
+            // Identify has taken one round trip.
+            _ => PUNCH_GRACE.at(link.since.elapsed()),
+        };
+        entry.phase = Phase::Waiting { until: now + grace };
+        self.discovery.on_connected(&peer, now);
+        // Queries open connections. If those caused queries at either end, it would never stop.
+        if entry.is_chosen()
+            || (entry.roles.is_server && self.peers.len() <= self.config.limits.outbound_target)
+        {
+            self.discovery.query_soon(now);
         }
-        self.advance(peer, now);
+        if is_our_circuit {
+            self.dial_locally(peer);
+        }
     }
 
     /// A connection works in both directions. If it is new, it may replace others.
     fn on_link_identified(&mut self, peer: PeerId, connection: ConnectionId, seen_at: &Multiaddr) {
         // Without a relay, nobody can have punched a hole.
-        let may_be_punched = !self.relays_in_use().is_empty();
+        let may_be_punched = !self.relays_in_use(|_| true).is_empty();
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
@@ -251,10 +330,7 @@ impl Driver {
                 tracing::debug!(%peer, "a direct connection replaces the relay");
                 self.swarm.close_connection(circuit);
             }
-            // This ends the wait for hole punching, but not the pause after a broken session.
-            if let (Phase::Waiting { until }, 0) = (&mut entry.phase, entry.broken) {
-                *until = Instant::now();
-            }
+            entry.end_wait_for_hole();
             self.gather_evidence();
         }
         // The peer may have dialled again because it has moved.
@@ -289,7 +365,7 @@ impl Driver {
         // A hole that was punched for us is of no use later, or to anybody else.
         let is_behind_nat = addresses.iter().any(address::is_circuit);
         let answered = dialled
-            .filter(|_| !is_behind_nat)
+            .filter(|link| !is_behind_nat && !link.is_punched && link.prefix != Some(BEHIND_HOMES))
             .map(|link| link.address.clone());
         let mut known: Vec<Multiaddr> = Vec::new();
         for address in answered.chain(addresses) {

@@ -1,12 +1,12 @@
 //! Dials addresses given by the user, bootstrap addresses and discovered peers.
 
-use super::{Driver, Finished};
+use super::{Driver, Finished, relays};
 use crate::{
-    address,
+    address::{self, Socket},
     dial::{self, DialError, Target},
-    discovery::{ConnectionsByDepth, DIALLING_MAX},
+    discovery::{ConnectionsByDepth, DIALLING_MAX, FEW_PEERS},
     identity,
-    peers::DialReply,
+    peers::{DialReply, Peer},
 };
 use libp2p::{
     Multiaddr,
@@ -15,14 +15,16 @@ use libp2p::{
         dial_opts::{DialOpts, PeerCondition},
     },
 };
-use pocketmesh_types::{Nat, PeerId};
+use pocketmesh_types::{Nat, PeerId, Prefix, Via};
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, BTreeSet, VecDeque},
     time::{Duration, Instant},
 };
 
 /// Concurrent dials of user-given and bootstrap addresses.
 const ATTEMPTS_MAX: usize = 256;
+/// Concurrent dials of one peer: at its known addresses, and at those of an offer or a record.
+const ATTEMPTS_PER_PEER_MAX: usize = 2;
 
 /// How often a feeler checks a candidate, as in Bitcoin. Source: Heilman et al., 2015.
 pub(super) const FEELER_INTERVAL: Duration = Duration::from_secs(120);
@@ -37,6 +39,8 @@ pub(crate) enum Origin {
     Candidate(PeerId),
     /// To place a bid, to publish an offer on its topic, or to see whether the peer is alive.
     Transient(PeerId),
+    /// A relay has named a home, which may become a neighbour.
+    Home,
 }
 
 /// A dial in progress.
@@ -46,6 +50,8 @@ pub(crate) struct Attempt {
     expected: Option<libp2p::PeerId>,
     /// The address being dialled, followed by those to try next.
     addresses: VecDeque<Multiaddr>,
+    /// The addresses of a discovered peer, which are all dialled at once.
+    at_once: Vec<Multiaddr>,
     /// The address as given, for log lines and errors.
     given: Multiaddr,
 }
@@ -76,6 +82,7 @@ impl Driver {
             origin,
             expected: target.peer,
             addresses: VecDeque::new(),
+            at_once: Vec::new(),
             given,
         };
         self.tasks
@@ -143,6 +150,10 @@ impl Driver {
             return self.succeed(attempt.origin, peer);
         }
         tracing::debug!(address = %attempt.given, %error, "a dial failed");
+        if let SwarmError::Transport(failures) = error {
+            let relays = failures.iter().filter_map(|(at, _)| address::relay_of(at));
+            relays.for_each(|relay| self.suspect(relay));
+        }
         attempt.addresses.pop_front();
         let error = dial::explain(&attempt.given, attempt.expected, error);
         self.try_next(attempt, error);
@@ -155,7 +166,7 @@ impl Driver {
             Origin::BootstrapPeer(index) => {
                 self.bootstrap_peers[index].answered(peer, Instant::now())
             }
-            Origin::Candidate(_) | Origin::Transient(_) => {}
+            Origin::Candidate(_) | Origin::Transient(_) | Origin::Home => {}
         }
     }
 
@@ -164,6 +175,7 @@ impl Driver {
         match origin {
             Origin::User(reply) => drop(reply.send(Err(error))),
             Origin::BootstrapPeer(index) => self.on_bootstrap_failed(index, &error, now),
+            Origin::Home => {}
             Origin::Candidate(peer) | Origin::Transient(peer) => {
                 self.discovery.on_dial_failed(&peer, now)
             }
@@ -171,7 +183,11 @@ impl Driver {
     }
 
     fn on_bootstrap_failed(&mut self, index: usize, error: &DialError, now: Instant) {
-        let connected = self.connected_count();
+        // Only a public peer makes up for this one, and a frugal peer needs few of them.
+        let connected = match self.count(Peer::is_public) {
+            1.. if self.config.frugal => FEW_PEERS,
+            public => public,
+        };
         let bootstrap_peer = &mut self.bootstrap_peers[index];
         if matches!(error, DialError::Own(_)) {
             bootstrap_peer.peer = Some(self.shared.me);
@@ -193,6 +209,9 @@ impl Driver {
 
     /// Dials each bootstrap address whose peer is not connected.
     pub(super) fn dial_bootstrap_peers(&mut self, now: Instant) {
+        if self.config.frugal && self.count(Peer::is_public) >= self.config.limits.outbound_target {
+            return;
+        }
         for index in 0..self.bootstrap_peers.len() {
             let bootstrap_peer = &mut self.bootstrap_peers[index];
             let is_connected =
@@ -238,17 +257,35 @@ impl Driver {
         chosen
             .chain(dialled)
             .for_each(|peer| connections.add(&peer));
-        for (peer, addresses) in
-            self.discovery
-                .due(now, room, |peer| peers.contains_key(peer), connections)
-        {
+        let full = self.full_prefixes();
+        let is_busy = |peer: &PeerId, addresses: &[Multiaddr]| {
+            let direct = addresses.iter().filter_map(address::direct_ip);
+            let mut prefixes = direct.filter_map(address::prefix_of);
+            peers.contains_key(peer) || prefixes.any(|prefix| full.contains(&prefix))
+        };
+        for (peer, mut addresses) in self.discovery.due(now, room, is_busy, connections) {
+            if self.config.frugal {
+                address::prefer_tcp(&mut addresses);
+            }
             self.dial_peer(Origin::Candidate(peer), peer, addresses);
         }
     }
 
     /// The number of peers that we have chosen as neighbours.
     pub(super) fn chosen_count(&self) -> usize {
-        self.peers.values().filter(|peer| peer.is_chosen()).count()
+        self.count(Peer::is_chosen)
+    }
+
+    /// The prefixes from which we choose no further neighbours. These places are always scarce: an
+    /// attacker who has them all decides what we hear.
+    pub(super) fn full_prefixes(&self) -> BTreeSet<Prefix> {
+        let mut counts = BTreeMap::<Prefix, usize>::new();
+        let chosen = self.peers.values().filter(|entry| entry.is_chosen());
+        for prefix in chosen.filter_map(Peer::prefix) {
+            *counts.entry(prefix).or_default() += 1;
+        }
+        counts.retain(|_, count| *count >= self.config.limits.connections_per_prefix);
+        counts.into_keys().collect()
     }
 
     /// Dials the partners that are not connected.
@@ -283,17 +320,65 @@ impl Driver {
     /// Connects to a peer for a bid or an offer, at the addresses that a third party gave and at
     /// those we know.
     pub(super) fn reach(&mut self, peer: PeerId, addresses: Vec<Multiaddr>) {
-        let under_way =
-            |attempt: &Attempt| matches!(attempt.origin, Origin::Transient(to) if to == peer);
-        let is_known = peer == self.shared.me
-            || self.peers.contains_key(&peer)
-            || self.dials.values().any(under_way);
-        if !is_known && self.dials.len() < ATTEMPTS_MAX {
-            let addresses = self.swarm.behaviour().kademlia.dial_filter().filter(
-                addresses
-                    .into_iter()
-                    .chain(self.discovery.addresses_of(&peer).to_vec()),
-            );
+        if peer == self.shared.me || self.peers.contains_key(&peer) {
+            return;
+        }
+        if self.relies_on_homes() {
+            self.approach(peer);
+        }
+        let known = self.discovery.addresses_of(&peer).to_vec();
+        let filter = self.swarm.behaviour().kademlia.dial_filter();
+        let mut addresses = filter.filter(addresses.into_iter().chain(known));
+        // A dial that is under way may have only addresses that the peer has left.
+        addresses.retain(|address| self.dials_of(peer).all(|it| !it.at_once.contains(address)));
+        let is_repeated = addresses.is_empty() && self.is_dialling(peer);
+        let has_room =
+            self.dials.len() < ATTEMPTS_MAX && self.dials_of(peer).count() < ATTEMPTS_PER_PEER_MAX;
+        if has_room && !is_repeated {
+            self.dial_peer(Origin::Transient(peer), peer, addresses);
+        }
+    }
+
+    fn dials_of(&self, peer: PeerId) -> impl Iterator<Item = &Attempt> {
+        let id = Some(identity::libp2p_of(peer));
+        self.dials.values().filter(move |it| it.expected == id)
+    }
+
+    pub(super) fn is_dialling(&self, peer: PeerId) -> bool {
+        self.dials_of(peer).next().is_some()
+    }
+
+    /// Answers the callers that wait for a peer which is connected, or which we have given up.
+    pub(super) fn report_reached(&mut self) {
+        for (peer, reply) in std::mem::take(&mut self.awaited) {
+            let entry = self.peers.get(&peer);
+            let is_under_way =
+                entry.is_some() || self.is_dialling(peer) || self.approaches.contains_key(&peer);
+            if entry.is_some_and(Peer::is_live) {
+                // The caller may have stopped waiting for the reply.
+                let _ = reply.send(());
+            } else if is_under_way && !reply.is_closed() {
+                self.awaited.push((peer, reply));
+            }
+        }
+    }
+
+    /// Dials a client of a neighbour.
+    pub(super) fn dial_through(&mut self, origin: Origin, relay: PeerId, peer: PeerId) {
+        if let Some(entry) = self.peers.get(&relay)
+            && let Some(circuit) = relays::through(relay, entry)
+        {
+            self.learn(peer, Via::Kademlia { from: Some(relay) });
+            self.dial_peer(origin, peer, vec![circuit]);
+        }
+    }
+
+    /// Dials a relayed peer on our own network, if it says that it is there. Many routers let no
+    /// hole be punched between two of their own devices.
+    pub(super) fn dial_locally(&mut self, peer: PeerId) {
+        let mut addresses = self.discovery.addresses_of(&peer).to_vec();
+        addresses.retain(|address| Socket::of(address).is_some_and(|socket| !socket.is_public()));
+        if !addresses.is_empty() {
             self.dial_peer(Origin::Transient(peer), peer, addresses);
         }
     }
@@ -302,16 +387,22 @@ impl Driver {
     fn dial_peer(&mut self, origin: Origin, peer: PeerId, addresses: Vec<Multiaddr>) {
         let given = addresses.first().cloned().unwrap_or_else(Multiaddr::empty);
         let expected = identity::libp2p_of(peer);
+        // Kademlia may be dialling too. That is enough for a candidate, for which nobody waits.
+        let condition = match origin {
+            Origin::Candidate(_) => PeerCondition::DisconnectedAndNotDialing,
+            _ => PeerCondition::Always,
+        };
         let opts = DialOpts::peer_id(expected)
-            .addresses(addresses)
+            .condition(condition)
+            .addresses(addresses.clone())
             .extend_addresses_through_behaviour()
             .build();
-        let addresses = VecDeque::from([given.clone()]);
         self.begin(
             Attempt {
                 origin,
                 expected: Some(expected),
-                addresses,
+                addresses: VecDeque::new(),
+                at_once: addresses,
                 given,
             },
             opts,

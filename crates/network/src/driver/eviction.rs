@@ -1,16 +1,23 @@
-//! Evicts inbound peers. Inbound slots are few and anybody can take one, so a peer that was of no
-//! use loses its slot when they run out. specs/network.md §6.
+//! Turns inbound peers away. Inbound slots are few and anybody can take one. When they run out, a
+//! peer loses its slot if it was of no use, or if its prefix has too many. specs/network.md §6.
 
-use super::Driver;
-use crate::{identity, peers::Peer};
+use super::{Driver, connections::REJECTION_GRACE};
+use crate::{
+    dial::DialError,
+    identity,
+    peers::{Peer, Phase},
+};
 use pocketmesh_types::{Direction, PeerId, Prefix};
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
 };
+use tokio::sync::oneshot;
 
 /// One in this many inbound slots is kept free for newcomers.
 const FREE_SHARE: usize = 16;
+/// A peer that has no room for our prefix is not dialled for this long.
+const CROWDED_PAUSE: Duration = Duration::from_secs(30);
 
 impl Driver {
     /// Notes that these peers are of use now.
@@ -19,6 +26,32 @@ impl Driver {
         for peer in peers {
             if let Some(entry) = self.peers.get_mut(&peer) {
                 entry.useful_at = now;
+            }
+        }
+    }
+
+    /// Tells a new caller that its prefix has too many connections, and then disconnects it.
+    pub(super) fn turn_away(&mut self, peer: PeerId, now: Instant) {
+        self.open(peer, self.names.crowded(), oneshot::channel().0);
+        if let Some(entry) = self.peers.get_mut(&peer) {
+            entry.phase = Phase::Rejected {
+                at: now + REJECTION_GRACE,
+            };
+        }
+    }
+
+    /// A peer that we have dialled turns us away.
+    pub(super) fn on_crowded(&mut self, peer: PeerId) {
+        let Some(entry) = self.peers.get_mut(&peer).filter(|it| it.is_outbound()) else {
+            return;
+        };
+        entry.dial_error = DialError::Crowded;
+        self.shared.fail(DialError::Crowded);
+        self.warn_once(peer, "a peer has no room for us", &DialError::Crowded);
+        self.disconnect(peer, CROWDED_PAUSE);
+        for bootstrap_peer in &mut self.bootstrap_peers {
+            if bootstrap_peer.peer == Some(peer) {
+                bootstrap_peer.postpone(Instant::now() + CROWDED_PAUSE);
             }
         }
     }
@@ -42,23 +75,23 @@ impl Driver {
         let inbound = || self.peers.iter().filter(|(_, entry)| !entry.is_outbound());
         let mut per_prefix: BTreeMap<Option<Prefix>, usize> = BTreeMap::new();
         for (_, entry) in inbound() {
-            *per_prefix.entry(prefix(entry)).or_default() += 1;
+            *per_prefix.entry(entry.prefix()).or_default() += 1;
         }
         let unused_for = |entry: &Peer| now.saturating_duration_since(entry.useful_at);
         let evictable = inbound().filter(|(peer, entry)| {
-            unused_for(entry) >= self.config.limits.evictable_after
+            let limits = &self.config.limits;
+            let is_surplus = entry.prefix().is_some()
+                && per_prefix[&entry.prefix()] > limits.connections_per_prefix;
+            (is_surplus || unused_for(entry) >= limits.evictable_after)
+                && !entry.is_kept()
                 && !neighbours.contains(&identity::libp2p_of(**peer))
         });
         let victim = evictable
-            .max_by_key(|(_, entry)| (per_prefix.get(&prefix(entry)), unused_for(entry)))
+            .max_by_key(|(_, entry)| (per_prefix.get(&entry.prefix()), unused_for(entry)))
             .map(|(peer, _)| *peer);
         if let Some(peer) = victim {
             tracing::debug!(%peer, "evicting an unused inbound connection");
             self.disconnect(peer, Duration::ZERO);
         }
     }
-}
-
-fn prefix(entry: &Peer) -> Option<Prefix> {
-    entry.best_link()?.1.prefix
 }

@@ -5,6 +5,7 @@ use crate::{
     event::{Event, GossipToken},
     gossip::UnsentMessage,
     identity,
+    line::Window,
     position::Position,
 };
 use libp2p::{
@@ -22,13 +23,13 @@ const SUBSCRIBERS_WANTED: usize = 3;
 /// Dials made per message to find subscribers.
 const DIALS_MAX: usize = 3 * SUBSCRIBERS_WANTED;
 /// After this time we publish to whatever subscribers there are.
-const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
+const SEARCH: Window = Window::new(Duration::from_secs(3), 8);
 
 impl Driver {
     /// Gossips a message to the peers around `key`. If we know too few subscribers of its topic, we
     /// connect to some first.
     pub(super) fn publish(&mut self, key: &[u8; 32], depth: u8, bytes: Vec<u8>) {
-        let until = (depth > 0).then(|| Instant::now() + SEARCH_TIMEOUT);
+        let until = (depth > 0).then(|| Instant::now() + self.shared.line.time(SEARCH));
         let unsent = UnsentMessage {
             position: Position::of_key(key),
             depth,
@@ -117,6 +118,19 @@ impl Driver {
         if wanted > 0 {
             self.reach(peer, addresses);
         }
+    }
+
+    /// The server that shares most topics with a frugal peer. Its few other neighbours may share
+    /// none on which a large mesh publishes.
+    pub(super) fn source_of_offers(&self) -> Option<PeerId> {
+        if !self.config.frugal {
+            return None;
+        }
+        let me = Position::of_peer(*self.swarm.local_peer_id());
+        let servers = self.peers.iter().filter(|(_, entry)| entry.roles.is_server);
+        servers
+            .map(|(peer, _)| *peer)
+            .max_by_key(|peer| me.common_bits(&Position::of_peer(identity::libp2p_of(*peer))))
     }
 
     /// One of several connections with a peer has closed.

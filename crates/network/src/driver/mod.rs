@@ -2,7 +2,8 @@
 //! caller, and runs all timers. It never waits for the caller or for a peer.
 //!
 //! Each concern has its own file: [`dials`], [`connections`], [`sessions`], [`gossiping`],
-//! [`reachability`], [`relays`], [`roaming`], [`eviction`], [`commands`].
+//! [`reachability`], [`relays`], [`homes`], [`questions`], [`routes`], [`roaming`], [`eviction`],
+//! [`commands`].
 
 mod commands;
 mod connections;
@@ -10,9 +11,12 @@ mod dials;
 mod doubles;
 mod eviction;
 mod gossiping;
+mod homes;
+mod questions;
 mod reachability;
 mod relays;
 mod roaming;
+mod routes;
 mod sessions;
 
 use crate::{
@@ -36,12 +40,14 @@ use futures::{FutureExt, StreamExt};
 use libp2p::{
     Multiaddr, Stream, Swarm,
     gossipsub::TopicHash,
-    identify, mdns, ping,
+    identify, mdns, ping, relay,
     swarm::{ConnectionId, SwarmEvent},
 };
 use pocketmesh_types::{PeerId, Via, limits::OFFER_DEPTH_MAX};
+use questions::Questions;
 use reachability::Reach;
 use roaming::Roaming;
+use routes::Approach;
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
     sync::Arc,
@@ -59,8 +65,8 @@ const TICK_BUSY: Duration = Duration::from_millis(100);
 const TICK_ALERT: Duration = Duration::from_secs(1);
 /// Interval otherwise, and for a frugal peer. Each tick wakes the processor up.
 const TICK_IDLE: Duration = Duration::from_secs(5);
-/// The neighbours that a frugal peer chooses. Gossip needs six.
-const FRUGAL_NEIGHBOURS: usize = 8;
+/// The neighbours that a frugal peer chooses. It stays in the mesh while one of them fails.
+const FRUGAL_NEIGHBOURS: usize = 2;
 /// Time that peers get at shutdown to receive their queued messages.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Warnings remembered, so that each is logged once.
@@ -71,7 +77,8 @@ const ANNOUNCED_MAX: usize = 64;
 /// A background task of the driver has finished.
 enum Finished {
     Session(PeerId, End),
-    Opened(PeerId, Result<Stream, streams::OpenError>),
+    /// With the time that it took.
+    Opened(PeerId, Result<Stream, streams::OpenError>, Duration),
     /// With the connection whose process is to be told next.
     ToldDouble(PeerId, Option<ConnectionId>),
     /// With whether the connection stayed silent.
@@ -101,6 +108,10 @@ pub(crate) struct Driver {
     next_feeler: Instant,
     bootstrap_peers: Vec<BootstrapPeer>,
     dials: HashMap<ConnectionId, Attempt>,
+    /// The callers that wait for a connection.
+    awaited: Vec<(PeerId, oneshot::Sender<()>)>,
+    approaches: BTreeMap<PeerId, Approach>,
+    questions: Questions,
     tasks: JoinSet<Finished>,
     /// The depth of each topic that we subscribe to.
     topics: HashMap<TopicHash, u8>,
@@ -145,6 +156,9 @@ impl Driver {
                 .map(|address| BootstrapPeer::new(address, now))
                 .collect(),
             dials: HashMap::new(),
+            awaited: Vec::new(),
+            approaches: BTreeMap::new(),
+            questions: Questions::new(now),
             tasks: JoinSet::new(),
             topics: (0..=OFFER_DEPTH_MAX)
                 .map(|depth| (names.offers(&position, depth).hash(), depth))
@@ -190,6 +204,11 @@ impl Driver {
             tokio::select! {
                 event = self.swarm.select_next_some() => self.on_swarm_event(event),
                 Some(finished) = self.tasks.join_next() => self.on_finished(finished),
+                Some(heard) = self.questions.tasks.join_next() => {
+                    if let Ok(Some(heard)) = heard {
+                        self.on_heard(heard);
+                    }
+                }
                 command = self.commands.recv() => match command {
                     Some(Command::Shutdown { reply }) => break Some(reply),
                     Some(command) => self.on_command(command),
@@ -333,6 +352,9 @@ impl Driver {
             BehaviourEvent::Autonat(test) => self.on_tested(&test.tested_addr, test.result.is_ok()),
             BehaviourEvent::HolePunching(event) => tracing::debug!(?event, "hole punching"),
             BehaviourEvent::Circuits(event) => self.on_circuit_event(event),
+            BehaviourEvent::Relay(relay::Event::ReservationReqAccepted { src_peer_id, .. }) => {
+                self.on_client(&src_peer_id)
+            }
             BehaviourEvent::Streams(inbound) => self.on_inbound_stream(inbound),
             _ => {}
         }
@@ -341,7 +363,7 @@ impl Driver {
     fn on_finished(&mut self, finished: Result<Finished, tokio::task::JoinError>) {
         match finished {
             Ok(Finished::Session(peer, end)) => self.on_session_ended(peer, &end),
-            Ok(Finished::Opened(peer, outcome)) => self.on_direct_opened(peer, outcome),
+            Ok(Finished::Opened(peer, outcome, time)) => self.on_direct_opened(peer, outcome, time),
             Ok(Finished::ToldDouble(peer, Some(next))) => self.tell_double(peer, next, None),
             Ok(Finished::ToldDouble(_, None)) => {}
             Ok(Finished::Probed(peer, connection, is_silent)) => {
@@ -357,6 +379,9 @@ impl Driver {
         let now = Instant::now();
         self.watch_network();
         self.update_reachability(now);
+        self.measure_line();
+        self.follow_routes(now);
+        self.report_reached();
         if self.swarm.behaviour().gate.is_closed {
             return;
         }
@@ -364,17 +389,34 @@ impl Driver {
         self.dial_partners(now);
         self.dial_candidates(now);
         self.dial_feeler(now);
+        self.seek_homes(now);
         self.probe_busy(now);
         self.advance_all(now);
         self.apply_self_reports(now);
         self.close_idle(now);
         self.publish_unsent(now);
-        if self
-            .discovery
-            .take_due_query(now, self.connected_count(), self.config.frugal)
-        {
-            self.swarm.behaviour_mut().kademlia.refresh();
+        self.query_if_due(now);
+    }
+
+    fn query_if_due(&mut self, now: Instant) {
+        let frugal = self.config.frugal;
+        let servers = match self.count(|entry| entry.is_live() && entry.roles.is_server) {
+            // It has all that it wants.
+            FRUGAL_NEIGHBOURS.. if frugal => FEW_PEERS,
+            servers => servers,
+        };
+        let kademlia = &mut self.swarm.behaviour_mut().kademlia;
+        kademlia.announcements.renew_if_due(now);
+        if self.discovery.take_due_query(now, servers, frugal) {
+            kademlia.refresh();
         }
+    }
+
+    fn measure_line(&self) {
+        let remote = self.peers.values().filter(|entry| entry.prefix().is_some());
+        self.shared
+            .line
+            .measure(remote.filter_map(|entry| entry.round_trip).collect());
     }
 
     fn tick_interval(&self) -> Duration {
@@ -394,6 +436,8 @@ impl Driver {
         !self.swarm.behaviour().gate.is_closed
             && (self.peers.values().any(is_in_progress)
                 || self.reach.is_unannounced
+                || !self.approaches.is_empty()
+                || !self.awaited.is_empty()
                 || self.unsent.is_searching()
                 || self.discovery.queries_soon(Instant::now()))
     }
@@ -412,7 +456,9 @@ impl Driver {
     }
 
     fn on_announced(&mut self, peers: Vec<(libp2p::PeerId, Multiaddr)>) {
-        for (peer, address) in peers.into_iter().take(ANNOUNCED_MAX) {
+        // A peer also announces each of its reservations, which are of no use next door.
+        let direct = peers.into_iter().filter(|(_, at)| !address::is_circuit(at));
+        for (peer, address) in direct.take(ANNOUNCED_MAX) {
             let addresses = self
                 .swarm
                 .behaviour()
@@ -447,7 +493,11 @@ impl Driver {
 
     /// The number of peers that we can send messages to.
     fn connected_count(&self) -> usize {
-        self.peers.values().filter(|peer| peer.is_live()).count()
+        self.count(Peer::is_live)
+    }
+
+    fn count(&self, fits: impl Fn(&Peer) -> bool) -> usize {
+        self.peers.values().filter(|entry| fits(entry)).count()
     }
 
     /// Logs a warning about a peer, once for each peer and kind.

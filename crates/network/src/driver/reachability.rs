@@ -1,7 +1,7 @@
 //! Finds out how others can reach this peer, tells them, and takes on the roles that follow from
 //! it. specs/nat.md §1, §2.
 
-use super::Driver;
+use super::{Driver, homes::Rounds};
 use crate::{
     address::{self, ADDRESSES_PER_PEER_MAX, Socket, Transport},
     config::{DhtRole, Participation},
@@ -33,6 +33,7 @@ pub(super) struct Reach {
     /// Rounds since the network changed. Neighbours that keep naming new addresses cause ever
     /// fewer.
     rounds: u32,
+    pub(super) rounds_of_homes: Rounds,
     asked_router: Option<Instant>,
     announced: Option<Instant>,
     /// Whether neighbours have yet to hear of a change.
@@ -55,20 +56,24 @@ impl Driver {
         } else {
             Vec::new()
         };
-        let serves =
-            self.rules.borrow().participation == Participation::Full && !self.config.frugal;
+        let serves = self.serves();
         let meter = &self.shared.meters.relayed;
         meter.set_limits(self.config.relay.filter(|_| serves), now);
         self.apply(Reachability {
             nat,
             relays: circuits.iter().filter_map(address::relay_of).collect(),
             addresses: advertised(&public, circuits, &self.reach.evidence.listening),
-            is_relay: nat == Nat::Open && meter.is_open(),
+            is_relay: (nat == Nat::Open || self.needs_introduction(nat)) && meter.is_open(),
             // A mesh on one local network needs a hash table too.
             serves_dht: serves
                 && self.config.dht == DhtRole::Server
                 && matches!(nat, Nat::Open | Nat::Unknown),
         });
+    }
+
+    /// Whether the owner lets this peer answer the questions of others.
+    pub(super) fn serves(&self) -> bool {
+        self.rules.borrow().participation == Participation::Full && !self.config.frugal
     }
 
     /// Tells our neighbours of a change. That is at least one tick later, when all connections know
@@ -101,7 +106,7 @@ impl Driver {
             .filter_map(|is_v4| evidence.outer_ip(is_v4));
         self.shared
             .note_outer_ips(outer.chain(evidence.announced.iter().map(|it| it.ip)));
-        for socket in evidence.candidates().into_iter().chain(evidence.stable()) {
+        for socket in evidence.punchable() {
             self.swarm.behaviour_mut().hole_punching.suggest(socket);
         }
     }
@@ -178,6 +183,8 @@ impl Driver {
         }
         for missing in new.addresses.iter().filter(|new| !known.contains(new)) {
             self.swarm.add_external_address(missing.clone());
+            let kademlia = &mut self.swarm.behaviour_mut().kademlia;
+            kademlia.announcements.outdate(Instant::now());
         }
         if *self.shared.reachability.lock() == new {
             return;
@@ -187,6 +194,7 @@ impl Driver {
         behaviour.kademlia.set_server(new.serves_dht);
         behaviour.relay.switch(new.is_relay);
         *self.shared.reachability.lock() = new;
+        self.update_guests();
         self.reach.is_unannounced = true;
         self.notify(Event::Reachability);
     }

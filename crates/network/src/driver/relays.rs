@@ -7,8 +7,8 @@ use crate::{
     identity,
     peers::{Peer, Reservation},
 };
-use libp2p::{Multiaddr, core::transport::ListenerId, multiaddr::Protocol, relay::client};
-use pocketmesh_types::{Direction, PeerId};
+use libp2p::{Multiaddr, core::transport::ListenerId, relay::client};
+use pocketmesh_types::{Direction, Nat, PeerId};
 use std::{
     collections::BTreeSet,
     time::{Duration, Instant},
@@ -22,15 +22,15 @@ const REFUSAL_PAUSE: Duration = Duration::from_secs(60);
 const RENEWAL_PAUSE: Duration = Duration::from_secs(2);
 
 impl Driver {
-    /// Asks the nearest relays among our neighbours until we have enough. Returns the addresses
-    /// through those that have accepted.
+    /// Asks the nearest public relays among our neighbours until we have enough. Returns the
+    /// addresses through those that have accepted.
     pub(super) fn keep_reservations(&mut self, now: Instant) -> Vec<Multiaddr> {
         // Peers on our own network can dial us, unless we do not listen at all.
         let accepts_local = self.config.listen.is_empty();
         let mut relays: Vec<_> = self
             .peers
             .iter_mut()
-            .filter(|(_, entry)| entry.is_relay)
+            .filter(|(_, entry)| entry.roles.is_relay && !entry.roles.is_home)
             .filter_map(|(peer, entry)| {
                 let known = self.discovery.addresses_of(peer);
                 Some((circuit(*peer, entry, known)?, entry))
@@ -53,9 +53,48 @@ impl Driver {
                 }
             }
         }
-        self.shared.meters.relayed.set_relays(self.relays_in_use());
+        self.reserve_at_homes(now);
+        let relays = self.relays_in_use(|_| true);
+        self.shared.meters.relayed.set_relays(relays);
         accepted.sort();
         accepted
+    }
+
+    /// Lets every home among our neighbours introduce us to its own. Nobody else can dial a home,
+    /// so these addresses are not advertised.
+    fn reserve_at_homes(&mut self, now: Instant) {
+        for (&peer, entry) in &mut self.peers {
+            let is_due =
+                entry.reservation.listener().is_none() && !entry.reservation.is_refused(now);
+            if is_due
+                && entry.roles.is_home
+                && entry.roles.is_relay
+                && entry.is_live()
+                && let Some(circuit) = through(peer, entry)
+            {
+                let listener = self.swarm.listen_on(circuit);
+                entry.reservation = listener.map_or(Reservation::None, Reservation::Requested);
+            }
+        }
+    }
+
+    /// A home relays only for peers that know introductions. Others would advertise it in place of
+    /// a public relay.
+    pub(super) fn update_guests(&mut self) {
+        let is_home = self.shared.reachability.lock().nat != Nat::Open;
+        let guests = self
+            .peers
+            .iter()
+            .filter(|(_, entry)| entry.roles.introduces);
+        let guests = is_home.then(|| guests.map(|(peer, _)| identity::libp2p_of(*peer)).collect());
+        self.swarm.behaviour_mut().relay.set_guests(guests);
+    }
+
+    /// We have given a reservation to a peer.
+    pub(super) fn on_client(&mut self, id: &libp2p::PeerId) {
+        if let Some(entry) = identity::ours_of(id).and_then(|peer| self.peers.get_mut(&peer)) {
+            entry.is_client = true;
+        }
     }
 
     /// A relay has accepted our request.
@@ -72,6 +111,8 @@ impl Driver {
                 Reservation::Accepted(_) => {
                     backoff(RENEWAL_PAUSE, relay.reservations_ended, REFUSAL_PAUSE)
                 }
+                // A home refuses us until it has identified us.
+                _ if relay.roles.is_home && relay.reservations_ended == 0 => RENEWAL_PAUSE,
                 _ => REFUSAL_PAUSE,
             };
             relay.reservations_ended += 1;
@@ -108,14 +149,14 @@ impl Driver {
             .find(|entry| entry.reservation.listener() == Some(listener))
     }
 
-    /// The relays that hold a reservation or carry a connection of ours.
-    pub(super) fn relays_in_use(&self) -> BTreeSet<PeerId> {
+    /// The relays that carry a connection of ours, or that hold a reservation and `count`.
+    pub(super) fn relays_in_use(&self, count: fn(&Peer) -> bool) -> BTreeSet<PeerId> {
         let links = self.peers.values().flat_map(|entry| entry.links.values());
         let carrying = links.filter_map(|link| address::relay_of(&link.address));
         let holding = self
             .peers
             .iter()
-            .filter(|(_, entry)| entry.reservation.listener().is_some());
+            .filter(|(_, entry)| entry.reservation.listener().is_some() && count(entry));
         carrying.chain(holding.map(|(peer, _)| *peer)).collect()
     }
 }
@@ -135,6 +176,11 @@ fn circuit(relay: PeerId, entry: &Peer, known: &[Multiaddr]) -> Option<Multiaddr
     let best = public
         .min_by_key(|socket| (socket.ip.is_ipv6(), *socket))
         .unwrap_or(answered);
-    let relay = Protocol::P2p(identity::libp2p_of(relay));
-    Some(Multiaddr::from(best).with(relay).with(Protocol::P2pCircuit))
+    Some(address::circuit(best, relay))
+}
+
+/// The address through a neighbour, which works while we are connected with it.
+pub(super) fn through(relay: PeerId, entry: &Peer) -> Option<Multiaddr> {
+    let socket = Socket::of(&entry.direct_link()?.address)?;
+    Some(address::circuit(socket, relay))
 }

@@ -7,6 +7,7 @@ use super::{Driver, Finished, reachability::Reach};
 use crate::{
     address::{Socket, Transport},
     identity,
+    line::Window,
     peers::Phase,
     streams::{OPEN_TIMEOUT, OpenError},
 };
@@ -21,7 +22,7 @@ use std::{
 use tokio::{sync::oneshot, time::timeout};
 
 /// Time to answer a probe if the connection is probably dead.
-const DOUBT_TIMEOUT: Duration = Duration::from_secs(4);
+const DOUBT: Window = Window::new(Duration::from_secs(4), 2);
 /// A connection that carries messages is probed this often.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// If this much time passes between two ticks, the device has slept.
@@ -137,8 +138,9 @@ impl Driver {
                 doubted.push(connection);
             }
         }
+        let patience = DOUBT.at(entry.round_trip.unwrap_or_default());
         for connection in doubted {
-            self.probe(peer, connection, DOUBT_TIMEOUT);
+            self.probe(peer, connection, patience);
         }
     }
 
@@ -158,6 +160,13 @@ impl Driver {
         }
         for (peer, connection) in due {
             self.probe(peer, connection, OPEN_TIMEOUT);
+        }
+    }
+
+    /// Has a peer probed as if it were busy. A relay that has lost its power closes no connection.
+    pub(super) fn suspect(&mut self, peer: PeerId) {
+        if let Some(Phase::Live(live)) = self.peers.get(&peer).map(|entry| &entry.phase) {
+            live.messages.fetch_add(1, Ordering::Relaxed);
         }
     }
 

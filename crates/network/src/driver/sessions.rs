@@ -7,7 +7,7 @@ use crate::{
     identity, outbox,
     peers::{Activity, Live, Peer, Phase},
     read_budget::ReadBudget,
-    session::{End, Session},
+    session::{End, Inbound, Session},
     streams::{self, OpenError},
 };
 use libp2p::{Stream, StreamProtocol};
@@ -61,29 +61,32 @@ impl Driver {
         }
     }
 
-    /// Closes connections that were opened for one bid or offer and have carried no message for a
-    /// while.
+    /// Closes connections that were opened for one bid or offer and have carried no message and
+    /// no bulk data for a while.
     pub(super) fn close_idle(&mut self, now: Instant) {
+        let transferring = self.shared.meters.transfers.take();
         let mut idle = Vec::new();
         for (peer, entry) in &mut self.peers {
             let (Phase::Live(live), Some(transient)) = (&entry.phase, &mut entry.transient) else {
                 continue;
             };
             let messages = live.messages.load(Ordering::Relaxed);
-            if messages != transient.messages {
+            if messages != transient.messages || transferring.contains(peer) {
                 *transient = Activity {
                     messages,
                     since: now,
                 };
-            } else if transient.since + self.config.limits.transient_idle <= now {
+            } else if transient.since + self.config.limits.transient_idle <= now && !entry.is_kept()
+            {
                 idle.push(*peer);
             }
         }
         if idle.is_empty() {
             return;
         }
-        let relays = self.relays_in_use();
-        idle.retain(|peer| !relays.contains(peer) && !self.partners.contains(peer));
+        let mut needed = self.relays_in_use(|relay| !relay.roles.is_home);
+        needed.extend(self.source_of_offers());
+        idle.retain(|peer| !needed.contains(peer) && !self.partners.contains(peer));
         for peer in idle {
             tracing::debug!(%peer, "closing a connection that is no longer needed");
             self.disconnect(peer, Duration::ZERO);
@@ -101,13 +104,19 @@ impl Driver {
     fn open_direct(&mut self, peer: PeerId) {
         let (reply, outcome) = oneshot::channel();
         self.open(peer, self.names.direct(), reply);
+        let asked = Instant::now();
         self.tasks.spawn(async move {
             let outcome = outcome.await.unwrap_or(Err(OpenError::NotConnected));
-            Finished::Opened(peer, outcome)
+            Finished::Opened(peer, outcome, asked.elapsed())
         });
     }
 
-    pub(super) fn on_direct_opened(&mut self, peer: PeerId, outcome: Result<Stream, OpenError>) {
+    pub(super) fn on_direct_opened(
+        &mut self,
+        peer: PeerId,
+        outcome: Result<Stream, OpenError>,
+        round_trip: Duration,
+    ) {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
@@ -115,7 +124,7 @@ impl Driver {
             return;
         }
         match outcome {
-            Ok(stream) => self.begin_session(peer, stream),
+            Ok(stream) => self.begin_session(peer, stream, round_trip),
             Err(error) => {
                 tracing::debug!(%peer, %error, "failed to open the stream for messages");
                 self.retry_later(peer);
@@ -137,7 +146,7 @@ impl Driver {
         }
     }
 
-    fn begin_session(&mut self, peer: PeerId, outbound: Stream) {
+    fn begin_session(&mut self, peer: PeerId, outbound: Stream, round_trip: Duration) {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
@@ -154,6 +163,7 @@ impl Driver {
             address: link.address.clone(),
             prefix: link.prefix,
             protocols: entry.protocols.clone(),
+            round_trip,
             outbound,
             inbound,
             queue,
@@ -175,6 +185,12 @@ impl Driver {
         };
         entry.phase = Phase::Live(live);
         entry.answer(&Ok(peer));
+        entry.round_trip.get_or_insert(round_trip);
+        // After a break, the waiting stream may be that of a session which the peer has ended too.
+        // It would end this one, whose stream would then end the peer's next one, and so on.
+        if entry.broken > 0 {
+            entry.early.take_if(Inbound::has_ended);
+        }
         let early = entry.early.take();
         self.shared.outboxes.insert(peer, outbox);
         self.shared.read_budgets.set(peer, Some(read_budget));
@@ -185,6 +201,7 @@ impl Driver {
         if let Some(stream) = early {
             self.on_direct_inbound(peer, stream);
         }
+        self.report_reached();
     }
 
     pub(super) fn on_inbound_stream(
@@ -199,7 +216,13 @@ impl Driver {
             return;
         };
         if protocol == self.names.direct() {
-            return self.on_direct_inbound(peer, stream);
+            return self.on_direct_inbound(peer, Inbound::new(stream));
+        }
+        if protocol == self.names.introductions() {
+            return self.read_question(peer, stream);
+        }
+        if protocol == self.names.crowded() {
+            return self.on_crowded(peer);
         }
         if protocol == self.names.instance() {
             self.notify(Event::Double);
@@ -223,7 +246,7 @@ impl Driver {
 
     /// Handles the peer's stream for messages. A second one while a session has one means that the
     /// peer started a new session, so ours ends too: messages may have been lost in between.
-    fn on_direct_inbound(&mut self, peer: PeerId, stream: Stream) {
+    fn on_direct_inbound(&mut self, peer: PeerId, stream: Inbound) {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
@@ -239,6 +262,7 @@ impl Driver {
             }
         } else {
             entry.early = Some(stream);
+            entry.end_wait_for_hole();
         }
     }
 

@@ -90,18 +90,43 @@ impl Evidence {
                 .get(socket)
                 .copied()
                 .unwrap_or(is_likely(socket))
+                || self.is_dialled_unasked(socket)
         });
         public.extend(&self.announced);
         public
     }
 
+    /// Whether a neighbour has dialled this address of our own, from a prefix for which no dial of
+    /// ours has opened a firewall. That outweighs a test, which also fails if its tester is busy.
+    fn is_dialled_unasked(&self, socket: &Socket) -> bool {
+        let is_unasked = |caller: &Observation| {
+            let mut all = self.observations.iter();
+            all.all(|seen| seen.got_in || seen.observer != caller.observer)
+        };
+        let mut callers = self.observations.iter().filter(|it| it.seen_at == *socket);
+        self.listening.contains(socket) && callers.any(is_unasked)
+    }
+
     /// Addresses that the router uses for us with every destination, so that holes can be punched.
-    pub(crate) fn stable(&self) -> impl Iterator<Item = Socket> {
+    fn stable(&self) -> impl Iterator<Item = Socket> {
         let candidates = self.candidates();
         let votes = self.votes(|socket| socket).into_iter();
         votes
             .filter(move |(socket, voters)| voters.len() > 1 || candidates.contains(socket))
             .map(|(socket, _)| socket)
+    }
+
+    /// The addresses to name for hole punching. A single observer cannot confirm that an address is
+    /// stable, so we try those that it sees.
+    pub(crate) fn punchable(&self) -> BTreeSet<Socket> {
+        let mut sockets = self.candidates();
+        sockets.extend(self.stable());
+        let observers = BTreeSet::from_iter(self.observations.iter().map(|seen| seen.observer));
+        if observers.len() == 1 {
+            let seen = self.observations.iter().map(|seen| seen.seen_at);
+            sockets.extend(seen.take(CANDIDATES_MAX));
+        }
+        sockets
     }
 
     /// What stands between this peer and the internet.
@@ -158,6 +183,17 @@ mod tests {
     }
 
     #[test]
+    fn a_changed_port_is_tried_until_a_second_neighbour_sees_another() {
+        let is_tried = |seen| {
+            evidence("10.0.0.2:7", seen)
+                .punchable()
+                .contains(&tcp("9.9.9.9:50"))
+        };
+        assert!(is_tried(&[(1, "9.9.9.9:50")]));
+        assert!(!is_tried(&[(1, "9.9.9.9:50"), (2, "9.9.9.9:51")]));
+    }
+
+    #[test]
     fn a_test_overrules_what_was_likely() {
         let mut server = evidence("[2a00::1]:7", &[(1, "[2a00::1]:7")]);
         assert_eq!(server.nat(), Nat::Open);
@@ -167,6 +203,16 @@ mod tests {
         let mut home = evidence("10.0.0.2:7", &[(1, "9.9.9.9:50")]);
         home.tested.insert(tcp("9.9.9.9:7"), true);
         assert_eq!(home.public(), [tcp("9.9.9.9:7")].into());
+    }
+
+    #[test]
+    fn a_caller_that_we_have_not_dialled_overrules_a_failed_test() {
+        for (caller, nat) in [(1, Nat::Firewall), (2, Nat::Open)] {
+            let mut server = evidence("9.9.9.9:7", &[(1, "9.9.9.9:7"), (caller, "9.9.9.9:7")]);
+            server.tested.insert(tcp("9.9.9.9:7"), false);
+            server.observations[1].got_in = true;
+            assert_eq!(server.nat(), nat);
+        }
     }
 
     #[test]

@@ -16,7 +16,7 @@ use libp2p::{
 };
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
 };
 
 /// libp2p's relay client. Its events are `Err` with a relay that has made it panic.
@@ -90,9 +90,15 @@ impl NetworkBehaviour for Behaviour {
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
-        match self.hostile.pop() {
-            Some(relay) => Poll::Ready(ToSwarm::GenerateEvent(Err(relay))),
-            None => self.inner.poll(cx).map(|action| action.map_out(Ok)),
+        if let Some(relay) = self.hostile.pop() {
+            return Poll::Ready(ToSwarm::GenerateEvent(Err(relay)));
+        }
+        loop {
+            match ready!(self.inner.poll(cx)) {
+                // The driver chooses the relays that others hear of.
+                ToSwarm::ExternalAddrConfirmed(_) => {}
+                action => return Poll::Ready(action.map_out(Ok)),
+            }
         }
     }
 }

@@ -10,15 +10,17 @@
 use super::HasLeft;
 use crate::forward::forward;
 use libp2p::{
-    PeerId,
+    Multiaddr, PeerId,
     relay::{self, Status},
     swarm::{
         ConnectionId, FromSwarm, NetworkBehaviour, NotifyHandler, THandler, THandlerInEvent,
         THandlerOutEvent, ToSwarm, derive_prelude::Either,
     },
 };
+use parking_lot::Mutex;
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
@@ -43,11 +45,18 @@ pub(crate) struct Behaviour {
     opening: HashMap<ConnectionId, usize>,
     /// Further ones, oldest first.
     waiting: Vec<(ConnectionId, Action)>,
+    /// The only peers that get a reservation. `None` if all do.
+    guests: Arc<Mutex<Option<HashSet<PeerId>>>>,
 }
 
 impl Behaviour {
     /// A relay for at most `clients` peers. It is switched off.
     pub(crate) fn new(me: PeerId, clients: u32) -> Self {
+        let guests = Arc::<Mutex<Option<HashSet<PeerId>>>>::default();
+        let list = Arc::clone(&guests);
+        let is_guest = move |peer, _: &Multiaddr, _| {
+            list.lock().as_ref().is_none_or(|list| list.contains(&peer))
+        };
         // Requests and circuits count towards the limits in bytes, which `traffic` enforces.
         let config = relay::Config {
             max_reservations: clients as usize,
@@ -56,7 +65,7 @@ impl Behaviour {
             max_circuits_per_peer: CIRCUITS_PER_PEER_MAX,
             max_circuit_duration: LIFE,
             max_circuit_bytes: 0,
-            reservation_rate_limiters: Vec::new(),
+            reservation_rate_limiters: vec![Box::new(is_guest)],
             circuit_src_rate_limiters: Vec::new(),
             ..relay::Config::default()
         };
@@ -64,9 +73,14 @@ impl Behaviour {
             inner: relay::Behaviour::new(me, config),
             opening: HashMap::new(),
             waiting: Vec::new(),
+            guests,
         };
         relay.switch(false);
         relay
+    }
+
+    pub(crate) fn set_guests(&mut self, guests: Option<HashSet<PeerId>>) {
+        *self.guests.lock() = guests;
     }
 
     pub(crate) fn switch(&mut self, is_on: bool) {

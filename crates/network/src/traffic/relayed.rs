@@ -22,7 +22,7 @@ const NOTIFY_BYTES: u64 = 1 << 20;
 pub struct RelayLimits {
     /// For one peer, beyond what it has paid for.
     pub free: u64,
-    /// For one peer. Peers behind one public prefix count as one.
+    /// For one peer. Once half of the total is used, peers behind one public prefix count as one.
     pub per_peer: u64,
     /// For all peers together.
     pub total: u64,
@@ -39,12 +39,6 @@ pub(super) struct Remote {
 enum Owner {
     Prefix(Prefix),
     Peer(PeerId),
-}
-
-impl Remote {
-    fn owner(self) -> Owner {
-        self.prefix.map_or(Owner::Peer(self.peer), Owner::Prefix)
-    }
 }
 
 /// Our part in a stream of the relay protocol.
@@ -93,6 +87,13 @@ struct Today {
     unpaid: BTreeMap<PeerId, Unpaid>,
     per_owner: BTreeMap<Owner, u64>,
     total: u64,
+}
+
+impl Today {
+    fn left(&self, owner: Owner, limits: &RelayLimits) -> u64 {
+        let used = self.per_owner.get(&owner).copied().unwrap_or(0);
+        limits.per_peer.saturating_sub(used)
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -170,12 +171,15 @@ impl RelayMeter {
     pub(super) fn allowance(&self, client: Remote) -> Option<u64> {
         let State { limits, today, .. } = &*self.state.lock();
         let limits = limits.as_ref()?;
-        let used = today.per_owner.get(&client.owner()).copied().unwrap_or(0);
         let unpaid = today
             .unpaid
             .get(&client.peer)
             .map_or(0, |unpaid| unpaid.bytes);
-        let left = limits.per_peer.saturating_sub(used);
+        let mut left = today.left(Owner::Peer(client.peer), limits);
+        if let Some(prefix) = client.prefix {
+            let spare = (limits.total / 2).saturating_sub(today.total);
+            left = left.min(today.left(Owner::Prefix(prefix), limits).max(spare));
+        }
         let left = left.min(limits.total.saturating_sub(today.total));
         (left > 0).then(|| left.min(limits.free.saturating_sub(unpaid)))
     }
@@ -219,7 +223,10 @@ impl RelayMeter {
                     &mut entry(&mut state.today.unpaid, remote.peer).bytes,
                     bytes,
                 );
-                add(entry(&mut state.today.per_owner, remote.owner()), bytes);
+                let prefix = remote.prefix.map(Owner::Prefix);
+                for owner in prefix.into_iter().chain([Owner::Peer(remote.peer)]) {
+                    add(entry(&mut state.today.per_owner, owner), bytes);
+                }
             }
         }
         state.unread_bytes += bytes;
@@ -345,6 +352,20 @@ mod tests {
         assert!(!meter.is_open());
         meter.set_limits(Some(LIMITS), now + DAY);
         assert_eq!(drain(&meter, 1, 1), Some(10));
+    }
+
+    #[test]
+    fn a_prefix_may_use_half_of_the_day_of_an_idle_relay() {
+        let meter = RelayMeter::default();
+        let limits = RelayLimits {
+            free: u64::MAX,
+            per_peer: 25,
+            total: 120,
+        };
+        meter.set_limits(Some(limits), Instant::now());
+        let taken = [1, 1, 2, 3, 4].map(|name| drain(&meter, name, 1));
+        assert_eq!(taken, [Some(25), None, Some(25), Some(10), None]);
+        assert_eq!(drain(&meter, 5, 2), Some(25));
     }
 
     #[test]

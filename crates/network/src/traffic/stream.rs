@@ -82,6 +82,7 @@ impl Metered {
                 meters: Arc::clone(&self.meters),
                 remote: self.remote,
                 role: None,
+                is_transfer: false,
                 direction,
                 is_exhausted: Arc::clone(&self.is_exhausted),
             },
@@ -140,6 +141,7 @@ struct Account {
     remote: Remote,
     /// `None` unless the stream belongs to the relay protocol.
     role: Option<Role>,
+    is_transfer: bool,
     direction: Direction,
     is_exhausted: Arc<AtomicBool>,
 }
@@ -219,6 +221,9 @@ impl Half {
         let next_turn =
             (self.pacer)(&account.meters).charge(bytes as u64, is_relayed, Instant::now());
         self.pause = next_turn.map(|at| Box::pin(sleep_until(at)));
+        if account.is_transfer || is_relayed {
+            account.meters.transfers.note(account.remote.peer);
+        }
         if let Some(role) = account.role {
             account
                 .meters
@@ -265,6 +270,7 @@ impl AsyncWrite for Stream {
                 ..
             } = &mut this.account;
             *role = meters.relayed.on_stream(remote.peer, &protocol, *direction);
+            this.account.is_transfer = meters.transfers.watches(&protocol);
             this.negotiation = None;
         }
         Poll::Ready(Ok(written))

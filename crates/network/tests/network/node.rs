@@ -8,6 +8,8 @@ use tokio::time::timeout;
 
 /// Far longer than anything takes. Only a hang reaches it.
 pub const HANG_TIMEOUT: Duration = Duration::from_secs(60);
+/// The pause between two looks at something that no event reports.
+pub const POLL: Duration = Duration::from_millis(250);
 
 pub struct Node {
     pub handle: Handle,

@@ -4,7 +4,6 @@
 use super::announcements::record_key;
 use pocketmesh_network::{Handle, Multiaddr, Provider};
 use pocketmesh_types::{BlobId, PeerId};
-use std::collections::BTreeSet;
 use tokio::sync::mpsc;
 
 /// Connected providers that wait to be asked.
@@ -22,7 +21,7 @@ pub async fn search(network: &Handle, id: BlobId) -> Option<mpsc::Receiver<PeerI
             let reachable = reachable.clone();
             tokio::spawn(async move {
                 let peer = provider.peer;
-                if is_connected(&network, peer).await || dial(&network, provider).await {
+                if connect(&network, provider).await {
                     // The fetch may have ended.
                     let _ = reachable.send(peer).await;
                 }
@@ -32,24 +31,7 @@ pub async fn search(network: &Handle, id: BlobId) -> Option<mpsc::Receiver<PeerI
     Some(receiver)
 }
 
-async fn is_connected(network: &Handle, peer: PeerId) -> bool {
-    network
-        .peers()
-        .await
-        .is_ok_and(|peers| peers.iter().any(|info| info.peer == peer))
-}
-
-/// Dials a provider at its addresses, until the peer that answers is the provider.
-async fn dial(network: &Handle, provider: Provider) -> bool {
-    let addresses: BTreeSet<Multiaddr> = provider.addresses.into_iter().collect();
-    for address in addresses {
-        match network.dial(address).await {
-            Ok(peer) if peer == provider.peer => return true,
-            Ok(_) => {}
-            Err(error) => {
-                tracing::debug!(peer = %provider.peer, %error, "failed to dial a provider")
-            }
-        }
-    }
-    false
+async fn connect(network: &Handle, provider: Provider) -> bool {
+    let contacts = provider.addresses.iter().map(Multiaddr::to_vec).collect();
+    network.reach(provider.peer, contacts).await.is_ok() && network.reached(provider.peer).await
 }

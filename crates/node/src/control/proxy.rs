@@ -9,6 +9,7 @@ use pocketmesh_api::{
     exit::{ProxyEvent, ProxyPort, RUN_PROXY, RunProxy},
 };
 use pocketmesh_exit::{Door, Proxy, Refusal, Terms, ask_terms};
+use pocketmesh_network::Window;
 use pocketmesh_types::{PeerId, factors::Place};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{
@@ -19,8 +20,8 @@ use tokio::{
 
 const REFUSALS_MAX: usize = 64;
 const QUIET_AFTER: Duration = Duration::from_secs(5);
-/// The time for an exit behind a router to be reached, and then to be connected directly.
-const CHOOSE_WITHIN: Duration = Duration::from_secs(8);
+/// The time for an exit behind a router to be found and reached, and then to be connected directly.
+const CHOOSE: Window = Window::new(Duration::from_secs(15), 24);
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(RUN_PROXY, server, run);
@@ -112,7 +113,7 @@ async fn run(server: &ControlServer, request: RunProxy) -> Answer<Items<ProxyEve
 
 /// The same request gets the same exit while that is there: nothing rotates.
 async fn choose(server: &ControlServer, host: &Host, request: &RunProxy) -> Answer<Choice> {
-    let deadline = Instant::now() + CHOOSE_WITHIN;
+    let deadline = Instant::now() + server.network.time(CHOOSE);
     let peers = match request.via {
         Some(peer) => BTreeSet::from([peer]),
         None => host

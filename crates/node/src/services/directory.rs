@@ -3,8 +3,8 @@
 use crate::blobs::{record_key, search::search};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
-use pocketmesh_network::{Event, Handle, OpenError, Stream};
-use pocketmesh_types::{BlobId, Hash, PeerId, Service, rental::HOUR};
+use pocketmesh_network::{Event, Handle, OpenError, Stream, Window};
+use pocketmesh_types::{BlobId, Hash, Nat, PeerId, Service, rental::HOUR};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -16,10 +16,15 @@ use tokio::{
 };
 
 /// Time for a peer to be found and dialled. A later connection brings a visit by itself.
-const DIAL_WITHIN: Duration = Duration::from_secs(3);
-const REDIAL_AFTER: Duration = Duration::from_secs(10);
+const DIAL: Window = Window::new(Duration::from_secs(3), 4);
+/// The same while a connection over the internet is being set up. The peer's line may be slow too.
+const CONNECT: Window = Window::new(Duration::from_secs(20), 16);
+/// The first search misses a peer that has only just started. Later ones are further apart.
+const REDIAL_FIRST: Duration = Duration::from_secs(1);
+const REDIAL_LAST: Duration = Duration::from_secs(10);
 const REOPEN_AFTER: Duration = Duration::from_millis(10);
-const SEARCH_WITHIN: Duration = Duration::from_secs(5);
+/// Time for a lookup, a circuit, and a punched hole.
+const SEARCH: Window = Window::new(Duration::from_secs(5), 24);
 /// The buffer of a stream from this peer to itself.
 pub const LOOPBACK_BYTES: usize = 256 << 10;
 
@@ -103,7 +108,7 @@ impl Directory {
             });
             let is_due = dial.next <= now;
             if is_due {
-                dial.next = now + REDIAL_AFTER;
+                dial.next = now + ((now - dial.first) / 2).clamp(REDIAL_FIRST, REDIAL_LAST);
             }
             (dial.first, is_due)
         };
@@ -112,13 +117,17 @@ impl Directory {
             // The search dials whom it finds.
             search(&self.network, topic(&peer.0)).await;
         }
-        drop(
-            timeout_at(
-                first + DIAL_WITHIN,
-                connected.wait_for(|peers| peers.contains(&peer)),
+        let arrival = connected.wait_for(|peers| peers.contains(&peer));
+        let is_late = timeout_at(first + self.network.time(DIAL), arrival)
+            .await
+            .is_err();
+        if is_late && self.network.reachability().nat != Nat::Unknown {
+            let _ = timeout_at(
+                first + self.network.time(CONNECT),
+                self.network.reached(peer),
             )
-            .await,
-        );
+            .await;
+        }
     }
 
     /// Opens a stream of the service's name.
@@ -138,7 +147,7 @@ impl Directory {
         // The daemon may have started just now.
         drop(
             timeout(
-                SEARCH_WITHIN,
+                self.network.time(SEARCH),
                 self.connected
                     .subscribe()
                     .wait_for(|peers| !peers.is_empty()),
@@ -148,7 +157,10 @@ impl Directory {
         let mut peers = Vec::new();
         if let Some(mut found) = search(&self.network, topic(key)).await {
             let found = stream::poll_fn(|context| found.poll_recv(context));
-            peers = found.take_until(sleep(SEARCH_WITHIN)).collect().await;
+            peers = found
+                .take_until(sleep(self.network.time(SEARCH)))
+                .collect()
+                .await;
         }
         peers.extend(self.connected.borrow().iter());
         peers

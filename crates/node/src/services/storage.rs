@@ -17,7 +17,7 @@ use pocketmesh_protocol::{
     services::storage::{Effect, Input, KeepTerms, RentTerms},
 };
 use pocketmesh_storage::{Error, Result};
-use pocketmesh_types::{PeerId, Service, rental::Candidate};
+use pocketmesh_types::{PeerId, Service, limits::SHARD_BYTES_MAX, rental::Candidate};
 use pocketmesh_wire::Key;
 use std::sync::Arc;
 use tokio::{sync::mpsc, task::JoinSet};
@@ -75,6 +75,13 @@ impl Storage {
         self.host.set_disk_full(peer.capacity().is_disk_full());
         let (keep, rent) = (config.keep.terms(is_paused), config.rent.terms());
         if self
+            .host
+            .set_room(has_room(peer, &keep) && !config.provide.private)
+        {
+            let host = Arc::clone(&self.host);
+            self.tasks.spawn(async move { host.announce_room().await });
+        }
+        if self
             .terms
             .as_ref()
             .is_some_and(|old| old.0 == keep && old.1 == rent)
@@ -101,6 +108,15 @@ impl Drop for Storage {
     fn drop(&mut self) {
         self.host.stop();
     }
+}
+
+fn has_room(peer: &Peer, terms: &KeepTerms) -> bool {
+    let rentals = peer.services().storage.keeper().rentals().values();
+    let used: u64 = rentals.map(|rental| rental.used).sum();
+    // Clients choose no keeper with room for fewer than two shards.
+    terms.space.saturating_sub(used) >= 2 * SHARD_BYTES_MAX
+        && !terms.is_leaving
+        && !peer.capacity().is_disk_full()
 }
 
 async fn perform(host: &Host, effect: Effect) -> Result<()> {

@@ -6,6 +6,7 @@ use crate::{
     driver::{Driver, Request},
     services::directory::{Directory, LOOPBACK_BYTES},
 };
+use futures::future::join_all;
 use parking_lot::Mutex;
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::services::storage::Input;
@@ -27,6 +28,9 @@ use tokio::{
 };
 use tokio_util::compat::TokioAsyncReadCompatExt;
 
+/// Keepers announce themselves under this key while they have room.
+const FREE_SPACE: &[u8; 32] = b"pocketmesh keepers with room 1  ";
+
 pub struct Host {
     folder: PathBuf,
     network: Handle,
@@ -38,6 +42,7 @@ pub struct Host {
     /// When each keeper was last found to have lost data.
     losses: Mutex<BTreeMap<PeerId, Instant>>,
     is_disk_full: AtomicBool,
+    has_room: AtomicBool,
 }
 
 impl Host {
@@ -57,6 +62,7 @@ impl Host {
             storage: SetOnce::new(),
             losses: Mutex::default(),
             is_disk_full: false.into(),
+            has_room: false.into(),
         })
     }
 
@@ -120,6 +126,19 @@ impl Host {
         relayed.map(|it| it.peer).collect()
     }
 
+    /// Returns whether that is a change.
+    pub(super) fn set_room(&self, has_room: bool) -> bool {
+        self.has_room.swap(has_room, Relaxed) != has_room
+    }
+
+    pub(super) async fn announce_room(&self) {
+        if self.has_room.load(Relaxed) {
+            self.directory.announce(FREE_SPACE).await;
+        } else {
+            self.directory.withdraw(FREE_SPACE).await;
+        }
+    }
+
     pub(super) async fn announce_self(&self) {
         self.directory.announce(&self.network.peer_id().0).await;
     }
@@ -147,7 +166,10 @@ impl pocketmesh_storage::Host for Host {
     }
 
     async fn search(&self, locker: LockerId) -> Vec<PeerId> {
-        self.directory.search(locker.as_bytes()).await
+        let keys = [locker.as_bytes(), FREE_SPACE];
+        join_all(keys.map(|key| self.directory.search(key)))
+            .await
+            .concat()
     }
 
     async fn quote(&self, locker: LockerId, client: PeerId) -> Result<Offer, Refusal> {

@@ -297,7 +297,7 @@ impl Driver {
                 prefix,
                 protocols,
                 address,
-                ..
+                round_trip: time,
             } => {
                 let services = services::announced(&protocols);
                 self.tell(Input::PeerConnected {
@@ -306,6 +306,7 @@ impl Driver {
                     services,
                 })
                 .await;
+                self.tell(Input::RoundTrip { peer, time }).await;
                 self.locate(peer, &address).await;
                 self.owner_log.on_connected(&self.peer);
             }

@@ -23,7 +23,7 @@ s3 *args:
     cargo build --locked --bin pocketmesh
     crates/s3/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" "$@"
 
-# Services with real clients, in network namespaces. Needs root; its script names the benchmarks.
+# The lab: routers, the small village, and services with real clients. Needs root and nftables.
 services *args:
     cargo build --locked --bin pocketmesh
     bin/pocketmesh/tests/services/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" "$@"
@@ -168,17 +168,23 @@ attacks:
     cargo build --release --locked --bin pocketmesh
     cargo test --release --locked --test mesh -- --ignored --nocapture no_stranger
 
-# Daemons behind real NATs: holes punched forty times, and five minutes of sleep. Needs root and nftables.
-nat:
-    cargo test --release --locked --test processes -- --include-ignored --nocapture nat::
+_long *args:
+    cargo build --release --locked --bin pocketmesh
+    bin/pocketmesh/tests/services/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh" --long "$@"
+
+# Jobs among homes and phones, a public peer that leaves, and a room of forty. Needs root and nftables.
+village *args:
+    just _long test_village.py "$@"
+
+# Daemons behind real NATs: holes punched forty times, and five minutes of sleep. Needs the same.
+nat: (_long "test_nat.py" "bench_nat.py")
 
 # This tree beside the last release, which is built once unless BINARY names it. Needs the same.
 mixed *binary:
     bin/pocketmesh/tests/mixed-mesh "$@"
 
-# Memory, processor time, wake-ups and traffic of an idle phone: fifteen minutes. Needs the same.
-idle:
-    cargo test --release --locked --test processes -- --ignored --nocapture an_idle_phone
+# Memory, processor time, wake-ups and traffic of idle phones and homes: 35 minutes. Needs the same.
+idle: (_long "bench_idle.py")
 
 # The memory of four daemons that run small jobs, minute by minute. Fails unless it levels off.
 soak minutes="60":

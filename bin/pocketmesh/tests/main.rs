@@ -17,4 +17,4 @@ mod vault;
 
 // The rigs, which any test may use.
 use cli::{lone, program};
-use mesh::{lab, rig};
+use mesh::rig;

@@ -9,7 +9,7 @@ from statistics import median
 from subprocess import DEVNULL
 
 from exits import Scene
-from lab import MIB, run, until
+from lab import MIB, run, sized, until
 
 PORTS = {"exit": 1080, "chacha20-poly1305": 1081, "aes128-gcm": 1082}
 
@@ -19,14 +19,15 @@ def test_throughput_and_the_time_for_a_connection(lab):
     scene.open()
     key = lab.folder / "key"
     run("ssh-keygen", "-qt", "ed25519", "-N", "", "-f", key)
-    lab.middle.sh("mount -t tmpfs run /run; mkdir /run/sshd")
+    lab.mount("-t", "tmpfs", "run", "/run")
+    run("mkdir", "/run/sshd")
     trusts = [f"-oAuthorizedKeysFile={key}.pub", "-oStrictModes=no", "-oPidFile=none"]
     lab.spawn(scene.exit.host, shutil.which("sshd"), "-Df", "/dev/null", "-h", key, *trusts)
     for cipher, port in list(PORTS.items())[1:]:
         options = [
             "-oStrictHostKeyChecking=no",
             "-oUserKnownHostsFile=/dev/null",
-            "-oConnectionAttempts=9",
+            "-oConnectionAttempts=60",
         ]
         lab.spawn(
             scene.client.host,
@@ -56,7 +57,7 @@ def test_throughput_and_the_time_for_a_connection(lab):
         return took
 
     until(lambda: all(seconds(port, "") for port in PORTS.values()))
-    for path, count in (("", 200), ("512", 7)):
+    for path, count in sized({"": 2, "1": 1}, {"": 200, "512": 7}).items():
         rounds = [
             {who: float(seconds(port, path)) for who, port in PORTS.items()} for _ in range(count)
         ]

@@ -1,28 +1,44 @@
-"""Ten holders train an MLP, beside Flower. Needs Debian's dataset-fashion-mnist, and uv.
+"""Ten holders train an MLP, beside Flower. Needs Debian's dataset-fashion-mnist.
 
 Half of the holders are behind routers, and their sums are masked. Flower has neither that nor TLS.
-Make its environment first: `uv venv DIR && uv pip install -p DIR flwr==1.42.0`, and set FLOWER=DIR.
+The tiny size has three holders, and learns from noise.
 """
 
 import gzip
 import os
+from itertools import islice
 from pathlib import Path
 from subprocess import STDOUT
 
-from lab import until, write
+import pytest
+from lab import IS_LONG, sized, until, write
 from studies import holder, invite, state
 
-DATA = Path("/usr/share/datasets/fashion-mnist")
-TERMS = f"""holders = 10
+HOLDERS = sized(3, 10)
+ROUNDS = sized(6, 20)
+TERMS = f"""holders = {HOLDERS}
 columns.label = {list(range(10))}
 columns."pixel{{1..784}}" = {{ min = 0, max = 255 }}
 model = {{ target = "label", hidden = [64], test = "test.csv" }}
+{sized(f"rounds = {ROUNDS}", "")}
 """
 
 
-def table(part, share=slice(None)):
-    pixels = gzip.decompress((DATA / f"{part}-images-idx3-ubyte.gz").read_bytes())[16:]
-    labels = gzip.decompress((DATA / f"{part}-labels-idx1-ubyte.gz").read_bytes())[8:]
+@pytest.fixture
+def data(lab):
+    if IS_LONG:
+        return Path("/usr/share/datasets/fashion-mnist")
+    images = gzip.compress(bytes(16) + os.urandom(784 * 120))
+    labels = gzip.compress(bytes(8) + bytes(range(10)) * 12)
+    for part in ("train", "t10k"):
+        files = {f"{part}-images-idx3-ubyte.gz": images, f"{part}-labels-idx1-ubyte.gz": labels}
+        write(lab.folder, files)
+    return lab.folder
+
+
+def table(data, part, share=slice(None)):
+    pixels = gzip.decompress((data / f"{part}-images-idx3-ubyte.gz").read_bytes())[16:]
+    labels = gzip.decompress((data / f"{part}-labels-idx1-ubyte.gz").read_bytes())[8:]
     header = ["label", *(f"pixel{it + 1}" for it in range(784))]
     rows = (
         [label, *pixels[784 * at : 784 * (at + 1)]] for at, label in list(enumerate(labels))[share]
@@ -30,11 +46,11 @@ def table(part, share=slice(None)):
     return "".join(",".join(map(str, row)) + "\n" for row in [header, *rows])
 
 
-def measure(name, processes, lines, rounds=20):
+def measure(name, processes, lines, rounds=ROUNDS):
     """Reads a line for each round. The first and the last have a start and an end in them."""
     folders = [Path(f"/proc/{it.pid}") for it in processes]
     ticks, memory = [], 0
-    for number, line in zip(range(1, rounds + 1), lines, strict=False):
+    for number, line in zip(range(1, rounds + 1), islice(lines, rounds), strict=True):
         if number in (2, rounds - 2):
             ticks.append(
                 sum(
@@ -51,34 +67,36 @@ def measure(name, processes, lines, rounds=20):
             print(f"{name}: {seconds:.2f} s a round, {memory >> 10} MiB, {line.decode()}")
 
 
-def test_flower(lab):
+def test_flower(lab, data):
     command = [
         Path(os.environ["FLOWER"], "bin/python"),
         Path(__file__).with_name("flower.py"),
-        DATA,
+        data,
+        HOLDERS,
+        ROUNDS,
     ]
     server = lab.spawn(lab.middle, *command)
     until(lambda: ":8080" in lab.middle.sh("ss -Htln"))
-    clients = [lab.spawn(lab.server(), *command, it) for it in range(10)]
+    clients = [lab.spawn(lab.server(), *command, it) for it in range(HOLDERS)]
     measure("Flower", [server, *clients], server.stdout)
 
 
-def test_pocketmesh(lab):
+def test_pocketmesh(lab, data):
     researcher = lab.peer()
-    write(lab.folder, {"test.csv": table("t10k")})
+    write(lab.folder, {"test.csv": table(data, "t10k")})
     holders = [
         holder(
             lab,
-            table("train", slice(it, None, 10)),
+            table(data, "train", slice(it, None, HOLDERS)),
             "--epsilon",
             "none",
             host=lab.home() if it % 2 else None,
         )
-        for it in range(10)
+        for it in range(HOLDERS)
     ]
     for name, terms in {
         "bare": 'epsilon = "none"',
-        "private": 'epsilon = 2\nround_time = "8s"',
+        "private": f'epsilon = 2\nround_time = "{sized(2, 8)}s"',
     }.items():
         invite(researcher, holders, name, TERMS + terms)
         run = lab.spawn(researcher.host, *researcher.command("study", "run", name), stderr=STDOUT)
@@ -88,4 +106,6 @@ def test_pocketmesh(lab):
             (it for it in run.stdout if b"rows or" in it),
             state(researcher, name)["rounds"],
         )
-        assert [state(it, name)["trouble"] for it in holders] == [None] * 10
+        # A slow machine may miss the short rounds of the tiny size.
+        if IS_LONG or name == "bare":
+            assert [state(it, name)["trouble"] for it in holders] == [None] * HOLDERS

@@ -6,6 +6,11 @@ from lab import PATIENCE_S, Lab
 from playwright.sync_api import sync_playwright
 
 
+def pytest_collection_modifyitems(items):
+    """The longest tests start first, so that none runs alone at the end."""
+    items.sort(key=lambda it: it.path.stem not in ("test_nat", "test_village"))
+
+
 @pytest.fixture
 def lab(tmp_path_factory):
     with Lab(tmp_path_factory.mktemp("lab")) as lab:

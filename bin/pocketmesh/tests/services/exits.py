@@ -80,7 +80,7 @@ class Scene:
     def __init__(self, lab, exit_host, client_host):
         self.lab = lab
         write(lab.folder, {"resolv.conf": "nameserver 127.0.0.1\n"})
-        lab.middle.run("mount", "--bind", lab.folder / "resolv.conf", "/etc/resolv.conf")
+        lab.mount("--bind", lab.folder / "resolv.conf", "/etc/resolv.conf")
         authority = trustme.CA()
         authority.cert_pem.write_to_path(lab.folder / "root.pem")
         tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)

@@ -1,4 +1,4 @@
-"""`flower.py DATA [SHARE]`: the server or a client for bench_studies.py, with the same training."""
+"""`flower.py DATA HOLDERS ROUNDS [SHARE]`: the server or a client for bench_studies.py."""
 
 import gzip
 import os
@@ -16,13 +16,14 @@ import numpy as np  # noqa: E402
 
 ADDRESS = "11.0.0.1:8080"
 DICE = np.random.default_rng()
-IS_CLIENT = len(sys.argv) > 2
+HOLDERS, ROUNDS = map(int, sys.argv[2:4])
+IS_CLIENT = len(sys.argv) > 4
 
 
 def read(kind, header, width):
     file = Path(sys.argv[1], f"{'train' if IS_CLIENT else 't10k'}-{kind}-ubyte.gz")
     rows = np.frombuffer(gzip.decompress(file.read_bytes())[header:], "u1").reshape(-1, width)
-    return rows[int(sys.argv[2]) :: 10].copy() if IS_CLIENT else rows
+    return rows[int(sys.argv[4]) :: HOLDERS].copy() if IS_CLIENT else rows
 
 
 PIXELS, LABELS = read("images-idx3", 16, 784), read("labels-idx1", 8, 1)
@@ -65,9 +66,9 @@ else:
         initial_parameters=flwr.common.ndarrays_to_parameters(first),
         evaluate_fn=score,
         fraction_evaluate=0,
-        min_available_clients=10,
-        min_fit_clients=10,
+        min_available_clients=HOLDERS,
+        min_fit_clients=HOLDERS,
     )
     flwr.server.start_server(
-        server_address=ADDRESS, config=flwr.server.ServerConfig(20), strategy=strategy
+        server_address=ADDRESS, config=flwr.server.ServerConfig(ROUNDS), strategy=strategy
     )

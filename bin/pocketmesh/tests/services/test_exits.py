@@ -7,7 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 from exits import Scene, Web, enable, proxy
-from lab import BINARY, MIB, PATIENCE_S, run, until
+from lab import BINARY, MIB, PATIENCE_S, STRICT, run, until
 
 HTTPS = "https://www.example.org/"
 HTTP = "http://www.example.org/"
@@ -204,7 +204,7 @@ def test_only_a_person_at_the_device_turns_an_exit_on(lab, browser):
 
 
 def test_a_member_reaches_an_exposed_port_even_through_a_relay(lab):
-    scene = Scene(lab, *[lab.home("masquerade fully-random") for _ in range(2)])
+    scene = Scene(lab, *[lab.home(STRICT) for _ in range(2)])
     nas, laptop = scene.exit, scene.client
     lab.serve(nas.host, lambda: Web(8000))
     nas.cli("exit", "expose", "web", 8000)

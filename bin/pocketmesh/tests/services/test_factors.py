@@ -1,7 +1,7 @@
 """`--require` with a made address file. specs/factors.md."""
 
 from exits import enable, proxy
-from lab import until, write
+from lab import STRICT, until, write
 from mmdb_writer import MMDBWriter
 from netaddr import IPSet
 
@@ -70,7 +70,7 @@ def test_requirements_choose_exits_workers_edges_and_keepers(lab):
 
 def test_a_peer_behind_a_relay_has_no_place(lab):
     relay = lab.peer()
-    client, hidden = [lab.peer(lab.home("masquerade fully-random")) for _ in range(2)]
+    client, hidden = [lab.peer(lab.home(STRICT)) for _ in range(2)]
     client.cli(
         "peers",
         "locate",

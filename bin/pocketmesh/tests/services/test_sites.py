@@ -16,10 +16,6 @@ def blobs(peer):
     return [file.read_bytes() for file in peer.home.glob("sites/blobs/??/*")]
 
 
-def received(peer):
-    return int(peer.host.sh("grep eth0 /proc/net/dev").split()[1])
-
-
 def test_nothing_private_is_published_and_nothing_unasked(lab):
     owner = lab.peer()
     private = [".git/config", ".env", "a/.env.local", "prod.env", "a/TLS.key", "node_modules/x"]
@@ -59,9 +55,9 @@ def test_an_update_sends_its_changes_and_a_page_keeps_its_version(lab):
     )
     top = site.at(server)
     assert get(top, User_Agent="early", **PAGE).body == b"1"
-    before = received(server)
+    before = server.host.traffic().down
     site.publish({"index.html": "2", "app.js": "2"})
-    assert received(server) - before < MIB // 8
+    assert server.host.traffic().down - before < MIB // 8
     assert [get(top + "app.js", User_Agent=who).body for who in ("early", "late")] == [b"1", b"2"]
     assert get(top + "some/route", User_Agent="early", **PAGE).body == b"2"
     assert get(top + "app.js", User_Agent="early").body == b"2"

@@ -7,7 +7,7 @@ import os
 import trustme
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
-from lab import MIB, REPOSITORY, run
+from lab import MIB, REPOSITORY, Link, run
 from sites import Site, edge
 
 PAGE = """<!doctype html><link rel=stylesheet href=style.css><h1>plain</h1>
@@ -52,7 +52,7 @@ def assert_works(page):
 
 def test_a_reader_ends_at_the_nearest_edge_that_is_left(lab, browser):
     lab.peer()
-    far, near, middle = edges = [edge(lab, lab.server(delay)) for delay in (240, 10, 120)]
+    far, near, middle = edges = [edge(lab, lab.server(Link(rtt_ms=it))) for it in (240, 10, 120)]
     owner = lab.peer(lab.home())
     site = Site(owner, edges, FILES | {"film.webm": film(lab.folder)})
     site.status()

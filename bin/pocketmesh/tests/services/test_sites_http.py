@@ -6,8 +6,11 @@ import socket
 from urllib.parse import quote
 
 import pytest
-from lab import MIB, PATIENCE_S, Lab, get
+from lab import MIB, Lab, get
 from sites import Site, edge
+
+# They share one lab.
+pytestmark = pytest.mark.xdist_group("http")
 
 LARGE = os.urandom(MIB + 1)
 ODD = ["a b+c.txt", "100%.txt", "%2F", "a..b", "?x#y", "größe/日本語 🦀.txt", "_near/x"]
@@ -116,7 +119,7 @@ def test_crooked_requests_are_refused(top):
 
 def test_slow_requests_are_cut_and_delay_nobody(served):
     server, site, _ = served
-    slow = [socket.create_connection((server.host.ip, 8080), PATIENCE_S / 4) for _ in range(200)]
+    slow = [socket.create_connection((server.host.ip, 8080), 30) for _ in range(200)]
     for connection in slow[::2]:
         connection.sendall(b"GET / HTTP/1.1\r\nHost: a")
     assert get(site.at(server)).status == 200

@@ -4,7 +4,7 @@ import shutil
 import tarfile
 
 import pytest
-from lab import REPOSITORY, until, write
+from lab import REPOSITORY, STRICT, until, write
 from studies import holder, invite, state
 
 COLUMNS = 'columns = { age = { min = 0, max = 100 }, ill = ["no", "yes"] }\n'
@@ -18,7 +18,7 @@ ROWS = "id,age,ill\n" + "".join(
 def test_holders_behind_routers_come_and_go_and_each_answer_is_paid_once(lab):
     lab.peer()
     researcher = lab.peer(lab.home())
-    hosts = [lab.home("masquerade fully-random"), lab.home(), None, None]
+    hosts = [lab.home(STRICT), lab.home(), None, None]
     *steady, phone = holders = [holder(lab, ROWS, "--person", "id", host=it) for it in hosts]
     until(lambda: researcher.json("status")["reach"]["relays"])
     invite(

@@ -3,6 +3,7 @@
 import json
 import shutil
 import socket
+import time
 from contextlib import ExitStack
 
 import pytest
@@ -218,3 +219,14 @@ def test_a_member_reaches_an_exposed_port_even_through_a_relay(lab):
     enable(nas)
     assert proxy(laptop, "--via", nas.id).terms["price"] == 0
     assert scene.curl(HTTPS) == nas.host.router.ip
+
+
+def test_an_exit_that_the_first_search_misses_is_found(scene):
+    scene.exit.kill()
+    enable(scene.exit)
+    scene.exit.cli("exit", "allow", scene.client.id)
+    command = scene.client.command("proxy", "--via", scene.exit.id, "--json")
+    waiting = scene.lab.spawn(scene.client.host, *command)
+    time.sleep(1)
+    scene.exit.start()
+    assert b"listening" in waiting.stdout.readline()

@@ -1,10 +1,13 @@
 """Jobs and services among homes, phones and rooms. The long forms print their figures."""
 
 import json
+import time
 
 import pytest
+from exits import enable
 from jobs import Job, at_home, primes, start_relay
-from lab import CABLE, DSL, MOBILE, sized, until, write
+from lab import CABLE, DSL, IS_LONG, MOBILE, sized, until, write
+from sites import Site
 from village import Village, room
 
 WALKS = """import sys
@@ -71,6 +74,80 @@ def test_a_job_from_anywhere_gives_the_local_result(lab, work):
         assert report["voided"] == 0
 
 
+def finds_keeper(client, keeper):
+    client.cli("storage", "init", "--with", keeper.id)
+    folder = write(client.lab.folder / "letters", {"first": "hello"})
+    until(lambda: client.cli("storage", "put", folder, code=None).returncode == 0)
+
+
+def finds_exit(client, peer):
+    command = client.command("--json", "proxy", "--via", peer.id, "--port", 0)
+    until(lambda: b"listening" in client.lab.spawn(client.host, *command).stdout.readline())
+
+
+def finds_site(client, site):
+    until(lambda: client.cli("--json", "site", "open", site.name, code=None).returncode == 0)
+
+
+def test_homes_go_on_without_the_public_peer_and_are_found_when_it_returns(lab):
+    village = Village(lab)
+    newcomer = lab.install(lab.home(CABLE))
+    keeper, gateway, publisher, *_ = village.homes
+    keeper.cli("keep", "space", "1GiB")
+    keeper.cli("keep", "allow", newcomer.id)
+    enable(gateway)
+    gateway.cli("exit", "allow", newcomer.id)
+    publisher.cli("edge", "enable", "--yes")
+    site = Site(publisher, [publisher], {"index.html": "hello"})
+
+    def neighbours():
+        return [len(it.direct_peers() - {village.public.id}) for it in village.homes]
+
+    began = time.monotonic()
+    until(lambda: min(neighbours()) >= 2)
+    print(f"the homes have met after {time.monotonic() - began:.0f} s")
+    village.public.stop()
+    time.sleep(sized(0, 600))
+    until(lambda: not any(it.connection(village.public) for it in village.homes))
+    print("peers of each home, without the public one:", neighbours())
+    assert min(neighbours()) >= 2
+    job = primes(40, span=1000)
+    report = checked("among homes", Job(keeper, job), locally(gateway, "expected", job))
+    assert workers(report)
+
+    village.public.start()
+    began = time.monotonic()
+    newcomer.start()
+    finds_exit(newcomer, gateway)
+    finds_site(newcomer, site)
+    finds_keeper(newcomer, keeper)
+    seconds = time.monotonic() - began
+    print(f"a newcomer has found an exit, a site and a keeper {seconds:.0f} s after the return")
+    if IS_LONG:
+        assert seconds < 60
+
+
+def test_a_whole_room_connects_and_works_and_its_cheat_is_caught(lab):
+    server = start_relay(lab)
+    cheat, *honest = devices = room(lab, sized(10, 40))
+    cheat.start("--sabotage", "wrong")
+    for peer in honest:
+        peer.start()
+    until(lambda: server.direct_peers() == {it.id for it in devices})
+    job = primes(sized(300, 3000), span=10_000)
+    expected = locally(server, "expected", job)
+    caught, used = set(), set()
+    # A short job may end before a slow device has bid.
+    for _ in range(sized(10, 1)):
+        report = checked(f"a room of {len(devices)}", Job(server, job), expected)
+        caught |= {it["peer"] for it in report["cost"]["claims"]}
+        used |= workers(report)
+        if len(caught | used) == len(devices):
+            break
+    assert caught == {cheat.id}
+    assert used == {it.id for it in honest}
+
+
 @pytest.mark.parametrize("behind", ["one router", "one relay"])
 def test_a_long_job_goes_on_if_all_its_workers_are_one_group(lab, behind):
     requester = start_relay(lab)
@@ -92,3 +169,13 @@ def test_a_job_finds_a_worker_at_a_round_trip_of_over_a_second(lab):
     home = lab.install(lab.home(DSL._replace(rtt_ms=1200)), {"bootstrap": bootstrap}).start()
     assert Job(home, primes(4, span=1000)).wait() == 4
     assert worker.status()["work"]["executed"]
+
+
+def test_a_keeper_at_home_that_gave_its_space_before_it_started_is_found(lab):
+    start_relay(lab)
+    # It can punch no hole, so it does not have the keeper as a neighbour anyway.
+    friend = at_home(lab, CABLE._replace(is_symmetric=True))
+    keeper = at_home(lab, CABLE, {"keep.space": "1GiB"})
+    keeper.cli("keep", "allow", friend.id)
+    finds_keeper(friend, keeper)
+    assert [it["peer"] for it in friend.json("storage", "status")["own"]["keepers"]] == [keeper.id]

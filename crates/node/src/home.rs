@@ -30,6 +30,7 @@ pub use create::{InitError, InitOptions};
 pub use edit::EditError;
 pub use folder::{LAYOUT, OLDEST_LAYOUT, OpenError};
 pub use key::{KeyError, Seed};
+pub use network::open_in_network;
 pub use pocketmesh_protocol::admission::List;
 pub use pocketmesh_types::size::{ParseError as SizeError, Size};
 pub use pocketmesh_types::span::{ParseError as SpanError, Span};

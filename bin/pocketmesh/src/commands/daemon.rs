@@ -52,11 +52,8 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
         background::enter();
     }
     let mut folder = Folder::open(context, args.network.as_deref()).await?;
-    if args.private && !folder.home.config().provide.private {
-        let _lock = context.lock_settings();
-        folder
-            .home
-            .change_setting("provide.private", Some("true"))?;
+    if args.private {
+        folder.make_private(context)?;
     }
     // The peers of a testnet have new addresses at each start.
     let bootstrap = if args.until_stdin_ends {

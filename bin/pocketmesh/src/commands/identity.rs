@@ -3,7 +3,9 @@
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
-use pocketmesh_node::home::{InitOptions, KeyError, OpenError, Profile, Setting, Size};
+use pocketmesh_node::home::{
+    InitOptions, KeyError, OpenError, Profile, Setting, Size, open_in_network,
+};
 use pocketmesh_node::{Home, lock_folder};
 use serde_json::json;
 use std::path::Path;
@@ -46,7 +48,7 @@ pub async fn change_network(context: &Context, network: &str) -> Result<(), Erro
         )));
     }
     let lock = lock_folder(&context.dir).await.map_err(Error::failed)?;
-    Home::open_in_network(&lock, network)?;
+    open_in_network(&lock, network)?;
     context.note(format!("this peer now belongs to the network `{network}`"));
     Ok(())
 }

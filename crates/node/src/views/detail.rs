@@ -197,9 +197,10 @@ fn message_of(
         }
         JobState::Stopped if view.finals().is_empty() => "stopped by its owner".into(),
         JobState::Stopped => format!(
-            "stopped by its owner after {} of {}",
+            "stopped by its owner after {} of {}{}",
             view.finals().len(),
-            text::count(view.spec().tasks.into(), "task")
+            text::count(view.spec().tasks.into(), "task"),
+            reduction.map_or("", |_| ", whose outputs are not merged")
         ),
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::context::Context;
 use crate::exit::Error;
-use pocketmesh_node::home::{InitError, InitOptions};
+use pocketmesh_node::home::{InitError, InitOptions, open_in_network};
 use pocketmesh_node::{FolderLock, Home, lock_folder};
 use std::ffi::OsString;
 use std::fs;
@@ -45,7 +45,7 @@ impl Folder {
         let lock = lock_folder(dir).await.map_err(Error::failed)?;
         if Home::is_initialised(dir) {
             let home = match network {
-                Some(network) => Home::open_in_network(&lock, network)?,
+                Some(network) => open_in_network(&lock, network)?,
                 None => context.home()?,
             };
             return Ok(Self {
@@ -61,6 +61,15 @@ impl Folder {
             lock,
             created: Some(Created { before }),
         })
+    }
+
+    /// Saves the setting that `--private` stands for.
+    pub fn make_private(&mut self, context: &Context) -> Result<(), Error> {
+        if !self.home.config().provide.private {
+            let _lock = context.lock_settings();
+            self.home.change_setting("provide.private", Some("true"))?;
+        }
+        Ok(())
     }
 
     /// Adds addresses to the bootstrap list. Returns those that could not be saved.

@@ -91,12 +91,10 @@ impl Driver {
 
     /// Whether a new connection closes when it is idle.
     fn is_transient(&self, origin: Option<&Origin>, link: &Link) -> bool {
-        let has_place = || {
-            self.chosen_count() < self.config.limits.outbound_target
-                && link
-                    .prefix
-                    .is_none_or(|prefix| !self.full_prefixes().contains(&prefix))
-        };
+        let is_crowded = link
+            .prefix
+            .is_some_and(|prefix| self.full_prefixes().contains(&prefix));
+        let has_enough = self.chosen_count() >= self.config.limits.outbound_target;
         match origin {
             Some(Origin::Transient(_) | Origin::Home) => true,
             Some(Origin::User(_)) => false,
@@ -104,10 +102,10 @@ impl Driver {
                 self.config.frugal
                     && self.count(Peer::is_public) >= self.config.limits.outbound_target
             }
-            // Without an origin, libp2p has dialled for a query or to reach a relay.
-            Some(Origin::Candidate(_)) | None => {
-                link.direction == Direction::Outbound && !has_place()
-            }
+            // It was chosen for its depth, so it stays even if a query has taken its place.
+            Some(Origin::Candidate(_)) => is_crowded || (has_enough && self.config.frugal),
+            // libp2p has dialled, for a query or to reach a relay.
+            None => link.direction == Direction::Outbound && (is_crowded || has_enough),
         }
     }
 

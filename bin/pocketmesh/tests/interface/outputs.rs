@@ -8,6 +8,14 @@ use serde_json::{Deserializer, Value, json};
 use std::io::{BufRead, BufReader};
 use std::{fs, os::unix::fs::symlink, process::Stdio};
 
+const STUDY: &str = r#"
+holders = 1
+epsilon = 1
+round_time = "200ms"
+statistics = [{ mean = "age" }]
+columns.age = { min = 0, max = 100 }
+"#;
+
 /// Replaces each value by the name of its type, and the items of a list by their union.
 pub fn shape(value: &Value) -> Value {
     match value {
@@ -61,6 +69,10 @@ fn no_exit_code_or_field_of_a_release_is_lost() {
     }
     place.file("llama.gguf", made::llama(1));
     place.file("job.toml", "program = \"noop.wasm\"");
+    fs::create_dir(place.path("site")).unwrap();
+    place.file("site/index.html", "Hello");
+    place.file("visits.csv", "age\n20\n70\n");
+    place.file("ages.toml", STUDY);
     let mut testnet = place.command(&["testnet", "--json", "--peers", "3", "--dir", "net"]);
     let mut testnet = Killed(testnet.stdout(Stdio::piped()).spawn().unwrap());
     let mut ready = String::new();

@@ -2,6 +2,7 @@
 
 use super::{REQUIRES, assert_finds, assert_kept, breaks};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// A test in `cli/api.rs` keeps it equal to the daemon's.
 const DOCUMENT: &str = include_str!("../../../../crates/api/openapi.json");
@@ -27,9 +28,9 @@ fn describe(document: &Value) -> Value {
     }
     let [sent, answered] = [sent, answered].map(|json| named_in(json, schemas));
     for (name, schema) in schemas.as_object().expect("schemas") {
-        all[name] = bare(schema, sent.contains(&name));
+        all[name] = bare(schema, sent.contains(name));
         // One that goes both ways keeps both promises.
-        if let Some(required) = schema.get("required").filter(|_| answered.contains(&name)) {
+        if let Some(required) = schema.get("required").filter(|_| answered.contains(name)) {
             all[name]["required"] = required.clone();
         }
     }
@@ -37,16 +38,16 @@ fn describe(document: &Value) -> Value {
 }
 
 /// The schemas that this JSON names, and those that they name.
-fn named_in(mut json: String, schemas: &Value) -> Vec<&String> {
-    let mut rest = Vec::from_iter(schemas.as_object().expect("schemas"));
-    let mut names = Vec::new();
-    while let Some(at) = rest
-        .iter()
-        .position(|(name, _)| json.contains(&format!("/schemas/{name}\"")))
-    {
-        let (name, schema) = rest.remove(at);
-        json += &schema.to_string();
-        names.push(name);
+fn named_in(json: String, schemas: &Value) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    let mut unread = vec![json];
+    while let Some(json) = unread.pop() {
+        for reference in json.split("/schemas/").skip(1) {
+            let (name, _) = reference.split_once('"').expect("a text ends");
+            if names.insert(name.to_owned()) {
+                unread.push(schemas[name].to_string());
+            }
+        }
     }
     names
 }
@@ -83,6 +84,7 @@ fn no_request_or_field_of_a_release_is_lost() {
 #[test]
 fn a_planted_change_of_the_document_is_found_unless_it_only_adds() {
     let document: Value = serde_json::from_str(DOCUMENT).unwrap();
+    let described = describe(&document);
     let text = json!({ "type": "string" });
     for (place, key, new, found) in [
         (
@@ -123,6 +125,6 @@ fn a_planted_change_of_the_document_is_found_unless_it_only_adds() {
         let object = object.and_then(Value::as_object_mut).expect(place);
         object.insert(key.into(), new);
         object.retain(|_, value| !value.is_null());
-        assert_finds(&breaks(&describe(&document), &describe(&changed)), found);
+        assert_finds(&breaks(&described, &describe(&changed)), found);
     }
 }

@@ -18,9 +18,12 @@ fn amount(value: &Value) -> u128 {
 /// other.
 fn standing(mesh: &Testnet, of: usize, with: usize) -> [u128; 4] {
     let name = mesh.json(with, &["id"])["peer"].clone();
-    let wallet = mesh.json(of, &["wallet", "balance"]);
+    account(&mesh.json(of, &["wallet", "balance"]), &name)
+}
+
+fn account(wallet: &Value, name: &Value) -> [u128; 4] {
     let rows = wallet["accounts"].as_array().expect("a list");
-    let row = rows.iter().find(|row| row["peer"] == name);
+    let row = rows.iter().find(|row| row["peer"] == *name);
     row.map_or([0; 4], |row| {
         ["owes_us", "owed_by_us", "done_by_us", "done_for_us"].map(|field| amount(&row[field]))
     })
@@ -28,18 +31,23 @@ fn standing(mesh: &Testnet, of: usize, with: usize) -> [u128; 4] {
 
 /// Whether the accounts of all these peers agree in pairs.
 pub fn agree(mesh: &Testnet, peers: &[usize]) -> bool {
-    peers.iter().all(|&one| {
-        peers.iter().filter(|&&other| other != one).all(|&other| {
-            let [owes_us, owed_by_us, done_by_us, done_for_us] = standing(mesh, one, other);
-            standing(mesh, other, one) == [owed_by_us, owes_us, done_for_us, done_by_us]
+    let balances = balances(mesh, peers);
+    let between = |one: usize, other: usize| balances[one * peers.len() + other];
+    (0..peers.len()).all(|one| {
+        (0..one).all(|other| {
+            let [owes_us, owed_by_us, done_by_us, done_for_us] = between(one, other);
+            between(other, one) == [owed_by_us, owes_us, done_for_us, done_by_us]
         })
     })
 }
 
+/// The account of each peer with each, row by row.
 fn balances(mesh: &Testnet, peers: &[usize]) -> Vec<[u128; 4]> {
-    peers
+    let ask_all = |args: &[&str]| Vec::from_iter(peers.iter().map(|&peer| mesh.json(peer, args)));
+    let ids = ask_all(&["id"]);
+    ask_all(&["wallet", "balance"])
         .iter()
-        .flat_map(|&one| peers.iter().map(move |&other| standing(mesh, one, other)))
+        .flat_map(|wallet| ids.iter().map(|id| account(wallet, &id["peer"])))
         .collect()
 }
 

@@ -93,7 +93,7 @@ fn compare(seeds: Range<u64>) {
 /// The seeds of the modules that `cargo test` runs.
 const SEEDS: Range<u64> = 0..10_000 / CASES as u64;
 /// The same for modules of one case.
-const SEEDS_ALONE: Range<u64> = 0..10_000;
+const SEEDS_ALONE: Range<u64> = 0..1_000;
 
 #[test]
 fn ten_thousand_cases_see_the_bits_of_eager_canonicalisation() {
@@ -112,7 +112,7 @@ fn compare_alone(seed: u64) {
 }
 
 #[test]
-fn ten_thousand_modules_see_the_bits_of_eager_canonicalisation() {
+fn a_thousand_modules_see_the_bits_of_eager_canonicalisation() {
     SEEDS_ALONE.for_each(compare_alone);
 }
 

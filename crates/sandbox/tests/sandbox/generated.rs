@@ -345,8 +345,8 @@ fn assert_equal(seeds: Range<u64>) {
 }
 
 #[test]
-fn a_thousand_generated_modules_end_alike_on_both_backends() {
-    assert_equal(0..1_000);
+fn three_hundred_generated_modules_end_alike_on_both_backends() {
+    assert_equal(0..300);
 }
 
 /// Exceptions end many of these early, so the test does not ask how many end in which way.

@@ -100,23 +100,33 @@ fn kill_at_records(work: Work, kills_writer: bool, step: usize) {
     mesh.wait_until("all books agree", || agree(mesh, &[0, 1, 2, 3, 4]));
 }
 
-fn kill_everywhere(step: usize) {
-    for work in [Work::Put, Work::Repair, Work::Compaction] {
-        for kills_writer in [true, false] {
-            kill_at_records(work, kills_writer, step);
-        }
+fn kill_each_side(work: Work, step: usize) {
+    for kills_writer in [true, false] {
+        kill_at_records(work, kills_writer, step);
     }
 }
 
 #[test]
-fn what_was_safe_stays_readable_at_every_ninth_record() {
-    kill_everywhere(9);
+fn what_was_safe_stays_readable_at_every_ninth_record_of_a_put() {
+    kill_each_side(Work::Put, 9);
+}
+
+#[test]
+fn what_was_safe_stays_readable_at_every_ninth_record_of_a_repair() {
+    kill_each_side(Work::Repair, 9);
+}
+
+#[test]
+fn what_was_safe_stays_readable_at_every_ninth_record_of_a_compaction() {
+    kill_each_side(Work::Compaction, 9);
 }
 
 #[test]
 #[ignore = "takes ten minutes: `just storage`"]
 fn what_was_safe_stays_readable_at_every_record() {
-    kill_everywhere(1);
+    for work in [Work::Put, Work::Repair, Work::Compaction] {
+        kill_each_side(work, 1);
+    }
 }
 
 #[test]

@@ -9,6 +9,8 @@ mod made;
 mod mesh;
 #[path = "../../../crates/sandbox/tests/preview1/mod.rs"]
 mod preview1;
+#[path = "../../../.ci/skip.rs"]
+mod skip;
 #[path = "../../../crates/sandbox/tests/zoo/text.rs"]
 #[expect(dead_code, reason = "the zoo of the sandbox uses the rest of it")]
 mod text;

@@ -205,8 +205,7 @@ fn the_same_on_anvil() {
         .flatten()
         .map(|one| one.path().join("bin/anvil"));
     let Some(anvil) = binaries.find(|binary| binary.is_file()) else {
-        assert!(std::env::var_os("CI").is_none(), "anvil is missing");
-        return eprintln!("SKIPPED: run `npm ci` in crates/chain/contracts");
+        return crate::skip::because("needs `npm ci` in crates/chain/contracts");
     };
     let (_anvil, address) = start(Command::new(anvil).args(["--port", "0"]), "Listening on ");
     settle(&format!("http://{address}"));

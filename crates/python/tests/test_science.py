@@ -18,7 +18,7 @@ from test_frames import VALUES, assert_same
 
 import pocketmesh.joblib
 
-pytestmark = pytest.mark.skipif(not os.getenv("POCKETMESH_SCIENCE"), reason="takes minutes")
+pytestmark = pytest.mark.skipif(not os.getenv("POCKETMESH_SCIENCE"), reason="is a long form")
 
 
 @pytest.fixture(scope="module")

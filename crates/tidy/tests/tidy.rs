@@ -1,5 +1,8 @@
 //! Applies all rules to this repository.
 
+#[path = "../../../.ci/skip.rs"]
+mod skip;
+
 use std::io::Write;
 use std::process::Command;
 use std::sync::LazyLock;
@@ -77,10 +80,7 @@ fn pure_crates_use_only_pure_libraries() {
 #[test]
 fn pure_crates_build_without_an_operating_system() {
     if !bare_target_is_installed() {
-        show(&format!(
-            "skipped: run `rustup target add {BARE_TARGET}` to enable this test of the pure crates"
-        ));
-        return;
+        return skip::because(&format!("needs `rustup target add {BARE_TARGET}`"));
     }
     let mut command = cargo();
     command

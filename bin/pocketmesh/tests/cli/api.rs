@@ -23,7 +23,7 @@ struct Daemon {
 
 impl Daemon {
     fn start() -> Self {
-        let place = Place::new();
+        let place = Place::cold();
         Self {
             client: Client::new(place.home().join("api.sock"), place.home()),
             _process: LoneDaemon::start(&place),

@@ -76,7 +76,7 @@ fn a_person_is_asked_and_the_daemon_outlives_the_terminal() {
             .stdin(File::open(place.file("answer", answer)).unwrap())
             .output();
         let Ok(ended) = ended else {
-            return eprintln!("SKIPPED: this needs `script` of util-linux");
+            return crate::skip::because("needs `script` of util-linux");
         };
         assert_eq!(ended.status.code(), Some(code), "{ended:?}");
         assert_eq!(place.run(&["status"]).code, code);

@@ -11,7 +11,7 @@ const CACHE: &str = ".cache/pocketmesh/compiled";
 
 #[test]
 fn a_task_has_the_same_digest_every_time() {
-    let place = Place::new();
+    let place = Place::cold();
     let exec = |more: &[&str]| {
         let args = ["exec", &guest("textgen"), "--json"];
         place
@@ -45,7 +45,7 @@ fn a_task_has_the_same_digest_every_time() {
 
 #[test]
 fn a_program_is_compiled_for_the_first_exec_only() {
-    let place = Place::new();
+    let place = Place::cold();
     let exec = || {
         place.ok(&["exec", &guest("textgen"), "-q", "--", "0", "10"]);
         let entries = fs::read_dir(place.path(CACHE)).unwrap();
@@ -61,7 +61,7 @@ fn a_program_is_compiled_for_the_first_exec_only() {
 
 #[test]
 fn a_program_with_an_unknown_import_is_not_compiled() {
-    let place = Place::new();
+    let place = Place::cold();
     let wasm = [
         MODULE,
         b"\x01\x04\x01\x60\0\0",
@@ -256,7 +256,7 @@ fn a_file_that_is_written_where_the_program_starts_is_kept() {
 
 #[test]
 fn a_killed_task_leaves_nothing_in_the_folder_for_its_files() {
-    let place = Place::new();
+    let place = Place::cold();
     let endless = r#"(module (func (export "_start") (loop $more (br $more))))"#;
     let endless = place.file("endless.wasm", wat::parse_str(endless).unwrap());
     fs::create_dir(place.path("out")).unwrap();

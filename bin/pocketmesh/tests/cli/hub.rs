@@ -54,7 +54,7 @@ fn add(place: &Place, name: &str, answers: Vec<Vec<u8>>) -> (Ended, Vec<String>)
 
 #[test]
 fn a_download_waits_continues_and_never_joins_two_versions() {
-    let place = Place::new();
+    let place = Place::cold();
     let _daemon = LoneDaemon::start(&place);
     std::fs::create_dir_all(place.path(".cache/huggingface")).unwrap();
     place.file(".cache/huggingface/token", "hf_made_up\r\n");
@@ -94,7 +94,7 @@ fn a_download_waits_continues_and_never_joins_two_versions() {
 
 #[test]
 fn a_model_is_refused_before_its_weights_are_downloaded() {
-    let place = Place::new();
+    let place = Place::cold();
     let _daemon = LoneDaemon::start(&place);
     let gpt2 = |blocks| {
         format!(

@@ -97,7 +97,7 @@ impl<'a> Clock<'a> {
 fn outlive_checkpoints_and_a_wrong_clock(count: usize, step: usize) -> Option<Duration> {
     let place = Place::new();
     let Some(clock) = Clock::find(&place) else {
-        println!("skipped: libfaketime is not installed");
+        crate::skip::because("needs libfaketime");
         return None;
     };
     place.ok(&["init"]);

@@ -1,11 +1,14 @@
 //! Runs the binary in a folder of its own.
 
+use pocketmesh_node::Home;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 /// A temporary folder, with a data folder in it.
 pub struct Place {
     folder: tempfile::TempDir,
+    /// `None` if the cache is `.cache` in the folder.
+    cache: Option<PathBuf>,
 }
 
 /// The output and exit code of a command.
@@ -25,6 +28,13 @@ pub fn guest(name: &str) -> String {
         "{}/../../crates/guests/wasm/{name}.wasm",
         env!("CARGO_MANIFEST_DIR")
     )
+}
+
+/// The value of `XDG_CACHE_HOME` with which a command finds this user's compiled programs.
+pub fn shared_cache() -> PathBuf {
+    let compiled = Home::shared_cache().expect("a home folder");
+    let base = compiled.ancestors().nth(2);
+    base.expect("it ends in pocketmesh/compiled").into()
 }
 
 /// The arguments of a command line. Each `{}` stands for the next value, which may have spaces.
@@ -55,9 +65,19 @@ pub fn assert_contains(text: &str, part: &str) {
 }
 
 impl Place {
+    /// A place that shares this user's compiled programs.
     pub fn new() -> Self {
         Self {
+            cache: Some(shared_cache()),
+            ..Self::cold()
+        }
+    }
+
+    /// A place where nothing is compiled or downloaded yet.
+    pub fn cold() -> Self {
+        Self {
             folder: tempfile::tempdir().expect("a folder"),
+            cache: None,
         }
     }
 
@@ -117,6 +137,7 @@ impl Place {
             .args(args)
             .env_clear()
             .env("POCKETMESH_HOME", self.home())
+            .envs(self.cache.iter().map(|cache| ("XDG_CACHE_HOME", cache)))
             .env("HOME", self.folder.path());
         command.current_dir(self.folder.path()).stdin(Stdio::null());
         command

@@ -2,17 +2,12 @@
 
 use crate::lone::LoneDaemon;
 use crate::program::{Place, assert_contains, text_of, typed};
-use pocketmesh_node::Home;
-use std::{fs, os::unix::fs::symlink, sync::Once};
+use std::{fs, sync::Once};
 
 /// A place with this user's compiled programs, among which is Python.
 pub fn place_with_python() -> Place {
     static COMPILED: Once = Once::new();
     let place = Place::new();
-    let shared = Home::shared_cache().expect("a home folder");
-    fs::create_dir_all(&shared).expect("a folder");
-    fs::create_dir_all(place.path(".cache/pocketmesh")).expect("a folder");
-    symlink(shared, place.path(".cache/pocketmesh/compiled")).expect("a link");
     COMPILED.call_once(|| drop(place.ok(&["exec", "builtin:python", "--", "-c", "pass"])));
     place
 }

@@ -43,7 +43,7 @@ impl Mounted {
             .status();
         assert!(copied.expect("cp runs").success());
         if !is_mounted {
-            println!("skipped: this user may not mount a small disk (run it as root)");
+            crate::skip::because("needs root, to mount a small disk");
         }
         is_mounted.then(|| Self(folder.to_owned()))
     }

@@ -60,7 +60,7 @@ fn an_executor_holds_no_byte_of_the_key() {
     );
     let key = fs::read(mesh.home(2).join("identity.key")).expect("a key");
     let Some(holds) = memory_holds(mesh.pid(2), &key) else {
-        println!("skipped: this system does not let its processes be read");
+        crate::skip::because("needs root, to read a daemon's memory");
         return;
     };
     assert!(
@@ -72,7 +72,9 @@ fn an_executor_holds_no_byte_of_the_key() {
     for pid in executors {
         match memory_holds(pid, &key) {
             Some(holds) => assert!(!holds, "executor {pid} holds the key"),
-            None => println!("skipped: executor {pid} cannot be read at all"),
+            // An idle executor may have ended meanwhile, and then has no memory.
+            None if super::memory::peak(pid).is_none() => {}
+            None => crate::skip::because("needs root, to read an executor's memory"),
         }
     }
 }
@@ -83,7 +85,7 @@ fn a_daemon_leaves_no_core_dump_and_its_memory_is_private() {
     let mesh = Testnet::start(2);
     let pid = mesh.pid(1);
     let Ok(limits) = fs::read_to_string(format!("/proc/{pid}/limits")) else {
-        return println!("skipped: this system does not show the limits of its processes");
+        return crate::skip::because("needs /proc");
     };
     let core = limits
         .lines()
@@ -162,10 +164,7 @@ fn range_holds(memory: &mut File, (start, end): (u64, u64), bytes: &[u8]) -> boo
         {
             return false;
         }
-        if piece[..len]
-            .windows(bytes.len())
-            .any(|window| window == bytes)
-        {
+        if memchr::memmem::find(&piece[..len], bytes).is_some() {
             return true;
         }
         at += (len.saturating_sub(bytes.len()).max(1)) as u64;

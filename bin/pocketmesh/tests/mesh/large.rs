@@ -133,7 +133,7 @@ fn count_words(mib: u64, lines: u64) {
             "{peaks:?} {client}"
         );
     } else {
-        println!("skipped: this system does not say how much memory its processes had");
+        crate::skip::because("needs /proc");
     }
 }
 

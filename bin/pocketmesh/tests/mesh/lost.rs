@@ -136,7 +136,7 @@ fn a_log_that_cannot_be_written_does_not_stop_the_daemon() {
     let mesh = Testnet::start(2);
     mesh.kill(1);
     let Ok(full) = fs::File::options().write(true).open("/dev/full") else {
-        return println!("skipped: this system has no file that is always full");
+        return crate::skip::because("needs /dev/full");
     };
     let mut daemon = mesh.daemon_beside(1, 0);
     let daemon = Killed(

@@ -1,16 +1,15 @@
 //! A daemon among other programs: signals, its lock, its socket, and what it leaves behind.
 
-use crate::rig::{BINARY, DAEMON, LIMIT, Testnet, command, poll};
+use crate::rig::{BINARY, DAEMON, LIMIT, Testnet, Turn, command, poll};
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Output};
-use std::sync::MutexGuard;
 
 /// A data folder whose path has to be quoted in a shell.
 struct Place {
     folder: tempfile::TempDir,
-    _turn: MutexGuard<'static, ()>,
+    _turn: Turn,
 }
 
 impl Place {

@@ -21,7 +21,7 @@ struct Measured {
 impl Measured {
     /// `None` if the system does not report memory.
     fn start() -> Option<Self> {
-        let mesh = Testnet::start(PEERS);
+        let mesh = Testnet::start_cold(PEERS);
         let line = "run {} --range 0..40 -- {index} 1000 10";
         mesh.ok(1, &typed(line, &[&guest("primes")]));
         let start: Option<Vec<_>> = (0..PEERS)
@@ -29,7 +29,7 @@ impl Measured {
             .map(|pid| Some((pid, without_files(pid, restart_peak(pid)?)?)))
             .collect();
         if start.is_none() {
-            println!("skipped: this system does not say how much memory its processes had");
+            crate::skip::because("needs /proc");
         }
         Some(Self {
             mesh,
@@ -57,7 +57,7 @@ fn a_daemon_starts_small() {
     let mesh = Testnet::start(2);
     match bytes_in_status(mesh.pid(0), "RssAnon:") {
         Some(bytes) => assert!(bytes <= START_BYTES_MAX, "{bytes} bytes"),
-        None => println!("skipped: this system does not say how much memory its processes have"),
+        None => crate::skip::because("needs /proc"),
     }
 }
 

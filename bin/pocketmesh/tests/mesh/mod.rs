@@ -1,5 +1,4 @@
-//! Tests with whole meshes of processes, driven by commands as a person would use them. They run
-//! one at a time.
+//! Tests with whole meshes of processes, driven by commands as a person would use them.
 
 mod audits;
 mod backups;

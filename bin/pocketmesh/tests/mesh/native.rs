@@ -201,7 +201,7 @@ fn a_task_gets_neither_the_variables_nor_the_folder_of_its_daemon() {
 
     let log = fs::read_to_string(device.path("data/daemon.log")).expect("a log");
     if log.contains("without landlock") {
-        return eprintln!("skipped in part: this kernel has no landlock");
+        return crate::skip::because("needs a kernel with landlock");
     }
     device.write("beside", "open");
     let path = |name| device.path(name).display().to_string();
@@ -224,7 +224,7 @@ fn a_task_gets_neither_the_variables_nor_the_folder_of_its_daemon() {
 #[test]
 fn root_runs_no_native_task() {
     if !native::is_root() {
-        return eprintln!("skipped: it needs root");
+        return crate::skip::because("needs root");
     }
     let net = Testnet::start(2);
     assert_contains(

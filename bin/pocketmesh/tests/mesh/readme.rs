@@ -3,6 +3,7 @@
 
 use crate::cli::scripts::place_with_python;
 use crate::lone::{Detached, LoneDaemon};
+use crate::program::shared_cache;
 use crate::rig::{Killed, Testnet, assert_succeeded};
 use std::{
     io::{BufRead, BufReader},
@@ -39,6 +40,7 @@ fn shell(block: &str, work: &Path) -> Command {
         .env_clear()
         .env("PATH", path.expect("no folder has a colon in its name"))
         .env("HOME", work)
+        .env("XDG_CACHE_HOME", shared_cache())
         .current_dir(work)
         .stdin(Stdio::null());
     shell
@@ -67,9 +69,11 @@ fn the_first_commands_of_the_readme_run_here_or_in_ci() {
     for line in blocks(README)[0].lines() {
         let command = line.split('#').next().unwrap_or_default().trim();
         if command.starts_with("cargo ") {
-            // These compile everything. CI runs them itself, with options of its own between the
-            // words.
-            let mut steps = ci.lines().filter(|step| step.starts_with("step "));
+            // These compile everything. `.ci/run --all` runs them itself, with options of its own
+            // between the words.
+            let mut steps = ci
+                .lines()
+                .filter(|step| step.trim_start().starts_with("step "));
             let is_run = steps.any(|step| command.split(' ').all(|word| step.contains(word)));
             assert!(is_run, "CI does not run `{command}`");
         } else {
@@ -111,11 +115,13 @@ fn the_script_of_the_guide_to_programs_runs() {
 
 #[test]
 fn the_mesh_by_hand_runs_jobs_and_a_chat() {
-    let _turn = Testnet::turn();
+    // These daemons have the default settings: they would find others of the kind by mDNS, and they
+    // work only with processor time that nobody else wants.
+    let _alone = Testnet::alone();
     let folder = tempfile::tempdir().expect("a folder");
     let work = folder.path();
 
-    // Three peers on one machine, and nothing of the user's is touched.
+    // Three peers on one machine, and no data folder of the user's is touched.
     let mesh = work.join("mesh").display().to_string();
     let port = free_port();
     let blocks: Vec<String> = blocks(MESH)
@@ -150,13 +156,26 @@ fn the_mesh_by_hand_runs_jobs_and_a_chat() {
     });
     let output = shell(chat, work).envs(inherited).output().expect("bash");
     let errors = String::from_utf8_lossy(&output.stderr);
-    if errors.contains("cannot download") {
-        eprintln!("SKIPPED the chat with a real model: {errors}");
+    if errors.contains("cannot download") && !hub_has_model_of(chat) {
+        crate::skip::because("needs a way to Hugging Face");
     } else {
         let answer = String::from_utf8_lossy(&output.stdout);
         assert!(answer.contains("Paris"), "{answer}\n{errors}");
         assert!(errors.contains("computed by"), "{errors}");
     }
+}
+
+/// Asks with curl, so that a fault of our own downloader is no reason to skip.
+fn hub_has_model_of(block: &str) -> bool {
+    let mut words = block.split_whitespace();
+    let model = words.find(|&word| word == "--from-hub").and(words.next());
+    let model = model.expect("the block names a model");
+    let hub = std::env::var("HF_ENDPOINT").unwrap_or_else(|_| "https://huggingface.co".into());
+    let asked = Command::new("curl")
+        .args(["--fail", "--location", "--head", "--max-time", "60"])
+        .arg(format!("{hub}/{model}/resolve/main/model.safetensors"))
+        .output();
+    asked.is_ok_and(|asked| asked.status.success())
 }
 
 #[test]
@@ -183,7 +202,7 @@ fn the_tutorial_ends_as_it_says() {
     if can_compile {
         script.extend([*program, *job]);
     } else {
-        eprintln!("SKIPPED the last part: it needs `rustup target add wasm32-wasip1`");
+        crate::skip::because("needs `rustup target add wasm32-wasip1`");
     }
     let output = shell(&script, work).output().expect("bash");
     assert!(

@@ -1,6 +1,6 @@
 //! Runs a testnet of real processes, and commands on its peers.
 
-use crate::program::{list, typed};
+use crate::program::{list, shared_cache, typed};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -9,7 +9,7 @@ use std::{
     io::{BufRead, BufReader},
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
     thread,
     time::{Duration, Instant},
 };
@@ -20,6 +20,8 @@ pub use crate::program::guest;
 pub const BINARY: &str = env!("CARGO_BIN_EXE_pocketmesh");
 /// Only for failures: no test normally waits this long.
 pub const LIMIT: Duration = Duration::from_secs(180);
+const POLL_PAUSE_MIN: Duration = Duration::from_millis(20);
+const POLL_PAUSE_MAX: Duration = Duration::from_millis(250);
 /// Starts a daemon that only finds peers whose address it gets.
 pub const DAEMON: [&str; 5] = [
     "daemon",
@@ -28,8 +30,11 @@ pub const DAEMON: [&str; 5] = [
     "--listen",
     "/ip4/127.0.0.1/tcp/0",
 ];
-/// Meshes of processes run one at a time.
-static TURN: Mutex<()> = Mutex::new(());
+/// Meshes run side by side, one on each thread of the harness, unless a test must be alone.
+static MACHINE: RwLock<()> = RwLock::new(());
+
+/// The right to run a mesh beside others.
+pub type Turn = RwLockReadGuard<'static, ()>;
 
 /// The binary, without a data folder.
 pub fn command() -> Command {
@@ -73,7 +78,8 @@ pub fn poll(limit: Duration, what: &str, holds: impl Fn() -> bool) {
     let began = Instant::now();
     while !holds() {
         assert!(began.elapsed() < limit, "waited in vain until {what}");
-        thread::sleep(Duration::from_millis(20));
+        // Most conditions start a process, so a long wait must not ask often.
+        thread::sleep((began.elapsed() / 10).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX));
     }
 }
 
@@ -100,24 +106,42 @@ impl Drop for Killed {
 pub struct Testnet {
     folder: TempDir,
     parent: Child,
-    _turn: MutexGuard<'static, ()>,
+    _turn: Turn,
 }
 
 impl Testnet {
-    /// Waits until no other mesh runs. None can start while the guard is held.
-    pub fn turn() -> MutexGuard<'static, ()> {
-        TURN.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Waits until no test is [alone](Self::alone). A test that took a second turn could wait for
+    /// ever, and each testnet takes one.
+    pub fn turn() -> Turn {
+        MACHINE.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts `peers` peers, and returns when all of them are connected.
+    /// Waits until no other mesh runs. None can start while the guard is held.
+    pub fn alone() -> RwLockWriteGuard<'static, ()> {
+        MACHINE.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Starts `peers` peers, and returns when all of them are connected. They share this user's
+    /// compiled programs.
     pub fn start(peers: usize) -> Self {
-        let turn = Self::turn();
         let folder = tempfile::tempdir().expect("a folder");
+        Self::start_in(folder, &shared_cache(), peers)
+    }
+
+    /// The same with peers that have compiled nothing yet.
+    pub fn start_cold(peers: usize) -> Self {
+        let folder = tempfile::tempdir().expect("a folder");
+        let cache = folder.path().to_owned();
+        Self::start_in(folder, &cache, peers)
+    }
+
+    fn start_in(folder: TempDir, cache: &Path, peers: usize) -> Self {
+        let turn = Self::turn();
         let mut command = Command::new(BINARY);
         command
             .args(["testnet", "--peers", &peers.to_string(), "--dir"])
             .arg(folder.path().join("net"))
-            .env("XDG_CACHE_HOME", folder.path());
+            .env("XDG_CACHE_HOME", cache);
         let mut parent = command
             .stdout(Stdio::piped())
             .stderr(Stdio::inherit())

@@ -121,7 +121,7 @@ async fn another_user_is_refused_even_on_a_socket_that_is_open_to_all() {
     let joined = tokio::task::spawn_blocking(|| stranger.join().unwrap());
     match joined.await.unwrap() {
         Some(answer) => assert_eq!(answer, ""),
-        None => eprintln!("skipped: needs root, and a temporary folder that others can enter"),
+        None => crate::skip::because("needs root, and a temporary folder that others can enter"),
     }
     assert!(!running.daemon.is_stopped());
 }

@@ -10,4 +10,6 @@ mod models;
 mod requests;
 mod rig;
 mod samples;
+#[path = "../../../../.ci/skip.rs"]
+mod skip;
 mod socket;

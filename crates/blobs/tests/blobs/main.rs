@@ -4,5 +4,7 @@
 mod exchange;
 mod many;
 mod pipe;
+#[path = "../../../../.ci/skip.rs"]
+mod skip;
 mod store;
 mod swarm;

@@ -430,7 +430,7 @@ impl Drop for SmallDisk {
 async fn a_full_disk_fails_the_fetch_clearly_and_keeps_other_blobs() {
     let home = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(home.path(), 6 * MIB) else {
-        eprintln!("SKIPPED: this process cannot mount a file system");
+        crate::skip::because("needs root, to mount a small disk");
         return;
     };
     let swarm = Swarm::default();

@@ -16,4 +16,6 @@ mod overlay;
 mod providers;
 mod relays;
 mod security;
+#[path = "../../../../.ci/skip.rs"]
+mod skip;
 mod starting;

@@ -20,7 +20,7 @@ async fn a_port_in_use_is_reported() {
 #[tokio::test]
 async fn one_port_serves_both_address_families() {
     let Ok(free) = std::net::TcpListener::bind("[::]:0") else {
-        println!("skipped: this machine has no IPv6");
+        crate::skip::because("needs a kernel with IPv6");
         return;
     };
     let port = free.local_addr().expect("an address").port();

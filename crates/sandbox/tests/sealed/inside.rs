@@ -94,9 +94,11 @@ fn a_sealed_process_reaches_nothing() {
         let open = attempt(what, "open", &target);
         std::fs::write(&file, "secret").expect("a file");
         if open != "done" {
-            println!("{what}: skipped, because it is refused even without the seals ({open})");
+            println!("{what}: {open}");
+            crate::skip::because("the system refuses this even without the seals");
         } else if !can_be_refused(what, seal) {
-            println!("{what}: skipped, because this kernel cannot refuse it ({seal:?})");
+            println!("{what}: {seal:?}");
+            crate::skip::because("needs a kernel with landlock");
         } else {
             let sealed = attempt(what, "sealed", &target);
             assert!(sealed.starts_with("refused: "), "{what}: {sealed}");
@@ -126,7 +128,7 @@ fn landlock_refuses_without_the_system_call_filter() {
         assert!(said.starts_with("refused: "), "{what}: {said}");
     }
     if seal.landlock.is_none() {
-        println!("skipped, because this kernel has no landlock");
+        crate::skip::because("needs a kernel with landlock");
     }
 }
 
@@ -159,7 +161,7 @@ pub fn an_executor_has_nothing_open_but_its_pipes() {
     rustix::io::fcntl_setfd(&leaked, rustix::io::FdFlags::empty()).expect("flags");
     runner_with(|process| {
         let Ok(open) = std::fs::read_dir(process.join("fd")) else {
-            return println!("skipped: only root may look at what an undumpable process has open");
+            return crate::skip::because("needs root, to look at an undumpable process");
         };
         let names = open.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
         let mut names: Vec<String> = names
@@ -174,6 +176,6 @@ pub fn an_executor_has_nothing_open_but_its_pipes() {
 fn an_executor_knows_nothing_of_its_environment() {
     runner_with(|process| match std::fs::read(process.join("environ")) {
         Ok(environment) => assert!(environment.is_empty(), "{environment:?}"),
-        Err(error) => println!("skipped: only root may look at an undumpable process ({error})"),
+        Err(_) => crate::skip::because("needs root, to look at an undumpable process"),
     });
 }

@@ -32,6 +32,8 @@ mod programs;
 #[path = "../sandbox/rig.rs"]
 mod rig;
 mod share;
+#[path = "../../../../.ci/skip.rs"]
+mod skip;
 mod tap;
 mod tasks;
 mod watch;

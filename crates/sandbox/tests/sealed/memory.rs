@@ -65,7 +65,7 @@ fn runners_map_one_immutable_file() {
     let is_mapping = |line: &str| line.contains("rw-p") && line.contains(&inode);
     match fs::read_to_string(format!("/proc/{}/maps", computing(&sealed).pid)) {
         Ok(maps) => assert!(maps.lines().any(is_mapping), "the file was copied"),
-        Err(_) => println!("skipped: only root may look at an undumpable process"),
+        Err(_) => crate::skip::because("needs root, to look at an undumpable process"),
     }
     drop((file, sealed));
     assert!(tree_files().is_empty());

@@ -13,6 +13,10 @@ demo *args:
 test *args:
     cargo test --locked "$@"
 
+# The same, with the time of each test, and the twenty slowest.
+times *args:
+    .ci/time-tests cargo test --locked "$@"
+
 # The Python client, its notebook and Schemathesis, against real daemons. Needs Python 3.11.
 python *args:
     cargo build --locked --bin pocketmesh --example made
@@ -38,7 +42,7 @@ lint:
     cargo clippy --locked --workspace --all-targets --features chain,measure,parts -- -D warnings
     .ci/lint
 
-# What CI runs, in its order. `just ci --all` also runs the heavy steps whose files are unchanged.
+# What CI runs, in its order. `just ci --all` adds the unchanged steps, the chain and the release build.
 ci *args:
     .ci/run "$@"
 
@@ -136,7 +140,7 @@ bench *args:
 parts *args:
     cargo bench --locked --features parts --bench parts -- "$@"
 
-# CI's check of a requester's instructions per task; `--reset` accepts them. Needs valgrind.
+# Checks a requester's instructions per task; `--reset` accepts them. Needs valgrind.
 instructions *args:
     cargo build --release --locked --bin pocketmesh
     crates/bench/instructions "${CARGO_TARGET_DIR:-target}/release/pocketmesh" "$@"
@@ -204,11 +208,11 @@ cpu-share:
 
 # How exactly the owner's limits on processor and traffic hold. Two minutes, on an idle machine.
 rules:
-    cargo test --release --locked --test processes -- --ignored --nocapture rules::figures
+    cargo test --release --locked --test processes -- --ignored --nocapture --test-threads 1 rules::figures
 
 # Daemons killed two hundred times while they work and are paid: some minutes.
 kills:
-    POCKETMESH_KILLS=200 cargo test --release --locked --test processes -- killed_again
+    POCKETMESH_KILLS=200 cargo test --release --locked --test processes -- repeated_kills
 
 # A writer and a keeper killed at every record of a put, a repair and a compaction: ten minutes.
 storage:
@@ -226,9 +230,7 @@ invariants:
 # The tests of the chain, daemons that settle a job on our devnet and on anvil, and the dashboard's pages about it.
 settlement:
     crates/chain/contracts/check
-    cargo test --locked --profile chain -p pocketmesh -p pocketmesh-chain --features chain --lib --test chain
-    cargo test --locked --profile chain -p pocketmesh -p pocketmesh-chain --features chain --test processes vault::
-    crates/dashboard/check "${CARGO_TARGET_DIR:-target}/chain/pocketmesh" chain
+    crates/chain/check
 
 # Static binaries, tar files and Debian packages: bin/pocketmesh/dist/README.md says what it needs.
 dist *args:

@@ -1,5 +1,6 @@
 """Whole trees through rclone, the AWS CLI, restic and an export, and what survives a loss."""
 
+import json
 import os
 import shutil
 import sys
@@ -7,7 +8,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from conftest import MIB, content, run, survey
+from conftest import BINARY, MIB, content, run, survey
 
 ROOT = Path(__file__).parents[3]
 
@@ -134,3 +135,9 @@ def test_no_key_leads_the_reader_of_an_export_out_of_its_target(mesh, tree, tmp_
     errors = read_export(tmp_path / "export", tmp_path / "back", owner.words, code=1)
     assert errors.count("failed to restore") == 3
     assert not (tmp_path / "escaped").exists()
+
+
+def test_the_benchmark_of_listings_runs_at_a_tiny_size(monkeypatch):
+    monkeypatch.setenv("PATH", str(Path(BINARY).parent), prepend=os.pathsep)
+    line = run(sys.executable, ROOT / "crates/bench/peers/storage.py", "listing", "--scale=0.0001")
+    assert json.loads(line)["files"] == 10

@@ -102,7 +102,7 @@ impl Rule {
     fn is_short(&self, ballot: &Ballot) -> bool {
         match self.seats {
             // The rule had two seats then, and the claim that is left may lack its outputs.
-            1 => ballot.is_revealed() && ballot.claims().count() < 2,
+            1 => ballot.is_revealed() && ballot.claims().count() == 1,
             seats => ballot.lacks_timely_seats(usize::from(seats)),
         }
     }

@@ -267,9 +267,14 @@ impl GrantedLease {
         is_heard && self.back <= sent && !self.is_gone()
     }
 
+    /// About when the worker last finished a task. Before that, when its lease began.
+    pub fn last_done(&self) -> Instant {
+        self.quota.measured_since
+    }
+
     /// How long the worker has neither finished a task, nor reported processor time.
     pub fn standstill(&self, now: Instant) -> Duration {
-        now.since(self.heartbeats.progressed().max(self.quota.measured_since))
+        now.since(self.heartbeats.progressed().max(self.last_done()))
     }
 
     /// The worker counts as silent unless we hear from it by this time.

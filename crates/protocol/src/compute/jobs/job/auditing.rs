@@ -360,9 +360,13 @@ impl Auditing<'_> {
         let audit = self.tally.open_audit(task)?;
         let seated = || self.tally.get(task)?.seats().keys().next().copied();
         let lease = self.tally.auditors().of(task).or_else(seated)?;
-        let own = self.roster.get(&lease)?.usual().unwrap_or_default();
+        let granted = self.roster.get(&lease)?;
+        let own = granted.usual().unwrap_or_default();
         let patience = (usual.max(own) * SLOW_AUDITOR).max(SLOW_AUDITOR_MIN);
-        (now.since(audit.since) > patience).then_some(lease)
+        // A window that closes early brings many audits at once, and most wait for their turn.
+        let seat = self.tally.seat(task, &lease);
+        let turn = seat.map_or(granted.last_done(), |seat| seat.assigned);
+        (now.since(turn.max(audit.since)) > patience).then_some(lease)
     }
 
     /// Results were drawn before the restart.

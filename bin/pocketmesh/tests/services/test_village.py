@@ -27,10 +27,11 @@ def locally(peer, name, job):
 
 def checked(name, job, expected):
     """Compares a job's output with a file, prints its figures, and returns its report."""
+    began = time.monotonic()
     folder = job.fetch()
+    seconds = time.monotonic() - began
     report = json.loads((folder / "report.json").read_text())
     cost = report["cost"]
-    seconds = (report["finished"] - report["created"]) / 1000
     print(
         f"{name}: {report['tasks']} tasks in {seconds:.0f} s"
         f" at {cost['workers']} workers, {cost['all_per_result']:.2f} runs for each result,"

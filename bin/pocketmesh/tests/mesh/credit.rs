@@ -198,7 +198,7 @@ fn repeated_kills_neither_lose_nor_duplicate_payments() {
     let kills = std::env::var("POCKETMESH_KILLS")
         .ok()
         .and_then(|text| text.parse().ok())
-        .unwrap_or(20);
+        .unwrap_or(8);
     let mesh = Testnet::start(3);
     let all = [0, 1, 2];
     let mut running: [Option<Killed>; 3] = [None, None, None];

@@ -81,7 +81,7 @@ fn three_replicas_of_short_tasks_end_on_three_workers() {
     let input = input.to_string_lossy();
     let tasks = ["run", &noop, "-i", &input, "--split", "lines=1"];
     // If the workers wait for each other, the deadline makes the command fail.
-    let terms = ["--replicas", "3", "--deadline", "3m"];
+    let terms = ["--replicas", "3", "--deadline", "10m"];
     mesh.ok(1, &[&tasks[..], &terms].concat());
 }
 

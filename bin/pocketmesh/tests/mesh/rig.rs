@@ -18,8 +18,8 @@ use tempfile::TempDir;
 pub use crate::program::guest;
 
 pub const BINARY: &str = env!("CARGO_BIN_EXE_pocketmesh");
-/// Only for failures: no test normally waits this long.
-pub const LIMIT: Duration = Duration::from_secs(180);
+/// Only for failures: no test waits this long, even beside others on a slow machine.
+pub const LIMIT: Duration = Duration::from_secs(600);
 const POLL_PAUSE_MIN: Duration = Duration::from_millis(20);
 const POLL_PAUSE_MAX: Duration = Duration::from_millis(250);
 /// Starts a daemon that only finds peers whose address it gets.

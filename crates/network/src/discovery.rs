@@ -32,7 +32,7 @@ pub(crate) const DIALLING_MAX: usize = 16;
 /// With fewer peers than this, we keep querying often.
 pub(crate) const FEW_PEERS: usize = 8;
 /// With this many peers, we need no others. Queries then only keep the hash table fresh.
-const MANY_PEERS: usize = 32;
+pub(crate) const MANY_PEERS: usize = 32;
 
 const RETRY_FIRST: Duration = Duration::from_secs(1);
 const RETRY_LAST: Duration = Duration::from_secs(300);

@@ -401,7 +401,7 @@ impl Driver {
     fn query_if_due(&mut self, now: Instant) {
         let frugal = self.config.frugal;
         let servers = match self.count(|entry| entry.is_live() && entry.roles.is_server) {
-            // It has all that it wants. Measured: a query costs 12 kB for each server that it dials.
+            // It has all that it wants. Measured: a query costs 12 kB for each server dialled.
             FRUGAL_NEIGHBOURS.. if frugal => MANY_PEERS,
             servers => servers,
         };

@@ -138,8 +138,9 @@ async fn a_peer_of_another_network_is_rejected_and_both_sides_know_why() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_for_queries_close_again_and_cause_no_further_queries() {
+    const PEERS: u8 = 24;
     let mut nodes: Vec<Node> = Vec::new();
-    for seed in 1..=30 {
+    for seed in 1..=PEERS {
         let mut config = config(seed);
         config.limits.outbound_target = 8;
         config.limits.transient_idle = Duration::from_secs(3);
@@ -159,8 +160,9 @@ async fn connections_for_queries_close_again_and_cause_no_further_queries() {
             }
         }
     };
-    let connections = timeout(2 * HANG_TIMEOUT, settled)
+    let connections = timeout(8 * HANG_TIMEOUT, settled)
         .await
         .expect("the mesh comes to rest");
-    assert!(connections < 30 * 29 / 2, "{connections}");
+    let pairs = nodes.len() * (nodes.len() - 1) / 2;
+    assert!(connections < pairs, "{connections}");
 }

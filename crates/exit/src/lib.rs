@@ -18,6 +18,8 @@ mod quota;
 mod request;
 mod server;
 mod tunnel;
+#[cfg(test)]
+mod vectors;
 
 pub use destination::Destination;
 pub use policy::{Client, Consent, Policy};

@@ -27,6 +27,8 @@ mod statistics;
 pub mod sum;
 pub mod table;
 pub mod terms;
+#[cfg(test)]
+mod vectors;
 
 pub use line::Invitation;
 

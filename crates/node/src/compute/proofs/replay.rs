@@ -4,10 +4,10 @@
 use crate::{
     compute::{
         input_paths,
-        local::{self, Blobs, LocalError, LocalRun},
+        local::{self, Blobs, LocalError, LocalRun, Options},
         runner::task_of,
     },
-    home::Sandbox,
+    home::{Home, Sandbox},
 };
 use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_types::{BlobId, JobId, JobSpec, TaskIndex, TaskInput, Tree};
@@ -64,10 +64,9 @@ pub(super) fn run(
     let run =
         input_paths::complete(run, &tree, |list| blobs.find(list.id)).ok_or(ReplayError::List)?;
     let task = task_of(run, stdin.into(), Arc::new(tree));
-    Ok(local::execute(
-        task,
-        blobs,
-        settings.into(),
-        Some(job.profile),
-    )?)
+    let options = Options {
+        cache_dir: Home::shared_cache(),
+        ..Options::from(settings)
+    };
+    Ok(local::execute(task, blobs, options, Some(job.profile))?)
 }

@@ -198,6 +198,10 @@ soak minutes="60":
 eclipse:
     ulimit -n 20000 && cargo test --release --locked --lib -- --ignored --nocapture crowd::
 
+# The demo with a sleeper and two colluders among ten peers: some minutes.
+saboteurs:
+    cargo test --locked --test processes -- --ignored --nocapture three_saboteurs
+
 # Twenty of forty daemons killed in the middle of a job.
 outage:
     cargo test --release --locked --test processes -- --ignored --nocapture outage::

@@ -36,14 +36,23 @@ fn verify(proof: &Path) -> (Option<i32>, Value) {
 }
 
 #[test]
+fn three_saboteurs_of_seven_are_caught_with_proofs_and_the_picture_is_right() {
+    catch_three_saboteurs(7);
+}
+
+#[test]
+#[ignore = "takes minutes: `just saboteurs`"]
 fn three_saboteurs_of_ten_are_caught_with_proofs_and_the_picture_is_right() {
+    catch_three_saboteurs(10);
+}
+
+/// The demo repeats its job until each saboteur has cheated, so more peers need more rounds.
+fn catch_three_saboteurs(peers: usize) {
     let _turn = Testnet::turn();
     let folder = tempfile::tempdir().expect("a folder");
     // The demo itself fails if a pixel is wrong or an honest peer is blamed.
-    let told = demo(
-        folder.path(),
-        &typed("--peers 10 --saboteurs 3 --sleepers 1 --colluders 2", &[]),
-    );
+    let options = format!("--peers {peers} --saboteurs 3 --sleepers 1 --colluders 2");
+    let told = demo(folder.path(), &typed(&options, &[]));
     let peers = told["peers"].as_array().expect("peers");
     let kinds: Vec<&str> = peers
         .iter()

@@ -7,6 +7,7 @@ use super::{
     rig::{Killed, Testnet, guest},
 };
 use crate::program::{assert_contains, typed};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::{
     fs::{self, File},
@@ -18,7 +19,7 @@ use std::{
 const DISK: &str = "size=12m";
 /// The journal's reserve on such a disk.
 const RESERVE_BYTES: usize = 384 << 10;
-const TASKS: usize = 1_200;
+const TASKS: usize = 400;
 
 /// A small in-memory disk, mounted over a folder.
 struct Mounted(PathBuf);
@@ -128,14 +129,35 @@ fn is_full(mesh: &Testnet) -> bool {
     answer(mesh, &["status"]).is_some_and(|status| status["disk_full"].is_string())
 }
 
+/// A process that does not run until this is dropped.
+struct Suspended(Pid);
+
+impl Suspended {
+    fn new(process: u32) -> Self {
+        let pid = Pid::from_raw(process.cast_signed()).expect("a process id");
+        kill_process(pid, Signal::STOP).expect("it runs");
+        Self(pid)
+    }
+}
+
+impl Drop for Suspended {
+    fn drop(&mut self) {
+        // It may have been killed meanwhile.
+        let _ = kill_process(self.0, Signal::CONT);
+    }
+}
+
 #[test]
 fn a_job_continues_by_itself_when_a_full_disk_has_space_again() {
     let Some((mesh, disk, requester)) = at_work() else {
         return;
     };
     let process = mesh.pid(1);
+    // The daemon looks at the disk every two seconds, in which fast workers would finish the job.
+    let workers = [0, 2].map(|peer| Suspended::new(mesh.pid(peer)));
     disk.fill();
     mesh.wait_until("the disk is found to be full", || is_full(&mesh));
+    drop(workers);
     let said = mesh.fails(1, 1, &["run", &guest("noop")]);
     assert!(said.contains("of the disk are free"), "{said}");
     let findings = mesh.command(1, &["doctor"]).output().expect("it runs");

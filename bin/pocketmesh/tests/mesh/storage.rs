@@ -7,6 +7,8 @@ mod released;
 
 use super::rig::{Testnet, assert_succeeded};
 use crate::program::{list, text_of};
+use pocketmesh_api::{Client, storage::PutStored};
+use pocketmesh_node::Home;
 use serde_json::Value;
 use std::{
     collections::BTreeMap,
@@ -59,6 +61,23 @@ impl Scene {
             command.stdin(File::open(self.path("words")).expect("the words"));
         }
         command
+    }
+
+    fn client(&self, peer: usize) -> Client {
+        let home = self.mesh.home(peer);
+        Client::new(Home::socket_of(&home), home)
+    }
+
+    /// The request with which `storage put` would store a file.
+    fn put_request(&self, name: &str) -> PutStored {
+        let about = fs::metadata(self.path(name)).expect("a file");
+        PutStored {
+            path: format!("/{name}"),
+            len: about.len(),
+            offset: 0,
+            mode: Some(about.mode()),
+            modified: Some(format!("{}:{}", about.mtime(), about.mtime_nsec())),
+        }
     }
 
     fn run(&self, peer: usize, line: &str) -> Output {

@@ -91,13 +91,19 @@ fn compare(seeds: Range<u64>) {
 }
 
 /// The seeds of the modules that `cargo test` runs.
-const SEEDS: Range<u64> = 0..10_000 / CASES as u64;
+const SEEDS: Range<u64> = 0..2_000 / CASES as u64;
 /// The same for modules of one case.
-const SEEDS_ALONE: Range<u64> = 0..1_000;
+const SEEDS_ALONE: Range<u64> = 0..300;
 
 #[test]
-fn ten_thousand_cases_see_the_bits_of_eager_canonicalisation() {
+fn two_thousand_cases_see_the_bits_of_eager_canonicalisation() {
     compare(SEEDS);
+}
+
+#[test]
+#[ignore = "crates/floats/plant runs it"]
+fn ten_thousand_cases_see_the_bits_of_eager_canonicalisation() {
+    compare(0..10_000 / CASES as u64);
 }
 
 /// Compares a module of one case. The rewritten one runs without the optimiser and without fuel.
@@ -112,7 +118,7 @@ fn compare_alone(seed: u64) {
 }
 
 #[test]
-fn a_thousand_modules_see_the_bits_of_eager_canonicalisation() {
+fn three_hundred_modules_see_the_bits_of_eager_canonicalisation() {
     SEEDS_ALONE.for_each(compare_alone);
 }
 

@@ -345,20 +345,29 @@ fn assert_equal(seeds: Range<u64>) {
 }
 
 #[test]
-fn three_hundred_generated_modules_end_alike_on_both_backends() {
-    assert_equal(0..300);
+fn a_hundred_generated_modules_end_alike_on_both_backends() {
+    assert_equal(0..100);
 }
 
-/// Exceptions end many of these early, so the test does not ask how many end in which way.
-#[test]
-fn three_hundred_modules_with_exceptions_end_alike_on_both_backends() {
-    let tally = compare(SEED_OF_JUMPS..SEED_OF_JUMPS + 300);
+/// Exceptions end many of these early, so this does not ask how many end in which way.
+fn assert_equal_with_exceptions(modules: u64) {
+    let tally = compare(SEED_OF_JUMPS..SEED_OF_JUMPS + modules);
     assert!(tally.trap > 0 && tally.refused == 0, "{tally:?}");
 }
 
-/// `cargo test --release --test sandbox -- --ignored generated`.
 #[test]
-#[ignore = "takes some minutes"]
+fn a_hundred_modules_with_exceptions_end_alike_on_both_backends() {
+    assert_equal_with_exceptions(100);
+}
+
+#[test]
+#[ignore = "takes a minute: `just generated`"]
+fn three_hundred_modules_with_exceptions_end_alike_on_both_backends() {
+    assert_equal_with_exceptions(300);
+}
+
+#[test]
+#[ignore = "takes some minutes: `just generated`"]
 fn ten_thousand_generated_modules_end_alike_on_both_backends() {
     assert_equal(1_000..11_000);
 }

@@ -2,6 +2,9 @@
 
 use super::{OWNER, Scene, noise};
 use crate::program::{assert_contains, list};
+use crate::rig::LIMIT;
+use futures::{TryStreamExt, stream};
+use pocketmesh_api::storage::{PUT_STORED, SYNC_STORAGE};
 use std::{
     ffi::OsStr,
     fs::{self, File, Permissions},
@@ -133,13 +136,35 @@ fn a_second_put_sends_what_changed_and_earlier_versions_stay() {
     scene.ok(OWNER, "storage get words -");
 }
 
+/// Stores a file in a commit and a pack of its own, without the cost of starting a command.
+async fn put_alone(scene: &Scene, name: &str, bytes: Vec<u8>) {
+    scene.write(name, &bytes);
+    let client = scene.client(OWNER);
+    let body = Box::pin(stream::iter([Ok(bytes.into())]));
+    let put = client.call(PUT_STORED, (scene.put_request(name), body));
+    put.await.expect("stored");
+    let mut updates = client.call(SYNC_STORAGE, ()).await.expect("it answers");
+    while let Some(update) = updates.try_next().await.expect("an update") {
+        if update.is_safe {
+            return;
+        }
+    }
+    panic!("{name} did not become safe");
+}
+
 #[test]
 fn a_chain_begins_anew_and_small_packs_are_joined_without_a_loss() {
     let scene = Scene::new(3);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    // Both thresholds are a little above 256 commits.
     for number in 0..290 {
-        scene.write(&format!("many/{number}"), &noise(number, 10));
-        scene.ok(OWNER, "storage put many");
+        let name = format!("many/{number}");
+        let put = put_alone(&scene, &name, noise(number, 10));
+        let timed = runtime.block_on(async { tokio::time::timeout(LIMIT, put).await });
+        timed.expect("the keepers take it");
     }
+    // This adds the folder's own mode and time.
+    scene.ok(OWNER, "storage put many");
     assert!(
         fs::read_dir(scene.mesh.home(OWNER).join("storage/own"))
             .unwrap()

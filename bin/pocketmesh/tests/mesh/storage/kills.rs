@@ -5,7 +5,7 @@ use crate::{
     mesh::{credit::agree, trap::Trap},
     program::list,
 };
-use std::{fs, os::unix::fs::MetadataExt};
+use std::{fs, iter};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Work {
@@ -13,6 +13,23 @@ enum Work {
     Repair,
     Compaction,
 }
+
+/// The records at which a process is killed, one in each round.
+#[derive(Clone, Copy)]
+struct Schedule {
+    first: usize,
+    next: fn(usize) -> usize,
+}
+
+const EVERY_RECORD: Schedule = Schedule {
+    first: 0,
+    next: |record| record + 1,
+};
+/// Each round restarts a daemon and restores the storage, so this takes few: 4, 16, 64 and so on.
+const SOME_RECORDS: Schedule = Schedule {
+    first: 4,
+    next: |record| record * 4,
+};
 
 /// The bytes at the keeper that has most.
 fn held(scene: &Scene) -> Option<u64> {
@@ -35,7 +52,8 @@ fn come_back(scene: &Scene, keeper: usize) {
     scene.ok(keeper, "keep space 4GiB");
 }
 
-fn kill_at_records(work: Work, kills_writer: bool, step: usize) {
+fn kill_at_records(work: Work, kills_writer: bool, schedule: Schedule) {
+    let Schedule { first, next } = schedule;
     let scene = Scene::new(4);
     let mesh = &scene.mesh;
     let trap = Trap::new(mesh);
@@ -46,9 +64,9 @@ fn kill_at_records(work: Work, kills_writer: bool, step: usize) {
     };
     mesh.kill(victim);
     let mut daemon = trap.start(mesh, victim, scene.newcomer, 5);
-    for record in (step / 2..).step_by(step) {
+    for record in iter::successors(Some(first), |&record| Some(next(record))) {
         // With more data in each round, a repair would outgrow the count.
-        if work != Work::Repair || record < step {
+        if work != Work::Repair || record == first {
             scene.write(&format!("safe/{record}"), &noise(record, 1000));
             scene.write("safe/large", &noise(record, 1 << 20));
             scene.ok(OWNER, "storage put safe");
@@ -84,7 +102,7 @@ fn kill_at_records(work: Work, kills_writer: bool, step: usize) {
         }
         if !has_killed {
             println!("{work:?}, writer killed: {kills_writer}; {record} records");
-            assert!(record > step / 2, "nothing was killed");
+            assert!(record > first, "nothing was killed");
             break;
         }
         drop(daemon);
@@ -100,32 +118,32 @@ fn kill_at_records(work: Work, kills_writer: bool, step: usize) {
     mesh.wait_until("all books agree", || agree(mesh, &[0, 1, 2, 3, 4]));
 }
 
-fn kill_each_side(work: Work, step: usize) {
+fn kill_each_side(work: Work, schedule: Schedule) {
     for kills_writer in [true, false] {
-        kill_at_records(work, kills_writer, step);
+        kill_at_records(work, kills_writer, schedule);
     }
 }
 
 #[test]
-fn what_was_safe_stays_readable_at_every_ninth_record_of_a_put() {
-    kill_each_side(Work::Put, 9);
+fn what_was_safe_stays_readable_at_some_records_of_a_put() {
+    kill_each_side(Work::Put, SOME_RECORDS);
 }
 
 #[test]
-fn what_was_safe_stays_readable_at_every_ninth_record_of_a_repair() {
-    kill_each_side(Work::Repair, 9);
+fn what_was_safe_stays_readable_at_some_records_of_a_repair() {
+    kill_each_side(Work::Repair, SOME_RECORDS);
 }
 
 #[test]
-fn what_was_safe_stays_readable_at_every_ninth_record_of_a_compaction() {
-    kill_each_side(Work::Compaction, 9);
+fn what_was_safe_stays_readable_at_some_records_of_a_compaction() {
+    kill_each_side(Work::Compaction, SOME_RECORDS);
 }
 
 #[test]
 #[ignore = "takes ten minutes: `just storage`"]
 fn what_was_safe_stays_readable_at_every_record() {
     for work in [Work::Put, Work::Repair, Work::Compaction] {
-        kill_each_side(work, 1);
+        kill_each_side(work, EVERY_RECORD);
     }
 }
 
@@ -134,16 +152,8 @@ fn a_large_file_continues_where_its_put_has_broken_off() {
     let scene = Scene::new(3);
     let bytes = noise(1, 70 << 20);
     scene.write("large/file", &bytes);
-    let about = fs::metadata(scene.path("large/file")).unwrap();
-    let request = pocketmesh_api::storage::PutStored {
-        path: "/large/file".into(),
-        len: about.len(),
-        offset: 0,
-        mode: Some(about.mode()),
-        modified: Some(format!("{}:{}", about.mtime(), about.mtime_nsec())),
-    };
-    let home = scene.mesh.home(OWNER);
-    let client = pocketmesh_api::Client::new(pocketmesh_node::Home::socket_of(&home), home);
+    let request = scene.put_request("large/file");
+    let client = scene.client(OWNER);
     let start = Box::pin(futures::stream::iter([Ok(bytes[..66 << 20]
         .to_vec()
         .into())]));

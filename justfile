@@ -117,12 +117,6 @@ models script *args:
     target/peers/bin/pip install -q -r crates/models/peers/requirements.txt
     shift; PATH="$PWD/target/release:$PATH" target/peers/bin/python crates/models/peers/{{script}}.py "$@"
 
-# What a model of 98 MB costs each task.
-model-speed:
-    rustup target add wasm32-wasip1
-    rustc --edition 2024 -O --target wasm32-wasip1 crates/guests/examples/model.rs --out-dir target
-    cargo run --release --locked --features measure --example model -- target/model.wasm
-
 # Convicts workers that use a SMALLER quantisation of MODEL, use an OTHER model, or edit a token. All are GGUF files.
 model-fraud model smaller other:
     MODEL="$(realpath "$1")" SMALLER="$(realpath "$2")" OTHER="$(realpath "$3")" \
@@ -146,7 +140,7 @@ instructions *args:
     crates/bench/instructions "${CARGO_TARGET_DIR:-target}/release/pocketmesh" "$@"
 
 # Where the time of no-op tasks goes. Needs perf and `cargo install --locked inferno`.
-flame svg="specs/flame.svg":
+flame svg="target/flame.svg":
     cargo build --release --locked --bin pocketmesh
     crates/bench/flame "${CARGO_TARGET_DIR:-target}/release/pocketmesh" --works noop --tasks 100000 > "$1"
 

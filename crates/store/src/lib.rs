@@ -4,12 +4,10 @@
 //! The [`Journal`] is the source of truth for the state of jobs and for all credit. It
 //! acknowledges a record only after syncing it. The [`Index`] is a sled database with data derived
 //! from the journal or from the network, and may be lost at any time. Both live in one data folder,
-//! which a [`FolderLock`] reserves for one daemon. [`atomic_file`] writes the few small files
-//! beside them, and [`batches`] the results of jobs. This crate does not know what a record means.
+//! which a [`FolderLock`] reserves for one daemon. [`batches`] writes the results of jobs beside
+//! them. This crate does not know what a record means.
 
-pub mod atomic_file;
 pub mod batches;
-mod files;
 mod folder_lock;
 pub mod index;
 pub mod journal;
@@ -20,4 +18,6 @@ pub use folder_lock::{FolderLock, LockError};
 pub use index::Index;
 pub use journal::Journal;
 pub use log_file::LogFile;
+pub use pocketmesh_io::atomic_file;
+use pocketmesh_io::files;
 pub use reserve::{Capacity, Reserve, is_disk_full};

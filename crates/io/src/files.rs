@@ -1,4 +1,4 @@
-//! The file system as the store uses it. A crash can happen before each of these calls.
+//! The file system as durable writes use it. A crash can happen before each of these calls.
 //!
 //! [`System`] is the real one. Tests replace it with one in memory that records every call, and
 //! then simulate a crash at each.
@@ -14,7 +14,7 @@ use std::{
 };
 
 /// A file open for writing.
-pub(crate) trait Disk: Send + 'static {
+pub trait Disk: Send + 'static {
     /// Writes some of `bytes` at the current position, and returns their number.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize>;
     /// Returns once all written data would survive a power cut.
@@ -22,7 +22,7 @@ pub(crate) trait Disk: Send + 'static {
 }
 
 /// A file open for reading and writing.
-pub(crate) trait OpenFile: Disk {
+pub trait OpenFile: Disk {
     /// Reads some bytes at the current position; 0 at the end of the file.
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize>;
     /// Moves to the offset `at`.
@@ -36,7 +36,8 @@ pub(crate) trait OpenFile: Disk {
 }
 
 /// A file system.
-pub(crate) trait Files {
+pub trait Files {
+    /// An open file of this file system.
     type File: OpenFile;
     /// Whether there is a file with this name.
     fn exists(&self, path: &Path) -> io::Result<bool>;
@@ -61,7 +62,7 @@ pub(crate) trait Files {
 
 /// The file system of this machine.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct System;
+pub struct System;
 
 impl Disk for File {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -161,7 +162,7 @@ fn copy_new(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Writes all of `bytes`. A short write is no error by itself: the next one returns the reason.
-pub(crate) fn write_all(disk: &mut impl Disk, mut bytes: &[u8]) -> io::Result<()> {
+pub fn write_all(disk: &mut impl Disk, mut bytes: &[u8]) -> io::Result<()> {
     while !bytes.is_empty() {
         match disk.write(bytes) {
             Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
@@ -171,6 +172,14 @@ pub(crate) fn write_all(disk: &mut impl Disk, mut bytes: &[u8]) -> io::Result<()
         }
     }
     Ok(())
+}
+
+/// Turns the error "not found" into `None`.
+pub fn unless_absent<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        other => other.map(Some),
+    }
 }
 
 #[cfg(test)]

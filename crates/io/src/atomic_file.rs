@@ -1,10 +1,10 @@
-//! Writes small files atomically: configuration, anchors, keys, the journal's header.
+//! Writes files atomically and durably.
 //!
 //! The new contents are written and synced under a temporary name, the file is renamed, and the
-//! folder is synced. After any crash either the old or the new file exists, never a mixture. Not
-//! meant for large files or frequent writes.
+//! folder is synced. After any crash either the old or the new file exists, never a mixture. Use
+//! [`replace`] for contents that are in memory, and a [`PendingFile`] for those that are streamed.
 
-use crate::files::{Files, OpenFile, System, write_all};
+use crate::files::{Files, OpenFile, System, unless_absent, write_all};
 use std::{
     ffi::{OsStr, OsString},
     fs, io,
@@ -66,29 +66,81 @@ fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.sync_all()
 }
 
+/// A file that is written piece by piece, and gets its name when it is complete. Dropping it before
+/// that removes it.
+#[derive(Debug)]
+pub struct PendingFile {
+    file: fs::File,
+    temporary: PathBuf,
+}
+
+impl PendingFile {
+    /// How the names of unfinished files begin. A crash may leave some, which can be deleted.
+    pub const PREFIX: &str = ".tmp";
+
+    /// Begins a file in an existing folder, on the same file system as its later name.
+    pub fn new_in(folder: &Path, access: Access) -> io::Result<Self> {
+        let temporary = folder.join(format!("{}{:016x}", Self::PREFIX, random()?));
+        let file = System.create(&temporary, access)?;
+        Ok(Self { file, temporary })
+    }
+
+    /// The file, which is open for writing only.
+    pub fn as_file(&self) -> &fs::File {
+        &self.file
+    }
+
+    /// Makes the file durable as `path`, and replaces an existing file.
+    pub fn commit(self, path: &Path) -> io::Result<()> {
+        self.file.sync_all()?;
+        rename(&self.temporary, path)
+    }
+}
+
+impl io::Write for PendingFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        io::Write::write(&mut self.file, bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Drop for PendingFile {
+    fn drop(&mut self) {
+        // After a commit, no file has this name.
+        discard(&System, &self.temporary);
+    }
+}
+
+/// Renames a file, replaces an existing one, and makes the new name durable.
+pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    System.rename(from, to)?;
+    sync_folder(folder_of(to))
+}
+
+/// Removes a file durably, if it exists.
+pub fn remove(path: &Path) -> io::Result<()> {
+    match unless_absent(System.remove(path))? {
+        Some(()) => sync_folder(folder_of(path)),
+        None => Ok(()),
+    }
+}
+
 /// Makes the names in a folder durable. Syncing a file does not cover its name.
 pub fn sync_folder(path: &Path) -> io::Result<()> {
     System.sync_folder(path)
 }
 
 /// [`replace`] in any file system.
-pub(crate) fn replace_in(
-    files: &impl Files,
-    path: &Path,
-    bytes: &[u8],
-    access: Access,
-) -> io::Result<()> {
+pub fn replace_in(files: &impl Files, path: &Path, bytes: &[u8], access: Access) -> io::Result<()> {
     let temporary = write_temporary(files, path, bytes, access)?;
     finish(files, path, &temporary, files.rename(&temporary, path))
 }
 
 /// [`create`] in any file system.
-pub(crate) fn create_in(
-    files: &impl Files,
-    path: &Path,
-    bytes: &[u8],
-    access: Access,
-) -> io::Result<()> {
+pub fn create_in(files: &impl Files, path: &Path, bytes: &[u8], access: Access) -> io::Result<()> {
     let temporary = write_temporary(files, path, bytes, access)?;
     finish(files, path, &temporary, files.rename_new(&temporary, path))
 }
@@ -123,7 +175,7 @@ fn temporary_name(path: &Path) -> io::Result<PathBuf> {
     let name = path
         .file_name()
         .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "the path names no file"))?;
-    let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
+    let random = random()?;
     let mut temporary = OsString::from(".");
     temporary.push(name);
     temporary.push(format!(
@@ -131,6 +183,10 @@ fn temporary_name(path: &Path) -> io::Result<PathBuf> {
         COUNT.fetch_add(1, Ordering::Relaxed)
     ));
     Ok(path.with_file_name(temporary))
+}
+
+pub(crate) fn random() -> io::Result<u64> {
+    getrandom::u64().map_err(|error| io::Error::other(error.to_string()))
 }
 
 /// Whether `name` is a temporary file that a crash left behind while `target` was being written.
@@ -149,7 +205,7 @@ pub fn is_left_over(name: &OsStr, target: &str) -> bool {
         && count.parse::<u64>().is_ok()
 }
 
-fn folder_of(path: &Path) -> &Path {
+pub(crate) fn folder_of(path: &Path) -> &Path {
     match path.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder,
         _ => Path::new("."),
@@ -182,6 +238,22 @@ mod tests {
         replace(&path, b"new", Access::Everyone).unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"new");
         assert_eq!(names(home.path()), ["anchors"]);
+    }
+
+    #[test]
+    fn a_pending_file_changes_nothing_unless_it_is_committed() {
+        let home = tempfile::tempdir().unwrap();
+        let path = home.path().join("block");
+        let begin = |bytes: &[u8]| {
+            let mut pending = PendingFile::new_in(home.path(), Access::Owner).unwrap();
+            io::Write::write_all(&mut pending, bytes).unwrap();
+            pending
+        };
+        begin(b"kept").commit(&path).unwrap();
+        drop(begin(b"dropped"));
+        assert!(begin(b"failed").commit(&path.join("below")).is_err());
+        assert_eq!(fs::read(&path).unwrap(), b"kept");
+        assert_eq!(names(home.path()), ["block"]);
     }
 
     #[test]

@@ -1,0 +1,25 @@
+//! The base of the crates that do IO. It knows no service.
+//!
+//! | to | use |
+//! | --- | --- |
+//! | write a file that is whole after any crash | [`atomic_file`] |
+//! | keep a small state, with a declared policy for damage | [`StateFile`] |
+//! | record a decision of the owner that no restored copy brings back | [`consent`] |
+//! | exchange messages on a [`Stream`] | [`Framed`] |
+//! | reuse idle streams | [`Pool`] |
+//! | serve a bounded number of connections | [`Listener`] |
+
+#![warn(missing_docs)]
+
+pub mod atomic_file;
+pub mod consent;
+pub mod files;
+mod framed;
+mod listener;
+mod pool;
+mod state_file;
+
+pub use framed::{BoxStream, Framed, Framing, Stream, Width};
+pub use listener::{Accept, Listener};
+pub use pool::Pool;
+pub use state_file::{Damage, OnDamage, StateFile};

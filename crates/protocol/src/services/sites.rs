@@ -57,8 +57,8 @@ pub enum Input {
     Asked(SiteName, PeerId),
     /// How an own site stands. `None` if this device no longer acts for it.
     Outlined(SiteName, Option<Outline>),
-    /// Answers [`Effect::Canvass`].
-    Canvassed(SiteName, Vec<(PeerId, Offer)>),
+    /// Answers [`Effect::RequestQuotes`].
+    Quotes(SiteName, Vec<(PeerId, Offer)>),
     /// An offer has come by itself.
     Volunteered(SiteName, PeerId, Offer),
     /// Answers [`Effect::Visit`].
@@ -71,7 +71,7 @@ pub enum Input {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Ask other peers for their offers.
-    Canvass(SiteName),
+    RequestQuotes(SiteName),
     /// Sign and save the second list as the roster, if that still is the first.
     Enrol(SiteName, Vec<Edge>, Vec<Edge>),
     /// Show an edge the head, and challenge it with this seed.
@@ -138,9 +138,9 @@ impl State {
             Input::Outlined(name, outline) => self.drive(context, name, |it, context| {
                 it.on_outlined(context, outline)
             }),
-            Input::Canvassed(name, offers) => {
+            Input::Quotes(name, offers) => {
                 self.drive(context, name, |it, context| {
-                    it.on_canvassed(context, fleet, terms, offers)
+                    it.on_quotes(context, fleet, terms, offers)
                 });
             }
             Input::Volunteered(name, peer, offer) => {

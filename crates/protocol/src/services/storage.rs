@@ -82,8 +82,8 @@ pub enum Input {
     Dropped(LockerId),
     /// This device has a key of a locker: at the start, and after each change.
     Outlined(LockerId, Outline),
-    /// Answers [`Effect::Canvass`].
-    Canvassed(LockerId, Vec<Candidate>),
+    /// Answers [`Effect::RequestQuotes`].
+    Quotes(LockerId, Vec<Candidate>),
     /// Answers [`Effect::Visit`].
     Visited(LockerId, Visit, Visited),
     /// The owner wants all keepers visited now.
@@ -104,7 +104,7 @@ pub enum Effect {
         age: u64,
     },
     /// Ask other peers for newer papers of a locker, and for their quotes.
-    Canvass(LockerId),
+    RequestQuotes(LockerId),
     /// Sign and save the second list as the roster, if that still is the first.
     Enrol(LockerId, Vec<Set>, Vec<Set>),
     Visit(LockerId, Visit),
@@ -176,9 +176,9 @@ impl State {
                 client.on_outlined(context, outline);
                 client.advance(context, self.terms);
             }
-            Input::Canvassed(locker, candidates) => {
+            Input::Quotes(locker, candidates) => {
                 self.drive(context, locker, |client, context, terms| {
-                    client.on_canvassed(context, fleet, terms, candidates);
+                    client.on_quotes(context, fleet, terms, candidates);
                 });
             }
             Input::Visited(locker, visit, visited) => {

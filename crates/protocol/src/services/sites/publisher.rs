@@ -26,11 +26,11 @@ pub struct Publisher {
     outline: Option<Outline>,
     contacts: BTreeMap<PeerId, Contact>,
     pub(super) tabs: Tabs,
-    /// When the last canvass has ended, and how many have followed each other without a remedy.
-    canvassed: Option<Instant>,
-    canvasses: u32,
-    is_canvassing: bool,
-    /// The peers of the last canvass that were turned down.
+    /// When the last quotes have come, and how many requests for them have brought no remedy.
+    quoted_at: Option<Instant>,
+    quote_rounds: u32,
+    is_requesting_quotes: bool,
+    /// The peers whose last quotes were turned down.
     unfit: usize,
 }
 
@@ -62,9 +62,9 @@ impl Publisher {
             outline: None,
             contacts: BTreeMap::new(),
             tabs: Tabs::new(name),
-            canvassed: None,
-            canvasses: 0,
-            is_canvassing: false,
+            quoted_at: None,
+            quote_rounds: 0,
+            is_requesting_quotes: false,
             unfit: 0,
         }
     }
@@ -86,8 +86,8 @@ impl Publisher {
         self.contacts.values().any(|it| it.is_in_visit)
     }
 
-    pub fn is_canvassing(&self) -> bool {
-        self.is_canvassing
+    pub fn is_requesting_quotes(&self) -> bool {
+        self.is_requesting_quotes
     }
 
     /// How many peers have accepted the site, but lack room, ask too much or fail a requirement.
@@ -128,8 +128,8 @@ impl Publisher {
         for contact in self.contacts.values_mut().filter(|it| !it.is_in_visit) {
             contact.visit_by(Instant::default());
         }
-        self.canvassed = None;
-        self.canvasses = 0;
+        self.quoted_at = None;
+        self.quote_rounds = 0;
     }
 
     /// A failing edge may be back. The pause bounds what a flapping one costs.
@@ -223,16 +223,16 @@ impl Publisher {
             && since.is_some_and(|since| since + terms.patience <= context.wall())
     }
 
-    pub(super) fn on_canvassed(
+    pub(super) fn on_quotes(
         &mut self,
         context: &mut Context,
         fleet: &Fleet,
         terms: Terms,
         offers: Vec<(PeerId, Offer)>,
     ) {
-        self.is_canvassing = false;
-        self.canvassed = Some(context.now);
-        self.canvasses = self.canvasses.saturating_add(1);
+        self.is_requesting_quotes = false;
+        self.quoted_at = Some(context.now);
+        self.quote_rounds = self.quote_rounds.saturating_add(1);
         self.hire(context, fleet, terms, offers);
     }
 
@@ -311,21 +311,21 @@ impl Publisher {
             .as_ref()
             .is_some_and(|it| it.bytes.is_some() && sound < it.wanted);
         if !is_short {
-            self.canvasses = 0;
+            self.quote_rounds = 0;
         }
         let next = self
-            .canvassed
-            .map_or(context.now, |at| at + backoff(self.canvasses));
-        let mut canvass = (is_short && !self.is_canvassing).then_some(next);
-        if canvass.take_if(|at| *at <= context.now).is_some() {
-            self.is_canvassing = true;
-            context.emit(Effect::Canvass(name));
+            .quoted_at
+            .map_or(context.now, |at| at + backoff(self.quote_rounds));
+        let mut request = (is_short && !self.is_requesting_quotes).then_some(next);
+        if request.take_if(|at| *at <= context.now).is_some() {
+            self.is_requesting_quotes = true;
+            context.emit(Effect::RequestQuotes(name));
         }
         match self
             .contacts
             .values()
             .filter_map(Contact::due)
-            .chain(canvass)
+            .chain(request)
             .min()
         {
             Some(at) => context.timers.set(Timer::Publisher(name), at),

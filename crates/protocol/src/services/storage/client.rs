@@ -26,10 +26,10 @@ pub struct Client {
     contacts: BTreeMap<PeerId, Contact>,
     pub(super) tabs: Tabs,
     safe: Option<Head>,
-    /// When the last canvass has ended, and how many have followed each other without a remedy.
-    canvassed: Option<Instant>,
-    canvasses: u32,
-    is_canvassing: bool,
+    /// When the last quotes have come, and how many requests for them have brought no remedy.
+    quoted_at: Option<Instant>,
+    quote_rounds: u32,
+    is_requesting_quotes: bool,
     /// The number of acceptable candidates in the last one.
     candidates: usize,
     /// Whether the owner wants the keepers that fail now replaced.
@@ -54,9 +54,9 @@ impl Client {
             contacts: BTreeMap::new(),
             tabs,
             safe: None,
-            canvassed: None,
-            canvasses: 0,
-            is_canvassing: false,
+            quoted_at: None,
+            quote_rounds: 0,
+            is_requesting_quotes: false,
             candidates: 0,
             is_impatient: false,
         }
@@ -74,14 +74,14 @@ impl Client {
         self.tabs.get(keeper)
     }
 
-    /// How many peers would keep the locker, by the last canvass.
+    /// How many peers would keep the locker, by the last request for quotes.
     pub fn candidates(&self) -> usize {
         self.candidates
     }
 
-    /// Whether a visit or a canvass is under way.
+    /// Whether a visit or a request for quotes is under way.
     pub fn is_busy(&self) -> bool {
-        self.is_canvassing || self.contacts.values().any(Contact::is_in_visit)
+        self.is_requesting_quotes || self.contacts.values().any(Contact::is_in_visit)
     }
 
     /// Whether a keeper that answers is still to get the newest head.
@@ -181,7 +181,7 @@ impl Client {
             self.tabs.retain(context, outline.term, &holders);
         }
         if outline.term != self.outline.term {
-            self.canvassed = None;
+            self.quoted_at = None;
         }
         self.outline = outline;
     }
@@ -213,8 +213,8 @@ impl Client {
             contact.visit_now();
         }
         self.is_impatient |= replaces;
-        self.canvassed = None;
-        self.canvasses = 0;
+        self.quoted_at = None;
+        self.quote_rounds = 0;
     }
 
     pub(super) fn on_visited(
@@ -326,16 +326,16 @@ impl Client {
         last.is_none_or(|set| set.keepers().any(|keeper| self.is(keeper, is_full)))
     }
 
-    pub(super) fn on_canvassed(
+    pub(super) fn on_quotes(
         &mut self,
         context: &mut Context,
         fleet: &Fleet,
         terms: RentTerms,
         mut candidates: Vec<Candidate>,
     ) {
-        self.is_canvassing = false;
-        self.canvassed = Some(context.now);
-        self.canvasses = self.canvasses.saturating_add(1);
+        self.is_requesting_quotes = false;
+        self.quoted_at = Some(context.now);
+        self.quote_rounds = self.quote_rounds.saturating_add(1);
         let Outline {
             chosen,
             term,
@@ -434,17 +434,17 @@ impl Client {
         for keeper in Vec::from_iter(due.map(|(&keeper, _)| keeper)) {
             self.visit(context, keeper);
         }
-        let mut canvass = self.next_canvass(context, terms);
-        if canvass.take_if(|at| *at <= context.now).is_some() {
-            self.is_canvassing = true;
-            context.emit(Effect::Canvass(self.tabs.locker));
+        let mut request = self.next_quote_request(context, terms);
+        if request.take_if(|at| *at <= context.now).is_some() {
+            self.is_requesting_quotes = true;
+            context.emit(Effect::RequestQuotes(self.tabs.locker));
         }
         let timer = Timer::Client(self.tabs.locker);
         match self
             .contacts
             .values()
             .filter_map(Contact::due)
-            .chain(canvass)
+            .chain(request)
             .min()
         {
             Some(at) => context.timers.set(timer, at),
@@ -468,9 +468,9 @@ impl Client {
         context.emit(Effect::Visit(self.tabs.locker, visit));
     }
 
-    fn next_canvass(&mut self, context: &Context, terms: RentTerms) -> Option<Instant> {
+    fn next_quote_request(&mut self, context: &Context, terms: RentTerms) -> Option<Instant> {
         // The first one, and one that the owner has asked for, should know who answers.
-        if self.is_canvassing || (self.canvassed.is_none() && self.is_busy()) {
+        if self.is_requesting_quotes || (self.quoted_at.is_none() && self.is_busy()) {
             return None;
         }
         let has_failed = |(_, set)| !self.failed_places(context, terms, set).is_empty();
@@ -478,13 +478,13 @@ impl Client {
             || (self.is_custodian(context)
                 && (self.is_full() || self.sets_in_use().any(has_failed)));
         if !is_needed {
-            self.canvasses = 0;
+            self.quote_rounds = 0;
         }
         let pause = if is_needed {
-            backoff(self.canvasses)
+            backoff(self.quote_rounds)
         } else {
             DAY
         };
-        Some(self.canvassed.map_or(context.now, |at| at + pause))
+        Some(self.quoted_at.map_or(context.now, |at| at + pause))
     }
 }

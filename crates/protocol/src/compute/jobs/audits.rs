@@ -351,7 +351,7 @@ impl Audits {
 
     /// Whether a window has closed in a pool that is not through its audits.
     pub fn is_in_pool(&self, window: WindowId) -> bool {
-        self.pools.waiting(&self.windows).contains(&window)
+        self.pools.holds_back(&self.windows, window)
     }
 
     /// The windows that fill, and have results.
@@ -532,14 +532,13 @@ impl Audits {
 
     /// Takes the windows whose audits have all agreed.
     pub fn take_passed(&mut self) -> Vec<(WindowId, Window)> {
-        let waiting = self.pools.waiting(&self.windows);
-        let passed: Vec<WindowId> = self
+        let mut passed: Vec<WindowId> = self
             .windows
             .iter()
             .filter(|(id, window)| window.has_passed() && !self.storing.contains_key(id))
             .map(|(id, _)| id)
-            .filter(|id| !waiting.contains(id))
             .collect();
+        self.pools.retain_released(&self.windows, &mut passed);
         passed
             .into_iter()
             .map(|id| {

@@ -55,6 +55,10 @@ impl Pool {
         let mut members = self.windows.iter().filter_map(|&id| windows.get(id));
         members.all(Window::has_passed)
     }
+
+    fn has_passed(&self, windows: &Windows) -> bool {
+        self.is_clean && self.is_audited(windows)
+    }
 }
 
 /// The pools of a job that are not final.
@@ -145,13 +149,19 @@ impl Pools {
         }
     }
 
-    /// The windows that may not become final yet, whatever their own audits say.
-    pub fn waiting(&self, windows: &Windows) -> BTreeSet<WindowId> {
-        let pools = self.pools.values();
-        pools
-            .filter(|pool| !pool.is_clean || !pool.is_audited(windows))
-            .flat_map(|pool| pool.windows.iter().copied())
-            .collect()
+    /// Whether a window may not become final yet, whatever its own audits say.
+    pub fn holds_back(&self, windows: &Windows, window: WindowId) -> bool {
+        let mut pools = self.pools.values();
+        pools.any(|pool| pool.windows.contains(&window) && !pool.has_passed(windows))
+    }
+
+    /// Keeps the `candidates` that no pool holds back. Looks at each pool at most once.
+    pub fn retain_released(&self, windows: &Windows, candidates: &mut Vec<WindowId>) {
+        for pool in self.pools.values() {
+            if !candidates.is_empty() && !pool.has_passed(windows) {
+                candidates.retain(|id| !pool.windows.contains(id));
+            }
+        }
     }
 
     /// A window has become void. Its pool, if it has one, needs another round.
@@ -209,6 +219,7 @@ fn len(windows: &Windows, id: WindowId) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pocketmesh_types::PeerId;
 
     #[test]
     fn no_number_of_wrong_results_beats_the_tolerance() {
@@ -219,6 +230,28 @@ mod tests {
                 (0.9 * tolerance..=tolerance + 1e-9).contains(&most),
                 "{most}"
             );
+        }
+    }
+
+    #[test]
+    fn a_pool_holds_back_its_own_windows_until_all_of_them_have_passed() {
+        let mut windows = Windows::default();
+        let all @ [first, second, outside] = [0, 1, 2].map(|name: u8| {
+            let window = windows.of(PeerId([name; 32]));
+            let task = TaskIndex::from(name);
+            assert!(windows.deliver(window, task..task + 1));
+            window
+        });
+        let mut pools = Pools::default();
+        pools.close(&mut windows, &[first, second], Ppb(0), 0.0, |_| 0);
+        for (window, task, expected) in [(first, 0, &[outside][..]), (second, 1, &all[..])] {
+            windows.agree(window, task);
+            let mut released = all.to_vec();
+            pools.retain_released(&windows, &mut released);
+            assert_eq!(released, expected);
+            for id in all {
+                assert_eq!(pools.holds_back(&windows, id), !expected.contains(&id));
+            }
         }
     }
 

@@ -106,3 +106,19 @@ fn a_straggler_in_a_room_does_not_hold_up_the_job() {
     world.node_mut(workers[0]).load = 200;
     world.run_right(requester, &job("count", 40, 1), seconds(20));
 }
+
+#[test]
+fn a_room_fills_all_replicas_of_the_tasks_that_the_requester_cannot_run() {
+    for (sizes, replicas, own_slots) in [(&[4][..], 2, 0), (&[2], 2, 1), (&[3, 1], 3, 0)] {
+        let (mut world, requester, _) = rooms(5, sizes);
+        world.node_mut(requester).behaviour = Behaviour::FailsMost;
+        let job = job("count", 40, replicas);
+        let id = world.submit_here(requester, &job, Inputs::None, own_slots);
+        world.complete_right(requester, &job, seconds(300));
+        for (task, result) in world.finals(requester, id) {
+            let has_run_here = task.is_multiple_of(5);
+            let has_all_replicas = result.workers.len() >= usize::from(replicas);
+            assert_eq!(has_all_replicas, !has_run_here, "{sizes:?}: task {task}");
+        }
+    }
+}

@@ -574,12 +574,21 @@ impl Seating<'_> {
             || held
                 .and_then(|held| held.beside)
                 .is_some_and(|(_, other)| other == worker);
-        // Nobody else could run this audit. The report then states the bound for a clique.
-        let is_last_resort = ballot.audit().is_some()
-            && ballot.own_failures() >= OWN_FAILURES_MAX
-            && self.audits.plan().census().groups == 1;
-        let is_independent = is_last_resort || !self.shares_prefix(ballot, held, granted);
+        let is_independent =
+            self.is_last_resort(ballot) || !self.shares_prefix(ballot, held, granted);
         !audits_itself && !ballot.has(&worker) && is_independent
+    }
+
+    /// Whether a group may confirm itself, because neither this device nor another group can run
+    /// the task. The report then states the bound for a clique, as it always does for replicas.
+    fn is_last_resort(&self, ballot: &Ballot) -> bool {
+        let census = self.audits.plan().census();
+        if ballot.audit().is_some() {
+            ballot.own_failures() >= OWN_FAILURES_MAX && census.groups == 1
+        } else {
+            let has_given_up = ballot.own_failures() > 0 && !ballot.is_checking();
+            has_given_up && census.lacks_groups(self.tally.seats())
+        }
     }
 
     fn shares_prefix(&self, ballot: &Ballot, held: Option<&Held>, granted: &GrantedLease) -> bool {

@@ -80,6 +80,23 @@ fn claims_about_unassigned_tasks_cost_the_lease_and_leave_nothing() {
 }
 
 #[test]
+fn a_claim_about_the_tasks_of_another_worker_is_ignored() {
+    let (mut world, requester, workers) = World::mesh(399, 2);
+    let job = job("long", 8, 1);
+    let id = world.submit_plain(requester, &job);
+    world.run_for(seconds(3));
+    let lease = lease_of(&world, requester, &job, workers[0]);
+    let tasks = given(&world, requester, id, lease);
+    assert!(!tasks.is_empty());
+    world.send(workers[1], requester, claim(&job, lease, tasks));
+    world.run_for(seconds(1));
+    assert!(world.finals(requester, id).is_empty());
+    assert_eq!(world.shown(requester, id).counts().executions, 0);
+    assert!(world.has_lease(requester, id, workers[0]));
+    world.complete_right(requester, &job, seconds(120));
+}
+
+#[test]
 fn one_unassigned_task_invalidates_a_whole_claim() {
     let (mut world, requester, workers) = World::mesh(401, 2);
     let job = job("count", 1_000, 1);

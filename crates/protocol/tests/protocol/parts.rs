@@ -156,7 +156,7 @@ fn a_worker_that_cannot_fetch_an_input_loses_no_task() {
 }
 
 #[test]
-fn a_claim_about_an_unassigned_task_is_ignored() {
+fn the_loss_of_inputs_that_nobody_has_asked_for_is_ignored() {
     let (mut world, requester, _) = World::mesh(45, 2);
     let (job, inputs) = cut(&mut world, job("count", 50, 1));
     let id = world.submit(requester, &job, inputs);

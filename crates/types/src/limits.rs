@@ -31,9 +31,6 @@ pub const SHARED_FILE_BYTES_MAX: u64 = 8 << 30;
 pub const CBOR_DEPTH_MAX: usize = 16;
 /// Tasks of one job. Sets of them are bitmaps, not single rows.
 pub const TASKS_PER_JOB_MAX: u32 = 10_000_000;
-/// Jobs of one requester that run, or whose results nobody has fetched. Each takes some kilobytes
-/// in memory and in every checkpoint. Further jobs are refused; no result is dropped for them.
-pub const UNFETCHED_JOBS_MAX: usize = 10_000;
 /// Source blobs of one job's inputs. They are named in one request, and their list is read as a
 /// whole.
 pub const SOURCES_PER_JOB_MAX: usize = 20_000;

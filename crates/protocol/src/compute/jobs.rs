@@ -74,11 +74,11 @@ use crate::{
     input::{CommandId, Item},
     record::RecordId,
 };
-use alloc::{collections::BTreeMap, format, string::String, vec::Vec};
+use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use decisions::Decisions;
 use job::{Job, steering};
 use pocketmesh_types::{
-    Bytes, ClaimId, Credits, Hash, JobId, LeaseId, PeerId, TaskIndex, TaskInput, limits,
+    Bytes, ClaimId, Credits, Hash, JobId, LeaseId, PeerId, TaskIndex, TaskInput,
 };
 use pocketmesh_wire::message::{
     Bid, Claim, Commit, Decline, EndReason, Heartbeat, LeaseEnd, NoBid, ReturnTasks,
@@ -205,14 +205,6 @@ impl Jobs {
 
     /// The owner submits a job. This device begins at once; hiring waits until the job is on disk.
     pub fn submit(&mut self, context: &mut Context, command: CommandId, job: Submission) {
-        if self.unfetched() >= limits::UNFETCHED_JOBS_MAX {
-            let reason = format!(
-                "this peer keeps {} jobs whose results nobody has fetched, and accepts no more: \
-                 fetch some with `pocketmesh job get`, or remove them with `pocketmesh job rm`",
-                limits::UNFETCHED_JOBS_MAX
-            );
-            return context.reply(command, Reply::Refused(reason));
-        }
         let origin = Origin::Command(command);
         let reduce = job.reduce.clone();
         let id = match self

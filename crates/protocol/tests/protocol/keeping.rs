@@ -7,9 +7,11 @@ use crate::{
 };
 use pocketmesh_protocol::{
     End, Reply,
-    compute::{Command, Input, Record},
+    compute::{Input, Record},
 };
-use pocketmesh_types::{JobSpec, RangeSet, UnixTime, limits::UNFETCHED_JOBS_MAX};
+use pocketmesh_types::{JobSpec, RangeSet, UnixTime};
+
+const UNFETCHED: usize = 10_001;
 
 fn numbered(number: usize) -> JobSpec {
     JobSpec {
@@ -19,10 +21,10 @@ fn numbered(number: usize) -> JobSpec {
 }
 
 #[test]
-fn at_the_limit_new_jobs_are_refused_and_a_checkpoint_keeps_all_old_ones() {
+fn ten_thousand_unfetched_jobs_stay_in_a_checkpoint_and_leave_room_for_more() {
     let (mut world, requester, _) = World::mesh(611, 0);
     world.kill(requester);
-    let ended = (0..UNFETCHED_JOBS_MAX).map(numbered).flat_map(|job| {
+    let ended = (0..UNFETCHED).map(numbered).flat_map(|job| {
         let closed = Record::Closed {
             job: id_of(&job),
             end: End::Stopped,
@@ -37,24 +39,10 @@ fn at_the_limit_new_jobs_are_refused_and_a_checkpoint_keeps_all_old_ones() {
     let oldest = id_of(&numbered(0));
     let peer = world.peer(requester);
     assert!(peer.settlement().is_settled(&oldest));
-    assert_eq!(
-        peer.jobs().kept(peer.settlement()).len(),
-        UNFETCHED_JOBS_MAX
-    );
+    assert_eq!(peer.jobs().kept(peer.settlement()).len(), UNFETCHED);
 
-    let further = numbered(UNFETCHED_JOBS_MAX);
+    let further = numbered(UNFETCHED);
     let id = world.submit_plain(requester, &further);
-    world.run_for(millis(100));
-    let reply = world.node(requester).replies.last();
-    assert!(matches!(reply, Some(Reply::Refused(why)) if why.contains("job rm")));
-
-    let fetched = Command::Release {
-        job: oldest,
-        remove: false,
-    };
-    world.command(requester, fetched);
-    world.run_for(millis(100));
-    world.submit_plain(requester, &further);
     world.run_for(millis(100));
     let reply = world.node(requester).replies.last();
     assert_eq!(reply, Some(&Reply::Submitted(id)));

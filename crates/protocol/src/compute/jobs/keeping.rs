@@ -209,11 +209,6 @@ impl Jobs {
         }
     }
 
-    /// The number of jobs that run, or whose results nobody has fetched.
-    pub fn unfetched(&self) -> usize {
-        self.table.count().saturating_sub(self.releases.count())
-    }
-
     /// Forgets a job that has ended. Returns whether it did.
     pub fn forget(&mut self, id: &JobId) -> bool {
         let is_forgotten = self.table.remove(id);

@@ -34,11 +34,6 @@ impl Table {
         self.jobs.values().map(JobView::of)
     }
 
-    /// The number of all jobs.
-    pub fn count(&self) -> usize {
-        self.jobs.len()
-    }
-
     /// The job with this id.
     pub fn get(&self, id: &JobId) -> Option<JobView<'_>> {
         self.jobs.get(id).map(JobView::of)

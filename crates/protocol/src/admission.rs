@@ -1,4 +1,4 @@
-//! The requesters and programs that the owner lets this device work for. specs/bidding.md §1.
+//! The peers and programs that the owner lets this device deal with. specs/denial.md.
 
 use alloc::collections::BTreeSet;
 use pocketmesh_types::{BlobId, JobSpec, PeerId};
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct Admission {
     /// If it names any requester, no other is admitted. The same holds for programs.
     pub allow: List,
-    /// These are never admitted, even if they are allowed.
+    /// These are never admitted, even if they are allowed. Its peers are not hired either.
     pub deny: List,
 }
 

@@ -215,6 +215,11 @@ impl State {
         self.execution.on_admission_changed(context);
     }
 
+    /// Other peers are denied now.
+    pub fn on_denied_changed(&mut self, context: &mut Context) {
+        self.jobs.on_denied_changed(context);
+    }
+
     /// The members of the fleet may have changed, or what they can do. Ends the leases of those
     /// that were removed, in both directions, and hires those that are free.
     pub fn on_fleet_changed(
@@ -301,6 +306,8 @@ impl State {
     ) {
         match message.content {
             Message::Bid(bid) => self.jobs.on_bid(context, from, message.id, &bid),
+            // Its reason would mislead the owner: no change to the job would get it hired.
+            Message::NoBid(_) if context.denied.contains(&from) => {}
             Message::NoBid(no_bid) => self.jobs.on_no_bid(from, &no_bid),
             Message::Probe(probe) => {
                 let busy = self.execution.leases().busy();

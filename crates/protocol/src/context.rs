@@ -14,7 +14,7 @@ use crate::{
     settlement::{self, SettlementConfig},
     timers::Timers,
 };
-use alloc::vec::Vec;
+use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::priority::Applicant;
 use pocketmesh_ledger::priority::Unpaid;
@@ -89,6 +89,8 @@ pub struct Context {
     pub mesh: Mesh,
     pub capacity: Capacity,
     pub admission: Admission,
+    /// The peers that are neither served nor hired: those of the deny list outside the fleet.
+    pub denied: BTreeSet<PeerId>,
     pub consent: Consent,
     pub timers: Timers,
     /// What this peer has observed of others.
@@ -115,6 +117,7 @@ impl Context {
             now: Instant::default(),
             mesh: Mesh::default(),
             admission: Admission::default(),
+            denied: BTreeSet::new(),
             consent: Consent::default(),
             timers: Timers::default(),
             reputation: Reputation::default(),
@@ -226,6 +229,17 @@ impl Context {
             prefix: self.mesh.prefix_of(&peer),
             has_history: false,
         }
+    }
+
+    /// Whether a peer may work for us: it is not denied, and has not lost our trust.
+    pub fn may_hire(&self, peer: &PeerId) -> bool {
+        !self.denied.contains(peer) && !self.reputation.is_distrusted(peer)
+    }
+
+    /// The number of connected peers that are denied.
+    pub fn denied_neighbours(&self) -> usize {
+        let denied = self.denied.iter();
+        denied.filter(|peer| self.mesh.is_connected(peer)).count()
     }
 
     /// Whether a peer meets these requirements, by our own measurements.

@@ -16,7 +16,7 @@ use crate::{
     fleet::{self, Fleet},
     input::{Command, CommandId, Input},
     record::{Owner, Record, RecordId},
-    services::{Services, sites, storage, studies},
+    services::{Services, is_own, sites, storage, studies},
     settlement::{Refusal, StoreId},
     timers::Timer,
 };
@@ -287,6 +287,7 @@ impl Peer {
         consent::review(&mut self.context, &self.fleet);
         let is_member = |context: &Context, peer: &PeerId| self.fleet.is_member(context, peer);
         self.compute.on_fleet_changed(&mut self.context, is_member);
+        self.review_denied();
     }
 
     /// The driver reports the mesh at regular times, which paces the contacts that measure uptime.
@@ -341,6 +342,18 @@ impl Peer {
     fn on_admission_changed(&mut self, admission: Admission) {
         self.context.admission = admission;
         self.compute.on_admission_changed(&mut self.context);
+        self.review_denied();
+    }
+
+    /// Applies the deny list to all peers outside the fleet. specs/denial.md.
+    fn review_denied(&mut self) {
+        let mut denied = self.context.admission.deny.requesters.clone();
+        denied.retain(|&peer| !is_own(&self.context, &self.fleet, peer));
+        if denied != self.context.denied {
+            self.context.denied = denied;
+            self.compute.on_denied_changed(&mut self.context);
+            self.services.on_denied_changed(&mut self.context);
+        }
     }
 
     /// The disk has become full, or has room again.

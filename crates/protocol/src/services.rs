@@ -53,12 +53,22 @@ impl Services {
         self.machine(paid.agreement.service).on_paid(context, paid);
     }
 
+    /// Other peers are denied now. The driver ends their streams and circuits, which is all that
+    /// relays, exits and studies need. Keepers and edges need successors.
+    pub(crate) fn on_denied_changed(&mut self, context: &mut Context) {
+        self.storage.check(context, None, false);
+        self.sites.check_all(context);
+    }
+
     pub(crate) fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
         for &service in Service::ALL {
             self.machine(service).on_disconnected(context, peer);
         }
     }
 }
+
+/// How a visit to a denied keeper or edge ends. It never reaches the driver.
+const DENIED: &str = "you have denied it: see `pocketmesh deny list`";
 
 /// The pause after a first failure. It doubles, up to the usual hour.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
@@ -69,6 +79,6 @@ fn backoff(failures: u32) -> Duration {
 }
 
 /// Whether a peer is this device or a member of its fleet.
-fn is_own(context: &Context, fleet: &Fleet, peer: PeerId) -> bool {
+pub(crate) fn is_own(context: &Context, fleet: &Fleet, peer: PeerId) -> bool {
     peer == context.config.me || fleet.is_member(context, &peer)
 }

@@ -89,6 +89,7 @@ fn code(reason: &WaitReason) -> &'static str {
         WaitReason::Refused { refused, .. } => refused.reason.name(),
         WaitReason::NoAnswer { .. } => "no_answer",
         WaitReason::Distrusted { .. } => "distrusted",
+        WaitReason::Denied { .. } => "denied_here",
         WaitReason::Unfit { .. } => "requirement",
         WaitReason::FewWorkers { .. } => "few_workers",
         WaitReason::Silent { .. } => "workers_silent",
@@ -107,6 +108,10 @@ pub fn of_job(reason: &WaitReason, job: &Needs) -> Finding {
     let finding = Finding::new(code(reason), text_of(reason), remedy_of(reason));
     match *reason {
         WaitReason::Refused { refused, .. }
+        | WaitReason::Denied {
+            refused: Some(refused),
+            ..
+        }
         | WaitReason::FewWorkers {
             refused: Some(refused),
             ..
@@ -157,6 +162,14 @@ fn text_of(reason: &WaitReason) -> String {
             "{} connected, and none may work for this job: each has returned a wrong result, \
              or withheld one",
             count(peers as u64, "peer")
+        ),
+        WaitReason::Denied { peers, refused } => format!(
+            "you have denied {}, and {}",
+            count(peers as u64, "connected peer"),
+            refused.map_or(
+                "no other can work for this job",
+                |_| "the others do not bid"
+            )
         ),
         WaitReason::Unfit { peers } => format!(
             "{} connected, and none meets `--require`",
@@ -218,6 +231,7 @@ fn remedy_of(reason: &WaitReason) -> &'static str {
         WaitReason::NoConsent => {
             "run `pocketmesh native allow NAME` on one; `pocketmesh native list` shows them"
         }
+        WaitReason::Denied { .. } => "see `pocketmesh deny list`, or connect to more peers",
         WaitReason::NoMember => "`pocketmesh fleet list` shows which members are connected",
         WaitReason::Refused { .. }
         | WaitReason::NoAnswer { .. }

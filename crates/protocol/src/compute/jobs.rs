@@ -580,6 +580,16 @@ impl Jobs {
         self.after(context);
     }
 
+    /// Denied workers lose their leases. Peers that are no longer denied may bid again.
+    pub fn on_denied_changed(&mut self, context: &mut Context) {
+        self.table.change_open(context, |job, context| {
+            job.dismiss_denied(context);
+            job.hiring().hurry(context);
+            true
+        });
+        self.after(context);
+    }
+
     /// A sealed bid for one of our offers.
     pub fn on_bid(&mut self, context: &mut Context, from: PeerId, id: Hash, bid: &Bid) {
         if let Some(job) = self.table.find(|job| job.is_offering(&bid.offer)) {

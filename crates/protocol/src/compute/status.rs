@@ -216,6 +216,12 @@ pub enum WaitReason {
     Distrusted {
         peers: usize,
     },
+    /// The owner has denied connected peers, and no other peer is left that would bid.
+    Denied {
+        peers: usize,
+        /// Why the other peers do not bid, if there are any.
+        refused: Option<Refused>,
+    },
     /// No connected peer meets the requirements of the job.
     Unfit {
         peers: usize,

@@ -80,6 +80,12 @@ impl Peer {
         self.context.admission.admits_client(peer)
     }
 
+    /// The peers that this device neither serves nor hires: those of the deny list outside its
+    /// fleet. Any input can change them, because any input can change the fleet.
+    pub fn denied(&self) -> &BTreeSet<PeerId> {
+        &self.context.denied
+    }
+
     /// Whether an execution is for a peer outside the fleet.
     pub fn is_for_stranger(&self, run: RunId) -> bool {
         self.compute.execution().run(run).is_some() && !self.is_for_member(run)

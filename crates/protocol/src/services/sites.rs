@@ -157,6 +157,14 @@ impl State {
         }
     }
 
+    /// Visits the edges of all own sites now.
+    pub(super) fn check_all(&mut self, context: &mut Context) {
+        for publisher in self.publishers.values_mut() {
+            publisher.check();
+            publisher.advance(context, self.terms);
+        }
+    }
+
     fn publisher(&mut self, name: SiteName) -> &mut Publisher {
         self.publishers
             .entry(name)

@@ -187,12 +187,15 @@ impl State {
                 });
                 self.count_barter(visit.keeper);
             }
-            Input::Check { depth, replaces } => {
-                for client in self.clients.values_mut() {
-                    client.check(depth, replaces);
-                    client.advance(context, self.terms);
-                }
-            }
+            Input::Check { depth, replaces } => self.check(context, depth, replaces),
+        }
+    }
+
+    /// Visits all keepers now, and then requests quotes.
+    pub(super) fn check(&mut self, context: &mut Context, depth: Option<Depth>, replaces: bool) {
+        for client in self.clients.values_mut() {
+            client.check(depth, replaces);
+            client.advance(context, self.terms);
         }
     }
 

@@ -82,6 +82,10 @@ fn waits() -> [WaitReason; 21] {
         WaitReason::Bids { peers: 3 },
         WaitReason::NoAnswer { offers: 3 },
         WaitReason::Distrusted { peers: 2 },
+        WaitReason::Denied {
+            peers: 2,
+            refused: None,
+        },
         WaitReason::Unfit { peers: 2 },
         WaitReason::FewWorkers {
             workers: 1,

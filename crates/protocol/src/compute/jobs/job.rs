@@ -538,6 +538,18 @@ impl Job {
         self.end_lease(context, lease, EndReason::Silent);
     }
 
+    /// Ends the leases of denied workers, who do not learn why. The results that they have
+    /// delivered are checked and paid like any others.
+    pub fn dismiss_denied(&mut self, context: &mut Context) {
+        let denied = context.denied.iter();
+        let leases: Vec<LeaseId> = denied
+            .flat_map(|peer| self.roster.leases_of(peer))
+            .collect();
+        for lease in leases {
+            self.end_lease(context, lease, EndReason::Unknown);
+        }
+    }
+
     /// Ends a lease and tells its worker.
     fn end_lease(&mut self, context: &mut Context, lease: LeaseId, reason: EndReason) {
         if self.roster.is_live(&lease)

@@ -93,6 +93,7 @@ pub enum Eligibility {
     /// It does not meet the requirements of the job. Its bid counts for nothing, so that the next
     /// offer goes further.
     Unfit,
+    /// It has failed this job or another, or the owner has denied it.
     Distrusted,
 }
 

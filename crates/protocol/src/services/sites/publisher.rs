@@ -4,7 +4,7 @@ use super::{Effect, Tabs, Terms, Timer};
 use crate::{
     context::Context,
     fleet::Fleet,
-    services::{backoff, is_own},
+    services::{DENIED, backoff, is_own},
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
@@ -99,6 +99,9 @@ impl Publisher {
         let roster = outline.as_ref().map_or(&[][..], |it| &it.roster);
         let is_edge = |peer: &PeerId| roster.iter().any(|edge| edge.peer == *peer);
         for (former, _) in self.contacts.extract_if(.., |peer, _| !is_edge(peer)) {
+            if context.denied.contains(&former) {
+                continue;
+            }
             // It learns that it is released.
             context.emit(Effect::Visit(self.tabs.name, former, Hash::default()));
         }
@@ -211,6 +214,7 @@ impl Publisher {
 
     fn is_eligible(&self, context: &Context, outline: &Outline, peer: PeerId) -> bool {
         (outline.chosen.is_empty() || outline.chosen.contains(&peer))
+            && !context.denied.contains(&peer)
             && !self
                 .tabs
                 .get(&peer)
@@ -295,12 +299,20 @@ impl Publisher {
     /// Begins what is due, and sets the timer for the rest.
     pub(super) fn advance(&mut self, context: &mut Context, terms: Terms) {
         let name = self.tabs.name;
+        let mut denied = Vec::new();
         for (&edge, contact) in &mut self.contacts {
             if contact.due().is_some_and(|due| due <= context.now) {
                 contact.due = None;
                 contact.is_in_visit = true;
-                context.emit(Effect::Visit(name, edge, self.tabs.seed(context, edge)));
+                if context.denied.contains(&edge) {
+                    denied.push(edge);
+                } else {
+                    context.emit(Effect::Visit(name, edge, self.tabs.seed(context, edge)));
+                }
             }
+        }
+        for edge in denied {
+            self.on_visited(context, terms, edge, Verdict::Failing(DENIED.into()));
         }
         let sound = self
             .edges()

@@ -6,7 +6,11 @@ use super::{
     placement::{Draw, ROOM_MIN},
     tabs::{Found, Tabs},
 };
-use crate::{context::Context, fleet::Fleet, services::backoff};
+use crate::{
+    context::Context,
+    fleet::Fleet,
+    services::{DENIED, backoff},
+};
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_types::{
     Instant, PeerId, Usage, limits,
@@ -158,6 +162,9 @@ impl Client {
             .contacts
             .extract_if(.., |peer, _| !holders.contains(peer))
         {
+            if context.denied.contains(&keeper) {
+                continue;
+            }
             // It learns that it is released.
             let farewell = Visit {
                 keeper,
@@ -305,8 +312,10 @@ impl Client {
                 continue;
             };
             let quote = contact.report().map(|it| it.quote).unwrap_or_default();
-            let must_go =
-                tab.is_struck_off() || quote.is_leaving || quote.price > tab.price.unwrap_or(0);
+            let must_go = context.denied.contains(&keeper)
+                || tab.is_struck_off()
+                || quote.is_leaving
+                || quote.price > tab.price.unwrap_or(0);
             let is_overdue = |since| self.is_impatient || since + terms.patience <= context.wall();
             if must_go || (contact.is_failing() && tab.failing_since.is_some_and(is_overdue)) {
                 failed.push(at);
@@ -359,6 +368,7 @@ impl Client {
                 is_willing
                     && lasts
                     && peer != *writer
+                    && !context.denied.contains(&peer)
                     && !is_struck_off
                     && (is_known || (!is_relayed && context.meets(&peer, &terms.require)))
             },
@@ -367,11 +377,14 @@ impl Client {
         if !self.is_custodian(context) {
             return;
         }
+        // A first set waits for all chosen keepers, and a denied one would never come.
+        let mut chosen = chosen.clone();
+        chosen.retain(|peer| !context.denied.contains(peer));
         let seed = context.secret();
         let draw = Draw {
             context,
             fleet,
-            chosen,
+            chosen: &chosen,
             candidates: candidates.clone(),
             seed,
         };
@@ -432,7 +445,7 @@ impl Client {
         let is_due = |contact: &Contact| contact.due().is_some_and(|due| due <= context.now);
         let due = self.contacts.iter().filter(|(_, contact)| is_due(contact));
         for keeper in Vec::from_iter(due.map(|(&keeper, _)| keeper)) {
-            self.visit(context, keeper);
+            self.visit(context, terms, keeper);
         }
         let mut request = self.next_quote_request(context, terms);
         if request.take_if(|at| *at <= context.now).is_some() {
@@ -452,7 +465,7 @@ impl Client {
         }
     }
 
-    fn visit(&mut self, context: &mut Context, keeper: PeerId) {
+    fn visit(&mut self, context: &mut Context, terms: RentTerms, keeper: PeerId) {
         let is_custodian = self.is_custodian(context);
         let proof = self.owes_proof(keeper).then_some(Depth::Sample);
         let due = self.tabs.due(&keeper, context.wall()).max(proof);
@@ -465,7 +478,11 @@ impl Client {
             challenge: depth.map(|depth| self.tabs.challenge(context, is_custodian, keeper, depth)),
             supplies: is_custodian,
         };
-        context.emit(Effect::Visit(self.tabs.locker, visit));
+        if context.denied.contains(&keeper) {
+            self.on_visited(context, terms, visit, Err(DENIED.into()));
+        } else {
+            context.emit(Effect::Visit(self.tabs.locker, visit));
+        }
     }
 
     fn next_quote_request(&mut self, context: &Context, terms: RentTerms) -> Option<Instant> {

@@ -74,6 +74,11 @@ impl Rental {
         unpaid.into_iter().chain(left).min()
     }
 
+    /// Whether it is for a denied peer. That does not shorten its grace.
+    fn is_denied(&self, context: &Context) -> bool {
+        context.denied.contains(&self.client) || context.denied.contains(&self.sponsor)
+    }
+
     fn has_owner_of(&self, other: &Self) -> bool {
         self.sponsor == other.sponsor || (self.prefix.is_some() && self.prefix == other.prefix)
     }
@@ -107,7 +112,7 @@ impl Keeper {
         locker: LockerId,
         client: PeerId,
     ) -> Result<Quote, Refusal> {
-        if self.terms.refused.contains(&locker) {
+        if self.terms.refused.contains(&locker) || context.denied.contains(&client) {
             return Err(Refusal::NotAdmitted);
         }
         let mut rental = match self.rentals.get(&locker) {
@@ -126,7 +131,7 @@ impl Keeper {
             .saturating_sub(rental.used);
         Ok(Quote {
             price: rental.price,
-            room: if context.capacity.is_disk_full() {
+            room: if context.capacity.is_disk_full() || rental.is_denied(context) {
                 0
             } else {
                 room.min(free)
@@ -176,7 +181,8 @@ impl Keeper {
 
     fn is_admitted(&self, context: &Context, rental: &Rental) -> bool {
         let admits = |peer| context.admission.admits_client(peer);
-        self.is_welcome(rental) || admits(&rental.sponsor) || admits(&rental.client)
+        !rental.is_denied(context)
+            && (self.is_welcome(rental) || admits(&rental.sponsor) || admits(&rental.client))
     }
 
     /// The most bytes that a rental may have. Disk cannot be taken back when somebody else needs

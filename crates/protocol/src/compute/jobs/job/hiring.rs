@@ -73,7 +73,7 @@ impl Hiring<'_> {
             let mut members = context.mesh.members().keys();
             members.any(|member| self.is_willing(context, member))
         } else {
-            context.mesh.size() > 0
+            context.mesh.size() > context.denied_neighbours()
         }
     }
 
@@ -337,7 +337,7 @@ impl Hiring<'_> {
         }
         let mut granted = Vec::new();
         for winner in &award.winners[..leases] {
-            // A claim of the winner may have been refuted since its bid was counted, in any job.
+            // Since its bid was counted, the winner may have been denied, or refuted in any job.
             if self.eligibility(context, &winner.worker) != Eligibility::Distrusted {
                 granted.push(self.grant(context, award.offer, winner));
             }
@@ -412,7 +412,7 @@ impl Hiring<'_> {
     }
 
     fn eligibility(&self, context: &Context, peer: &PeerId) -> Eligibility {
-        if !self.roster.accepts(context.now, peer) || context.reputation.is_distrusted(peer) {
+        if !self.roster.accepts(context.now, peer) || !context.may_hire(peer) {
             Eligibility::Distrusted
         } else if self.roster.lease_of(peer).is_some() {
             Eligibility::Employed

@@ -366,6 +366,10 @@ impl Seating<'_> {
         let Some(worker) = self.roster.get(&lease).map(GrantedLease::worker) else {
             return;
         };
+        // Its lease may be about to end, or the driver was still reading an input when it did.
+        if context.denied.contains(&worker) {
+            return;
+        }
         let mut message = Vec::new();
         let mut bytes = 0;
         for (task, input) in tasks {

@@ -90,6 +90,8 @@ fn reason_of(job: &Job, context: &Context) -> WaitReason {
         WaitReason::NoPeers
     } else if has_member || workers >= seats {
         reason_of_workers(job, context, workers)
+    } else if let Some(denial) = denial_of(job, context) {
+        denial
     } else if let Some(left) = job.market.until_turn(context.now) {
         WaitReason::Turn { left }
     } else if workers > 0 {
@@ -103,12 +105,26 @@ fn reason_of(job: &Job, context: &Context) -> WaitReason {
     }
 }
 
+/// Only denied peers could take the missing seats.
+fn denial_of(job: &Job, context: &Context) -> Option<WaitReason> {
+    let is_free = |peer: &&PeerId| {
+        job.roster.accepts(context.now, peer)
+            && context.may_hire(peer)
+            && job.roster.lease_of(peer).is_none()
+    };
+    let others = context.mesh.connected().filter(is_free).count() + context.mesh.strangers();
+    let refusals = job.market.refusals();
+    let peers = context.denied_neighbours();
+    (peers > 0 && refusals.len() >= others).then(|| WaitReason::Denied {
+        peers,
+        refused: refusals.main().filter(|_| others > 0),
+    })
+}
+
 /// Why nobody has a lease.
 fn reason_of_market(job: &Job, context: &Context) -> WaitReason {
     let mesh = &context.mesh;
-    let may_bid = |peer: &&PeerId| {
-        job.roster.accepts(context.now, peer) && !context.reputation.is_distrusted(peer)
-    };
+    let may_bid = |peer: &&PeerId| job.roster.accepts(context.now, peer) && context.may_hire(peer);
     let peers = mesh.connected().filter(may_bid).count() + mesh.strangers();
     if peers == 0 {
         let peers = mesh.connected().count();

@@ -18,7 +18,7 @@ use pocketmesh_types::{
     Acceptance, Direction, Nat, PeerId, Via,
     limits::{CONTACTS_MAX, OFFER_BYTES_MAX, OFFER_DEPTH_MAX},
 };
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// A laptop moves between a few networks.
@@ -343,6 +343,13 @@ impl Handle {
         self.shared
             .rules
             .send_if_modified(|old| std::mem::replace(old, rules) != rules);
+    }
+
+    /// Sets the peers for which this one does not relay, and which it does not use as relays. Their
+    /// open circuits carry no further byte. Direct messages, such as payments, still pass. Never
+    /// waits.
+    pub fn set_denied(&self, peers: BTreeSet<PeerId>) {
+        self.shared.meters.relayed.set_denied(peers);
     }
 
     /// All traffic since the start, relaying included.

@@ -378,6 +378,7 @@ impl Driver {
     fn on_tick(&mut self) {
         let now = Instant::now();
         self.watch_network();
+        self.end_denied_reservations();
         self.update_reachability(now);
         self.measure_line();
         self.follow_routes(now);

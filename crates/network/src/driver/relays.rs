@@ -31,6 +31,7 @@ impl Driver {
             .peers
             .iter_mut()
             .filter(|(_, entry)| entry.roles.is_relay && !entry.roles.is_home)
+            .filter(|(peer, _)| !self.shared.meters.relayed.is_denied(peer))
             .filter_map(|(peer, entry)| {
                 let known = self.discovery.addresses_of(peer);
                 Some((circuit(*peer, entry, known)?, entry))
@@ -70,11 +71,27 @@ impl Driver {
                 && entry.roles.is_home
                 && entry.roles.is_relay
                 && entry.is_live()
+                && !self.shared.meters.relayed.is_denied(&peer)
                 && let Some(circuit) = through(peer, entry)
             {
                 let listener = self.swarm.listen_on(circuit);
                 entry.reservation = listener.map_or(Reservation::None, Reservation::Requested);
             }
+        }
+    }
+
+    /// Ends the reservations of denied peers, and ours with them, so that each side looks for
+    /// another relay. Only the end of its connection ends a reservation. They may connect again.
+    pub(super) fn end_denied_reservations(&mut self) {
+        let denied: Vec<PeerId> = self
+            .peers
+            .iter()
+            .filter(|(_, entry)| entry.is_client || entry.reservation.listener().is_some())
+            .map(|(peer, _)| *peer)
+            .filter(|peer| self.shared.meters.relayed.is_denied(peer))
+            .collect();
+        for peer in denied {
+            self.disconnect(peer, Duration::ZERO);
         }
     }
 

@@ -63,6 +63,8 @@ struct State {
     today: Today,
     /// The relays that may open circuits to us at our expense.
     relays: BTreeSet<PeerId>,
+    /// The peers for which we do not relay, and which do not relay for us.
+    denied: BTreeSet<PeerId>,
     /// Our connections through relays, by a number that is never used again.
     circuits: BTreeMap<u64, Circuit>,
     next_circuit: u64,
@@ -189,6 +191,15 @@ impl RelayMeter {
         self.state.lock().relays = relays;
     }
 
+    /// Sets the peers whose streams of the relay protocol fail from their next byte on.
+    pub(crate) fn set_denied(&self, peers: BTreeSet<PeerId>) {
+        self.state.lock().denied = peers;
+    }
+
+    pub(crate) fn is_denied(&self, peer: &PeerId) -> bool {
+        self.state.lock().denied.contains(peer)
+    }
+
     /// Our role in a new stream of `protocol`. A client opens `hop` to its relay, and the relay
     /// opens `stop` to the other client.
     pub(super) fn on_stream(
@@ -205,6 +216,8 @@ impl RelayMeter {
             Direction::Outbound if is_stop => Role::Relay,
             Direction::Outbound if is_hop => Role::Client,
             Direction::Inbound if is_stop && state.relays.contains(&peer) => Role::Client,
+            // Without a role, its stream would pass unchecked.
+            Direction::Inbound if is_stop && state.denied.contains(&peer) => Role::Client,
             _ => return None,
         };
         entry(&mut state.unread, peer).streams += u64::from(role == Role::Client);

@@ -176,6 +176,9 @@ impl Half {
                 ready!(pause.poll_unpin(cx));
                 self.pause = None;
             }
+            if account.role.is_some() && account.meters.relayed.is_denied(&account.remote.peer) {
+                return Poll::Ready(Err(io::ErrorKind::PermissionDenied.into()));
+            }
             let allowance = match account.role {
                 Some(Role::Relay) => account.meters.relayed.allowance(account.remote),
                 _ => Some(u64::MAX),

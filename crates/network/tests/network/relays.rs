@@ -128,6 +128,40 @@ async fn a_client_counts_as_accepted_only_the_connections_that_it_keeps() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_denial_by_the_relay_or_its_client_ends_their_circuits_until_it_is_taken_back() {
+    tokio::join!(deny_and_take_back(true), deny_and_take_back(false));
+}
+
+async fn deny_and_take_back(is_by_relay: bool) {
+    let relay = relay(u64::MAX).await;
+    let (mut other, others_address) = hidden(2, &relay).await;
+    let (mut client, address) = hidden(3, &relay).await;
+    assert_eq!(other.handle.dial(address.clone()).await, Ok(client.id()));
+    client.until_connected(other.id()).await;
+    other.until_connected(client.id()).await;
+    let mut stream = flood(&other, &mut client).await;
+    assert_eq!(drain(&mut stream, MIB).await, MIB);
+
+    let (owner, denied) = if is_by_relay {
+        (relay.handle.clone(), client.id())
+    } else {
+        (client.handle.clone(), relay.id())
+    };
+    owner.set_denied([denied].into());
+    // Bytes that were already on their way still arrive.
+    assert!(drain(&mut stream, 64 * MIB).await < 64 * MIB);
+    other.until_disconnected(client.id()).await;
+    client.until_disconnected(relay.id()).await;
+    client.until_connected(relay.id()).await;
+    assert!(other.handle.dial(address).await.is_err());
+    assert!(client.handle.dial(others_address.clone()).await.is_err());
+    assert!(client.handle.reachability().relays.is_empty());
+
+    owner.set_denied([].into());
+    assert_eq!(client.handle.dial(others_address).await, Ok(other.id()));
+}
+
 /// Only the lower bound of the time is checked, which holds on the slowest machine.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_owners_limits_hold_for_relaying() {

@@ -23,6 +23,8 @@ mod service;
 mod shelf;
 mod stage;
 mod tls;
+#[cfg(test)]
+mod vectors;
 mod version;
 mod visit;
 

@@ -18,6 +18,8 @@ mod keeper;
 mod locker;
 mod request;
 mod service;
+#[cfg(test)]
+mod vectors;
 
 pub use client::{Tenancy, export::Block};
 pub use disk::Folder;

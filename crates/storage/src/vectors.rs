@@ -1,0 +1,195 @@
+//! Pins the bytes of every request and answer, with its framing: specs/vectors/storage.txt.
+
+use crate::{
+    Words,
+    format::{
+        keys::Keys,
+        papers::{Deed, Papers, Pass, Roster, Signed},
+    },
+    request::{Answer, Ask, Line, Request},
+};
+use futures::io::AllowStdIo;
+use pocketmesh_types::{
+    Hash, PeerId, UnixTime,
+    rental::{Head, Place, Quote, Refusal, Set},
+};
+use pocketmesh_wire::{Key, Signer, cbor};
+use serde::{Serialize, de::DeserializeOwned};
+use std::fs;
+
+/// The lines of the file: a name, and a frame in hexadecimal digits.
+struct Vectors(String);
+
+impl Vectors {
+    /// Adds the frame that is sent for a message, which must be received as the same message.
+    async fn add<T: Serialize + DeserializeOwned>(&mut self, name: &str, message: T) {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let open = || Line(Box::new(AllowStdIo::new(file.reopen().unwrap())));
+        open().send(&message).await.unwrap();
+        let frame = fs::read(file.path()).unwrap();
+        let received: T = open().receive().await.unwrap();
+        assert_eq!(cbor::encode(&received), cbor::encode(&message), "{name}");
+        let digits = String::from_iter(frame.iter().map(|byte| format!("{byte:02x}")));
+        self.0.push_str(&format!("{name} {digits}\n"));
+    }
+}
+
+#[tokio::test]
+async fn the_stream_has_its_golden_bytes() {
+    let mut vectors =
+        Vectors("# The frames of specs/storage.md §3: a name, and the bytes.\n".into());
+    add_requests(&mut vectors).await;
+    add_answers(&mut vectors).await;
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../specs/vectors/storage.txt"
+    );
+    if std::env::var_os("UPDATE_VECTORS").is_some() {
+        fs::write(path, &vectors.0).unwrap();
+    }
+    assert_eq!(
+        vectors.0,
+        fs::read_to_string(path).unwrap(),
+        "the wire format changed: if that is meant, run with UPDATE_VECTORS=1"
+    );
+}
+
+fn keys() -> Keys {
+    let words: Words = ("abandon ".repeat(11) + "about").parse().unwrap();
+    words.keys()
+}
+
+/// The key of the peer with this number: 1 is the writer, and 2 the custodian and a keeper.
+fn key(number: u8) -> Key {
+    Key::from_seed(&[number; 32])
+}
+
+fn papers() -> Box<Papers> {
+    let deed = Deed {
+        v: 1,
+        term: 1_700_000_000_000,
+        writer: key(1).peer(),
+        custodian: key(2).peer(),
+        chosen: vec![key(2).peer()],
+    };
+    let head = Head {
+        term: deed.term,
+        serial: 7,
+        commit: Hash([8; 32]),
+    };
+    let deed = Signed::new(deed, &keys().signing);
+    let places = vec![
+        Place {
+            keeper: key(2).peer(),
+            before: None,
+        },
+        Place {
+            keeper: PeerId([3; 32]),
+            before: Some(PeerId([4; 32])),
+        },
+    ];
+    let roster = Roster {
+        deed: deed.clone(),
+        serial: 5,
+        sets: vec![Set { needed: 1, places }],
+    };
+    Box::new(Papers {
+        deed,
+        roster: Some(Signed::new(roster, &key(2))),
+        head: Some(Signed::new(head, &keys().signing)),
+    })
+}
+
+async fn add_requests(vectors: &mut Vectors) {
+    let locker = keys().locker();
+    let block = Hash([9; 32]);
+    let pass = Some(Signed::new(Pass(key(1).peer()), &keys().signing));
+    let at = Some(UnixTime(1_700_000_000_001));
+    let only_deed = Papers {
+        roster: None,
+        head: None,
+        ..*papers()
+    };
+    for (name, ask) in [
+        ("show", Ask::Show(papers())),
+        ("show-deed", Ask::Show(Box::new(only_deed))),
+        ("look", Ask::Look { at: None }),
+        ("look-at", Ask::Look { at }),
+        ("lacks", Ask::Lacks { pass: None }),
+        ("lacks-pass", Ask::Lacks { pass: pass.clone() }),
+        (
+            "put",
+            Ask::Put {
+                block,
+                len: 300,
+                spare: 1 << 20,
+            },
+        ),
+        (
+            "read",
+            Ask::Read {
+                block,
+                groups: 1..65,
+                pass,
+            },
+        ),
+        ("verify", Ask::Verify { block }),
+        (
+            "appoint",
+            Ask::Appoint {
+                papers: papers(),
+                mask: keys().mask,
+            },
+        ),
+    ] {
+        vectors
+            .add(&format!("request-{name}"), Request { locker, ask })
+            .await;
+    }
+}
+
+async fn add_answers(vectors: &mut Vectors) {
+    let quote = Quote {
+        price: 1000,
+        room: 1 << 40,
+        arrears: 24,
+        keeps_for: Some(86_400),
+        is_leaving: true,
+    };
+    for (name, answer) in [
+        ("done", Answer::Done),
+        ("send", Answer::Send),
+        (
+            "standing",
+            Answer::Standing {
+                papers: Some(papers()),
+                quote,
+                bulk: 16,
+            },
+        ),
+        (
+            "standing-empty",
+            Answer::Standing {
+                papers: None,
+                quote: Quote::default(),
+                bulk: 0,
+            },
+        ),
+        (
+            "groups",
+            Answer::Groups {
+                len: 40_000,
+                bulk: 23_712,
+            },
+        ),
+        ("off", Answer::Refused(Refusal::Off)),
+        ("not-admitted", Answer::Refused(Refusal::NotAdmitted)),
+        ("no-room", Answer::Refused(Refusal::NoRoom)),
+        ("paused", Answer::Refused(Refusal::Paused)),
+        ("missing", Answer::Refused(Refusal::Missing)),
+        ("invalid", Answer::Refused(Refusal::Invalid)),
+        ("disk", Answer::Refused(Refusal::Disk)),
+    ] {
+        vectors.add(&format!("answer-{name}"), answer).await;
+    }
+}

@@ -8,6 +8,7 @@ mod bidding;
 mod checking;
 mod clocks;
 mod content;
+mod denial;
 mod ending;
 mod execution;
 mod fleet;

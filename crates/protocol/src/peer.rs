@@ -417,6 +417,9 @@ impl Peer {
                 context
                     .settlement
                     .on_statements(from, payment.statements, context.now, &open);
+                if context.settlement.is_behind(&from) {
+                    self.services.forfeit_rent(context, from);
+                }
                 self.compute.on_payment(context, from);
             }
             Message::Bill(Bill(usage)) => self.services.on_bill(context, from, &usage),

@@ -53,6 +53,13 @@ impl Services {
         self.machine(paid.agreement.service).on_paid(context, paid);
     }
 
+    /// Forfeits the rent that a payee has accrued, because a voucher that we have lost may pay it.
+    /// These records reach the journal before that voucher. specs/settlement.md §8.
+    pub(crate) fn forfeit_rent(&mut self, context: &mut Context, payee: PeerId) {
+        self.storage.forfeit_rent(context, payee);
+        self.sites.forfeit_rent(context, payee);
+    }
+
     /// Other peers are denied now. The driver ends their streams and circuits, which is all that
     /// relays, exits and studies need. Keepers and edges need successors.
     pub(crate) fn on_denied_changed(&mut self, context: &mut Context) {

@@ -284,6 +284,11 @@ impl State {
         }
     }
 
+    /// Whether a payee has shown a voucher that our journal lacks, and that is not booked yet.
+    pub fn is_behind(&self, payee: &PeerId) -> bool {
+        self.shown.is_lost(self.accounts(), payee)
+    }
+
     /// A payment that [`Effect::Pay`] asked for is signed and on disk. Now it may leave.
     pub fn on_paid(&mut self, id: StoreId, payment: Payment) {
         let Some(opened) = self.bookkeeper.on_paid(id) else {

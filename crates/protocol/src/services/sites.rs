@@ -165,6 +165,12 @@ impl State {
         }
     }
 
+    pub(super) fn forfeit_rent(&mut self, context: &mut Context, edge: PeerId) {
+        for publisher in self.publishers.values_mut() {
+            publisher.tabs.forfeit(context, edge);
+        }
+    }
+
     fn publisher(&mut self, name: SiteName) -> &mut Publisher {
         self.publishers
             .entry(name)
@@ -225,7 +231,7 @@ impl Machine for State {
     fn on_bill(&mut self, context: &mut Context, from: PeerId, bill: &Usage) {
         if let Some(publisher) = self.publishers.get(&SiteName(*bill.agreement.as_bytes())) {
             publisher.tabs.buy(context, from);
-            context.settlement.meters_mut().on_bill(from, bill);
+            context.settlement.meters_mut().on_lasting_bill(from, bill);
         }
     }
 

@@ -137,6 +137,8 @@ pub struct State {
     clients: BTreeMap<LockerId, Client>,
     /// Tabs from the journal, until the driver has opened their locker.
     restored: BTreeMap<LockerId, Tabs>,
+    /// The payees that have shown us a lost voucher since the start.
+    caught_up: BTreeSet<PeerId>,
 }
 
 fn agreement(locker: LockerId, peer: PeerId) -> Agreement {
@@ -174,6 +176,7 @@ impl State {
                     Client::new(tabs.unwrap_or_else(|| Tabs::new(locker)), outline.clone())
                 });
                 client.on_outlined(context, outline);
+                client.refuse_arrears(context, self.terms, &self.caught_up);
                 client.advance(context, self.terms);
             }
             Input::Quotes(locker, candidates) => {
@@ -196,6 +199,17 @@ impl State {
         for client in self.clients.values_mut() {
             client.check(depth, replaces);
             client.advance(context, self.terms);
+        }
+    }
+
+    pub(super) fn forfeit_rent(&mut self, context: &mut Context, keeper: PeerId) {
+        self.caught_up.insert(keeper);
+        for client in self.clients.values_mut() {
+            client.tabs.forfeit(context, keeper);
+            client.refuse_arrears(context, self.terms, &self.caught_up);
+        }
+        for tabs in self.restored.values_mut() {
+            tabs.forfeit(context, keeper);
         }
     }
 

@@ -170,7 +170,7 @@ impl State {
 
 impl Machine for State {
     fn on_bill(&mut self, context: &mut Context, from: PeerId, bill: &Usage) {
-        context.settlement.meters_mut().on_bill(from, bill);
+        context.settlement.meters_mut().on_lasting_bill(from, bill);
     }
 
     /// The holder has agreed to the study, and leaves it if it is not paid.

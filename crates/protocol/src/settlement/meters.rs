@@ -224,6 +224,8 @@ impl Meters {
         let sale = self.sales.get_mut(&Agreement::of(client, usage))?;
         let units = sale.paid_by(usage)?;
         sale.unpaid -= units;
+        // After a restore, our numbers are behind the client's. The unpaid units follow its receipt.
+        sale.next = sale.next.max(usage.units.end.saturating_add(sale.unpaid));
         Some(units)
     }
 
@@ -255,6 +257,19 @@ impl Meters {
             purchase.billed_until.saturating_add(bill.count())
         };
         self.unsettled.insert(payee);
+    }
+
+    /// The same for an agreement that outlasts sessions. A payee that was restored from a backup
+    /// bills new units under numbers that are paid, so these count as the next ones. A false bill
+    /// gains nothing by that: only confirmed units are paid.
+    pub fn on_lasting_bill(&mut self, payee: PeerId, bill: &Usage) {
+        let mut bill = bill.clone();
+        if let Some(purchase) = self.purchases.get(&Agreement::of(payee, &bill))
+            && bill.units.end <= purchase.paid_until
+        {
+            bill.units = purchase.paid_until..purchase.paid_until.saturating_add(bill.count());
+        }
+        self.on_bill(payee, &bill);
     }
 
     /// Confirms that we have received this many more units. The next receipt states `evidence`.

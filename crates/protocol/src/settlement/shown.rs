@@ -51,6 +51,12 @@ impl Shown {
         self.waiting.contains_key(payee)
     }
 
+    /// Whether that voucher is one that our journal lacks.
+    pub(super) fn is_lost(&self, accounts: &Accounts, payee: &PeerId) -> bool {
+        let shown = self.waiting.get(payee);
+        shown.is_some_and(|(voucher, _)| is_lost(accounts, voucher))
+    }
+
     /// The payee of a voucher of ours shows it to us.
     pub(super) fn insert(&mut self, voucher: Voucher, sealed: Bytes) {
         self.waiting.insert(voucher.payee, (voucher, sealed));

@@ -127,6 +127,16 @@ impl Tabs {
         }
     }
 
+    /// Drops all that an edge has earned until now, and is not paid.
+    pub(super) fn forfeit(&mut self, context: &mut Context, edge: PeerId) {
+        self.earned.retain(|_, earned| earned.edge != edge);
+        end_purchases(context, self.name, edge);
+        if let Some(tab) = self.tabs.get_mut(&edge) {
+            tab.dues.take(context.wall());
+            context.store(Record::Tab(self.name, edge, Some(tab.clone())));
+        }
+    }
+
     /// Closes the tabs of former edges, except those that are not to be hired again.
     pub(super) fn retain(&mut self, context: &mut Context, is_edge: impl Fn(&PeerId) -> bool) {
         let now = context.wall();

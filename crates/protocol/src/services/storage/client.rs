@@ -11,7 +11,10 @@ use crate::{
     fleet::Fleet,
     services::{DENIED, backoff},
 };
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 use pocketmesh_types::{
     Instant, PeerId, Usage, limits,
     rental::{self, Candidate, DAY, Depth, Head, Outline, Place, Set, Visit, Visited},
@@ -191,6 +194,26 @@ impl Client {
             self.quoted_at = None;
         }
         self.outline = outline;
+    }
+
+    /// Takes no word of these payees on arrears. A voucher that we had lost may pay them, and a
+    /// keeper that was restored too would not know.
+    pub(super) fn refuse_arrears(
+        &mut self,
+        context: &mut Context,
+        terms: RentTerms,
+        payees: &BTreeSet<PeerId>,
+    ) {
+        if !self.is_custodian(context) {
+            return;
+        }
+        for &keeper in payees
+            .iter()
+            .filter(|peer| self.contacts.contains_key(peer))
+        {
+            self.tabs
+                .inherit_as_paid(context, self.outline.term, keeper, terms.price_max);
+        }
     }
 
     /// A silent keeper may be back. The pause bounds what a flapping keeper costs.

@@ -121,6 +121,33 @@ impl Tabs {
         self.save(context, keeper, Tab { whole_at: 0, ..tab });
     }
 
+    /// Opens the tab of an inherited keeper without arrears. Its first answer lowers the price.
+    pub fn inherit_as_paid(
+        &mut self,
+        context: &mut Context,
+        term: u64,
+        keeper: PeerId,
+        price_max: u64,
+    ) {
+        let tab = self.get(&keeper).cloned().unwrap_or_default();
+        if tab.price.is_none() {
+            let price = Some(price_max);
+            self.save(context, keeper, Tab { term, price, ..tab });
+        }
+    }
+
+    /// Drops all that a keeper has earned until now, and is not paid.
+    pub fn forfeit(&mut self, context: &mut Context, keeper: PeerId) {
+        self.earned.retain(|_, earned| earned.keeper != keeper);
+        let meters = context.settlement.meters_mut();
+        meters.end_purchase(&agreement(self.locker, keeper));
+        if let Some(mut tab) = self.tabs.remove(&keeper) {
+            tab.gauge.read(context.wall());
+            tab.gauge.units = 0;
+            self.save(context, keeper, tab);
+        }
+    }
+
     /// Closes the tabs of other terms and of former keepers. Those that were struck off stay, so
     /// that they are not hired again.
     pub fn retain(&mut self, context: &mut Context, term: u64, holders: &BTreeSet<PeerId>) {
@@ -262,7 +289,10 @@ impl Tabs {
             .settlement
             .buy(agreement(self.locker, keeper), terms);
         if let Some(bill) = self.bills.remove(&keeper) {
-            context.settlement.meters_mut().on_bill(keeper, &bill);
+            context
+                .settlement
+                .meters_mut()
+                .on_lasting_bill(keeper, &bill);
         }
     }
 }

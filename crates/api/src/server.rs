@@ -31,7 +31,6 @@ use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::task::JoinSet;
 
 pub(crate) const JSON: &str = "application/json";
 pub(crate) const BYTES: &str = "application/octet-stream";
@@ -48,8 +47,6 @@ const GRACE: Duration = Duration::from_secs(1);
 /// How often the server checks that clients can still find its socket. Each check wakes an idle
 /// device.
 const RESTORE_EVERY: Duration = Duration::from_secs(5);
-/// The pause after a failed accept, which almost always means "too many open files".
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Answers requests until `shutdown` completes, and then gives the running ones a second to finish.
 /// The socket's file is removed before this returns.
@@ -75,40 +72,23 @@ pub async fn serve(
     );
 }
 
-async fn serve_socket(mut listener: Listener, router: Router, shutdown: impl Future<Output = ()>) {
+async fn serve_socket(socket: Listener, router: Router, shutdown: impl Future<Output = ()>) {
     let router = router.layer(middleware::from_fn(passed::redirect));
-    let mut callers = JoinSet::new();
+    let mut listener = pocketmesh_io::Listener::new(socket, CALLERS_MAX);
     let mut restore = tokio::time::interval(RESTORE_EVERY);
     let mut shutdown = pin!(shutdown);
     loop {
         tokio::select! {
             () = &mut shutdown => break,
-            Some(_) = callers.join_next(), if !callers.is_empty() => {}
-            _ = restore.tick() => if let Err(error) = listener.restore() {
+            _ = restore.tick() => if let Err(error) = listener.socket_mut().restore() {
                 tracing::debug!(%error, "the control socket is gone, and cannot be made again");
             },
-            accepted = listener.accept(), if callers.len() < CALLERS_MAX => match accepted {
-                Ok(stream) => {
-                    callers.spawn(passed::serve(stream, router.clone()));
-                }
-                Err(error) => pause_after(&error).await,
-            },
+            stream = listener.accept() => {
+                listener.spawn(passed::serve(stream, router.clone()));
+            }
         }
     }
-    drop(listener);
-    finish(callers).await;
-}
-
-async fn pause_after(error: &std::io::Error) {
-    tracing::warn!(%error, "failed to accept a connection to the control API");
-    tokio::time::sleep(ACCEPT_PAUSE).await;
-}
-
-async fn finish(mut callers: JoinSet<()>) {
-    let finished = async { while callers.join_next().await.is_some() {} };
-    if tokio::time::timeout(GRACE, finished).await.is_err() {
-        tracing::debug!("stopped while requests were still running");
-    }
+    listener.close(GRACE).await;
 }
 
 /// Serves one request on one connection. Keeping a local connection open would gain nothing.

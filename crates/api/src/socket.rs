@@ -1,5 +1,6 @@
 //! The Unix socket, which other users cannot open at any moment of its life.
 
+use pocketmesh_io::Accept;
 use std::fs::{self, DirBuilder, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
@@ -79,10 +80,14 @@ impl Listener {
         tracing::warn!("the control socket was removed: made it again");
         Ok(())
     }
+}
+
+impl Accept for Listener {
+    type Connection = tokio::net::UnixStream;
 
     /// Waits for the next connection of the daemon's own user, or of root, who can read the data
     /// folder anyway. All others are closed, even if somebody has changed the socket's mode.
-    pub(crate) async fn accept(&self) -> io::Result<tokio::net::UnixStream> {
+    async fn accept(&self) -> io::Result<Self::Connection> {
         let allowed = [rustix::process::geteuid().as_raw(), 0];
         loop {
             let (stream, _) = self.inner.accept().await?;

@@ -10,18 +10,16 @@ use crate::key::PaymentKey;
 use crate::rpc::{Endpoint, Http};
 use crate::voucher::Domain;
 use alloy_primitives::{Address, B256, hex};
+use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_text::{Limit, Problem};
 use pocketmesh_types::PeerId;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     collections::BTreeMap,
-    fs::{self, DirBuilder, File},
-    io::{self, Write},
-    os::unix::fs::DirBuilderExt,
+    fs, io,
     path::{Path, PathBuf},
     sync::Arc,
 };
-use tempfile::NamedTempFile;
 use zeroize::Zeroizing;
 
 const KEY: &str = "payment.key";
@@ -127,10 +125,7 @@ impl Folder {
             if !fs::exists(self.key_file())? && !fs::exists(self.0.join(SETTINGS))? {
                 let digits = Zeroizing::new(hex::encode(*PaymentKey::generate()?.secret()));
                 // Another command may have been faster. Its key may have tokens already.
-                let _ = self
-                    .temporary(digits.as_bytes())?
-                    .persist_noclobber(self.key_file());
-                File::open(&self.0)?.sync_all()?;
+                self.create_once(KEY, digits.as_bytes())?;
             }
             let digits = Zeroizing::new(self.text(KEY)?);
             let secret = digits.trim().parse::<B256>().ok();
@@ -198,15 +193,7 @@ impl Folder {
     pub(crate) fn fix_payee(&self, peer: PeerId, address: Address) -> Result<Address, FolderError> {
         let payees = Self(self.0.join(PAYEES));
         let name = peer.to_string();
-        let create = || -> io::Result<()> {
-            let file = payees.temporary(&serde_json::to_vec(&address)?)?;
-            match file.persist_noclobber(payees.0.join(&name)) {
-                Err(failed) if failed.error.kind() != io::ErrorKind::AlreadyExists => {
-                    Err(failed.error)
-                }
-                _ => File::open(&payees.0)?.sync_all(),
-            }
-        };
+        let create = || payees.create_once(&name, &serde_json::to_vec(&address)?);
         create().map_err(payees.failed(&name))?;
         Ok(payees.load(&name)?.unwrap_or(address))
     }
@@ -264,23 +251,19 @@ impl Folder {
     }
 
     fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        self.temporary(bytes)?.persist(self.0.join(name))?;
-        File::open(&self.0)?.sync_all()
+        atomic_file::create_folder(&self.0)?;
+        atomic_file::replace(&self.0.join(name), bytes, Access::Owner)
     }
 
-    /// A synced file that only the owner can read.
-    fn temporary(&self, bytes: &[u8]) -> io::Result<NamedTempFile> {
-        if !fs::exists(&self.0)? {
-            DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(&self.0)?;
-            File::open(self.0.join(".."))?.sync_all()?;
+    /// Writes a file unless it exists. Either way, it is durable afterwards.
+    fn create_once(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        atomic_file::create_folder(&self.0)?;
+        match atomic_file::create(&self.0.join(name), bytes, Access::Owner) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                atomic_file::sync_folder(&self.0)
+            }
+            created => created,
         }
-        let mut file = NamedTempFile::new_in(&self.0)?;
-        file.write_all(bytes)?;
-        file.as_file().sync_all()?;
-        Ok(file)
     }
 
     fn failed(&self, name: &str) -> impl FnOnce(io::Error) -> FolderError {

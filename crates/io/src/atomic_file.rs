@@ -8,6 +8,7 @@ use crate::files::{Files, OpenFile, System, unless_absent, write_all};
 use std::{
     ffi::{OsStr, OsString},
     fs, io,
+    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     sync::atomic::{AtomicU64, Ordering},
 };
@@ -126,6 +127,20 @@ pub fn remove(path: &Path) -> io::Result<()> {
         Some(()) => sync_folder(folder_of(path)),
         None => Ok(()),
     }
+}
+
+/// Creates a folder and those above it, durably and for their owner alone, unless it exists.
+pub fn create_folder(path: &Path) -> io::Result<()> {
+    if path.try_exists()? {
+        return Ok(());
+    }
+    create_folder(folder_of(path))?;
+    // With `recursive`, it is no error if another thread was faster.
+    fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(path)?;
+    sync_folder(folder_of(path))
 }
 
 /// Makes the names in a folder durable. Syncing a file does not cover its name.

@@ -2,10 +2,11 @@
 
 use crate::Task;
 use parking_lot::Mutex;
+use pocketmesh_io::atomic_file;
 use pocketmesh_types::{JobId, PeerId, UnixTime};
 use serde::{Deserialize, Serialize};
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{self, BufRead, BufReader, ErrorKind, Write},
     path::{Path, PathBuf},
     time::UNIX_EPOCH,
@@ -60,7 +61,7 @@ impl Log {
         let mut file = File::options().append(true).create(true).open(newer)?;
         file.write_all(line.as_bytes())?;
         if file.metadata()?.len() > FILE_BYTES_MAX {
-            fs::rename(newer, older)?;
+            atomic_file::rename(newer, older)?;
         }
         Ok(())
     }

@@ -13,6 +13,7 @@ mod operations;
 
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use pocketmesh_io::Listener;
 use pocketmesh_storage::{Error, Index, Storage};
 use pocketmesh_types::UnixTime;
 use s3s::{
@@ -27,15 +28,13 @@ use std::{
     sync::Arc,
     time::{Duration, SystemTime},
 };
-use tokio::{net::TcpListener, task::JoinSet};
+use tokio::net::TcpListener;
 
 /// Further connections wait in the kernel's queue. Each may hold a few MiB.
 const CONNECTIONS_MAX: usize = 128;
 /// The time for the head of a request, and so for an idle connection.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(120);
 const HEAD_BYTES_MAX: usize = 32 << 10;
-/// The pause after a failed accept, which almost always means "too many open files".
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Answers requests that are signed with these keys, until it is dropped.
 pub async fn serve(
@@ -49,27 +48,16 @@ pub async fn serve(
     builder.set_auth(KeyPair(access_key, secret_key.into()));
     builder.set_validation(Folders);
     let s3 = builder.build();
-    let mut connections = JoinSet::new();
+    let mut listener = Listener::new(listener, CONNECTIONS_MAX);
     loop {
-        let accepted = tokio::select! {
-            Some(_) = connections.join_next() => continue,
-            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => accepted,
-        };
-        match accepted.and_then(|(stream, _)| stream.set_nodelay(true).map(|()| stream)) {
-            Ok(stream) => {
-                let s3 = s3.clone();
-                let service = service_fn(move |request| guard::call(s3.clone(), port, request));
-                let mut http = http1::Builder::new();
-                http.timer(TokioTimer::new())
-                    .header_read_timeout(HEAD_TIMEOUT)
-                    .max_header_size(HEAD_BYTES_MAX);
-                connections.spawn(http.serve_connection(TokioIo::new(stream), service));
-            }
-            Err(error) => {
-                tracing::warn!(%error, "failed to accept a connection for S3");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-        }
+        let (stream, _) = listener.accept().await;
+        let s3 = s3.clone();
+        let service = service_fn(move |request| guard::call(s3.clone(), port, request));
+        let mut http = http1::Builder::new();
+        http.timer(TokioTimer::new())
+            .header_read_timeout(HEAD_TIMEOUT)
+            .max_header_size(HEAD_BYTES_MAX);
+        listener.spawn(http.serve_connection(TokioIo::new(stream), service));
     }
 }
 

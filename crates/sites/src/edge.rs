@@ -5,7 +5,7 @@ mod site;
 use crate::{
     Certificate, Event, Host,
     http::{Catalogue, Refusal, Server},
-    links::Standing,
+    request::Standing,
     shelf::Shelf,
     stage::Stage,
 };

@@ -7,7 +7,7 @@
 //! | `edge` | the sites of others that this device serves in public |
 //! | `gateway` | the sites that its owner reads, with every byte verified |
 //! | `http` | the server of the last two |
-//! | `links`, `service` | requests to other peers, and the answers to theirs |
+//! | `request`, `links`, `service` | requests to other peers, and the answers to theirs |
 //!
 //! This crate moves and verifies bytes. `pocketmesh-protocol` decides who is an edge and who is
 //! paid, and the daemon carries both ways through a [`Host`].
@@ -19,6 +19,7 @@ mod head;
 mod http;
 mod links;
 mod publisher;
+pub mod request;
 mod service;
 mod shelf;
 mod stage;
@@ -35,30 +36,23 @@ pub use publisher::{Draft, Own, saved_words};
 pub use service::Sites;
 pub use tls::Certificate;
 
-use pocketmesh_storage::Pipe;
+use pocketmesh_io::BoxStream;
 use pocketmesh_types::{
     PeerId,
     site::{EdgePrices, Offer, Outline, SiteName},
 };
 use std::{io, net::IpAddr};
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-};
+use tokio::net::TcpStream;
 
 /// The folder of this crate in a data folder.
 pub const FOLDER: &str = "sites";
-
-/// A connection with a browser or a web server.
-pub trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 
 /// The daemon around this crate.
 #[async_trait::async_trait]
 pub trait Host: Send + Sync + 'static {
     fn me(&self) -> PeerId;
     /// Opens a stream that [`Sites::serve`] answers, at another peer or at this one.
-    async fn open(&self, peer: PeerId) -> io::Result<Box<dyn Pipe>>;
+    async fn open(&self, peer: PeerId) -> io::Result<BoxStream>;
     /// Peers that publish or serve a site, or might.
     async fn search(&self, name: SiteName) -> Vec<PeerId>;
     /// Where to dial a peer that claims this address. Only a public one is taken on its word.
@@ -67,7 +61,7 @@ pub trait Host: Send + Sync + 'static {
     fn public_ips(&self) -> Vec<IpAddr>;
     async fn quote(&self, name: SiteName, publisher: PeerId) -> EdgePrices;
     /// Puts a socket under the owner's limits on traffic.
-    fn pace(&self, socket: TcpStream) -> Box<dyn Socket>;
+    fn pace(&self, socket: TcpStream) -> BoxStream;
     fn is_disk_full(&self) -> bool;
     async fn notify(&self, name: SiteName, event: Event);
 }

@@ -1,15 +1,18 @@
 //! Requests about one site to other peers. specs/sites.md §2.
 
-use crate::{Head, Host, head};
+use crate::{
+    Head, Host, head,
+    request::{Ask, FRAMING, Request, Standing},
+};
 use futures::{Stream, StreamExt, future::ready, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Connect, Liveness};
-use pocketmesh_storage::{Line, Pipe, Signed};
+use pocketmesh_io::{BoxStream, Framed, Pool};
+use pocketmesh_storage::Signed;
 use pocketmesh_types::{
     PeerId,
     site::{Offer, SiteName},
 };
-use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -17,52 +20,31 @@ use std::{
     time::Duration,
 };
 use tokio::time::timeout;
+use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 
 /// Time for a peer to be found, dialled and heard.
 const PATIENCE: Duration = Duration::from_secs(10);
 const IDLE_STREAMS_MAX: usize = 8;
 
-#[derive(Serialize, Deserialize)]
-pub struct Request {
-    pub name: SiteName,
-    pub ask: Ask,
+/// Why a peer has given no usable answer.
+#[derive(Debug, thiserror::Error)]
+pub enum AskError {
+    #[error("it shows a forged head")]
+    Forged,
+    #[error("it is switched off, or no longer accepts the site")]
+    NotAccepted,
+    #[error("it does not answer")]
+    Silent,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Ask {
-    Look,
-    /// Takes this head if it is newer. The answer waits a little for its files.
-    Show(Box<Signed<Head>>),
-    /// Tells the publisher that the sender has accepted the site. There is no answer.
-    Volunteer,
-    /// The rest of the stream is the exchange of blobs.
-    Blobs,
-}
-
-/// What an edge says of a site. It says `None` of one that it has not accepted.
-#[derive(Serialize, Deserialize)]
-pub struct Standing {
-    /// The newest head that it has carried out.
-    pub head: Option<Signed<Head>>,
-    pub offer: Offer,
-    /// The bytes that it still has to fetch.
-    pub left: u64,
-    /// Why it does not serve the whole site, for people.
-    pub obstacle: Option<String>,
-}
-
+/// The client side of the protocol, for one site. Clones share their idle streams.
 #[derive(Clone)]
 pub struct Links {
     pub host: Arc<dyn Host>,
     pub name: SiteName,
-    links: Arc<Mutex<BTreeMap<PeerId, Link>>>,
-}
-
-#[derive(Default)]
-struct Link {
-    idle: Vec<Box<dyn Pipe>>,
-    liveness: Liveness,
+    /// Streams that have switched to the exchange of blobs.
+    idle: Arc<Pool<PeerId, Compat<BoxStream>>>,
+    liveness: Arc<Mutex<BTreeMap<PeerId, Liveness>>>,
 }
 
 impl Links {
@@ -70,22 +52,24 @@ impl Links {
         Self {
             host: Arc::clone(host),
             name,
-            links: Arc::default(),
+            idle: Arc::new(Pool::new(IDLE_STREAMS_MAX, None)),
+            liveness: Arc::default(),
         }
     }
 
-    async fn send(&self, peer: PeerId, ask: Ask) -> io::Result<Line> {
-        let mut line = Line(self.host.open(peer).await?);
-        line.send(&Request {
-            name: self.name,
-            ask,
-        })
-        .await?;
-        Ok(line)
+    async fn send(&self, peer: PeerId, ask: Ask) -> io::Result<Framed> {
+        let mut stream = Framed::new(self.host.open(peer).await?, FRAMING);
+        stream
+            .send(&Request {
+                name: self.name,
+                ask,
+            })
+            .await?;
+        Ok(stream)
     }
 
-    /// The head in the answer is checked. The error is for people.
-    pub async fn ask(&self, peer: PeerId, ask: Ask) -> Result<Standing, String> {
+    /// Sends one request, and verifies the head in the answer.
+    pub async fn ask(&self, peer: PeerId, ask: Ask) -> Result<Standing, AskError> {
         let call = async {
             self.send(peer, ask)
                 .await?
@@ -94,9 +78,9 @@ impl Links {
         };
         match timeout(PATIENCE, call).await {
             Ok(Ok(Some(it))) if it.head.iter().all(|head| head::is_of(head, self.name)) => Ok(it),
-            Ok(Ok(Some(_))) => Err("it shows a forged head".into()),
-            Ok(Ok(None)) => Err("it is switched off, or no longer accepts the site".into()),
-            _ => Err("it does not answer".into()),
+            Ok(Ok(Some(_))) => Err(AskError::Forged),
+            Ok(Ok(None)) => Err(AskError::NotAccepted),
+            _ => Err(AskError::Silent),
         }
     }
 
@@ -143,29 +127,20 @@ pub fn newest(answers: &[(PeerId, Standing)]) -> Option<Signed<Head>> {
 }
 
 impl Connect for Links {
-    type Stream = Box<dyn Pipe>;
+    type Stream = Compat<BoxStream>;
 
     async fn open(&self, peer: PeerId, fresh: bool) -> io::Result<Self::Stream> {
-        let idle = self
-            .links
-            .lock()
-            .get_mut(&peer)
-            .and_then(|link| link.idle.pop());
-        match idle {
+        match self.idle.take(&peer) {
             Some(stream) if !fresh => Ok(stream),
-            _ => Ok(self.send(peer, Ask::Blobs).await?.0),
+            _ => Ok(self.send(peer, Ask::Blobs).await?.into_inner().compat()),
         }
     }
 
     fn keep(&self, peer: PeerId, stream: Self::Stream) {
-        let mut links = self.links.lock();
-        let idle = &mut links.entry(peer).or_default().idle;
-        if idle.len() < IDLE_STREAMS_MAX {
-            idle.push(stream);
-        }
+        self.idle.put(peer, stream);
     }
 
     fn liveness(&self, peer: PeerId) -> Liveness {
-        self.links.lock().entry(peer).or_default().liveness.clone()
+        self.liveness.lock().entry(peer).or_default().clone()
     }
 }

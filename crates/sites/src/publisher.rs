@@ -2,7 +2,8 @@
 
 use crate::{
     Content, Error, Event, Head, Host, Result, head,
-    links::{self, Ask, Links},
+    links::{self, Links},
+    request::Ask,
     shelf::{Pin, Shelf},
     version::Version,
 };

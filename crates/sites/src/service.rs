@@ -5,18 +5,20 @@ use crate::{
     edge::{self, Edge},
     gateway::{self, Gateway},
     http::Catalogue,
-    links::{Ask, Request},
     publisher::{self, Publisher},
+    request::{Ask, FRAMING, Request},
     shelf::Shelf,
     visit,
 };
 use pocketmesh_blobs::{Options, Rates, Store, Uplink};
-use pocketmesh_storage::{Folder, Line, Pipe, blocking};
+use pocketmesh_io::{BoxStream, Framed};
+use pocketmesh_storage::{Folder, blocking};
 use pocketmesh_types::{
     BlobId, Hash, PeerId,
     site::{SiteName, Verdict},
 };
 use std::{io, path::PathBuf, sync::Arc};
+use tokio_util::compat::TokioAsyncReadCompatExt;
 
 /// `edge.space` and the free space of the disk are the real limits.
 const QUOTA_BYTES: u64 = 1 << 60;
@@ -84,18 +86,18 @@ impl Sites {
     }
 
     /// Answers the one request of a stream.
-    pub async fn serve(&self, from: PeerId, pipe: Box<dyn Pipe>) -> io::Result<()> {
+    pub async fn serve(&self, from: PeerId, stream: BoxStream) -> io::Result<()> {
         let host = &self.publisher.host;
-        let mut line = Line(pipe);
-        let Request { name, ask } = line.receive().await?;
+        let mut stream = Framed::new(stream, FRAMING);
+        let Request { name, ask } = stream.receive().await?;
         match ask {
-            Ask::Look => line.send(&self.edge.standing(name, from).await).await?,
+            Ask::Look => stream.send(&self.edge.standing(name, from).await).await?,
             Ask::Show(head) => {
                 if let Some(site) = self.edge.site(name) {
                     site.on_shown(from, *head).await;
                     host.notify(name, Event::Asked(from)).await;
                 }
-                line.send(&self.edge.standing(name, from).await).await?;
+                stream.send(&self.edge.standing(name, from).await).await?;
             }
             Ask::Volunteer => {
                 for (peer, offer) in self.publisher.canvass(name, Some(from)).await {
@@ -105,8 +107,9 @@ impl Sites {
             Ask::Blobs => {
                 let uplink = Uplink::new(Rates::default());
                 let gives = |blob| self.gives(name, from, blob);
+                let mut exchange = stream.get_mut().compat();
                 let serving = pocketmesh_blobs::serve(
-                    &mut line.0,
+                    &mut exchange,
                     from,
                     self.store(),
                     &uplink,
@@ -116,7 +119,7 @@ impl Sites {
                 serving.await.map_err(io::Error::other)?;
             }
         }
-        line.close().await
+        stream.close().await
     }
 
     /// An edge gives its sites to anybody. A publisher may be a phone, and gives only to its edges.

@@ -1,6 +1,6 @@
 //! TLS with the certificate of an edge's owner, and its check in a challenge.
 
-use crate::Socket;
+use pocketmesh_io::BoxStream;
 use pocketmesh_types::site::Address;
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
@@ -70,7 +70,7 @@ impl Certificate {
 }
 
 /// Fails where a browser would warn.
-pub async fn connect(socket: Box<dyn Socket>, address: &Address) -> io::Result<Box<dyn Socket>> {
+pub async fn connect(socket: BoxStream, address: &Address) -> io::Result<BoxStream> {
     static ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
         let mut roots = RootCertStore::from_iter(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);

@@ -2,10 +2,10 @@
 
 use crate::{
     Content, Head,
-    links::{Ask, Request, Standing},
+    request::{Ask, FRAMING, Request, Standing},
 };
-use futures::io::AllowStdIo;
-use pocketmesh_storage::{Line, Signed};
+use pocketmesh_io::Framed;
+use pocketmesh_storage::Signed;
 use pocketmesh_types::{
     BlobId, Output, PeerId,
     factors::Requirements,
@@ -13,7 +13,7 @@ use pocketmesh_types::{
 };
 use pocketmesh_wire::{Key, Signer, cbor};
 use serde::{Serialize, de::DeserializeOwned};
-use std::fs;
+use std::{fs, io::Cursor};
 
 /// The lines of the file: a name, and a frame in hexadecimal digits.
 struct Vectors(String);
@@ -21,11 +21,11 @@ struct Vectors(String);
 impl Vectors {
     /// Adds the frame that is sent for a message, which must be received as the same message.
     async fn add<T: Serialize + DeserializeOwned>(&mut self, name: &str, message: T) {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let open = || Line(Box::new(AllowStdIo::new(file.reopen().unwrap())));
-        open().send(&message).await.unwrap();
-        let frame = fs::read(file.path()).unwrap();
-        let received: T = open().receive().await.unwrap();
+        let mut stream = Framed::new(Cursor::new(Vec::new()), FRAMING);
+        stream.send(&message).await.unwrap();
+        stream.get_mut().set_position(0);
+        let received: T = stream.receive().await.unwrap();
+        let frame = stream.into_inner().into_inner();
         assert_eq!(cbor::encode(&received), cbor::encode(&message), "{name}");
         let digits = String::from_iter(frame.iter().map(|byte| format!("{byte:02x}")));
         self.0.push_str(&format!("{name} {digits}\n"));

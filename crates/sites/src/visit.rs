@@ -2,8 +2,9 @@
 
 use crate::{
     http::{EDGE, path},
-    links::{Ask, Links},
+    links::Links,
     publisher::Publisher,
+    request::Ask,
     shelf::Shelf,
     tls,
     version::Version,
@@ -53,7 +54,10 @@ pub async fn run(
     let own = publisher.get(name).map_err(|error| error.to_string())?;
     let serial = own.head.body.serial;
     let links = &Links::new(&publisher.host, name);
-    let standing = links.ask(edge, Ask::Show(own.head.clone().into())).await?;
+    let standing = links
+        .ask(edge, Ask::Show(own.head.clone().into()))
+        .await
+        .map_err(|error| error.to_string())?;
     let is_in_step = standing
         .head
         .as_ref()

@@ -1,8 +1,9 @@
 //! Edges that lie in the mesh's own protocol, as no daemon can be made to. specs/sites.md §2, §5.
 
 use parking_lot::Mutex;
-use pocketmesh_sites::{Draft, Event, Head, Host, Settings, Sites, Socket};
-use pocketmesh_storage::{Line, Pipe, Signed, Words};
+use pocketmesh_io::{BoxStream, Framed};
+use pocketmesh_sites::{Draft, Event, Head, Host, Settings, Sites, request::FRAMING};
+use pocketmesh_storage::{Signed, Words};
 use pocketmesh_types::{
     Hash, Output, PeerId,
     site::{self, Edge, EdgePrices, SiteName, Verdict},
@@ -19,7 +20,6 @@ use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, duplex, split},
     net::TcpStream,
 };
-use tokio_util::compat::TokioAsyncReadCompatExt;
 
 const OWNER: PeerId = PeerId([0; 32]);
 const READER: PeerId = PeerId([1; 32]);
@@ -40,7 +40,7 @@ impl Host for Device {
         self.0
     }
 
-    async fn open(&self, peer: PeerId) -> io::Result<Box<dyn Pipe>> {
+    async fn open(&self, peer: PeerId) -> io::Result<BoxStream> {
         let sites = self
             .1
             .peers
@@ -54,7 +54,7 @@ impl Host for Device {
         let (mut answered, mut ask) = split(far);
         let from = self.0;
         let mesh = Arc::clone(&self.1);
-        tokio::spawn(async move { sites.serve(from, Box::new(theirs.compat())).await });
+        tokio::spawn(async move { sites.serve(from, Box::new(theirs)).await });
         tokio::spawn(async move { tokio::io::copy(&mut asked, &mut ask).await });
         tokio::spawn(async move {
             let mut bytes = Vec::with_capacity(1 << 20);
@@ -67,7 +67,7 @@ impl Host for Device {
             }
             answer.shutdown().await
         });
-        Ok(Box::new(ours.compat()))
+        Ok(Box::new(ours))
     }
 
     async fn search(&self, _: SiteName) -> Vec<PeerId> {
@@ -82,7 +82,7 @@ impl Host for Device {
     async fn quote(&self, _: SiteName, _: PeerId) -> EdgePrices {
         EdgePrices::default()
     }
-    fn pace(&self, socket: TcpStream) -> Box<dyn Socket> {
+    fn pace(&self, socket: TcpStream) -> BoxStream {
         Box::new(socket)
     }
     fn is_disk_full(&self) -> bool {
@@ -233,19 +233,21 @@ async fn neither_an_old_head_nor_a_forged_one_is_taken() {
     scene.publish(2).await;
     scene.visit(EDGES[0]).await;
     for shown in [old, forged] {
-        let mut line = Line(
+        let mut stream = Framed::new(
             Device(READER, Arc::clone(&scene.mesh))
                 .open(EDGES[0])
                 .await
                 .unwrap(),
+            FRAMING,
         );
-        line.send(&Request {
-            name: scene.name,
-            ask: [("show", shown)].into(),
-        })
-        .await
-        .unwrap();
-        line.read(4, 4).await.expect("an answer");
+        stream
+            .send(&Request {
+                name: scene.name,
+                ask: [("show", shown)].into(),
+            })
+            .await
+            .unwrap();
+        stream.read(4, 4).await.expect("an answer");
         assert_eq!(
             scene.at(EDGES[0]).edge.hosted()[0].serial,
             Some(head().body.serial)

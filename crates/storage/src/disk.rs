@@ -1,23 +1,23 @@
 //! A folder whose files are whole or absent after any crash.
 
 use crate::format::block::{self, GROUP_BYTES, HASH_BYTES};
+use pocketmesh_io::{
+    atomic_file::{self, Access, PendingFile},
+    files::unless_absent,
+};
 use pocketmesh_types::{Hash, limits};
 use pocketmesh_wire::cbor;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     collections::HashMap,
-    fs::{self, DirBuilder, File},
+    fs::{self, File},
     io::{self, Write},
     ops::Range,
-    os::unix::fs::{DirBuilderExt, FileExt},
+    os::unix::fs::FileExt,
     path::{Path, PathBuf},
     str::FromStr,
     sync::Arc,
 };
-use tempfile::NamedTempFile;
-
-/// How the names of unfinished files begin.
-const TEMPORARY: &str = ".tmp";
 
 /// It holds blocks under their hashes, and small values under other names. All calls block.
 #[derive(Debug, Clone)]
@@ -38,21 +38,12 @@ impl Folder {
 
     /// Creates the folder and those above it, for their owner alone.
     pub fn create(&self) -> io::Result<()> {
-        let Some(parent) = self.0.parent().filter(|_| !self.0.exists()) else {
-            return Ok(());
-        };
-        let parent = Self::new(parent.into());
-        parent.create()?;
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&self.0)?;
-        parent.sync()
+        atomic_file::create_folder(&self.0)
     }
 
     /// Makes the names in the folder durable.
     pub fn sync(&self) -> io::Result<()> {
-        File::open(&self.0)?.sync_all()
+        atomic_file::sync_folder(&self.0)
     }
 
     /// The names that parse, in their order.
@@ -69,7 +60,7 @@ impl Folder {
     pub fn tidy(&self) -> io::Result<()> {
         let names = self.list::<String>()?.into_iter();
         names
-            .filter(|name| name.starts_with(TEMPORARY))
+            .filter(|name| name.starts_with(PendingFile::PREFIX))
             .try_for_each(|name| self.remove(name))
     }
 
@@ -82,21 +73,19 @@ impl Folder {
     }
 
     /// A file that vanishes unless it is passed to [`finish`](Self::finish).
-    pub fn begin(&self) -> io::Result<NamedTempFile> {
-        NamedTempFile::with_prefix_in(TEMPORARY, &self.0)
+    pub fn begin(&self) -> io::Result<PendingFile> {
+        PendingFile::new_in(&self.0, Access::Owner)
     }
 
     /// Appends `rest`, and makes the file durable under its name.
     pub fn finish(
         &self,
-        mut file: NamedTempFile,
+        mut file: PendingFile,
         rest: &[u8],
         name: impl ToString,
     ) -> io::Result<()> {
         file.write_all(rest)?;
-        file.as_file().sync_data()?;
-        file.persist(self.path(name))?;
-        self.sync()
+        file.commit(&self.path(name))
     }
 
     pub fn save(&self, name: impl ToString, value: &impl Serialize) -> io::Result<()> {
@@ -159,11 +148,4 @@ pub fn damaged(path: &Path) -> io::Error {
         io::ErrorKind::InvalidData,
         format!("{} is damaged", path.display()),
     )
-}
-
-pub fn unless_absent<T>(result: io::Result<T>) -> io::Result<Option<T>> {
-    match result {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        other => other.map(Some),
-    }
 }

@@ -4,15 +4,16 @@ mod shelf;
 
 use crate::{
     Event, Host, Offer, blocking,
-    disk::{Folder, unless_absent},
+    disk::Folder,
     format::{
         block::{self, GROUP_BYTES},
         papers::{Papers, Pass, Signed},
     },
     now,
-    request::{Answer, Ask, GROUPS_MAX, Line},
+    request::{Answer, Ask, GROUPS_MAX},
 };
 use parking_lot::Mutex;
+use pocketmesh_io::{Framed, files::unless_absent};
 use pocketmesh_types::{
     Hash, LockerId, PeerId, limits,
     rental::{GRACE_MIN, Refusal},
@@ -156,7 +157,7 @@ impl Keeper {
         from: PeerId,
         id: LockerId,
         ask: Ask,
-        line: &mut Line,
+        stream: &mut Framed,
     ) -> Result<(Answer, Vec<u8>), Refusal> {
         let offer = self.host.quote(id, from).await?;
         let standing = |papers: Option<Papers>, bulk: Vec<u8>| {
@@ -216,7 +217,7 @@ impl Keeper {
                     block,
                     len,
                     offer.quote.room.saturating_sub(spare),
-                    line,
+                    stream,
                 )
                 .await?;
                 Ok((Answer::Done, Vec::new()))
@@ -281,7 +282,7 @@ impl Keeper {
         hash: Hash,
         len: u64,
         room: u64,
-        line: &mut Line,
+        stream: &mut Framed,
     ) -> Result<(), Refusal> {
         if len > limits::COMMIT_BYTES_MAX {
             return Err(Refusal::Invalid);
@@ -297,7 +298,7 @@ impl Keeper {
             }
             *arriving += cost;
         }
-        let received = receive(&kept.folder, hash, len, line).await;
+        let received = receive(&kept.folder, hash, len, stream).await;
         if received.is_ok() {
             kept.shelf.lock().await.on_stored(hash, len);
             self.report(kept).await;
@@ -343,14 +344,20 @@ async fn read(
 
 /// Writes a block to the disk as it arrives. It reads all of it even if the disk fails, so that the
 /// client gets to hear the refusal.
-async fn receive(folder: &Folder, hash: Hash, len: u64, line: &mut Line) -> Result<(), Refusal> {
+async fn receive(
+    folder: &Folder,
+    hash: Hash,
+    len: u64,
+    stream: &mut Framed,
+) -> Result<(), Refusal> {
     const PIECE_BYTES: usize = GROUPS_MAX as usize * GROUP_BYTES as usize;
-    line.send(&Answer::Send)
+    stream
+        .send(&Answer::Send)
         .await
         .map_err(|_| Refusal::Invalid)?;
     let mut written = folder.begin().map(|file| (file, Vec::new()));
     for at in (0..len as usize).step_by(PIECE_BYTES) {
-        let piece = line
+        let piece = stream
             .read(PIECE_BYTES.min(len as usize - at), PIECE_BYTES)
             .await;
         let piece = piece.map_err(|_| Refusal::Invalid)?;

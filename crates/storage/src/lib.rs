@@ -16,7 +16,7 @@ mod error;
 mod format;
 mod keeper;
 mod locker;
-mod request;
+pub mod request;
 mod service;
 #[cfg(test)]
 mod vectors;
@@ -35,10 +35,9 @@ pub use locker::{
     index::{File, Index, Listed, Query},
     uploads::{PART_BYTES, Upload},
 };
-pub use request::Line;
 pub use service::{Storage, saved_words};
 
-use futures::{AsyncRead, AsyncWrite};
+use pocketmesh_io::BoxStream;
 use pocketmesh_types::{
     LockerId, PeerId, UnixTime,
     rental::{Holding, Outline, Quote, Refusal},
@@ -49,11 +48,6 @@ use std::{io, time::SystemTime};
 /// The folder of this crate in a data folder.
 pub const FOLDER: &str = "storage";
 
-/// A stream to another peer.
-pub trait Pipe: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Pipe for T {}
-
 /// The daemon around this crate.
 #[async_trait::async_trait]
 pub trait Host: Send + Sync + 'static {
@@ -63,7 +57,7 @@ pub trait Host: Send + Sync + 'static {
     fn is_connected(&self, peer: PeerId) -> bool;
 
     /// Opens a stream that [`Storage::serve`] answers, at another peer or at this one.
-    async fn open(&self, peer: PeerId) -> io::Result<Box<dyn Pipe>>;
+    async fn open(&self, peer: PeerId) -> io::Result<BoxStream>;
 
     /// Peers that keep a locker, or might.
     async fn search(&self, locker: LockerId) -> Vec<PeerId>;

@@ -1,30 +1,27 @@
 //! What a client asks of a keeper, over a stream. specs/storage.md §3.
 
-use crate::{
-    Pipe,
-    format::{
-        keys::Secret,
-        papers::{Papers, Pass, Signed},
-    },
+use crate::format::{
+    keys::Secret,
+    papers::{Papers, Pass, Signed},
 };
-use futures::{AsyncReadExt, AsyncWriteExt};
+use pocketmesh_io::{Framing, Width};
 use pocketmesh_types::{
     Hash, LockerId, UnixTime,
     rental::{Quote, Refusal},
 };
-use pocketmesh_wire::cbor;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::{io, ops::Range, time::Duration};
+use serde::{Deserialize, Serialize};
+use std::{ops::Range, time::Duration};
 
 /// The groups of one read: 1 MiB.
 pub const GROUPS_MAX: u32 = 64;
 /// The requests that a client has under way at one keeper.
 pub const CALLS_MAX: usize = 8;
-/// A request or an answer. The longest roster has 52 KiB.
-const FRAME_BYTES_MAX: usize = 64 << 10;
-/// The time within which a frame, or each further step of bulk bytes, must pass.
-const PATIENCE: Duration = Duration::from_secs(30);
-const STEP_BYTES: usize = 64 << 10;
+/// The framing of requests and answers. The longest roster has 52 KiB.
+pub const FRAMING: Framing = Framing {
+    width: Width::U32,
+    bytes_max: 64 << 10,
+    timeout: Some(Duration::from_secs(30)),
+};
 
 #[derive(Serialize, Deserialize)]
 pub struct Request {
@@ -72,50 +69,4 @@ pub enum Answer {
         len: u64,
         bulk: usize,
     },
-}
-
-/// A stream, with limits on time and length.
-pub struct Line(pub Box<dyn Pipe>);
-
-impl Line {
-    pub async fn send(&mut self, frame: &impl Serialize) -> io::Result<()> {
-        let bytes = cbor::encode(frame);
-        self.write(&[&(bytes.len() as u32).to_be_bytes(), &bytes[..]].concat())
-            .await
-    }
-
-    pub async fn receive<T: Serialize + DeserializeOwned>(&mut self) -> io::Result<T> {
-        let mut len = [0; 4];
-        within(self.0.read_exact(&mut len)).await?;
-        let bytes = self
-            .read(u32::from_be_bytes(len) as usize, FRAME_BYTES_MAX)
-            .await?;
-        cbor::decode(&bytes, FRAME_BYTES_MAX).map_err(io::Error::other)
-    }
-
-    pub async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        for step in bytes.chunks(STEP_BYTES) {
-            within(self.0.write_all(step)).await?;
-        }
-        within(self.0.flush()).await
-    }
-
-    pub async fn close(mut self) -> io::Result<()> {
-        within(self.0.close()).await
-    }
-
-    pub async fn read(&mut self, len: usize, max: usize) -> io::Result<Vec<u8>> {
-        if len > max {
-            return Err(io::Error::other("it sends more than it may"));
-        }
-        let mut bytes = vec![0; len];
-        for step in bytes.chunks_mut(STEP_BYTES) {
-            within(self.0.read_exact(step)).await?;
-        }
-        Ok(bytes)
-    }
-}
-
-async fn within(step: impl Future<Output = io::Result<()>>) -> io::Result<()> {
-    tokio::time::timeout(PATIENCE, step).await?
 }

@@ -1,7 +1,7 @@
 //! All storage of one daemon: its own locker, those in its custody, and those that it keeps.
 
 use crate::{
-    Error, Host, Locker, Pipe, Result, Tenancy, Words,
+    Error, Host, Locker, Result, Tenancy, Words,
     client::{links::Links, search},
     disk::{Folder, damaged},
     format::{
@@ -11,9 +11,10 @@ use crate::{
     },
     keeper::Keeper,
     now,
-    request::{Answer, Ask, Line, Request},
+    request::{Answer, Ask, FRAMING, Request},
 };
 use parking_lot::Mutex;
+use pocketmesh_io::{BoxStream, Framed};
 use pocketmesh_types::{LockerId, PeerId, UnixTime, limits, rental::Refusal};
 use pocketmesh_wire::Signer;
 use serde::{Deserialize, Serialize};
@@ -343,25 +344,25 @@ impl Storage {
     }
 
     /// Answers the requests of a stream, until it ends or one is refused.
-    pub async fn serve(&self, from: PeerId, pipe: Box<dyn Pipe>) -> io::Result<()> {
-        let mut line = Line(pipe);
+    pub async fn serve(&self, from: PeerId, stream: BoxStream) -> io::Result<()> {
+        let mut stream = Framed::new(stream, FRAMING);
         loop {
-            let Request { locker, ask } = line.receive().await?;
+            let Request { locker, ask } = stream.receive().await?;
             let answer = match ask {
                 Ask::Appoint { papers, mask } => {
                     let appointed = self.on_appointed(from, locker, *papers, mask).await;
                     appointed.map(|()| (Answer::Done, Vec::new()))
                 }
-                ask => self.keeper.answer(from, locker, ask, &mut line).await,
+                ask => self.keeper.answer(from, locker, ask, &mut stream).await,
             };
             match answer {
                 Ok((answer, bulk)) => {
-                    line.send(&answer).await?;
-                    line.write(&bulk).await?;
+                    stream.send(&answer).await?;
+                    stream.write(&bulk).await?;
                 }
                 Err(refusal) => {
-                    line.send(&Answer::Refused(refusal)).await?;
-                    return line.close().await;
+                    stream.send(&Answer::Refused(refusal)).await?;
+                    return stream.close().await;
                 }
             }
         }

@@ -5,7 +5,7 @@
 //! each batch, which says where it is and between which numbers its rows lie. So adding a batch
 //! takes two writes, however many rows it has. Only the caller knows how rows are encoded.
 
-use crate::atomic_file::sync_folder;
+use pocketmesh_io::atomic_file::sync_folder;
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, BufReader, ErrorKind, Read, Seek},

@@ -9,8 +9,9 @@
 mod flusher;
 mod tree;
 
-use crate::{FolderLock, atomic_file, reserve::is_disk_full};
+use crate::{FolderLock, reserve::is_disk_full};
 use flusher::Flusher;
+use pocketmesh_io::atomic_file;
 use std::{
     fs, io,
     panic::{AssertUnwindSafe, catch_unwind},

@@ -24,12 +24,15 @@ pub use scan::{Scanned, scan};
 pub use segments::{Segment, archive, segments};
 
 use crate::{
-    FolderLock, atomic_file,
-    files::{Disk, Files, System},
+    FolderLock,
     reserve::{Reserve, WithReserve},
 };
 use checkpoint::{Checkpoints, Growth, RotateWithReserve, TailCounter};
 use log::Log;
+use pocketmesh_io::{
+    atomic_file,
+    files::{Disk, Files, System},
+};
 use pocketmesh_ledger::journal::{Chain, Header, PAYLOAD_BYTES_MAX, ReadError};
 use pocketmesh_types::Hash;
 use std::{

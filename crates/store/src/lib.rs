@@ -18,6 +18,4 @@ pub use folder_lock::{FolderLock, LockError};
 pub use index::Index;
 pub use journal::Journal;
 pub use log_file::LogFile;
-pub use pocketmesh_io::atomic_file;
-use pocketmesh_io::files;
 pub use reserve::{Capacity, Reserve, is_disk_full};

@@ -3,7 +3,7 @@
 //! A file occupies the space. When the journal finds the disk full, we remove the file and repeat
 //! the write. So work in progress can still be recorded.
 
-use crate::{
+use pocketmesh_io::{
     atomic_file::Access,
     files::{Disk, Files, System},
 };

@@ -4,10 +4,10 @@
 //! through it. It sets no timer while it is idle.
 
 use super::{
-    CALLERS_MAX, dashboard, finish,
+    CALLERS_MAX, GRACE, dashboard,
     guard::{self, Guard, Tokens},
     login::Logins,
-    pause_after, serve_connection,
+    serve_connection,
 };
 use crate::Answer;
 use axum::{
@@ -15,6 +15,7 @@ use axum::{
     extract::{Request, State},
     middleware::{map_request_with_state, map_response},
 };
+use pocketmesh_io::Listener;
 use std::{
     io,
     net::Ipv4Addr,
@@ -26,7 +27,7 @@ use std::{
 };
 use tokio::{
     net::{TcpListener, TcpStream},
-    task::{AbortHandle, JoinSet},
+    task::AbortHandle,
 };
 
 /// A listening port that only this machine can reach.
@@ -74,25 +75,21 @@ impl Loopback {
             .layer(map_response(guard::restrict))
             // Builds the layers now, and not again for each request.
             .with_state(());
-        let mut callers = Callers::default();
+        let mut callers = Callers {
+            // One more, which evicts another. That one counts until its task has ended.
+            listener: Listener::new(self.listener, CALLERS_MAX + 1),
+            open: Vec::new(),
+        };
         let mut shutdown = pin!(shutdown);
         loop {
             tokio::select! {
                 () = &mut shutdown => break,
-                Some(_) = callers.tasks.join_next() => {}
-                // An evicted caller counts until its task has ended and closed its connection.
-                accepted = self.listener.accept(), if callers.tasks.len() <= CALLERS_MAX => {
-                    match accepted {
-                        Ok((stream, _)) => callers.admit(stream, router.clone()),
-                        Err(error) => pause_after(&error).await,
-                    }
-                }
+                (stream, _) = callers.listener.accept() => callers.admit(stream, router.clone()),
             }
         }
-        drop(self.listener);
         // Browsers open spare connections, which would delay every stop.
         while callers.evict() {}
-        finish(callers.tasks).await;
+        callers.listener.close(GRACE).await;
     }
 }
 
@@ -121,9 +118,8 @@ pub(super) fn carried(request: &Request) -> bool {
 struct Authorized(Arc<AtomicBool>);
 
 /// The open connections.
-#[derive(Default)]
 struct Callers {
-    tasks: JoinSet<()>,
+    listener: Listener,
     /// The oldest comes first.
     open: Vec<(AbortHandle, Authorized)>,
 }
@@ -136,11 +132,9 @@ impl Callers {
         if self.open.len() >= CALLERS_MAX {
             self.evict();
         }
-        // If this fails, events only arrive a little later.
-        let _ = stream.set_nodelay(true);
         let authorized = Authorized::default();
         let task = self
-            .tasks
+            .listener
             .spawn(serve_connection(stream, router, authorized.clone()));
         self.open.push((task, authorized));
     }

@@ -136,7 +136,7 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        // Guesses. The swarm of crates/bench/examples/blobs.rs runs with them.
+        // Guesses.
         Self {
             patience: Duration::from_secs(20),
             silence: Duration::from_secs(5),

@@ -2,6 +2,7 @@
 //! blobs being written, `partial/` for blobs being fetched, `kept/` for the blobs that the user
 //! keeps, `damaged/` for damaged ones. specs/blobs.md §2.
 
+use pocketmesh_io::{atomic_file::sync_folder, files::unless_absent};
 use pocketmesh_types::BlobId;
 use std::{
     fs::{self, File, OpenOptions},
@@ -305,13 +306,6 @@ pub fn with_suffix(path: &Path, ending: &str) -> PathBuf {
     path.into()
 }
 
-fn sync_folder(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
-}
-
 fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
-    match result {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => result,
-    }
+    unless_absent(result).map(drop)
 }

@@ -3,7 +3,8 @@
 use super::Edge;
 use crate::{
     Content, Error, Event, Head, Result, head,
-    links::{self, Ask, Links},
+    links::{self, Links},
+    request::Ask,
     stage::Stage,
     version::Version,
 };

@@ -2,7 +2,8 @@
 
 use crate::{
     Head,
-    links::{Ask, Links, Standing},
+    links::Links,
+    request::{Ask, Standing},
     shelf::Shelf,
 };
 use futures::{StreamExt, future::ready, stream::FuturesUnordered};

@@ -4,7 +4,7 @@ use super::{
     Catalogue,
     route::{Router, text},
 };
-use crate::{Host, Socket, stage::Reader, tls};
+use crate::{Host, stage::Reader, tls};
 use http_body_util::BodyExt;
 use hyper::{
     body::{Body, Incoming},
@@ -14,6 +14,7 @@ use hyper::{
 };
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
+use pocketmesh_io::{BoxStream, Listener};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::{
     collections::HashMap,
@@ -119,48 +120,63 @@ fn connections_max() -> usize {
     (if suffices { wanted } else { has }) as usize / 2
 }
 
+/// The number of open connections of each origin: an IPv4 address or an IPv6 /64, hashed.
+type Counts = Arc<Mutex<HashMap<u64, usize>>>;
+
+/// Counts one connection until it is dropped.
+struct Counted {
+    counts: Counts,
+    origin: u64,
+}
+
+impl Counted {
+    fn new(counts: &Counts, origin: u64) -> Self {
+        *counts.lock().entry(origin).or_default() += 1;
+        Self {
+            counts: Arc::clone(counts),
+            origin,
+        }
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        let mut counts = self.counts.lock();
+        if let Some(count @ 2..) = counts.remove(&self.origin) {
+            counts.insert(self.origin, count - 1);
+        }
+    }
+}
+
 async fn accept<C: Catalogue>(listener: TcpListener, shared: Arc<Shared<C>>) {
     let most = connections_max();
-    let mut connections = JoinSet::new();
-    let mut shares = HashMap::<u64, usize>::new();
+    // One more, so that a surplus reader is turned away at once and can try another edge.
+    let mut listener = Listener::new(listener, most + 1);
+    let counts = Counts::default();
     loop {
-        let accepted = tokio::select! {
-            biased;
-            Some(ended) = connections.join_next() => {
-                if let Ok(origin) = ended && let Some(share @ 2..) = shares.remove(&origin) {
-                    shares.insert(origin, share - 1);
-                }
-                continue;
-            }
-            accepted = listener.accept() => accepted,
-        };
-        let Ok((socket, from)) = accepted else {
-            // The system is out of files or memory.
-            sleep(Duration::from_millis(100)).await;
-            continue;
-        };
+        let (socket, from) = listener.accept().await;
         let origin = match from.ip().to_canonical() {
             IpAddr::V4(ip) => shared.hasher.hash_one(ip),
             IpAddr::V6(ip) => shared.hasher.hash_one(&ip.segments()[..4]),
         };
-        let share = shares.get(&origin).copied().unwrap_or(0);
-        if connections.len() >= if share < SHARE { most } else { most / 2 }
-            || socket.set_nodelay(true).is_err()
-        {
+        let count = counts.lock().get(&origin).copied().unwrap_or(0);
+        let bound = if count < SHARE { most } else { most / 2 };
+        if listener.connections() >= bound {
             continue;
         }
-        shares.insert(origin, share + 1);
+        let counted = Counted::new(&counts, origin);
         let socket = match &shared.host {
             Some(host) => host.pace(socket),
             None => Box::new(socket),
         };
         let shared = Arc::clone(&shared);
-        connections.spawn(async move {
+        listener.spawn(async move {
             let has_moved = Arc::new(AtomicBool::new(false));
             tokio::select! {
-                _ = converse(shared, socket, origin, Arc::clone(&has_moved)) => origin,
-                () = stalled(&has_moved) => origin,
+                _ = converse(shared, socket, origin, Arc::clone(&has_moved)) => {}
+                () = stalled(&has_moved) => {}
             }
+            drop(counted);
         });
     }
 }
@@ -174,7 +190,7 @@ async fn stalled(has_moved: &AtomicBool) {
 
 async fn converse<C: Catalogue>(
     shared: Arc<Shared<C>>,
-    mut socket: Box<dyn Socket>,
+    mut socket: BoxStream,
     origin: u64,
     has_moved: Arc<AtomicBool>,
 ) -> Option<()> {

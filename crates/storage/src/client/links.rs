@@ -6,24 +6,19 @@ use crate::{
         block::{self, GROUP_BYTES},
         papers::{Papers, Pass, Signed},
     },
-    request::{Answer, Ask, CALLS_MAX, GROUPS_MAX, Line, Request},
+    request::{Answer, Ask, CALLS_MAX, FRAMING, GROUPS_MAX, Request},
 };
 use parking_lot::Mutex;
+use pocketmesh_io::{Framed, Pool};
 use pocketmesh_types::{
     Hash, LockerId, PeerId, limits,
     rental::{Quote, Refusal},
 };
-use std::{
-    collections::HashMap,
-    io,
-    ops::Range,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, io, ops::Range, sync::Arc, time::Duration};
 use tokio::sync::Semaphore;
 
 /// A keeper closes a stream after 30 s without a request.
-const IDLE_MAX: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The groups of a read with their list, or the names of four million lacking shards.
 const GROUPS_BYTES_MAX: usize = 2 * GROUPS_MAX as usize * GROUP_BYTES as usize;
 const LACKING_BYTES_MAX: usize = 32 << 20;
@@ -61,12 +56,9 @@ pub struct Links {
     pub locker: LockerId,
     /// `None` without the words.
     pub pass: Option<Signed<Pass>>,
-    links: Mutex<HashMap<PeerId, Link>>,
-}
-
-struct Link {
-    calls: Arc<Semaphore>,
-    idle: Vec<(Instant, Line)>,
+    /// Bounds the calls in flight to each keeper.
+    permits: Mutex<HashMap<PeerId, Arc<Semaphore>>>,
+    idle: Pool<PeerId, Framed>,
 }
 
 impl Links {
@@ -75,20 +67,18 @@ impl Links {
             host,
             locker,
             pass,
-            links: Mutex::default(),
+            permits: Mutex::default(),
+            idle: Pool::new(CALLS_MAX, Some(IDLE_TIMEOUT)),
         }
     }
 
-    fn link<T>(&self, peer: PeerId, look: impl FnOnce(&mut Link) -> T) -> T {
-        let mut links = self.links.lock();
-        links.retain(|_, link| {
-            link.idle.retain(|(since, _)| since.elapsed() < IDLE_MAX);
-            !link.idle.is_empty() || Arc::strong_count(&link.calls) > 1
-        });
-        look(links.entry(peer).or_insert_with(|| Link {
-            calls: Arc::new(Semaphore::new(CALLS_MAX)),
-            idle: Vec::new(),
-        }))
+    fn permits(&self, peer: PeerId) -> Arc<Semaphore> {
+        let mut all = self.permits.lock();
+        all.retain(|_, permits| Arc::strong_count(permits) > 1);
+        Arc::clone(
+            all.entry(peer)
+                .or_insert_with(|| Arc::new(Semaphore::new(CALLS_MAX))),
+        )
     }
 
     async fn call(&self, peer: PeerId, ask: Ask, block: &[u8]) -> Result<(Answer, Vec<u8>), Fault> {
@@ -96,21 +86,18 @@ impl Links {
             locker: self.locker,
             ask,
         };
-        let _permit = self
-            .link(peer, |link| Arc::clone(&link.calls))
-            .acquire_owned()
-            .await;
+        let _permit = self.permits(peer).acquire_owned().await;
         loop {
-            let idle = self.link(peer, |link| link.idle.pop());
+            let idle = self.idle.take(&peer);
             let is_fresh = idle.is_none();
-            let mut line = match idle {
-                Some((_, line)) => line,
-                None => Line(self.host.open(peer).await?),
+            let mut stream = match idle {
+                Some(stream) => stream,
+                None => Framed::new(self.host.open(peer).await?, FRAMING),
             };
-            match exchange(&mut line, &request, block).await {
+            match exchange(&mut stream, &request, block).await {
                 Ok((Answer::Refused(refusal), _)) => return Err(Fault::Refused(refusal)),
                 Ok(answer) => {
-                    self.link(peer, |link| link.idle.push((Instant::now(), line)));
+                    self.idle.put(peer, stream);
                     return Ok(answer);
                 }
                 // The keeper may have restarted. Every request can be repeated.
@@ -187,22 +174,22 @@ impl Links {
 }
 
 async fn exchange(
-    line: &mut Line,
+    stream: &mut Framed,
     request: &Request,
     block: &[u8],
 ) -> io::Result<(Answer, Vec<u8>)> {
-    line.send(request).await?;
-    let mut answer = line.receive().await?;
+    stream.send(request).await?;
+    let mut answer = stream.receive().await?;
     if let Answer::Send = answer {
-        line.write(block).await?;
-        answer = line.receive().await?;
+        stream.write(block).await?;
+        answer = stream.receive().await?;
     }
     let bulk = match (&request.ask, &answer) {
         (Ask::Read { .. }, &Answer::Groups { bulk, .. }) => {
-            line.read(bulk, GROUPS_BYTES_MAX).await?
+            stream.read(bulk, GROUPS_BYTES_MAX).await?
         }
         (Ask::Lacks { .. }, &Answer::Standing { bulk, .. }) => {
-            line.read(bulk, LACKING_BYTES_MAX).await?
+            stream.read(bulk, LACKING_BYTES_MAX).await?
         }
         _ => Vec::new(),
     };

@@ -4,12 +4,13 @@
 //! only its own packs and earlier ones. Only the newest batch of the running daemon is written to.
 
 use crate::{
-    disk::{Folder, unless_absent},
+    disk::Folder,
     format::{
         commit::{Change, Extent},
         pack::PackId,
     },
 };
+use pocketmesh_io::{atomic_file, files::unless_absent};
 use pocketmesh_types::Hash;
 use pocketmesh_wire::cbor;
 use std::{
@@ -219,8 +220,10 @@ impl Spool {
         let safe = self.folder.child(SAFE);
         safe.remove_all()?;
         let oldest = self.folder.path(self.numbers().start);
-        unless_absent(fs::rename(oldest, self.folder.path(SAFE)))?;
-        self.folder.sync()?;
+        if unless_absent(atomic_file::rename(&oldest, &self.folder.path(SAFE)))?.is_none() {
+            // An earlier attempt may have renamed the batch, and then failed to sync.
+            self.folder.sync()?;
+        }
         self.batches.pop_front();
         Ok(safe)
     }

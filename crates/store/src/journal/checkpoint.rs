@@ -6,10 +6,10 @@
 //! that was acknowledged. After a failure before the rename the old segment stays in use.
 
 use super::{BoxError, FILE_NAME, Failure, random, replay::read_records, segments};
-use crate::{
+use crate::reserve::{Reserve, WithReserve};
+use pocketmesh_io::{
     atomic_file::Access,
     files::{Files, OpenFile, write_all},
-    reserve::{Reserve, WithReserve},
 };
 use pocketmesh_ledger::journal::{Chain, Extent, Header};
 use pocketmesh_types::Hash;

@@ -1,10 +1,8 @@
 //! Writes batches to the disk: frame, write, sync, always in this order. specs/journal.md §3.
 
 use super::{Failure, writer::BATCH_BYTES_TARGET};
-use crate::{
-    files::{Disk, write_all},
-    reserve::is_disk_full,
-};
+use crate::reserve::is_disk_full;
+use pocketmesh_io::files::{Disk, write_all};
 use pocketmesh_ledger::journal::Chain;
 use std::io;
 

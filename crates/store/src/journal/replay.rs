@@ -1,7 +1,7 @@
 //! Reads a journal when it is opened, and cuts off a torn tail.
 
 use super::{BoxError, OpenError, Recovered, checkpoint::Growth};
-use crate::files::OpenFile;
+use pocketmesh_io::files::OpenFile;
 use pocketmesh_ledger::journal::{Chain, End, ReadError, Reader};
 use pocketmesh_types::Hash;
 use std::{io, path::Path};

@@ -8,7 +8,7 @@ use super::{
     BoxError, FILE_NAME, OpenError, Scanned,
     replay::{ReplayError, read_records},
 };
-use crate::files::{Files, System};
+use pocketmesh_io::files::{Files, System};
 use pocketmesh_ledger::journal::{End, HEADER_BYTES, Header, HeaderError, ReadError};
 use pocketmesh_types::Hash;
 use std::{

@@ -5,7 +5,8 @@ use super::{
     checkpoint::{Growth, Rotate, Rotated},
     log::Log,
 };
-use crate::{FolderLock, files::Disk};
+use crate::FolderLock;
+use pocketmesh_io::files::Disk;
 use pocketmesh_ledger::journal::{Extent, FRAME_OVERHEAD_BYTES};
 use std::{
     io,

@@ -13,17 +13,15 @@
 pub(super) mod credit;
 mod memory;
 
-use crate::{
-    atomic_file::{self, Access},
-    journal::{
-        FILE_NAME, Mark, OpenError, Recovered,
-        checkpoint::{Checkpoints, Rotate},
-        log::Log,
-        open_in,
-    },
+use crate::journal::{
+    FILE_NAME, Mark, OpenError, Recovered,
+    checkpoint::{Checkpoints, Rotate},
+    log::Log,
+    open_in,
 };
 use credit::{Balance, ME, RecordGenerator, Summary, TestCondenser, balances, fold};
 use memory::{Call, CrashMode, Image, Memory, MemoryFile, TestRng, after_crash};
+use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_ledger::{Accounts, journal::Chain};
 use pocketmesh_types::Hash;
 use std::{

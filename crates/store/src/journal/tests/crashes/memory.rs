@@ -1,6 +1,6 @@
 //! A file system in memory that records every call and can simulate a crash after any of them.
 
-use crate::{
+use pocketmesh_io::{
     atomic_file::Access,
     files::{Disk, Files, OpenFile},
 };

@@ -41,6 +41,8 @@ pub struct Settings {
     pub sites: BTreeMap<SiteName, Option<Domain>>,
     pub denied_sites: BTreeSet<SiteName>,
     pub denied_files: BTreeSet<BlobId>,
+    /// The edge keeps the sites of these peers, but neither serves nor updates them.
+    pub denied_publishers: BTreeSet<PeerId>,
     pub is_paused: bool,
 }
 
@@ -275,8 +277,12 @@ impl Catalogue for Edge {
     }
 
     fn admit(&self, name: SiteName, file: BlobId) -> Result<(), Refusal> {
+        let site = self.site(name);
         let settings = self.settings.read();
-        if settings.denied_sites.contains(&name) || settings.denied_files.contains(&file) {
+        if site.is_some_and(|site| site.has_denied_publisher(&settings))
+            || settings.denied_sites.contains(&name)
+            || settings.denied_files.contains(&file)
+        {
             Err(Refusal::Denied)
         } else if !settings.sites.contains_key(&name) || settings.listen.is_none() {
             Err(Refusal::NoSite)

@@ -3,7 +3,7 @@
 use crate::{Head, version::Version};
 use parking_lot::RwLock;
 use pocketmesh_storage::Signed;
-use pocketmesh_types::BlobId;
+use pocketmesh_types::{BlobId, PeerId};
 use quick_cache::sync::Cache;
 use std::{
     sync::{Arc, Weak, atomic::AtomicU64},
@@ -49,6 +49,15 @@ impl Default for Stage {
 impl Stage {
     pub fn head(&self) -> Option<Signed<Head>> {
         self.state.read().head.clone()
+    }
+
+    /// The publisher of the head in force.
+    pub fn publisher(&self) -> Option<PeerId> {
+        self.state
+            .read()
+            .head
+            .as_ref()
+            .map(|head| head.body.publisher)
     }
 
     pub fn version(&self) -> Option<Arc<Version>> {

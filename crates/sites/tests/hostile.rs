@@ -117,14 +117,8 @@ impl Scene {
             _folder: folder,
         };
         scene.name = scene.publish(1).await;
-        let settings = Settings {
-            listen: Some(([127, 0, 0, 1], 0).into()),
-            space: 1 << 20,
-            sites: [(scene.name, None)].into(),
-            ..Settings::default()
-        };
         for edge in EDGES {
-            scene.at(edge).configure(settings.clone()).await;
+            scene.at(edge).configure(scene.settings()).await;
         }
         let publisher = &scene.at(OWNER).publisher;
         let offers = publisher.canvass(scene.name, None).await.into_iter();
@@ -142,6 +136,15 @@ impl Scene {
             assert!(matches!(scene.visit(edge).await, Verdict::Serving { .. }));
         }
         scene
+    }
+
+    fn settings(&self) -> Settings {
+        Settings {
+            listen: Some(([127, 0, 0, 1], 0).into()),
+            space: 1 << 20,
+            sites: [(self.name, None)].into(),
+            ..Settings::default()
+        }
     }
 
     fn at(&self, peer: PeerId) -> Arc<Sites> {
@@ -195,13 +198,52 @@ impl Scene {
         let (host, port) = url["http://".len()..url.len() - 1]
             .split_once(':')
             .expect("a port");
-        let mut socket = TcpStream::connect(format!("127.0.0.1:{port}")).await?;
-        socket
-            .write_all(format!("GET /{path} HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes())
-            .await?;
-        let mut response = String::new();
-        socket.read_to_string(&mut response).await.map(|_| response)
+        get(port.parse().expect("a port"), host, path).await
     }
+}
+
+/// The whole response of a server on loopback.
+async fn get(port: u16, host: &str, path: &str) -> io::Result<String> {
+    let mut socket = TcpStream::connect(("127.0.0.1", port)).await?;
+    let request = format!("GET /{path} HTTP/1.0\r\nHost: {host}\r\n\r\n");
+    socket.write_all(request.as_bytes()).await?;
+    let mut response = String::new();
+    socket.read_to_string(&mut response).await.map(|_| response)
+}
+
+#[tokio::test]
+async fn the_site_of_a_denied_publisher_is_kept_but_neither_served_nor_updated() {
+    let scene = Scene::new().await;
+    assert!(scene.read("a").await.unwrap().ends_with("genuine a1"));
+    scene.mesh.peers.lock().remove(&EDGES[1]);
+    let sites = scene.at(EDGES[0]);
+    let port = sites.edge.port().unwrap().port();
+    let path = format!("{}/b", scene.name);
+    let denying = Settings {
+        denied_publishers: [OWNER].into(),
+        ..scene.settings()
+    };
+    sites.configure(denying).await;
+    assert!(
+        get(port, "edge", &path)
+            .await
+            .unwrap()
+            .starts_with("HTTP/1.0 410")
+    );
+    assert!(scene.read("b").await.unwrap().starts_with("HTTP/1.0 503"));
+
+    scene.publish(2).await;
+    let verdict = scene.visit(EDGES[0]).await;
+    assert!(matches!(verdict, Verdict::Failing(reason) if reason.contains("deny list")));
+
+    scene.mesh.peers.lock().remove(&OWNER);
+    sites.configure(scene.settings()).await;
+    assert!(
+        get(port, "edge", &path)
+            .await
+            .unwrap()
+            .ends_with("genuine b1")
+    );
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! Keeps one accepted site in step with its newest head. Only a head makes it fetch anything.
 
-use super::Edge;
+use super::{Edge, Settings};
 use crate::{
     Content, Error, Event, Head, Result, head,
     links::{self, Links},
@@ -25,6 +25,9 @@ const ROUND: Duration = Duration::from_secs(600);
 const FIRST_ROUND: Duration = Duration::from_secs(2);
 /// How long the answer to a head waits for its files.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+
+const PAUSED: &str = "the rules of the edge pause it";
+const DENIED: &str = "its publisher is on the deny list of the edge";
 
 /// It outlasts the site, so that no older head is ever taken again.
 #[derive(Serialize, Deserialize)]
@@ -91,6 +94,17 @@ impl Site {
         self.head().is_some_and(|it| duty(edge, &it.body).is_some())
     }
 
+    /// Whether a denied peer has published the newest head, or the one that readers still get.
+    pub(super) fn has_denied_publisher(&self, settings: &Settings) -> bool {
+        let newest = self
+            .newest
+            .borrow()
+            .as_ref()
+            .map(|head| head.body.publisher);
+        let mut publishers = newest.into_iter().chain(self.stage.publisher());
+        publishers.any(|peer| settings.denied_publishers.contains(&peer))
+    }
+
     /// Lets go of denied files, and of a former version.
     pub(super) fn review(&self, edge: &Edge, has_new_settings: bool) {
         self.stage.tidy();
@@ -124,10 +138,12 @@ impl Site {
         let version = self.stage.version();
         let obstacle = if !self.is_hired(edge) {
             None
+        } else if self.has_denied_publisher(&settings) {
+            Some(DENIED)
         } else if edge.port().is_err() {
             Some("its port is not open")
         } else if settings.is_paused {
-            Some("the rules of the edge pause it")
+            Some(PAUSED)
         } else if version.is_some_and(|it| settings.denied_files.iter().any(|&file| it.names(file)))
         {
             Some("the edge withholds a denied file of the site")
@@ -215,7 +231,15 @@ impl Site {
             return Ok(None);
         };
         if edge.settings.read().is_paused {
-            return Err(Error::Invalid("the rules of the edge pause it".into()));
+            return Err(Error::Invalid(PAUSED.into()));
+        }
+        if edge
+            .settings
+            .read()
+            .denied_publishers
+            .contains(&head.publisher)
+        {
+            return Err(Error::Invalid(DENIED.into()));
         }
         self.reserve(edge, content.bytes)?;
         let links = Links::new(&edge.host, self.name);
@@ -273,7 +297,8 @@ impl Site {
     }
 
     async fn report(&self, edge: &Edge, head: &Head) {
-        let is_open = edge.port().is_ok() && !edge.settings.read().is_paused;
+        let is_denied = self.has_denied_publisher(&edge.settings.read());
+        let is_open = !is_denied && edge.port().is_ok() && !edge.settings.read().is_paused;
         let bytes = self
             .stage
             .version()

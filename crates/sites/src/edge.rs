@@ -2,6 +2,8 @@
 
 mod site;
 
+pub use site::Saved;
+
 use crate::{
     Certificate, Event, Host,
     http::{Catalogue, Refusal, Server},

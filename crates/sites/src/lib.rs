@@ -12,6 +12,7 @@
 //! This crate moves and verifies bytes. `pocketmesh-protocol` decides who is an edge and who is
 //! paid, and the daemon carries both ways through a [`Host`].
 
+pub mod check;
 mod edge;
 mod error;
 mod gateway;

@@ -21,7 +21,8 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, io, path::Path, sync::Arc};
 
 pub const FOLDER: &str = "own";
-const WORDS: &str = "words";
+/// The file with the words from which the keys of new sites follow.
+pub const WORDS: &str = "words";
 /// The present version, and those before it.
 const VERSIONS_MAX: usize = 6;
 const EDGES: usize = 3;
@@ -37,11 +38,20 @@ pub struct Draft {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Saved {
+pub struct Saved {
     label: String,
     seed: Hash,
     head: Signed<Head>,
     versions: Vec<Content>,
+}
+
+impl Saved {
+    /// Reads the record of a site, and verifies its key and its head.
+    pub fn load(folder: &Folder, name: SiteName) -> io::Result<Option<Self>> {
+        folder.load_valid(name, |saved: &Self| {
+            head::is_of(&saved.head, name) && name_of(saved.seed) == name
+        })
+    }
 }
 
 /// One site whose key this device has.
@@ -145,10 +155,7 @@ impl Publisher {
             is_unsure: false,
         };
         for name in publisher.folder.list()? {
-            let saved = publisher.folder.load::<Saved>(name).ok().flatten();
-            let Some(saved) =
-                saved.filter(|it| head::is_of(&it.head, name) && name_of(it.seed) == name)
-            else {
+            let Ok(Some(saved)) = Saved::load(&publisher.folder, name) else {
                 tracing::warn!(site = %name, "the record of an own site is damaged: publish it again");
                 publisher.is_unsure = true;
                 continue;

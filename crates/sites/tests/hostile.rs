@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 use pocketmesh_io::{BoxStream, Framed};
-use pocketmesh_sites::{Draft, Event, Head, Host, Settings, Sites, request::FRAMING};
+use pocketmesh_sites::{Draft, Event, Head, Host, Settings, Sites, check, request::FRAMING};
 use pocketmesh_storage::{Signed, Words};
 use pocketmesh_types::{
     Hash, Output, PeerId,
@@ -94,7 +94,7 @@ impl Host for Device {
 struct Scene {
     mesh: Arc<Mesh>,
     name: SiteName,
-    _folder: tempfile::TempDir,
+    folder: tempfile::TempDir,
 }
 
 impl Scene {
@@ -114,7 +114,7 @@ impl Scene {
         let mut scene = Self {
             mesh,
             name: SiteName([0; 32]),
-            _folder: folder,
+            folder,
         };
         scene.name = scene.publish(1).await;
         for edge in EDGES {
@@ -296,4 +296,25 @@ async fn neither_an_old_head_nor_a_forged_one_is_taken() {
         );
     }
     assert!(scene.read("b").await.unwrap().ends_with("genuine b2"));
+}
+
+#[tokio::test]
+async fn the_offline_checks_tell_saved_files_from_emptied_ones() {
+    let scene = Scene::new().await;
+    let root = scene.folder.path();
+    let words = root.join(format!("{OWNER}/own/words"));
+    let own = root.join(format!("{OWNER}/own/{}", scene.name));
+    let served = root.join(format!("{}/edge/{}", EDGES[0], scene.name));
+    let check_all = || {
+        [
+            check::own_file(&words),
+            check::own_file(&own),
+            check::edge_file(&served),
+        ]
+    };
+    assert!(check_all().iter().all(Result::is_ok));
+    for file in [&words, &own, &served] {
+        std::fs::write(file, "").unwrap();
+    }
+    assert!(check_all().iter().all(Result::is_err));
 }

@@ -28,6 +28,12 @@ impl Folder {
         Self(path.into())
     }
 
+    /// The folder of a file, and its name there.
+    pub fn split(file: &Path) -> (Self, String) {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        (Self::new(file.with_file_name("")), name.into_owned())
+    }
+
     pub fn path(&self, name: impl ToString) -> PathBuf {
         self.0.join(name.to_string())
     }
@@ -99,6 +105,20 @@ impl Folder {
         let path = self.path(name);
         let decode = |bytes: Vec<u8>| cbor::decode(&bytes, usize::MAX).map_err(|_| damaged(&path));
         unless_absent(fs::read(&path))?.map(decode).transpose()
+    }
+
+    /// Like [`load`](Self::load), but a value that fails `is_valid` is damaged too.
+    pub fn load_valid<T: Serialize + DeserializeOwned>(
+        &self,
+        name: impl ToString,
+        is_valid: impl FnOnce(&T) -> bool,
+    ) -> io::Result<Option<T>> {
+        let loaded: Option<T> = self.load(name.to_string())?;
+        if loaded.as_ref().is_none_or(is_valid) {
+            Ok(loaded)
+        } else {
+            Err(damaged(&self.path(name)))
+        }
     }
 
     /// The length of each block.

@@ -10,6 +10,7 @@
 //! This crate moves and verifies bytes. `pocketmesh-protocol` decides who keeps them, who is paid
 //! and what is safe, and the daemon carries both ways through a [`Host`].
 
+pub mod check;
 mod client;
 mod disk;
 mod error;

@@ -30,12 +30,13 @@ const OWN: &str = "own";
 const CUSTODY: &str = "custody";
 const KEPT: &str = "kept";
 /// In the first two, this file is written last: a folder without it is no locker yet.
-const KEY: &str = "key";
+pub const KEY: &str = "key";
 
 #[derive(Serialize, Deserialize)]
-struct OwnKey {
-    words: Words,
-    is_frozen: bool,
+pub struct OwnKey {
+    pub words: Words,
+    /// Whether the locker shows an earlier time, and is read-only.
+    pub is_frozen: bool,
 }
 
 pub struct Storage {
@@ -377,10 +378,9 @@ pub fn saved_words(data_folder: &Path) -> Result<Words> {
     Ok(key.ok_or(Error::NoLocker)?.words)
 }
 
-fn load_papers(folder: &Folder, id: LockerId) -> io::Result<Papers> {
-    let papers = folder
-        .load::<Papers>(PAPERS)?
-        .filter(|papers| papers.are_of(id));
+/// Reads papers that must exist, and verifies their signatures.
+pub fn load_papers(folder: &Folder, id: LockerId) -> io::Result<Papers> {
+    let papers = folder.load_valid(PAPERS, |papers: &Papers| papers.are_of(id))?;
     papers.ok_or_else(|| damaged(&folder.path(PAPERS)))
 }
 

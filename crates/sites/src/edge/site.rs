@@ -10,10 +10,10 @@ use crate::{
 };
 use futures::StreamExt;
 use parking_lot::Mutex;
-use pocketmesh_storage::{Signed, blocking};
+use pocketmesh_storage::{Folder, Signed, blocking};
 use pocketmesh_types::{PeerId, site::SiteName, size::Size};
 use serde::{Deserialize, Serialize};
-use std::{sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 use tokio::{
     sync::{Notify, watch},
     time::{sleep, timeout},
@@ -31,9 +31,19 @@ const DENIED: &str = "its publisher is on the deny list of the edge";
 
 /// It outlasts the site, so that no older head is ever taken again.
 #[derive(Serialize, Deserialize)]
-struct Saved {
+pub struct Saved {
     newest: Signed<Head>,
     served: Option<Signed<Head>>,
+}
+
+impl Saved {
+    /// Reads the record of a site, and verifies its heads.
+    pub fn load(folder: &Folder, name: SiteName) -> io::Result<Option<Self>> {
+        folder.load_valid(name, |saved: &Self| {
+            let mut heads = saved.served.iter().chain([&saved.newest]);
+            heads.all(|head| head::is_of(head, name))
+        })
+    }
 }
 
 pub struct Site {
@@ -50,12 +60,9 @@ pub struct Site {
 
 impl Site {
     pub(super) async fn open(edge: &Edge, name: SiteName) -> Arc<Self> {
-        let saved = edge.folder.load::<Saved>(name).ok().flatten();
-        let saved = saved.filter(|it| {
-            it.served
-                .iter()
-                .chain([&it.newest])
-                .all(|it| head::is_of(it, name))
+        let saved = Saved::load(&edge.folder, name).unwrap_or_else(|error| {
+            tracing::warn!(site = %name, %error, "a site waits for its publisher's next visit");
+            None
         });
         let site = Self {
             name,

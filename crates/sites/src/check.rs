@@ -1,0 +1,25 @@
+//! Offline checks of single files, for `doctor`. Each reads its file as the daemon does, and writes
+//! nothing. A missing file passes, and so does one whose name the daemon ignores.
+
+use crate::{edge, publisher};
+use pocketmesh_storage::{Folder, Words};
+use std::{io, path::Path};
+
+/// Checks a file in `sites/own`: the words, or the key and the head of a site.
+pub fn own_file(path: &Path) -> io::Result<()> {
+    let (folder, name) = Folder::split(path);
+    match name.parse() {
+        Ok(site) => publisher::Saved::load(&folder, site).map(drop),
+        Err(_) if name == publisher::WORDS => folder.load::<Words>(name).map(drop),
+        Err(_) => Ok(()),
+    }
+}
+
+/// Checks a file in `sites/edge`: the heads of an accepted site.
+pub fn edge_file(path: &Path) -> io::Result<()> {
+    let (folder, name) = Folder::split(path);
+    match name.parse() {
+        Ok(site) => edge::Saved::load(&folder, site).map(drop),
+        Err(_) => Ok(()),
+    }
+}

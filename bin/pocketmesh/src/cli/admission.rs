@@ -1,4 +1,4 @@
-//! The commands for the lists of requesters and programs, as clap parses them.
+//! The commands for the lists of peers and programs, as clap parses them.
 
 use clap::Subcommand;
 
@@ -7,13 +7,13 @@ use clap::Subcommand;
 pub enum Admission {
     /// Show the list
     List,
-    /// Add a requester or a program
+    /// Add a peer or a program
     Add {
         /// A peer's id or short name, a program's hash, or its file
         #[arg(value_name = "PEER|PROGRAM")]
         name: String,
     },
-    /// Remove a requester or a program
+    /// Remove a peer or a program
     Rm {
         /// A peer's id or short name, a program's hash, or its file
         #[arg(value_name = "PEER|PROGRAM")]

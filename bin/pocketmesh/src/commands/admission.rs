@@ -1,4 +1,6 @@
-//! `allow` and `deny`: edit the lists of requesters and programs in the configuration.
+//! `allow` and `deny`: edit the lists of peers and programs in the configuration.
+
+mod consequences;
 
 use super::peers;
 use crate::cli::Admission;
@@ -38,8 +40,9 @@ impl Section {
 
 /// Runs one of the commands, and prints the list.
 pub async fn dispatch(context: &Context, section: Section, command: Admission) -> Outcome {
-    let _lock = context.lock_settings();
+    let lock = context.lock_settings();
     let mut home = context.home()?;
+    let mut named_peer = None;
     if let Admission::Add { name } | Admission::Rm { name } = &command {
         let mut list = section.list(&home).clone();
         let (key, value) = if let Some(program) = program(name)? {
@@ -48,6 +51,7 @@ pub async fn dispatch(context: &Context, section: Section, command: Admission) -
         } else {
             let peer = requester(context, &list, name).await?;
             edit(&mut list.requesters, peer, section, &command)?;
+            named_peer = Some(peer);
             ("requesters", json!(list.requesters))
         };
         // A list of ids looks the same in JSON and in TOML.
@@ -61,6 +65,7 @@ pub async fn dispatch(context: &Context, section: Section, command: Admission) -
             Err(error) => return Err(error.into()),
         }
     }
+    drop(lock);
     let list = section.list(&home);
     if context.json {
         output::json(list)?;
@@ -72,6 +77,9 @@ pub async fn dispatch(context: &Context, section: Section, command: Admission) -
         let programs = list.programs.iter().map(|id| format!("program    {id}\n"));
         output::text(requesters.chain(programs).collect::<String>())?;
         context.note(meaning(section, list));
+    }
+    if let (Section::Deny, Admission::Add { .. }, Some(peer)) = (section, command, named_peer) {
+        consequences::warn(context, peer).await;
     }
     Ok(Exit::Complete)
 }
@@ -122,9 +130,14 @@ fn meaning(section: Section, list: &List) -> String {
         (true, false) => "runs only these programs",
         (false, false) => "runs only these programs, and only for these requesters",
     };
+    let denied = match (list.requesters.is_empty(), list.programs.is_empty()) {
+        (true, _) => "runs none of these programs",
+        (false, true) => "neither serves nor hires these peers",
+        (false, false) => "neither serves nor hires these peers, and runs none of these programs",
+    };
     match section {
         Section::Allow => format!("outside your fleet, this device {allowed}"),
         Section::Deny if *list == List::default() => "nothing is denied".into(),
-        Section::Deny => "outside your fleet, this device works for none of these".into(),
+        Section::Deny => format!("outside your fleet, this device {denied}"),
     }
 }

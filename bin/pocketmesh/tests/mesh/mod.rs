@@ -8,6 +8,7 @@ mod campaigns;
 mod checks;
 mod credit;
 mod custody;
+mod denial;
 mod disk;
 mod executors;
 mod fleet;

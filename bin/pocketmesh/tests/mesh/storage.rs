@@ -1,5 +1,6 @@
 //! Files at real keepers. specs/storage.md.
 
+mod denial;
 mod files;
 mod keepers;
 mod kills;

@@ -15,6 +15,8 @@ pub enum Neighbour {
     Hired,
     Willing,
     NoReply,
+    /// The owner of this device has denied it.
+    Denied,
 }
 
 impl Neighbour {
@@ -36,6 +38,11 @@ impl Neighbour {
                 "no_reply",
                 "they are connected, but did not reply",
                 "ask again, or run `pocketmesh doctor` on them",
+            ),
+            Self::Denied => (
+                "denied_here",
+                "you have denied them",
+                "see `pocketmesh deny list`",
             ),
         };
         Finding::new(code, text, remedy)

@@ -119,6 +119,7 @@ fn tables() -> [Vec<Finding>; 4] {
         Neighbour::Hired,
         Neighbour::Willing,
         Neighbour::NoReply,
+        Neighbour::Denied,
     ];
     let theirs = fates()
         .filter(|&fate| fate != Fate::Rigged)

@@ -1,0 +1,85 @@
+//! Tells the owner what follows from denying one peer, above all for files. specs/denial.md.
+
+use crate::context::Context;
+use crate::{output, quantity};
+use pocketmesh_api::ClientError;
+use pocketmesh_api::fleet::GET_FLEET;
+use pocketmesh_api::keeping::{GET_KEEPING, Rental};
+use pocketmesh_api::storage::{GET_STORAGE, KeeperState, Locker};
+use pocketmesh_types::rental::{DAY, GRACE_MIN};
+use pocketmesh_types::{PeerId, size::Size};
+
+const GRACE_DAYS: u64 = GRACE_MIN.as_secs() / DAY.as_secs();
+
+/// Prints the warnings, even with `--quiet`. The denial holds whether or not the daemon answers.
+pub async fn warn(context: &Context, peer: PeerId) {
+    match warnings(context, peer).await {
+        Ok(warnings) => {
+            for warning in warnings {
+                output::note(format!("warning: {warning}"));
+            }
+        }
+        Err(_) => context.note(
+            "the daemon cannot say now whether this peer keeps files of yours, or has files here: \
+             see `storage status` and `keep list` when it runs",
+        ),
+    }
+}
+
+async fn warnings(context: &Context, peer: PeerId) -> Result<Vec<String>, ClientError> {
+    let client = context.client();
+    let fleet = client.call(GET_FLEET, ()).await?;
+    if let Some(member) = fleet.members.iter().find(|member| member.peer == peer) {
+        let name = &member.name;
+        return Ok(vec![format!(
+            "{name} belongs to your fleet, so it is still served and hired: the denial holds once \
+             `fleet remove {name}` has removed it"
+        )]);
+    }
+    let lockers = client.call(GET_STORAGE, ()).await?;
+    let keeping = client.call(GET_KEEPING, ()).await?;
+    let lockers = lockers.own.iter().chain(&lockers.in_custody);
+    let rentals = keeping
+        .rentals
+        .iter()
+        .filter(|rental| rental.client == peer);
+    Ok(lockers
+        .filter_map(|locker| of_keeper(locker, peer))
+        .chain(rentals.map(of_client))
+        .collect())
+}
+
+/// `None` unless the peer keeps shards of this locker.
+fn of_keeper(locker: &Locker, peer: PeerId) -> Option<String> {
+    let keeper = locker.keepers.iter().find(|keeper| keeper.peer == peer)?;
+    let health = locker.health.as_ref()?;
+    // It counts as whole until a visit that was under way has ended.
+    let is_counted = matches!(keeper.state, KeeperState::Whole | KeeperState::Leaving);
+    let mut warning = if health.whole < health.needed + u32::from(is_counted) {
+        format!(
+            "your files are NOT READABLE without this keeper, and it may delete them \
+             {GRACE_DAYS} days after its last payment: run `deny rm {peer}`, add keepers with \
+             `storage with` or save a copy with `storage export`, and deny it then"
+        )
+    } else {
+        "this peer keeps files of yours: the other keepers have enough to rebuild its part at a \
+         new one, and `storage status` shows whether one is found"
+            .into()
+    };
+    if locker.custodian != locker.writer {
+        warning += "; deny it on both the device that writes these files and their custodian";
+    }
+    Some(warning)
+}
+
+fn of_client(rental: &Rental) -> String {
+    let end = rental.kept_until.map_or_else(
+        || "you run `keep drop`".into(),
+        |time| format!("{} or later, and are then deleted", quantity::utc(time)),
+    );
+    format!(
+        "this peer can no longer read the {} that you keep for it: its files stay until {end}; if \
+         it has no other keeper, only `deny rm` lets it fetch them",
+        Size(rental.used)
+    )
+}

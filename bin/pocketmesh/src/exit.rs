@@ -1,7 +1,7 @@
 //! How a command ends: one of six exit codes, and at most one line on standard error.
 
 use console::style;
-use pocketmesh_api::{ClientError, Failure};
+use pocketmesh_api::{ClientError, Code, Failure};
 use pocketmesh_node::home::{EditError, InitError, OpenError, address::AddressError};
 use std::fmt;
 use std::io;
@@ -77,6 +77,18 @@ impl Error {
             exit: Exit::Interrupted,
             message: Some(message.to_string()),
             is_of_daemon: false,
+        }
+    }
+
+    /// The daemon has not accepted a new job. If its budget covers no task, the command ends as it
+    /// does when a budget runs out later.
+    pub fn not_submitted(error: ClientError) -> Self {
+        match &error {
+            ClientError::Failed(failure) if failure.code == Code::NoResult => Self {
+                exit: Exit::Partial,
+                ..Self::from(error)
+            },
+            _ => error.into(),
         }
     }
 

@@ -152,7 +152,7 @@ def test_spending_limits_hold(client: openai.OpenAI, data_dir: Path) -> None:
             say(client, extra_body=MESH)
         assert say(client, extra_body={"pocketmesh": {"fleet_only": True}})
         assert say(client, extra_body={"pocketmesh": {"mesh": True, "agreed": True}})
-        with pytest.raises(openai.BadRequestError, match="budget"):
+        with pytest.raises(openai.ConflictError, match="budget"):
             say(client, extra_body={"pocketmesh": {"mesh": True, "budget": "1"}})
     finally:
         cli(data_dir, "config", "unset", "jobs.ask_above")

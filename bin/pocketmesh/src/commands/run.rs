@@ -186,7 +186,7 @@ async fn submit(context: &Context, plan: &Plan, mut request: RunJob) -> Result<B
     loop {
         let activity = Activity::new(context, &[]);
         activity.show("splitting the input into tasks");
-        let (start, running) = client.run(&request).await?;
+        let (start, running) = client.run(&request).await.map_err(Error::not_submitted)?;
         drop(activity);
         match start {
             Start::NotCompiled => {

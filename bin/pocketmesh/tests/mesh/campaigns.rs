@@ -161,7 +161,7 @@ fn a_whole_campaign_is_interrupted_and_completed() {
 fn a_budget_that_seats_no_task_is_refused_with_an_amount_that_does() {
     let mesh = Testnet::start(3);
     let run = "run builtin:primes --range 0..10 --budget {} -- {index} 0 1000";
-    let refusal = mesh.fails(REQUESTER, 2, &typed(run, &["5000"]));
+    let refusal = mesh.fails(REQUESTER, 3, &typed(run, &["5000"]));
     assert!(mesh.jobs(REQUESTER).is_empty());
     let advice = refusal
         .split('`')
@@ -169,7 +169,7 @@ fn a_budget_that_seats_no_task_is_refused_with_an_amount_that_does() {
     let job = text_of(&mesh.json(REQUESTER, &typed(run, &[advice.expect(&refusal)]))["job"]);
 
     let rerun = |budget| ["job", "rerun", &job, "--budget", budget];
-    assert_contains(&mesh.fails(REQUESTER, 2, &rerun("5000")), "covers no task");
+    assert_contains(&mesh.fails(REQUESTER, 3, &rerun("5000")), "covers no task");
     let report = mesh.json(REQUESTER, &rerun("1000000"));
     assert_eq!(report["spending"]["budget"], "1000000000000000");
 }

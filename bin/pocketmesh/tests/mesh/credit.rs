@@ -402,7 +402,7 @@ fn a_job_and_its_reduction_stay_within_the_budget() {
         )
     };
     let (code, said) = run(1, &[]);
-    assert_eq!(code, Some(2), "{said}");
+    assert_eq!(code, Some(3), "{said}");
     assert_contains(&said, "the budget covers no task");
     assert!(spending(&mesh).is_empty());
 

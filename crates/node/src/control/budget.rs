@@ -33,7 +33,8 @@ pub async fn check_new(server: &ControlServer, prepared: &PreparedJob) -> Answer
         )));
     }
     let message = format!("{shortfall}, or lower what a task may use with `--fuel`");
-    Err(Failure::new(Code::Invalid, message))
+    // Programs see the same code as for a job whose budget ends before its first result.
+    Err(Failure::new(Code::NoResult, message))
 }
 
 /// Refuses to resume a job that its budget would end at once. `new` replaces that budget.

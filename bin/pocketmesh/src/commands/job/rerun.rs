@@ -89,7 +89,8 @@ async fn submit(context: &Context, args: &Rerun, mut repair: Repair) -> Result<B
     activity.show("preparing the job");
     let job = activity
         .wait_for(client.call(RERUN_JOB, (&args.job, &request)))
-        .await?;
+        .await
+        .map_err(Error::not_submitted)?;
     drop(activity);
     for note in &job.notes {
         context.note(run::row("note", one_line(note)));

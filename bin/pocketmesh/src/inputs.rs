@@ -58,14 +58,19 @@ impl InputArgs {
         Ok(args)
     }
 
-    /// Whether a value of `-i` may name files in `folder`, which is absolute and need not exist.
-    pub fn may_read(value: &Path, folder: &Path) -> bool {
+    /// Whether a value of `-i` may name files in one of the `folders`, which are absolute and need
+    /// not exist.
+    pub fn may_read(value: &Path, folders: &BTreeSet<PathBuf>) -> bool {
         let (source, _) = split(value);
         let is_plain = |part: &&OsStr| !pattern::is_pattern(&part.to_string_lossy());
         [source.as_path(), value].iter().any(|source| {
             let start: PathBuf = source.iter().take_while(is_plain).collect();
-            std::path::absolute(Path::new(".").join(start))
-                .is_ok_and(|start| start.starts_with(folder) || folder.starts_with(start))
+            std::path::absolute(Path::new(".").join(start)).is_ok_and(|start| {
+                // Paths are ordered by their components, so those within `start` follow it directly.
+                let next = folders.range(start.clone()..).next();
+                next.is_some_and(|folder| folder.starts_with(&start))
+                    || start.ancestors().any(|above| folders.contains(above))
+            })
         })
     }
 

@@ -28,9 +28,6 @@ const FILE: Limit = Limit {
     remedy: "name many inputs by their folder or by a pattern, and keep data in files of its own",
 };
 
-/// The most steps of a file. Each is compared with all earlier ones before the first one starts.
-const STEPS_MAX: usize = 1_000;
-
 /// One job of a file.
 #[derive(Debug)]
 pub struct Step {
@@ -99,11 +96,6 @@ impl<'a> JobFile<'a> {
         let tables = steps.as_array_of_tables();
         let tables =
             tables.ok_or_else(|| self.error(steps.span(), "begin each step with `[[step]]`"))?;
-        if let Some(extra) = tables.get(STEPS_MAX) {
-            let message =
-                format!("a job file may have {STEPS_MAX} steps: move the rest to another");
-            return Err(self.error(extra.span(), message));
-        }
         tables.iter().map(|own| self.step(&shared, own)).collect()
     }
 

@@ -59,13 +59,28 @@ fn long_lists_and_patterns_are_refused_without_a_daemon() {
         );
         place.refuses("job submit job.toml", &["job.toml", limit, "into a file"]);
     }
-    place.file(
-        "job.toml",
-        format!("program = 'a.wasm'\n{}", "[[step]]\n".repeat(1_001)),
-    );
-    place.refuses("job submit job.toml", &["job.toml:1002", "1000 steps"]);
     let braces = format!("run a.wasm -i {}", "{a,b}".repeat(40));
     place.refuses(&braces, &["20000 alternatives", "use `*`"]);
+}
+
+#[test]
+fn a_job_file_has_as_many_steps_as_fit_into_it() {
+    let place = Place::new();
+    place.file("a.wasm", MODULE);
+    let mut text = String::from("program = 'a.wasm'\n[[step]]\noutput = 'out-0'\n");
+    for step in 1..1_200 {
+        let before = step - 1;
+        text += &format!("[[step]]\ninput = ['out-{before}/stdout']\noutput = 'out-{step}'\n");
+    }
+    place.file("job.toml", &text);
+    let checked = place.run(&["job", "submit", "job.toml", "--dry-run"]);
+    checked.succeeds();
+    assert!(checked.stderr.contains("200 steps checked"), "{checked:?}");
+    place.file("job.toml", text + "[[step]]\noutput = 'out-7'");
+    place.refuses(
+        "job submit job.toml",
+        &["job.toml:3602", "the same `output`"],
+    );
 }
 
 #[test]

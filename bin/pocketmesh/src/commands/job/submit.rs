@@ -10,6 +10,7 @@ use crate::job_files::{self, Step};
 use crate::quantity;
 use crate::result_folder::ResultFolder;
 use crate::sources::Program;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf, absolute};
 use std::time::Instant;
 
@@ -103,7 +104,7 @@ fn enter_folder_of(context: &Context, file: &Path, steps: &mut [Step]) -> Result
 
 /// Finds the mistakes in later steps before earlier ones have cost anything.
 fn check(context: &Context, steps: &[Step]) -> Result<(), Error> {
-    let mut outputs = Vec::new();
+    let mut outputs = BTreeSet::new();
     for (number, step) in (1..).zip(steps) {
         check_inputs(step, &outputs)?;
         let place = step.places.of("output");
@@ -118,28 +119,23 @@ fn check(context: &Context, steps: &[Step]) -> Result<(), Error> {
             ResultFolder::begin(output).map_err(|error| error.at(place))?;
         }
         let output = absolute(output).map_err(Error::usage)?;
-        if outputs.contains(&output) {
+        if !outputs.insert(output) {
             let message = "an earlier step has the same `output`: name another folder";
             return Err(Error::usage(message).at(place));
         }
-        outputs.push(output);
     }
     Ok(())
 }
 
 /// Checks what a step reads, except for the `outputs` of earlier steps, which do not exist yet.
-fn check_inputs(Step { run, places }: &Step, outputs: &[PathBuf]) -> Result<(), Error> {
+fn check_inputs(Step { run, places }: &Step, outputs: &BTreeSet<PathBuf>) -> Result<(), Error> {
     if let Some(check) = &run.trust.check {
         Program::read(check, "the checking program")
             .map_err(|error| error.at(places.of("check")))?;
     }
     let mut present = run.input.clone();
     present.retain(|input| stored::input(input).is_none());
-    present.retain(|input| {
-        !outputs
-            .iter()
-            .any(|output| InputArgs::may_read(input, output))
-    });
+    present.retain(|input| !InputArgs::may_read(input, outputs));
     InputArgs::new(&present)
         .and_then(|inputs| inputs.find(&[], u64::MAX)?.refuse_data_folders())
         .map_err(|error| error.at(places.of("input")))?;

@@ -188,3 +188,28 @@ fn a_daemon_started_on_a_full_disk_continues_when_there_is_space() {
     assert_done(&mesh);
     drop(requester);
 }
+
+#[test]
+fn job_stop_succeeds_only_when_there_was_room_to_end_the_job() {
+    let mesh = Testnet::start(2);
+    mesh.kill(1);
+    let Some(disk) = Mounted::over(&mesh.home(1)) else {
+        return;
+    };
+    let _requester = mesh.restart_beside(1, 0);
+    let run = "run builtin:primes --detach --range 0..200000 -- {index} 2000000 40000";
+    let job = mesh.json(1, &typed(run, &[]));
+    let stop = ["job", "stop", job["id"].as_str().expect("an id")];
+    mesh.wait_until("results wait for their audits", || {
+        mesh.only_job(1)["held"].as_u64() >= Some(20)
+    });
+    disk.fill();
+    mesh.wait_until("the disk is full", || is_full(&mesh));
+    assert_contains(&mesh.fails(1, 3, &stop), "has not ended");
+
+    disk.free();
+    mesh.wait_until("the job is stopped", || {
+        answer(&mesh, &stop).is_some_and(|job| job["state"] == "stopped")
+    });
+    mesh.ok(1, &stop);
+}

@@ -9,7 +9,7 @@ use pocketmesh_api::{JobState, JobSummary, ResumeJob, StopJob, status::GET_STATU
 use pocketmesh_types::Credits;
 use std::time::Duration;
 
-/// How often `job stop` looks at a job that audits its last results.
+/// How often `job stop` looks at a job that has not ended yet.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// Returns when the pause is on disk.
@@ -31,21 +31,34 @@ pub async fn resume(context: &Context, job: &str, budget: Option<Credits>) -> Ou
     Ok(Exit::Complete)
 }
 
-/// Returns when the job has ended, so that a script can fetch or remove it next.
+/// Returns when the job has ended, so that a script can fetch or remove it next. If a full disk
+/// keeps the job from ending, exits with 3.
 pub async fn stop(context: &Context, job: &str, now: bool) -> Outcome {
     let mut job = context
         .client()
         .call(STOP_JOB, (job, StopJob { now }))
         .await?;
     let id = job.id.to_string();
-    if job.ending && !now {
+    if !job.state.is_final() {
+        if job.ending && !now {
+            let stop = command(context, "job stop", &id);
+            context.note(format!(
+                "auditing the delivered results; `{stop} --now` would drop them"
+            ));
+        }
         let interrupted = wait::interrupted().map_err(Error::failed)?;
         job = tokio::select! {
-            ended = await_audits(context, &id) => ended?,
+            ended = await_end(context, &id) => ended?,
             () = interrupted => return Err(Error::interrupted("the job ends after its audits")),
         };
     }
     show(context, &job)?;
+    if !job.state.is_final() {
+        output::note(
+            "the job has not ended, because the disk is full: free some space, and repeat this command",
+        );
+        return Ok(Exit::Partial);
+    }
     if job.state == JobState::Stopped && job.has_result() {
         context.note(format!(
             "it has {}: fetch with `{} -o DIR`, or run the other tasks with `{} --failed`",
@@ -57,23 +70,19 @@ pub async fn stop(context: &Context, job: &str, now: bool) -> Outcome {
     Ok(Exit::Complete)
 }
 
-async fn await_audits(context: &Context, id: &str) -> Result<JobSummary, Error> {
-    let way_out = format!(
-        "`{} --now` would drop them",
-        command(context, "job stop", id)
-    );
-    let status = context.client().call(GET_STATUS, ()).await?;
-    if status.disk_full.is_some() {
-        context.note(format!(
-            "the disk is full, so delivered results wait for room; {way_out}"
-        ));
-        return Ok(snapshot(&context.client(), id).await?);
-    }
-    context.note(format!("auditing the delivered results; {way_out}"));
+/// Follows a job until it has ended, or the disk is full.
+async fn await_end(context: &Context, id: &str) -> Result<JobSummary, Error> {
     let mut progress = Progress::new(context);
     loop {
         let job = snapshot(&context.client(), id).await?;
-        if !job.ending {
+        if job.state.is_final()
+            || context
+                .client()
+                .call(GET_STATUS, ())
+                .await?
+                .disk_full
+                .is_some()
+        {
             return Ok(job);
         }
         // Only the delivered results are left to do.

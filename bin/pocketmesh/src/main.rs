@@ -34,6 +34,7 @@ mod table;
 mod terminal;
 mod transfer;
 mod trust;
+mod unsealed;
 mod usage;
 mod wait;
 mod whole_file;

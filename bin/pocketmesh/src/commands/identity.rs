@@ -2,11 +2,9 @@
 
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
-use crate::output;
-use pocketmesh_node::home::{
-    InitOptions, KeyError, OpenError, Profile, Setting, Size, open_in_network,
-};
-use pocketmesh_node::{Home, lock_folder};
+use crate::{output, unsealed};
+use pocketmesh_node::home::{InitOptions, KeyError, OpenError, Profile, Setting, Size};
+use pocketmesh_node::{Home, lock_folder, open_in_network};
 use serde_json::json;
 use std::path::Path;
 
@@ -18,7 +16,12 @@ pub async fn init(context: &Context, network: Option<String>, profile: Option<Pr
         }
         return init_again(context, network).await;
     }
-    let mut home = Home::init(&context.dir, InitOptions { network })?;
+    let options = InitOptions {
+        network,
+        is_unsealed: unsealed::is_unsealed(),
+    };
+    let mut home = Home::init(&context.dir, options)?;
+    unsealed::note_new_peer(context, &home);
     if let Some(profile) = profile {
         home.apply_profile(profile)?;
     }
@@ -76,7 +79,9 @@ fn show(context: &Context, home: &Home, created: bool, settings: &[Setting]) -> 
 /// What a person should know before starting the daemon.
 fn welcome(context: &Context, home: &Home, peer: &str, settings: &[Setting]) -> String {
     let config = home.config();
-    let gives = if config.provide.enabled {
+    let gives = if config.provide.enabled && config.provide.private {
+        "this device works only for you and your fleet (`provide.private`)".into()
+    } else if config.provide.enabled {
         format!(
             "while the daemon runs, this device shares {} of its cores and up to {} of memory \
              with others.\n  their tasks run sandboxed, at low priority, for {} nano-credits per \
@@ -152,7 +157,8 @@ pub fn import(context: &Context, file: &Path) -> Outcome {
             context.dir.display()
         )));
     }
-    let home = Home::import_key(&context.dir, file)?;
+    let home = Home::import_key(&context.dir, file, unsealed::is_unsealed())?;
+    unsealed::note_new_peer(context, &home);
     context.note("only one device may use this key: stop the daemon on the old one");
     show(context, &home, true, &[])
 }

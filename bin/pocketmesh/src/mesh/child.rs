@@ -81,6 +81,8 @@ impl Child {
                 &dir,
                 InitOptions {
                     network: Some(NETWORK.into()),
+                    // These peers all belong to one person, and have to work for each other.
+                    is_unsealed: false,
                 },
             )?;
         }

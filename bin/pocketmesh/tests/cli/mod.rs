@@ -33,5 +33,7 @@ mod repairs;
 mod saved_text;
 pub mod scripts;
 mod splitting;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod unsealed;
 mod usage;
 mod wrong_uses;

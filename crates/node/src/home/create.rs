@@ -6,8 +6,8 @@
 
 use super::config::{self, Config, ConfigError, DEFAULT_NETWORK};
 use super::folder::{CONFIG, Folder, KEY, LAYOUT, NETWORK, OpenError, VERSION};
-use super::{Home, KeyError, Seed, export, key};
-use pocketmesh_store::atomic_file::{self, Access};
+use super::{EditError, Home, KeyError, Seed, export, key};
+use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_store::{FolderLock, LockError};
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, Permissions};
@@ -30,6 +30,9 @@ pub struct InitOptions {
     /// The network's name. The default is that of the configuration which the owner has put into
     /// the folder, or [`DEFAULT_NETWORK`].
     pub network: Option<String>,
+    /// Whether this device cannot seal its executors. The peer then starts as private, unless the
+    /// owner's configuration has that setting.
+    pub is_unsealed: bool,
 }
 
 /// Why a folder could not be initialised. A failed `init` can be repeated.
@@ -48,6 +51,10 @@ pub enum InitError {
     /// The network's name is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
+    #[error(
+        "this system cannot seal the sandbox, so set `provide.private` in the configuration: {0}"
+    )]
+    NotPrivate(#[source] EditError),
     /// The key could not be created.
     #[error(transparent)]
     Key(#[from] KeyError),
@@ -93,10 +100,11 @@ impl Home {
     }
 
     /// Creates a peer in `dir` with the identity and the network of an exported key.
-    pub fn import_key(dir: &Path, path: &Path) -> Result<Self, InitError> {
+    pub fn import_key(dir: &Path, path: &Path, is_unsealed: bool) -> Result<Self, InitError> {
         let (network, seed) = export::read(path)?;
         let options = InitOptions {
             network: Some(network),
+            is_unsealed,
         };
         Self::check_new(dir, &options)?;
         Self::create(&FolderLock::acquire(dir.to_owned())?, options, &seed)
@@ -123,9 +131,22 @@ impl Home {
         };
         write(NETWORK, &config.network)?;
         write(VERSION, &format!("{LAYOUT}\n"))?;
+        let mut home = Self::new(dir.into(), config);
+        if options.is_unsealed && !sets_private(&home.config_text()?) {
+            home.change_setting("provide.private", Some("true"))
+                .map_err(InitError::NotPrivate)?;
+        }
         key::write_secret(&dir.join(KEY), seed.bytes())?;
-        Ok(Self::new(dir.into(), config))
+        Ok(home)
     }
+}
+
+/// Whether the text of a configuration sets `provide.private`, to either value.
+fn sets_private(text: &str) -> bool {
+    toml_edit::Document::parse(text).is_ok_and(|file| {
+        let provide = file.get("provide");
+        provide.is_some_and(|provide| provide.get("private").is_some())
+    })
 }
 
 /// The names in a folder. Empty if there is no such folder.

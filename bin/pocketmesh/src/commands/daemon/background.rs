@@ -8,6 +8,7 @@ use crate::cli::Daemon;
 use crate::commands::run::consent;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
+use crate::unsealed;
 use pocketmesh_api::{ClientError, status::GET_STATUS};
 use pocketmesh_node::{Home, Ready};
 use std::io::{self, IsTerminal};
@@ -80,6 +81,7 @@ async fn start(context: &Context, args: &Daemon) -> Result<(), Error> {
     }
     let activity = Activity::new(context, &[]);
     activity.show("starting the daemon");
+    let is_new = !Home::is_initialised(&context.dir);
     let spawned = spawn(context, args).await;
     drop(activity);
     match spawned.map_err(|error| Error::failed(format!("cannot start the daemon: {error}")))? {
@@ -94,6 +96,9 @@ async fn start(context: &Context, args: &Daemon) -> Result<(), Error> {
         context.program,
         home.log().display()
     ));
+    if is_new {
+        unsealed::note_new_peer(context, &home);
+    }
     super::note_if_private(context, &home);
     Ok(())
 }

@@ -5,8 +5,9 @@
 
 use crate::context::Context;
 use crate::exit::Error;
-use pocketmesh_node::home::{InitError, InitOptions, open_in_network};
-use pocketmesh_node::{FolderLock, Home, lock_folder};
+use crate::unsealed;
+use pocketmesh_node::home::{InitError, InitOptions};
+use pocketmesh_node::{FolderLock, Home, lock_folder, open_in_network};
 use std::ffi::OsString;
 use std::fs;
 use std::io;
@@ -36,6 +37,7 @@ impl Folder {
         let before = names_in(dir).map_err(|error| cannot_read(dir, &error))?;
         let options = InitOptions {
             network: network.map(Into::into),
+            is_unsealed: !Home::is_initialised(dir) && unsealed::is_unsealed(),
         };
         // Locking creates a file, which a folder of something else must not get.
         match Home::check_new(dir, &options) {
@@ -56,6 +58,7 @@ impl Folder {
         }
         let home = Home::init_locked(&lock, options)?;
         context.note(format!("created a new peer in {}", dir.display()));
+        unsealed::note_new_peer(context, &home);
         Ok(Self {
             home,
             lock,

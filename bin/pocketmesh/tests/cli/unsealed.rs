@@ -1,0 +1,75 @@
+//! A device whose kernel cannot seal executors works for strangers only if its owner says so.
+
+use crate::lone::{Detached, LoneDaemon};
+use crate::program::{Place, assert_contains, typed};
+use crate::rig::assert_succeeded;
+use pocketmesh_node::Home;
+use std::{fs, process::Command};
+
+const RISK: &str = "cannot seal the sandbox";
+
+/// Runs a command as on a kernel without seccomp. Returns all that it has printed.
+fn unsealed(place: &Place, line: &str) -> String {
+    let library = place.path("unsealed.so").display().to_string();
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/unsealed.c");
+    let built = Command::new("cc")
+        .args(["-shared", "-fPIC", source, "-o", &library])
+        .output();
+    assert_succeeded(&built.expect("a C compiler"));
+    let ended = place.run_with(("LD_PRELOAD", &library), &typed(line, &[]));
+    format!("{}{}", ended.succeeds(), ended.stderr)
+}
+
+fn is_private(place: &Place) -> bool {
+    Home::open(place.home())
+        .expect("a peer")
+        .config()
+        .provide
+        .private
+}
+
+#[test]
+fn a_new_peer_starts_as_private_and_says_why_however_it_is_created() {
+    let sealed = Place::new();
+    sealed.ok(&["init"]);
+    sealed.ok(&["key", "export", "key"]);
+    assert!(!is_private(&sealed));
+    let import = format!("key import {}", sealed.path("key").display());
+    for line in [
+        "init",
+        "init --profile server",
+        &import,
+        "daemon --no-mdns --listen /ip4/127.0.0.1/tcp/0 --until-stdin-ends",
+        "daemon --no-mdns --listen /ip4/127.0.0.1/tcp/0 --detach",
+    ] {
+        let place = Place::new();
+        let _daemon = Detached(place.home());
+        let said = unsealed(&place, line);
+        assert!(is_private(&place) && said.contains(RISK), "{line}: {said}");
+    }
+}
+
+#[test]
+fn a_prepared_configuration_counts_only_if_it_names_the_setting() {
+    for (text, expected) in [
+        ("[provide]\ncores = 1\n", true),
+        ("provide.private = false\n", false),
+    ] {
+        let place = Place::new();
+        fs::create_dir_all(place.home()).expect("made");
+        let text = format!("network = 'main'\nlisten = []\n{text}");
+        fs::write(Home::config_of(&place.home()), &text).expect("written");
+        unsealed(&place, "init");
+        assert_eq!(is_private(&place), expected, "{text}");
+    }
+}
+
+#[test]
+fn an_existing_peer_stays_as_it_is_and_status_warns() {
+    let place = Place::new();
+    let _daemon = LoneDaemon::start(&place);
+    unsealed(&place, "init");
+    assert_contains(&unsealed(&place, "status"), RISK);
+    place.ok(&["config", "set", "provide.private", "true"]);
+    assert!(!unsealed(&place, "status").contains(RISK));
+}

@@ -85,11 +85,11 @@ real *args:
     cargo build --release --locked --bin pocketmesh
     crates/guests/real/check "$@"
 
-# The long forms of the simulator's tests: 1,000 peer-hours, 10,000 peers, and cliques. Two minutes.
+# The long forms of the simulator's tests: 1,000 peer-hours, 10,000 peers, cliques and studies. Minutes.
 simulations:
-    cargo test --release --locked -p pocketmesh-sim --test sim -- --ignored
+    cargo test --release --locked -p pocketmesh-sim --tests -- --ignored
 
-# A thousand restores from backups in the simulator, of clients and of payees. A minute.
+# A thousand restores from backups in the simulator, with jobs, and as many with services. Minutes.
 restores:
     cargo test --locked --test sim -- --ignored --nocapture a_thousand_restores
 
@@ -117,6 +117,15 @@ models script *args:
     target/peers/bin/pip install -q -r crates/models/peers/requirements.txt
     shift; PATH="$PWD/target/release:$PATH" target/peers/bin/python crates/models/peers/{{script}}.py "$@"
 
+# Each of those scripts at its smallest size. Downloads gigabytes; specs/inference.md says what they need.
+models-check:
+    just models embed --only vectors
+    just models classify
+    just models reference all-MiniLM-L6-v2
+    just models architectures llama
+    just models speed minilm
+    just models exact
+
 # Convicts workers that use a SMALLER quantisation of MODEL, use an OTHER model, or edit a token. All are GGUF files.
 model-fraud model smaller other:
     MODEL="$(realpath "$1")" SMALLER="$(realpath "$2")" OTHER="$(realpath "$3")" \
@@ -129,6 +138,12 @@ fuzz target *args:
 # The speed of a mesh on this machine; `just bench compare` needs Ray: crates/bench/README.md.
 bench *args:
     cargo run --release --locked -- bench "$@"
+
+# The benchmarks at a tiny size, also beside Ray, Dask, Celery and Garage, which it installs.
+bench-check:
+    cargo build --locked --bin pocketmesh --example made
+    crates/bench/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" --all
+    cargo test --locked --features parts --bench parts
 
 # The parts of a task's cost, with criterion. `just parts claim` selects by name.
 parts *args:

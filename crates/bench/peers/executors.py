@@ -1,7 +1,7 @@
 """Times `pocketmesh.Executor` beside Ray and the process pool, and `run --native` beside parallel.
 
 All systems get all cores, and are warm. Each result is compared with that of the pool. It needs the
-wheel, numpy, Ray, GNU parallel, and a user other than root. specs/performance.md has the figures.
+wheel, numpy, Ray, uv and GNU parallel. specs/performance.md has the figures.
 """
 
 import argparse
@@ -10,6 +10,7 @@ import contextlib
 import functools
 import json
 import os
+import shutil
 import statistics
 import subprocess
 import tempfile
@@ -17,8 +18,9 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
+import local_ray
 import numpy as np
-import ray
+from local_ray import ray
 
 import pocketmesh
 
@@ -63,7 +65,7 @@ def system(name: str) -> Iterator[Map]:
         with concurrent.futures.ProcessPoolExecutor(CORES) as pool:
             yield lambda work, xs: list(pool.map(work, xs, chunksize=max(1, len(xs) // 200)))
     elif name.startswith("ray"):
-        ray.init(num_cpus=CORES, include_dashboard=False, logging_level="error")
+        local_ray.start(CORES)
         yield functools.partial(on_ray, 100 if name == "ray-batched" else 1)
         ray.shutdown()
     else:
@@ -87,12 +89,12 @@ def compare(work: Work, calls: int, systems: str) -> dict[str, float]:
     return seconds
 
 
-def warm_start() -> dict[str, float]:
+def warm_start(calls: int) -> dict[str, float]:
     """From `submit` to the result of a call that does nearly nothing, with numpy imported."""
     seconds = {}
     for name in ("ray", "native", "sandbox"):
         with system(name) as run:
-            times = [timed(run, functools.partial(arrays, 0), range(1))[0] for _ in range(41)]
+            times = [timed(run, functools.partial(arrays, 0), range(1))[0] for _ in range(calls)]
         seconds[name] = statistics.median(times)
     return seconds
 
@@ -110,33 +112,58 @@ def commands(count: int) -> dict[str, float]:
     return seconds
 
 
-WORKS: dict[str, Callable[[], dict[str, float]]] = {
-    "start": warm_start,
-    "commands": lambda: commands(5000),
-    "short": lambda: compare(lasting(pure, 0.001), 20_000, "pool ray ray-batched native sandbox"),
-    "short-numpy": lambda: compare(lasting(arrays, 0.001), 20_000, "pool sandbox"),
-    "long": lambda: compare(lasting(pure, 1), LONG_CALLS, "pool ray native sandbox"),
-    "long-numpy": lambda: compare(lasting(arrays, 1), LONG_CALLS, "pool sandbox"),
-}
+def works(scale: float) -> dict[str, Callable[[], dict[str, float]]]:
+    """`scale` multiplies the numbers of calls, and the time of a long one."""
+
+    def scaled(count: int) -> int:
+        return max(1, round(count * scale))
+
+    short, long = scaled(20_000), scaled(LONG_CALLS)
+    everybody = "pool ray ray-batched native sandbox"
+    return {
+        "start": lambda: warm_start(scaled(41)),
+        "commands": lambda: commands(scaled(5000)),
+        "short": lambda: compare(lasting(pure, 0.001), short, everybody),
+        "short-numpy": lambda: compare(lasting(arrays, 0.001), short, "pool sandbox"),
+        "long": lambda: compare(lasting(pure, scale), long, "pool ray native sandbox"),
+        "long-numpy": lambda: compare(lasting(arrays, scale), long, "pool sandbox"),
+    }
+
+
+def unprivileged(folder: str) -> list[str]:
+    """The daemon's command. Root may not run native tasks, so its daemon runs as `nobody`."""
+    if os.geteuid() != 0:
+        return ["pocketmesh"]
+    for program in ("pocketmesh", "uv"):
+        shutil.copy(shutil.which(program) or program, folder)
+    os.chown(folder, 65534, 65534)
+    user = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
+    variables = [f"HOME={folder}", f"XDG_CACHE_HOME={folder}/cache", "PATH=/usr/bin:/bin"]
+    return [*user, "env", *variables, f"{folder}/pocketmesh"]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("works", nargs="*", help=f"some of: {', '.join(WORKS)}")
-    works = {name: WORKS[name] for name in parser.parse_args().works or WORKS}
+    parser.add_argument("works", nargs="*", help=f"some of: {', '.join(works(1))}")
+    parser.add_argument("--scale", type=float, default=1, help="multiplies calls and their time")
+    args = parser.parse_args()
+    known = works(args.scale)
+    chosen = {name: known[name] for name in args.works or known}
     with tempfile.TemporaryDirectory() as folder:
         os.environ["POCKETMESH_HOME"] = f"{folder}/peer"
-        for command in (
-            "init --network bench",
-            "daemon --detach --no-mdns --listen /ip4/127.0.0.1/tcp/0",
-        ):
-            subprocess.check_output(["pocketmesh", *command.split()])
+        binary = unprivileged(folder)
+
+        def cli(line: str) -> None:
+            subprocess.check_output([*binary, *line.split()], cwd=folder)
+
+        cli("init --network bench")
+        cli("daemon --detach --no-mdns --listen /ip4/127.0.0.1/tcp/0")
         try:
-            subprocess.check_output(["pocketmesh", "native", "allow", "self", "--yes"])
-            for name, work in works.items():
+            cli("native allow self --yes")
+            for name, work in chosen.items():
                 print(json.dumps({"work": name, "seconds": work()}), flush=True)
         finally:
-            subprocess.check_output(["pocketmesh", "stop"])
+            cli("stop")
 
 
 if __name__ == "__main__":

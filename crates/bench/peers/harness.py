@@ -136,14 +136,19 @@ def main(system):
     parser.add_argument("--data-tasks", type=int, default=64)
     options = parser.parse_args()
     os.environ["PYTHONPATH"] = str(works.HERE)
-    works.build("library.rs", "cdylib")
+    kinds = options.works.split(",")
+    needs_library = not set(kinds) <= {"noop", "latency", "data"}
+    works.BUILD.mkdir(exist_ok=True)
+    if needs_library:
+        works.build("library.rs", "cdylib")
     line = {"system": system.name, "workers": options.workers}
     system.start(options.workers)
     try:
         # Warms up the workers and the connections to them.
         system.map("noop", works.inputs("noop", 200))
-        system.map("primes", works.inputs("primes", options.workers))
-        for kind in options.works.split(","):
+        if needs_library:
+            system.map("primes", works.inputs("primes", options.workers))
+        for kind in kinds:
             if kind == "latency":
                 line[kind] = latency(system)
             elif kind != "failure":

@@ -1,8 +1,9 @@
 """Times the storage beside three nodes of Garage, in turns, with rclone as the client of both.
 
-Both keep three copies, sync them, and count a write as safe when two nodes have it. Each turn gets
-new nodes, and compares what it reads. It needs `pocketmesh`, `garage` and `rclone` on the path.
-specs/performance.md has the figures.
+Both keep three copies, and count a write as safe when two nodes have it. Garage runs twice: with
+syncs, as we do, and with its defaults, which do not sync. Each turn gets new nodes, and compares
+what it reads. It needs `pocketmesh`, `garage` and `rclone` on the path.
+specs/performance.md has the method.
 """
 
 import argparse
@@ -228,7 +229,12 @@ def main() -> None:
     parser.add_argument("works", nargs="*", help="some of: large, small, listing, idle")
     parser.add_argument("--scale", type=float, default=1, help="multiplies sizes and the idle time")
     parser.add_argument("--turns", type=int, default=1, help="of each system, in large and small")
-    parser.add_argument("--garage-defaults", action="store_true", help="also Garage without syncs")
+    parser.add_argument(
+        "--garage-defaults",
+        action=argparse.BooleanOptionalAction,
+        default=True,
+        help="also Garage without syncs",
+    )
     parser.add_argument("--older", metavar="BINARY", help="the pocketmesh to compare in idle")
     args = parser.parse_args()
     works = {

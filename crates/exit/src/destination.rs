@@ -3,8 +3,11 @@
 use crate::Refusal;
 use ipnet::IpNet;
 use pocketmesh_types::site::Domain;
+use serde::Deserialize;
 use std::{
+    fmt,
     net::{IpAddr, Ipv6Addr},
+    str::FromStr,
     sync::LazyLock,
 };
 
@@ -32,6 +35,49 @@ static FORBIDDEN: LazyLock<Vec<IpNet>> = LazyLock::new(|| {
         .map(|net| net.parse().expect("a network"))
         .collect()
 });
+
+/// A range of addresses in CIDR notation, or one address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub struct IpRange(IpNet);
+
+#[derive(Debug, thiserror::Error)]
+#[error("`{0:.60}` is no range of addresses: write it as in 198.51.100.0/22 or 2001:db8::/32")]
+pub struct ParseRangeError(String);
+
+impl IpRange {
+    pub(crate) fn contains(&self, ip: &IpAddr) -> bool {
+        self.0.contains(ip)
+    }
+}
+
+impl FromStr for IpRange {
+    type Err = ParseRangeError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let text = text.trim();
+        let single = text.parse::<IpAddr>().ok().map(IpNet::from);
+        match single.or_else(|| text.parse().ok()) {
+            // IPv4 in the notation of IPv6 would silently match nothing.
+            Some(net) if net.addr().to_canonical() == net.addr() => Ok(Self(net.trunc())),
+            _ => Err(ParseRangeError(text.into())),
+        }
+    }
+}
+
+impl TryFrom<String> for IpRange {
+    type Error = ParseRangeError;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        text.parse()
+    }
+}
+
+impl fmt::Display for IpRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.0, f)
+    }
+}
 
 /// The host that a client names.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,7 +112,8 @@ impl Destination {
     }
 }
 
-/// Also refuses the networks around the `own` addresses: with IPv6, a home's are public.
+/// Refuses the special-purpose ranges, and the /24 or /48 around each `own` address. That covers
+/// what no mask here shows: the router's outer link, and a home's other IPv6 subnets.
 pub fn check(ip: IpAddr, own: &[IpAddr]) -> Result<(), Refusal> {
     let around = own
         .iter()
@@ -91,7 +138,7 @@ mod tests {
 
     /// A name counts as reached: no spelling may get as far as the resolver.
     fn is_refused(host: &str, port: u16) -> bool {
-        let own = ["11.0.7.2", "2a00:1:2:3::4"].map(|it| it.parse().unwrap());
+        let own = ["11.0.7.2", "2a00:1:2:3::4"].map(|ip| ip.parse().unwrap());
         match Destination::parse(host, port) {
             Ok(Destination::Address(ip)) => check(ip, &own).is_err(),
             parsed => parsed.is_err(),
@@ -102,7 +149,8 @@ mod tests {
         let [a, b, c, d] = ip.octets();
         let all = ip.to_bits();
         let [low, rest] = [all & 0xffff, all & 0xff_ffff];
-        let [pair, inverted] = [all, !all].map(|it| format!("{:x}:{:x}", it >> 16, it & 0xffff));
+        let [pair, inverted] =
+            [all, !all].map(|bits| format!("{:x}:{:x}", bits >> 16, bits & 0xffff));
         let wide = ip.to_string().replace('1', "１").replace('.', "。");
         format!(
             "{ip}|{ip}.|[{ip}]| {ip}|{ip} a.com|{ip}\0.a.com|{ip}#.a.com|a.com@{ip}|{ip}:80|{wide}|\
@@ -122,7 +170,7 @@ mod tests {
         let spelt = Vec::from_iter(
             addresses
                 .split(' ')
-                .map(|it| spellings(it.parse().unwrap())),
+                .map(|ip| spellings(ip.parse().unwrap())),
         );
         let others = "|.|::|::1|[::1]|[0:0:0:0:0:0:0:0001]|fe80::1|[fe80::1%eth0]|fc00::1|fec0::1|\
             fd00:ec2::254|ff02::1|2a00:1:2:3::4|[2A00:1:2:ff::9]|localhost|LocalHost.|a.localhost|\
@@ -130,12 +178,26 @@ mod tests {
         let all = BTreeSet::from_iter(
             spelt
                 .iter()
-                .flat_map(|it| it.split('|'))
+                .flat_map(|list| list.split('|'))
                 .chain(others.split('|')),
         );
         assert!(all.len() > 500);
         for host in all {
             assert!(is_refused(host, 443), "{host:?}");
+        }
+    }
+
+    #[test]
+    fn a_range_is_a_network_or_one_address() {
+        for (text, meant) in [
+            ("11.0.5.9/22", "11.0.4.0/22"),
+            (" 11.0.5.9", "11.0.5.9/32"),
+            ("2A00:1::1/32", "2a00:1::/32"),
+        ] {
+            assert_eq!(text.parse::<IpRange>().unwrap().to_string(), meant);
+        }
+        for text in ["", "11.0.0.0/33", "11.0.*", "a.org", "::ffff:11.0.0.0/104"] {
+            assert!(text.parse::<IpRange>().is_err(), "{text}");
         }
     }
 

@@ -1,18 +1,19 @@
 //! Checks the name in a stranger's first message of TLS, before the exit dials anything.
 
-use crate::{Pipe, tunnel};
+use crate::tunnel;
+use pocketmesh_io::Stream;
 use pocketmesh_types::site::Domain;
 use rustls::server::Acceptor;
 
 const HELLO_BYTES_MAX: usize = 32 << 10;
 
 /// Returns all that it has read, if that begins with a ClientHello for `name`.
-pub async fn read(pipe: &mut impl Pipe, name: &Domain) -> Option<Vec<u8>> {
+pub async fn read(stream: &mut impl Stream, name: &Domain) -> Option<Vec<u8>> {
     let mut acceptor = Acceptor::default();
     let mut all = Vec::new();
     let mut frame = Vec::new();
     while all.len() < HELLO_BYTES_MAX {
-        tunnel::read_frame(pipe, &mut frame)
+        tunnel::read_frame(stream, &mut frame)
             .await
             .ok()
             .filter(|()| !frame.is_empty())?;

@@ -2,57 +2,59 @@
 //!
 //! | module | subject |
 //! | --- | --- |
-//! | `proxy`, `door` | the client: its port, and SOCKS5 and HTTP there |
+//! | `proxy`, `handshake` | the client: its port, and SOCKS5 and HTTP there |
 //! | `request`, `tunnel` | what passes between client and exit |
-//! | `server` | the exit, with `policy`, `destination`, `quota`, `hello` and `log` |
+//! | `server` | the exit, with its `quota` and its `log` |
+//! | `consent`, `policy` | who may use the exit |
+//! | `destination`, `on_link`, `hello` | where it never goes |
 //!
 //! Only `server` dials, and only it looks up names. So nothing can fall back to a direct connection.
 
+mod consent;
 mod destination;
-mod door;
+mod handshake;
 mod hello;
 pub mod log;
+mod on_link;
 mod policy;
 mod proxy;
 mod quota;
-mod request;
+pub mod request;
 mod server;
-mod tunnel;
+pub mod tunnel;
 #[cfg(test)]
 mod vectors;
 
-pub use destination::Destination;
-pub use policy::{Client, Consent, Policy};
-pub use proxy::{Door, Proxy, ask_terms};
+pub use consent::Consent;
+pub use destination::{Destination, IpRange, ParseRangeError};
+pub use policy::{Client, Policy};
+pub use proxy::{Mode, Proxy, ask_terms};
 pub use quota::Activity;
 pub use request::{Refusal, Terms};
 pub use server::Exit;
 
+use pocketmesh_io::BoxStream;
 use pocketmesh_types::{PeerId, PerGib};
 use std::{io, net::IpAddr, time::Duration};
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-};
+use tokio::net::TcpStream;
 
 /// The folder of this crate in a data folder.
 pub const FOLDER: &str = "exit";
 
-/// A stream to a peer, or a connection to a server.
-pub trait Pipe: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Pipe for T {}
-
 /// The daemon around this crate.
 #[async_trait::async_trait]
 pub trait Host: Send + Sync + 'static {
-    /// Opens a stream that [`Exit::serve`] answers.
-    async fn open(&self, exit: PeerId) -> io::Result<Box<dyn Pipe>>;
+    /// Opens a stream that [`Exit::serve`] answers. For a peer on the deny list, it fails with
+    /// [`io::ErrorKind::PermissionDenied`].
+    async fn open(&self, exit: PeerId) -> io::Result<BoxStream>;
+    /// What the daemon knows of a peer now. `None` while it stops.
     async fn client(&self, peer: PeerId) -> Option<Client>;
+    /// Looks up a name in the DNS.
     async fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>>;
-    /// Those of this device and of its router.
+    /// The addresses of this device and of its router.
     fn own_ips(&self) -> Vec<IpAddr>;
     /// Puts a socket under the owner's limits on traffic.
-    fn pace(&self, socket: TcpStream) -> Box<dyn Pipe>;
+    fn pace(&self, socket: TcpStream) -> BoxStream;
     /// This exit has sent bytes to a client.
     fn on_sent(&self, client: PeerId, bytes: u64, price: PerGib);
     /// A program here has taken bytes from an exit.

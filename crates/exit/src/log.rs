@@ -18,13 +18,14 @@ pub const DAYS: u64 = 30;
 /// Some 200,000 connections. Strangers may fill half of it.
 const DAY_BYTES_MAX: u64 = 32 << 20;
 
+/// One attempt to connect, or one refusal.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Entry {
     pub at: UnixTime,
     pub client: PeerId,
-    /// As the client has named it.
+    /// The target, as the client has named it.
     pub to: String,
-    /// The one that was dialled.
+    /// The address that was dialled.
     pub address: Option<IpAddr>,
     pub refused: Option<Refusal>,
 }
@@ -33,6 +34,7 @@ pub(crate) fn now() -> UnixTime {
     UnixTime(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64)
 }
 
+/// The whole days since 1970, in UTC.
 pub fn day_of(time: UnixTime) -> u64 {
     time.0 / DAY.as_millis() as u64
 }
@@ -40,21 +42,21 @@ pub fn day_of(time: UnixTime) -> u64 {
 /// The files with their days, the oldest first.
 fn files(folder: &Path) -> Vec<(u64, PathBuf)> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let mut files = Vec::from_iter(entries.filter_map(|it| {
+    let mut files = Vec::from_iter(entries.filter_map(|file| {
         Some((
-            it.file_name()
+            file.file_name()
                 .to_str()?
                 .strip_prefix("log.")?
                 .parse()
                 .ok()?,
-            it.path(),
+            file.path(),
         ))
     }));
     files.sort();
     files
 }
 
-/// If this fails, nothing may be dialled.
+/// Appends an entry. If this fails, nothing may be dialled.
 pub(crate) fn add(folder: &Path, entry: &Entry, is_known: bool) -> io::Result<()> {
     let path = folder.join(format!("log.{}", day_of(entry.at)));
     let mut file = File::options()
@@ -86,7 +88,7 @@ pub fn read(folder: &Path, since: UnixTime, count: usize) -> io::Result<VecDeque
             entries.extend(
                 serde_json::from_slice(&line?)
                     .ok()
-                    .filter(|it: &Entry| it.at >= since),
+                    .filter(|entry: &Entry| entry.at >= since),
             );
             entries.drain(..entries.len().saturating_sub(count));
         }
@@ -124,7 +126,7 @@ mod tests {
             read(folder.path(), UnixTime(0), 9)
                 .unwrap()
                 .iter()
-                .map(|it| &*it.to)
+                .map(|entry| &*entry.to)
                 .eq(["10\n", "40\n"])
         );
     }

@@ -1,11 +1,12 @@
 //! The client: a port on loopback whose connections all go to one exit. specs/exits.md §4.
 
 use crate::{
-    Host, Pipe, Refusal, Terms, door,
-    request::{self, PATIENCE, Request, Target},
+    Host, Refusal, Terms, handshake,
+    request::{self, Request, STEP_TIMEOUT, Target},
     tunnel,
 };
 use futures::future::ready;
+use pocketmesh_io::{BoxStream, Listener};
 use pocketmesh_types::{PeerId, PerGib};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
@@ -20,8 +21,7 @@ use tokio::{
     io::BufReader,
     net::{TcpListener, TcpSocket, TcpStream},
     sync::mpsc,
-    task::JoinSet,
-    time::{sleep, timeout},
+    time::timeout,
 };
 
 /// Further ones wait. QUIC has 256 streams, and the mesh needs some.
@@ -31,18 +31,21 @@ const SEND_BUFFER_BYTES: u32 = 192 << 10;
 /// More than the buffers between us and a program that reads nothing.
 const UNREAD_BYTES_MAX: u64 = 1 << 20;
 
-pub enum Door {
+/// How a proxy learns the target of each connection.
+pub enum Mode {
     /// SOCKS5 and HTTP CONNECT.
     Internet { password: Option<String> },
     /// Each connection goes to the port that the exit has exposed under this name.
     Forward(String),
 }
 
+/// Carries the connections of local programs to one exit. Without that exit, they fail.
 pub struct Proxy {
     pub host: Arc<dyn Host>,
     pub exit: PeerId,
+    /// The price in the exit's terms when the proxy began. It never pays more.
     pub price: PerGib,
-    pub door: Door,
+    pub mode: Mode,
     /// Takes each target that was not reached. When it is full, they are not reported.
     pub refusals: mpsc::Sender<(String, Refusal)>,
 }
@@ -67,18 +70,22 @@ async fn call<T: Serialize + DeserializeOwned>(
     exit: PeerId,
     request: Request,
     within: Duration,
-) -> Result<(T, Box<dyn Pipe>), Refusal> {
+) -> Result<(T, BoxStream), Refusal> {
     let call = async {
-        let mut pipe = host.open(exit).await?;
-        request::send(&mut pipe, &request).await?;
-        let answer: Result<T, Refusal> = request::receive(&mut pipe).await?;
-        io::Result::Ok(answer.map(|answer| (answer, pipe)))
+        let mut stream = host.open(exit).await?;
+        request::send(&mut stream, &request).await?;
+        let answer: Result<T, Refusal> = request::receive(&mut stream).await?;
+        io::Result::Ok(answer.map(|answer| (answer, stream)))
     };
-    timeout(within, call)
-        .await
-        .ok()
-        .and_then(Result::ok)
-        .ok_or(Refusal::Lost)?
+    match timeout(within, call).await {
+        Ok(Ok(answer)) => answer,
+        Ok(Err(error)) if error.kind() == io::ErrorKind::PermissionDenied => Err(Refusal::Denied),
+        Ok(Err(error)) => {
+            tracing::debug!(exit = %exit.short(), %error, "failed to reach an exit");
+            Err(Refusal::Lost)
+        }
+        Err(_) => Err(Refusal::Lost),
+    }
 }
 
 /// What a peer offers this one: for an exposed port, or else for the internet.
@@ -87,10 +94,13 @@ pub async fn ask_terms(
     exit: PeerId,
     exposed: Option<String>,
 ) -> Result<Terms, Refusal> {
-    Ok(call(host, exit, Request::Terms(exposed), PATIENCE).await?.0)
+    Ok(call(host, exit, Request::Terms(exposed), STEP_TIMEOUT)
+        .await?
+        .0)
 }
 
 impl Proxy {
+    /// Listens on loopback. With port 0, the system chooses one.
     pub fn bind(port: u16) -> io::Result<TcpListener> {
         let socket = TcpSocket::new_v4()?;
         socket.set_reuseaddr(true)?;
@@ -102,20 +112,14 @@ impl Proxy {
     /// Serves until it is dropped.
     pub async fn run(self, listener: TcpListener) {
         let this = Arc::new(self);
-        let mut connections = JoinSet::new();
+        let mut listener = Listener::new(listener, CONNECTIONS_MAX);
         loop {
-            tokio::select! {
-                Some(_) = connections.join_next() => {}
-                accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
-                    Ok((socket, _)) => drop(connections.spawn(Arc::clone(&this).serve(socket))),
-                    // The system is out of files or memory.
-                    Err(_) => sleep(Duration::from_millis(100)).await,
-                },
-            }
+            let (socket, _) = listener.accept().await;
+            listener.spawn(Arc::clone(&this).serve(socket));
         }
     }
 
-    pub(crate) async fn connect(&self, target: Target) -> Result<Box<dyn Pipe>, Refusal> {
+    pub(crate) async fn connect(&self, target: Target) -> Result<BoxStream, Refusal> {
         let name = target.to_string();
         let called = call(
             &*self.host,
@@ -124,28 +128,27 @@ impl Proxy {
                 target,
                 price_max: self.price,
             },
-            3 * PATIENCE,
+            3 * STEP_TIMEOUT,
         )
         .await;
         called
-            .map(|((), pipe)| pipe)
+            .map(|((), stream)| stream)
             .inspect_err(|&refusal| drop(self.refusals.try_send((name, refusal))))
     }
 
     async fn serve(self: Arc<Self>, socket: TcpStream) -> Option<()> {
-        socket.set_nodelay(true).ok()?;
         let mut socket = BufReader::with_capacity(1024, socket);
-        let pipe = match &self.door {
-            Door::Internet { password } => {
-                Some(door::greet(&self, &mut socket, password.as_deref()).await?)
+        let stream = match &self.mode {
+            Mode::Internet { password } => {
+                Some(handshake::greet(&self, &mut socket, password.as_deref()).await?)
             }
-            Door::Forward(name) => self.connect(Target::Exposed(name.clone())).await.ok(),
+            Mode::Forward(name) => self.connect(Target::Exposed(name.clone())).await.ok(),
         };
         let mut local = Local {
             socket,
             is_complete: false,
         };
-        local.is_complete = self.carry(&mut local.socket, pipe?).await;
+        local.is_complete = self.carry(&mut local.socket, stream?).await;
         Some(())
     }
 
@@ -153,7 +156,7 @@ impl Proxy {
     ///
     /// The last bytes that a socket has taken may lie unread in its buffers. They count once their
     /// program sends again, or closes: with unread bytes, that would be a reset.
-    async fn carry(&self, socket: &mut BufReader<TcpStream>, pipe: Box<dyn Pipe>) -> bool {
+    async fn carry(&self, socket: &mut BufReader<TcpStream>, stream: BoxStream) -> bool {
         let began = Instant::now();
         let written = AtomicU64::new(0);
         let confirmed = AtomicU64::new(0);
@@ -163,7 +166,7 @@ impl Proxy {
                 self.host.on_read(self.exit, more, self.price);
             }
         };
-        let (from_exit, to_exit) = tokio::io::split(pipe);
+        let (from_exit, to_exit) = tokio::io::split(stream);
         let (from_program, to_program) = tokio::io::split(socket);
         let up = tunnel::pack(from_program, to_exit, |_| {
             confirm(0);

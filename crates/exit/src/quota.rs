@@ -47,17 +47,24 @@ enum Owner {
 
 /// A count that begins anew after a span.
 #[derive(Default)]
-struct Window<T>(Option<Instant>, T);
+struct Window<T> {
+    began: Option<Instant>,
+    count: T,
+}
 
 impl<T: Default> Window<T> {
     fn at(&mut self, now: Instant, span: Duration) -> &mut T {
-        if self.0.is_none_or(|began| now >= began + span) {
-            *self = Self(Some(now), T::default());
+        if self.began.is_none_or(|began| now >= began + span) {
+            *self = Self {
+                began: Some(now),
+                count: T::default(),
+            };
         }
-        &mut self.1
+        &mut self.count
     }
 }
 
+/// Bytes in the current day.
 #[derive(Default)]
 struct Day {
     moved: u64,
@@ -80,6 +87,7 @@ pub struct Activity {
     pub since: UnixTime,
 }
 
+/// What all clients have used. It is in memory only.
 #[derive(Default)]
 pub struct Quotas {
     used: BTreeMap<Owner, Used>,
@@ -87,7 +95,7 @@ pub struct Quotas {
 }
 
 /// One connection, until it is dropped.
-pub struct Ticket {
+pub struct Permit {
     quotas: Arc<Mutex<Quotas>>,
     peer: PeerId,
     owner: Owner,
@@ -102,7 +110,8 @@ impl Quotas {
     }
 }
 
-impl Ticket {
+impl Permit {
+    /// Counts a new connection, unless a limit on connections is reached.
     pub fn take(
         quotas: &Arc<Mutex<Quotas>>,
         client: &Client,
@@ -115,11 +124,21 @@ impl Ticket {
         } else {
             (Owner::Strangers(client.prefix), STRANGER)
         };
-        used.retain(|_, it| {
-            it.open > 0 || it.attempts.0.max(it.day.0).is_some_and(|at| now < at + DAY)
+        used.retain(|_, usage| {
+            usage.open > 0
+                || usage
+                    .attempts
+                    .began
+                    .max(usage.day.began)
+                    .is_some_and(|at| now < at + DAY)
         });
         let is_crowded = !is_known && used.len() >= STRANGERS_MAX && !used.contains_key(&owner);
-        if is_crowded || active.values().map(|it| it.connections).sum::<usize>() >= limits.all_open
+        if is_crowded
+            || active
+                .values()
+                .map(|activity| activity.connections)
+                .sum::<usize>()
+                >= limits.all_open
         {
             return Err(Refusal::Connections);
         }
@@ -144,10 +163,12 @@ impl Ticket {
         })
     }
 
+    /// Whether its client is a member or a named friend.
     pub fn is_known(&self) -> bool {
         matches!(self.owner, Owner::Known(_))
     }
 
+    /// Counts a destination. The limit on new ones stops port scans.
     pub fn go_to(&self, destination: &str, now: Instant) -> Result<(), Refusal> {
         let most = if self.is_known() { KNOWN } else { STRANGER }.destinations_per_hour;
         let mut quotas = self.quotas.lock();
@@ -187,15 +208,18 @@ impl Ticket {
     }
 }
 
-impl Drop for Ticket {
+impl Drop for Permit {
     fn drop(&mut self) {
         let mut quotas = self.quotas.lock();
-        quotas.used.entry(self.owner).and_modify(|it| it.open -= 1);
+        quotas
+            .used
+            .entry(self.owner)
+            .and_modify(|used| used.open -= 1);
         quotas
             .active
             .entry(self.peer)
-            .and_modify(|it| it.connections -= 1);
-        quotas.active.retain(|_, it| it.connections > 0);
+            .and_modify(|activity| activity.connections -= 1);
+        quotas.active.retain(|_, activity| activity.connections > 0);
     }
 }
 
@@ -209,6 +233,7 @@ mod tests {
             prefix: Some(Prefix::V4([11, 0, 1])),
             is_member: false,
             is_admitted: true,
+            is_denied: false,
         }
     }
 
@@ -216,32 +241,32 @@ mod tests {
     fn new_names_bring_no_further_connections() {
         let quotas = Arc::default();
         let now = Instant::now();
-        let take = |name| Ticket::take(&quotas, &stranger(name), false, now);
+        let take = |name| Permit::take(&quotas, &stranger(name), false, now);
         assert_eq!(Vec::from_iter((0..=255).flat_map(take)).len(), 32);
         assert_eq!((0..=255).flat_map(take).count(), 240 - 32);
-        assert!(Ticket::take(&quotas, &stranger(0), true, now).is_ok());
-        assert!(Ticket::take(&quotas, &stranger(0), false, now + HOUR).is_ok());
+        assert!(Permit::take(&quotas, &stranger(0), true, now).is_ok());
+        assert!(Permit::take(&quotas, &stranger(0), false, now + HOUR).is_ok());
     }
 
     #[test]
     fn destinations_and_bytes_run_out_and_come_back() {
         let quotas = Arc::default();
         let now = Instant::now();
-        let ticket = Ticket::take(&quotas, &stranger(0), false, now).unwrap();
+        let permit = Permit::take(&quotas, &stranger(0), false, now).unwrap();
         assert_eq!(
             (0..200)
-                .flat_map(|it| ticket.go_to(&it.to_string(), now))
+                .flat_map(|number| permit.go_to(&number.to_string(), now))
                 .count(),
             100
         );
         assert!(
-            ticket
+            permit
                 .go_to("0", now)
-                .and(ticket.go_to("new", now + HOUR))
+                .and(permit.go_to("new", now + HOUR))
                 .is_ok()
         );
 
-        let count = |mib: u64, at| ticket.count(mib << 20, true, 100 << 20, at);
+        let count = |mib: u64, at| permit.count(mib << 20, true, 100 << 20, at);
         assert_eq!(count(65, now), Err(Refusal::Unpaid));
         quotas.lock().on_paid(&stranger(0), 65 << 20);
         assert_eq!(

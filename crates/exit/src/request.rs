@@ -1,15 +1,20 @@
 //! How a stream to an exit begins. specs/exits.md §3.
 
-use crate::Pipe;
+use pocketmesh_io::{Framed, Framing, Stream, Width};
 use pocketmesh_types::{PerGib, site::Domain};
-use pocketmesh_wire::cbor;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{fmt, io, time::Duration};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The time for each step before a connection stands.
-pub const PATIENCE: Duration = Duration::from_secs(10);
+pub const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+/// There is no common timeout, because the answer to `connect` waits for several steps.
+pub const FRAMING: Framing = Framing {
+    width: Width::U16,
+    bytes_max: u16::MAX as usize,
+    timeout: None,
+};
 
+/// The first message of each stream, which the client sends.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Request {
@@ -19,6 +24,7 @@ pub enum Request {
     Connect { target: Target, price_max: PerGib },
 }
 
+/// Where a client wants to go, before any check.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Target {
@@ -26,7 +32,7 @@ pub enum Target {
         host: String,
         port: u16,
     },
-    /// By its name or its number.
+    /// A port of the exit's own device, by its name or its number.
     Exposed(String),
 }
 
@@ -48,9 +54,11 @@ pub struct Terms {
     pub price: PerGib,
     /// `None` for any public address.
     pub only: Option<Vec<Domain>>,
+    /// How long the exit keeps its log of connections.
     pub log_days: u64,
 }
 
+/// Why there is no connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum Refusal {
@@ -86,18 +94,18 @@ pub enum Refusal {
     NoAnswer,
     #[error("the exit does not answer")]
     Lost,
+    /// The client's own refusal. No exit can send it.
+    #[error("you have denied that peer: see `pocketmesh deny list`")]
+    #[serde(skip)]
+    Denied,
 }
 
-pub async fn send(pipe: &mut impl Pipe, value: &impl Serialize) -> io::Result<()> {
-    let bytes = cbor::encode(value);
-    let len = u16::try_from(bytes.len()).map_err(io::Error::other)?;
-    pipe.write_all(&[&len.to_be_bytes(), &bytes[..]].concat())
-        .await?;
-    pipe.flush().await
+/// Sends a request or its answer.
+pub async fn send(stream: &mut impl Stream, value: &impl Serialize) -> io::Result<()> {
+    Framed::new(stream, FRAMING).send(value).await
 }
 
-pub async fn receive<T: Serialize + DeserializeOwned>(pipe: &mut impl Pipe) -> io::Result<T> {
-    let mut bytes = vec![0; pipe.read_u16().await?.into()];
-    pipe.read_exact(&mut bytes).await?;
-    cbor::decode(&bytes, bytes.len()).map_err(io::Error::other)
+/// Reads a request or its answer, and nothing of the tunnel behind it.
+pub async fn receive<T: Serialize + DeserializeOwned>(stream: &mut impl Stream) -> io::Result<T> {
+    Framed::new(stream, FRAMING).receive().await
 }

@@ -19,10 +19,9 @@ use pocketmesh_api::{exit::ExitStatus, rules::CHECK_RULES};
 use pocketmesh_node::{
     Home,
     exit::{self, Consent, Destination, log},
-    exit_consent,
 };
 use pocketmesh_types::{UnixTime, site::is_label};
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
 
 const MEANING: &str = "\
 An exit lets others use the internet FROM YOUR ADDRESS. To the sites that they visit, and to
@@ -42,28 +41,28 @@ pub async fn dispatch(context: &Context, command: ExitCommand) -> Outcome {
         ExitCommand::List => {}
         ExitCommand::Enable => {
             ask(context)?;
-            change(context, |it| {
-                it.is_on = true;
+            change(context, |consent| {
+                consent.is_on = true;
                 Ok(())
             })
             .await?;
         }
         ExitCommand::Disable => {
-            change(context, |it| {
-                it.is_on = false;
+            change(context, |consent| {
+                consent.is_on = false;
                 Ok(())
             })
             .await?
         }
         ExitCommand::Allow { what } => {
-            change(context, |it| allow(context, it, what.trim())).await?
+            change(context, |consent| allow(context, consent, what.trim())).await?
         }
-        ExitCommand::Deny { what } => change(context, |it| deny(it, what.trim())).await?,
+        ExitCommand::Deny { what } => change(context, |consent| deny(consent, what.trim())).await?,
         ExitCommand::Expose { name, port, .. } => {
-            change(context, |it| expose(it, name, port)).await?
+            change(context, |consent| expose(consent, name, port)).await?
         }
     }
-    let consent = exit_consent::read(&context.dir);
+    let consent = Consent::read(&folder(context));
     if context.json {
         return output::json(&consent).map(|()| Exit::Complete);
     }
@@ -82,8 +81,12 @@ pub async fn dispatch(context: &Context, command: ExitCommand) -> Outcome {
     Ok(Exit::Complete)
 }
 
+fn folder(context: &Context) -> PathBuf {
+    context.dir.join(exit::FOLDER)
+}
+
 fn ask(context: &Context) -> Result<(), Error> {
-    let consent = exit_consent::read(&context.dir);
+    let consent = Consent::read(&folder(context));
     if consent.is_on {
         return Ok(());
     }
@@ -99,13 +102,13 @@ fn rights(consent: &Consent) -> String {
         consent
             .friends
             .iter()
-            .map(|it| format!("           {it}\n")),
+            .map(|friend| format!("           {friend}\n")),
     );
     let domains = Vec::from_iter(
         consent
             .domains
             .iter()
-            .map(|it| format!("{it}, on port 443")),
+            .map(|domain| format!("{domain}, on port 443")),
     );
     let domains = if domains.is_empty() {
         "nowhere".into()
@@ -121,25 +124,19 @@ async fn change(
     edit: impl FnOnce(&mut Consent) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let _lock = context.lock_settings();
-    let mut consent = exit_consent::read(&context.dir);
+    let mut consent = Consent::read(&folder(context));
     edit(&mut consent)?;
-    if consent
-        .friends
-        .len()
-        .max(consent.domains.len())
-        .max(consent.exposed.len())
-        > Consent::ITEMS_MAX
-    {
+    if consent.is_too_long() {
         return Err(Error::usage(format!(
             "each list has at most {} entries: remove one",
             Consent::ITEMS_MAX
         )));
     }
-    let written = exit_consent::write(&context.dir, &consent).map_err(|error| {
+    let written = consent.write(&folder(context)).map_err(|error| {
         // A full disk must not keep an exit on.
         let is_off = !consent.is_on
-            && exit_consent::read(&context.dir).is_on
-            && exit_consent::remove(&context.dir).is_ok();
+            && Consent::read(&folder(context)).is_on
+            && Consent::withdraw(&folder(context)).is_ok();
         let outcome = if is_off {
             "the exit is off, and its lists are lost"
         } else {
@@ -174,14 +171,16 @@ fn allow(context: &Context, consent: &mut Consent, what: &str) -> Result<(), Err
 
 fn deny(consent: &mut Consent, what: &str) -> Result<(), Error> {
     let friend = super::peers::named(what, consent.friends.clone());
-    if friend.is_ok_and(|it| consent.friends.remove(&it))
-        || what.parse().is_ok_and(|it| consent.domains.remove(&it))
+    if friend.is_ok_and(|friend| consent.friends.remove(&friend))
+        || what
+            .parse()
+            .is_ok_and(|domain| consent.domains.remove(&domain))
     {
         return Ok(());
     }
     Err(Error::usage(
         "`pocketmesh exit list` does not have that; \
-         `deny add PEER` shuts a stranger out, and `fleet rm` a member",
+         `deny add PEER` shuts a stranger out, and `fleet remove` a member",
     ))
 }
 
@@ -207,7 +206,7 @@ fn expose(consent: &mut Consent, name: String, port: Option<u16>) -> Result<(), 
 
 fn show_log(context: &Context, span: Duration, last: usize) -> Outcome {
     let since = UnixTime(wait::since(UnixTime(0)).saturating_sub(span).as_millis() as u64);
-    let folder = context.dir.join(exit::FOLDER);
+    let folder = folder(context);
     let entries = log::read(&folder, since, last)
         .map_err(|error| Error::unreadable("the log in", &folder, &error))?;
     if context.json {
@@ -217,8 +216,8 @@ fn show_log(context: &Context, span: Duration, last: usize) -> Outcome {
     for entry in &entries {
         let outcome = entry
             .refused
-            .map(|it| format!("refused: {it}"))
-            .or(entry.address.map(|it| it.to_string()));
+            .map(|refusal| format!("refused: {refusal}"))
+            .or(entry.address.map(|address| address.to_string()));
         table.row([
             quantity::utc(entry.at),
             table::peer(&entry.client),

@@ -64,7 +64,9 @@ async fn serve(context: &Context, request: &RunProxy) -> Outcome {
                 ))?;
             }
             ProxyEvent::Listening(ProxyPort { port, password, .. }) => {
-                let login = password.map(|it| format!("me:{it}@")).unwrap_or_default();
+                let login = password
+                    .map(|password| format!("me:{password}@"))
+                    .unwrap_or_default();
                 context.note("SOCKS5 and HTTP CONNECT, until Ctrl-C:");
                 output::text(format!("socks5h://{login}127.0.0.1:{port}"))?;
             }

@@ -9,6 +9,7 @@ from contextlib import ExitStack
 import pytest
 from exits import Scene, Web, enable, proxy
 from lab import BINARY, MIB, PATIENCE_S, STRICT, run, until
+from lab.hosts import Host
 
 HTTPS = "https://www.example.org/"
 HTTP = "http://www.example.org/"
@@ -89,6 +90,64 @@ def test_nothing_at_the_exits_home_is_reached(scene):
     # The exit itself could reach each of them.
     for ip in targets:
         home.run("curl", "-sS", f"http://{ip}/")
+
+
+def test_the_exits_own_link_and_its_owners_ranges_are_refused(scene):
+    home, campus = scene.exit.host, Host(scene.lab)
+    campus.connect(home, "campus")
+    home.sh("""ip address add 12.0.0.2/22 dev campus
+        ip address add 2a01::2/32 dev campus nodad
+        ip route add 13.0.0.0/16 dev campus
+        ip route add 2a02::/64 dev campus
+        ip route add 14.0.0.0/16 dev campus table 7
+        ip rule add table 7
+        ip route add 15.0.0.0/8 via 15.0.0.1 dev campus onlink
+        ip route add 2a03::/64 via 2a01:0:77::9
+        ip route add 128.0.0.0/1 dev campus""")
+    on_link = ["12.0.3.9", "[2a01:0:77::9]", "13.0.5.5", "[2a02::9]", "14.0.5.5", "15.0.0.1"]
+    # Behind a gateway, or behind the wide route of a VPN.
+    beyond = ["15.1.1.1", "[2a03::9]", "130.0.0.1"]
+    for ip in on_link + beyond:
+        campus.sh(f"ip address add {ip.strip('[]')} dev eth0")
+    campus.sh("ip route add default dev eth0; ip -6 route add default dev eth0")
+    with campus.inside():
+        server = socket.create_server(("", 80), family=socket.AF_INET6, dualstack_ipv6=True)
+    scene.lab.enter_context(server)
+    # The exit itself could reach each of them.
+    with home.inside():
+        for ip in on_link + beyond:
+            socket.create_connection((ip.strip("[]"), 80), PATIENCE_S).close()
+
+    def status(host):
+        with tunnel(scene, f"{host}:80") as connection:
+            return int(connection.recv(99).split()[1])
+
+    scene.open()
+    scene.answers["inner.example.org"] = [on_link[0]]
+    expected = dict.fromkeys([*on_link, "inner.example.org"], 403) | dict.fromkeys(beyond, 200)
+    assert {host: status(host) for host in expected} == expected
+    with tunnel(scene, "15.1.1.1:80") as connection:
+        assert b" 200 " in connection.recv(99)
+        scene.exit.set("exit.refuse", ["15.1.0.0/16", "2a03::9"])
+        with pytest.raises(ConnectionResetError):
+            connection.recv(1)
+    assert [status(ip) for ip in beyond] == [403, 403, 200]
+    scene.exit.cli("config", "set", "exit.refuse", '["15.1.*"]', code=2)
+
+
+def test_a_client_uses_no_exit_that_it_has_denied(scene):
+    running = scene.open()
+    with tunnel(scene, "www.example.org:80") as connection:
+        assert b" 200 " in connection.recv(99)
+        scene.client.cli("deny", "add", scene.exit.id)
+        with pytest.raises(ConnectionResetError):
+            connection.recv(1)
+    assert scene.curl(HTTP) is None
+    assert "deny list" in next(line for line in running.stdout if b"refused" in line).decode()
+    another = scene.client.cli("proxy", "--via", scene.exit.id, "--port", 1081, code=1)
+    assert "deny list" in another.stderr
+    scene.client.cli("deny", "rm", scene.exit.id)
+    until(lambda: scene.curl(HTTP))
 
 
 def test_a_stranger_reaches_only_a_listed_name_and_within_limits(scene):

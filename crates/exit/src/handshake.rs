@@ -1,13 +1,14 @@
 //! SOCKS5 and HTTP CONNECT on one port. Both only learn the target, and give the answer.
 
 use crate::{
-    Pipe, Proxy, Refusal,
-    request::{PATIENCE, Target},
+    Proxy, Refusal,
+    request::{STEP_TIMEOUT, Target},
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
 use fast_socks5::{
     ReplyError, Socks5Command, server::Socks5ServerProtocol, util::target_addr::TargetAddr,
 };
+use pocketmesh_io::BoxStream;
 use pocketmesh_types::Hash;
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
@@ -25,8 +26,8 @@ pub async fn greet(
     proxy: &Proxy,
     socket: &mut Socket,
     password: Option<&str>,
-) -> Option<Box<dyn Pipe>> {
-    match *timeout(PATIENCE, socket.fill_buf())
+) -> Option<BoxStream> {
+    match *timeout(STEP_TIMEOUT, socket.fill_buf())
         .await
         .ok()?
         .ok()?
@@ -38,20 +39,17 @@ pub async fn greet(
     }
 }
 
-/// By their hashes, so that the time tells nothing.
+/// Compares hashes, so that the time tells nothing about the password.
 fn is_same(given: &str, password: &str) -> bool {
     Hash::of(given.as_bytes()) == Hash::of(password.as_bytes())
 }
 
+/// Whether somebody forbids the connection. Otherwise it has only failed.
 fn is_by_rule(refusal: Refusal) -> bool {
     !matches!(refusal, Refusal::NoName | Refusal::NoAnswer | Refusal::Lost)
 }
 
-async fn socks(
-    proxy: &Proxy,
-    socket: &mut Socket,
-    password: Option<&str>,
-) -> Option<Box<dyn Pipe>> {
+async fn socks(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Option<BoxStream> {
     let request = async {
         let protocol = match password {
             None => Socks5ServerProtocol::accept_no_auth(socket).await?,
@@ -65,7 +63,7 @@ async fn socks(
         };
         protocol.read_command().await
     };
-    let (protocol, command, target) = timeout(PATIENCE, request).await.ok()?.ok()?;
+    let (protocol, command, target) = timeout(STEP_TIMEOUT, request).await.ok()?.ok()?;
     let target = match target {
         TargetAddr::Ip(socket) => Target::Internet {
             host: socket.ip().to_string(),
@@ -75,12 +73,12 @@ async fn socks(
     };
     let error = match command {
         Socks5Command::TCPConnect => match proxy.connect(target).await {
-            Ok(pipe) => {
+            Ok(stream) => {
                 return protocol
                     .reply_success(([0; 4], 0).into())
                     .await
                     .ok()
-                    .map(|_| pipe);
+                    .map(|_| stream);
             }
             Err(refusal) if is_by_rule(refusal) => ReplyError::ConnectionNotAllowed,
             Err(_) => ReplyError::HostUnreachable,
@@ -107,22 +105,22 @@ fn password_in(request: &httparse::Request<'_, '_>) -> Option<String> {
     let header = request
         .headers
         .iter()
-        .find(|it| it.name.eq_ignore_ascii_case("proxy-authorization"))?;
+        .find(|header| header.name.eq_ignore_ascii_case("proxy-authorization"))?;
     let pair = BASE64_STANDARD
-        .decode(header.value.rsplit(|&it| it == b' ').next()?)
+        .decode(header.value.rsplit(|&byte| byte == b' ').next()?)
         .ok()?;
     Some(str::from_utf8(&pair).ok()?.split_once(':')?.1.into())
 }
 
-async fn http(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Option<Box<dyn Pipe>> {
-    let head = timeout(PATIENCE, read_head(socket)).await.ok()??;
+async fn http(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Option<BoxStream> {
+    let head = timeout(STEP_TIMEOUT, read_head(socket)).await.ok()??;
     let mut headers = [httparse::EMPTY_HEADER; 64];
     let mut request = httparse::Request::new(&mut headers);
     request.parse(&head).ok()?;
     let target = request
         .path
         .filter(|_| request.method == Some("CONNECT"))
-        .and_then(|it| it.rsplit_once(':'));
+        .and_then(|path| path.rsplit_once(':'));
     let (status, text) = match target.and_then(|(host, port)| {
         Some(Target::Internet {
             host: host.into(),
@@ -133,8 +131,9 @@ async fn http(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Opt
             "405 Method Not Allowed\r\nAllow: CONNECT",
             "this port takes CONNECT HOST:PORT; for http:// links, use it as SOCKS5".into(),
         ),
-        _ if password
-            .is_some_and(|it| !is_same(&password_in(&request).unwrap_or_default(), it)) =>
+        _ if password.is_some_and(|password| {
+            !is_same(&password_in(&request).unwrap_or_default(), password)
+        }) =>
         {
             (
                 "407 Proxy Authentication Required\r\nProxy-Authenticate: Basic realm=\"proxy\"",
@@ -142,12 +141,12 @@ async fn http(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Opt
             )
         }
         Some(target) => match proxy.connect(target).await {
-            Ok(pipe) => {
+            Ok(stream) => {
                 return socket
                     .write_all(b"HTTP/1.1 200 OK\r\n\r\n")
                     .await
                     .ok()
-                    .map(|()| pipe);
+                    .map(|()| stream);
             }
             Err(refusal) => (
                 if is_by_rule(refusal) {

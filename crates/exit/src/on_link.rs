@@ -1,0 +1,112 @@
+//! The networks that this device reaches without a router. specs/exits.md §2.
+//!
+//! The kernel is asked anew for each connection, so the answer is never stale. Netlink shows all
+//! routing tables, whereas `/proc/net/route` has only the main one, and Android hides it.
+
+#[cfg(any(target_os = "linux", target_os = "android"))]
+pub use netlink::networks;
+
+/// An exit that does not know its own network goes nowhere.
+#[cfg(not(any(target_os = "linux", target_os = "android")))]
+pub async fn networks() -> std::io::Result<Vec<ipnet::IpNet>> {
+    Err(std::io::ErrorKind::Unsupported.into())
+}
+
+#[cfg(any(target_os = "linux", target_os = "android"))]
+mod netlink {
+    use futures::TryStreamExt;
+    use ipnet::IpNet;
+    use rtnetlink::{
+        Handle,
+        packet_route::{
+            AddressFamily,
+            address::AddressAttribute,
+            route::{RouteAddress, RouteAttribute, RouteFlags, RouteMessage, RouteType, RouteVia},
+        },
+    };
+    use std::{io, net::IpAddr, pin::pin};
+
+    /// A wider route without a gateway leads to the internet, as those of PPP, VPNs and mobile data do.
+    const IPV4_PREFIX_MIN: u8 = 8;
+    const IPV6_PREFIX_MIN: u8 = 16;
+
+    /// The subnets of all interfaces, the routes without a gateway, and the gateways themselves.
+    pub async fn networks() -> io::Result<Vec<IpNet>> {
+        let (connection, handle, _unsolicited) = rtnetlink::new_connection()?;
+        tokio::select! {
+            biased;
+            () = connection => Err(io::ErrorKind::UnexpectedEof.into()),
+            networks = dump(&handle) => networks.map_err(io::Error::other),
+        }
+    }
+
+    async fn dump(handle: &Handle) -> Result<Vec<IpNet>, rtnetlink::Error> {
+        let mut networks = Vec::new();
+        let mut addresses = pin!(handle.address().get().execute());
+        while let Some(address) = addresses.try_next().await? {
+            for attribute in address.attributes {
+                if let AddressAttribute::Address(ip) | AddressAttribute::Local(ip) = attribute {
+                    networks.extend(IpNet::new(ip, address.header.prefix_len));
+                }
+            }
+        }
+        // A socket that fails ends its answers without an error, and every device has an address.
+        if networks.is_empty() {
+            return Err(rtnetlink::Error::RequestFailed);
+        }
+        for family in [AddressFamily::Inet, AddressFamily::Inet6] {
+            let mut request = RouteMessage::default();
+            request.header.address_family = family;
+            let mut routes = pin!(handle.route().get(request).execute());
+            while let Some(route) = routes.try_next().await? {
+                networks.extend(neighbours(&route));
+            }
+        }
+        Ok(networks)
+    }
+
+    /// For each path of a route: its gateway, or else the route's own destination.
+    fn neighbours(route: &RouteMessage) -> Vec<IpNet> {
+        // Old kernels also list each host that they have lately sent to.
+        let is_cached = route.header.flags.contains(RouteFlags::Cloned);
+        if is_cached || !matches!(route.header.kind, RouteType::Unicast | RouteType::Local) {
+            return Vec::new();
+        }
+        let mut paths = vec![&route.attributes];
+        let mut destination = None;
+        for attribute in &route.attributes {
+            match attribute {
+                RouteAttribute::MultiPath(hops) => {
+                    paths = hops.iter().map(|hop| &hop.attributes).collect();
+                }
+                RouteAttribute::Destination(address) => {
+                    destination = subnet(address, route.header.destination_prefix_length);
+                }
+                _ => {}
+            }
+        }
+        paths
+            .into_iter()
+            .filter_map(|path| path.iter().find_map(gateway).or(destination))
+            .collect()
+    }
+
+    fn subnet(address: &RouteAddress, prefix_len: u8) -> Option<IpNet> {
+        let ip = match *address {
+            RouteAddress::Inet(ip) if prefix_len >= IPV4_PREFIX_MIN => IpAddr::V4(ip),
+            RouteAddress::Inet6(ip) if prefix_len >= IPV6_PREFIX_MIN => IpAddr::V6(ip),
+            _ => return None,
+        };
+        IpNet::new(ip, prefix_len).ok()
+    }
+
+    fn gateway(attribute: &RouteAttribute) -> Option<IpNet> {
+        match *attribute {
+            RouteAttribute::Gateway(RouteAddress::Inet(ip))
+            | RouteAttribute::Via(RouteVia::Inet(ip)) => Some(IpAddr::V4(ip).into()),
+            RouteAttribute::Gateway(RouteAddress::Inet6(ip))
+            | RouteAttribute::Via(RouteVia::Inet6(ip)) => Some(IpAddr::V6(ip).into()),
+            _ => None,
+        }
+    }
+}

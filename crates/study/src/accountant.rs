@@ -2,7 +2,9 @@
 
 use pocketmesh_types::study::Rho;
 
+/// The δ of (ε, δ)-differential privacy, which is the same for all studies.
 pub const DELTA: f64 = 1e-5;
+/// The value of a [`Rho`] for ρ = 1.
 const UNITS: f64 = 1e12;
 
 /// Canonne, Kamath and Steinke 2020, corollary 13. Every order α gives a valid bound, so an inexact

@@ -2,47 +2,66 @@
 
 use crate::{
     network::{self, BATCH, Network},
-    noise::Dice,
-    program::{self, Sandbox, Warm},
+    noise::Csprng,
+    program::{self, Fault, Sandbox, SandboxError, StartError, Warm},
     statistics,
     sum::Sum,
-    table::{CELLS_MAX, Table},
+    table::{CELLS_MAX, ReadError, Table},
     terms::{Model, Terms, Work},
 };
 use std::time::Duration;
 
-const TEXT_WITHIN: Duration = Duration::from_secs(120);
-const STOPPED: &str = "the time of the round is over";
+const EMBED_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Why a holder cannot do its work. It may quote private data, so it never leaves this device.
+#[derive(Debug, thiserror::Error)]
+pub enum WorkError {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Sandbox(#[from] SandboxError),
+    #[error(transparent)]
+    Program(#[from] StartError),
+    #[error("a holder has {units} rows or persons, and the study's max_units is {max_units}")]
+    TooManyUnits { units: usize, max_units: u64 },
+    #[error("the embeddings would have more than 100 million numbers: use fewer texts")]
+    TooManyTexts,
+    #[error("a text cannot be embedded: {0}")]
+    Embedding(Fault),
+    #[error("this device is too slow for the time of a round")]
+    TimedOut,
+    #[error(transparent)]
+    Thread(#[from] tokio::task::JoinError),
+}
 
 /// Whether the result is still wanted.
-pub type GoesOn<'a> = &'a dyn Fn() -> bool;
+pub type IsWanted<'a> = &'a dyn Fn() -> bool;
 
 /// Embeds the texts, or compiles the program: what would not fit into a round.
 pub fn prepare(
     terms: &Terms,
     table: &mut Table,
     sandbox: &dyn Sandbox,
-    goes_on: GoesOn<'_>,
-) -> Result<(), String> {
+    is_wanted: IsWanted<'_>,
+) -> Result<(), WorkError> {
     match &terms.work {
-        Work::Program(program) => sandbox.program(program, program::files(program)?).map(drop),
+        Work::Program(program) => Ok(program::compile(sandbox, program)?),
         Work::Model(Model {
             embedding: Some(embedding),
             ..
         }) => {
             if table.texts.len() * embedding.dimensions > CELLS_MAX {
-                return Err(
-                    "the embeddings would have more than 100 million numbers: use fewer texts"
-                        .into(),
-                );
+                return Err(WorkError::TooManyTexts);
             }
             let mut runner = sandbox.embedder(embedding)?;
             for text in std::mem::take(&mut table.texts) {
-                goes_on().then_some(()).ok_or(STOPPED)?;
+                if !is_wanted() {
+                    return Err(WorkError::TimedOut);
+                }
                 let line = format!("{:.16384}\n", text.replace('\n', " "));
                 let output = runner
-                    .run(line.into(), TEXT_WITHIN)
-                    .map_err(|fault| format!("a text cannot be embedded: {fault}"))?;
+                    .run(line.into(), EMBED_TIMEOUT)
+                    .map_err(WorkError::Embedding)?;
                 let vector = network::from_bytes(&output).into_iter();
                 table.vectors.extend(
                     vector
@@ -57,12 +76,14 @@ pub fn prepare(
 }
 
 /// Fails if a round has no time for so many units.
-pub fn check_units(terms: &Terms, units: usize) -> Result<(), String> {
+pub fn check_units(terms: &Terms, units: usize) -> Result<(), WorkError> {
     match &terms.work {
-        Work::Program(it) if units as u64 > it.max_units => Err(format!(
-            "a holder has {units} rows or persons, and the study's max_units is {}",
-            it.max_units
-        )),
+        Work::Program(program) if units as u64 > program.max_units => {
+            Err(WorkError::TooManyUnits {
+                units,
+                max_units: program.max_units,
+            })
+        }
         _ => Ok(()),
     }
 }
@@ -74,19 +95,22 @@ pub struct Task<'a> {
     pub units: &'a [Vec<usize>],
     /// As long as the study's vector.
     pub model: &'a [f32],
-    pub goes_on: GoesOn<'a>,
+    pub is_wanted: IsWanted<'a>,
 }
 
+/// The result of a [`Task`].
 pub struct Summed {
     pub sum: Sum,
+    /// The units whose vectors were scaled down.
     pub clipped: usize,
-    /// The units that count as zeros, and why the first does. This stays on the device.
-    pub failed: Option<(usize, String)>,
+    /// The units that count as zeros, and fault the first does. This stays on the device.
+    pub failed: Option<(usize, Fault)>,
 }
 
 impl Task<'_> {
-    /// A person has the mean of its rows' vectors. A program sees them together.
-    pub fn run(&self, sandbox: &dyn Sandbox, dice: &mut Dice) -> Result<Summed, String> {
+    /// Adds the clipped vectors of all units. A person has the mean of its rows' vectors, except
+    /// that a program sees these rows together.
+    pub fn run(&self, sandbox: &dyn Sandbox, rng: &mut Csprng) -> Result<Summed, WorkError> {
         let Self {
             terms: Terms { columns, .. },
             table,
@@ -106,7 +130,7 @@ impl Task<'_> {
                 });
                 Ok(())
             }),
-            Work::Model(shape) if self.terms.epsilon.is_none() => self.train(shape, dice),
+            Work::Model(shape) if self.terms.epsilon.is_none() => self.train(shape, rng),
             Work::Model(shape) => {
                 let network = Network::new(columns, shape);
                 self.each_unit(|rows, vector| {
@@ -119,10 +143,9 @@ impl Task<'_> {
             Work::Program(program) => {
                 let mut warm = Warm::start(sandbox, program, model)?;
                 self.each_unit(|rows, vector| {
-                    let input = table
-                        .to_csv(columns, rows)
-                        .map_err(|error| error.to_string())?;
-                    warm.vector(input).map(|it| vector.copy_from_slice(&it))
+                    let input = table.to_csv(columns, rows)?;
+                    vector.copy_from_slice(&warm.vector(input)?);
+                    Ok(())
                 })
             }
         }
@@ -130,8 +153,8 @@ impl Task<'_> {
 
     fn each_unit(
         &self,
-        mut fill: impl FnMut(&[usize], &mut [f32]) -> Result<(), String>,
-    ) -> Result<Summed, String> {
+        mut fill: impl FnMut(&[usize], &mut [f32]) -> Result<(), Fault>,
+    ) -> Result<Summed, WorkError> {
         let mechanism = self.terms.mechanism();
         let mut summed = Summed {
             sum: mechanism.zeros(),
@@ -140,10 +163,12 @@ impl Task<'_> {
         };
         let mut vector = vec![0.0; mechanism.len];
         for rows in self.units {
-            (self.goes_on)().then_some(()).ok_or(STOPPED)?;
+            if !(self.is_wanted)() {
+                return Err(WorkError::TimedOut);
+            }
             vector.fill(0.0);
-            if let Err(why) = fill(rows, &mut vector) {
-                summed.failed.get_or_insert((0, why)).0 += 1;
+            if let Err(fault) = fill(rows, &mut vector) {
+                summed.failed.get_or_insert((0, fault)).0 += 1;
             }
             summed.clipped += usize::from(mechanism.add(&mut summed.sum, &vector, 1));
         }
@@ -151,31 +176,33 @@ impl Task<'_> {
     }
 
     /// Steps that build on each other mix the rows, so only a study without noise has them.
-    fn train(&self, shape: &Model, dice: &mut Dice) -> Result<Summed, String> {
+    fn train(&self, shape: &Model, rng: &mut Csprng) -> Result<Summed, WorkError> {
         let network = Network::new(&self.terms.columns, shape);
         let mut rows = self.units.concat();
         let mut weights = self.model.to_vec();
-        let mut way = vec![0.0; weights.len()];
+        let mut update = vec![0.0; weights.len()];
         for _ in 0..shape.epochs {
-            dice.shuffle(&mut rows);
+            rng.shuffle(&mut rows);
             for batch in rows.chunks(BATCH) {
-                (self.goes_on)().then_some(()).ok_or(STOPPED)?;
+                if !(self.is_wanted)() {
+                    return Err(WorkError::TimedOut);
+                }
                 network.descend(
                     &weights,
                     self.table,
                     batch,
                     shape.local_rate / batch.len() as f32,
-                    &mut way,
+                    &mut update,
                 );
                 weights
                     .iter_mut()
-                    .zip(self.model.iter().zip(&way))
-                    .for_each(|(now, (first, way))| *now = first + way);
+                    .zip(self.model.iter().zip(&update))
+                    .for_each(|(now, (first, update))| *now = first + update);
             }
         }
         let mechanism = self.terms.mechanism();
         let mut sum = mechanism.zeros();
-        mechanism.add(&mut sum, &way, rows.len() as u32);
+        mechanism.add(&mut sum, &update, rows.len() as u32);
         Ok(Summed {
             sum,
             clipped: 0,

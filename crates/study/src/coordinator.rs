@@ -3,27 +3,32 @@
 mod round;
 
 use crate::{
-    Host, Invitation, Pipe, answer, blocking,
+    Host, Invitation,
+    answer::{self, WorkError},
+    folder::save,
     learner::Learner,
-    line::{Call, Hello, Line, PATIENCE, Purpose, SHORT, patience_for},
+    message::{Call, Channel, Hello, Purpose, SHORT_BYTES_MAX, STEP_TIMEOUT, timeout_for},
     network,
+    noise::Csprng,
+    program::Sandbox,
     table::Table,
-    terms::{self, Terms},
+    terms::{self, Terms, TermsError},
 };
 use parking_lot::Mutex;
+use pocketmesh_io::{BoxStream, atomic_file};
 use pocketmesh_types::{Hash, PeerId, StudyId, limits, study::StudyReport};
 use round::Round;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::{self, File},
-    io::{self, Write},
+    fs, io,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
 use tokio::{
     sync::Notify,
+    task::spawn_blocking,
     time::{Instant, sleep, timeout},
 };
 
@@ -36,15 +41,18 @@ const STARTED: &str = "started";
 const FIRST_GATHERING: Duration = Duration::from_secs(60);
 const GATHERING: Duration = Duration::from_secs(3);
 
-/// What never changes.
+/// The part of a study's folder that never changes.
 #[derive(Serialize, Deserialize)]
 pub struct Plan {
+    /// The exact JSON whose hash names the study.
     pub terms: String,
     pub invitation: Invitation,
     /// The researcher's own rows, on which each model is scored.
     pub test: Option<PathBuf>,
 }
 
+/// A study that this device coordinates. [`serve`] adds the holders that wait, and [`Study::run`]
+/// takes them into rounds. Each change is on disk before the next step.
 pub struct Study {
     pub terms: Terms,
     pub invitation: Invitation,
@@ -52,32 +60,56 @@ pub struct Study {
     folder: PathBuf,
     learner: Mutex<Learner>,
     /// Each with the last round that it has answered.
-    waiting: Mutex<BTreeMap<PeerId, (u32, Line)>>,
+    waiting: Mutex<BTreeMap<PeerId, (u32, Channel)>>,
     arrived: Notify,
     progress: Mutex<Progress>,
 }
 
-/// Since the daemon started.
+impl Plan {
+    /// Gives a study its id and a new secret. Fails if holders would refuse the terms.
+    pub fn new(terms: &Terms, test: Option<PathBuf>) -> Result<Self, TermsError> {
+        let text = serde_json::to_string(terms)?;
+        Terms::parse(&text)?;
+        let invitation = Invitation {
+            researcher: terms.researcher,
+            study: terms::id_of(&text),
+            secret: Hash(Csprng::from_os().bytes()),
+            contacts: Vec::new(),
+        };
+        Ok(Self {
+            terms: text,
+            invitation,
+            test,
+        })
+    }
+}
+
+/// What a study has done since the daemon started.
 #[derive(Debug, Clone, Default)]
 pub struct Progress {
     pub is_running: bool,
     /// The holders of the round that is under way.
     pub working: BTreeSet<PeerId>,
+    /// The holders that have reported the end of their privacy budget.
     pub spent: BTreeSet<PeerId>,
     /// Why the last run has stopped.
     pub trouble: Option<String>,
 }
 
-/// Replaces a file in one step, durably.
-pub fn save(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
-    fs::create_dir_all(folder)?;
-    let mut file = tempfile::NamedTempFile::new_in(folder)?;
-    file.write_all(bytes)?;
-    file.as_file().sync_data()?;
-    file.persist(folder.join(name))?;
-    File::open(folder)?.sync_all()
+/// Why the rounds of a study have stopped, or wait.
+#[derive(Debug, thiserror::Error)]
+enum RunError {
+    #[error("it cannot be saved ({0}): free some space")]
+    Save(io::Error),
+    #[error(transparent)]
+    TestData(#[from] WorkError),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error(transparent)]
+    Thread(#[from] tokio::task::JoinError),
 }
 
+/// Whether [`Study::create`] has completed in this folder.
 pub fn is_study(folder: &Path) -> bool {
     folder.join(PLAN).exists()
 }
@@ -86,14 +118,14 @@ pub fn is_study(folder: &Path) -> bool {
 pub async fn serve(
     find: impl FnOnce(StudyId) -> Option<Arc<Study>>,
     from: PeerId,
-    pipe: Box<dyn Pipe>,
+    stream: BoxStream,
 ) -> io::Result<()> {
-    let mut line = Line(pipe);
-    let hello: Hello = timeout(PATIENCE, line.receive(SHORT)).await??;
+    let mut channel = Channel::new(stream);
+    let hello: Hello = timeout(STEP_TIMEOUT, channel.receive(SHORT_BYTES_MAX)).await??;
     // By their hashes, so that the time tells nothing.
     let study = find(hello.study)
-        .filter(|it| Hash::of(&it.invitation.secret.0) == Hash::of(&hello.secret.0));
-    let call = match (study.filter(|it| !it.is_over()), hello.purpose) {
+        .filter(|study| Hash::of(&study.invitation.secret.0) == Hash::of(&hello.secret.0));
+    let call = match (study.filter(|study| !study.is_over()), hello.purpose) {
         (None, _) => Call::Over,
         (Some(study), Purpose::Terms) => Call::Terms(study.plan.terms.clone()),
         (Some(study), Purpose::Spent) => {
@@ -103,30 +135,32 @@ pub async fn serve(
         }
         (Some(study), Purpose::Attend { answered }) => {
             if study.present().len() < 2 * limits::HOLDERS_MAX {
-                study.waiting.lock().insert(from, (answered, line));
+                study.waiting.lock().insert(from, (answered, channel));
                 study.progress.lock().spent.remove(&from);
                 study.arrived.notify_one();
             }
             return Ok(());
         }
     };
-    timeout(patience_for(terms::BYTES_MAX / 8), line.conclude(&call)).await?
+    timeout(timeout_for(terms::BYTES_MAX / 8), channel.conclude(&call)).await?
 }
 
 impl Study {
-    /// The plan comes last: a folder without it is no study yet.
+    /// Writes the folder of a new study. The plan comes last: a folder without it is no study yet.
     pub fn create(folder: &Path, plan: &Plan, learner: &Learner) -> io::Result<()> {
         // A removal may have been cut short.
-        let _ = fs::remove_file(folder.join(STARTED));
+        atomic_file::remove(&folder.join(STARTED))?;
         save(folder, STATE, &serde_json::to_vec(learner)?)?;
         save(folder, PLAN, &serde_json::to_vec(plan)?)
     }
 
-    /// The folder is then no study any more.
+    /// Ends a study in one durable step, before the rest of its folder is deleted.
     pub fn withdraw(folder: &Path) -> io::Result<()> {
-        fs::remove_file(folder.join(PLAN))
+        atomic_file::remove(&folder.join(PLAN))
     }
 
+    /// Reads a study from its folder. A damaged one fails, and never begins anew: that would pay
+    /// for its rounds again.
     pub fn open(folder: PathBuf) -> io::Result<Self> {
         let plan: Plan = serde_json::from_slice(&fs::read(folder.join(PLAN))?)?;
         let terms = Terms::parse(&plan.terms).map_err(io::Error::other)?;
@@ -160,11 +194,12 @@ impl Study {
         self.progress.lock().clone()
     }
 
+    /// Whether the researcher has ever run it. It then resumes after a restart.
     pub fn is_started(&self) -> bool {
         self.folder.join(STARTED).exists()
     }
 
-    /// Those that wait or work.
+    /// The holders that wait or work.
     pub fn holders(&self) -> BTreeSet<PeerId> {
         self.present()
             .into_iter()
@@ -185,7 +220,7 @@ impl Study {
     fn present(&self) -> Vec<PeerId> {
         let begun = self.begun();
         let mut waiting = self.waiting.lock();
-        waiting.retain(|_, (answered, line)| *answered <= begun && line.is_waiting());
+        waiting.retain(|_, (answered, channel)| *answered <= begun && channel.is_waiting());
         waiting.keys().copied().collect()
     }
 
@@ -210,32 +245,33 @@ impl Study {
         })
     }
 
-    async fn rounds(self: &Arc<Self>, host: &dyn Host) -> io::Result<()> {
+    fn read_test_data(&self, sandbox: &dyn Sandbox) -> Result<Option<Table>, WorkError> {
+        let Some(path) = self.plan.test.as_ref().filter(|_| !self.is_over()) else {
+            return Ok(None);
+        };
+        let mut table = Table::read(path, &self.terms.columns, None)?;
+        answer::prepare(&self.terms, &mut table, sandbox, &|| true)?;
+        Ok(Some(table))
+    }
+
+    async fn rounds(self: &Arc<Self>, host: &dyn Host) -> Result<(), RunError> {
         let this = Arc::clone(self);
         let sandbox = host.sandbox();
-        let read = move || {
-            save(&this.folder, STARTED, &[])
-                .map_err(|error| format!("it cannot be saved ({error}): free some space"))?;
-            let mut test = this
-                .plan
-                .test
-                .as_ref()
-                .filter(|_| !this.is_over())
-                .map(|it| Table::read(it, &this.terms.columns, None))
-                .transpose()?;
-            test.iter_mut()
-                .try_for_each(|it| answer::prepare(&this.terms, it, &*sandbox, &|| true))
-                .map(|()| test.map(Arc::new))
-        };
-        let test = blocking(read).await?.map_err(io::Error::other)?;
+        let started = spawn_blocking(move || {
+            save(&this.folder, STARTED, &[]).map_err(RunError::Save)?;
+            this.read_test_data(&*sandbox).map_err(RunError::TestData)
+        });
+        let test = started.await??.map(Arc::new);
         let mut last = None;
-        while let Some(holders) = self.gather(last.as_ref()).await {
+        while let Some(holders) = self.gather(host, last.as_ref()).await {
             self.progress.lock().working = holders.keys().copied().collect();
             let model = network::to_bytes(&self.learner.lock().model);
             if let Some(round) = Round::open(self, holders, self.begun() + 1, model).await {
                 self.change(Learner::begin).await?;
                 let (delivered, sums) = round.collect(host).await;
                 let holders = last.insert(delivered).len();
+                let number = self.begun();
+                tracing::info!(study = %self.terms.name, number, holders, "a round has ended");
                 let test = test.clone();
                 self.change(move |learner, terms| {
                     learner.end(terms, holders, sums, test.as_deref())
@@ -249,14 +285,15 @@ impl Study {
         Ok(())
     }
 
-    /// Waits out a full disk: the sums of a round cannot be asked for again.
+    /// Changes the learner durably. It waits out a full disk, because the sums of a round cannot be
+    /// asked for again.
     async fn change(
         self: &Arc<Self>,
         change: impl FnOnce(&mut Learner, &Terms) + Send + 'static,
-    ) -> io::Result<()> {
+    ) -> Result<(), RunError> {
         let this = Arc::clone(self);
         let mut learner = self.learner();
-        let changed = blocking(move || {
+        let changed = spawn_blocking(move || {
             change(&mut learner, &this.terms);
             serde_json::to_vec(&learner).map(|bytes| (learner, Arc::new(bytes)))
         });
@@ -264,28 +301,43 @@ impl Study {
         loop {
             let folder = self.folder.clone();
             let bytes = Arc::clone(&bytes);
-            let saved = blocking(move || save(&folder, STATE, &bytes)).await?;
-            self.progress.lock().trouble = saved
-                .as_ref()
-                .err()
-                .map(|error| format!("it cannot be saved ({error}): free some space"));
-            if saved.is_ok() {
+            let saved = spawn_blocking(move || save(&folder, STATE, &bytes)).await?;
+            let Err(error) = saved else {
+                self.progress.lock().trouble = None;
                 *self.learner.lock() = learner;
                 return Ok(());
+            };
+            let trouble = RunError::Save(error).to_string();
+            if self
+                .progress
+                .lock()
+                .trouble
+                .replace(trouble.clone())
+                .is_none()
+            {
+                tracing::warn!(study = %self.terms.name, "{trouble}");
             }
             sleep(GATHERING).await;
         }
     }
 
-    /// At most `holders`, which bounds the cost. Those of the last round keep their places.
-    async fn gather(&self, last: Option<&BTreeSet<PeerId>>) -> Option<BTreeMap<PeerId, Line>> {
-        let patience = if last.is_some() {
+    /// Waits for the holders of the next round: at most `holders`, which bounds the cost. Those of
+    /// the last round keep their places. `None` if the study is over.
+    async fn gather(
+        &self,
+        host: &dyn Host,
+        last: Option<&BTreeSet<PeerId>>,
+    ) -> Option<BTreeMap<PeerId, Channel>> {
+        let wait_max = if last.is_some() {
             GATHERING
         } else {
             FIRST_GATHERING
         };
         let mut enough_since = None;
         while !self.is_over() {
+            self.waiting
+                .lock()
+                .retain(|&holder, _| !host.is_denied(holder));
             let mut present = self.present();
             let expected = last.map_or(
                 self.terms
@@ -297,15 +349,15 @@ impl Study {
                 .or(Some(Instant::now()))
                 .filter(|_| present.len() >= self.terms.min_holders);
             if enough_since
-                .is_some_and(|since| present.len() >= expected || since.elapsed() >= patience)
+                .is_some_and(|since| present.len() >= expected || since.elapsed() >= wait_max)
             {
-                present.sort_by_key(|it| last.is_none_or(|last| !last.contains(it)));
+                present.sort_by_key(|holder| last.is_none_or(|last| !last.contains(holder)));
                 let mut waiting = self.waiting.lock();
                 return Some(
                     present
                         .into_iter()
                         .take(self.terms.holders)
-                        .filter_map(|it| Some((it, waiting.remove(&it)?.1)))
+                        .filter_map(|holder| Some((holder, waiting.remove(&holder)?.1)))
                         .collect(),
                 );
             }

@@ -2,12 +2,11 @@
 
 use crate::{
     Host, Invitation,
-    answer::{self, Task},
-    blocking,
-    line::{Call, Hello, Line, PATIENCE, Purpose, SHORT, patience_for},
+    answer::{self, Task, WorkError},
     masks::{self, Advertised},
+    message::{Call, Channel, Hello, Purpose, SHORT_BYTES_MAX, STEP_TIMEOUT, timeout_for},
     network,
-    noise::Dice,
+    noise::Csprng,
     sum::Sum,
     table::Table,
     terms::{self, Aggregate, Terms, Work},
@@ -16,22 +15,27 @@ use pocketmesh_types::{
     Bytes, DataId,
     study::{Denial, Rho, Spending},
 };
-use std::{io, path::PathBuf, sync::Arc, time::Duration};
+use std::{fmt, io, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
+    task::spawn_blocking,
     time::{Instant, sleep, sleep_until, timeout, timeout_at},
 };
 
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(30);
-/// It then reports anew, in case that the stream has died unnoticed.
+/// After this long without a round, a holder opens a new stream: the old one may have died
+/// unnoticed.
 const WAIT_MAX: Duration = Duration::from_secs(600);
+/// How soon a round ends after its researcher is denied.
+const DENIAL_POLL: Duration = Duration::from_secs(1);
 
-/// Registered data.
+/// A data set that the owner has registered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Data {
     pub id: DataId,
     pub path: PathBuf,
+    /// The column that names persons. Without one, the noise protects each row.
     pub person: Option<String>,
     pub budget: Rho,
 }
@@ -44,11 +48,14 @@ pub struct Status {
     pub trouble: Option<String>,
 }
 
+/// What a holder is doing for one study.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Stage {
     #[default]
     Reading,
     Paused,
+    /// The consent stays, and holds again once the researcher is no longer denied.
+    Denied,
     Unreached,
     Waiting,
     Answering(u32),
@@ -56,8 +63,38 @@ pub enum Stage {
     Over,
 }
 
-/// Dropping its future ends the part at once, also within a round.
-pub struct Part {
+impl fmt::Display for Stage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Reading => "reading the data",
+            Self::Paused => "paused by your rules: see `pocketmesh status --why`",
+            Self::Denied => "the researcher is denied: see `pocketmesh deny list`",
+            Self::Unreached => "the researcher cannot be reached just now",
+            Self::Waiting => "waiting for a round",
+            Self::Answering(round) => return write!(f, "answering round {round}"),
+            Self::Spent => "ended: the privacy budget of the data is spent",
+            Self::Over => "over",
+        })
+    }
+}
+
+/// Why a round broke off at a holder. None of these depends on its data.
+#[derive(Debug, thiserror::Error)]
+enum AnswerError {
+    #[error("the researcher was put on the deny list")]
+    Denied,
+    #[error(transparent)]
+    Budget(#[from] Denial),
+    #[error(transparent)]
+    Breach(#[from] masks::Breach),
+    #[error(transparent)]
+    Stream(#[from] io::Error),
+    #[error(transparent)]
+    Thread(#[from] tokio::task::JoinError),
+}
+
+/// This device as a holder in one study.
+pub struct Participant {
     pub host: Arc<dyn Host>,
     pub invitation: Invitation,
     pub terms: Arc<Terms>,
@@ -66,26 +103,33 @@ pub struct Part {
     pub status: watch::Sender<Status>,
 }
 
-async fn greet(host: &dyn Host, invitation: &Invitation, purpose: Purpose) -> io::Result<Line> {
+async fn greet(host: &dyn Host, invitation: &Invitation, purpose: Purpose) -> io::Result<Channel> {
+    if host.is_denied(invitation.researcher) {
+        return Err(io::Error::new(
+            io::ErrorKind::PermissionDenied,
+            Stage::Denied.to_string(),
+        ));
+    }
     let greeting = async {
-        let mut line = Line(host.open(invitation).await?);
-        line.send(&Hello {
-            study: invitation.study,
-            secret: invitation.secret,
-            purpose,
-        })
-        .await
-        .map(|()| line)
+        let mut channel = Channel::new(host.open(invitation).await?);
+        channel
+            .send(&Hello {
+                study: invitation.study,
+                secret: invitation.secret,
+                purpose,
+            })
+            .await
+            .map(|()| channel)
     };
-    timeout(PATIENCE, greeting).await?
+    timeout(STEP_TIMEOUT, greeting).await?
 }
 
 /// The very terms that an invitation names. `None` if the study is over.
 pub async fn fetch_terms(host: &dyn Host, invitation: &Invitation) -> io::Result<Option<String>> {
-    let mut line = greet(host, invitation, Purpose::Terms).await?;
+    let mut channel = greet(host, invitation, Purpose::Terms).await?;
     match timeout(
-        patience_for(terms::BYTES_MAX / 8),
-        line.receive(terms::BYTES_MAX + SHORT),
+        timeout_for(terms::BYTES_MAX / 8),
+        channel.receive(terms::BYTES_MAX + SHORT_BYTES_MAX),
     )
     .await??
     {
@@ -97,22 +141,40 @@ pub async fn fetch_terms(host: &dyn Host, invitation: &Invitation) -> io::Result
 
 /// Runs on another thread, and tells `work` when nobody waits for it any more.
 async fn while_wanted<T: Send + 'static>(
-    work: impl FnOnce(answer::GoesOn<'_>) -> Result<T, String> + Send + 'static,
-) -> Result<T, String> {
+    work: impl FnOnce(answer::IsWanted<'_>) -> Result<T, WorkError> + Send + 'static,
+) -> Result<T, WorkError> {
     let wanted = Arc::new(());
     let weak = Arc::downgrade(&wanted);
-    blocking(move || work(&|| weak.strong_count() > 0))
-        .await
-        .map_err(|error| error.to_string())?
+    spawn_blocking(move || work(&|| weak.strong_count() > 0)).await?
 }
 
-impl Part {
+impl Participant {
     fn enter(&self, stage: Stage) {
-        self.status.send_modify(|it| it.stage = stage);
+        tracing::debug!(study = %self.invitation.study.short(), ?stage, "taking part");
+        self.status.send_modify(|status| status.stage = stage);
     }
 
+    /// The text may quote private data, so it is not logged.
     fn note(&self, trouble: Option<String>) {
-        self.status.send_modify(|it| it.trouble = trouble);
+        self.status.send_modify(|status| status.trouble = trouble);
+    }
+
+    fn is_denied(&self) -> bool {
+        self.host.is_denied(self.invitation.researcher)
+    }
+
+    fn check_admitted(&self) -> Result<(), AnswerError> {
+        if self.is_denied() {
+            return Err(AnswerError::Denied);
+        }
+        Ok(())
+    }
+
+    /// A holder that works does not read its stream, so it would not notice that this was cut.
+    async fn until_denied(&self) {
+        while !self.is_denied() {
+            sleep(DENIAL_POLL).await;
+        }
     }
 
     fn spending(&self, round: u32) -> Spending {
@@ -130,10 +192,12 @@ impl Part {
         }
     }
 
+    /// Answers rounds until the study is over or the budget is spent. Dropping the future ends that
+    /// at once, also within a round.
     pub async fn run(self) {
         let data = self.data.borrow().id;
         let mut table = None;
-        let mut pause = RETRY_MIN;
+        let mut backoff = RETRY_MIN;
         loop {
             let answered = self.host.last_round(data, self.invitation.study).await;
             if answered >= self.terms.rounds || self.terms.has_ended() {
@@ -142,44 +206,51 @@ impl Part {
             if self.host.may_spend(self.spending(answered + 1)).await == Err(Denial::Spent) {
                 self.enter(Stage::Spent);
                 // That depends on no row. The researcher may be off.
-                if let Ok(mut line) = greet(&*self.host, &self.invitation, Purpose::Spent).await {
-                    let _ = timeout(PATIENCE, line.receive::<Call>(SHORT)).await;
+                if let Ok(mut channel) = greet(&*self.host, &self.invitation, Purpose::Spent).await
+                {
+                    let _ = timeout(STEP_TIMEOUT, channel.receive::<Call>(SHORT_BYTES_MAX)).await;
                 }
                 return;
             }
-            if self.host.is_paused() {
+            if self.is_denied() {
+                self.enter(Stage::Denied);
+            } else if self.host.is_paused() {
                 self.enter(Stage::Paused);
             } else if let Some(table) = &table {
                 match self.attend(table, answered).await {
                     Ok(false) => return self.enter(Stage::Over),
                     Ok(true) => {
-                        pause = RETRY_MIN;
+                        backoff = RETRY_MIN;
                         continue;
                     }
-                    Err(_) => self.enter(Stage::Unreached),
+                    Err(_) if self.is_denied() => self.enter(Stage::Denied),
+                    Err(error) => {
+                        tracing::debug!(%error, "failed to attend a round");
+                        self.enter(Stage::Unreached);
+                    }
                 }
             } else {
                 let read = self.read().await;
-                self.note(read.as_ref().err().cloned());
+                self.note(read.as_ref().err().map(WorkError::to_string));
                 table = read.ok();
                 if table.is_some() {
                     continue;
                 }
             }
-            sleep(pause).await;
-            pause = RETRY_MAX.min(2 * pause);
+            sleep(backoff).await;
+            backoff = RETRY_MAX.min(2 * backoff);
         }
     }
 
-    async fn read(&self) -> Result<Arc<Table>, String> {
+    async fn read(&self) -> Result<Arc<Table>, WorkError> {
         self.enter(Stage::Reading);
         let terms = Arc::clone(&self.terms);
         let data = self.data.borrow().clone();
         let sandbox = self.host.sandbox();
-        while_wanted(move |goes_on| {
+        while_wanted(move |is_wanted| {
             let mut table = Table::read(&data.path, &terms.columns, data.person.as_deref())?;
             answer::check_units(&terms, table.units.len())?;
-            answer::prepare(&terms, &mut table, &*sandbox, goes_on).map(|()| Arc::new(table))
+            answer::prepare(&terms, &mut table, &*sandbox, is_wanted).map(|()| Arc::new(table))
         })
         .await
     }
@@ -188,9 +259,10 @@ impl Part {
     async fn attend(&self, table: &Arc<Table>, answered: u32) -> io::Result<bool> {
         let terms = &self.terms;
         let len = terms.vector_len();
-        let mut line = greet(&*self.host, &self.invitation, Purpose::Attend { answered }).await?;
+        let mut channel =
+            greet(&*self.host, &self.invitation, Purpose::Attend { answered }).await?;
         self.enter(Stage::Waiting);
-        let Ok(call) = timeout(WAIT_MAX, line.receive(4 * len + SHORT)).await else {
+        let Ok(call) = timeout(WAIT_MAX, channel.receive(4 * len + SHORT_BYTES_MAX)).await else {
             return Ok(true);
         };
         let Call::Round { number, model } = call? else {
@@ -203,10 +275,16 @@ impl Part {
         }
         self.enter(Stage::Answering(number));
         let round = timeout(
-            terms.round_time() + 8 * patience_for(len),
-            self.round(&mut line, table, number, &model),
+            terms.round_time() + 8 * timeout_for(len),
+            self.round(&mut channel, table, number, &model),
         );
-        if let Err(error) = round.await? {
+        let ended = tokio::select! {
+            biased;
+            () = self.until_denied() => Err(AnswerError::Denied),
+            ended = round => ended?,
+        };
+        if let Err(error) = ended {
+            tracing::debug!(%error, round = number, "a round broke off");
             self.note(Some(format!("round {number} broke off: {error}")));
             sleep(RETRY_MIN).await;
         }
@@ -215,11 +293,11 @@ impl Part {
 
     async fn round(
         &self,
-        line: &mut Line,
+        channel: &mut Channel,
         table: &Arc<Table>,
         number: u32,
         model: &[u8],
-    ) -> io::Result<()> {
+    ) -> Result<(), AnswerError> {
         let Invitation {
             researcher, study, ..
         } = self.invitation;
@@ -229,24 +307,21 @@ impl Part {
         let advertised = Advertised::new(
             key,
             masks::context(study, number, model),
-            &mut Dice::secret(),
+            &mut Csprng::from_os(),
         );
-        line.send(&advertised.advert).await?;
+        channel.send(&advertised.advert).await?;
         let mut shared = None;
         if self.terms.aggregate == Aggregate::Masked {
-            let adverts = line.receive(SHORT).await?;
-            let (state, envelopes) = advertised
-                .share(adverts, self.terms.min_holders, &mut Dice::secret())
-                .map_err(io::Error::other)?;
-            line.send(&envelopes).await?;
+            let adverts = channel.receive(SHORT_BYTES_MAX).await?;
+            let (state, envelopes) =
+                advertised.share(adverts, self.terms.min_holders, &mut Csprng::from_os())?;
+            channel.send(&envelopes).await?;
             shared = Some(state);
         }
-        let envelopes = line.receive(SHORT).await?;
+        let envelopes = channel.receive(SHORT_BYTES_MAX).await?;
 
-        self.host
-            .spend(self.spending(number))
-            .await
-            .map_err(io::Error::other)?;
+        self.check_admitted()?;
+        self.host.spend(self.spending(number)).await?;
         let is_foreign = matches!(self.terms.work, Work::Program(_));
         let seclusion = if is_foreign {
             Some(self.host.seclude().await)
@@ -255,35 +330,35 @@ impl Part {
         };
         // From here on, times depend on the data or on the noise.
         let deadline = Instant::now() + self.terms.round_time();
-        let cover = blocking(move || {
-            let mut cover = mechanism.noise(&mut Dice::secret());
+        let cover = spawn_blocking(move || {
+            let mut cover = mechanism.noise(&mut Csprng::from_os());
             shared
-                .map(|it| it.mask(&envelopes, &mut cover))
+                .map(|shared| shared.mask(&envelopes, &mut cover))
                 .transpose()
                 .map(|masked| (cover, masked))
         });
-        let (mut answer, masked) = cover.await?.map_err(io::Error::other)?;
+        let (mut answer, masked) = cover.await??;
         answer.add(&self.sum(table, network::from_bytes(model), deadline).await);
         let answer = Bytes(answer.to_bytes());
         if self.terms.epsilon.is_some() {
             sleep_until(deadline).await;
         }
         drop(seclusion);
-        line.send(&answer).await?;
+        self.check_admitted()?;
+        channel.send(&answer).await?;
 
-        let survivors = line.receive(SHORT).await?;
+        let survivors = channel.receive(SHORT_BYTES_MAX).await?;
         self.host.bill(study, researcher, self.terms.price).await;
         let Some(masked) = masked else {
             return Ok(());
         };
-        let (confirmed, signature) = masked.confirm(key, survivors).map_err(io::Error::other)?;
-        line.send(&signature).await?;
-        let shares = confirmed
-            .reveal(&line.receive(SHORT).await?)
-            .map_err(io::Error::other)?;
-        line.send(&shares).await?;
+        let (confirmed, signature) = masked.confirm(key, survivors)?;
+        channel.send(&signature).await?;
+        let shares = confirmed.reveal(&channel.receive(SHORT_BYTES_MAX).await?)?;
+        channel.send(&shares).await?;
         // A stream that is dropped may lose what is still on its way.
-        line.receive::<bool>(SHORT).await.map(drop)
+        channel.receive::<bool>(SHORT_BYTES_MAX).await?;
+        Ok(())
     }
 
     /// It cannot fail, because silence would be an answer too. Without a result it is zeros.
@@ -291,19 +366,19 @@ impl Part {
         let terms = Arc::clone(&self.terms);
         let table = Arc::clone(table);
         let sandbox = self.host.sandbox();
-        let work = while_wanted(move |goes_on| {
+        let work = while_wanted(move |is_wanted| {
             Task {
                 terms: &terms,
                 table: &table,
                 units: &table.units,
                 model: &model,
-                goes_on,
+                is_wanted,
             }
-            .run(&*sandbox, &mut Dice::secret())
+            .run(&*sandbox, &mut Csprng::from_os())
         });
         match timeout_at(deadline, work)
             .await
-            .unwrap_or(Err("this device is too slow for the time of a round".into()))
+            .unwrap_or(Err(WorkError::TimedOut))
         {
             Ok(summed) => {
                 self.note(summed.failed.map(|(units, why)| {

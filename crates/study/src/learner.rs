@@ -2,8 +2,9 @@
 
 use crate::{
     accountant,
+    masks::Breach,
     network::Network,
-    noise::Dice,
+    noise::Csprng,
     statistics,
     sum::{Mechanism, Sum, Total},
     table::Table,
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Optimizer {
+    /// Federated averaging: the model moves by the mean update.
     FedAvg,
     /// Reddi et al. 2021, with Adam's correction of the first steps.
     FedAdam,
@@ -43,9 +45,21 @@ impl Optimizer {
 
 /// What a round has brought.
 pub enum Sums {
+    /// The sum of each holder.
     Each(Vec<Sum>),
-    /// Of this many holders.
+    /// The unmasked total, and the number of its holders.
     Together(Sum, usize),
+}
+
+/// Why a round gave no sum.
+#[derive(Debug, thiserror::Error)]
+pub enum RoundError {
+    #[error(transparent)]
+    Breach(#[from] Breach),
+    #[error("the sum is longer than clipped vectors can be: a holder has cheated")]
+    Impossible,
+    #[error(transparent)]
+    Thread(#[from] tokio::task::JoinError),
 }
 
 /// All that a study needs to go on after a restart.
@@ -59,9 +73,10 @@ pub struct Learner {
 }
 
 impl Learner {
-    pub fn new(terms: &Terms, optimizer: Optimizer, rate: f64, dice: &mut Dice) -> Self {
+    /// The state before the first round. `rng` draws the initial weights.
+    pub fn new(terms: &Terms, optimizer: Optimizer, rate: f64, rng: &mut Csprng) -> Self {
         let model = match &terms.work {
-            Work::Model(model) => Network::new(&terms.columns, model).initial(dice),
+            Work::Model(model) => Network::new(&terms.columns, model).initial(rng),
             _ => vec![0.0; terms.vector_len()],
         };
         let report = StudyReport {
@@ -96,12 +111,12 @@ impl Learner {
         &mut self,
         terms: &Terms,
         holders: usize,
-        sums: Result<Sums, String>,
+        sums: Result<Sums, RoundError>,
         test: Option<&Table>,
     ) {
         let round = sums.and_then(|sums| self.learn(terms, sums, test));
-        let round = round.unwrap_or_else(|why| StudyRound {
-            failure: Some(why),
+        let round = round.unwrap_or_else(|error| StudyRound {
+            failure: Some(error.to_string()),
             ..StudyRound::default()
         });
         self.report.cost += holders as u64 * terms.price;
@@ -117,13 +132,13 @@ impl Learner {
         terms: &Terms,
         sums: Sums,
         test: Option<&Table>,
-    ) -> Result<StudyRound, String> {
+    ) -> Result<StudyRound, RoundError> {
         let mechanism = terms.mechanism();
         let total = match &sums {
             Sums::Together(sum, holders) => mechanism.total(sum, *holders),
             Sums::Each(all) => {
                 let mut sum = mechanism.zeros();
-                all.iter().for_each(|it| sum.add(it));
+                all.iter().for_each(|answer| sum.add(answer));
                 mechanism.total(&sum, all.len())
             }
         };
@@ -132,9 +147,7 @@ impl Learner {
                 trimmed_mean(&mechanism, all)
             }
             _ if !is_possible(&total, mechanism.clip) => {
-                return Err(
-                    "the sum is longer than clipped vectors can be: a holder has cheated".into(),
-                );
+                return Err(RoundError::Impossible);
             }
             _ => mean(&total),
         };
@@ -173,14 +186,14 @@ impl Learner {
     fn step(&mut self, update: &[f64]) {
         const DECAYS: [f64; 2] = [0.7, 0.99];
         // JSON has no infinity, and a poisoned update must not make the study unreadable.
-        let finite = |it: f64| it.clamp(-1e30, 1e30) as f32;
+        let finite = |value: f64| value.clamp(-1e30, 1e30) as f32;
         let steps = 1 + self.report.sums() as i32;
-        let [first_share, second_share] = DECAYS.map(|it| 1.0 - it.powi(steps));
+        let [first_share, second_share] = DECAYS.map(|decay| 1.0 - decay.powi(steps));
         if let Optimizer::FedAdam = self.optimizer {
             self.moments.resize(update.len(), [0.0; 2]);
         }
         for (at, (weight, &change)) in self.model.iter_mut().zip(update).enumerate() {
-            let way = self.moments.get_mut(at).map_or(change, |[first, second]| {
+            let direction = self.moments.get_mut(at).map_or(change, |[first, second]| {
                 *first = finite(DECAYS[0] * f64::from(*first) + (1.0 - DECAYS[0]) * change);
                 *second =
                     finite(DECAYS[1] * f64::from(*second) + (1.0 - DECAYS[1]) * change * change);
@@ -188,16 +201,17 @@ impl Learner {
                     / first_share
                     / ((f64::from(*second) / second_share).sqrt() + 1e-6)
             });
-            *weight = finite(f64::from(*weight) + self.rate * way);
+            *weight = finite(f64::from(*weight) + self.rate * direction);
         }
     }
 }
 
 fn length(vector: &[f64]) -> f64 {
-    vector.iter().map(|it| it * it).sum::<f64>().sqrt()
+    vector.iter().map(|value| value * value).sum::<f64>().sqrt()
 }
 
-/// With eight standard deviations to spare. Wrong masks fail this too.
+/// Whether clipped vectors can have this total, with eight standard deviations to spare. Wrong
+/// masks fail this too.
 fn is_possible(total: &Total, clip: f64) -> bool {
     let most = clip * (total.units + 8.0 * total.units_noise)
         + total.noise * ((total.values.len() as f64).sqrt() + 8.0);
@@ -209,17 +223,17 @@ fn mean(total: &Total) -> Vec<f64> {
     total
         .values
         .iter()
-        .map(|it| it / total.units.max(total.units_noise).max(1.0))
+        .map(|value| value / total.units.max(total.units_noise).max(1.0))
         .collect()
 }
 
 /// For each weight, without the highest and the lowest quarter of the holders. All count alike: a
 /// poisoner would claim many rows.
 fn trimmed_mean(mechanism: &Mechanism, all: &[Sum]) -> Vec<f64> {
-    let means = Vec::from_iter(all.iter().map(|it| mean(&mechanism.total(it, 1))));
+    let means = Vec::from_iter(all.iter().map(|sum| mean(&mechanism.total(sum, 1))));
     let kept = all.len() / 4..all.len() - all.len() / 4;
     let middle = |at: usize| {
-        let mut values = Vec::from_iter(means.iter().map(|it| it[at]));
+        let mut values = Vec::from_iter(means.iter().map(|mean| mean[at]));
         values.sort_by(f64::total_cmp);
         values[kept.clone()].iter().sum::<f64>() / kept.len() as f64
     };

@@ -5,7 +5,7 @@
 //! [`Advertised`] → [`Shared`] → [`Masked`] → [`Confirmed`]. Holders are named by their place in the
 //! list of adverts.
 
-use crate::{noise::Dice, sum::Sum};
+use crate::{noise::Csprng, sum::Sum};
 use blahaj::{Share, Sharks};
 use chacha20poly1305::{ChaCha20Poly1305, KeyInit, aead::Aead};
 use pocketmesh_types::{Bytes, Hash, PeerId, StudyId, limits};
@@ -15,12 +15,12 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use x25519_dalek::{X25519_BASEPOINT_BYTES, x25519};
 
-/// Its x, and a byte for each of the secret's.
+/// A Shamir share has its x, and a byte for each byte of the secret.
 const SHARE_BYTES: usize = 33;
 /// A share of each of the two secrets, and a tag.
 pub const ENVELOPE_BYTES: usize = 2 * SHARE_BYTES + 16;
 
-/// Something from each of some holders, or for each.
+/// Envelopes, signatures or shares, by the places of their holders.
 pub type ByHolder = BTreeMap<usize, Bytes>;
 
 /// The other side has broken the protocol. A holder says nothing more in this round.
@@ -42,7 +42,8 @@ pub fn context(study: StudyId, round: u32, model: &[u8]) -> Hash {
     )
 }
 
-/// Two such groups share more than a third of the holders, so they cannot be told different things.
+/// The holders that must agree. Two such groups share more than a third of all holders, so they
+/// cannot be told different things.
 pub fn threshold(holders: usize, least: usize) -> usize {
     least.max(2 * holders / 3 + 1)
 }
@@ -60,7 +61,7 @@ pub struct Advert {
 fn is_signed(signer: &PeerId, text: &[u8], signature: &[u8]) -> bool {
     signature
         .try_into()
-        .is_ok_and(|it| Strict.verify(signer, text, it))
+        .is_ok_and(|signature| Strict.verify(signer, text, signature))
 }
 
 impl Advert {
@@ -75,6 +76,7 @@ impl Advert {
         .concat()
     }
 
+    /// Whether its holder has signed it for this round.
     pub fn is_for(&self, context: Hash) -> bool {
         is_signed(&self.holder, &self.text(context), &self.signature)
     }
@@ -88,10 +90,11 @@ pub struct Group {
 }
 
 impl Group {
+    /// Checks that the adverts are signed, sorted by their holders, and no fewer than `least`.
     pub fn new(context: Hash, adverts: Vec<Advert>, least: usize) -> Result<Self, Breach> {
         if adverts.len() > limits::HOLDERS_MAX
             || !adverts.is_sorted_by(|a, b| a.holder < b.holder)
-            || !adverts.iter().all(|it| it.is_for(context))
+            || !adverts.iter().all(|advert| advert.is_for(context))
         {
             return Err(Breach::Disagreement);
         }
@@ -107,6 +110,7 @@ impl Group {
         group.require(group.adverts.len()).map(|()| group)
     }
 
+    /// Fails below the threshold.
     pub fn require(&self, holders: usize) -> Result<(), Breach> {
         if holders >= self.threshold {
             Ok(())
@@ -124,9 +128,13 @@ impl Group {
         pair: [usize; 2],
     ) -> Result<[u8; 32], Breach> {
         let shared = Some(x25519(secret, public.0))
-            .filter(|it| *it != [0; 32])
+            .filter(|point| *point != [0; 32])
             .ok_or(Breach::Wrong)?;
-        Ok(Hash::of_parts(purpose, &[&self.id.0, &shared, &pair.map(|it| it as u8)]).0)
+        Ok(Hash::of_parts(
+            purpose,
+            &[&self.id.0, &shared, &pair.map(|place| place as u8)],
+        )
+        .0)
     }
 
     /// Adds what `owner` adds for `other`, which is what that one takes away.
@@ -168,16 +176,16 @@ impl Group {
         for &owner in sharers {
             let shares = revealed
                 .iter()
-                .filter_map(|it| it.get(&owner))
-                .filter(|it| it.len() == SHARE_BYTES && it[0] > 0);
+                .filter_map(|shares| shares.get(&owner))
+                .filter(|share| share.len() == SHARE_BYTES && share[0] > 0);
             let shares = BTreeMap::from_iter(
-                shares.filter_map(|it| Some((it[0], Share::try_from(&it[..]).ok()?))),
+                shares.filter_map(|share| Some((share[0], Share::try_from(&share[..]).ok()?))),
             );
             let secret = Sharks(self.threshold as u8)
                 .recover(shares.values().take(self.threshold))
                 .ok();
             let secret: [u8; 32] = secret
-                .and_then(|it| it.try_into().ok())
+                .and_then(|bytes| bytes.try_into().ok())
                 .ok_or(Breach::Wrong)?;
             match survivors.contains(&owner) {
                 true if Hash::of(&secret) == self.adverts[owner].seed_hash => {
@@ -200,10 +208,10 @@ fn public(secret: [u8; 32]) -> Hash {
 }
 
 fn add_mask(sum: &mut Sum, seed: [u8; 32], sign: i64) {
-    let mut stream = Dice::seeded(seed).0;
-    sum.0
-        .iter_mut()
-        .for_each(|it| *it = it.wrapping_add((stream.next_u64() as i64).wrapping_mul(sign)));
+    let mut stream = Csprng::from_seed(seed).0;
+    sum.0.iter_mut().for_each(|value| {
+        *value = value.wrapping_add((stream.next_u64() as i64).wrapping_mul(sign))
+    });
 }
 
 /// The envelopes that were written for one holder, by their senders.
@@ -214,6 +222,7 @@ pub fn addressed_to(holder: usize, written: &BTreeMap<usize, ByHolder>) -> ByHol
         .collect()
 }
 
+/// A holder that has drawn its keys for a round.
 pub struct Advertised {
     pub advert: Advert,
     context: Hash,
@@ -223,12 +232,14 @@ pub struct Advertised {
     seed: [u8; 32],
 }
 
+/// A holder that has split its secrets among the group.
 pub struct Shared {
     own: Advertised,
     group: Group,
     me: usize,
 }
 
+/// A holder that has masked its sum.
 pub struct Masked {
     group: Group,
     me: usize,
@@ -236,6 +247,7 @@ pub struct Masked {
     shares: BTreeMap<usize, Vec<u8>>,
 }
 
+/// A holder that has signed the list of survivors.
 pub struct Confirmed {
     masked: Masked,
     survivors: BTreeSet<usize>,
@@ -243,8 +255,8 @@ pub struct Confirmed {
 }
 
 impl Advertised {
-    pub fn new(key: &Key, context: Hash, dice: &mut Dice) -> Self {
-        let [envelope_secret, mask_secret, seed] = [(); 3].map(|()| dice.bytes());
+    pub fn new(key: &Key, context: Hash, rng: &mut Csprng) -> Self {
+        let [envelope_secret, mask_secret, seed] = [(); 3].map(|()| rng.bytes());
         let mut advert = Advert {
             holder: key.peer(),
             envelope_key: public(envelope_secret),
@@ -267,18 +279,18 @@ impl Advertised {
         self,
         adverts: Vec<Advert>,
         least: usize,
-        dice: &mut Dice,
+        rng: &mut Csprng,
     ) -> Result<(Shared, ByHolder), Breach> {
         let me = adverts
             .iter()
-            .position(|it| *it == self.advert)
+            .position(|advert| *advert == self.advert)
             .ok_or(Breach::Disagreement)?;
         let group = Group::new(self.context, adverts, least)?;
         let sharks = Sharks(group.threshold as u8);
-        let [seeds, secrets] = [self.seed, self.mask_secret].map(|it| {
+        let [seeds, secrets] = [self.seed, self.mask_secret].map(|secret| {
             Vec::from_iter(
                 sharks
-                    .dealer_rng(&it, &mut dice.0)
+                    .dealer_rng(&secret, &mut rng.0)
                     .take(group.adverts.len()),
             )
         });
@@ -333,7 +345,7 @@ impl Shared {
             shares.insert(
                 from,
                 opened
-                    .filter(|it| it.len() == 2 * SHARE_BYTES)
+                    .filter(|plain| plain.len() == 2 * SHARE_BYTES)
                     .ok_or(Breach::Wrong)?,
             );
             if from != self.me {
@@ -380,9 +392,9 @@ impl Confirmed {
     pub fn reveal(self, signatures: &ByHolder) -> Result<ByHolder, Breach> {
         let Masked { group, shares, .. } = &self.masked;
         let agrees = |at: &&usize| {
-            signatures
-                .get(at)
-                .is_some_and(|it| is_signed(&group.adverts[**at].holder, &self.text, it))
+            signatures.get(at).is_some_and(|signature| {
+                is_signed(&group.adverts[**at].holder, &self.text, signature)
+            })
         };
         group
             .require(self.survivors.iter().filter(agrees).count())

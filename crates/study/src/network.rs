@@ -1,7 +1,7 @@
 //! Linear and logistic regression, and the MLP: layers with ReLU in between, and their gradient.
 
 use crate::{
-    noise::Dice,
+    noise::Csprng,
     table::Table,
     terms::{Column, Kind, Model},
 };
@@ -10,8 +10,10 @@ use ndarray::{
 };
 use std::ops::Range;
 
+/// The rows in one step of gradient descent.
 pub const BATCH: usize = 32;
 
+/// The shape of a model. The caller keeps the weights, in one flat slice.
 pub struct Network<'a> {
     columns: &'a [Column],
     model: &'a Model,
@@ -38,7 +40,7 @@ impl Layer {
 impl<'a> Network<'a> {
     pub fn new(columns: &'a [Column], model: &'a Model) -> Self {
         let mut series: Vec<Range<usize>> = Vec::new();
-        for at in (0..columns.len()).filter(|&it| it != model.target) {
+        for at in (0..columns.len()).filter(|&at| at != model.target) {
             match series.last_mut() {
                 Some(last) if last.end == at && columns[last.start].kind == columns[at].kind => {
                     last.end += 1
@@ -53,7 +55,11 @@ impl<'a> Network<'a> {
             layers: Vec::new(),
         };
         let last = network.width(&columns[model.target]);
-        let mut inputs = columns.iter().map(|it| network.width(it)).sum::<usize>() - last;
+        let mut inputs = columns
+            .iter()
+            .map(|column| network.width(column))
+            .sum::<usize>()
+            - last;
         for outputs in model.hidden.iter().copied().chain([last]) {
             let start = network.weights();
             let end = start + inputs * outputs;
@@ -72,25 +78,30 @@ impl<'a> Network<'a> {
         match &column.kind {
             Kind::Number { .. } => 1,
             Kind::Category(all) => all.len(),
-            Kind::Text => self.model.embedding.as_ref().map_or(0, |it| it.dimensions),
+            Kind::Text => self
+                .model
+                .embedding
+                .as_ref()
+                .map_or(0, |embedding| embedding.dimensions),
         }
     }
 
+    /// The number of weights and biases.
     pub fn weights(&self) -> usize {
-        self.layers.last().map_or(0, |it| it.bias.end)
+        self.layers.last().map_or(0, |layer| layer.bias.end)
     }
 
     pub fn classifies(&self) -> bool {
         matches!(self.columns[self.model.target].kind, Kind::Category(_))
     }
 
-    /// As He et al. 2015. A regression begins with zeros.
-    pub fn initial(&self, dice: &mut Dice) -> Vec<f32> {
+    /// The first weights, after He et al. 2015. A regression begins with zeros.
+    pub fn initial(&self, rng: &mut Csprng) -> Vec<f32> {
         const FINE: u64 = 1 << 16;
         let mut weights = vec![0.0; self.weights()];
         for layer in self.layers.iter().filter(|_| self.layers.len() > 1) {
             let scale = (2.0 / layer.inputs as f32).sqrt() / FINE as f32;
-            weights[layer.matrix.clone()].fill_with(|| dice.gaussian(FINE) as f32 * scale);
+            weights[layer.matrix.clone()].fill_with(|| rng.gaussian(FINE) as f32 * scale);
         }
         weights
     }
@@ -104,12 +115,14 @@ impl<'a> Network<'a> {
                 match &self.columns[series.start].kind {
                     Kind::Number { min, max } => {
                         let (min, scale) = (*min as f32, (max - min).recip() as f32);
-                        let shares = cells.map(|it| ((it - min) * scale).clamp(0.0, 1.0));
-                        inputs.extend(shares.map(|it| if it.is_nan() { 0.5 } else { it }));
+                        let shares = cells.map(|cell| ((cell - min) * scale).clamp(0.0, 1.0));
+                        inputs.extend(shares.map(|share| if share.is_nan() { 0.5 } else { share }));
                     }
                     Kind::Category(all) => {
                         for &cell in cells {
-                            inputs.extend((0..all.len()).map(|it| f32::from(it as f32 == cell)));
+                            inputs.extend(
+                                (0..all.len()).map(|category| f32::from(category as f32 == cell)),
+                            );
                         }
                     }
                     Kind::Text => {}
@@ -132,7 +145,7 @@ impl<'a> Network<'a> {
         let mut signal = self.inputs(table, rows);
         for layer in &self.layers {
             if !inputs.is_empty() {
-                signal.mapv_inplace(|it| it.max(0.0));
+                signal.mapv_inplace(|value| value.max(0.0));
             }
             let product = match rows {
                 // A product of matrices would first copy all weights.
@@ -163,9 +176,9 @@ impl<'a> Network<'a> {
             if target.is_nan() {
                 output.fill(0.0);
             } else if self.classifies() {
-                let top = output.fold(f32::MIN, |top, &it| top.max(it));
+                let top = output.fold(f32::MIN, |top, &logit| top.max(logit));
                 // Smaller chances would become subnormal numbers, which are slow.
-                output.mapv_inplace(|it| (it - top).max(-30.0).exp());
+                output.mapv_inplace(|logit| (logit - top).max(-30.0).exp());
                 output /= output.sum();
                 output[target as usize] -= 1.0;
             } else {
@@ -182,7 +195,8 @@ impl<'a> Network<'a> {
             ArrayViewMut1::from(&mut step[layer.bias.clone()])
                 .scaled_add(-rate, &error.sum_axis(Axis(0)));
             if layer.matrix.start > 0 {
-                error = error.dot(&layer.view(weights)) * input.mapv(|it| f32::from(it > 0.0));
+                error =
+                    error.dot(&layer.view(weights)) * input.mapv(|value| f32::from(value > 0.0));
             }
         }
     }
@@ -214,7 +228,7 @@ impl<'a> Network<'a> {
                 };
             }
         }
-        Some(sum / rows.len() as f64).filter(|it| it.is_finite())
+        Some(sum / rows.len() as f64).filter(|score| score.is_finite())
     }
 }
 
@@ -222,7 +236,7 @@ impl<'a> Network<'a> {
 pub fn to_bytes(weights: &[f32]) -> Vec<u8> {
     weights
         .iter()
-        .map(|it| it.to_le_bytes())
+        .map(|weight| weight.to_le_bytes())
         .collect::<Vec<_>>()
         .into_flattened()
 }
@@ -232,6 +246,6 @@ pub fn from_bytes(bytes: &[u8]) -> Vec<f32> {
         .as_chunks()
         .0
         .iter()
-        .map(|&it| f32::from_le_bytes(it))
+        .map(|&chunk| f32::from_le_bytes(chunk))
         .collect()
 }

@@ -6,18 +6,19 @@ use rand_chacha::{
     rand_core::{Rng, SeedableRng},
 };
 
-/// Random numbers that nobody else knows.
-pub struct Dice(pub(crate) ChaCha20Rng);
+/// A cryptographically secure random number generator, for noise, keys and masks.
+pub struct Csprng(pub(crate) ChaCha20Rng);
 
-impl Dice {
+impl Csprng {
     /// From the system's generator. Without one, the daemon could not have started.
-    pub fn secret() -> Self {
+    pub fn from_os() -> Self {
         let mut seed = [0; 32];
         getrandom::fill(&mut seed).expect("the system has random numbers");
-        Self::seeded(seed)
+        Self::from_seed(seed)
     }
 
-    pub fn seeded(seed: [u8; 32]) -> Self {
+    /// The same seed gives the same numbers on every machine, as the two sides of a mask need.
+    pub fn from_seed(seed: [u8; 32]) -> Self {
         Self(ChaCha20Rng::from_seed(seed))
     }
 
@@ -27,7 +28,7 @@ impl Dice {
         bytes
     }
 
-    /// Exactly uniform.
+    /// An exactly uniform number in `0..bound`, by rejection sampling.
     pub fn below(&mut self, bound: u128) -> u128 {
         let mask = bound.next_power_of_two() - 1;
         loop {
@@ -39,25 +40,26 @@ impl Dice {
         }
     }
 
+    /// The shuffle of Fisher and Yates.
     pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for last in (1..items.len()).rev() {
             items.swap(last, self.below(last as u128 + 1) as usize);
         }
     }
 
-    /// True with the chance exp(−`above` ÷ `below`).
-    fn decays(&mut self, mut above: u128, below: u128) -> bool {
-        while above > below {
-            if !self.decays(1, 1) {
+    /// True with the chance exp(−`numerator` ÷ `denominator`).
+    fn bernoulli_exp(&mut self, mut numerator: u128, denominator: u128) -> bool {
+        while numerator > denominator {
+            if !self.bernoulli_exp(1, 1) {
                 return false;
             }
-            above -= below;
+            numerator -= denominator;
         }
-        let mut throws = 1;
-        while self.below(below * throws) < above {
-            throws += 1;
+        let mut trials = 1;
+        while self.below(denominator * trials) < numerator {
+            trials += 1;
         }
-        throws % 2 == 1
+        trials % 2 == 1
     }
 
     /// Each x has a chance in proportion to exp(−x² ÷ 2σ²). σ is at least 1, and below 2⁴⁸.
@@ -66,15 +68,15 @@ impl Dice {
         loop {
             // A discrete Laplace of the scale σ is the proposal.
             let mut size = self.below(sigma);
-            if !self.decays(size, sigma) {
+            if !self.bernoulli_exp(size, sigma) {
                 continue;
             }
-            while self.decays(1, 1) {
+            while self.bernoulli_exp(1, 1) {
                 size += sigma;
             }
             let is_negative = self.below(2) == 1;
             if !(is_negative && size == 0)
-                && self.decays(size.abs_diff(sigma).pow(2), 2 * sigma * sigma)
+                && self.bernoulli_exp(size.abs_diff(sigma).pow(2), 2 * sigma * sigma)
             {
                 return if is_negative {
                     -(size as i64)

@@ -9,7 +9,7 @@ use pocketmesh_types::study::{Figure, StudyReport};
 use serde_json::json;
 use std::{io, ops::Range};
 
-/// Each with its name. Without any sum, there is only the report.
+/// The name and the bytes of each file. Without any sum, there is only the report.
 pub fn files(terms: &Terms, learner: &Learner) -> io::Result<Vec<(&'static str, Vec<u8>)>> {
     let report = &learner.report;
     let mut files = vec![("report.json", serde_json::to_vec_pretty(report)?)];
@@ -52,7 +52,7 @@ fn safetensors(terms: &Terms, weights: &[f32]) -> Vec<u8> {
     if let Work::Model(model) = &terms.work {
         let mut inputs = terms.columns.clone();
         let target = inputs.remove(model.target);
-        inputs.sort_by_key(|it| matches!(it.kind, Kind::Text));
+        inputs.sort_by_key(|column| matches!(column.kind, Kind::Text));
         header["__metadata__"] =
             json!({ "inputs": json!(inputs).to_string(), "target": json!(target).to_string() });
         for (at, layer) in Network::new(&terms.columns, model)
@@ -81,16 +81,16 @@ fn plot(report: &StudyReport) -> String {
     let scores = Vec::from_iter(
         (0..)
             .zip(&report.rounds)
-            .filter_map(|(at, it)| Some((at, it.score?))),
+            .filter_map(|(at, round)| Some((at, round.score?))),
     );
-    let top = scores.iter().fold(1e-9, |top, (_, it)| it.max(top));
+    let top = scores.iter().fold(1e-9, |top, (_, score)| score.max(top));
     let rounds = report.rounds.len();
     let step = 540.0 / (rounds.max(2) - 1) as f64;
-    let points = String::from_iter(scores.iter().map(|&(at, it)| {
+    let points = String::from_iter(scores.iter().map(|&(at, score)| {
         format!(
             "{:.1},{:.1} ",
             80.0 + step * f64::from(at),
-            300.0 - 250.0 * it / top
+            300.0 - 250.0 * score / top
         )
     }));
     let grid = String::from_iter((0..=5).map(|line| {

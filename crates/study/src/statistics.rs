@@ -11,7 +11,7 @@ const QUANTILE_BINS: usize = 50;
 const QUANTILES: [u8; 5] = [10, 25, 50, 75, 90];
 
 impl Kind {
-    /// From 0 to 1.
+    /// Maps a number from its bounds to the range from 0 to 1.
     pub(crate) fn scaled(&self, cell: f32) -> f64 {
         let Self::Number { min, max } = self else {
             return cell.into();
@@ -54,6 +54,7 @@ impl Kind {
     }
 }
 
+/// The numbers that a statistic takes in the vector.
 pub fn len(columns: &[Column], statistic: Statistic) -> usize {
     match statistic {
         Statistic::Count => 1,
@@ -154,12 +155,14 @@ fn mean(count: f64, sum: f64, margin: f64) -> [f64; 3] {
     }
     let centred = (sum / count).clamp(-1.0, 1.0);
     let error = margin * centred.hypot(1.0) / count;
-    [centred, centred - error, centred + error].map(|it| (it + 1.0) / 2.0)
+    [centred, centred - error, centred + error].map(|value| (value + 1.0) / 2.0)
 }
 
+/// The rows of the researcher's table, each with its 95 % interval.
 pub fn figures(columns: &[Column], all: &[Statistic], total: &Total) -> Vec<Figure> {
-    let counted =
-        |it: f64| [it, it - total.error(), it + total.error()].map(|it| it.max(0.0).round());
+    let counted = |count: f64| {
+        [count, count - total.error(), count + total.error()].map(|value| value.max(0.0).round())
+    };
     let mut values = &total.values[..];
     let mut figures = Vec::new();
     for &statistic in all {
@@ -178,11 +181,11 @@ pub fn figures(columns: &[Column], all: &[Statistic], total: &Total) -> Vec<Figu
             Statistic::Count => push(String::new(), counted(part[0])),
             Statistic::Mean(at) => push(
                 String::new(),
-                mean(part[0], part[1], total.error()).map(|it| columns[at].kind.unscaled(it)),
+                mean(part[0], part[1], total.error()).map(|share| columns[at].kind.unscaled(share)),
             ),
             Statistic::Histogram { column, bins } => {
-                part.iter().enumerate().for_each(|(bin, &it)| {
-                    push(columns[column].kind.label(bin, bins), counted(it))
+                part.iter().enumerate().for_each(|(bin, &count)| {
+                    push(columns[column].kind.label(bin, bins), counted(count))
                 });
             }
             Statistic::Quantiles(at) => {
@@ -190,7 +193,7 @@ pub fn figures(columns: &[Column], all: &[Statistic], total: &Total) -> Vec<Figu
                     push(
                         format!("{percent} %"),
                         quantile(part, f64::from(percent) / 100.0, total.error())
-                            .map(|it| columns[at].kind.unscaled(it)),
+                            .map(|share| columns[at].kind.unscaled(share)),
                     );
                 }
             }
@@ -199,14 +202,14 @@ pub fn figures(columns: &[Column], all: &[Statistic], total: &Total) -> Vec<Figu
                 bins,
             } => {
                 let [down, across] = both.map(|at| &columns[at].kind);
-                for (at, &it) in part.iter().enumerate() {
+                for (at, &count) in part.iter().enumerate() {
                     push(
                         format!(
                             "{}, {}",
                             down.label(at / across.bins(bins), bins),
                             across.label(at % across.bins(bins), bins)
                         ),
-                        counted(it),
+                        counted(count),
                     );
                 }
             }

@@ -1,7 +1,7 @@
 //! The private sum: each unit's vector is clipped and rounded, and the integers get noise.
 //! specs/studies.md §2.
 
-use crate::{accountant, noise::Dice};
+use crate::{accountant, noise::Csprng};
 use pocketmesh_types::study::Rho;
 
 /// No unit moves the integers further than this.
@@ -14,10 +14,10 @@ const COUNT: i64 = 1 << 17;
 /// The sizes of one study's sums.
 #[derive(Debug, Clone, Copy)]
 pub struct Mechanism {
-    /// Of a unit's vector. A sum has one more integer.
+    /// The length of a unit's vector. A sum has one more integer.
     pub len: usize,
     pub clip: f64,
-    /// Of one round.
+    /// The loss of privacy in one round.
     pub cost: Rho,
 }
 
@@ -49,13 +49,14 @@ impl Sum {
         self.0
             .iter_mut()
             .zip(&other.0)
-            .for_each(|(sum, it)| *sum = sum.wrapping_add(*it));
+            .for_each(|(sum, value)| *sum = sum.wrapping_add(*value));
     }
 
+    /// Eight little-endian bytes for each integer.
     pub fn to_bytes(&self) -> Vec<u8> {
         self.0
             .iter()
-            .map(|it| it.to_le_bytes())
+            .map(|value| value.to_le_bytes())
             .collect::<Vec<_>>()
             .into_flattened()
     }
@@ -66,7 +67,7 @@ impl Sum {
                 .as_chunks()
                 .0
                 .iter()
-                .map(|&it| i64::from_le_bytes(it))
+                .map(|&chunk| i64::from_le_bytes(chunk))
                 .collect(),
         )
     }
@@ -80,11 +81,11 @@ fn norm(vector: &[f32]) -> f64 {
         lanes
             .iter_mut()
             .zip(chunk)
-            .for_each(|(sum, &it)| *sum += f64::from(it).powi(2));
+            .for_each(|(sum, &value)| *sum += f64::from(value).powi(2));
     }
     lanes
         .into_iter()
-        .chain(rest.iter().map(|&it| f64::from(it).powi(2)))
+        .chain(rest.iter().map(|&value| f64::from(value).powi(2)))
         .sum::<f64>()
         .sqrt()
 }
@@ -111,8 +112,8 @@ impl Mechanism {
         let norm = norm(vector);
         if vector.len() == self.len && norm.is_finite() {
             let scale = f64::from(units) * VECTOR / norm.max(self.clip);
-            sum.0.iter_mut().zip(vector).for_each(|(sum, &it)| {
-                *sum = sum.wrapping_add(towards_zero(f64::from(it) * scale))
+            sum.0.iter_mut().zip(vector).for_each(|(sum, &value)| {
+                *sum = sum.wrapping_add(towards_zero(f64::from(value) * scale))
             });
         }
         norm > self.clip
@@ -122,21 +123,22 @@ impl Mechanism {
         (accountant::multiplier(self.cost) * SENSITIVITY).ceil() as u64
     }
 
-    pub fn noise(&self, dice: &mut Dice) -> Sum {
+    /// The discrete Gaussian noise for one holder's answer. Zeros in a study without noise.
+    pub fn noise(&self, rng: &mut Csprng) -> Sum {
         match self.sigma() {
             0 => self.zeros(),
-            sigma => Sum((0..=self.len).map(|_| dice.gaussian(sigma)).collect()),
+            sigma => Sum((0..=self.len).map(|_| rng.gaussian(sigma)).collect()),
         }
     }
 
-    /// Each of the `holders` has added all of the noise.
+    /// Scales a sum back. Each of the `holders` has added all of the noise.
     pub fn total(&self, sum: &Sum, holders: usize) -> Total {
         let sigma = self.sigma() as f64 * (holders as f64).sqrt();
         let scale = self.clip / VECTOR;
         Total {
             values: sum.0[..self.len]
                 .iter()
-                .map(|&it| it as f64 * scale)
+                .map(|&value| value as f64 * scale)
                 .collect(),
             units: sum.0[self.len] as f64 / COUNT as f64,
             noise: sigma * scale,

@@ -2,8 +2,11 @@
 //!
 //! What becomes of a cell depends on no other row. Otherwise one row could change many.
 
+mod error;
 mod numbers;
 mod source;
+
+pub use error::ReadError;
 
 use crate::terms::{Column, Kind};
 use csv::StringRecord;
@@ -16,11 +19,12 @@ use std::{
 };
 use unicode_normalization::UnicodeNormalization;
 
-/// At four bytes each.
+/// The cells of a table in memory, at four bytes each.
 pub const CELLS_MAX: usize = 100_000_000;
 const ROWS_MAX: usize = 5_000_000;
 const EMPTY: [&str; 9] = ["", "na", "n/a", "#n/a", "nan", "null", "none", "?", "-"];
 
+/// The private rows. It has no `Debug`, so that no log can show them.
 #[derive(Clone, Default)]
 pub struct Table {
     width: usize,
@@ -60,7 +64,7 @@ struct Loader<'a> {
 fn bare(cell: &str) -> &str {
     let cell = cell.trim();
     cell.strip_prefix('"')
-        .and_then(|it| it.strip_suffix('"'))
+        .and_then(|rest| rest.strip_suffix('"'))
         .unwrap_or(cell)
 }
 
@@ -70,40 +74,40 @@ pub(crate) fn folded(text: &str) -> String {
 }
 
 fn is_empty(cell: &str) -> bool {
-    EMPTY.iter().any(|it| it.eq_ignore_ascii_case(cell))
+    EMPTY.iter().any(|word| word.eq_ignore_ascii_case(cell))
 }
 
 impl source::Sink for Loader<'_> {
-    fn header(&mut self, names: &StringRecord) -> Result<(), String> {
-        let names = Vec::from_iter(names.iter().map(|it| folded(bare(it))));
+    fn header(&mut self, names: &StringRecord) -> Result<(), ReadError> {
+        let names = Vec::from_iter(names.iter().map(|name| folded(bare(name))));
         let place = |wanted: &str| {
             let lower = folded(wanted);
             match (
-                names.iter().position(|it| *it == lower),
-                names.iter().rposition(|it| *it == lower),
+                names.iter().position(|name| *name == lower),
+                names.iter().rposition(|name| *name == lower),
             ) {
                 (Some(first), Some(last)) if first == last => Ok(first),
-                (None, _) => Err(format!(
-                    "there is no column `{wanted}` among {:.200}",
-                    names.join(", ")
-                )),
-                _ => Err(format!("two columns are called `{wanted}`")),
+                (None, _) => Err(ReadError::NoColumn {
+                    wanted: wanted.into(),
+                    found: names.join(", "),
+                }),
+                _ => Err(ReadError::DuplicateColumn(wanted.into())),
             }
         };
         self.places = self
             .columns
             .iter()
-            .map(|it| &*it.name)
+            .map(|column| &*column.name)
             .chain(self.person)
             .map(place)
             .collect::<Result<_, _>>()?;
         Ok(())
     }
 
-    fn row(&mut self, record: &StringRecord) -> Result<(), String> {
+    fn row(&mut self, record: &StringRecord) -> Result<(), ReadError> {
         let table = &mut self.table;
         if self.rows >= ROWS_MAX || table.cells.len() >= CELLS_MAX {
-            return Err("a study takes at most 5 million rows and 100 million cells".into());
+            return Err(ReadError::TooManyCells);
         }
         let mut cells = self
             .places
@@ -117,24 +121,24 @@ impl source::Sink for Loader<'_> {
                 }
                 Kind::Number { min, max } => {
                     match number(cell).inspect(|_| self.marks.see(name, cell)) {
-                        Some(it) => (it.clamp(*min, *max), !(it < *min || it > *max)),
+                        Some(value) => (value.clamp(*min, *max), !(value < *min || value > *max)),
                         None if is_empty(cell) => (f64::NAN, true),
                         None => {
-                            return Err(format!(
-                                "`{name}` has `{cell:.40}`, \
-                                 which is no number: correct or empty that cell"
-                            ));
+                            return Err(ReadError::NoNumber {
+                                column: name.clone(),
+                                cell: cell.into(),
+                            });
                         }
                     }
                 }
                 Kind::Category(all) => {
-                    let is_like = |it: &String| {
-                        folded(it) == folded(cell)
-                            || number(cell).is_some_and(|cell| Some(cell) == number(it))
+                    let is_like = |category: &String| {
+                        folded(category) == folded(cell)
+                            || number(cell).is_some_and(|cell| Some(cell) == number(category))
                     };
                     let place = all
                         .iter()
-                        .position(|it| it == cell)
+                        .position(|category| category == cell)
                         .or_else(|| all.iter().position(is_like));
                     place.map_or((f64::NAN, is_empty(cell)), |at| (at as f64, true))
                 }
@@ -150,7 +154,7 @@ impl source::Sink for Loader<'_> {
         }
         let new = table.units.len();
         let unit = match cells.next() {
-            Some(person) if is_empty(person) => return Err("it names no person".into()),
+            Some(person) if is_empty(person) => return Err(ReadError::NoPerson),
             Some(person) => *self.persons.entry(folded(person)).or_insert(new),
             None => new,
         };
@@ -162,30 +166,31 @@ impl source::Sink for Loader<'_> {
 }
 
 impl source::Sink for Survey {
-    fn header(&mut self, names: &StringRecord) -> Result<(), String> {
+    fn header(&mut self, names: &StringRecord) -> Result<(), ReadError> {
         self.columns = names
             .iter()
             .map(bare)
-            .filter(|it| !it.is_empty())
+            .filter(|name| !name.is_empty())
             .map(String::from)
             .collect();
         Ok(())
     }
 
-    fn row(&mut self, cells: &StringRecord) -> Result<(), String> {
+    fn row(&mut self, cells: &StringRecord) -> Result<(), ReadError> {
         self.rows += 1;
         let hash = Hash::of(cells.as_slice().as_bytes());
         self.fingerprint
             .0
             .iter_mut()
             .zip(hash.0)
-            .for_each(|(sum, it)| *sum = sum.wrapping_add(it));
+            .for_each(|(sum, byte)| *sum = sum.wrapping_add(byte));
         Ok(())
     }
 }
 
 impl Survey {
-    pub fn of(path: &Path) -> Result<Self, String> {
+    /// Reads all rows, and keeps none.
+    pub fn of(path: &Path) -> Result<Self, ReadError> {
         let mut survey = Self {
             columns: Vec::new(),
             rows: 0,
@@ -196,8 +201,9 @@ impl Survey {
 }
 
 impl Table {
-    /// The error is for the holder alone: it may quote a cell.
-    pub fn read(path: &Path, columns: &[Column], person: Option<&str>) -> Result<Self, String> {
+    /// Reads these columns of a file or a folder. Rows with the same cell in the column `person`
+    /// become one unit.
+    pub fn read(path: &Path, columns: &[Column], person: Option<&str>) -> Result<Self, ReadError> {
         let table = Self {
             width: columns.len(),
             ..Self::default()
@@ -212,12 +218,9 @@ impl Table {
             table,
         };
         source::read(path, &mut loader)?;
-        loader
-            .marks
-            .check()
-            .map_err(|why| format!("{}: {why}", path.display()))?;
+        loader.marks.check().map_err(|error| error.in_file(path))?;
         if loader.rows == 0 {
-            return Err(format!("{} has no row below its header", path.display()));
+            return Err(ReadError::NoRows(path.into()));
         }
         loader.table.cells.shrink_to_fit();
         Ok(loader.table)
@@ -240,14 +243,14 @@ impl Table {
     /// These rows below a header, with commas and decimal points.
     pub fn to_csv(&self, columns: &[Column], rows: &[usize]) -> csv::Result<Vec<u8>> {
         let mut writer = csv::Writer::from_writer(Vec::new());
-        writer.write_record(columns.iter().map(|it| &it.name))?;
+        writer.write_record(columns.iter().map(|column| &column.name))?;
         for &row in rows {
             let mut texts = self.of_row(&self.texts, row).iter();
             writer.write_record(columns.iter().zip(self.row(row)).map(|(column, &cell)| {
                 match &column.kind {
                     Kind::Text => texts
                         .next()
-                        .map_or(Cow::default(), |it| it.as_bytes().into()),
+                        .map_or(Cow::default(), |text| text.as_bytes().into()),
                     _ if cell.is_nan() => Cow::default(),
                     Kind::Category(all) => all[cell as usize].as_bytes().into(),
                     Kind::Number { .. } => Cow::<[u8]>::Owned(cell.to_string().into()),

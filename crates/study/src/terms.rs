@@ -8,17 +8,22 @@ use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
+    str::FromStr,
     time::Duration,
 };
 
+/// The version of the terms that this release writes and reads.
 pub const VERSION: u8 = 1;
-/// With a program and its files.
+/// The size of the terms, including a program and its files.
 pub const BYTES_MAX: usize = 16 << 20;
 pub const COLUMNS_MAX: usize = 10_000;
+/// The numbers in one answer.
 pub const VECTOR_MAX: usize = 1_000_000;
+/// The ε that a study or a budget may have.
 pub const EPSILON: RangeInclusive<f64> = 0.01..=100.0;
 const ROUND_TIME: RangeInclusive<u64> = 100..=86_400_000;
 
+/// What a study reads, computes and pays. All other modules rely on [`Terms::check`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Terms {
@@ -32,22 +37,28 @@ pub struct Terms {
     pub rounds: u32,
     /// For all rounds together. `None` is without noise.
     pub epsilon: Option<f64>,
+    /// The greatest L2 norm of the vector of one row or person.
     pub clip: f64,
     /// The time for a holder's work. With noise, each answers after exactly this long.
     pub round_ms: u64,
     pub aggregate: Aggregate,
+    /// The most holders in one round, which bounds the cost.
     pub holders: usize,
     pub min_holders: usize,
     /// In nano-credits, for each delivered round.
     pub price: u64,
 }
 
+/// How the researcher combines the sums of the holders.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Aggregate {
+    /// Secure aggregation: the researcher sees only the total.
     #[default]
     Masked,
+    /// A trimmed mean, which withstands poisoned updates.
     Robust,
+    /// The researcher sees each sum, and adds them.
     Plain,
 }
 
@@ -68,6 +79,7 @@ pub struct Column {
     pub kind: Kind,
 }
 
+/// The values of a column. Bounds and categories come from the terms, never from the data.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
@@ -76,6 +88,7 @@ pub enum Kind {
     Text,
 }
 
+/// What turns a row or a person into a vector.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Work {
@@ -95,10 +108,13 @@ pub enum Statistic {
     Cross { columns: [usize; 2], bins: usize },
 }
 
+/// A regression or a multilayer perceptron, for federated learning.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Model {
+    /// The place of the column that it predicts.
     pub target: usize,
+    /// The width of each hidden layer.
     pub hidden: Vec<usize>,
     /// Without noise, a round has this many passes over a holder's rows, at that rate.
     pub epochs: u32,
@@ -114,6 +130,7 @@ pub struct Embedding {
     pub dimensions: usize,
 }
 
+/// The researcher's own code, which runs in the sandbox once for each row or person.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Program {
@@ -123,14 +140,16 @@ pub struct Program {
     pub env: Vec<(String, String)>,
     /// By their paths under `/in`, in base64.
     pub files: BTreeMap<String, String>,
+    /// The numbers that it prints.
     pub length: usize,
     pub unit_ms: u64,
     pub max_units: u64,
+    /// In bytes.
     pub memory: u64,
 }
 
 impl Program {
-    /// Even if each unit takes all its time, and its runner has to start again after it.
+    /// The time of a round in which each unit hangs, and the runner has to start again after it.
     pub fn round_ms(&self) -> u64 {
         self.unit_ms
             .saturating_mul(2)
@@ -139,28 +158,68 @@ impl Program {
     }
 }
 
+/// The id of the study whose terms are exactly this JSON.
 pub fn id_of(text: &str) -> StudyId {
     StudyId(Hash::of_parts("pocketmesh study 1", &[text.as_bytes()]))
 }
 
-fn require(holds: bool, rule: &str) -> Result<(), String> {
-    if holds { Ok(()) } else { Err(rule.into()) }
+/// Why terms are refused. The messages name the keys of a study file.
+#[derive(Debug, thiserror::Error)]
+pub enum TermsError {
+    #[error("the terms cannot be read, and may need a newer release ({0})")]
+    Json(#[from] serde_json::Error),
+    /// A value is out of its range, or does not fit another.
+    #[error("{0}")]
+    Rule(&'static str),
+    #[error("column {name:.100}: {rule}")]
+    Column { name: String, rule: &'static str },
+    #[error("statistic number {number} needs {needs}")]
+    Statistic { number: usize, needs: &'static str },
+    #[error("the program's file {path:.100} is invalid")]
+    ProgramFile { path: String },
+}
+
+/// An ε as people write it. `None` is a study without noise, or a budget without a limit.
+#[derive(Debug, Clone, Copy)]
+pub struct Epsilon(pub Option<f64>);
+
+#[derive(Debug, thiserror::Error)]
+#[error("write a number from 0.01 to 100, or \"none\"")]
+pub struct ParseEpsilonError;
+
+impl FromStr for Epsilon {
+    type Err = ParseEpsilonError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text.parse() {
+            Ok(number) if EPSILON.contains(&number) => Ok(Self(Some(number))),
+            _ if text == "none" => Ok(Self(None)),
+            _ => Err(ParseEpsilonError),
+        }
+    }
+}
+
+fn require(holds: bool, rule: &'static str) -> Result<(), TermsError> {
+    if holds {
+        Ok(())
+    } else {
+        Err(TermsError::Rule(rule))
+    }
 }
 
 impl Terms {
-    /// All else relies on what this checks. The error is for people.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    /// Reads and checks terms, which may come from a stranger.
+    pub fn parse(text: &str) -> Result<Self, TermsError> {
         require(
             text.len() <= BYTES_MAX,
             "a study has at most 16 MiB, with its program in base64",
         )?;
-        let terms: Self = serde_json::from_str(text).map_err(|error| {
-            format!("the terms cannot be read, and may need a newer release ({error})")
-        })?;
+        let terms: Self = serde_json::from_str(text)?;
         terms.check().map(|()| terms)
     }
 
-    pub fn check(&self) -> Result<(), String> {
+    /// Checks every range and every reference to a column.
+    pub fn check(&self) -> Result<(), TermsError> {
         require(self.v == VERSION, "the terms need a newer release")?;
         require(
             is_label(&self.name),
@@ -172,7 +231,7 @@ impl Terms {
             "rounds: use 1 to 10000",
         )?;
         require(
-            self.epsilon.iter().all(|it| EPSILON.contains(it)),
+            self.epsilon.iter().all(|epsilon| EPSILON.contains(epsilon)),
             "epsilon: use 0.01 to 100, or \"none\"",
         )?;
         require(
@@ -196,15 +255,12 @@ impl Terms {
             (self.aggregate.least()..=self.holders).contains(&self.min_holders),
             "holders and min_holders: \"masked\" needs 3, \"robust\" 4, and aggregate = \"plain\" 1",
         )?;
-        let names = BTreeSet::from_iter(self.columns.iter().map(|it| folded(&it.name)));
+        let names = BTreeSet::from_iter(self.columns.iter().map(|column| folded(&column.name)));
         require(
             names.len() == self.columns.len() && (1..=COLUMNS_MAX).contains(&names.len()),
             "columns: name 1 to 10000, each once",
         )?;
-        self.columns.iter().try_for_each(|it| {
-            it.check()
-                .map_err(|rule| format!("column {:.100}: {rule}", it.name))
-        })?;
+        self.columns.iter().try_for_each(Column::check)?;
         self.check_work()?;
         require(
             (1..=VECTOR_MAX).contains(&self.vector_len()),
@@ -212,8 +268,8 @@ impl Terms {
         )
     }
 
-    fn check_work(&self) -> Result<(), String> {
-        let kind = |at: usize| self.columns.get(at).map(|it| &it.kind);
+    fn check_work(&self) -> Result<(), TermsError> {
+        let kind = |at: usize| self.columns.get(at).map(|column| &column.kind);
         let has_bins = |at| matches!(kind(at), Some(Kind::Number { .. } | Kind::Category(_)));
         match &self.work {
             Work::Statistics(all) => {
@@ -222,7 +278,7 @@ impl Terms {
                     "statistics take one round, and no robust rule",
                 )?;
                 require((1..=100).contains(&all.len()), "statistics: name 1 to 100")?;
-                let fits = |it: &Statistic| match *it {
+                let fits = |statistic: &Statistic| match *statistic {
                     Statistic::Count => true,
                     Statistic::Mean(at) | Statistic::Quantiles(at) => {
                         matches!(kind(at), Some(Kind::Number { .. }))
@@ -234,12 +290,15 @@ impl Terms {
                         columns.into_iter().all(has_bins) && (1..=1000).contains(&bins)
                     }
                 };
-                if let Some(at) = all.iter().position(|it| !fits(it)) {
+                if let Some(at) = all.iter().position(|statistic| !fits(statistic)) {
                     let needs = match all[at] {
                         Statistic::Mean(_) | Statistic::Quantiles(_) => "a column of numbers",
                         _ => "numbers or categories, and 1 to 1000 bins",
                     };
-                    return Err(format!("statistic number {} needs {needs}", at + 1));
+                    return Err(TermsError::Statistic {
+                        number: at + 1,
+                        needs,
+                    });
                 }
                 require(
                     self.vector_len() <= 10_000,
@@ -247,11 +306,16 @@ impl Terms {
                 )
             }
             Work::Model(model) => {
-                let has_text = self.columns.iter().any(|it| matches!(it.kind, Kind::Text));
-                let mut widths = model
-                    .hidden
+                let has_text = self
+                    .columns
                     .iter()
-                    .chain(model.embedding.iter().map(|it| &it.dimensions));
+                    .any(|column| matches!(column.kind, Kind::Text));
+                let mut widths = model.hidden.iter().chain(
+                    model
+                        .embedding
+                        .iter()
+                        .map(|embedding| &embedding.dimensions),
+                );
                 require(
                     has_bins(model.target) && self.columns.len() > 1,
                     "a model needs a target that is no text, and another column",
@@ -261,7 +325,7 @@ impl Terms {
                     "a model has an embedding if, and only if, a column is a text",
                 )?;
                 require(
-                    model.hidden.len() <= 8 && widths.all(|it| (1..=8192).contains(it)),
+                    model.hidden.len() <= 8 && widths.all(|width| (1..=8192).contains(width)),
                     "hidden: use up to 8 layers of 1 to 8192",
                 )?;
                 require(
@@ -288,11 +352,12 @@ impl Terms {
         }
     }
 
+    /// The numbers in the vector of one row or person.
     pub fn vector_len(&self) -> usize {
         match &self.work {
             Work::Statistics(all) => all
                 .iter()
-                .map(|&it| statistics::len(&self.columns, it))
+                .map(|&statistic| statistics::len(&self.columns, statistic))
                 .sum(),
             Work::Model(model) => Network::new(&self.columns, model).weights(),
             Work::Program(program) => program.length,
@@ -304,6 +369,7 @@ impl Terms {
         self.rounds > 1 || matches!(self.work, Work::Model(_))
     }
 
+    /// The clip and the noise of one round. All rounds cost the same.
     pub fn mechanism(&self) -> Mechanism {
         let cost = self.epsilon.map_or(Rho::UNLIMITED, |_| {
             Rho(accountant::rho(self.epsilon).0 / u64::from(self.rounds))
@@ -315,10 +381,16 @@ impl Terms {
         }
     }
 
+    /// The number of rounds that fit into the rest of a privacy budget.
+    pub fn rounds_within(&self, budget: Rho, spent: Rho) -> u64 {
+        budget.0.saturating_sub(spent.0) / self.mechanism().cost.0.max(1)
+    }
+
     pub fn round_time(&self) -> Duration {
         Duration::from_millis(self.round_ms)
     }
 
+    /// Whether the wall clock has passed `ends`.
     pub fn has_ended(&self) -> bool {
         std::time::UNIX_EPOCH
             .elapsed()
@@ -327,7 +399,13 @@ impl Terms {
 }
 
 impl Column {
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), TermsError> {
+        let require = |holds: bool, rule| {
+            holds.then_some(()).ok_or_else(|| TermsError::Column {
+                name: self.name.clone(),
+                rule,
+            })
+        };
         let is_name =
             |text: &String| (1..=100).contains(&text.len()) && !text.contains(char::is_control);
         require(is_name(&self.name), "use a name of up to 100 bytes")?;
@@ -337,8 +415,11 @@ impl Column {
                 "min must be below max",
             ),
             Kind::Category(all) => {
-                let distinct =
-                    BTreeSet::from_iter(all.iter().filter(|it| is_name(it)).map(|it| folded(it)));
+                let distinct = BTreeSet::from_iter(
+                    all.iter()
+                        .filter(|category| is_name(category))
+                        .map(|category| folded(category)),
+                );
                 require(
                     distinct.len() == all.len() && (2..=1000).contains(&all.len()),
                     "name 2 to 1000 categories, each once",

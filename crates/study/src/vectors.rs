@@ -2,10 +2,10 @@
 
 use crate::{
     Invitation,
-    line::{Call, Hello, Line, Purpose, SHORT},
     masks::{self, Advertised, ByHolder},
+    message::{Call, Channel, Hello, Purpose, SHORT_BYTES_MAX},
     network,
-    noise::Dice,
+    noise::Csprng,
     sum::Sum,
     terms,
 };
@@ -28,13 +28,16 @@ struct Vectors(String);
 impl Vectors {
     /// Also checks that the receiver reads the same message from these bytes.
     async fn add<T: Serialize + DeserializeOwned + Sync>(&mut self, name: &str, message: &T) {
-        let (near, mut far) = duplex(SHORT);
-        Line(Box::new(near)).conclude(message).await.unwrap();
+        let (near, mut far) = duplex(SHORT_BYTES_MAX);
+        Channel::new(Box::new(near))
+            .conclude(message)
+            .await
+            .unwrap();
         let mut bytes = Vec::new();
         far.read_to_end(&mut bytes).await.unwrap();
         self.push(name, &bytes);
-        let mut stream = Line(Box::new(Cursor::new(bytes)));
-        let received: T = stream.receive(SHORT).await.unwrap();
+        let mut stream = Channel::new(Box::new(Cursor::new(bytes)));
+        let received: T = stream.receive(SHORT_BYTES_MAX).await.unwrap();
         assert_eq!(cbor::encode(&received), cbor::encode(message), "{name}");
     }
 
@@ -59,7 +62,7 @@ impl Vectors {
 
 /// Four holders share their secrets, and the last one then drops out.
 async fn add_masked_round(vectors: &mut Vectors, context: Hash) {
-    let mut rng = Dice::seeded([7; 32]);
+    let mut rng = Csprng::from_seed([7; 32]);
     let mut keys = [1_u8, 2, 3, 4].map(|seed| Key::from_seed(&[seed; 32]));
     keys.sort_by_key(|key| key.peer());
     let holders = keys

@@ -2,7 +2,7 @@
 
 use pocketmesh_study::{
     accountant::{self, DELTA},
-    noise::Dice,
+    noise::Csprng,
     sum::{Mechanism, SENSITIVITY},
 };
 use pocketmesh_types::study::Rho;
@@ -51,14 +51,14 @@ fn the_sampler_has_the_distribution_of_the_discrete_gaussian() {
         let mut chances = [0.0; 16];
         (-9 * sigma..=9 * sigma)
             .for_each(|x| chances[bin(x)] += (-0.5 * (x as f64 / sigma as f64).powi(2)).exp());
-        let mut dice = Dice::seeded([1; 32]);
+        let mut rng = Csprng::from_seed([1; 32]);
         let mut counts = [0.0; 16];
-        (0..DRAWS).for_each(|_| counts[bin(dice.gaussian(sigma as u64))] += 1.0);
-        let expected = chances.map(|it| it * DRAWS as f64 / chances.iter().sum::<f64>());
+        (0..DRAWS).for_each(|_| counts[bin(rng.gaussian(sigma as u64))] += 1.0);
+        let expected = chances.map(|chance| chance * DRAWS as f64 / chances.iter().sum::<f64>());
         let chi_square: f64 = expected
             .iter()
             .zip(counts)
-            .map(|(it, count)| (count - it).powi(2) / it.max(1e-9))
+            .map(|(expected, count)| (count - expected).powi(2) / expected.max(1e-9))
             .sum();
         assert!(
             chi_square < 37.7,
@@ -84,12 +84,13 @@ fn no_vector_moves_a_sum_further_than_the_sensitivity() {
         let mechanism = mechanism(len, 1.0);
         for (value, given) in values
             .into_iter()
-            .flat_map(|it| [len - 1, len, len + 1].map(|given| (it, given)))
+            .flat_map(|value| [len - 1, len, len + 1].map(|given| (value, given)))
         {
             let mut sum = mechanism.zeros();
             mechanism.add(&mut sum, &vec![value; given], 1);
             assert!(
-                sum.0.iter().map(|it| it * it).sum::<i64>() <= (SENSITIVITY * SENSITIVITY) as i64
+                sum.0.iter().map(|value| value * value).sum::<i64>()
+                    <= (SENSITIVITY * SENSITIVITY) as i64
             );
             assert_eq!(mechanism.total(&sum, 1).units, 1.0);
         }
@@ -100,11 +101,11 @@ fn no_vector_moves_a_sum_further_than_the_sensitivity() {
 /// 2020. Each count is moved by four standard deviations against the finding.
 fn audit(mechanism: Mechanism, noise_divisor: i64) -> f64 {
     const TRIALS: usize = 400_000;
-    let mut dice = Dice::seeded([2; 32]);
+    let mut rng = Csprng::from_seed([2; 32]);
     let [without, with] = [0, 1].map(|planted| {
         let answer = |_| {
-            let mut sum = mechanism.noise(&mut dice);
-            sum.0.iter_mut().for_each(|it| *it /= noise_divisor);
+            let mut sum = mechanism.noise(&mut rng);
+            sum.0.iter_mut().for_each(|noise| *noise /= noise_divisor);
             [[0.5], [-2.0], [1e9]][..2 + planted]
                 .iter()
                 .for_each(|row| _ = mechanism.add(&mut sum, row, 1));
@@ -113,8 +114,8 @@ fn audit(mechanism: Mechanism, noise_divisor: i64) -> f64 {
         Vec::from_iter((0..TRIALS).map(answer))
     });
     let proven = |step: i64| {
-        let [wrong, right] =
-            [&without, &with].map(|all| all.iter().filter(|&&it| it > step << 18).count() as f64);
+        let [wrong, right] = [&without, &with]
+            .map(|all| all.iter().filter(|&&answer| answer > step << 18).count() as f64);
         ((right - 4.0 * right.sqrt() - DELTA * TRIALS as f64) / (wrong.sqrt() + 3.0).powi(2)).ln()
     };
     (0..60).map(proven).fold(0.0, f64::max)

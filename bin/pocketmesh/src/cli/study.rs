@@ -2,24 +2,8 @@
 
 use super::path;
 use clap::{Args, Subcommand};
-use pocketmesh_node::study::terms::EPSILON;
-use std::{path::PathBuf, str::FromStr};
-
-/// `None` is without a limit, or without noise.
-#[derive(Debug, Clone, Copy)]
-pub struct Epsilon(pub Option<f64>);
-
-impl FromStr for Epsilon {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match text.parse() {
-            Ok(number) if EPSILON.contains(&number) => Ok(Self(Some(number))),
-            _ if text == "none" => Ok(Self(None)),
-            _ => Err("write a number from 0.01 to 100, or \"none\""),
-        }
-    }
-}
+use pocketmesh_node::study::terms::Epsilon;
+use std::path::PathBuf;
 
 /// `data`
 #[derive(Debug, Subcommand)]

@@ -11,13 +11,11 @@ use crate::{
     terminal::one_line,
 };
 use pocketmesh_api::study::{DataSet, GET_STUDIES};
-use pocketmesh_node::{
-    study::table::{Survey, Table as Rows},
-    study_folder::{Entry, Register, StudyFolder},
+use pocketmesh_node::study::{
+    folder::{Addition, StudyFolder},
+    table::{Survey, Table as Rows},
 };
-use pocketmesh_types::{DataId, Hash, site::is_label};
-
-const EPSILON_DEFAULT: f64 = 4.0;
+use pocketmesh_types::site::is_label;
 
 pub async fn dispatch(context: &Context, command: Data) -> Outcome {
     context.home()?;
@@ -56,37 +54,22 @@ async fn add(context: &Context, folder: &StudyFolder, args: AddData) -> Result<(
     let survey = work(context, "reading the data", || Survey::of(&path))?;
     let lock = context.lock_settings();
     let mut register = folder.register().map_err(Error::failed)?;
-    let before = earlier(&register, &name, |it| {
-        it.path == path || it.fingerprint == survey.fingerprint
-    })?;
-    let entry = Entry {
-        name: Some(name.clone()),
-        id: before.map_or(
-            DataId(Hash::of(path.as_os_str().as_encoded_bytes())),
-            |it| it.id,
-        ),
-        person: person.or_else(|| before.filter(|it| it.name.is_some())?.person.clone()),
-        epsilon: budget
-            .map(|it| it.0)
-            .or(before.map(|it| it.epsilon))
-            .unwrap_or(Some(EPSILON_DEFAULT)),
-        fingerprint: survey.fingerprint,
+    let addition = Addition {
+        name: name.clone(),
         path,
+        fingerprint: survey.fingerprint,
+        person,
+        budget,
     };
+    let (entry, was_known) = register.add(addition).map_err(Error::usage)?;
     let units = work(context, "reading the data", || {
         Rows::read(&entry.path, &[], entry.person.as_deref())
     })?
     .units
     .len();
-    if before.is_some() {
+    if was_known {
         context.note("this data was added before: what it has spent stays spent");
     }
-    register
-        .data
-        .iter_mut()
-        .filter(|it| it.id == entry.id)
-        .for_each(|it| it.name = None);
-    register.data.push(entry.clone());
     folder.save(&register).map_err(unwritable)?;
     drop(lock);
     enforce(context).await?;
@@ -115,32 +98,6 @@ async fn add(context: &Context, folder: &StudyFolder, args: AddData) -> Result<(
     Ok(())
 }
 
-/// The newest entry of the same data, so that no new name or copy brings a new budget.
-fn earlier<'a>(
-    register: &'a Register,
-    name: &str,
-    is_same: impl Fn(&Entry) -> bool,
-) -> Result<Option<&'a Entry>, Error> {
-    let same = register.data.iter().rfind(|it| is_same(it)).map(|it| it.id);
-    match register
-        .named()
-        .find(|(called, it)| (*called == name) != (Some(it.id) == same))
-    {
-        Some((called, _)) if called != name => Err(Error::usage(format!(
-            "that is the data `{called}`: use that name"
-        ))),
-        Some(_) if same.is_some() => Err(Error::usage(format!(
-            "other data is called `{name}`: choose another name"
-        ))),
-        // It has moved, and changed.
-        Some((_, entry)) if !entry.path.exists() => Ok(Some(entry)),
-        Some(_) => Err(Error::usage(format!(
-            "other data is called `{name}`: choose another name, or replace its file"
-        ))),
-        None => Ok(register.data.iter().rfind(|it| Some(it.id) == same)),
-    }
-}
-
 fn some_of(names: &[String]) -> String {
     const SHOWN: usize = 12;
     let first = one_line(&names[..names.len().min(SHOWN)].join(", "));
@@ -154,26 +111,18 @@ fn some_of(names: &[String]) -> String {
 async fn remove(context: &Context, folder: &StudyFolder, name: &str) -> Result<(), Error> {
     let lock = context.lock_settings();
     let mut register = folder.register().map_err(Error::failed)?;
-    let entry = register
-        .data
-        .iter_mut()
-        .find(|it| it.name.as_deref() == Some(name))
+    let id = register
+        .named()
+        .find_map(|(called, entry)| (called == name).then_some(entry.id))
         .ok_or_else(|| missing(name))?;
-    entry.name = None;
-    let left = Vec::from_iter(
-        folder
-            .consents()
-            .into_iter()
-            .filter(|(_, it)| it.data == entry.id)
-            .map(|(study, _)| study),
-    );
-    let saved = left
-        .iter()
-        .try_for_each(|&it| folder.leave(it))
-        .and_then(|()| folder.save(&register));
+    register.remove(id);
+    // The consents go first, which works even on a full disk.
+    let saved = folder
+        .leave_all(|data| data == id)
+        .and_then(|left| folder.save(&register).map(|()| left));
     drop(lock);
     enforce(context).await?;
-    saved.map_err(unwritable)?;
+    let left = saved.map_err(unwritable)?;
     if context.json {
         return output::json(&serde_json::json!({ "removed": name, "left": left }));
     }
@@ -188,7 +137,7 @@ async fn show(
     page: fn(&[DataSet]) -> String,
 ) -> Result<(), Error> {
     let mut all = context.client().call(GET_STUDIES, ()).await?.data;
-    all.retain(|it| name.iter().all(|name| *name == it.name));
+    all.retain(|data| name.iter().all(|name| *name == data.name));
     match name {
         Some(name) if all.is_empty() => Err(missing(&name)),
         _ if context.json => output::json(&all),
@@ -201,13 +150,13 @@ async fn show(
 
 fn list(all: &[DataSet]) -> String {
     let mut table = Table::new(&["data", "protects each", "spent", "budget", "path"]);
-    for it in all {
+    for data in all {
         table.row([
-            it.name.clone(),
-            one_line(it.person.as_deref().unwrap_or("row")),
-            epsilon(it.spent),
-            epsilon(it.budget),
-            one_line(&it.path),
+            data.name.clone(),
+            one_line(data.person.as_deref().unwrap_or("row")),
+            epsilon(data.spent),
+            epsilon(data.budget),
+            one_line(&data.path),
         ]);
     }
     table.to_string()
@@ -216,19 +165,19 @@ fn list(all: &[DataSet]) -> String {
 fn log(all: &[DataSet]) -> String {
     let page = |data: &DataSet| {
         let mut table = Table::new(&["last (UTC)", "study", "to", "what left", "cost"]);
-        for it in &data.log {
+        for used in &data.log {
             let what = format!(
                 "up to {} of {}",
-                count(it.answers.into(), "sum"),
-                count(it.numbers as u64, "number")
+                count(used.answers.into(), "sum"),
+                count(used.numbers as u64, "number")
             );
             table.row([
-                quantity::utc(it.last),
-                it.name.clone(),
-                table::peer(&it.researcher),
+                quantity::utc(used.last),
+                used.name.clone(),
+                table::peer(&used.researcher),
                 what,
-                it.epsilon
-                    .map_or("no noise".into(), |_| epsilon(it.epsilon)),
+                used.epsilon
+                    .map_or("no noise".into(), |_| epsilon(used.epsilon)),
             ]);
         }
         let table = if data.log.is_empty() {

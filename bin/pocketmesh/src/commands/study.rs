@@ -17,7 +17,7 @@ use crate::{
 };
 use pocketmesh_api::{rules::CHECK_RULES, study::GET_STUDIES};
 use pocketmesh_node::Home;
-use std::io;
+use std::{fmt::Display, io};
 
 pub async fn dispatch(context: &Context, command: Study) -> Outcome {
     match command {
@@ -45,14 +45,14 @@ pub async fn enforce(context: &Context) -> Result<(), Error> {
 }
 
 /// Shows a step while it blocks. Its error may quote a user's file.
-pub fn work<T>(
+pub fn work<T, E: Display>(
     context: &Context,
     step: &'static str,
-    work: impl FnOnce() -> Result<T, String>,
+    work: impl FnOnce() -> Result<T, E>,
 ) -> Result<T, Error> {
     let activity = Activity::new(context, &[]);
     activity.show_unlogged(step);
-    work().map_err(|why| Error::usage(one_line(&why)))
+    work().map_err(|error| Error::usage(one_line(&error.to_string())))
 }
 
 pub fn unwritable(error: io::Error) -> Error {
@@ -62,8 +62,8 @@ pub fn unwritable(error: io::Error) -> Error {
 }
 
 pub fn epsilon(value: Option<f64>) -> String {
-    value.map_or("unlimited".into(), |it| {
-        format!("ε = {}", (it * 100.0).round() / 100.0)
+    value.map_or("unlimited".into(), |epsilon| {
+        format!("ε = {}", (epsilon * 100.0).round() / 100.0)
     })
 }
 
@@ -77,20 +77,25 @@ fn missing(name: &str) -> Error {
 async fn status(context: &Context, name: Option<String>) -> Result<(), Error> {
     let mut all = context.client().call(GET_STUDIES, ()).await?;
     all.own
-        .retain(|it| name.iter().all(|name| *name == it.name));
+        .retain(|study| name.iter().all(|name| *name == study.name));
     all.joined
-        .retain(|it| name.iter().all(|name| *name == it.name));
-    let own = all
-        .own
-        .iter()
-        .map(|it| (&it.name, it.id, "researcher".into(), &it.text, &it.trouble));
-    let joined = all.joined.iter().map(|it| {
+        .retain(|study| name.iter().all(|name| *name == study.name));
+    let own = all.own.iter().map(|study| {
         (
-            &it.name,
-            it.id,
-            format!("holder of {}", it.data),
-            &it.text,
-            &it.trouble,
+            &study.name,
+            study.id,
+            "researcher".into(),
+            &study.text,
+            &study.trouble,
+        )
+    });
+    let joined = all.joined.iter().map(|study| {
+        (
+            &study.name,
+            study.id,
+            format!("holder of {}", study.data),
+            &study.text,
+            &study.trouble,
         )
     });
     let rows = Vec::from_iter(own.chain(joined));
@@ -109,7 +114,7 @@ async fn status(context: &Context, name: Option<String>) -> Result<(), Error> {
         below.extend(
             trouble
                 .iter()
-                .map(|it| format!("{name}: {}\n", one_line(it))),
+                .map(|trouble| format!("{name}: {}\n", one_line(trouble))),
         );
     }
     for study in all.own.iter().filter(|_| name.is_some()) {

@@ -107,6 +107,37 @@ def test_a_consent_is_for_these_terms_on_this_device_and_ends_at_once(lab):
     assert clinic.json("study", "status")["joined"] == []
 
 
+@pytest.mark.parametrize("denier", ["holder", "researcher"])
+def test_nothing_is_spent_while_one_side_denies_the_other(lab, denier):
+    researcher, clinic = lab.peer(), holder(lab, ROWS)
+    invite(researcher, [clinic], "ages", MEAN + 'holders = 1\nepsilon = 1\nround_time = "200ms"')
+    until(lambda: state(researcher, "ages")["holders"])
+    owner, denied = (clinic, researcher) if denier == "holder" else (researcher, clinic)
+    owner.cli("deny", "add", denied.id)
+    until(lambda: not state(researcher, "ages")["holders"])
+    run = lab.spawn(researcher.host, *researcher.command("study", "run", "ages"))
+    until(lambda: "waiting for round 1" in state(researcher, "ages")["text"])
+    until(lambda: "deny list" in state(owner, "ages")["text"])
+    assert clinic.json("data", "list")[0]["log"] == []
+    owner.cli("deny", "rm", denied.id)
+    assert run.wait(60) == 0
+
+
+def test_denial_ends_a_round_that_is_under_way(lab):
+    denied, other, clinic = lab.peer(), lab.peer(), holder(lab, ROWS)
+    terms = MEAN + "holders = 1\nepsilon = 1\nround_time = "
+    invite(denied, [clinic], "long", terms + '"1h"')
+    run = lab.spawn(denied.host, *denied.command("study", "run", "long"))
+    until(lambda: clinic.json("data", "list")[0]["log"])
+    clinic.cli("deny", "add", denied.id)
+    assert run.wait(60) == 3
+    code = invite(denied, [], "next", terms + '"1h"')
+    assert "deny list" in clinic.cli("study", "join", code, "--yes", code=None).stderr
+    # A device answers one round at a time, so this one would wait for an hour.
+    invite(other, [clinic], "short", terms + '"200ms"')
+    assert other.json("study", "run", "short")["table"]
+
+
 def test_tables_are_read_as_people_save_them(lab):
     peer = lab.peer()
     write(lab.folder, {"ages.toml": MEAN + 'holders = 1\nepsilon = "none"'})

@@ -2,10 +2,10 @@
 
 use super::Study;
 use crate::{
-    Host, blocking,
-    learner::Sums,
-    line::{Call, Line, PATIENCE, SHORT, patience_for},
+    Host,
+    learner::{RoundError, Sums},
     masks::{self, Advert, ByHolder, ENVELOPE_BYTES, Group},
+    message::{Call, Channel, SHORT_BYTES_MAX, STEP_TIMEOUT, timeout_for},
     sum::Sum,
     terms::Aggregate,
 };
@@ -16,12 +16,13 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
-use tokio::time::timeout;
+use tokio::{task::spawn_blocking, time::timeout};
 
+/// A round whose holders have exchanged their keys.
 pub struct Round<'a> {
     study: &'a Study,
-    /// By their places.
-    lines: BTreeMap<usize, (PeerId, Line)>,
+    /// The holders that are left, by their places in the list of adverts.
+    channels: BTreeMap<usize, (PeerId, Channel)>,
     group: Option<Group>,
     envelopes: BTreeMap<usize, ByHolder>,
 }
@@ -31,7 +32,7 @@ impl<'a> Round<'a> {
     /// anything.
     pub async fn open(
         study: &'a Study,
-        holders: BTreeMap<PeerId, Line>,
+        holders: BTreeMap<PeerId, Channel>,
         number: u32,
         model: Vec<u8>,
     ) -> Option<Self> {
@@ -43,31 +44,41 @@ impl<'a> Round<'a> {
         };
         let mut round = Self {
             study,
-            lines: holders.into_iter().enumerate().collect(),
+            channels: holders.into_iter().enumerate().collect(),
             group: None,
             envelopes: BTreeMap::new(),
         };
-        let is_own = |holder, it: &Advert| it.holder == holder && it.is_for(context);
+        let is_own = |holder, advert: &Advert| advert.holder == holder && advert.is_for(context);
         let adverts = Vec::from_iter(
             round
-                .ask(|_| &call, patience_for(terms.vector_len()), SHORT, is_own)
+                .ask(
+                    |_| &call,
+                    timeout_for(terms.vector_len()),
+                    SHORT_BYTES_MAX,
+                    is_own,
+                )
                 .await
                 .into_values(),
         );
-        round.lines = round.lines.into_values().enumerate().collect();
+        round.channels = round.channels.into_values().enumerate().collect();
         if terms.aggregate == Aggregate::Masked {
             let group = Group::new(context, adverts.clone(), terms.min_holders).ok()?;
             let is_whole = |_, all: &ByHolder| {
                 all.keys().copied().eq(0..adverts.len())
-                    && all.values().all(|it| it.len() == ENVELOPE_BYTES)
+                    && all
+                        .values()
+                        .all(|envelope| envelope.len() == ENVELOPE_BYTES)
             };
-            round.envelopes = round.ask(|_| &adverts, PATIENCE, SHORT, is_whole).await;
-            group.require(round.lines.len()).ok()?;
+            round.envelopes = round
+                .ask(|_| &adverts, STEP_TIMEOUT, SHORT_BYTES_MAX, is_whole)
+                .await;
+            group.require(round.channels.len()).ok()?;
             round.group = Some(group);
         }
-        (round.lines.len() >= terms.min_holders).then_some(round)
+        (round.channels.len() >= terms.min_holders).then_some(round)
     }
 
+    /// Asks all holders at once, and drops those without a valid answer in time.
     async fn ask<Q: Serialize + Send + Sync, A: Serialize + DeserializeOwned>(
         &mut self,
         question: impl Fn(usize) -> Q,
@@ -76,49 +87,56 @@ impl<'a> Round<'a> {
         is_valid: impl Fn(PeerId, &A) -> bool,
     ) -> BTreeMap<usize, A> {
         let mut calls = Vec::new();
-        for (&at, (holder, line)) in &mut self.lines {
+        for (&at, (holder, channel)) in &mut self.channels {
             let question = question(at);
             calls.push(timeout(within, async move {
-                line.send(&question).await.ok()?;
-                Some((at, *holder, line.receive(bytes_max).await.ok()?))
+                channel.send(&question).await.ok()?;
+                Some((at, *holder, channel.receive(bytes_max).await.ok()?))
             }));
         }
         let answers = join_all(calls).await.into_iter().flatten().flatten();
         let answers = BTreeMap::from_iter(
             answers
-                .filter(|(_, holder, it)| is_valid(*holder, it))
-                .map(|(at, _, it)| (at, it)),
+                .filter(|(_, holder, answer)| is_valid(*holder, answer))
+                .map(|(at, _, answer)| (at, answer)),
         );
-        self.lines.retain(|at, _| answers.contains_key(at));
+        self.channels.retain(|at, (holder, _)| {
+            let has_answered = answers.contains_key(at);
+            if !has_answered {
+                tracing::debug!(holder = %holder.short(), "a holder has dropped out");
+            }
+            has_answered
+        });
         answers
     }
 
     async fn conclude(self, message: &(impl Serialize + Sync)) {
-        join_all(Vec::from_iter(
-            self.lines
-                .into_values()
-                .map(|(_, line)| timeout(PATIENCE, line.conclude(message))),
-        ))
+        join_all(Vec::from_iter(self.channels.into_values().map(
+            |(_, channel)| timeout(STEP_TIMEOUT, channel.conclude(message)),
+        )))
         .await;
     }
 
     /// Has the holders work, and pays those that deliver. Returns these, and their sums.
-    pub async fn collect(mut self, host: &dyn Host) -> (BTreeSet<PeerId>, Result<Sums, String>) {
+    pub async fn collect(
+        mut self,
+        host: &dyn Host,
+    ) -> (BTreeSet<PeerId>, Result<Sums, RoundError>) {
         let terms = &self.study.terms;
         let bytes = 8 * (terms.vector_len() + 1);
         let envelopes = std::mem::take(&mut self.envelopes);
-        let within = terms.round_time() + patience_for(terms.vector_len());
+        let within = terms.round_time() + timeout_for(terms.vector_len());
         let answers = self
             .ask(
                 |to| masks::addressed_to(to, &envelopes),
                 within,
-                bytes + SHORT,
-                |_, it: &Bytes| it.len() == bytes,
+                bytes + SHORT_BYTES_MAX,
+                |_, sum: &Bytes| sum.len() == bytes,
             )
             .await;
         let survivors = BTreeSet::from_iter(answers.keys().copied());
-        let sums = Vec::from_iter(answers.into_values().map(|it| Sum::from_bytes(&it)));
-        let holders = BTreeSet::from_iter(self.lines.values().map(|(holder, _)| *holder));
+        let sums = Vec::from_iter(answers.into_values().map(|sum| Sum::from_bytes(&sum)));
+        let holders = BTreeSet::from_iter(self.channels.values().map(|(holder, _)| *holder));
         for &holder in &holders {
             host.pay(self.study.invitation.study, holder, terms.price)
                 .await;
@@ -130,36 +148,37 @@ impl<'a> Round<'a> {
                 holders,
                 suffice
                     .then_some(Sums::Each(sums))
-                    .ok_or_else(|| masks::Breach::TooFew.to_string()),
+                    .ok_or(RoundError::Breach(masks::Breach::TooFew)),
             );
         };
         let signatures = self
             .ask(
                 |_| &survivors,
-                PATIENCE,
-                SHORT,
-                |_, it: &Bytes| it.len() == 64,
+                STEP_TIMEOUT,
+                SHORT_BYTES_MAX,
+                |_, signature: &Bytes| signature.len() == 64,
             )
             .await;
         let revealed = Vec::from_iter(
-            self.ask(|_| &signatures, PATIENCE, SHORT, |_, _: &ByHolder| true)
-                .await
-                .into_values(),
+            self.ask(
+                |_| &signatures,
+                STEP_TIMEOUT,
+                SHORT_BYTES_MAX,
+                |_, _: &ByHolder| true,
+            )
+            .await
+            .into_values(),
         );
         self.conclude(&true).await;
         let mut sum = terms.mechanism().zeros();
         let unmask = move || {
-            sums.iter().for_each(|it| sum.add(it));
+            sums.iter().for_each(|answer| sum.add(answer));
             group
                 .unmask(sum, &envelopes.into_keys().collect(), &survivors, &revealed)
-                .map(|it| Sums::Together(it, sums.len()))
+                .map(|total| Sums::Together(total, sums.len()))
+                .map_err(RoundError::Breach)
         };
-        (
-            holders,
-            blocking(unmask)
-                .await
-                .map_err(|it| it.to_string())
-                .and_then(|it| it.map_err(|it| it.to_string())),
-        )
+        let unmasked = spawn_blocking(unmask).await;
+        (holders, unmasked.unwrap_or_else(|error| Err(error.into())))
     }
 }

@@ -1,5 +1,7 @@
 //! Numbers as people write them.
 
+use super::ReadError;
+
 /// `1,5` and `1.5`, and with both marks `1.234,5` and `1,234.5`. A single comma is a decimal one.
 pub fn number(cell: &str) -> Option<f64> {
     let plain = || {
@@ -28,10 +30,11 @@ pub fn number(cell: &str) -> Option<f64> {
 pub struct Marks {
     /// Both for the point, and for the comma.
     is_decimal: [bool; 2],
-    doubtful: [Option<String>; 2],
+    doubtful: [Option<ReadError>; 2],
 }
 
 impl Marks {
+    /// Notes how a number uses its marks.
     pub fn see(&mut self, column: &str, cell: &str) {
         let Some((before, after)) = cell.rsplit_once(['.', ',']) else {
             return;
@@ -42,21 +45,21 @@ impl Marks {
         if before.contains(mark) {
             self.is_decimal[1 - kind] = true;
         } else if after.len() == 3 && (1..=3).contains(&digits.len()) && !digits.starts_with('0') {
-            self.doubtful[kind].get_or_insert_with(|| format!("`{column}` has `{cell}`"));
+            self.doubtful[kind].get_or_insert_with(|| ReadError::AmbiguousNumber {
+                column: column.into(),
+                cell: cell.into(),
+            });
         } else {
             self.is_decimal[kind] = true;
         }
     }
 
-    pub fn check(self) -> Result<(), String> {
+    /// Fails if a mark has remained ambiguous.
+    pub fn check(self) -> Result<(), ReadError> {
         let [point, comma] = self.doubtful;
         let doubtful = point
             .filter(|_| self.is_decimal[1])
             .or(comma.filter(|_| self.is_decimal != [false, true]));
-        doubtful.map_or(Ok(()), |it| {
-            Err(format!(
-                "{it}, which may mean thousands: save numbers as in 1234.5"
-            ))
-        })
+        doubtful.map_or(Ok(()), Err)
     }
 }

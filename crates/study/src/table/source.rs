@@ -1,5 +1,6 @@
 //! Reads the records of a CSV file or a folder, as people save them. specs/guides/holders.md.
 
+use super::ReadError;
 use csv::{ReaderBuilder, StringRecord};
 use pocketmesh_text::{Limit, Reader};
 use std::{
@@ -16,30 +17,33 @@ const TEXT: Limit = Limit {
     remedy: "shorten it",
 };
 
-/// Takes the header of each file, and then its rows. Errors are for people.
+/// Takes the header of each file, and then its rows.
 pub trait Sink {
-    fn header(&mut self, names: &StringRecord) -> Result<(), String>;
-    fn row(&mut self, cells: &StringRecord) -> Result<(), String>;
+    fn header(&mut self, names: &StringRecord) -> Result<(), ReadError>;
+    fn row(&mut self, cells: &StringRecord) -> Result<(), ReadError>;
 }
 
 fn ends_in(path: &Path, endings: &[&str]) -> bool {
-    path.extension()
-        .is_some_and(|it| endings.iter().any(|ending| it.eq_ignore_ascii_case(ending)))
+    path.extension().is_some_and(|extension| {
+        endings
+            .iter()
+            .any(|ending| extension.eq_ignore_ascii_case(ending))
+    })
 }
 
 /// A folder has tables, or else texts, whose `label` is the folder that each is in.
-pub fn read(path: &Path, sink: &mut impl Sink) -> Result<(), String> {
+pub fn read(path: &Path, sink: &mut impl Sink) -> Result<(), ReadError> {
     let (tables, texts): (Vec<_>, Vec<_>) = files(path)?
         .into_iter()
-        .partition(|it| it == path || !ends_in(it, &["txt"]));
+        .partition(|file| file == path || !ends_in(file, &["txt"]));
     if !tables.is_empty() {
-        return tables.iter().try_for_each(|file| {
-            read_table(file, sink).map_err(|why| format!("{}: {why}", file.display()))
-        });
+        return tables
+            .iter()
+            .try_for_each(|file| read_table(file, sink).map_err(|error| error.in_file(file)));
     }
     sink.header(&["label", "text"].into_iter().collect())?;
     for file in texts {
-        let text = pocketmesh_text::read_file(&file, TEXT).map_err(|error| error.to_string())?;
+        let text = pocketmesh_text::read_file(&file, TEXT)?;
         let label = file
             .parent()
             .and_then(Path::file_name)
@@ -50,35 +54,29 @@ pub fn read(path: &Path, sink: &mut impl Sink) -> Result<(), String> {
     Ok(())
 }
 
-fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
+fn files(path: &Path) -> Result<Vec<PathBuf>, ReadError> {
     let mut files = Vec::new();
     let mut bytes = 0;
     let walk = WalkDir::new(path)
         .follow_links(true)
         .sort_by_file_name()
         .into_iter();
-    for entry in walk
-        .filter_entry(|it| it.depth() == 0 || !it.file_name().as_encoded_bytes().starts_with(b"."))
-    {
-        let (about, entry) = entry
-            .and_then(|it| Ok((it.metadata()?, it)))
-            .map_err(|error| error.to_string())?;
-        if about.is_file() && (entry.depth() == 0 || ends_in(entry.path(), &["csv", "tsv", "txt"]))
+    for entry in walk.filter_entry(|entry| {
+        entry.depth() == 0 || !entry.file_name().as_encoded_bytes().starts_with(b".")
+    }) {
+        let entry = entry?;
+        let metadata = entry.metadata()?;
+        if metadata.is_file()
+            && (entry.depth() == 0 || ends_in(entry.path(), &["csv", "tsv", "txt"]))
         {
-            bytes += about.len();
+            bytes += metadata.len();
             files.push(entry.into_path());
         }
     }
     match bytes {
-        0 => Err(format!(
-            "{} has no data: name a CSV file, or a folder with .csv or .txt files",
-            path.display()
-        )),
+        0 => Err(ReadError::NoData(path.into())),
         1..=BYTES_MAX => Ok(files),
-        _ => Err(format!(
-            "{} has more than 1 GiB: use a part of it",
-            path.display()
-        )),
+        _ => Err(ReadError::TooLarge(path.into())),
     }
 }
 
@@ -89,7 +87,7 @@ fn separator(header: &str) -> u8 {
             .split('"')
             .step_by(2)
             .flat_map(str::bytes)
-            .filter(|it| it == mark)
+            .filter(|byte| byte == mark)
             .count()
     };
     [b'|', b',', b';', b'\t']
@@ -105,11 +103,11 @@ impl<R: Read> Read for Quotes<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.0
             .read(buffer)
-            .inspect(|&len| self.1 += buffer[..len].iter().filter(|&&it| it == b'"').count())
+            .inspect(|&len| self.1 += buffer[..len].iter().filter(|&&byte| byte == b'"').count())
     }
 }
 
-fn read_table(path: &Path, sink: &mut impl Sink) -> Result<(), Box<dyn std::error::Error>> {
+fn read_table(path: &Path, sink: &mut impl Sink) -> Result<(), ReadError> {
     let mut text = Reader::new(File::open(path)?);
     let mut head = String::new();
     while head.trim().is_empty() && text.read_line(&mut head)? > 0 {}
@@ -137,27 +135,27 @@ fn read_table(path: &Path, sink: &mut impl Sink) -> Result<(), Box<dyn std::erro
         open_since = record
             .iter()
             .next_back()
-            .filter(|it| it.contains('\n'))
+            .filter(|cell| cell.contains('\n'))
             .map(|_| line);
         let filled = record.len()
             - record
                 .iter()
                 .rev()
-                .take_while(|it| it.trim().is_empty())
+                .take_while(|cell| cell.trim().is_empty())
                 .count();
         let taken = match width {
             _ if filled == 0 => Ok(()),
             None => sink.header(&record).map(|()| width = Some(filled)),
-            Some(width) if filled > width || record.len() < width => Err(format!(
-                "it has {} cells, and the header {width}: check its separators and quotes",
-                record.len()
-            )),
+            Some(width) if filled > width || record.len() < width => Err(ReadError::Width {
+                cells: record.len(),
+                header: width,
+            }),
             Some(_) => sink.row(&record),
         };
-        taken.map_err(|why| format!("line {line}: {why}"))?;
+        taken.map_err(|error| error.in_line(line))?;
     }
     match open_since.filter(|_| reader.get_ref().1 % 2 == 1) {
-        Some(line) => Err(format!("line {line}: a quote is never closed").into()),
+        Some(line) => Err(ReadError::OpenQuote.in_line(line)),
         None => Ok(()),
     }
 }

@@ -15,11 +15,12 @@ use pocketmesh_api::study::{DataSet, FETCH_TERMS, FetchTerms, GET_STUDIES};
 use pocketmesh_node::{
     local::PrivateSandbox,
     study::{
-        Invitation, accountant, answer,
+        Invitation, accountant,
+        answer::{self, WorkError},
+        folder::{Consent, Joined, StudyFolder},
         table::Table,
-        terms::{Aggregate, Model, Terms, Work},
+        terms::{Aggregate, Terms, Work},
     },
-    study_folder::{Consent, Joined, StudyFolder},
 };
 use pocketmesh_types::study::Rho;
 use std::path::Path;
@@ -33,10 +34,10 @@ pub async fn join(
     let invitation = Invitation::try_from(code.clone()).map_err(Error::usage)?;
     let study = invitation.study;
     let all = context.client().call(GET_STUDIES, ()).await?;
-    if let Some(it) = all.joined.iter().find(|it| it.id == study) {
+    if let Some(joined) = all.joined.iter().find(|joined| joined.id == study) {
         return Err(Error::usage(format!(
             "you have joined {} with `{}`: see `pocketmesh study status`",
-            it.name, it.data
+            joined.name, joined.data
         )));
     }
     let data = choose(&all.data, name.as_deref())?;
@@ -51,14 +52,14 @@ pub async fn join(
     let answered = data
         .log
         .iter()
-        .find(|it| it.study == study)
-        .map_or(0, |it| it.answers);
+        .find(|used| used.study == study)
+        .map_or(0, |used| used.answers);
     let budget = budget(&terms, data, answered)?;
     let sandbox = PrivateSandbox::of(&context.home()?);
     let table = work(context, "checking your data", || {
         check(&terms, data, &sandbox)
     })?;
-    let misfits = String::from_iter(misfits(&table).map(|it| format!("note       {it}\n")));
+    let misfits = String::from_iter(misfits(&table).map(|misfit| format!("note       {misfit}\n")));
     output::note(format!(
         "{}{}budget     {budget}\n{misfits}",
         offer(&terms, data, &table),
@@ -101,7 +102,7 @@ fn save_consent(
     );
     let (_, entry) = register
         .named()
-        .find(|(name, it)| *name == data.name && it.path == Path::new(&data.path))
+        .find(|(name, entry)| *name == data.name && entry.path == Path::new(&data.path))
         .ok_or_else(|| data::missing(&data.name))?;
     folder
         .save(&register)
@@ -126,7 +127,7 @@ fn choose<'a>(all: &'a [DataSet], name: Option<&str>) -> Result<&'a DataSet, Err
         }
         (Some(name), all) => all
             .iter()
-            .find(|it| it.name == name)
+            .find(|data| data.name == name)
             .ok_or_else(|| data::missing(name))?,
         (None, [only]) => only,
         (None, _) => {
@@ -149,7 +150,7 @@ async fn fetch(context: &Context, invitation: String) -> Result<String, Error> {
         .await?;
     String::from_utf8(
         chunks
-            .map_ok(|it| it.to_vec())
+            .map_ok(|chunk| chunk.to_vec())
             .try_concat()
             .await
             .map_err(Error::failed)?,
@@ -158,15 +159,8 @@ async fn fetch(context: &Context, invitation: String) -> Result<String, Error> {
 }
 
 /// No program of the researcher runs before the consent.
-fn check(terms: &Terms, data: &DataSet, sandbox: &PrivateSandbox) -> Result<Table, String> {
-    match &terms.work {
-        Work::Program(program) => sandbox.check_memory(program.memory)?,
-        Work::Model(Model {
-            embedding: Some(it),
-            ..
-        }) => drop(sandbox.weights(it)?),
-        _ => {}
-    }
+fn check(terms: &Terms, data: &DataSet, sandbox: &PrivateSandbox) -> Result<Table, WorkError> {
+    sandbox.check(&terms.work)?;
     let table = Table::read(
         Path::new(&data.path),
         &terms.columns,
@@ -198,8 +192,9 @@ fn budget(terms: &Terms, data: &DataSet, answered: u32) -> Result<String, Error>
     let spent = data.spent_rho.unwrap_or(Rho::UNLIMITED);
     let cost = terms.mechanism().cost;
     let wanted = terms.rounds.saturating_sub(answered).max(1).into();
-    let rounds =
-        (accountant::rho(data.budget).0.saturating_sub(spent.0) / cost.0.max(1)).min(wanted);
+    let rounds = terms
+        .rounds_within(accountant::rho(data.budget), spent)
+        .min(wanted);
     if rounds == 0 {
         let asked = terms.epsilon.map_or("has NO NOISE".into(), |_| {
             format!("costs {}", epsilon(terms.epsilon))
@@ -224,7 +219,7 @@ fn budget(terms: &Terms, data: &DataSet, answered: u32) -> Result<String, Error>
 /// All of them, because one more is what a holder may mind. A numbered series is one entry.
 fn columns(terms: &Terms) -> String {
     let parts = |name: &str| {
-        let stem = name.trim_end_matches(|it: char| it.is_ascii_digit());
+        let stem = name.trim_end_matches(|last: char| last.is_ascii_digit());
         Some((stem.to_owned(), name[stem.len()..].parse::<u16>().ok()?))
     };
     let series = terms.columns.chunk_by(|a, b| {
@@ -242,7 +237,7 @@ fn columns(terms: &Terms) -> String {
 fn offer(terms: &Terms, data: &DataSet, table: &Table) -> String {
     let work = match &terms.work {
         Work::Statistics(all) => {
-            Vec::from_iter(all.iter().map(|it| it.title(&terms.columns))).join("; ")
+            Vec::from_iter(all.iter().map(|statistic| statistic.title(&terms.columns))).join("; ")
         }
         Work::Model(model) => format!("a model that predicts {}", terms.columns[model.target].name),
         Work::Program(_) => "whatever the researcher's program does, in the sandbox".into(),
@@ -307,15 +302,15 @@ fn protection(terms: &Terms, data: &DataSet) -> String {
         "row"
     };
     let noise = match terms.epsilon {
-        Some(it) if it > 10.0 => format!(
+        Some(bound) if bound > 10.0 => format!(
             "{}, which is TOO LITTLE to promise any {unit} anything",
             epsilon(terms.epsilon)
         ),
-        Some(it) => format!(
+        Some(bound) => format!(
             "{}: no {unit} makes any answer more than {:.1} times as likely;\n{:11}\
              what holds for many of them is not hidden",
             epsilon(terms.epsilon),
-            (it.exp() * 10.0).ceil() / 10.0,
+            (bound.exp() * 10.0).ceil() / 10.0,
             ""
         ),
         None => "NONE: the researcher may be able to work out single rows".into(),
@@ -338,14 +333,14 @@ pub async fn leave(context: &Context, name: &str) -> Result<(), Error> {
     left.retain(|id| {
         [id.short(), id.to_string()]
             .iter()
-            .chain(known.get(id).map(|it| &it.name))
-            .any(|it| it == name)
+            .chain(known.get(id).map(|joined| &joined.name))
+            .any(|called| called == name)
     });
     if left.is_empty() {
         return Err(missing(name));
     }
     left.iter()
-        .try_for_each(|&it| folder.leave(it))
+        .try_for_each(|&study| folder.leave(study))
         .map_err(unwritable)?;
     enforce(context).await?;
     if context.json {

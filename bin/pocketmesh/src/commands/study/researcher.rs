@@ -1,9 +1,6 @@
 //! `study new`, `run` and `rm`. The daemon coordinates the studies that its folder has.
 
-use super::{
-    file::{self, Draft},
-    missing, result, unwritable, work,
-};
+use super::{file, missing, result, unwritable, work};
 use crate::{
     activity::Activity,
     commands::run::consent::confirm,
@@ -20,15 +17,13 @@ use pocketmesh_api::{
 use pocketmesh_node::{
     Home,
     study::{
-        Invitation,
         coordinator::{self, Plan, Study},
-        noise::Dice,
+        file::Draft,
+        folder::StudyFolder,
         table::Table,
-        terms::{self, Terms},
     },
-    study_folder::StudyFolder,
 };
-use pocketmesh_types::{Hash, site::is_label};
+use pocketmesh_types::site::is_label;
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -47,7 +42,7 @@ fn folder_of(context: &Context, name: &str) -> Result<PathBuf, Error> {
 async fn look(context: &Context, name: &str) -> Result<OwnStudy, Error> {
     let own = context.client().call(GET_STUDIES, ()).await?.own;
     own.into_iter()
-        .find(|it| it.name == name)
+        .find(|study| study.name == name)
         .ok_or_else(|| missing(name))
 }
 
@@ -59,11 +54,11 @@ pub async fn create(context: &Context, path: &Path) -> Result<(), Error> {
         test,
     } = file::read(context, path, researcher, None).await?;
     let name = &terms.name;
-    let text = serde_json::to_string(&terms).map_err(Error::failed)?;
-    Terms::parse(&text).map_err(Error::usage)?;
+    let plan = Plan::new(&terms, test).map_err(Error::usage)?;
     work(context, "reading the test data", || {
-        test.iter()
-            .try_for_each(|it| Table::read(it, &terms.columns, None).map(drop))
+        plan.test
+            .iter()
+            .try_for_each(|test| Table::read(test, &terms.columns, None).map(drop))
     })?;
     let lock = context.lock_settings();
     if folder_of(context, name).is_ok() {
@@ -72,19 +67,9 @@ pub async fn create(context: &Context, path: &Path) -> Result<(), Error> {
              choose another `name`, or see `pocketmesh study status {name}`"
         )));
     }
-    let invitation = Invitation {
-        researcher,
-        study: terms::id_of(&text),
-        secret: Hash(Dice::secret().bytes()),
-        contacts: Vec::new(),
-    };
     Study::create(
         &StudyFolder::of(&context.dir).own().join(name),
-        &Plan {
-            terms: text,
-            invitation,
-            test,
-        },
+        &plan,
         &learner,
     )
     .map_err(unwritable)?;
@@ -148,7 +133,7 @@ async fn follow(context: &Context, name: &str) -> Result<(), Error> {
         let change = async {
             while look(context, name)
                 .await
-                .is_ok_and(|it| it.text == text && it.trouble == trouble)
+                .is_ok_and(|study| study.text == text && study.trouble == trouble)
             {
                 tokio::time::sleep(LOOK_EVERY).await;
             }

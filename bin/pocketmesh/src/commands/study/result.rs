@@ -33,7 +33,7 @@ pub fn round(report: &StudyReport, at: usize) -> String {
         failure,
     } = &report.rounds[at - 1];
     let score = score
-        .map(|it| format!(", {} {}", report.score, number(it)))
+        .map(|score| format!(", {} {}", report.score, number(score)))
         .unwrap_or_default();
     let noisy = report.epsilon.map_or("", |_| "a noisy count of ");
     match failure {
@@ -48,15 +48,15 @@ pub fn round(report: &StudyReport, at: usize) -> String {
 
 pub fn page(report: &StudyReport) -> String {
     let mut table = Table::new(&["statistic", "of", "value", "95 % within"]);
-    for it in &report.table {
+    for figure in &report.table {
         table.row([
-            one_line(&it.statistic),
-            one_line(&it.of),
-            number(it.value),
-            format!("{} to {}", number(it.low), number(it.high)),
+            one_line(&figure.statistic),
+            one_line(&figure.of),
+            number(figure.value),
+            format!("{} to {}", number(figure.low), number(figure.high)),
         ]);
     }
-    let found = match report.rounds.iter().rev().find_map(|it| it.score) {
+    let found = match report.rounds.iter().rev().find_map(|round| round.score) {
         Some(score) => format!(
             "model    {} {}, after {}\n",
             report.score,
@@ -95,7 +95,7 @@ pub fn deliver(context: &Context, terms: &Terms, learner: &Learner, dir: Option<
         context.note(format!(
             "{} has {}",
             dir.display(),
-            Vec::from_iter(files.iter().map(|it| it.0)).join(", ")
+            Vec::from_iter(files.iter().map(|file| file.0)).join(", ")
         ));
     }
     if context.json {

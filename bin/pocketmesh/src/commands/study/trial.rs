@@ -1,10 +1,6 @@
 //! `study try`: the work of all holders and of the researcher, in this process.
 
-use super::{
-    file::{self, Draft},
-    holder::misfits,
-    result, work,
-};
+use super::{file, holder::misfits, result, work};
 use crate::{
     cli::study::TryStudy,
     context::Context,
@@ -14,19 +10,10 @@ use crate::{
 };
 use pocketmesh_node::{
     local::PrivateSandbox,
-    study::{
-        answer::{self, Task},
-        learner::Sums,
-        noise::Dice,
-        table::Table,
-        terms::Work,
-    },
+    study::{answer, file::Draft, program::Fault, table::Table, terms::Work, trial::Trial},
 };
 use pocketmesh_types::PeerId;
-use std::{
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::path::Path;
 
 pub async fn run(context: &Context, args: TryStudy) -> Outcome {
     let Draft {
@@ -40,7 +27,7 @@ pub async fn run(context: &Context, args: TryStudy) -> Outcome {
         let mut table = work(context, "reading the data", || {
             Table::read(path, &terms.columns, person)
         })?;
-        misfits(&table).for_each(|it| context.note(it));
+        misfits(&table).for_each(|misfit| context.note(misfit));
         work(
             context,
             "compiling or embedding; that may take minutes",
@@ -49,50 +36,19 @@ pub async fn run(context: &Context, args: TryStudy) -> Outcome {
         .map(|()| table)
     };
     let table = read(&args.sample, args.person.as_deref())?;
-    let test = test.map(|it| read(&it, None)).transpose()?;
-    let shares = Vec::from_iter((0..terms.holders).map(|holder| {
-        Vec::from_iter(
-            table
-                .units
-                .iter()
-                .skip(holder)
-                .step_by(terms.holders)
-                .cloned(),
-        )
-    }));
-    let mut dice = Dice::secret();
-    let mut clipped = 0;
-    let mut slowest = Duration::ZERO;
+    let test = test.map(|path| read(&path, None)).transpose()?;
+    let mut trial = Trial::new(&terms, &table, test.as_ref());
     for round in 1..=terms.rounds as usize {
-        let mut failures = Vec::new();
-        let answer = |units: &Vec<_>| {
-            answer::check_units(&terms, units.len())?;
-            let began = Instant::now();
-            let mut summed = Task {
-                terms: &terms,
-                table: &table,
-                units,
-                model: &learner.model,
-                goes_on: &|| true,
-            }
-            .run(&sandbox, &mut dice)?;
-            summed.sum.add(&terms.mechanism().noise(&mut dice));
-            slowest = slowest.max(began.elapsed());
-            failures.extend(summed.failed);
-            clipped += summed.clipped;
-            Ok(summed.sum)
-        };
-        let sums = work(context, "answering", || shares.iter().map(answer).collect())?;
-        report(context, &failures, table.units.len())?;
-        learner.begin(&terms);
-        learner.end(&terms, terms.holders, Ok(Sums::Each(sums)), test.as_ref());
+        let failed = work(context, "answering", || trial.round(&mut learner, &sandbox))?;
+        report(context, failed, table.units.len())?;
         context.note(result::round(&learner.report, round));
     }
     context.note(format!(
         "a trial spends nothing; a holder's work took {:.2} s here, and round_time is {}",
-        slowest.as_secs_f64(),
+        trial.slowest.as_secs_f64(),
         quantity::about(terms.round_time())
     ));
+    let clipped = trial.clipped;
     if clipped > 0 && matches!(terms.work, Work::Program(_)) {
         context.note(format!(
             "{clipped} outputs were scaled down, which changes the sums: raise `clip`"
@@ -102,9 +58,8 @@ pub async fn run(context: &Context, args: TryStudy) -> Outcome {
 }
 
 /// Fails if the program has failed for all `units`.
-fn report(context: &Context, failures: &[(usize, String)], units: usize) -> Result<(), Error> {
-    if let Some((_, why)) = failures.first() {
-        let failed: usize = failures.iter().map(|it| it.0).sum();
+fn report(context: &Context, failed: Option<(usize, Fault)>, units: usize) -> Result<(), Error> {
+    if let Some((failed, why)) = failed {
         let text = one_line(&format!(
             "the program failed for {failed} of {units} rows or persons, which count as zeros: {why}"
         ));

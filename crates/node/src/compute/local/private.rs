@@ -9,8 +9,8 @@ use crate::{
 use pocketmesh_api::{Builtin, model::MODEL_PATH};
 use pocketmesh_sandbox::{Executor, Priority, Submission, Task};
 use pocketmesh_study::{
-    program::{Fault, Files, Runner, Sandbox},
-    terms::{Embedding, Program},
+    program::{Fault, Files, Runner, Sandbox, SandboxError},
+    terms::{Embedding, Model, Program, Work},
 };
 use pocketmesh_types::{BlobId, Fuel, job::TaskLimits, limits, size::Size};
 use std::{
@@ -48,38 +48,52 @@ impl PrivateSandbox {
     /// For a trial of one's own program, which needs no data folder.
     pub fn for_trial(home: Option<&Home>) -> Self {
         Self {
-            settings: home.map(|it| it.config().sandbox).unwrap_or_default(),
+            settings: home.map(|home| home.config().sandbox).unwrap_or_default(),
             cache: Home::shared_cache(),
             blobs: home.map(Home::blobs),
             memory: None,
         }
     }
 
+    /// Fails if this device lacks the memory or the model for a study. It runs nothing.
+    pub fn check(&self, work: &Work) -> Result<(), SandboxError> {
+        match work {
+            Work::Program(program) => self.check_memory(program.memory),
+            Work::Model(Model {
+                embedding: Some(embedding),
+                ..
+            }) => self.weights(embedding).map(drop),
+            Work::Model(_) | Work::Statistics(_) => Ok(()),
+        }
+    }
+
     /// Fails if the owner does not share that much.
-    pub fn check_memory(&self, bytes: u64) -> Result<(), String> {
+    fn check_memory(&self, bytes: u64) -> Result<(), SandboxError> {
         match self.memory {
-            Some(most) if most < bytes => Err(format!(
-                "the study needs {} of memory: raise the setting `provide.memory`",
-                Size(bytes)
-            )),
+            Some(most) if most < bytes => Err(SandboxError::Memory(Size(bytes))),
             _ => Ok(()),
         }
     }
 
     /// The file of a model that the owner has added.
-    pub fn weights(&self, Embedding { name, blob, .. }: &Embedding) -> Result<Vec<u8>, String> {
-        let bytes = self.blobs.as_ref().and_then(|it| {
-            std::fs::read(pocketmesh_blobs::store::Inspection::of(it).path(*blob)).ok()
+    fn weights(&self, Embedding { name, blob, .. }: &Embedding) -> Result<Vec<u8>, SandboxError> {
+        let bytes = self.blobs.as_ref().and_then(|blobs| {
+            std::fs::read(pocketmesh_blobs::store::Inspection::of(blobs).path(*blob)).ok()
         });
-        bytes.filter(|it| BlobId::of(it) == *blob).ok_or_else(|| {
-            format!(
-                "the study needs the model `{name:.64}` ({}): add it with `pocketmesh model add`",
-                blob.short()
-            )
-        })
+        bytes
+            .filter(|bytes| BlobId::of(bytes) == *blob)
+            .ok_or_else(|| SandboxError::Model {
+                name: name.clone(),
+                blob: *blob,
+            })
     }
 
-    fn start(&self, task: LocalTask, files: Files, memory: u64) -> Result<Box<dyn Runner>, String> {
+    fn start(
+        &self,
+        task: LocalTask,
+        files: Files,
+        memory: u64,
+    ) -> Result<Box<dyn Runner>, SandboxError> {
         self.check_memory(memory)?;
         let files = files
             .into_iter()
@@ -107,7 +121,7 @@ impl PrivateSandbox {
             compile(&*executor, task.program, &limits, &|_| ())
                 .map(|()| PrivateRunner { executor, task })
         };
-        let runner = start().map_err(|error: LocalError| error.to_string())?;
+        let runner = start().map_err(|error: LocalError| SandboxError::Executor(error.into()))?;
         // It only loads the program, and runs out of fuel.
         let _ = runner.execute(warm_up(&runner.task), LOAD_WITHIN);
         Ok(Box::new(runner))
@@ -115,16 +129,20 @@ impl PrivateSandbox {
 }
 
 impl Sandbox for PrivateSandbox {
-    fn program(&self, program: &Program, mut files: Files) -> Result<Box<dyn Runner>, String> {
+    fn program(
+        &self,
+        program: &Program,
+        mut files: Files,
+    ) -> Result<Box<dyn Runner>, SandboxError> {
         let own = files
-            .extract_if(.., |_, it| BlobId::of(it) == program.module)
+            .extract_if(.., |_, bytes| BlobId::of(bytes) == program.module)
             .next();
-        let runtime =
-            Builtin::with_id(program.module).filter(|it| matches!(it, Builtin::Python(_)));
+        let runtime = Builtin::with_id(program.module)
+            .filter(|builtin| matches!(builtin, Builtin::Python(_)));
         let module = own
-            .map(|(_, it)| Module::Bytes(it))
+            .map(|(_, bytes)| Module::Bytes(bytes))
             .or(runtime.map(Module::Builtin))
-            .ok_or("the study needs the Python of another release")?;
+            .ok_or(SandboxError::Runtime)?;
         self.start(
             LocalTask {
                 program: module,
@@ -137,7 +155,7 @@ impl Sandbox for PrivateSandbox {
         )
     }
 
-    fn embedder(&self, embedding: &Embedding) -> Result<Box<dyn Runner>, String> {
+    fn embedder(&self, embedding: &Embedding) -> Result<Box<dyn Runner>, SandboxError> {
         let weights = self.weights(embedding)?;
         let memory = weights.len() as u64 + (192 << 20);
         self.start(
@@ -171,7 +189,7 @@ impl PrivateRunner {
             return Err(Fault::Late);
         };
         let executed = ended
-            .map_err(|it| Fault::Lost(it.to_string()))?
+            .map_err(|error| Fault::Lost(error.to_string()))?
             .into_inline()
             .ok_or_else(gone)?;
         if executed.outcome.is_success() {

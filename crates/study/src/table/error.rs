@@ -1,0 +1,64 @@
+//! Why a holder's data cannot be read.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
+
+/// It may quote a cell, so it never leaves the holder's device, and is never logged.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    #[error("{}: {cause}", path.display())]
+    InFile {
+        path: PathBuf,
+        cause: Box<ReadError>,
+    },
+    #[error("line {line}: {cause}")]
+    InLine { line: u64, cause: Box<ReadError> },
+    #[error("{} has no data: name a CSV file, or a folder with .csv or .txt files", .0.display())]
+    NoData(PathBuf),
+    #[error("{} has no row below its header", .0.display())]
+    NoRows(PathBuf),
+    #[error("{} has more than 1 GiB: use a part of it", .0.display())]
+    TooLarge(PathBuf),
+    #[error("a study takes at most 5 million rows and 100 million cells")]
+    TooManyCells,
+    #[error("there is no column `{wanted}` among {found:.200}")]
+    NoColumn { wanted: String, found: String },
+    #[error("two columns are called `{0}`")]
+    DuplicateColumn(String),
+    #[error("it has {cells} cells, and the header {header}: check its separators and quotes")]
+    Width { cells: usize, header: usize },
+    #[error("a quote is never closed")]
+    OpenQuote,
+    #[error("`{column}` has `{cell:.40}`, which is no number: correct or empty that cell")]
+    NoNumber { column: String, cell: String },
+    #[error("`{column}` has `{cell}`, which may mean thousands: save numbers as in 1234.5")]
+    AmbiguousNumber { column: String, cell: String },
+    #[error("it names no person")]
+    NoPerson,
+    #[error(transparent)]
+    Csv(#[from] csv::Error),
+    #[error(transparent)]
+    Text(#[from] pocketmesh_text::Error),
+    #[error(transparent)]
+    Folder(#[from] walkdir::Error),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+impl ReadError {
+    pub(super) fn in_file(self, path: &Path) -> Self {
+        Self::InFile {
+            path: path.into(),
+            cause: Box::new(self),
+        }
+    }
+
+    pub(super) fn in_line(self, line: u64) -> Self {
+        Self::InLine {
+            line,
+            cause: Box::new(self),
+        }
+    }
+}
